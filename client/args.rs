@@ -109,6 +109,7 @@ pub(crate) enum Action {
     #[command(after_help = check::EXAMPLES)]
     Check(CheckArgs),
     /// Force recovery of a stopped node, accepting data loss (dry run without --yes).
+    #[command(after_help = crate::admin::recover::EXAMPLES)]
     Recover(RecoverArgs),
     /// Check the integrity of a stopped node's data directory (read-only).
     #[command(after_help = verify::EXAMPLES)]

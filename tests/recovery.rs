@@ -8,14 +8,20 @@
 //! - [`latency`]: slow links and slow disks.
 //! - [`replay`]: a repeated HTTP response does not count as a promise.
 //! - [`replacement`]: all members are replaced, under load on every kind of state.
+//! - [`mistakes`], [`disasters`]: single mistakes of an operator; forced recovery and restores.
+//! - [`careless`]: generated sequences of them.
 //!
 //! [`cluster`] starts nodes with any options, and [`proxy`] stands between them.
 
 mod archive;
 mod bootstrap;
+mod careless;
 mod cluster;
 mod contacts;
+mod disasters;
 mod latency;
+mod mistakes;
+mod operator;
 mod proxy;
 mod readmission;
 mod repair;

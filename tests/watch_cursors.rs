@@ -180,9 +180,9 @@ fn a_position_of_another_cluster_is_refused_after_a_snapshot() {
     is_of_another(keys(&ours, 0, &foreign, 0));
     is_of_another(ours.client(0).call::<_, History>("files.history", &(&foreign,)));
     board(&own).unwrap();
-    // A watch that began on release 0.2.0 keeps the form which that release parses.
+    // A watch that began on release 0.2.0 continues, and gets the ID.
     let legacy = own.rsplit_once('.').unwrap().0;
-    assert_eq!(board(legacy).unwrap().position.unwrap().split('.').count(), 3);
+    assert_eq!(board(legacy).unwrap().position.unwrap().split('.').count(), 4);
 }
 
 #[test]

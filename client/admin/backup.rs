@@ -14,7 +14,7 @@ use synod::protocol::leaderless::Name;
 use synod::protocol::service::reply::Position;
 use synod::protocol::types::NodeId;
 use synod::rpc::client::{CallError, Client};
-use synod::store::backup::{self, BackupError, Contents, Head, Writer};
+use synod::store::backup::{self, BackupError, Contents, Head, RestoreOptions, Restored, Writer};
 use synod::xmlrpc::Bytes;
 
 use crate::cluster::ClusterError;
@@ -24,6 +24,8 @@ use crate::cluster::hedge::{self, First};
 use crate::connection::{ConnectArgs, Connection};
 use crate::data_dir;
 use crate::output::{self, quoted};
+use crate::serve::args::MemberArg;
+use crate::serve::members_in;
 use crate::status::Status;
 
 /// What to back up, or what to do with a backup.
@@ -81,6 +83,17 @@ pub(crate) struct RestoreArgs {
     /// The data directories to create, one per node, each named after its node ID or given as ID=DIR.
     #[arg(long, value_name = "DIR", required = true, num_args = 1..)]
     pub(crate) data: Vec<PathBuf>,
+    /// A member of the new cluster, if the others' directories are restored on their own machines; repeatable. List all, as for
+    /// 'synod serve'.
+    #[arg(long = "member", value_name = "ID=HOST:PORT")]
+    pub(crate) members: Vec<MemberArg>,
+    /// A file that lists these members, as for 'synod serve'.
+    #[arg(long, value_name = "FILE.toml")]
+    pub(crate) cluster: Option<PathBuf>,
+    /// The highest revision, fencing token or ID that was ever issued, also after the backup. Numbers continue from there
+    /// [default: from a number that follows the clock, and exceeds 32 bits].
+    #[arg(long, value_name = "N")]
+    pub(crate) highest: Option<u64>,
 }
 
 /// Why there is no backup, or no new cluster.
@@ -113,20 +126,44 @@ pub(crate) fn restore(args: &RestoreArgs) -> Status {
     data_dir::keep_private();
     let restore = || {
         let nodes = args.data.iter().map(|dir| target(dir)).collect::<Result<Vec<_>, _>>()?;
-        let (generation, head) = backup::restore_nodes(&args.file, &nodes, getrandom::u64().map_err(Failure::Random)?)?;
+        let listed = args.cluster.as_deref().map(members_in).transpose().map_err(BackupError::Directories)?;
+        let mut options = RestoreOptions::default();
+        options.members.extend(listed.unwrap_or_default().into_keys());
+        options.members.extend(args.members.iter().filter_map(|member| NodeId::new(member.id)));
+        options.highest = args.highest;
+        let Restored { generation, revision, head, .. } =
+            backup::restore_with(&args.file, &nodes, &options, getrandom::u64().map_err(Failure::Random)?)?;
+        let next = if options.members.len() > nodes.len() {
+            "Restore the same backup with the same members on the other machines"
+        } else {
+            "Copy them to their machines"
+        };
         let command = |(id, dir): &(NodeId, PathBuf)| {
             let dir = quoted(dir);
-            format!("  synod serve --id {id} --cluster cluster.toml --generation {generation} --data {dir}\n")
+            format!("  synod serve --id {id} --cluster cluster.toml --data {dir}\n")
         };
         Ok(format!(
-            "{}Created the data directories of a new cluster; its generation is {generation}. Copy them to their \
-             machines, list the nodes' addresses in cluster.toml, and start all nodes:\n{}A node that joins later \
-             also needs --generation {generation}. With the Debian package, see 'synod help machines'.\n",
+            "{}Created the data directories of a new cluster; its generation is {generation}. {next}, list the \
+             nodes' addresses in cluster.toml, and start all nodes:\n{}With the Debian package, see 'synod help \
+             machines'.\n{}",
             caveats(&head),
-            nodes.iter().map(command).collect::<String>()
+            nodes.iter().map(command).collect::<String>(),
+            numbers(revision)
         ))
     };
     conclude(restore())
+}
+
+/// Where the numbers of a new cluster begin, with a warning if few or none of them fit into 32 bits.
+pub(super) fn numbers(revision: u64) -> String {
+    let text = format!("Revisions, fencing tokens and IDs continue after {revision}.\n");
+    if revision < 2_000_000_000 {
+        return text;
+    }
+    format!(
+        "{text}Warning: numbers beyond 32 bits are sent as doubles unless a client accepts i8, which typed clients may \
+         reject. If you know the highest number that was ever issued, pass --highest N.\n"
+    )
 }
 
 /// `ID=DIR`, or a directory that is named after its node.
@@ -283,8 +320,9 @@ Examples:
 Exit codes: 0 success, 1 not a backup or corrupt, 3 cannot fetch the state.";
 
 pub(crate) const RESTORE_EXAMPLES: &str = "\
-Run it once for all nodes, then copy each directory to its node's machine. Each
-run creates a distinct cluster; nodes of different clusters ignore each other.
+Run it once for all nodes, and copy each directory to its node's machine. Or run
+it on each machine, with the same backup and the list of all members.
 
-Example, for a new cluster of three nodes:
-  synod restore monday.backup --data new/1 new/2 new/3";
+Examples, for a new cluster of three nodes:
+  synod restore monday.backup --data new/1 new/2 new/3
+  synod restore monday.backup --data 2=/var/lib/synod --cluster cluster.toml";

@@ -1,17 +1,22 @@
 //! `synod recover`: forced recovery of a stopped node, which abandons state that cannot be recovered. Without `--yes`
 //! it is a dry run.
 
-use std::path::PathBuf;
-use std::process::ExitCode;
+use std::os::unix::fs::MetadataExt as _;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode};
+use std::{env, fs, io};
 
 use log::LevelFilter;
-use synod::store::recover::{Plan, Preview, RecoverError, look};
+use synod::store::recover::{self, NewCluster, Plan, Preview, RecoverError, look};
 
+use super::backup::numbers;
 use crate::data_dir;
 use crate::output::{self, quoted};
+use crate::process::this_program;
 
 /// A stopped node whose persistent state cannot be recovered.
-#[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
 pub(crate) struct RecoverArgs {
     /// The node's data directory.
     #[arg(value_name = "DIR")]
@@ -21,6 +26,15 @@ pub(crate) struct RecoverArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) seal: Option<PathBuf>,
 
+    /// Make this node the only member of a new cluster, with all that it holds. For when a majority is lost for good.
+    #[arg(long)]
+    pub(crate) new_cluster: bool,
+    /// The highest revision, fencing token or ID that was ever issued, as for 'synod restore'.
+    #[arg(long, value_name = "N", requires = "new_cluster")]
+    pub(crate) highest: Option<u64>,
+    /// Set this node's state aside, so that it copies that of its contacts' cluster.
+    #[arg(long, conflicts_with = "new_cluster")]
+    pub(crate) discard: bool,
     /// Force the recovery; without this, only show what would be lost.
     #[arg(long)]
     pub(crate) yes: bool,
@@ -39,7 +53,15 @@ enum Outcome {
 
 pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
     data_dir::keep_private();
-    let said = if args.yes { recover(args) } else { ask(args) };
+    let said = match become_owner(&args.dir) {
+        Some(error) => {
+            Err(RecoverError::Refused(format!("cannot run as the owner of {}: {error}", args.dir.display())))
+        }
+        None if args.new_cluster => new_cluster(args),
+        None if args.discard => discard(args),
+        None if args.yes => recover(args),
+        None => ask(args),
+    };
     let (text, outcome) = match said {
         Ok(said) => said,
         Err(error) => (format!("error: not recovered: {error}\n"), Outcome::Refused),
@@ -50,30 +72,104 @@ pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
     }
 }
 
+/// Root runs the command again as the directory's owner, because the node could not open files that root has created.
+fn become_owner(dir: &Path) -> Option<io::Error> {
+    let owner = fs::metadata(dir).ok().filter(|owner| owner.uid() != 0 && rustix::process::geteuid().is_root())?;
+    let again = |program| Command::new(program).args(env::args_os().skip(1)).uid(owner.uid()).gid(owner.gid()).exec();
+    Some(this_program().map_or_else(|error| error, again))
+}
+
+fn new_cluster(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
+    let (dir, seal) = (args.dir.display(), args.seal.as_deref());
+    let describe = |NewCluster { node, last, instances, losses, revision, .. }: &NewCluster| {
+        format!(
+            "{dir}: node {node} has the log up to entry {} of epoch {}, and {instances} Paxos instances. The best survivor \
+             has the highest epoch, then the highest entry.\nA new cluster from it may lack:\n  - acknowledged writes that \
+             never reached it, so Paxos may choose a second value\n  - the other nodes' accounts and overlay keys\n{}Writes \
+             of unknown outcome may count as done, and all locks are released. {}",
+            last.counter,
+            last.epoch,
+            listed(losses),
+            numbers(*revision)
+        )
+    };
+    if !args.yes {
+        let text = describe(&quietly(|| recover::preview_new_cluster(&args.dir, seal, args.highest))?);
+        return Ok((
+            format!("{text}Nothing was changed. Stop the other nodes, and on this one only, run: {}\n", command(args)),
+            Outcome::Asked,
+        ));
+    }
+    let (new, aside) =
+        recover::new_cluster(&args.dir, seal, args.highest, getrandom::u64().map_err(RecoverError::Random)?)?;
+    let text = format!(
+        "{}Node {} is now the only member of cluster {}; its former state is kept in {}.\nStart it. Then start each other \
+         node with --join and an empty directory, or after 'synod recover DIR --discard --yes', and run 'members add ID \
+         HOST:PORT'.\n",
+        describe(&new),
+        new.node,
+        new.id,
+        aside.display()
+    );
+    Ok((text, Outcome::Done))
+}
+
+fn discard(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
+    let (dir, seal) = (args.dir.display(), args.seal.as_deref());
+    if !args.yes {
+        let id = quietly(|| look(&args.dir, seal))?.id;
+        let text = format!(
+            "{dir}: node {id} would copy the state of its peers. Whatever only this node has would be lost, such as its \
+             accounts.\nNothing was changed. To discard its state: {}\n",
+            command(args)
+        );
+        return Ok((text, Outcome::Asked));
+    }
+    let aside = quietly(|| recover::discard(&args.dir, seal))?;
+    Ok((
+        format!("{dir}: the node will copy the state of its peers; its own is kept in {}\n", aside.display()),
+        Outcome::Done,
+    ))
+}
+
+/// Names the way back for a node that has nothing more to give up.
+fn if_members_are_gone(args: &RecoverArgs) -> String {
+    let command = command(&RecoverArgs { new_cluster: true, ..args.clone() });
+    format!(
+        "If a majority is lost for good, and this is the best survivor, see: {}\n",
+        command.trim_end_matches(" --yes")
+    )
+}
+
 /// The dry run: describes what would be lost.
 fn ask(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
-    let Preview { id, losses } = look_quietly(args)?;
+    let Preview { id, losses } = quietly(|| look(&args.dir, args.seal.as_deref()))?;
     let dir = args.dir.display();
     if losses.is_empty() {
-        return Ok((format!("{dir}: node {id} does not need forced recovery\n"), Outcome::Done));
+        return Ok((
+            format!("{dir}: node {id} has no lost state to give up.\n{}", if_members_are_gone(args)),
+            Outcome::Done,
+        ));
     }
     let text = format!(
         "{dir}: node {id} has lost state. If the other members can supply it, start the node with them and it \
-         recovers automatically.\nOtherwise, forced recovery makes it continue with the state it has. The following \
-         would be permanently lost or incorrect:\n{}Nothing was changed. To force recovery: {}\n",
+         recovers automatically.\nOtherwise, forced recovery waits for all members, and continues with the best of what \
+         they still have, under a new cluster ID. Revisions and fencing tokens may be issued again. Unless another member \
+         has it, this would be lost or incorrect:\n{}{}Nothing was changed. To force recovery: {}\n",
         listed(&losses),
+        if_members_are_gone(args),
         command(args)
     );
     Ok((text, Outcome::Asked))
 }
 
 /// Suppresses the store's warnings about corrupt or recreated files: they concern a temporary copy.
-fn look_quietly(args: &RecoverArgs) -> Result<Preview, RecoverError> {
+fn quietly<T>(examine: impl FnOnce() -> T) -> T {
     let level = log::max_level();
     if level == LevelFilter::Warn {
         log::set_max_level(LevelFilter::Error);
     }
-    let found = look(&args.dir, args.seal.as_deref());
+    let found = examine();
     log::set_max_level(level);
     found
 }
@@ -83,12 +179,17 @@ fn recover(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     let plan = Plan::of(&args.dir, args.seal.as_deref())?;
     let (dir, id, losses) = (args.dir.display(), plan.id(), listed(plan.losses()));
     if losses.is_empty() {
-        return Ok((format!("{dir}: node {id} does not need forced recovery\n"), Outcome::Done));
+        return Ok((
+            format!("{dir}: node {id} has no lost state to give up.\n{}", if_members_are_gone(args)),
+            Outcome::Done,
+        ));
     }
     plan.carry_out()?;
     let text = format!(
-        "{dir}: node {id} will continue with the state it has. Abandoned:\n{losses}The forced recovery is recorded in \
-         its data directory and shown in its status.\n"
+        "{dir}: node {id} will continue with the best state that any member has, once all members are running. Unless \
+         one of them has it, this is abandoned:\n{losses}The forced recovery is recorded in its data directory and shown in \
+         its status.\n{}",
+        if_members_are_gone(args)
     );
     Ok((text, Outcome::Done))
 }
@@ -100,10 +201,28 @@ fn listed(losses: &[String]) -> String {
 /// What to type to do it, with all that was given now.
 fn command(args: &RecoverArgs) -> String {
     // Named in full, so that another one is not forgotten here.
-    let RecoverArgs { dir, seal, yes: _ } = args;
+    let RecoverArgs { dir, seal, new_cluster, highest, discard, yes: _ } = args;
+    let mode = if *new_cluster {
+        " --new-cluster"
+    } else if *discard {
+        " --discard"
+    } else {
+        ""
+    };
+    let highest = highest.map(|number| format!(" --highest {number}")).unwrap_or_default();
     let seal = seal.as_deref().map(|seal| format!(" --seal {}", quoted(seal))).unwrap_or_default();
-    format!("synod recover {}{seal} --yes", quoted(dir))
+    format!("synod recover {}{seal}{mode}{highest} --yes", quoted(dir))
 }
+
+pub(crate) const EXAMPLES: &str = "\
+'synod doctor' prints the commands that a cluster needs.
+
+Examples:
+  synod recover /var/lib/synod --new-cluster   a majority of the machines is gone
+  synod recover /var/lib/synod                 all can run, but too few are intact
+  synod recover /var/lib/synod --discard       this node has the wrong data
+
+Exit codes: 0 done or nothing to do, 1 dry run, 2 refused.";
 
 #[cfg(test)]
 mod tests {
@@ -114,7 +233,7 @@ mod tests {
     #[test]
     fn the_command_that_does_it_has_all_that_was_given() {
         let of = |dir: &str, seal: Option<&str>| {
-            command(&RecoverArgs { dir: PathBuf::from(dir), seal: seal.map(PathBuf::from), yes: false })
+            command(&RecoverArgs { dir: PathBuf::from(dir), seal: seal.map(PathBuf::from), ..RecoverArgs::default() })
         };
         assert_eq!(of("data/8000", None), "synod recover data/8000 --yes");
         assert_eq!(of("my data", Some("it's")), r"synod recover 'my data' --seal 'it'\''s' --yes");

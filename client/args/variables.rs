@@ -28,14 +28,14 @@ const OF_ONE_RUN: [(&str, &[&str]); 11] = [
     // Only the first start of a node founds its cluster, and only one that a shell started ends with it.
     ("serve", &["new", "until-stdin-closes", "parent-on-stdout"]),
     // Consent to lose or replace something.
-    ("recover", &["yes"]),
+    ("recover", &["yes", "new-cluster", "discard", "highest"]),
     ("import", &["replace"]),
     // What one caller may do, and which names are one node's.
     ("credentials", &["replace", "role", "allow"]),
     ("certs", &["replace", "address"]),
     // The files that are given away, and the directories that are made.
     ("report", &["trace", "log"]),
-    ("restore", &["data"]),
+    ("restore", &["data", "member", "cluster", "highest"]),
     ("man", &["dir"]),
     // A backup that may be incomplete.
     ("backup", &["data", "seal", "replicated-only"]),

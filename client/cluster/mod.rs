@@ -53,7 +53,7 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(65);
 const SERVICE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A question that a healthy node answers at once.
-const QUICK_TIMEOUT: Duration = Duration::from_secs(3);
+pub(crate) const QUICK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The file with the callers that nodes know, if they were started so.
 pub(crate) const CREDENTIALS: &str = "credentials.toml";

@@ -129,7 +129,8 @@ impl Directories {
 impl NodeDir {
     fn read(dir: &Path) -> Self {
         let text = |name| fs::read_to_string(dir.join(name)).unwrap_or_default();
-        let mut node = Self::parse(&text("cluster")).unwrap_or_default();
+        let stored = synod::store::cluster_file::read(dir).ok().flatten().unwrap_or_default();
+        let mut node = Self { identity: stored.cluster, generation: stored.generation, has_joined: false };
         if node.identity.initial.is_none() {
             // The file of an earlier release.
             let legacy = text("founders");
@@ -137,15 +138,6 @@ impl NodeDir {
             (node.identity.initial, node.has_joined) = (ids.and_then(Members::new), legacy.trim() == "joined");
         }
         node
-    }
-
-    /// Parses the file that [`synod::store::cluster_file`] describes; `None` if it is corrupt.
-    fn parse(text: &str) -> Option<Self> {
-        let (body, crc) = text.rsplit_once("crc ")?;
-        u32::from_str_radix(crc.trim(), 16).ok().filter(|crc| *crc == crc32fast::hash(body.as_bytes()))?;
-        let field = |name: &str| body.lines().find_map(|line| line.strip_prefix(name));
-        let (identity, generation) = (field("cluster ")?.parse().ok()?, field("generation ")?.parse().ok()?);
-        Some(Self { identity, generation, has_joined: false })
     }
 
     fn initial(&self) -> Vec<Port> {

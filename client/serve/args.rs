@@ -41,8 +41,8 @@ pub(crate) struct ServeArgs {
     #[arg(long, conflicts_with = "join")]
     pub(crate) new: bool,
 
-    /// The generation of a restored cluster, as printed by 'synod restore'; needed to join it, or to rejoin it with an
-    /// empty disk. Rejected if the data directory holds another generation.
+    /// The generation of a restored cluster, as printed by 'synod restore'. Optional: an empty node adopts that of
+    /// its peers. Rejected if the data directory holds another generation.
     #[arg(long, value_name = "N", conflicts_with = "new", value_parser = clap::value_parser!(u64).range(1..=u64::from(u32::MAX)))]
     pub(crate) generation: Option<u64>,
 

@@ -88,6 +88,9 @@ pub struct Answer {
     #[doc(hidden)]
     pub from: Option<NodeId>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub progress: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub ignored: Option<String>,
     /// In a lab: the delay after which the answer takes effect.
     #[serde(skip_serializing_if = "Option::is_none")]

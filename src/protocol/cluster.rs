@@ -41,7 +41,21 @@ pub struct Cluster {
     pub view: Option<View>,
 }
 
+impl ClusterId {
+    /// The ID after a forced recovery that keeps the members.
+    pub(crate) fn successor(self) -> Self {
+        Self { random: xxhash_rust::xxh3::xxh3_64(&self.random.to_le_bytes()), ..self }
+    }
+}
+
 impl Cluster {
+    /// Whether this cluster's ID results from the other's by a few forced recoveries.
+    pub(crate) fn succeeds(&self, other: &Self) -> bool {
+        const MAX_RECOVERIES: usize = 64;
+        let later = std::iter::successors(other.id, |id| Some(id.successor()));
+        self.id != other.id && later.take(MAX_RECOVERIES).any(|id| Some(id) == self.id)
+    }
+
     /// The number of the view; 0 for the initial members.
     #[must_use]
     pub fn view_number(&self) -> u64 {

@@ -182,7 +182,7 @@ pub const MEMBER_COUNT: FaultKind = FaultKind {
     code: 126,
     name: "member count",
     definite: true,
-    meaning: "a cluster must have between 1 and 64 members; the membership was not changed.",
+    meaning: "a cluster must have 1 to 64 members and a live majority; the membership was not changed.",
 };
 /// Another membership change is not finished.
 pub const CHANGING: FaultKind = FaultKind {

@@ -15,7 +15,7 @@
 //!
 //! Only lab nodes do this. A production node stays in one generation permanently and ignores messages from any other. A
 //! cluster restored from a backup therefore gets its own generation (`store::backup`), and nodes of the old cluster
-//! cannot take part in it. A node without persistent state is given its initial generation at startup.
+//! cannot take part in it. A node without persistent state adopts the generation of its peers.
 //!
 //! Like a ballot, a generation is accepted only within a bound ([`MAX_GENERATION_LEAP`]), so that no single message can
 //! exhaust the range.
@@ -37,7 +37,12 @@
 //! others follow at its next message, and a node that was down follows before any of its Paxos messages counts. For the
 //! other instances a reset is at most the loss of some messages.
 
+mod admission;
+mod comparison;
+mod contacts;
+mod forced;
 mod identity;
+mod problems;
 mod recovering;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -46,6 +51,7 @@ use std::sync::Arc;
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 
+pub use self::problems::Problem;
 use super::ask::{Ask, Done};
 use super::cluster::Cluster;
 use super::durable::{Durable, InstanceState};
@@ -53,6 +59,7 @@ use super::log::members::Membership;
 use super::log::state::DurableState;
 use super::paxos::{self, Outcome, Paxos};
 use super::quorum::Members;
+use super::recovery::message::Verdict;
 use super::recovery::state::{Part, Record as RecoveryRecord};
 use super::recovery::{Identity, Recovery};
 use super::registry::{self, Protocols, Registered, Start, Steps};
@@ -114,7 +121,11 @@ pub struct Host {
     without_contacts: BTreeSet<NodeId>,
     /// The last node of another cluster that has sent a message, and its cluster.
     foreign: Option<(NodeId, Cluster)>,
-    running: BTreeMap<NodeId, identity::KnownPeer>,
+    admission: admission::Admission,
+    contact_checks: contacts::ContactChecks,
+    disagreements: comparison::Disagreements,
+    /// Whether this process has changed the cluster's ID in a forced recovery.
+    has_forced: bool,
     /// For how many more ticks the only member listens for former peers before it votes.
     listening_ticks: u64,
     /// The peers that have bootstrapped while this node was empty, each with the tick of its first message since.
@@ -219,7 +230,10 @@ impl Host {
             referred: BTreeMap::new(),
             without_contacts: BTreeSet::new(),
             foreign: None,
-            running: BTreeMap::new(),
+            admission: Default::default(),
+            contact_checks: Default::default(),
+            disagreements: Default::default(),
+            has_forced: false,
             listening_ticks: 0,
             candidate_id: xxhash_rust::xxh3::xxh3_64(&seed.to_le_bytes()),
             bootstrapped: BTreeMap::new(),
@@ -243,6 +257,7 @@ impl Host {
         }
         host.update_recovering();
         host.configure(&mut Out::default());
+        host.update_routes();
         host
     }
 
@@ -258,7 +273,11 @@ impl Host {
     /// strangers: a leader may be a member of which this node has yet to hear; see [`super::log::members`].
     pub fn on_message(&mut self, sender: Sender, message: Message, out: &mut Out) {
         let from = sender.from;
+        if self.on_admission(&sender, &message, out) {
+            return;
+        }
         if let Some(generation) = sender.generation {
+            self.follow_restore(generation, out);
             if from != self.id && !self.meet_cluster(&sender, &message, out) {
                 return;
             }
@@ -269,6 +288,7 @@ impl Host {
             if generation > self.generation {
                 if !self.options.lab && !mutant!(ServiceFollows) {
                     self.later = Some(generation);
+                    self.on_verdict(from, Verdict::of_both(false));
                     return out.ignore(from, "the sender is in a later generation, and this is a production node");
                 }
                 if generation - self.generation > MAX_GENERATION_LEAP {
@@ -403,7 +423,8 @@ impl Host {
 
     /// The transport saw that a peer's process has ended.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
-        self.running.remove(&peer);
+        self.admission.disconnected(peer);
+        self.contact_checks.disconnected(peer);
         self.paxos.disconnected(peer, out);
         self.registered.each_mut().for_each(|protocol| protocol.disconnected(peer, out));
         if let Some(strong) = &mut self.strong {
@@ -505,7 +526,24 @@ impl Host {
         reached
     }
 
+    /// An empty production node adopts the generation of a restored cluster, unless its start options have named one.
+    fn follow_restore(&mut self, generation: u64, out: &mut Out) {
+        if self.generation == 1
+            && (2..=MAX_GENERATION_LEAP).contains(&generation)
+            && !self.options.lab
+            && self.cluster().id.is_none()
+            && Part::ALL.into_iter().all(|part| self.recovery.is_forgotten(part))
+            && !self.has_accepted()
+            && self.strong.as_ref().is_some_and(|strong| strong.log().memory().end().0 == 0)
+        {
+            self.recovery.forget_cluster(out);
+            self.initial_members = self.contacts.clone();
+            self.enter(generation, false, out);
+        }
+    }
+
     fn enter(&mut self, generation: u64, followed: bool, out: &mut Out) {
+        self.disagreements = Default::default();
         self.recovery.enter(generation);
         self.clear_instances(0, false, out);
         let before = self.addresses();
@@ -575,7 +613,9 @@ impl Host {
     /// Follows a sender that has counted more restarts or resets. Returns whether to handle its message.
     fn meet_restarts(&mut self, from: NodeId, theirs: u64, message: &Message, out: &mut Out) -> bool {
         let (theirs, ours) = (RestartCount::from(theirs), self.restart_count());
-        if self.options.lab && theirs.is_ahead_of(ours, MAX_GENERATION_LEAP) {
+        // A production cluster may have begun as a lab. A node without instances loses nothing by following it.
+        let follows = self.options.lab || self.recovery.is_forgotten(Part::Single) && self.paxos.instance_count() == 0;
+        if follows && theirs.is_ahead_of(ours, MAX_GENERATION_LEAP) {
             if theirs.restarts > ours.restarts {
                 self.enter_restart(theirs, true, out);
             } else {
@@ -616,6 +656,7 @@ impl Host {
             out.done(request, Done::Chosen(Outcome::Restarted));
         }
         self.followed_restart = false;
+        self.disagreements.instances.clear();
         self.recovery.begin_anew(count.into());
         out.notify(Event::Reset { instance });
     }
@@ -631,6 +672,7 @@ impl Host {
             self.configure_paxos(out);
         }
         self.followed_restart = followed;
+        self.disagreements.instances.clear();
         self.recovery.begin_anew(restarts);
     }
 

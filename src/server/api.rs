@@ -2,6 +2,7 @@
 //! method, which documents its members.
 
 pub use synod_protocol::eventual::methods::{BoardStatus, ChangeRow, Changes, EntryRow, ListOptions};
+pub use synod_protocol::host::Problem;
 pub use synod_protocol::method::AnswerOptions;
 pub use synod_protocol::overlay::methods::{FingerRow, KeyAnswer, OverlayOptions, OwnRow, PointRow, RingAnswer};
 pub use synod_protocol::paxos::limit::InstanceUsage;

@@ -21,6 +21,7 @@ pub(super) use reader::OwnedReader;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OptionalExtension};
 use synod_protocol::durable::Durable;
+use synod_protocol::paxos::archive::hash_of_value;
 use synod_protocol::paxos::catch_up::Cursor;
 use synod_protocol::types::{Ballot, NodeId};
 
@@ -110,10 +111,11 @@ pub(super) fn read_cursor(row: &[ValueRef<'_>], durable: &mut Durable) -> Option
 
 /// Adds a row of `archive` to the catalog; `None` if it is not valid. It supersedes other state of its instance.
 pub(super) fn read_row(row: &[ValueRef<'_>], catalog: &mut Catalog, durable: &mut Durable) -> Option<()> {
-    let &[number, instance, ballot, ValueRef::Text(_), ValueRef::Text(_)] = row else { return None };
+    let &[number, instance, ballot, ValueRef::Text(value), ValueRef::Text(_)] = row else { return None };
     let (number, instance) = (u64::try_from(as_int(number)?).ok()?, as_text(instance)?);
     as_text(ballot)?.parse::<Ballot>().ok()?;
     catalog.load(number, instance)?;
+    catalog.values = catalog.values.wrapping_add(hash_of_value(instance, value));
     if durable.instances.remove(instance).is_some_and(|state| state.decided.is_some()) {
         durable.decided.retain(|decided| decided.as_str() != instance);
     }

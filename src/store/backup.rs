@@ -32,8 +32,10 @@ use synod_protocol::service::Services;
 use synod_protocol::service::reply::Position;
 
 pub use self::offline::from_directory;
+pub(crate) use self::offline::replay;
 pub use self::reader::{look, read, read_contents};
-pub use self::restoring::{node_of, restore, restore_nodes};
+pub(crate) use self::restoring::first_snapshot;
+pub use self::restoring::{RestoreOptions, Restored, node_of, restore, restore_nodes, restore_with};
 pub use self::writer::Writer;
 use super::StoreError;
 use super::verify::VerifyError;

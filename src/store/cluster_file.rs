@@ -32,7 +32,10 @@ pub(super) const FILE: &str = "cluster";
 pub const VERSION: u32 = 1;
 
 /// Reads the file, which may be missing; `None` if it is corrupt.
-pub(super) fn read(dir: &Path) -> Result<Option<Stored>, StoreError> {
+///
+/// # Errors
+/// The file cannot be read.
+pub fn read(dir: &Path) -> Result<Option<Stored>, StoreError> {
     let file = dir.join(FILE);
     match fs::read(&file) {
         Ok(bytes) => Ok(str::from_utf8(&bytes).ok().and_then(decode)),

@@ -195,6 +195,16 @@ impl Inspection {
             // What the disk does not return now may still be whole.
             return Err(rusqlite::Error::ToSqlConversionFailure(error.into()));
         }
+        let recovery = &mut durable.recovery;
+        // At the first start after a restore, a seal on another disk is still that of the former cluster. Directories that are
+        // restored separately get the same generation each time, but they vote only after all members have responded.
+        let is_restored = recovery.life.start == 0 && recovery.is_founded && own.0 > 1 && snapshot.is_some();
+        let is_own = |line: &SealRecord| {
+            line.origin.is_some_and(|(generation, _)| generation == own.0) && recovery.forgotten.is_empty()
+        };
+        let line = line.filter(|line| !is_restored || is_own(line));
+        let sealed = line.and_then(|line| line.origin).map_or(0, |(_, incarnation)| incarnation);
+        recovery.life.incarnation = recovery.life.incarnation.max(sealed);
         let log_batches = log_scan::highest_intact_batch(connection)?.max(epochs.map_or(0, |epochs| epochs.batch));
         let expected = Expected::new(row, &found, log_batches, line);
         let tables = scans.into_iter().map(|(table, scan)| {

@@ -1,6 +1,8 @@
 //! Forced recovery of a stopped node's data directory: at an administrator's request, gives up the data that cannot be
 //! recovered.
 
+mod new_cluster;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -9,6 +11,7 @@ use synod_protocol::recovery::forced::ForcedRecovery;
 use synod_protocol::types::NodeId;
 use tempfile::TempDir;
 
+pub use self::new_cluster::{NewCluster, discard, new_cluster, preview_new_cluster};
 use super::files::{io_error, lock};
 use super::migration::IfCorrupt;
 use super::sqlite::Sqlite;
@@ -31,6 +34,9 @@ pub enum RecoverError {
     /// The system has no random numbers.
     #[error("cannot get a random number: {0}")]
     Random(getrandom::Error),
+    /// The directory or an option does not allow it.
+    #[error("{0}")]
+    Refused(String),
 }
 
 /// What a recovery would give up.
@@ -65,21 +71,31 @@ pub(super) fn copy_of(
     // A directory without a lock file was never in use.
     let _lock = if dir.join("lock").exists() { Some(lock(dir, Duration::ZERO)?) } else { None };
     let copy = tempfile::tempdir().map_err(io_error(&std::env::temp_dir()))?;
-    let same = |name: &str| (dir.join(name), copy.path().join(name));
-    let mut files = ["node.db", "node.db-wal", "node.db.new", "seal", super::cluster_file::FILE].map(same).to_vec();
-    for (_, state) in snapshot_files::files(dir).map_err(io_error(dir))? {
-        files.extend(state.file_name().map(|name| (state.clone(), copy.path().join(name))));
-    }
-    if seal_dir.is_some() {
-        let seals = copy.path().join(SEALS);
-        fs::create_dir(&seals).map_err(io_error(&seals))?;
-        files.push((seal::path(dir, id, seal_dir), seal::path(copy.path(), id, Some(&seals))));
-    }
-    for (from, to) in files.iter().filter(|(from, _)| from.exists()) {
-        fs::copy(from, to).map_err(io_error(from))?;
-    }
+    copy_state(dir, id, seal_dir, copy.path())?;
     let seals = seal_dir.map(|_| copy.path().join(SEALS));
     Ok((copy, seals))
+}
+
+/// The files in a directory that hold persistent state, the seal last.
+fn state_files(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let mut files = ["node.db.new", "node.db", "node.db-wal", super::cluster_file::FILE, "founders"]
+        .map(|name| dir.join(name))
+        .to_vec();
+    files.extend(snapshot_files::files(dir).map_err(io_error(dir))?.into_iter().map(|(_, file)| file));
+    Ok(files.into_iter().chain([dir.join("seal")]).filter(|file| file.exists()).collect())
+}
+
+/// Returns the copies.
+fn copy_state(dir: &Path, id: NodeId, seal_dir: Option<&Path>, copy: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let mut files: Vec<_> =
+        state_files(dir)?.into_iter().map(|file| (copy.join(file.file_name().unwrap_or_default()), file)).collect();
+    if seal_dir.is_some() {
+        let seals = copy.join(SEALS);
+        fs::create_dir(&seals).map_err(io_error(&seals))?;
+        files.push((seal::path(copy, id, Some(&seals)), seal::path(dir, id, seal_dir)));
+    }
+    let present = files.into_iter().filter(|(_, from)| from.exists());
+    present.map(|(to, from)| fs::copy(&from, &to).map(|_| to).map_err(io_error(&from))).collect()
 }
 
 fn owner(dir: &Path, seal_dir: Option<&Path>) -> Result<NodeId, RecoverError> {

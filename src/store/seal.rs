@@ -11,6 +11,10 @@
 //!   unless an unsynced batch has followed.
 //! - If the seal counts fewer, it is out of date and proves nothing.
 //!
+//! The seal also has the node's incarnation, so that a node whose directory was rolled back never takes one twice, and its
+//! generation, by which a restored directory distinguishes the seal of the former cluster from its own. The formats 1, 2 and 3 have
+//! 3, 8 and 10 numbers.
+//!
 //! Unsynced batches have a separate count: a machine crash may lose them, so their absence must not be reported as
 //! corruption.
 //!
@@ -26,6 +30,7 @@
 //!   this node's progress; so can a seal kept in another directory. The same holds for a stale database that counts more
 //!   batches than a rolled-back seal.
 
+use std::fmt::Write as _;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::FileExt;
@@ -47,6 +52,8 @@ pub(super) struct SealRecord {
     pub(super) single: u64,
     /// `None` in a seal of an older format.
     pub(super) state: Option<SealState>,
+    /// The generation and the incarnation; `None` before format 3.
+    pub(super) origin: Option<(u64, u64)>,
 }
 
 /// The state after these batches.
@@ -63,25 +70,30 @@ pub(super) struct SealState {
 impl SealRecord {
     /// Formats a line of constant length, so that it can be overwritten in place.
     fn shown(&self, id: NodeId) -> String {
-        let Self { log, single, state } = *self;
+        let Self { log, single, state, origin } = *self;
         let Some(SealState { noted, end: (length, hash), digest }) = state else {
             let crc = schema::checksum("seal", &[text(&log.to_string()), text(&single.to_string())]);
             return format!("{log:020} {single:020} {crc:010}\n");
         };
         let id = id.number();
-        let fields = [int(i64::from(id)), bits(log), bits(single), bits(noted), bits(length), bits(hash), bits(digest)];
-        let crc = schema::checksum("seal", &fields);
-        format!("{id:010} {log:020} {single:020} {noted:020} {length:020} {hash:020} {digest:020} {crc:010}\n")
+        let mut numbers = vec![log, single, noted, length, hash, digest];
+        numbers.extend(origin.into_iter().flat_map(<[u64; 2]>::from));
+        let fields: Vec<_> = [int(i64::from(id))].into_iter().chain(numbers.iter().copied().map(bits)).collect();
+        let mut line = format!("{id:010}");
+        numbers.iter().for_each(|number| _ = write!(line, " {number:020}"));
+        _ = writeln!(line, " {:010}", schema::checksum("seal", &fields));
+        line
     }
 
     /// Parses a line into the node's id, which older formats lack, and the content.
     fn parse(text: &str) -> Option<(Option<NodeId>, Self)> {
         let numbers: Vec<u64> = text.split_whitespace().map(|word| word.parse().ok()).collect::<Option<_>>()?;
         let (id, line) = match numbers[..] {
-            [log, single, _] => (None, Self { log, single, state: None }),
-            [id, log, single, noted, length, hash, digest, _] => {
+            [log, single, _] => (None, Self { log, single, state: None, origin: None }),
+            [id, log, single, noted, length, hash, digest, ref origin @ .., _] => {
+                let origin = <[u64; 2]>::try_from(origin).ok().map(Into::into);
                 let state = SealState { noted, end: (length, hash), digest };
-                (Some(NodeId::new(u32::try_from(id).ok()?)?), Self { log, single, state: Some(state) })
+                (Some(NodeId::new(u32::try_from(id).ok()?)?), Self { log, single, state: Some(state), origin })
             }
             _ => return None,
         };

@@ -90,6 +90,8 @@ pub struct Sqlite {
     seal: Seal,
     /// The content of the seal.
     sealed: Option<SealRecord>,
+    /// The node's incarnation.
+    incarnation: u64,
     /// The number of synced batches with records of the log.
     log: u64,
     /// The numbers of other batches, and the digests.
@@ -173,6 +175,7 @@ impl Sqlite {
             backlog: None,
             seal,
             sealed,
+            incarnation: 0,
             log: 0,
             counts: Counts::default(),
             end: (0, 0),
@@ -239,6 +242,13 @@ impl Sqlite {
             Ok((written, forgotten.map_or(Ok(false), forget)?))
         })?;
         (self.log, self.counts, self.end) = (log, counts, end);
+        for record in records {
+            match record {
+                Record::Recovery(recovery::Record::Start { life }) => self.incarnation = life.incarnation,
+                Record::Recovery(recovery::Record::Renew { incarnation }) => self.incarnation = *incarnation,
+                _ => {}
+            }
+        }
         self.archive.apply(counts.generation, archived);
         self.forgotten = forgotten.filter(|_| is_more);
         Ok(())
@@ -366,7 +376,12 @@ impl Sqlite {
     /// The content for the seal.
     fn seal_record(&self) -> SealRecord {
         let state = SealState { noted: self.counts.noted, end: self.end, digest: self.counts.digests.combined() };
-        SealRecord { log: self.log, single: self.counts.single, state: Some(state) }
+        SealRecord {
+            log: self.log,
+            single: self.counts.single,
+            state: Some(state),
+            origin: Some((self.counts.generation, self.incarnation)),
+        }
     }
 
     fn write_seal(&mut self) -> Result<(), StoreError> {
@@ -394,6 +409,7 @@ impl Sqlite {
         }
         inspection.add(std::mem::take(&mut self.notes));
         (self.log, self.counts) = (inspection.batches, inspection.counts);
+        self.incarnation = inspection.durable.recovery.life.incarnation;
         let at = crate::local_time();
         if !inspection.is_whole() {
             for Finding { table, what, .. } in &inspection.notes {

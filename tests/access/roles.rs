@@ -78,7 +78,8 @@ pub(crate) fn arguments(method: &str, to: u16) -> Vec<Value> {
         "session.open" => vec![number(60_000)],
         "session.renew_all" => vec![Value::Array(vec![number(1)])],
         "session.renew" | "session.close" => vec![number(1)],
-        "cluster.add" => vec![to, "127.0.0.1:7".into()],
+        "cluster.add" | "cluster.update" => vec![to, "127.0.0.1:7".into()],
+        "tpc.resolve" => vec!["7.8000".into(), false.into()],
         "cluster.promote" | "cluster.remove" | "cluster.transfer" => vec![number(7)],
         "synod.outcome" => vec!["x/1".into()],
         "tpc.open" => vec!["x".into(), number(5)],
@@ -155,6 +156,9 @@ fn said_by(method: &str, node: &Value) -> Value {
         "register.stored" => {
             let timestamp = format!("1.{}", shown_int(node));
             vec![("stored", record(&[("call", number(0)), ("timestamp", timestamp.as_str().into())]))]
+        }
+        "recovery.probe" | "recovery.present" | "recovery.refused" => {
+            vec![("life", "0.0.0.0".into()), ("flag", false.into())]
         }
         "recovery.remember" | "recovery.progress" => vec![("life", "0.0.0.0".into()), ("batches", number(0))],
         "recovery.inquire" | "recovery.told" => vec![("part", "single".into()), ("incarnation", number(0))],

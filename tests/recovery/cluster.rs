@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -37,13 +37,22 @@ pub(super) struct Cluster {
     pub(super) proxies: BTreeMap<u32, String>,
     /// The command that runs each node from its next start, such as `strace`.
     pub(super) wrapper: Vec<String>,
+    /// The node IDs of the machines whose ID is not their number.
+    pub(super) ids: BTreeMap<u32, u32>,
 }
 
 impl Cluster {
     /// Ports and directories for this many nodes; none is started.
     pub(super) fn new(count: u16) -> Self {
         let (ports, dir) = (Ports::take(count), TempDir::new().unwrap());
-        Self { processes: BTreeMap::new(), ports, dir, proxies: BTreeMap::new(), wrapper: Vec::new() }
+        Self {
+            processes: BTreeMap::new(),
+            ports,
+            dir,
+            proxies: BTreeMap::new(),
+            wrapper: Vec::new(),
+            ids: BTreeMap::new(),
+        }
     }
 
     /// The same with these initial members running.
@@ -57,26 +66,63 @@ impl Cluster {
     /// Starts nodes with these contacts and flags, and waits until they respond.
     #[track_caller]
     pub(super) fn start(&mut self, nodes: &[u32], contacts: &[u32], flags: &[&str]) {
+        nodes.iter().for_each(|&node| self.spawn(node, contacts, flags));
         for &node in nodes {
-            let mut words = self.wrapper.iter().map(String::as_str).chain([SYNOD]);
-            let mut command = Command::new(words.next().unwrap());
-            command.args(words).args(["serve", "--until-stdin-closes", "--id", &node.to_string()]).args(flags);
-            command.args(["--listen", &self.address(node), "--data"]).arg(self.data(node));
-            for &contact in contacts {
-                let address = self.proxies.get(&contact).cloned().unwrap_or_else(|| self.address(contact));
-                command.arg(format!("--member={contact}={address}"));
-            }
-            let log = File::options().create(true).append(true).open(self.log_file(node)).unwrap();
-            command.env_remove("RUST_LOG").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
-            assert!(self.processes.insert(node, Process(command.spawn().unwrap())).is_none(), "{node} is running");
+            assert!(self.has_started(node), "node {node} with contacts {contacts:?} and {flags:?}");
         }
-        for &node in nodes {
-            until_so("a node to start", || {
-                let ended = self.processes.get_mut(&node).unwrap().0.try_wait().unwrap();
-                assert_eq!(ended, None, "node {node} with contacts {contacts:?} and {flags:?}");
-                self.call::<Version>(node, "synod.version", &()).is_ok()
-            });
+    }
+
+    pub(super) fn spawn(&mut self, node: u32, contacts: &[u32], flags: &[&str]) {
+        let mut words = self.wrapper.iter().map(String::as_str).chain([SYNOD]);
+        let mut command = Command::new(words.next().unwrap());
+        command
+            .args(words)
+            .args(["serve", "--until-stdin-closes", "--id", &self.id_of(node).to_string()])
+            .args(flags)
+            .current_dir(self.root());
+        command.args(["--listen", &self.address(node), "--data"]).arg(self.data(node));
+        for &contact in contacts {
+            let address = self.proxies.get(&contact).cloned().unwrap_or_else(|| self.address(contact));
+            command.arg(format!("--member={}={address}", self.id_of(contact)));
         }
+        let log = File::options().create(true).append(true).open(self.log_file(node)).unwrap();
+        command.env_remove("RUST_LOG").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
+        assert!(self.processes.insert(node, Process(command.spawn().unwrap())).is_none(), "{node} is running");
+    }
+
+    /// Waits until a node responds or has exited.
+    pub(super) fn has_started(&mut self, node: u32) -> bool {
+        until_so("a node to start", || {
+            !self.is_running(node) || self.call::<Version>(node, "synod.version", &()).is_ok()
+        });
+        self.is_running(node)
+    }
+
+    pub(super) fn is_running(&mut self, node: u32) -> bool {
+        self.processes.get_mut(&node).is_some_and(|process| process.0.try_wait().unwrap().is_none())
+    }
+
+    /// Waits until a node exits by itself.
+    pub(super) fn exit_code(&mut self, node: u32) -> Option<i32> {
+        until_so("a node to exit", || !self.is_running(node));
+        self.processes.remove(&node).unwrap().ended().code()
+    }
+
+    /// Kills a node if it is running.
+    pub(super) fn stop(&mut self, node: u32) {
+        self.processes.remove(&node);
+    }
+
+    pub(super) fn id_of(&self, machine: u32) -> u32 {
+        self.ids.get(&machine).copied().unwrap_or(machine)
+    }
+
+    pub(super) fn root(&self) -> &Path {
+        self.dir.path()
+    }
+
+    pub(super) fn port(&self, node: u32) -> u16 {
+        self.ports.at(node as usize - 1)
     }
 
     /// SIGKILL.
@@ -121,7 +167,7 @@ impl Cluster {
     }
 
     pub(super) fn address(&self, node: u32) -> String {
-        address_of(self.ports.at(node as usize - 1))
+        address_of(self.port(node))
     }
 
     pub(super) fn data(&self, node: u32) -> PathBuf {
@@ -153,7 +199,15 @@ impl Cluster {
     #[track_caller]
     pub(super) fn retry<T: DeserializeOwned>(&self, node: u32, method: &str, params: &impl Serialize) -> T {
         let client = self.client(node);
-        until(&format!("{method} on node {node}"), || client.call(method, params).ok())
+        let mut last = String::new();
+        until(&format!("{method} on node {node}"), || {
+            let note = |error: CallError| {
+                if std::mem::replace(&mut last, error.to_string()) != last {
+                    println!("{method} on node {node}: {error}");
+                }
+            };
+            client.call(method, params).map_err(note).ok()
+        })
     }
 
     #[track_caller]
@@ -197,7 +251,7 @@ impl Cluster {
     /// Adds a running node. Returns the result, which is null if only an earlier attempt's indefinite fault was seen.
     #[track_caller]
     pub(super) fn add(&self, at: u32, node: u32) -> Json {
-        self.change(at, "cluster.add", &(node, self.address(node)), MEMBER.code)
+        self.change(at, "cluster.add", &(self.id_of(node), self.address(node)), MEMBER.code)
     }
 
     #[track_caller]

@@ -80,7 +80,7 @@ impl Load {
     }
 }
 
-fn perform(client: &Client, op: &Op) -> Result<Answer, CallError> {
+pub(super) fn perform(client: &Client, op: &Op) -> Result<Answer, CallError> {
     let options = json!({ "deadline_ms": 500 });
     let found = |value: Option<Value>, version| {
         value.map_or(Answer::Absent, |value| Answer::Found { value: shown(&value), version })

@@ -23,6 +23,8 @@ use self::input::{Call, Input};
 use crate::sync::Race;
 use crate::{explore, finds};
 
+type Problem = ();
+
 mod input {
     use shuttle::sync::mpsc::Sender;
 
@@ -70,6 +72,10 @@ mod driver {
     }
 
     impl Driver {
+        pub(crate) const fn outcome(&self) -> Result<(), super::NodeError> {
+            Ok(())
+        }
+
         pub(crate) fn begin(&mut self) {}
 
         /// So late that no tick takes a call that was forgotten.

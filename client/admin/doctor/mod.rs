@@ -1,6 +1,7 @@
 //! `synod doctor`: diagnoses a running cluster and suggests fixes.
 
 pub(crate) mod probe;
+mod repair;
 pub(crate) mod rules;
 #[cfg(test)]
 mod tests;
@@ -10,12 +11,15 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use probe::Observation;
+use repair::{Repair, Step};
 use rules::{Finding, Severity};
 use serde_json::json;
+use synod::protocol::text::shell_word;
 
+use crate::cluster::{Cluster, ClusterError};
 use crate::connection::{ConnectArgs, Connection};
 use crate::console::{Console, one_line};
-use crate::output::Output;
+use crate::output::{Output, quoted};
 use crate::repl::lab::Lab;
 use crate::status::Status;
 
@@ -32,14 +36,32 @@ pub(crate) struct DoctorArgs {
 }
 
 pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
-    let cluster = Connection::open(&args.connection);
-    let mut lab = match Lab::open(cluster, Console::new(args.output), Arc::new(AtomicBool::new(false)), false) {
+    let mut console = Console::new(args.output);
+    let (mut given, mut connected) = (Vec::new(), None);
+    let cluster = Connection::find_or_local(&args.connection).and_then(|connection| {
+        given = connection.addresses()?.unwrap_or_default().to_vec();
+        let (calling, _) = connected.insert((connection.calling()?, options_of(&connection)));
+        let processes = if given.len() > 1 { probe::survey(&given, calling) } else { Vec::new() };
+        Cluster::connect(
+            probe::reference(&processes).map_or(&given, |best| std::slice::from_ref(&best.address)),
+            calling,
+        )
+    });
+    if let Err(ClusterError::NoNode(_)) = cluster {
+        let now = given.iter().map(|address| Step::service("start", None, address)).collect();
+        advise(&mut console, &Repair { now, ..Repair::default() });
+    }
+    let mut lab = match Lab::open(cluster, console, Arc::new(AtomicBool::new(false)), false) {
         Ok(lab) => lab,
         Err(status) => return status.into(),
     };
-    let observation = probe::probe(&lab);
+    let mut observation = probe::probe(&lab);
+    let repair = connected.map_or_else(Repair::default, |(calling, options)| {
+        probe::widen(&mut observation, &given, &calling);
+        repair::plan(&observation, &options)
+    });
     let findings = rules::findings(&observation);
-    tell(&mut lab.console, &observation, &findings);
+    tell(&mut lab.console, &observation, &findings, &repair);
     let worst = findings.first().map(|finding| finding.severity);
     let (word, code) = match worst {
         None => ("healthy", 0),
@@ -55,10 +77,38 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
     }
 }
 
-fn tell(console: &mut Console, observation: &Observation, findings: &[Finding]) {
+/// The options that make another command connect in the same way.
+fn options_of(connection: &Connection) -> String {
+    let user = connection.user.as_ref().map(|user| format!(" --user {}", shell_word(&user.value)));
+    let files = [("tls-ca", &connection.tls_ca), ("client-cert", &connection.client_cert)];
+    let files = files.map(|(name, file)| file.as_ref().map(|file| format!(" --{name} {}", quoted(&file.value))));
+    user.into_iter().chain(files.into_iter().flatten()).collect()
+}
+
+fn advise(console: &mut Console, Repair { now, otherwise }: &Repair) {
+    let sections = [
+        ("repair", "Run this, and then 'synod doctor' again:", now),
+        ("last_resort", "Only if that state persists, as when a machine is lost for good:", otherwise),
+    ];
+    for (member, title, steps) in sections {
+        console.put(member, json!(steps));
+        if !steps.is_empty() {
+            console.tell(title);
+        }
+        for Step { node, address, command, loses_data } in steps {
+            let node = node.map(|node| format!("node {node} at ")).unwrap_or_default();
+            let place = address.as_ref().map(|address| format!("  # on {node}{address}")).unwrap_or_default();
+            let warning = if *loses_data { "; may lose acknowledged writes" } else { "" };
+            console.tell(format!("  {}", one_line(&format!("{command}{place}{warning}"))));
+        }
+    }
+}
+
+fn tell(console: &mut Console, observation: &Observation, findings: &[Finding], repair: &Repair) {
     for finding in findings {
         console.say_bad(one_line(&finding.to_string()));
     }
+    advise(console, repair);
     let answer: Vec<String> =
         observation.nodes.iter().filter(|node| node.report.is_ok()).map(|node| node.id.to_string()).collect();
     let summary = format!("{} of {} members reachable: {}", answer.len(), observation.nodes.len(), answer.join(", "));
@@ -73,6 +123,8 @@ fn tell(console: &mut Console, observation: &Observation, findings: &[Finding]) 
 
 pub(crate) const EXAMPLES: &str = "\
 Each line is a finding: severity, problem and suggested fix. Errors come first.
+The commands that repair them follow. 'systemctl' stands for however you stop and
+start a node. Give the addresses of all nodes, so that their clusters are compared.
 
 Exit codes: 0 healthy, 1 warnings, 2 errors (or invalid arguments), 3 no node reachable.
 

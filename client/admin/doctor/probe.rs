@@ -7,12 +7,12 @@ use std::thread;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use log::debug;
-use synod::api::{Status as NodeStatus, Version};
+use synod::api::{Problem, Status as NodeStatus, Version};
 use synod::protocol::types::Instance;
-use synod::rpc::client::CallError;
+use synod::rpc::client::{CallError, Calling, Client};
 
-use crate::cluster::Member;
 use crate::cluster::diagnosis::is_closed;
+use crate::cluster::{Member, QUICK_TIMEOUT};
 use crate::port::Port;
 use crate::repl::lab::Lab;
 
@@ -24,6 +24,82 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(crate) struct Observation {
     /// The members according to the log, in the order of their ids.
     pub(crate) nodes: Vec<Node>,
+    /// The ID of the cluster that is examined, if it has one.
+    pub(crate) cluster_id: Option<String>,
+    /// The nodes of any cluster that respond at the members' addresses or at the given ones.
+    pub(crate) processes: Vec<Process>,
+    /// The given addresses that are no member's, and do not respond.
+    pub(crate) silent: Vec<String>,
+}
+
+/// A running node.
+#[derive(Clone, Debug)]
+pub(crate) struct Process {
+    pub(crate) address: String,
+    pub(crate) status: NodeStatus,
+}
+
+impl Observation {
+    /// An intact node without an ID has bootstrapped another cluster, unless its release has no IDs.
+    fn is_foreign(&self, Process { status, .. }: &Process) -> bool {
+        let has_bootstrapped = status.memory.whole
+            && !status.initial_members.is_empty()
+            && status.log.as_ref().is_some_and(|log| log.leader.is_none());
+        let is_restored = status.log.as_ref().is_some_and(|log| log.snapshot > 0) && status.data_dir.is_some();
+        self.cluster_id.is_some()
+            && status.cluster_id != self.cluster_id
+            && (status.cluster_id.is_some() || has_bootstrapped || is_restored)
+    }
+
+    pub(super) fn foreign(&self) -> impl Iterator<Item = &Process> {
+        self.processes.iter().filter(|process| self.is_foreign(process))
+    }
+
+    /// The processes of this cluster, and those that have none yet.
+    pub(super) fn own(&self) -> impl Iterator<Item = &Process> {
+        self.processes.iter().filter(|process| !self.is_foreign(process))
+    }
+
+    pub(super) fn is_member(&self, process: &Process) -> bool {
+        self.nodes.iter().any(|node| Some(node.id) == Port::new(process.status.node.number()))
+    }
+
+    /// Those of them that are neither members nor learners.
+    pub(super) fn outsiders(&self) -> impl Iterator<Item = &Process> {
+        self.own()
+            .filter(|process| !self.is_member(process) && process.status.log.as_ref().is_some_and(|log| !log.learner))
+    }
+
+    /// Whether a node of another cluster is meant to be in this one. The user may also have given an unrelated address.
+    pub(super) fn is_entangled_with(&self, process: &Process) -> bool {
+        let is_listed = |address: &str| self.nodes.iter().any(|node| node.address == address);
+        is_listed(&process.address)
+            || process.status.members.iter().any(|member| is_listed(&member.address))
+            || process.status.problems.iter().any(|problem| problem.name == Problem::RIVAL_CLUSTER)
+    }
+}
+
+/// Asks these addresses at once, whichever cluster they belong to.
+pub(super) fn survey(addresses: &[String], calling: &Calling) -> Vec<Process> {
+    let calling = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
+    let ask = |address: &String| {
+        let status = Client::calling(address, &calling).call("status", &(Instance::default(),)).ok()?;
+        Some(Process { address: address.clone(), status })
+    };
+    thread::scope(|scope| {
+        let calls: Vec<_> = addresses
+            .iter()
+            .filter_map(|address| thread::Builder::new().spawn_scoped(scope, || ask(address)).ok())
+            .collect();
+        calls.into_iter().filter_map(|call| call.join().ok()?).collect()
+    })
+}
+
+/// The node whose cluster is examined: one that works on several nodes, or else the one with the highest revision.
+pub(super) fn reference(processes: &[Process]) -> Option<&Process> {
+    processes.iter().rev().max_by_key(|process| {
+        process.status.log.as_ref().map(|log| (log.leader.is_some() && !log.hears.is_empty(), log.applied, log.member))
+    })
 }
 
 /// A member.
@@ -83,9 +159,34 @@ pub(crate) fn probe(lab: &Lab) -> Observation {
         let is_foreign = report.as_ref().is_err_and(CallError::is_other_cluster);
         let why = |error| lab.cluster.why(member, &error).split(": ").next().unwrap_or_default().to_owned();
         let report = report.map(|report| NodeReport { before, ..report }).map_err(why);
+        let report = report.and_then(|report| match report.status.node {
+            node if Port::new(node.number()) == Some(id) => Ok(report),
+            node => Err(format!("node {node} runs at {}", member.address)),
+        });
         Some(Node { id, address: member.address.clone(), report, is_closed, is_foreign })
     };
-    Observation { nodes: before.into_iter().zip(now).filter_map(node).collect() }
+    let nodes: Vec<Node> = before.into_iter().zip(now).filter_map(node).collect();
+    let process = |node: &Node| {
+        Some(Process { address: node.address.clone(), status: node.report.as_ref().ok()?.status.clone() })
+    };
+    let processes: Vec<Process> = nodes.iter().filter_map(process).collect();
+    let cluster_id = processes.iter().find_map(|process| process.status.cluster_id.clone());
+    Observation { nodes, cluster_id, processes, silent: Vec::new() }
+}
+
+/// Adds the nodes at the given addresses, and those of other clusters at the members' addresses.
+pub(super) fn widen(observation: &mut Observation, given: &[String], calling: &Calling) {
+    let is_other = |address: &&String| observation.nodes.iter().all(|node| node.address != **address);
+    let foreign = observation.nodes.iter().filter(|node| node.is_foreign).map(|node| &node.address);
+    observation.silent = given.iter().filter(is_other).chain(foreign).cloned().collect();
+    for process in survey(&observation.silent, calling) {
+        observation.silent.retain(|address| *address != process.address);
+        // One node may have several addresses.
+        let identity = |status: &NodeStatus| (status.node, status.address.clone(), status.cluster_id.clone());
+        if observation.processes.iter().all(|known| identity(&known.status) != identity(&process.status)) {
+            observation.processes.push(process);
+        }
+    }
 }
 
 fn metrics(member: &Member) -> Metrics {

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
-use synod::api::StrongStatus;
+use synod::api::{Problem, StrongStatus};
 use synod::node::FreeSpace;
 use synod::protocol::recovery::state::Part;
 
-use super::probe::{Clock, Metrics, Node, NodeReport, Observation};
+use super::probe::{Clock, Metrics, Node, NodeReport, Observation, Process};
 use crate::tls::expiry;
 
 /// How bad a finding is, the worst first.
@@ -79,7 +79,24 @@ const SLOW_PART: f64 = 0.01;
 const REFUSED_A_SECOND: f64 = 0.1;
 
 /// All that can be wrong.
-pub(crate) const RULES: [Rule; 23] = [
+pub(crate) const RULES: [Rule; 29] = [
+    Rule {
+        name: "none_reachable",
+        severity: Severity::Error,
+        meaning: "no member responds at its address",
+        check: |observation| {
+            let is_down = observation.nodes.iter().all(|node| node.report.is_err() && !node.is_closed);
+            Vec::from_iter(is_down.then(|| "no member is reachable".to_owned()))
+        },
+        advice: "start the members, or list their new addresses in every node's start options",
+    },
+    Rule {
+        name: "diverged",
+        severity: Severity::Error,
+        meaning: "nodes have found that their logs or chosen values differ",
+        check: |observation| problems(observation, &[Problem::LOG_DIVERGED, Problem::INSTANCES_DIVERGED]),
+        advice: "start all members, and discard the state of those in the minority",
+    },
     Rule {
         name: "no_leader",
         severity: Severity::Error,
@@ -110,7 +127,7 @@ pub(crate) const RULES: [Rule; 23] = [
     Rule {
         name: "other_cluster",
         severity: Severity::Error,
-        meaning: "the nodes at the members' addresses have different cluster IDs",
+        meaning: "the members, their contacts or the given addresses have different cluster IDs",
         check: other_cluster,
         advice: "stop the node that is in the wrong cluster, and restart it without --new, with its own data directory \
                  or an empty one, and with --member pointing to another member",
@@ -149,6 +166,43 @@ pub(crate) const RULES: [Rule; 23] = [
         check: unreachable,
         advice: "start it, or repair the network; if it is permanently lost, replace it \
                  (see 'synod help reconfiguration')",
+    },
+    Rule {
+        name: "wrong_address",
+        severity: Severity::Warning,
+        meaning: "a node is not at the address that the cluster has for it",
+        check: |observation| problems(observation, &[Problem::STALE_ADDRESS, Problem::NOT_ADMITTED]),
+        advice: "see 'synod help reconfiguration'",
+    },
+    Rule {
+        name: "not_a_member",
+        severity: Severity::Warning,
+        meaning: "a node at a given address is neither a member nor a learner",
+        check: |observation| {
+            observation
+                .outsiders()
+                .map(|it| format!("node {} at {} is not a member", it.status.node, it.address))
+                .collect()
+        },
+        advice: "add it, or stop it",
+    },
+    Rule {
+        name: "no_response",
+        severity: Severity::Warning,
+        meaning: "a given address is no member's, and does not respond",
+        check: |observation| observation.silent.iter().map(|address| format!("{address} does not respond")).collect(),
+        advice: "start its node, or remove it from the clients' addresses",
+    },
+    Rule {
+        name: "modes_differ",
+        severity: Severity::Warning,
+        meaning: "a member of a production cluster runs as a lab node",
+        check: |observation| {
+            lab_nodes(observation)
+                .map(|it| format!("node {} is a lab node among production nodes", it.status.node))
+                .collect()
+        },
+        advice: "restart it without --lab",
     },
     Rule {
         name: "closed",
@@ -312,7 +366,28 @@ fn closed(observation: &Observation) -> Vec<String> {
 
 fn other_cluster(observation: &Observation) -> Vec<String> {
     let foreign = observation.nodes.iter().filter(|node| node.is_foreign);
-    foreign.filter_map(|node| Some(format!("member {} at {}", node.id, node.report.as_ref().err()?))).collect()
+    let members =
+        foreign.clone().filter_map(|node| Some(format!("member {} at {}", node.id, node.report.as_ref().err()?)));
+    let others = observation.foreign().filter(|process| foreign.clone().all(|node| node.address != process.address));
+    let others = others.map(|Process { address, status }| {
+        let [theirs, ours] =
+            [&status.cluster_id, &observation.cluster_id].map(|id| id.as_deref().unwrap_or("without ID"));
+        format!("node {} at {address} belongs to cluster {theirs}, not to cluster {ours}", status.node)
+    });
+    let found: Vec<String> = members.chain(others).collect();
+    if found.is_empty() { problems(observation, &[Problem::RIVAL_CLUSTER]) } else { found }
+}
+
+/// What the nodes themselves report under these names.
+fn problems(observation: &Observation, names: &[&str]) -> Vec<String> {
+    let all = observation.own().flat_map(|process| &process.status.problems);
+    all.filter(|problem| names.contains(&&*problem.name)).map(|problem| problem.what.clone()).collect()
+}
+
+/// The lab nodes of a cluster that also has production nodes.
+pub(super) fn lab_nodes(observation: &Observation) -> impl Iterator<Item = &Process> {
+    let is_mixed = observation.own().any(|process| process.status.mode != "lab");
+    observation.own().filter(move |process| is_mixed && process.status.mode == "lab")
 }
 
 fn no_contacts(observation: &Observation) -> Vec<String> {

@@ -6,7 +6,7 @@ use synod::api::{KvUsage, Status, StrongStatus};
 use synod::node::status::{GapRow, RecoveryStatus};
 use synod::protocol::types::{Ballot, NodeId};
 
-use super::probe::{Clock, Metrics, Node, NodeReport, Observation};
+use super::probe::{Clock, Metrics, Node, NodeReport, Observation, Process};
 use super::rules::{RULES, findings};
 use crate::port::Port;
 
@@ -28,7 +28,35 @@ synod_access_wrong_secrets_total 5
 
 /// Three members that are well.
 fn healthy() -> Observation {
-    Observation { nodes: (1..=3).map(node).collect() }
+    let cluster_id = Some("00c0ffee00c0ffee".to_owned());
+    Observation {
+        nodes: (1..=3).map(node).collect(),
+        cluster_id,
+        processes: (1..=3).map(process).collect(),
+        silent: Vec::new(),
+    }
+}
+
+fn process(number: u32) -> Process {
+    let Node { address, report, .. } = node(number);
+    Process { address, status: report.unwrap().status }
+}
+
+fn add_problem(observation: &mut Observation, name: &str) {
+    let problem = serde_json::json!({ "name": name, "what": "its words", "peers": [2, 3], "refuses": true });
+    observation.processes[0].status.problems.push(serde_json::from_value(problem).unwrap());
+}
+
+#[test]
+fn the_repair_discards_only_the_minority_and_spares_unrelated_clusters() {
+    let mut observation = healthy();
+    observation.processes.push(process(9));
+    observation.processes[3].status.cluster_id = Some("other".to_owned());
+    assert_eq!(super::repair::plan(&observation, ""), Default::default());
+    add_problem(&mut observation, "log_diverged");
+    let steps = super::repair::plan(&observation, "").now;
+    assert!(steps.len() == 3 && steps.iter().all(|step| step.node == Some(1)), "{steps:?}");
+    assert_eq!(steps[1].command, "synod recover '/my data' --discard --yes");
 }
 
 fn node(number: u32) -> Node {
@@ -65,6 +93,9 @@ fn node(number: u32) -> Node {
         restarts: 0,
         resets: Some(0),
         formats: BTreeMap::new(),
+        problems: Vec::new(),
+        data_dir: Some("/my data".to_owned()),
+        seal_dir: None,
         uptime_ms: 3_600_000,
         disk: None,
         certificate_expiry_s: Some(90 * 86_400),
@@ -99,6 +130,21 @@ fn with(metrics: &mut Metrics, sample: &str, value: u64) {
 type Case = (fn(&mut Observation), &'static [&'static str], &'static str);
 
 const CASES: &[Case] = &[
+    (
+        |observation| observation.nodes.iter_mut().for_each(|node| node.report = Err("down".to_owned())),
+        &["none_reachable", "unreachable", "unreachable", "unreachable"],
+        "error: no member is reachable",
+    ),
+    (|observation| add_problem(observation, "instances_diverged"), &["diverged"], "error: its words"),
+    (|observation| add_problem(observation, "stale_address"), &["wrong_address"], "warning: its words"),
+    (|observation| observation.processes.push(process(4)), &["not_a_member"], "node 4 at 10.0.0.4:7001"),
+    (|observation| observation.silent.push("a:1".to_owned()), &["no_response"], "a:1 does not respond"),
+    (|observation| observation.processes[1].status.mode = "lab".to_owned(), &["modes_differ"], "node 2 is a lab node"),
+    (
+        |observation| observation.processes[1].status.cluster_id = Some("b".to_owned()),
+        &["other_cluster"],
+        "belongs to cluster b,",
+    ),
     (
         |observation| (0..3).for_each(|node| log(observation, node).leader = None),
         &["no_leader"],

@@ -10,28 +10,17 @@ use super::{Host, Message, Out, Sender};
 use crate::cluster::{Cluster, ClusterId, Stored};
 use crate::log::members::Membership;
 use crate::quorum::Configuration;
-use crate::recovery::Identity;
+
 use crate::recovery::message::Message as Recovery;
-use crate::recovery::state::{BootId, Part};
+use crate::recovery::state::Part;
 use crate::strong::Strong;
 use crate::types::NodeId;
 
 /// How often a new acceptor reports that it has copied the state, in ticks.
 const REPORT_TICKS: u64 = 3;
 
-/// How long after its last message a member counts as running, in ticks.
-const RUNNING_TICKS: u64 = 30;
 /// How long an empty node tries to bootstrap after its peers have, in ticks.
 const BOOTSTRAP_TICKS: u64 = 300;
-
-/// A node with the cluster's ID that this one has heard.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct KnownPeer {
-    life: BootId,
-    heard_ticks: u64,
-    /// When another node first used its id.
-    claimed_ticks: Option<u64>,
-}
 
 /// The initial members, or else the contacts. An address in the start options replaces the stored one.
 pub(super) fn initial_members(stored: &Stored, contacts: &Membership) -> Membership {
@@ -85,11 +74,15 @@ impl Host {
             out.ignore(from, "the sender belongs to another cluster");
             return false;
         }
+        if self.cluster().succeeds(theirs) {
+            out.ignore(from, "the sender has the cluster ID from before a forced recovery");
+            return false;
+        }
         if sender.generation != Some(self.generation) {
             return true;
         }
         let is_guarded = !self.options.lab && !mutant!(ClustersMix);
-        if is_guarded && (self.is_duplicate(sender, out) || !self.is_vouched_for(sender, message, out)) {
+        if is_guarded && !self.is_vouched_for(sender, message, out) {
             return false;
         }
         if self.recovery.is_blank() {
@@ -99,6 +92,9 @@ impl Host {
             self.begin_recovery(from, out);
         }
         if self.is_replaced_by(theirs) {
+            if theirs.succeeds(self.cluster()) {
+                self.recovery.discard_responses();
+            }
             self.save_cluster(Cluster { id: theirs.id, ..self.cluster().clone() }, out);
         }
         if let Some(merged) = self.cluster().merged(theirs) {
@@ -130,28 +126,6 @@ impl Host {
         true
     }
 
-    /// Whether a node without an ID uses the id of a member that is still running. Otherwise it would be taken for that member after
-    /// a disk loss, and the member for a rolled-back copy.
-    fn is_duplicate(&mut self, sender: &Sender, out: &mut Out) -> bool {
-        let (from, now, Some(theirs)) = (sender.from, self.now_ticks, &sender.identity) else { return false };
-        if theirs.cluster.id.is_some() {
-            if self.recovery.counts(from, theirs) {
-                let known = self.running.get(&from).filter(|known| known.life == theirs.life);
-                let claimed_ticks = known.and_then(|known| known.claimed_ticks);
-                self.running.insert(from, KnownPeer { life: theirs.life, heard_ticks: now, claimed_ticks });
-            }
-            return false;
-        }
-        let patience = RUNNING_TICKS + 3 * self.latency_ticks;
-        let is_other = |known: &&mut KnownPeer| known.life != theirs.life && now < known.heard_ticks + patience;
-        let Some(known) = self.running.get_mut(&from).filter(is_other) else { return false };
-        if *known.claimed_ticks.get_or_insert(now) + patience < known.heard_ticks {
-            self.foreign = Some((from, theirs.cluster.clone()));
-        }
-        out.ignore(from, "a running member has the sender's ID");
-        true
-    }
-
     /// A new cluster has no ID before its first commit, and its node ids may be those of an established one. So between a node
     /// with an ID and one without, only known lives count. A voting node without an ID asks a node that it does not know, and
     /// takes over the ID if that node accepts its life.
@@ -162,9 +136,9 @@ impl Host {
         let reminds = matches!(message, Message::Recovery(Recovery::Remember { .. }))
             || theirs.incarnations.get(&self.id).is_some_and(|known| *known > life.incarnation);
         let is_foreign = match (self.cluster().id, theirs.cluster.id) {
-            (Some(_), None) => {
-                reminds && !self.recovery.counts(from, &Identity { life: theirs.life, ..Identity::default() })
-            }
+            (Some(_), None) => reminds && !self.recovery.is_current(from, theirs.life),
+            // The members of a restored cluster have all met before it gets an ID.
+            (None, Some(_)) if self.is_restoring() => !memory.heard.contains_key(&from),
             (None, Some(_)) if !is_known && memory.is_founded && memory.forgotten.is_empty() => match message {
                 // A node that has just bootstrapped has no past. A later start may have been rolled back.
                 _ if reminds => life.start == 1,
@@ -185,19 +159,29 @@ impl Host {
     }
 
     /// Without IDs the initial members tell clusters apart, as long as they are this node's configuration.
-    fn is_foreign(&self, theirs: &Cluster) -> bool {
+    pub(super) fn is_foreign(&self, theirs: &Cluster) -> bool {
         let ours = self.cluster();
         if let Some((own, other)) = ours.id.zip(theirs.id) {
-            return own != other && !(self.options.lab && own.generation != other.generation);
+            let is_other_generation = self.options.lab && own.generation != other.generation;
+            return own != other && !is_other_generation && !ours.succeeds(theirs) && !self.has_taken_part_in(theirs);
         }
         let has_changed = |strong: &Strong| strong.log().memory().members_at(u64::MAX).is_some();
         let differs = ours.initial.as_ref().zip(theirs.initial.as_ref()).is_some_and(|(own, other)| own != other);
         differs && !self.strong.as_ref().is_some_and(has_changed)
     }
 
+    /// Whether the other cluster results from a forced recovery of this one, to which this node has contributed its state. All
+    /// members have, but a learner may hold entries that are lost.
+    fn has_taken_part_in(&self, theirs: &Cluster) -> bool {
+        theirs.succeeds(self.cluster())
+            && theirs.view_number() >= self.cluster().view_number()
+            && self.strong.as_ref().is_none_or(|strong| strong.is_member() || !strong.log().memory().votes())
+    }
+
     /// A lab that is wiped while its ID spreads may choose another one. Like a generation, the later one wins.
     fn is_replaced_by(&self, theirs: &Cluster) -> bool {
         self.cluster().id.zip(theirs.id).is_some_and(|(own, other)| own.generation < other.generation)
+            || theirs.succeeds(self.cluster())
     }
 
     /// Whether a message to an empty node shows that its contacts are not the whole story. Nodes of earlier releases name no

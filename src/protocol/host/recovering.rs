@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, Stored};
 use crate::durable::InstanceState;
 use crate::log::members::{MAX_MEMBERS, Membership};
 use crate::quorum::{Configuration, Members};
-use crate::recovery::message::{Inquiry, InquiryResponse, Page, Referral};
+use crate::recovery::message::{Inquiry, InquiryResponse, Page, Referral, Verdict};
 use crate::recovery::state::Part;
 use crate::recovery::{Disposition, Identity, Message as Memories, Status};
 use crate::registry::Recoverable;
@@ -24,7 +24,11 @@ impl Host {
             renewed.into_iter().for_each(|node| self.renewed(node));
         }
         match hearing {
-            Disposition::Counts => true,
+            Disposition::Counts => {
+                self.admission.heard(from, self.now_ticks);
+                self.recovery.witness(from, identity.progress, out);
+                true
+            }
             Disposition::Forgotten => {
                 out.ignore(from, "the sender was rolled back, or the message is from an earlier boot");
                 false
@@ -43,6 +47,7 @@ impl Host {
             return;
         }
         self.recovery.renewed(node);
+        self.on_verdict(node, Verdict::of_both(true));
         self.paxos.renewed(node);
         self.strong.iter_mut().for_each(|strong| strong.renewed(node));
         self.registered.each_mut().for_each(|protocol| protocol.renewed(node));
@@ -116,6 +121,11 @@ impl Host {
             Memories::Progress { batches } => self.recovery.on_progress(from, batches, out),
             Memories::Inquire(inquiry) => self.on_inquire(from, &inquiry, out),
             Memories::Told(told) => self.on_inquiry_response(from, told, out),
+            Memories::Compare(digests) => self.on_compare(from, &digests, out),
+            Memories::Compared(verdict) => self.on_verdict(from, verdict),
+            Memories::Probe { .. } | Memories::Present { .. } | Memories::Refused { .. } => {
+                out.ignore(from, "the sender has no boot ID")
+            }
         }
         self.update_recovering();
     }
@@ -174,23 +184,36 @@ impl Host {
     }
 
     fn on_inquire(&mut self, from: NodeId, inquiry: &Inquiry, out: &mut Out) {
-        let Inquiry { part, incarnation, after, learn } = inquiry;
+        let Inquiry { part, incarnation, after, learn, is_forced } = inquiry;
         let known = self.recovery.memory().heard.get(&from).map(|heard| heard.life.incarnation);
         if known != Some(*incarnation) {
             return out.ignore(from, "the request is not from the sender's current incarnation");
         }
         // The board has no votes, and its own protocol counts who has sent its state.
         let is_intact = *part == Part::Board || !self.recovery.is_forgotten(*part) || mutant!(ForgetfulTells);
-        let learned = self.paxos.pending_page(learn.as_deref().filter(|_| is_intact)).map(Box::new);
+        let log = self.strong.as_ref().filter(|_| *part == Part::Log).map(|strong| strong.log());
+        let is_salvaged = *is_forced && (!is_intact || log.is_some_and(|log| !log.memory().votes()));
+        let responds = is_intact || is_salvaged;
+        let learned = self.paxos.pending_page(learn.as_deref().filter(|_| responds)).map(Box::new);
         let is_behind = learned.as_ref().is_some_and(|learned| learned.more) && !mutant!(RecoversWithoutArchive);
-        let page = (is_intact && !is_behind).then(|| self.page(*part, after.as_deref(), learned.is_some())).flatten();
+        let page = match log {
+            Some(log) if is_salvaged => Some(Page::Log(Box::new(log.salvage()))),
+            _ => (responds && !is_behind).then(|| self.page(*part, after.as_deref(), learned.is_some())).flatten(),
+        };
         // A new acceptor may lack the addresses of the initial members, too.
         let referral = matches!(part, Part::Log | Part::Single).then(|| {
             let members = self.strong.as_ref().and_then(|strong| strong.log().memory().members_at(u64::MAX).cloned());
             Box::new(Referral { members, initial: self.proposed_members(), is_unused: self.is_unused() })
         });
-        let told =
-            InquiryResponse { part: *part, incarnation: *incarnation, after: after.clone(), page, learned, referral };
+        let told = InquiryResponse {
+            part: *part,
+            incarnation: *incarnation,
+            after: after.clone(),
+            page,
+            learned,
+            referral,
+            is_salvaged,
+        };
         out.send(from, Memories::Told(told));
     }
 
@@ -310,10 +333,15 @@ impl Host {
             self.adopt_contacts(out);
             self.registered.each_mut().for_each(|protocol| protocol.founded());
         }
-        if lost.remove(&Part::Log) && (is_bootstrap || self.is_covered(Part::Log)) {
-            self.strong.iter_mut().for_each(|strong| strong.inherit(self.recovery.logs(), out));
-            self.recovery.recovered(Part::Log, out);
-            self.update_recovering();
+        if lost.remove(&Part::Log) {
+            let is_enough = is_bootstrap || self.is_covered(Part::Log);
+            if is_enough {
+                self.strong.iter_mut().for_each(|strong| strong.inherit(self.recovery.logs(), out));
+            }
+            if is_enough || self.force_log(out) {
+                self.recovery.recovered(Part::Log, out);
+                self.update_recovering();
+            }
         }
         // The log says who holds the other parts.
         self.follow_log(out);
@@ -322,7 +350,9 @@ impl Host {
         };
         for part in lost {
             let losses = self.recovery.memory().life.count();
-            let is_enough = is_bootstrap || (self.is_covered(part) && is_log_current(self));
+            let is_enough = is_bootstrap
+                || is_log_current(self)
+                    && (self.is_covered(part) || self.force(part, &self.configuration_of(part), out));
             let mut of_part = self.registered.each_mut().filter(|protocol| protocol.part() == Some(part));
             if is_enough && of_part.all(|protocol| protocol.recovered(losses, out)) {
                 self.recovery.recovered(part, out);
@@ -359,7 +389,7 @@ impl Host {
     }
 
     /// All nodes whose address this one has.
-    fn reachable(&self) -> Members {
+    pub(super) fn reachable(&self) -> Members {
         // Simulated nodes need none.
         let needs_address = self.contacts.addresses().values().any(|address| !address.is_empty());
         let known = self.addresses().into_iter().flatten().filter(|(_, address)| !needs_address || !address.is_empty());
@@ -387,6 +417,10 @@ impl Host {
             self.strong.iter_mut().for_each(|strong| strong.forget_log(out));
         }
         self.recovery.set_repair_stuck(self.is_repair_stuck());
+        if self.strong.as_ref().is_none_or(|strong| strong.log().votes()) {
+            self.recovery.end_forced(out);
+        }
+        self.recovery.set_forced(self.is_forced());
         if !self.recovery.on_tick() {
             return;
         }
@@ -412,7 +446,7 @@ impl Host {
     }
 
     /// At bootstrap the contacts become the initial members.
-    fn adopt_contacts(&mut self, out: &mut Out) {
+    pub(super) fn adopt_contacts(&mut self, out: &mut Out) {
         if self.cluster().initial.is_none() {
             self.save_cluster(Cluster { initial: Some(self.members().clone()), ..self.cluster().clone() }, out);
         }

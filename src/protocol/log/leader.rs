@@ -582,6 +582,7 @@ impl Log {
                 out.send(node, Message::Prepare { epoch });
                 Begun::Preparing
             }
+            Change::Update { .. } => Begun::Entered { epoch, slot: self.enter(next) },
             Change::Remove { node } => {
                 let address = self.membership.addresses().get(node).cloned().unwrap_or_default();
                 if *node != self.id {
@@ -591,6 +592,12 @@ impl Log {
                 Begun::Entered { epoch, slot }
             }
         }))
+    }
+
+    /// Whether this node leads, and a follower accepts its entries.
+    pub(crate) fn is_followed_by(&self, node: NodeId) -> bool {
+        let Role::Leader(leading) = &self.role else { return false };
+        leading.followers.get(&node).is_some_and(|follower| follower.matched.is_some() && !follower.is_gone())
     }
 
     /// Whether this node leads, but has committed no entry of its own epoch: until then it does not know which others are

@@ -47,7 +47,8 @@
 //!
 //! # Removing a member
 //!
-//! The leader appends the entry immediately, and keeps replicating to the removed node until that node knows that its
+//! The leader refuses unless a majority of the remaining members is up. It then appends the entry,
+//! and keeps replicating to the removed node until that node knows that its
 //! removal is committed. A leader that removes itself continues until the entry is committed, counting its own vote
 //! only among the old members, and then steps down. Until then the election treats it as *leaving*: it has no vote in
 //! Bully, but may remain coordinator.
@@ -106,6 +107,13 @@ pub enum Change {
         /// The node.
         node: NodeId,
     },
+    /// Changes the address of a member.
+    Update {
+        /// The member.
+        node: NodeId,
+        /// Its new address, `HOST:PORT`.
+        address: Arc<str>,
+    },
 }
 
 impl Change {
@@ -123,11 +131,14 @@ struct Changed {
     address: Option<Arc<str>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     learns: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    moves: Option<bool>,
 }
 
 impl From<Changed> for Change {
-    fn from(Changed { node, address, learns }: Changed) -> Self {
+    fn from(Changed { node, address, learns, moves }: Changed) -> Self {
         match address {
+            Some(address) if moves == Some(true) => Self::Update { node, address },
             Some(address) if learns == Some(true) => Self::Learn { node, address },
             Some(address) => Self::Add { node, address },
             None => Self::Remove { node },
@@ -138,9 +149,10 @@ impl From<Changed> for Change {
 impl From<Change> for Changed {
     fn from(change: Change) -> Self {
         match change {
-            Change::Add { node, address } => Self { node, address: Some(address), learns: None },
-            Change::Learn { node, address } => Self { node, address: Some(address), learns: Some(true) },
-            Change::Remove { node } => Self { node, address: None, learns: None },
+            Change::Add { node, address } => Self { node, address: Some(address), learns: None, moves: None },
+            Change::Learn { node, address } => Self { node, address: Some(address), learns: Some(true), moves: None },
+            Change::Update { node, address } => Self { node, address: Some(address), learns: None, moves: Some(true) },
+            Change::Remove { node } => Self { node, address: None, learns: None, moves: None },
         }
     }
 }
@@ -162,6 +174,8 @@ pub enum ChangeRefusal {
     Busy,
     /// The new node did not answer, or stopped answering before it had the log.
     Silent,
+    /// Without this node, the members that are up and intact are no majority.
+    NoMajority,
 }
 
 impl Membership {
@@ -204,7 +218,15 @@ impl Membership {
                 }
                 addresses.insert(*node, address.clone());
             }
-            Change::Remove { node } if !addresses.contains_key(node) => return Err(ChangeRefusal::NoMember),
+            Change::Remove { node } | Change::Update { node, .. } if !addresses.contains_key(node) => {
+                return Err(ChangeRefusal::NoMember);
+            }
+            Change::Update { node, address } => {
+                if addresses.iter().any(|(other, taken)| other != node && taken == address) {
+                    return Err(ChangeRefusal::AddressTaken);
+                }
+                addresses.insert(*node, address.clone());
+            }
             Change::Remove { .. } if addresses.len() == 1 => return Err(ChangeRefusal::Last),
             Change::Remove { node } => _ = addresses.remove(node),
         }

@@ -215,6 +215,8 @@ pub struct Log {
     first_entry: Command,
     /// Addresses of further nodes that this one must reach.
     contacts: BTreeMap<NodeId, Arc<str>>,
+    /// Addresses that replace those in the log.
+    overrides: BTreeMap<NodeId, Arc<str>>,
     durable: DurableState,
     role: Role,
     /// The running fetch, if entries are missing.
@@ -255,6 +257,7 @@ impl Log {
             latency_ticks: 0,
             first_entry: Command::Noop,
             contacts: BTreeMap::new(),
+            overrides: BTreeMap::new(),
             durable,
             role: Role::Follower,
             fetching: None,
@@ -553,6 +556,12 @@ impl Log {
         self.note_correspondents();
     }
 
+    /// Sets the addresses that replace those in the log.
+    pub(crate) fn override_addresses(&mut self, overrides: BTreeMap<NodeId, Arc<str>>) {
+        self.correspondents_changed |= self.overrides != overrides;
+        self.overrides = overrides;
+    }
+
     /// The nodes that this one may send to, with their addresses, if they have changed since the last call.
     pub fn take_correspondents(&mut self) -> Option<BTreeMap<NodeId, Arc<str>>> {
         // A commit may complete a removal.
@@ -573,6 +582,8 @@ impl Log {
     #[must_use]
     pub fn correspondents(&self) -> BTreeMap<NodeId, Arc<str>> {
         let mut all = self.membership.addresses().clone();
+        // A former member may return at another address.
+        all.extend(self.newcomer().into_iter().chain(self.overrides.clone()));
         let mut add = |node: NodeId, address: &Arc<str>| _ = all.entry(node).or_insert_with(|| address.clone());
         if let Some((_, before)) = self.pending_change() {
             before.addresses().iter().for_each(|(node, address)| add(*node, address));
@@ -586,7 +597,6 @@ impl Log {
                 known.for_each(|(node, address)| add(*node, address));
             }
             Role::Leader(leading) => {
-                leading.newcomer.iter().for_each(|newcomer| add(newcomer.node, &newcomer.address));
                 leading.removed.iter().for_each(|removed| add(removed.node, &removed.address));
             }
         }

@@ -128,6 +128,20 @@ impl Log {
         answers.then_some(message::Log { promised, holds, hash, members, previous })
     }
 
+    /// What is left of this log, for a forced recovery. It may end before the accepted epoch began, so its last entry ranks it.
+    pub(crate) fn salvage(&self) -> message::Log {
+        let DurableState { promised, accepted, committed, entries, snapshot, .. } = &self.durable;
+        let length = entries.length();
+        let of_snapshot = || {
+            let round = snapshot.as_ref()?.state.applied().epoch;
+            Some(accepted.filter(|epoch| epoch.round == round).unwrap_or(Ballot { round, node: self.id }))
+        };
+        let accepted = entries.get(length).map(|last| last.epoch).or_else(of_snapshot);
+        let (holds, (members, previous)) =
+            (Holding { accepted, length, committed: *committed }, self.memberships_at(length));
+        message::Log { promised: accepted.max(*promised), holds, hash: entries.last_hash(), members, previous }
+    }
+
     /// Whether no client has ever written to this log or changed its members.
     #[doc(hidden)]
     #[must_use]

@@ -315,6 +315,7 @@ mutants! {
     BootstrapsAtOnce: "bootstraps alone without listening for former peers", Scripts;
     SoleMemberLeadsAtOnce: "leads alone after a start without listening for former peers", Scripts;
     ClustersMix: "handles messages of another cluster", Scripts;
+    AnyCallerIsMember: "takes any process that calls with a member's ID for that member", NodeSeeds;
     EpochCancelsTransfer: "drops a state transfer at every new epoch", Scripts;
     TransferRestarts: "restarts a state transfer when its source changes", Scripts;
     RepairAsksOneSource: "keeps requesting corrupt entries from the same node", Scripts;

@@ -23,7 +23,7 @@ use std::iter;
 use std::ops::Bound::{self, Excluded, Unbounded};
 use std::sync::Arc;
 
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::message::Known;
 use super::state::InstanceState;
@@ -34,6 +34,8 @@ use crate::{Out, Record};
 /// The size of the cache, and what an instance costs in it besides its value.
 const CACHE_BYTES: usize = 8 << 20;
 const ENTRY_BYTES: usize = 256;
+/// For how many of the newest values the digests are kept, to compare them with a peer that lags.
+const KEPT_DIGESTS: usize = 4096;
 
 /// Reads a node's archive. It shows the records that have been written, whether they are synced or not.
 ///
@@ -56,6 +58,19 @@ pub trait Source: fmt::Debug + Send + Sync {
 
     /// Whether a read has failed.
     fn has_failed(&self) -> bool;
+
+    /// The sum of [`hash_of_value`] over the archive as it was loaded, if that is known without reading it.
+    #[doc(hidden)]
+    fn digest_of_values(&self) -> Option<u64> {
+        None
+    }
+}
+
+/// An instance's share in the digest of the learned values.
+#[doc(hidden)]
+#[must_use]
+pub fn hash_of_value(instance: &str, value: &[u8]) -> u64 {
+    xxh3_64_with_seed(value, xxh3_64(instance.as_bytes()))
 }
 
 /// Describes the first values that a node has learned.
@@ -98,6 +113,16 @@ impl Archive {
         iter::from_fn(next_page).flatten()
     }
 
+    fn digest_of_values(&self) -> u64 {
+        let Some(source) = self.source.as_ref().filter(|_| self.loaded.count > 0) else { return 0 };
+        source.digest_of_values().unwrap_or_else(|| {
+            let loaded = self.after(0).take_while(|(number, _)| *number <= self.loaded.last);
+            loaded
+                .map(|(_, known)| hash_of_value(known.instance.as_str(), known.value.as_str().as_bytes()))
+                .fold(0, u64::wrapping_add)
+        })
+    }
+
     fn named_from(&self, first: Bound<&str>) -> impl Iterator<Item = Known> + use<'_> {
         let mut first = first.map(str::to_owned);
         let next_page = move || {
@@ -132,15 +157,22 @@ pub(super) struct Sequence {
     /// The later ones, which are in memory, each with the summary that ends with it.
     cached: VecDeque<(Instance, Summary)>,
     cached_bytes: usize,
+    /// The digest of all values.
+    values: u64,
+    /// Earlier digests of the names and of the values, the newest first.
+    earlier: VecDeque<(u64, u64)>,
 }
 
 impl Sequence {
     pub(super) fn new(archive: Archive) -> Self {
-        Self { evicted: archive.loaded, archive, ..Self::default() }
+        Self { evicted: archive.loaded, values: archive.digest_of_values(), archive, ..Self::default() }
     }
 
     pub(super) fn push(&mut self, instance: &Instance, value: &Value) {
         let mut summary = self.summary();
+        self.earlier.truncate(KEPT_DIGESTS - 1);
+        self.earlier.push_front((summary.digest, self.values));
+        self.values = self.values.wrapping_add(hash_of_value(instance.as_str(), value.as_str().as_bytes()));
         summary.add(summary.last + 1, instance.as_str().as_bytes());
         self.cached.push_back((instance.clone(), summary));
         self.cached_bytes += ENTRY_BYTES + value.as_str().len();
@@ -179,6 +211,17 @@ impl Paxos {
             None if self.sequence.evicted.count == 0 => None,
             None => self.sequence.archive.source.as_ref()?.get(instance).map(|known| (known.ballot, known.value)),
         }
+    }
+
+    /// The digests of the names and of the values of the learned instances.
+    pub(crate) fn digests(&self) -> (u64, u64) {
+        (self.sequence.summary().digest, self.sequence.values)
+    }
+
+    /// The digest of the values at the recent time when the names had this digest.
+    pub(crate) fn digest_of_values(&self, names: u64) -> Option<u64> {
+        let mut recent = iter::once(self.digests()).chain(self.sequence.earlier.iter().copied());
+        recent.find(|(known, _)| *known == names).map(|(_, values)| values)
     }
 
     /// The state of an instance, whether it is in memory or in the archive.
@@ -259,7 +302,7 @@ impl Paxos {
 
     /// Shrinks the cache by the oldest values that the store has written.
     pub(crate) fn evict(&mut self) {
-        let Sequence { archive, evicted, cached, cached_bytes } = &mut self.sequence;
+        let Sequence { archive, evicted, cached, cached_bytes, .. } = &mut self.sequence;
         let Some(source) = archive.source.as_ref().filter(|_| *cached_bytes > CACHE_BYTES) else { return };
         let written = source.last();
         while *cached_bytes > CACHE_BYTES && evicted.last < written {

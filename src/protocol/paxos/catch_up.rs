@@ -15,9 +15,12 @@
 //! *Caveat*: while several nodes propose without a pause, their orders differ, and each node fetches every value from
 //! each peer once more.
 
+use std::collections::btree_map::Entry;
+
 use super::Paxos;
+use super::archive::Summary;
 use super::message::{Answer, Ask, Known};
-use crate::types::NodeId;
+use crate::types::{Instance, NodeId};
 use crate::{Out, Record};
 
 /// The most values per page.
@@ -61,8 +64,11 @@ impl Paxos {
     /// The request for the values that a peer has and this node lacks.
     pub(crate) fn page_request(&self, peer: NodeId) -> Ask {
         let Position { life, number, digest, .. } = self.learner.read.get(&peer).copied().unwrap_or_default();
-        let shorter = OMITTED.into_iter().filter_map(|omitted| self.sequence.summary_without(omitted));
-        let all = self.sequence.summary();
+        // Equal names let the peer skip values, which it must not while one of them is known to differ.
+        let skips = self.learner.suspects.get(&peer).is_none_or(Option::is_some);
+        let shorter =
+            OMITTED.into_iter().filter(|_| skips).filter_map(|omitted| self.sequence.summary_without(omitted));
+        let all = if skips { self.sequence.summary() } else { Summary::default() };
         Ask {
             life,
             after: number,
@@ -74,6 +80,21 @@ impl Paxos {
             nonce: self.nonce(),
             batches: self.options.fast,
         }
+    }
+
+    /// Sets whether a peer has other values than this node. If so, they are read again to find the instance.
+    pub(crate) fn set_suspect(&mut self, peer: NodeId, is_suspect: bool) {
+        if !is_suspect {
+            self.learner.suspects.remove(&peer);
+        } else if let Entry::Vacant(unknown) = self.learner.suspects.entry(peer) {
+            unknown.insert(None);
+            self.learner.read.remove(&peer);
+        }
+    }
+
+    /// An instance in which a peer has learned another value than this node.
+    pub(crate) fn conflict(&self, peer: NodeId) -> Option<&Instance> {
+        self.learner.suspects.get(&peer)?.as_ref()
     }
 
     /// The same for a recovery or handoff; `None` if it must request all instances by name. Only a node that archives
@@ -129,8 +150,10 @@ impl Paxos {
     pub(crate) fn take_page(&mut self, from: NodeId, page: &Answer, out: &mut Out) -> bool {
         let known = self.decided_count();
         for Known { instance, ballot, value } in &page.decided {
-            if self.may_learn(instance) {
-                self.decide(instance, *ballot, value, out);
+            match self.learned(instance).filter(|_| !mutant!(DecidesAgain)) {
+                Some((_, own)) if own != *value => _ = self.learner.suspects.insert(from, Some(instance.clone())),
+                None if self.may_learn(instance) => self.decide(instance, *ballot, value, out),
+                _ => {}
             }
         }
         if self.is_stale(page) {

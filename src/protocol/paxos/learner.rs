@@ -50,6 +50,8 @@ pub(super) struct Learner {
     pub(super) read: BTreeMap<NodeId, Position>,
     /// The peer whose page last had new values, until a page of another peer has none.
     pub(super) source: Option<NodeId>,
+    /// The peers that have learned other values, each with such an instance once one is found.
+    pub(super) suspects: BTreeMap<NodeId, Option<Instance>>,
     /// The last peer asked. At first it is `None`, and all peers are asked.
     last_asked: Option<NodeId>,
     ask_at_ticks: u64,
@@ -68,6 +70,11 @@ impl Paxos {
             error!("instance '{instance}': {decided} was chosen, but {from} commits {value} in ballot {ballot}");
             out.ignore(from, "a different value was already chosen in this instance");
             return;
+        }
+        // A classic ballot has one value, whereas any proposer may offer its own in the fast ballot.
+        let accepted = self.instances.get(&instance).and_then(|state| state.accepted.as_ref());
+        if !is_fast(ballot) && accepted.is_some_and(|(of, accepted)| *of == ballot && *accepted != value) {
+            return out.ignore(from, "a different value was already accepted in this ballot");
         }
         self.decide(&instance, ballot, &value, out);
         out.send(from, Message::Committed { instance, ballot });
@@ -132,6 +139,11 @@ impl Paxos {
                 self.finish(&instance, out);
             }
         }
+    }
+
+    /// Repeats the poll of a start, after the time that the peers need to admit this process.
+    pub(crate) const fn poll_all_soon(&mut self) {
+        (self.learner.last_asked, self.learner.ask_at_ticks) = (None, self.now_ticks + 5 + 2 * self.latency_ticks);
     }
 
     pub(super) fn tick_learner(&mut self, out: &mut Out) {
@@ -237,6 +249,7 @@ impl Learner {
             accepted_by: BTreeMap::new(),
             read: durable.cursors.iter().map(|(peer, cursor)| (*peer, (*cursor).into())).collect(),
             source: None,
+            suspects: BTreeMap::new(),
             last_asked: None,
             ask_at_ticks: 0,
         }
@@ -254,6 +267,7 @@ impl Learner {
     pub(super) fn delete(&mut self, instance: &Instance, was_decided: bool, rng: &mut Pcg64Mcg) {
         self.close(instance);
         self.read.clear();
+        self.suspects.clear();
         if was_decided {
             // The later decisions have new numbers, so the peers' offsets are invalid.
             self.life = random_life(rng);

@@ -1,10 +1,17 @@
 //! Forced recovery: an administrator accepts the loss of unrecoverable state. A node never does this automatically.
+//!
+//! - [`Durable::give_up`] keeps the members, and only marks a node that has lost state. Where too few are intact to readmit it,
+//!   it waits for *all* members, takes the best of what they and it still have, and changes the cluster's ID. So an empty node
+//!   never outvotes one that has the data, and no member is left with another history.
+//! - If a member is gone, the store makes the best survivor the only member of a new cluster.
 
-use super::state::{BootId, Part, Record};
-use crate::Record as AnyRecord;
+use super::Recovery;
+use super::state::{BootId, Corruption, DurableState, Part, Record};
 use crate::durable::Durable;
-use crate::log::state::Record as LogRecord;
-use crate::types::{Ballot, NodeId};
+use crate::{Out, Record as AnyRecord};
+
+/// How the mark of a forced recovery begins until another mark ends it.
+const REQUESTED: &str = "requested";
 
 /// What would be given up, and the records for it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -16,15 +23,32 @@ pub struct ForcedRecovery {
 }
 
 impl Durable {
-    /// What is necessary so that the node continues with its remaining data as if they were complete. `at` is the local
+    /// What is necessary so that the node continues with the data that it and the other members still have. `at` is the local
     /// time.
     #[must_use]
     pub fn give_up(&self, at: &str, random: u64) -> ForcedRecovery {
-        // Every other member has the whole board, and a server that continued without it would reuse its ids.
-        let is_alone = self.recovery.heard.is_empty();
-        let given_up = |part: &&Part| is_alone || **part != Part::Board;
-        let parts = self.recovery.forgotten.iter().filter(given_up);
-        let mut losses: Vec<String> = parts.map(|part| part.lost().to_owned()).collect();
+        let losses = self.losses();
+        if losses.is_empty() || self.recovery.is_forced() {
+            return ForcedRecovery::default();
+        }
+        let is_lost = |part: &Part| !self.recovery.is_founded || *part == Part::Log && !self.log.votes();
+        let incarnation = BootId::renewed(self.recovery.life.incarnation, random, false);
+        let records = [
+            Record::Forget { parts: Part::ALL.into_iter().filter(is_lost).collect() },
+            Record::Renew { incarnation },
+            Record::Mark {
+                what: format!("{REQUESTED} in incarnation {}: {}", incarnation >> 32, losses.join("; ")),
+                at: at.to_owned(),
+            },
+        ];
+        ForcedRecovery { losses, records: records.map(AnyRecord::Recovery).into() }
+    }
+
+    /// What this node has lost, one sentence each.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn losses(&self) -> Vec<String> {
+        let mut losses: Vec<String> = self.recovery.forgotten.iter().map(|part| part.lost().to_owned()).collect();
         let (length, end) = (self.log.length(), self.log.end().0);
         if !self.log.gaps.is_empty() {
             losses.push(format!("log entries {} to {end}, unless another node has them", length + 1));
@@ -35,28 +59,58 @@ impl Durable {
         if !self.log.proven && !self.recovery.forgotten.contains(&Part::Log) && self.recovery.is_founded {
             losses.push("the log's snapshot and the entries before it, unless another node has them".to_owned());
         }
-        if losses.is_empty() {
-            return ForcedRecovery::default();
+        losses
+    }
+
+    /// The records that declare this node's remaining state complete, for a new cluster of which it is the only member.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn declare_complete(&self, at: &str, random: u64) -> Vec<AnyRecord> {
+        let life =
+            BootId { incarnation: BootId::renewed(self.recovery.life.incarnation, random, true), ..self.recovery.life };
+        let what = format!("a new cluster was made from this node in incarnation {}", life.count());
+        let marks =
+            [Record::Renew { incarnation: life.incarnation }, Record::Mark { what, at: at.to_owned() }, Record::Found];
+        let recovered = self.recovery.forgotten.iter().map(|part| Record::Recover { part: *part });
+        let mut records = self.registered.give_up(&self.recovery.forgotten, life.count());
+        records.extend(crate::tpc::Tpc::carry_over(
+            &self.registered.tpc,
+            self.recovery.life.incarnation,
+            life.incarnation,
+        ));
+        records.extend(marks.into_iter().chain(recovered).map(AnyRecord::Recovery));
+        records
+    }
+}
+
+impl DurableState {
+    /// Whether a forced recovery was requested, and is not complete.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_forced(&self) -> bool {
+        self.request().is_some()
+    }
+
+    fn request(&self) -> Option<&Corruption> {
+        self.damages
+            .iter()
+            .rfind(|mark| mark.table == Corruption::BY_HAND)
+            .filter(|mark| mark.what.starts_with(REQUESTED))
+    }
+}
+
+impl Recovery {
+    /// Sets whether inquiries ask for incomplete state too.
+    pub(crate) const fn set_forced(&mut self, is_forced: bool) {
+        self.is_forced = is_forced;
+    }
+
+    /// Once all parts are recovered, the administrator's consent does not extend to a later loss.
+    pub(crate) fn end_forced(&mut self, out: &mut Out) {
+        if let Some(request) = self.durable.request().filter(|_| self.durable.forgotten.is_empty()) {
+            let (what, at) = (format!("completed in incarnation {}", self.durable.life.count()), request.at.clone());
+            self.save(Record::Mark { what, at }, out);
         }
-        let incarnation = BootId::renewed(self.recovery.life.incarnation, random, true);
-        let mut records = vec![
-            AnyRecord::Recovery(Record::Renew { incarnation }),
-            AnyRecord::Recovery(Record::Mark { what: losses.join("; "), at: at.to_owned() }),
-        ];
-        if !self.log.gaps.is_empty() {
-            let accepted = self.log.accepted.unwrap_or(Ballot { round: 0, node: NodeId::GUEST });
-            let (snapshot, entries) = (None, Vec::new());
-            records.push(AnyRecord::Log(LogRecord::Restore { accepted, snapshot, after: length, entries }));
-        }
-        if !self.recovery.is_founded {
-            records.push(AnyRecord::Recovery(Record::Found));
-        }
-        let losses_so_far = BootId { incarnation, ..BootId::default() }.count();
-        records.extend(self.registered.give_up(&self.recovery.forgotten, losses_so_far));
-        let parts = self.recovery.forgotten.iter().filter(given_up);
-        records.extend(parts.map(|part| AnyRecord::Recovery(Record::Recover { part: *part })));
-        records.push(AnyRecord::Log(LogRecord::Prove));
-        ForcedRecovery { losses, records }
     }
 }
 
@@ -65,18 +119,10 @@ mod tests {
     use super::*;
     use crate::log::entries::{Command, Entries};
     use crate::log::state::Gap;
-    use crate::recovery::StartContext;
+    use crate::types::{Ballot, NodeId};
 
     #[test]
-    fn a_gap_is_given_up_although_the_accepted_epoch_is_lost() {
-        let mut durable = Durable::default();
-        durable.log.gaps.push_back(Gap { through: 2, hash: 7, rest: Vec::new() });
-        durable.give_up("now", 1).records.iter().for_each(|record| durable.apply(record));
-        assert!(durable.log.votes());
-    }
-
-    #[test]
-    fn what_is_given_up_is_said_and_marked_and_nothing_stands_in_the_way_afterwards() {
+    fn a_forced_recovery_names_the_losses_and_does_not_let_the_node_vote_yet() {
         let epoch = Ballot { round: 1, node: NodeId::new(1).unwrap() };
         let mut entries = Entries::default();
         (0..4).for_each(|_| entries.append(epoch, Command::Noop));
@@ -90,9 +136,9 @@ mod tests {
         assert!(losses.len() == 2 && losses[1].contains("entries 5 to 6"), "{losses:?}");
         let before = durable.recovery.life.incarnation;
         records.iter().for_each(|record| durable.apply(record));
-        assert!(durable.log.votes() && durable.recovery.forgotten.is_empty() && durable.log.length() == 4);
+        assert!(!durable.log.votes() && durable.recovery.is_forced() && durable.log.length() == 4);
         assert!(durable.recovery.life.incarnation > before, "what it said before no longer counts");
         assert!(durable.recovery.damages[0].what.contains("entries 5 to 6"));
-        assert_eq!(durable.begin(StartContext::default()).len(), 1, "it starts as a whole node");
+        assert_eq!(durable.give_up("now", 1), ForcedRecovery::default());
     }
 }

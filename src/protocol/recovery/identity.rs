@@ -17,11 +17,13 @@ pub struct Identity {
     pub incarnations: BTreeMap<NodeId, u64>,
     /// The restarts and resets of its lab in this generation, as in [`crate::Record::Restart`].
     pub restarts: u64,
-    /// What the sender knows of its cluster. This and the next field are not part of the text form, which earlier releases
+    /// What the sender knows of its cluster. This and the next fields are not part of the text form, which earlier releases
     /// must parse; they travel beside it.
     pub cluster: Cluster,
     /// Whether the sender's start options name no other node.
     pub lacks_contacts: bool,
+    /// How many batches the sender had synced when the message left. Earlier releases leave it out.
+    pub progress: Option<u64>,
 }
 
 impl fmt::Display for Identity {

@@ -56,6 +56,72 @@ pub enum Message {
     /// One page of the answer.
     #[serde(rename = "recovery.told")]
     Told(InquiryResponse),
+    /// Asks which process runs at a node's address.
+    #[serde(rename = "recovery.probe")]
+    Probe {
+        /// The boot ID of the caller in question, or else the sender's own.
+        life: BootId,
+    },
+    /// The response to `Probe`.
+    #[serde(rename = "recovery.present")]
+    Present {
+        /// The boot ID in the probe.
+        life: BootId,
+        /// Whether the sender's cluster has a quorum.
+        #[serde(rename = "flag")]
+        serves: bool,
+    },
+    /// The response to a caller that has not responded at the address of its node ID.
+    #[serde(rename = "recovery.refused")]
+    Refused {
+        /// The caller's boot ID.
+        life: BootId,
+        /// Whether another process has responded there.
+        #[serde(rename = "flag")]
+        is_duplicate: bool,
+    },
+    /// Asks the receiver to compare its replicated state with the sender's.
+    #[serde(rename = "recovery.compare")]
+    Compare(Box<Digests>),
+    /// The response to `Compare`.
+    #[serde(rename = "recovery.compared")]
+    Compared(Verdict),
+}
+
+/// Digests of a node's replicated state. Hashes are signed, as XML-RPC's integers are.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Digests {
+    /// The newest version of commands that the node supports.
+    pub(crate) version: u8,
+    /// The epoch, the index and the hash of the last applied entry.
+    pub(crate) epoch: u64,
+    pub(crate) applied: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) chain: Option<i64>,
+    /// Log indexes with the state's hash there, the newest first.
+    pub(crate) states: Vec<(u64, i64)>,
+    /// The restarts and resets of its lab.
+    pub(crate) restarts: u64,
+    /// The digests of the names and of the values of the learned instances.
+    pub(crate) names: u64,
+    pub(crate) values: i64,
+}
+
+/// Whether two nodes agree; `None` where they have no position in common.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Verdict {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) log: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) instances: Option<bool>,
+}
+
+impl Verdict {
+    pub(crate) const fn of_both(agrees: bool) -> Self {
+        Self { log: Some(agrees), instances: Some(agrees) }
+    }
 }
 
 impl Message {
@@ -71,7 +137,10 @@ impl Message {
 
     /// Whether it is periodic maintenance.
     pub(crate) const fn is_upkeep(&self) -> bool {
-        matches!(self, Self::Progress { .. })
+        matches!(
+            self,
+            Self::Progress { .. } | Self::Probe { .. } | Self::Present { .. } | Self::Compare(_) | Self::Compared(_)
+        )
     }
 }
 
@@ -88,6 +157,9 @@ pub struct Inquiry {
     /// Requests the learned values of Paxos instances apart from the other instances: see [`crate::paxos::catch_up`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub learn: Option<Box<learner::Ask>>,
+    /// Whether the receiver should send what it has even if that is incomplete: see [`super::forced`].
+    #[serde(default, rename = "forced", skip_serializing_if = "std::ops::Not::not")]
+    pub is_forced: bool,
 }
 
 /// One page of an answer.
@@ -107,12 +179,14 @@ pub struct InquiryResponse {
     pub learned: Option<Box<learner::Answer>>,
     /// With an answer about the log, even one without content. Earlier releases leave it out.
     pub referral: Option<Box<Referral>>,
+    /// Whether the content may be incomplete, so that it counts only in a forced recovery.
+    pub is_salvaged: bool,
 }
 
 // Traces contain this output, so it keeps the name that releases printed.
 impl std::fmt::Debug for InquiryResponse {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { part, incarnation, after, page, learned, referral } = self;
+        let Self { part, incarnation, after, page, learned, referral, .. } = self;
         f.debug_struct("Told")
             .field("part", part)
             .field("incarnation", incarnation)
@@ -195,6 +269,13 @@ pub struct Log {
     pub previous: Option<Arc<Membership>>,
 }
 
+impl Log {
+    /// Of several logs, the one with the highest rank is the most up to date.
+    pub(crate) const fn rank(&self) -> (Option<Ballot>, u64, bool) {
+        (self.holds.accepted, self.holds.length, self.previous.is_none())
+    }
+}
+
 /// An instance in encoded form.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct InstanceRow {
@@ -252,14 +333,24 @@ struct Members {
     initial: Option<Arc<Membership>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     unused: Option<bool>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    salvaged: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     learned: Option<Box<learner::Answer>>,
 }
 
 impl From<InquiryResponse> for Members {
-    fn from(InquiryResponse { part, incarnation, after, page, learned, referral }: InquiryResponse) -> Self {
-        let mut told =
-            Self { part: Some(part), incarnation: Some(incarnation), name: after, learned, ..Self::default() };
+    fn from(
+        InquiryResponse { part, incarnation, after, page, learned, referral, is_salvaged }: InquiryResponse,
+    ) -> Self {
+        let mut told = Self {
+            part: Some(part),
+            incarnation: Some(incarnation),
+            name: after,
+            learned,
+            salvaged: is_salvaged,
+            ..Self::default()
+        };
         if let Some(referral) = referral {
             (told.peers, told.initial, told.unused) = (referral.members, referral.initial, Some(referral.is_unused));
         }
@@ -292,12 +383,12 @@ impl TryFrom<Members> for InquiryResponse {
     fn try_from(mut members: Members) -> Result<Self, &'static str> {
         let missing = "a struct member is missing";
         let (part, incarnation) = members.part.zip(members.incarnation).ok_or(missing)?;
-        let (after, learned) = (members.name.clone(), members.learned.take());
+        let (after, learned, is_salvaged) = (members.name.clone(), members.learned.take(), members.salvaged);
         let referral = members.unused.map(|is_unused| {
             Box::new(Referral { members: members.peers.clone(), initial: members.initial.clone(), is_unused })
         });
         let page = members.flag.map(|more| page(members, more).ok_or(missing)).transpose()?;
-        Ok(Self { part, incarnation, after, page, learned, referral })
+        Ok(Self { part, incarnation, after, page, learned, referral, is_salvaged })
     }
 }
 

@@ -10,6 +10,8 @@
 //!
 //! 1. **Boot IDs.** Every message carries its sender's [`BootId`]: the *incarnation* of its persistent state, its start
 //!    count, and the number of batches synced at that start. Every node durably stores the newest boot ID of each peer.
+//!    A message also carries the batches synced by now, its sender's *progress*. The receiver stores that with the records
+//!    that the message causes, and before it responds to a client.
 //! 2. **Detection.** A node that has lost a part of its state takes a new incarnation, higher than any known. Either
 //!    the store reports corruption at startup, or a peer knows a boot ID of the node that is newer, or that the node's
 //!    disk does not descend from (the disk was rolled back or wiped). A boot ID contains random bits from the last few
@@ -59,7 +61,10 @@
 //! | `Inquire` | a recovering node | all peers | repeated until enough responses are complete |
 //! | `Told` | the receiver of an `Inquire` | its sender | a page of its state, unless it has lost that part too |
 //! | `Remember` | the receiver of a stale boot ID | its sender | the newer boot ID |
-//! | `Progress` | every node | one peer, in turn | periodically reports its number of synced batches |
+//! | `Progress` | every node | one peer of an earlier release, in turn | periodically reports its progress |
+//!
+//! `host::admission` has the messages that tell two processes with one ID apart, and `host::comparison` those that detect
+//! divergence.
 //!
 //! # Invariants
 //!
@@ -71,10 +76,8 @@
 //!
 //! # Caveats
 //!
-//! - A node detects the rollback of its whole disk only through a peer that has seen a later state. If no such peer is
-//!   up, it votes with the stale state. With `--seal` on another disk, it detects the rollback at startup.
-//! - A rollback goes undetected if the node then starts at least five more times than it had in the lost history,
-//!   without contacting a peer: the nonce covers only the last four starts.
+//! `synod::guide::guarantees` lists the rollbacks that go undetected.
+//!
 //! - A part cannot be recovered unless N − m + 1 other members have it: both peers in a cluster of three, the one peer
 //!   in a cluster of two. The only alternative is a forced recovery, which an administrator runs with `synod recover`.
 //! - A node that loses state twice in a row may recover while a message from between the losses, with a higher
@@ -179,6 +182,8 @@ struct PendingInquiry {
     abstained: BTreeSet<NodeId>,
     /// The states of their logs.
     logs: BTreeMap<NodeId, message::Log>,
+    /// The nodes whose responses may be incomplete.
+    salvaged: BTreeSet<NodeId>,
 }
 
 /// The status of a node's memory, for observers.
@@ -227,6 +232,10 @@ pub struct Recovery {
     progress: u64,
     told_progress: u64,
     next_peer: usize,
+    /// Whether each peer's messages carry its progress. Such a peer reads this node's there too, and needs no reports.
+    witnesses: BTreeMap<NodeId, bool>,
+    /// Whether inquiries ask for incomplete state too.
+    is_forced: bool,
 }
 
 impl Recovery {
@@ -250,6 +259,8 @@ impl Recovery {
             progress,
             told_progress: progress,
             next_peer: 0,
+            witnesses: BTreeMap::new(),
+            is_forced: false,
         };
         recovery.identify();
         recovery
@@ -323,10 +334,33 @@ impl Recovery {
     /// Whether messages with this identity count, as far as known.
     #[must_use]
     pub fn counts(&self, from: NodeId, identity: &Identity) -> bool {
-        let PeerState { life: newest, progress } = self.durable.heard.get(&from).copied().unwrap_or_default();
-        let life = identity.life;
         let reminds = identity.incarnations.get(&self.id).is_some_and(|known| *known > self.durable.life.incarnation);
-        !reminds && (life == newest || is_newer(life, newest, progress))
+        !reminds && self.is_current(from, identity.life)
+    }
+
+    /// Whether a peer's boot is the recorded one, or a later one that lacks nothing of it.
+    pub(super) fn is_current(&self, peer: NodeId, life: BootId) -> bool {
+        let PeerState { life: newest, progress } = self.durable.heard.get(&peer).copied().unwrap_or_default();
+        life == newest || is_newer(life, newest, progress)
+    }
+
+    /// Records the progress in a message that counts.
+    pub(super) fn witness(&mut self, from: NodeId, progress: Option<u64>, out: &mut Out) {
+        self.witnesses.insert(from, progress.is_some());
+        progress.into_iter().for_each(|batches| self.on_progress(from, batches, out));
+    }
+
+    /// Whether a peer's last message came from a release before 0.3.0.
+    pub(crate) fn is_of_earlier_release(&self, peer: NodeId) -> bool {
+        self.witnesses.get(&peer) == Some(&false)
+    }
+
+    /// Discards what an empty node has heard in another generation, whose nodes may have the same IDs.
+    pub(super) fn forget_cluster(&mut self, out: &mut Out) {
+        for node in self.durable.heard.keys().copied().collect::<Vec<_>>() {
+            self.save(Record::Hear { node, heard: PeerState::default() }, out);
+        }
+        self.save_cluster(Stored::default(), out);
     }
 
     /// A message has arrived with this identity; new information in it is saved before the message is handled.
@@ -389,7 +423,8 @@ impl Recovery {
             return;
         }
         self.unused.remove(&node);
-        for PendingInquiry { done, under_way, abstained, logs } in self.asking.values_mut() {
+        for PendingInquiry { done, under_way, abstained, logs, salvaged } in self.asking.values_mut() {
+            salvaged.remove(&node);
             done.remove(&node);
             abstained.remove(&node);
             under_way.remove(&node);
@@ -424,7 +459,7 @@ impl Recovery {
     pub fn on_remember(&mut self, from: NodeId, life: BootId, progress: u64, out: &mut Out) -> bool {
         let mine = self.durable.life;
         let has_lost_batches =
-            life.incarnation == mine.incarnation && life.start < mine.start && progress > mine.progress;
+            life.incarnation == mine.incarnation && life.start < mine.start && progress > mine.progress_after(life);
         let is_behind = !mine.accounts_for(life) || has_lost_batches;
         if is_behind && !mutant!(GoneBackUntold) {
             self.forget_all(life.incarnation, from, out);
@@ -437,7 +472,7 @@ impl Recovery {
         let Some(heard) = self.durable.heard.get_mut(&from) else { return };
         if batches > heard.progress {
             heard.progress = batches;
-            // This need not be durable yet, because the node reports it again.
+            // A save would be progress of this node, which its peers would have to save in turn.
             out.note(AnyRecord::Recovery(Record::Hear { node: from, heard: *heard }));
         }
     }
@@ -515,7 +550,9 @@ impl Recovery {
                 if self.next_peer.is_multiple_of(peers.len()) {
                     self.told_progress = self.progress;
                 }
-                out.send(to, Message::Progress { batches: self.progress });
+                if self.witnesses.get(&to) != Some(&true) {
+                    out.send(to, Message::Progress { batches: self.progress });
+                }
             }
         }
         founds
@@ -567,7 +604,10 @@ impl Recovery {
         *asked = self.now_ticks.max(1);
         let learn = self.page_requests.get(&to).filter(|_| part == Part::Single).cloned().map(Box::new);
         let incarnation = self.durable.life.incarnation;
-        out.send(to, Message::Inquire(Inquiry { part, incarnation, after: after.clone(), learn }));
+        out.send(
+            to,
+            Message::Inquire(Inquiry { part, incarnation, after: after.clone(), learn, is_forced: self.is_forced }),
+        );
     }
 
     /// Sets the learned values to request from a peer.
@@ -636,8 +676,13 @@ impl Recovery {
 
     /// Notes a page, and asks for the next one.
     pub fn take_page(&mut self, from: NodeId, told: InquiryResponse, out: &mut Out) {
-        let InquiryResponse { part, page, .. } = told;
+        let InquiryResponse { part, page, is_salvaged, .. } = told;
         let (now, Some(asking)) = (self.now_ticks, self.asking.get_mut(&part)) else { return };
+        if is_salvaged {
+            asking.salvaged.insert(from);
+        } else if matches!(page, Some(Page::Log(_))) {
+            asking.salvaged.remove(&from);
+        }
         let next = match page {
             // The node may be able to answer later.
             None => {
@@ -667,19 +712,34 @@ impl Recovery {
         let Some(asking) = self.asking.get(&part).filter(|_| self.wants(part)) else {
             return false;
         };
-        let done = asking.done.iter().filter(|node| members.contains(**node) && **node != self.id).count();
+        let done = asking
+            .done
+            .difference(&asking.salvaged)
+            .filter(|node| members.contains(**node) && **node != self.id)
+            .count();
         done >= needed(members)
     }
 
-    /// The logs of the other members, from their answers.
+    /// Whether all other nodes of these have responded completely, intact or not.
+    pub(super) fn has_heard_all(&self, part: Part, nodes: &Members) -> bool {
+        nodes.others(self.id).all(|node| self.asking.get(&part).is_some_and(|asking| asking.done.contains(&node)))
+    }
+
+    /// The intact logs of the other members, from their answers.
     pub fn logs(&self) -> impl Iterator<Item = (NodeId, &message::Log)> {
+        let asking = self.asking.get(&Part::Log);
+        self.all_logs().filter(move |(node, _)| asking.is_some_and(|asking| !asking.salvaged.contains(node)))
+    }
+
+    /// The same with the incomplete ones.
+    pub(super) fn all_logs(&self) -> impl Iterator<Item = (NodeId, &message::Log)> {
         let logs = self.asking.get(&Part::Log).map(|asking| &asking.logs);
         logs.into_iter().flatten().map(|(&node, log)| (node, log))
     }
 
     /// The log of the highest rank among the answers.
     pub fn newest_log(&self) -> Option<&message::Log> {
-        self.logs().map(|(_, log)| log).max_by_key(|log| (log.holds.accepted, log.holds.length, log.previous.is_none()))
+        self.logs().map(|(_, log)| log).max_by_key(|log| log.rank())
     }
 
     /// Withdraws the recovery of a part that this node has not voted with yet.
@@ -698,6 +758,11 @@ impl Recovery {
     /// The node begins a generation, or the agreement after so many restarts in it. Earlier answers do not count there.
     pub fn begin_anew(&mut self, restarts: u64) {
         Arc::make_mut(&mut self.identity).restarts = restarts;
+        self.discard_responses();
+    }
+
+    /// Asks all nodes again.
+    pub(super) fn discard_responses(&mut self) {
         self.asking.clear();
     }
 
@@ -726,7 +791,8 @@ impl Recovery {
 /// Whether a life is newer than the newest known one of a node that had synced this many batches.
 const fn is_newer(life: BootId, newest: BootId, progress: u64) -> bool {
     life.accounts_for(newest)
-        && (life.incarnation > newest.incarnation || (life.start > newest.start && life.progress >= progress))
+        && (life.incarnation > newest.incarnation
+            || (life.start > newest.start && life.progress_after(newest) >= progress))
 }
 
 /// How many of the other members must answer: N − m + 1, which intersects every majority.

@@ -64,8 +64,20 @@ impl BootId {
     /// The life of the next start.
     #[must_use]
     pub const fn next(self, random: u64, progress: u64) -> Self {
-        let nonce = (self.nonce << NONCE_BITS) | (random & ((1 << NONCE_BITS) - 1));
+        // The first start gives the directory a random identity.
+        let earlier = if self.start == 0 { random >> NONCE_BITS } else { self.nonce };
+        let nonce = (earlier << NONCE_BITS) | (random & ((1 << NONCE_BITS) - 1));
         Self { incarnation: self.incarnation, start: self.start + 1, nonce, progress }
+    }
+
+    /// Whether both belong to one process, whose incarnation may have changed in between.
+    pub(crate) const fn is_same_process(self, other: Self) -> bool {
+        self.start == other.start && self.nonce == other.nonce && self.progress == other.progress
+    }
+
+    /// The most batches that this node's disk can hold from an earlier boot and before. Each start in between has synced one.
+    pub(crate) const fn progress_after(self, earlier: Self) -> u64 {
+        self.progress.saturating_sub(self.start.saturating_sub(earlier.start).saturating_sub(1))
     }
 
     /// Whether this life can have continued from an earlier one, some starts later: then its nonce contains the random

@@ -15,8 +15,8 @@
 //! The hash of a position that was compacted into a snapshot is not available. For such a position the node compares
 //! only the generation and the cluster ID.
 //!
-//! Release 0.2.0 cannot parse a cluster ID in a position. A watch that began there continues without one, so that it can
-//! move between nodes during a rolling upgrade.
+//! Release 0.2.0 cannot parse a cluster ID in a position. Positions omit it while a member runs that release, so that a
+//! watch can move between nodes during a rolling upgrade.
 
 use std::fmt;
 
@@ -47,11 +47,15 @@ pub(crate) struct HistoryId {
     generation: u64,
     /// The random part of the cluster ID, once the node knows it.
     cluster: Option<u64>,
+    /// Whether a member could not parse it in a position.
+    has_legacy_member: bool,
 }
 
 impl HistoryId {
     pub(super) fn of(host: &Host) -> Self {
-        Self { generation: host.generation(), cluster: host.cluster().id.map(|id| id.random) }
+        let mut members = host.strong().into_iter().flat_map(|strong| strong.log().members().iter());
+        let has_legacy_member = members.any(|member| host.recovery().is_of_earlier_release(member));
+        Self { generation: host.generation(), has_legacy_member, cluster: host.cluster().id.map(|id| id.random) }
     }
 }
 
@@ -68,7 +72,7 @@ pub(super) enum Found {
 
 impl WatchCursor {
     /// Compares the position with this node's history.
-    pub(super) fn found(self, strong: &Strong, HistoryId { generation, cluster }: HistoryId) -> Found {
+    pub(super) fn found(self, strong: &Strong, HistoryId { generation, cluster, .. }: HistoryId) -> Found {
         if self.generation != 0 && self.generation != generation {
             return if self.generation > generation { Found::Ahead } else { Found::Elsewhere };
         }
@@ -110,8 +114,8 @@ impl WatchCursor {
     /// The next position, if the client wants text.
     pub(crate) fn next(self, strong: &Strong, history: HistoryId, counter: u64) -> Option<String> {
         let hash = strong.log().memory().entries.hash_at(counter);
-        let is_legacy = self.cluster.is_none() && self.counter > 0 && (self.generation != 0 || self.hash.is_some());
-        let (generation, cluster) = (history.generation, history.cluster.filter(|_| !is_legacy));
+
+        let (generation, cluster) = (history.generation, history.cluster.filter(|_| !history.has_legacy_member));
         self.is_text.then(|| Self { counter, generation, hash, cluster, is_text: true }.to_string())
     }
 }

@@ -34,6 +34,8 @@ const AWARE_TICKS: u64 = 100;
 
 /// How long a membership change waits for a handoff before it is refused, in ticks.
 const DEFER_TICKS: u64 = 500;
+/// How long it waits for members that the leader does not hear, in ticks.
+const MAJORITY_TICKS: u64 = 100;
 
 /// A node's part in choosing the ID and the acceptors.
 #[derive(Debug, Clone, Default)]
@@ -48,7 +50,7 @@ pub(super) struct Master {
     pub(super) pending: u64,
     /// The number of an assignment, and the acceptors that have copied the state for it.
     copied: (u64, Tally),
-    /// A membership change that waits for the handoff, and until which tick.
+    /// A membership change that waits, and since which tick.
     deferred: Option<(Origin, Change, u64)>,
 }
 
@@ -72,7 +74,7 @@ impl Strong {
         {
             return;
         }
-        if self.log.leads().is_some() && !self.log.memory().is_changing() && self.awaits_handoff() {
+        if self.log.leads().is_some() && !self.log.memory().is_changing() && self.obstacle(change).is_some() {
             return self.defer(origin, change, out);
         }
         match self.log.change(change, out) {
@@ -94,7 +96,7 @@ impl Strong {
                 Some(ChangeRefusal::Busy)
             }
             Change::Learn { node, address } => learners.check(*node, address).err(),
-            Change::Add { .. } | Change::Remove { .. } => None,
+            Change::Add { .. } | Change::Remove { .. } | Change::Update { .. } => None,
         }
     }
 
@@ -204,13 +206,40 @@ impl Strong {
         })
     }
 
-    /// Keeps a membership change until the handoff is complete.
+    /// Why a change cannot begin yet, and for how many ticks it waits.
+    fn obstacle(&self, change: &Change) -> Option<(ChangeRefusal, u64)> {
+        // The handoff may be waiting for the member that has moved.
+        if self.awaits_handoff() && !matches!(change, Change::Update { .. }) {
+            return Some((ChangeRefusal::Busy, DEFER_TICKS));
+        }
+        self.breaks_quorum(change).then_some((ChangeRefusal::NoMajority, MAJORITY_TICKS))
+    }
+
+    /// Whether a change would leave no live majority. An untried address may be wrong, so its member does not count. An added
+    /// node is live, because it must catch up first.
+    fn breaks_quorum(&self, change: &Change) -> bool {
+        let untried = match change {
+            Change::Add { .. } | Change::Learn { .. } => return false,
+            Change::Remove { .. } => None,
+            Change::Update { node, address } => {
+                Some(*node).filter(|node| self.log.correspondents().get(node) != Some(address))
+            }
+        };
+        let (Ok(next), heard) = (self.log.membership().after(change), self.bully.status().hears) else { return false };
+        let is_live = |node: &NodeId| *node == self.id || heard.contains(node) && self.log.is_followed_by(*node);
+        let live = next
+            .members()
+            .iter()
+            .filter(|node| is_live(node) && (Some(*node) != untried || self.log.members().len() == 1));
+        live.count() < next.members().majority()
+    }
+
+    /// Keeps a membership change until its obstacle is gone.
     fn defer(&mut self, origin: Origin, change: &Change, out: &mut Out) {
         if self.master.deferred.is_some() {
             return self.not_changed(origin, Some(ChangeRefusal::Busy), out);
         }
-        self.master.deferred =
-            Some((origin, change.clone(), self.now_ticks + DEFER_TICKS + 10 * self.log.latency_ticks()));
+        self.master.deferred = Some((origin, change.clone(), self.now_ticks));
     }
 
     /// This node has copied the state of the previous acceptors for the assignment with this number.
@@ -236,16 +265,16 @@ impl Strong {
         if self.log.leads().is_some() && !self.log.is_early() && is_current {
             self.master.pending = self.append_next_step().unwrap_or(0);
         }
-        let Some((origin, change, until_ticks)) = self.master.deferred.take() else { return };
+        let Some((origin, change, since_ticks)) = self.master.deferred.take() else { return };
         if matches!(origin, Origin::Local(request) if !self.calls.contains_key(&request)) {
             return;
         }
-        if self.log.leads().is_none() || !self.awaits_handoff() {
-            self.begin_change(origin, &change, out);
-        } else if until_ticks <= self.now_ticks {
-            self.not_changed(origin, Some(ChangeRefusal::Busy), out);
-        } else {
-            self.master.deferred = Some((origin, change, until_ticks));
+        match self.obstacle(&change).filter(|_| self.log.leads().is_some()) {
+            None => self.begin_change(origin, &change, out),
+            Some((why, ticks)) if since_ticks + ticks + 10 * self.log.latency_ticks() <= self.now_ticks => {
+                self.not_changed(origin, Some(why), out)
+            }
+            Some(_) => self.master.deferred = Some((origin, change, since_ticks)),
         }
     }
 

@@ -25,7 +25,7 @@ const CHANGE_DEADLINE_MS: u32 = 30_000;
 
 methods! {
     /// The methods of the cluster.
-    ClusterMethods for NodeInfo: Add, Promote, Remove, Transfer, Members, Backup, Leader, Elect
+    ClusterMethods for NodeInfo: Add, Promote, Remove, Update, Transfer, Members, Backup, Leader, Elect
 }
 
 /// The last argument of a change of the members.
@@ -106,6 +106,7 @@ impl Method for Promote {
 
 method! {
     /// Removes a member or a learner from the cluster. The node may be down, or be the leader, which then steps down.
+    /// A majority of the remaining members must be up.
     /// Returns epoch, `counter` and message. Options: deadline_ms (int, default 30000). Faults: 125, 126, 127 (not
     /// changed), 102 (unknown).
     admin(Node node) "cluster.remove" as Remove(node: NodeId; options: ChangeOptions) -> Wrote
@@ -116,6 +117,22 @@ impl Method for Remove {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         change(node_info, Change::Remove { node: self.node }, self.options.deadline_ms)
+    }
+}
+
+method! {
+    /// Changes the address of a member to HOST:PORT. The member may be down; the others that are up must be a majority.
+    /// Returns epoch, `counter` and message. Options: deadline_ms (int, default 30000). Faults: 124, 125, 126, 127 (not
+    /// changed), 102 (unknown).
+    admin(Node node) "cluster.update" as Update(node: NodeId, address: String; options: ChangeOptions) -> Wrote
+}
+
+impl Method for Update {
+    type Node = NodeInfo;
+
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+        check_address(&self.address)?;
+        change(node_info, Change::Update { node: self.node, address: self.address.into() }, self.options.deadline_ms)
     }
 }
 
@@ -199,8 +216,9 @@ fn changed(node_info: &NodeInfo, change: &Change, result: Result<Reply, Failure>
                 Change::Add { node, address } => format!("{node} at {address} is now a member{unheard}"),
                 Change::Learn { node, address } => format!("{node} at {address} is now a learner{unheard}"),
                 Change::Remove { node } => format!("{node} was removed from the cluster."),
+                Change::Update { node, address } => format!("{node} is now at {address}."),
             });
-            let knows = (!matches!(change, Change::Remove { .. })).then_some(aware);
+            let knows = matches!(change, Change::Add { .. } | Change::Learn { .. }).then_some(aware);
             Ok(Wrote { message, knows, ..reply.wrote()? })
         }
         Ok(reply) => reply.wrote(),
@@ -235,7 +253,9 @@ fn check_address(address: &str) -> Result<(), Fault> {
 
 fn unchanged(why: ChangeRefusal, change: &Change) -> Fault {
     let (node, address) = match change {
-        Change::Add { node, address } | Change::Learn { node, address } => (node, &**address),
+        Change::Add { node, address } | Change::Learn { node, address } | Change::Update { node, address } => {
+            (node, &**address)
+        }
         Change::Remove { node } => (node, ""),
     };
     match why {
@@ -254,6 +274,10 @@ fn unchanged(why: ChangeRefusal, change: &Change) -> Fault {
         ChangeRefusal::Last => {
             MEMBER_COUNT.fault(format!("cannot remove {node}: it is the only member; the membership was not changed"))
         }
+        ChangeRefusal::NoMajority => MEMBER_COUNT.fault(format!(
+            "without {node}, the members that are up and intact would be no majority; the membership was not changed; \
+             first start or remove the members that are down"
+        )),
         ChangeRefusal::Full => MEMBER_COUNT.fault(format!(
             "a cluster may have at most {MAX_MEMBERS} members; {node} was not added; remove another first"
         )),

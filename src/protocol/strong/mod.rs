@@ -44,7 +44,7 @@ pub mod status;
 mod trace;
 mod versions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use backup::BackupSource;
@@ -81,6 +81,9 @@ use crate::service::{Services, txn};
 const BULK_CHANGES: usize = 1000;
 /// From how many changes on an entry counts as such: more than a transaction makes.
 const BULK: usize = txn::MOST + 1;
+/// At the multiples of which log index the state's hash is kept for comparisons, and how many are kept.
+const HASH_INTERVAL: u64 = 64;
+const KEPT_HASHES: usize = 1024;
 
 /// The options.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -146,6 +149,10 @@ pub struct Strong {
     disk: DiskState,
     /// Whether the log has gone on with commands that this program does not know.
     is_too_old: bool,
+    /// Whether a majority has another state than this node.
+    is_diverged: bool,
+    /// Recent log indexes with the state's hash there, the newest first.
+    hashes: VecDeque<(u64, u64)>,
 }
 
 /// The slots whose changes were reported to waiting clients.
@@ -202,6 +209,8 @@ impl Strong {
             backup: BackupSource::default(),
             disk: DiskState::default(),
             is_too_old: false,
+            is_diverged: false,
+            hashes: VecDeque::new(),
         };
         strong.apply(&mut Out::default());
         strong
@@ -319,6 +328,21 @@ impl Strong {
         self.log.set_contacts(contacts);
     }
 
+    /// Sets the addresses that replace those in the log.
+    pub(super) fn override_addresses(&mut self, overrides: BTreeMap<NodeId, Arc<str>>) {
+        self.log.override_addresses(overrides);
+    }
+
+    /// Sets whether a majority has another state. The node then does not lead, because its results would reach clients.
+    pub(super) const fn set_diverged(&mut self, is_diverged: bool) {
+        self.is_diverged = is_diverged;
+    }
+
+    /// The applied index and some earlier ones, each with the state's hash there.
+    pub(super) fn state_hashes(&self) -> impl Iterator<Item = (u64, u64)> {
+        [(self.applied, self.services.state_hash())].into_iter().chain(self.hashes.iter().copied())
+    }
+
     /// Extends the timeouts by multiples of the measured latency, in ticks.
     pub(super) fn set_latency(&mut self, ticks: u64) {
         self.bully.set_latency(ticks);
@@ -339,7 +363,7 @@ impl Strong {
 
     /// Whether to accept calls from a node. Answers are accepted from any node that was asked, because it may have left
     /// the cluster since.
-    fn knows(&self, node: NodeId) -> bool {
+    pub(super) fn knows(&self, node: NodeId) -> bool {
         let learns = || self.services.learners().addresses().contains_key(&node);
         self.log.members().contains(node) || self.log.leaving() == Some(node) || learns()
     }
@@ -362,7 +386,7 @@ impl Strong {
 
     /// Whether other nodes should lead, because this one's disk is nearly full or it cannot apply the log.
     fn declines_to_lead(&self) -> bool {
-        self.disk.yields(&self.log, self.now_ticks) || self.is_too_old
+        self.disk.yields(&self.log, self.now_ticks) || self.is_too_old || self.is_diverged
     }
 
     /// Passes results between the election, the log and the services until there are no more.
@@ -515,6 +539,10 @@ impl Strong {
             let changes = matches!(command, Command::Members(_));
             let reply = if changes { Reply::Members { at } } else { reply };
             self.applied = slot;
+            if slot.is_multiple_of(HASH_INTERVAL) {
+                self.hashes.truncate(KEPT_HASHES - 1);
+                self.hashes.push_front((slot, self.services.state_hash()));
+            }
             if let Some((appended, origin)) = self.slots.remove(&slot) {
                 if let Some((node, ..)) =
                     self.added.filter(|(_, of, added)| (*of, *added) == (epoch, slot) && appended == epoch)

@@ -8,6 +8,7 @@
 
 use std::sync::Arc;
 
+use super::Problem;
 use super::input::Input;
 use crate::sync::{Mutex, race};
 
@@ -70,6 +71,8 @@ pub(crate) struct BatchQueues {
     pub(crate) proposals: BatchQueue,
     /// What this node may have forgotten, in words, as long as it therefore abstains from a protocol.
     pub(crate) missing: Mutex<Option<Arc<str>>>,
+    /// What an operator must solve.
+    pub(crate) problems: Mutex<Vec<Problem>>,
     /// The cluster's ID, once this node knows it.
     pub(crate) cluster_id: Mutex<Option<Arc<str>>>,
 }

@@ -129,7 +129,7 @@ impl CombiningQueue {
         let batch = self.batch();
         // Unwind safe: a driver that panicked is dropped.
         let outcome = match panic::catch_unwind(AssertUnwindSafe(|| driver.turn(batch))) {
-            Ok(Ok(TurnOutcome::Stop)) => Ok(()),
+            Ok(Ok(TurnOutcome::Stop)) => driver.outcome(),
             Ok(Ok(after)) => {
                 *taken = Some(driver);
                 return Some(after);

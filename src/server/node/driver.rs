@@ -36,6 +36,8 @@ use synod_protocol::log::Log;
 use synod_protocol::log::state::{Record as LogRecord, Snapshot};
 use synod_protocol::method::Topic;
 use synod_protocol::paxos::Proposal;
+use synod_protocol::recovery::Identity;
+use synod_protocol::recovery::state::Record as RecoveryRecord;
 use synod_protocol::register::Register;
 use synod_protocol::strong::Strong;
 use synod_protocol::strong::snapshots::Due;
@@ -43,16 +45,16 @@ use synod_protocol::types::{Ballot, Instance, NodeId, RequestId};
 use synod_protocol::{Effect, Event, Out, Record};
 use synod_store::{Decision, Store, StoreError, local_time};
 
-use super::Transport;
 use super::batch_queue::{BatchQueues, Demand};
 use super::decided_files::{FileWriter, Job, Task};
 use super::input::{Action, Completion, Input, PeerResponse, Responder, Watch};
 use super::latency::LatencyEstimator;
-use super::reports::Reports;
+use super::reports::{self, Reports};
 use super::snapshot_writer::SnapshotWriter;
 use super::status::{self, Counters, InstanceStatus, RecoveryStatus, STATUS_BYTES, StrongStatus};
 use super::tracer::{Tracer, concerns_leader};
 use super::watches::Watches;
+use super::{NodeError, Transport};
 
 /// The length of a tick.
 pub const TICK: Duration = Duration::from_millis(10);
@@ -270,6 +272,9 @@ impl Driver {
         }
         if due > 0 {
             self.reports.observe(&self.host);
+            let problems = self.host.problems();
+            let before = std::mem::replace(&mut *self.batch_queues.problems.lock(), problems.clone());
+            reports::problems(&before, &problems);
             self.commit_stall.observe(&self.host, due);
             self.peers.release_due();
             self.idle_ticks = self.idle_ticks.saturating_add(due);
@@ -278,11 +283,16 @@ impl Driver {
                 self.store.idle()?;
             }
         }
-        Ok(match stopping {
+        Ok(match stopping || self.host.rejected_by().is_some() {
             true => TurnOutcome::Stop,
             false if self.batch_queues.listen(self.demand(false)) => TurnOutcome::Wait,
             false => TurnOutcome::More,
         })
+    }
+
+    /// The result of a driver that has stopped.
+    pub(crate) fn outcome(&self) -> Result<(), NodeError> {
+        self.host.rejected_by().map_or(Ok(()), |peer| Err(NodeError::duplicate(self.host.id(), peer)))
     }
 
     fn set_clock(&mut self) {
@@ -298,6 +308,7 @@ impl Driver {
         }
         for _ in 0..ticks {
             self.host.on_tick(&mut self.out);
+            self.host.supervise(&mut self.out);
             self.collect(None);
             self.tracer.observe(&mut self.clocks, self.host.strong());
         }
@@ -426,7 +437,8 @@ impl Driver {
         self.tracer.received(&self.clocks, sender.from, clock.as_ref(), &message);
         let concerns_leader = concerns_leader(&message);
         let from = sender.from;
-        self.host.on_message(sender, message, &mut self.out);
+        let handle = if reply.is_some() { Host::on_call } else { Host::on_message };
+        handle(&mut self.host, sender, message, &mut self.out);
         self.collect(reply.map(|reply| (from, reply)));
         if concerns_leader {
             self.tracer.observe(&mut self.clocks, self.host.strong());
@@ -562,7 +574,8 @@ impl Driver {
         }
         let (mut saves, mut urgent) = (false, ticked);
         let (mut early, mut later, mut last) = (Vec::new(), Vec::new(), Vec::new());
-        for action in self.actions.drain(..) {
+        let mut actions = std::mem::take(&mut self.actions);
+        for action in actions.drain(..) {
             match action {
                 Action::Save(record) => {
                     saves = true;
@@ -574,7 +587,7 @@ impl Driver {
                     urgent = true;
                     last.push(action);
                 }
-                Action::Send(outgoing) if !saves => self.peers.send(outgoing),
+                Action::Send(outgoing) if !saves => self.send(outgoing),
                 // What a status shows must be on disk, notes included: it is never less after a crash.
                 action @ Action::Status { .. } => {
                     urgent = true;
@@ -586,7 +599,11 @@ impl Driver {
                 action => later.push(action),
             }
         }
-        if self.has_applied_unsaved_entries() {
+        self.actions = actions;
+        // A result rests on the peers' votes. After a crash this node must still know their progress, to notice a rollback.
+        let has_progress = !early.is_empty() && self.records.iter().any(is_progress);
+        urgent |= has_progress;
+        if self.has_applied_unsaved_entries() || has_progress && !(saves && self.write_progress()?) {
             later.splice(0..0, early);
         } else {
             early.into_iter().for_each(|action| self.act(action));
@@ -637,6 +654,33 @@ impl Driver {
         Ok(())
     }
 
+    /// Writes the peers' progress ahead of a batch, so that results need not wait for its sync. Returns whether it has.
+    fn write_progress(&mut self) -> Result<bool, StoreError> {
+        let leading = self.records.iter().take_while(|record| is_progress(record)).count();
+        if leading == self.records.len() || self.records[leading..].iter().any(is_progress) {
+            return Ok(false);
+        }
+        match self.store.write(&self.records[..leading], "", false) {
+            Ok(()) => {
+                self.records.drain(..leading);
+                Ok(true)
+            }
+            // The write of the whole batch handles that.
+            Err(StoreError::NoRoom { .. }) => Ok(false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Adds this node's progress to a message that leaves, and so after the saves that it depends on.
+    fn with_progress(&self, mut identity: Arc<Identity>) -> Arc<Identity> {
+        Arc::make_mut(&mut identity).progress = Some(self.store.progress());
+        identity
+    }
+
+    fn send(&self, outgoing: Outgoing) {
+        self.peers.send(Outgoing { identity: self.with_progress(outgoing.identity), ..outgoing });
+    }
+
     /// A sole member commits and applies its entries before they are saved, and a call that ends now would see them.
     fn has_applied_unsaved_entries(&self) -> bool {
         let applied = self.host.strong().map_or(0, Strong::applied);
@@ -647,13 +691,13 @@ impl Driver {
     /// Carries out an action that needs no transaction of its own.
     fn act(&mut self, action: Action) {
         match action {
-            Action::Send(outgoing) => self.peers.send(outgoing),
+            Action::Send(outgoing) => self.send(outgoing),
             Action::React(to, caller, reaction) => {
                 let fate = self.peers.fate(to);
                 if let (FaultAction::Lost, Some(message)) = (fate, &reaction.message) {
                     self.tracer.lost(self.host.id(), &reaction.clock, to, message);
                 }
-                caller(PeerResponse { fate, ..reaction });
+                caller(PeerResponse { fate, identity: self.with_progress(reaction.identity), ..reaction });
             }
             Action::End(end, done) => end(Some(&self.host), done),
             Action::Look(look) => look(&self.host),
@@ -699,7 +743,14 @@ impl Driver {
             counters: self.counters,
             members: self.host.strong().map_or_else(
                 || self.host.members().iter().map(|member| (member, Arc::from(""))).collect(),
-                |strong| strong.log().membership().addresses().clone(),
+                |strong| {
+                    strong
+                        .log()
+                        .correspondents()
+                        .into_iter()
+                        .filter(|(node, _)| strong.log().members().contains(*node))
+                        .collect()
+                },
             ),
             founders: acceptors.members.iter().filter(|_| are_known).collect(),
             cluster: self.host.cluster().clone(),
@@ -709,6 +760,7 @@ impl Driver {
             strong: self.host.strong().map(StrongStatus::of),
             register_quorum: self.host.protocol().map(Register::sizes).map(|sizes| sizes.read.max(sizes.write)),
             memory: RecoveryStatus::of(&self.host),
+            problems: self.batch_queues.problems.lock().clone(),
             clock: self.clocks.now().clone(),
             commit_stall: TICK * self.commit_stall.ticks,
         }
@@ -731,7 +783,7 @@ impl Driver {
         actions.into_iter().for_each(|action| self.withhold(action, reached));
         for action in pending {
             match action {
-                Action::Send(outgoing) => self.peers.send(outgoing),
+                Action::Send(outgoing) => self.send(outgoing),
                 Action::End(end, done) => end(Some(&self.host), done),
                 _ => {}
             }
@@ -804,6 +856,11 @@ impl Driver {
         }
         Ok(())
     }
+}
+
+/// Whether a record is about a peer's boot and progress.
+const fn is_progress(record: &Record) -> bool {
+    matches!(record, Record::Recovery(RecoveryRecord::Hear { .. }))
 }
 
 /// Answers a client that waited for the decided files. The file writer's thread runs this, without access to the host.

@@ -45,6 +45,7 @@ use std::time::Duration;
 
 use synod_lab::links::FaultAction;
 use synod_protocol::delivery::Outgoing;
+use synod_protocol::host::Problem;
 use synod_protocol::types::NodeId;
 use synod_store::StoreError;
 
@@ -95,4 +96,13 @@ pub enum NodeError {
     /// A thread panicked. This is a bug; the log says more.
     #[error("the node's driver panicked; this is a bug; see the diagnostic log")]
     Panicked,
+}
+
+impl NodeError {
+    fn duplicate(node: NodeId, peer: NodeId) -> Self {
+        Self::Settings(format!(
+            "another process is running as node {node}, at the address that member {peer} has for it; correct --id and \
+             use an empty directory, or, to replace that process, stop it and run 'members update {node} HOST:PORT'"
+        ))
+    }
 }

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use synod_base::{info, warn};
+use synod_base::{error, info, warn};
 use synod_protocol::cluster::Cluster;
-use synod_protocol::host::Host;
+use synod_protocol::host::{Host, Problem};
 use synod_protocol::strong::Strong;
 use synod_protocol::types::{Ballot, NodeId};
 
@@ -85,6 +85,20 @@ impl Reports {
         if took > SLOW_SYNC && self.slow_sync.allows(Instant::now()) {
             info!("slow disk: a synced write took {} ms and delayed clients", took.as_millis());
         }
+    }
+}
+
+/// Reports the problems that are new, and that none is left.
+pub(super) fn problems(before: &[Problem], now: &[Problem]) {
+    for Problem { what, refuses, .. } in now.iter().filter(|problem| !before.contains(problem)) {
+        if *refuses {
+            error!("{what}; 'synod doctor' prints the repair");
+        } else {
+            warn!("{what}");
+        }
+    }
+    if now.is_empty() && before.iter().any(|problem| problem.refuses) {
+        info!("this node serves all its data again");
     }
 }
 

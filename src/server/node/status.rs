@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use synod_protocol::clock::Stamp;
 use synod_protocol::cluster::Cluster;
 use synod_protocol::durable::InstanceState;
-use synod_protocol::host::Host;
+use synod_protocol::host::{Host, Problem};
 use synod_protocol::log::Log;
 use synod_protocol::recovery::MissingResponses;
 use synod_protocol::recovery::state::{Corruption, Part};
@@ -61,6 +61,8 @@ pub struct Snapshot {
     pub register_quorum: Option<usize>,
     /// What the node remembers, and what it may have forgotten.
     pub memory: RecoveryStatus,
+    /// What an operator must solve.
+    pub problems: Vec<Problem>,
     /// The logical clocks.
     pub clock: Stamp,
     /// How long this node has led with uncommitted entries while its commit index stood still; zero on a follower.
@@ -196,8 +198,8 @@ impl RecoveryStatus {
             parts.push("is still copying the replicated log from another node".to_owned());
         }
         let text = format!(
-            "{me} {}; start the nodes that are down; if no node has the data, stop this node and run 'synod recover' \
-             to accept the loss",
+            "{me} {}; start the nodes that are down; if too few are intact, 'synod doctor' prints the \
+             'synod recover' commands that accept the loss",
             parts.join("; it ")
         );
         Some(text.into())

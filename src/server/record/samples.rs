@@ -231,7 +231,15 @@ fn recovery() -> Vec<Message> {
     let life = BootId { incarnation: 5 << 32, start: 3, nonce: u64::MAX >> 1, progress: 900 };
     let (incarnation, ballot) = (life.incarnation, ballot());
     let told = |part, page| {
-        Recovery::Told(InquiryResponse { part, incarnation, after: None, page, learned: None, referral: None })
+        Recovery::Told(InquiryResponse {
+            is_salvaged: false,
+            part,
+            incarnation,
+            after: None,
+            page,
+            learned: None,
+            referral: None,
+        })
     };
     let held = Timestamped { timestamp: Timestamp { counter: 3, node: node() }, value: value() };
     let (accepted, decided) = (Some((ballot, value())), Some((ballot, value())));
@@ -243,6 +251,7 @@ fn recovery() -> Vec<Message> {
     let no_log = message::Log { promised: None, holds, hash: 0, members: None, previous: None };
     let last = Page::Single { rows: vec![], more: false };
     let last = InquiryResponse {
+        is_salvaged: false,
         part: Part::Single,
         incarnation,
         after: Some("x".into()),
@@ -257,8 +266,19 @@ fn recovery() -> Vec<Message> {
         Recovery::Memory { blank: false, life: None, initial: None },
         Recovery::Remember { life, progress: 1000 },
         Recovery::Progress { batches: 7 },
-        Recovery::Inquire(Inquiry { part: Part::Single, incarnation, after: None, learn: None }),
-        Recovery::Inquire(Inquiry { part: Part::Register, incarnation, after: Some("name".into()), learn: None }),
+        Recovery::Probe { life },
+        Recovery::Present { life, serves: true },
+        Recovery::Refused { life, is_duplicate: true },
+        Recovery::Compare(Box::default()),
+        Recovery::Compared(Default::default()),
+        Recovery::Inquire(Inquiry { part: Part::Single, incarnation, after: None, learn: None, is_forced: false }),
+        Recovery::Inquire(Inquiry {
+            part: Part::Register,
+            incarnation,
+            after: Some("name".into()),
+            learn: None,
+            is_forced: false,
+        }),
         told(Part::Single, Some(Page::Single { rows, more: true })),
         Recovery::Told(last),
         told(Part::Register, Some(Page::Held { rows: vec![("r".into(), held)], more: false })),
@@ -267,6 +287,7 @@ fn recovery() -> Vec<Message> {
         told(Part::Board, Some(Page::Nothing)),
         told(Part::Overlay, None),
         Recovery::Told(InquiryResponse {
+            is_salvaged: false,
             part: Part::Log,
             incarnation,
             after: None,
@@ -274,8 +295,15 @@ fn recovery() -> Vec<Message> {
             learned: None,
             referral,
         }),
-        Recovery::Inquire(Inquiry { part: Part::Single, incarnation, after: None, learn: Some(Box::default()) }),
+        Recovery::Inquire(Inquiry {
+            part: Part::Single,
+            incarnation,
+            after: None,
+            learn: Some(Box::default()),
+            is_forced: true,
+        }),
         Recovery::Told(InquiryResponse {
+            is_salvaged: false,
             part: Part::Single,
             incarnation,
             after: None,
@@ -311,6 +339,7 @@ fn calls() -> Vec<Message> {
         ChangeRefusal::Full,
         ChangeRefusal::Busy,
         ChangeRefusal::Silent,
+        ChangeRefusal::NoMajority,
     ];
     let messages = [
         Call::Answer { id, epoch: None, reply: Some(vec![1, 2]) },
@@ -320,6 +349,7 @@ fn calls() -> Vec<Message> {
         Call::Change { id, change: Change::Add { node, address: Arc::from("h:1") } },
         Call::Change { id, change: Change::Learn { node, address: Arc::from("h:1") } },
         Call::Change { id, change: Change::Remove { node } },
+        Call::Change { id, change: Change::Update { node, address: Arc::from("h:1") } },
         Call::Forward { id, epoch: None, command: vec![9] },
         Call::Forward { id, epoch: Some(Ballot { round: 7, node }), command: vec![9] },
         Call::Renew { id, sessions: SessionIds::One(12), caller: None },

@@ -10,6 +10,8 @@
 //! | not known yet | calls on the cluster's data wait briefly for it, and then get `UNAVAILABLE`; other calls are executed |
 //!
 //! Nodes of earlier releases ignore the header.
+//!
+//! A node also refuses calls on data about which it disagrees with its cluster, with or without the header.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -19,6 +21,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use synod_base::warn;
 use synod_protocol::faults::{OTHER_CLUSTER, UNAVAILABLE};
+use synod_protocol::host::Problem;
 use synod_xmlrpc::Fault;
 
 use super::handle::Handle;
@@ -86,6 +89,29 @@ pub(super) fn check(handle: &Handle, method: &str, expected: Option<&str>) -> Re
     }
     let shown: String = expected.escape_debug().take(SHOWN_CHARS).collect();
     Err(OTHER_CLUSTER.fault(format!("this node belongs to cluster {own}, not to cluster {shown}; nothing was done")))
+}
+
+/// Refuses a call on data that this node does not serve because of a [`Problem`].
+pub(super) fn check_agreement(handle: &Handle, method: &str) -> Result<(), Fault> {
+    let is_in = |prefixes: &[&str]| prefixes.iter().any(|prefix| method.starts_with(prefix));
+    // Membership changes may be part of the repair.
+    let uses_log = || is_in(&LOG_METHODS) && !is_in(&["cluster."]) || is_in(&["cluster.backup"]);
+    let uses_instances = || is_in(&["propose", "decided", "decisions", "cluster.backup_"]);
+    let affects = |problem: &&Problem| {
+        problem.refuses
+            && match &*problem.name {
+                Problem::LOG_DIVERGED => uses_log(),
+                Problem::INSTANCES_DIVERGED => uses_instances(),
+                _ => uses_log() || uses_instances() || is_in(&ACCEPTOR_METHODS),
+            }
+    };
+    let node = handle.node_info.id;
+    // The problem's own text may name an instance that the caller must not see.
+    handle.batch_queues.problems.lock().iter().find(affects).map_or(Ok(()), |Problem { name, .. }| {
+        Err(UNAVAILABLE.fault(format!(
+            "unavailable: {node} disagrees with its peers ({name}); nothing was done; run 'synod doctor'"
+        )))
+    })
 }
 
 /// Whether a node without an ID must refuse the method, because it would execute it in whichever cluster it ends up in.

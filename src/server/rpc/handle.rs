@@ -36,6 +36,8 @@ pub struct Handle {
     pub(crate) since: Instant,
     /// The directory of the node's state.
     pub(crate) data: PathBuf,
+    /// The directory of its seal, if that is another one.
+    pub(crate) seal: Option<PathBuf>,
     pub(crate) peers: Arc<Peers>,
     /// The process that started the lab, if it takes requests.
     pub(crate) parent: Option<Parent>,

@@ -1,6 +1,7 @@
 //! Methods on the node itself: status, restart, and process control.
 
 use std::collections::BTreeMap;
+use std::path::{self, Path};
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::time::Instant;
@@ -11,6 +12,7 @@ use synod_protocol::acl::{Object, Rule, Space, Use};
 use synod_protocol::clock::Stamp;
 use synod_protocol::durable::InstanceState;
 use synod_protocol::faults::{NO_MEMBER, NOT_NOW};
+use synod_protocol::host::Problem;
 use synod_protocol::method::{AnswerOptions, Caller, Method, Options, Plan, disk_full, method, methods};
 use synod_protocol::paxos::limit::InstanceUsage;
 use synod_protocol::strong::methods::Member;
@@ -40,6 +42,8 @@ method! {
     /// read and write quorums, if it has registers), formats (for each stored format, reads_from and writes: the oldest
     /// version read and the version written), and the promised, accepted and learned state of the named instance, or of
     /// the first 100 if the name is omitted or ''. A user with access rules sees only the instances that they allow.
+    /// It also has data_dir, seal_dir (only with --seal) and problems (what an operator must solve: structs of name,
+    /// what, peers and refuses).
     /// Options: i8 (boolean: false for a response without i8, even in values).
     public "status" as AskStatus(instance: Option<InstanceName>; options: AnswerOptions) -> Status
 }
@@ -119,6 +123,15 @@ pub struct Status {
     /// The versions of the stored formats that the node reads and writes. Empty before version 0.2.0.
     #[serde(default)]
     pub formats: BTreeMap<String, Versions>,
+    /// What an operator must solve.
+    #[serde(default)]
+    pub problems: Vec<Problem>,
+    /// The data directory. Absent before version 0.3.0, and for a user with access rules.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data_dir: Option<String>,
+    /// The directory of the seal, if that is another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seal_dir: Option<String>,
 }
 
 /// A node's logical clocks after its last event.
@@ -199,6 +212,10 @@ impl Status {
         self.instances.retain(|row| may_see(row.instance.as_str()));
         // Damaged records are told by their names.
         self.memory.damage.clear();
+        self.problems
+            .iter_mut()
+            .for_each(|problem| problem.what = format!("node {} reports {}", self.node, problem.name));
+        (self.data_dir, self.seal_dir) = (None, None);
         self
     }
 }
@@ -234,6 +251,9 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         memory: snapshot.memory,
         clock: ClockRow::from(&snapshot.clock),
         formats: formats::all(),
+        problems: snapshot.problems,
+        data_dir: absolute(&handle.data),
+        seal_dir: handle.seal.as_deref().and_then(absolute),
         counters: [
             ("ballots", counters.ballots),
             ("ballots_running", snapshot.ballots_running as u64),
@@ -249,6 +269,12 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         .map(|(name, count)| (name.to_owned(), count))
         .into(),
     }
+}
+
+/// `None` for a path that XML cannot carry.
+fn absolute(dir: &Path) -> Option<String> {
+    let text = path::absolute(dir).ok()?.into_os_string().into_string().ok()?;
+    (!text.contains(|c: char| c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}'))).then_some(text)
 }
 
 fn instance_row(status: InstanceStatus) -> InstanceRow {

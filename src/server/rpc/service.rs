@@ -279,6 +279,7 @@ impl Service {
         let i8 = request.i8();
         match request {
             Request::Call(call) => {
+                cluster_id::check_agreement(&self.handle, method.name)?;
                 let act = method.is_audited.then(|| AuditedCall::new(known, method.name, call.objects()));
                 let is_given_up = call.is_given_up();
                 let permit = Permit::new(known, method.role, || call.objects());
@@ -350,7 +351,7 @@ pub(super) fn reacted(refusal: Refusal, is_peer: bool, reaction: PeerResponse) -
         answer.generation = Some(reaction.generation);
         answer.clock = Some(reaction.clock);
         (answer.from, answer.cluster) = (Some(reaction.from), wire::cluster_of(&reaction.identity));
-        answer.life = Some(reaction.identity);
+        (answer.progress, answer.life) = (reaction.identity.progress, Some(reaction.identity));
         answer.ignored = reaction.ignored.map(str::to_owned);
         match reaction.fate {
             FaultAction::Passes => {}

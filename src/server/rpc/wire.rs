@@ -42,6 +42,9 @@ pub struct Envelope {
     /// Whether the sender's start options name no other node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub alone: bool,
+    /// How many batches the sender has synced. A node of an earlier release leaves it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub progress: Option<u64>,
 }
 
 impl Envelope {
@@ -53,16 +56,21 @@ impl Envelope {
 
     /// The same without copying.
     pub(super) fn into_sender(self) -> Sender {
-        let Self { from, generation, life, cluster, alone, .. } = self;
-        Sender { from, generation: Some(generation), identity: identity(life, cluster, alone) }
+        let Self { from, generation, life, cluster, alone, progress, .. } = self;
+        Sender { from, generation: Some(generation), identity: identity(life, cluster, alone, progress) }
     }
 }
 
 /// Puts together the parts of an identity, which travel as separate members.
-pub(super) fn identity(life: Option<Arc<Identity>>, cluster: Option<Cluster>, alone: bool) -> Option<Arc<Identity>> {
+pub(super) fn identity(
+    life: Option<Arc<Identity>>,
+    cluster: Option<Cluster>,
+    alone: bool,
+    progress: Option<u64>,
+) -> Option<Arc<Identity>> {
     let mut identity = life?;
     let whole = Arc::make_mut(&mut identity);
-    (whole.cluster, whole.lacks_contacts) = (cluster.unwrap_or_default(), alone);
+    (whole.cluster, whole.lacks_contacts, whole.progress) = (cluster.unwrap_or_default(), alone, progress);
     Some(identity)
 }
 

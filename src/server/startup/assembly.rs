@@ -67,15 +67,16 @@ pub(super) fn assemble(
 
     let mut store = Sqlite::open_with(&data, id, seal.as_deref())?;
     let mut durable = store.load()?;
+    identity::check_restored(&data, &durable, &contacts)?;
     let mut begun = entry(generation, &durable, &data)?;
     begun.iter().for_each(|record| durable.apply(record));
-    let (was_empty, is_owned_lab) = (durable.recovery.is_empty(), lab && parent.is_some());
+    let was_empty = durable.recovery.is_empty();
     let mut random = || (platform.random)().map_err(io("generating a random number"));
     let beginning = StartContext { is_new: new, joins: join, progress: store.progress(), random: random()? };
     let begins = durable.begin(beginning);
     begins.iter().for_each(|record| durable.apply(record));
     begun.extend(begins);
-    let start = identity::Start { contacts: &contacts, joins: join, was_empty, is_owned_lab };
+    let start = identity::Start { contacts: &contacts, joins: join, was_empty };
     begun.extend(identity::at_start(&data, &durable, start)?.inspect(|record| durable.apply(record)));
     begun.extend(durable.archiving().filter(|_| paxos.archive && !lab).inspect(|record| durable.apply(record)));
     store.write(&begun, "", true)?;
@@ -108,6 +109,7 @@ pub(super) fn assemble(
         access,
         since,
         data,
+        seal,
         peers,
         parent,
         ring,

@@ -25,8 +25,20 @@ pub(super) struct Start<'a> {
     pub(super) joins: bool,
     /// Whether the disk was empty before this start.
     pub(super) was_empty: bool,
-    /// Whether a shell started it as a node of its own lab, which may have another size than last time.
-    pub(super) is_owned_lab: bool,
+}
+
+/// Refuses the first start of a restored directory with contacts that are not its members. Each of them has probably been
+/// restored as a cluster of its own.
+pub(super) fn check_restored(dir: &Path, durable: &Durable, contacts: &Membership) -> Result<(), NodeError> {
+    let recovery = &durable.recovery;
+    let is_restored = recovery.life.start == 0 && recovery.is_founded && recovery.damages.is_empty();
+    let Some(members) = recovery.cluster.cluster.initial.as_ref().filter(|_| is_restored) else { return Ok(()) };
+    let Some(other) = contacts.members().iter().find(|node| !members.contains(*node)) else { return Ok(()) };
+    Err(NodeError::Settings(format!(
+        "{} was restored as a cluster without node {other}, which the start options list; restore again into an empty \
+         directory with the same --member or --cluster options as here, or list only the restored nodes",
+        dir.display()
+    )))
 }
 
 /// The record that updates the stored identity, if that is needed. `durable` has the other records of the start.
@@ -34,8 +46,8 @@ pub(super) fn at_start(dir: &Path, durable: &Durable, start: Start<'_>) -> Resul
     let (recovery, listed) = (&durable.recovery, Some(start.contacts.members().clone()).filter(|_| !start.joins));
     // What an emptied database has left behind is void.
     let mut stored = if start.was_empty { Stored::default() } else { recovery.cluster.clone() };
-    let is_resized = start.is_owned_lab && listed.is_some();
-    if recovery.is_founded && (is_resized || start.was_empty) {
+
+    if recovery.is_founded && start.was_empty {
         stored.cluster.initial = listed;
     } else if stored.cluster.initial.is_none() && recovery.is_founded {
         // A directory of an earlier release. The list of a node that has lost state proves nothing.
@@ -80,7 +92,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         legacy.into_iter().for_each(|text| fs::write(dir.path().join(LEGACY_FILE), text).unwrap());
         let contacts = Members::new(["1", "2"].map(|id| id.parse().unwrap())).unwrap().into();
-        let start = Start { contacts: &contacts, joins, was_empty: durable.recovery.is_empty(), is_owned_lab: false };
+        let start = Start { contacts: &contacts, joins, was_empty: durable.recovery.is_empty() };
         at_start(dir.path(), &durable, start).unwrap().iter().for_each(|record| durable.apply(record));
         durable.recovery.cluster.cluster.to_string()
     }

@@ -43,7 +43,10 @@ pub(super) fn answer(nodes: &Nodes, request: &Request<'_>) -> Option<Reply> {
 /// of, it can confirm a linearizable read, and the leader can commit.
 fn is_ready(nodes: &Nodes) -> Result<(), String> {
     let handle = &nodes.handle;
-    let Snapshot { strong, members, commit_stall, .. } = status(handle)?;
+    let Snapshot { strong, members, commit_stall, problems, .. } = status(handle)?;
+    if let Some(problem) = problems.iter().find(|problem| problem.refuses) {
+        return Err(format!("this node disagrees with its peers ({})", problem.name));
+    }
     let Some(log) = strong else { return Ok(()) };
     if !log.votes {
         return Err("this node's state is empty or corrupt, and not yet recovered".to_owned());

@@ -155,6 +155,21 @@ fn memory(out: &mut Exposition, snapshot: &Snapshot) {
     ] {
         out.one(&format!("synod_memory_{name}"), kind, help, &[], value);
     }
+    let is_diverged = snapshot.problems.iter().any(|problem| problem.refuses);
+    out.one(
+        "synod_diverged",
+        GAUGE,
+        "Whether the node refuses calls because it disagrees with its peers.",
+        &[],
+        u8::from(is_diverged),
+    );
+    out.one(
+        "synod_problems",
+        GAUGE,
+        "Problems in the node's status that an operator must solve.",
+        &[],
+        snapshot.problems.len(),
+    );
 }
 
 fn paxos(out: &mut Exposition, snapshot: &Snapshot) {

@@ -39,6 +39,7 @@ pub const KNOWN: &[Mutant] = &[
     Mutant::ChangeNotRepeated,
     Mutant::AcceptorsStay,
     Mutant::RowLostWhole,
+    Mutant::AnyCallerIsMember,
     // Elections and recovery.
     Mutant::LatePromiseReplacesVote,
     Mutant::CommitsAsPromisesTell,

@@ -50,6 +50,8 @@ conditions! {
     UnsyncedLost: "unsynced writes are lost",
     Reconfigured: "a node restarts with other contacts",
     Restored: "a cluster is restored from a backup",
+    Forced: "a cluster works again after a forced recovery",
+    StrayExits: "a second process with a member's ID exits",
     AimedFault: "a fault is aimed at a state",
     LateReplay: "a message is replayed after more than 30 s",
     Echo: "a message is duplicated at a change of state",

@@ -113,7 +113,7 @@ impl World {
     }
 
     /// Time for several timeouts and elections, and for transferring the whole log a few times.
-    fn patience(&self) -> u64 {
+    pub(super) fn patience(&self) -> u64 {
         let (entries, bytes) = self.oracle.ledger.as_ref().map_or((0, 0), |ledger| ledger.size());
         // Uncommitted entries are transferred too.
         let tail = |log: &DurableState| {

@@ -70,6 +70,7 @@ pub(super) struct OpenCall {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Caller {
     Peer(Route),
+    Stray(usize),
     Client { client: usize, attempt: u64 },
 }
 
@@ -173,7 +174,7 @@ impl World {
         machine.process = Some(Process { node, calls, links, paused_until: 0, busy_until: 0, wake_at: u64::MAX });
         (machine.boot, machine.has_power) = (machine.boot + 1, true);
         self.nudge(at);
-        self.observe_start(at)
+        if self.histories.is_some() { Ok(()) } else { self.observe_start(at) }
     }
 
     fn settings(&self, at: usize) -> Settings {
@@ -254,6 +255,15 @@ impl World {
             let delay = self.dice.scaled(100, 2 * SECOND);
             self.after(delay, Event::Job { at, boot, job });
         }
+        if let Some(host) = self.machines[at].host() {
+            self.strays.check(host)?;
+            if let Some(histories) = &mut self.histories {
+                histories.observe(host)?;
+                self.send_requests(at);
+                return result.map_err(|error| store_failure(at, error));
+            }
+        }
+        received.retain(|(sender, _)| !self.strays.has_sent(sender));
         self.observe_messages(at, &received)?;
         self.send_requests(at);
         let Err(error) = result else { return self.observe_turn(at, &received) };
@@ -280,6 +290,7 @@ impl World {
             self.digest(&body);
             match caller {
                 Caller::Peer(route) => self.send_response(route, body),
+                Caller::Stray(call) => self.strays.respond(call, Some(&body)),
                 Caller::Client { client, attempt } => self.respond_to_client(client, attempt, Some(body), turns),
             }
         }
@@ -298,6 +309,7 @@ impl World {
         for OpenCall { caller, .. } in calls {
             match caller {
                 Caller::Peer(route) => self.close_connection(route),
+                Caller::Stray(call) => self.strays.respond(call, None),
                 Caller::Client { client, attempt } => self.respond_to_client(client, attempt, None, 0),
             }
         }

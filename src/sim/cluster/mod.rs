@@ -7,6 +7,7 @@
 //! | `world`, `machine` | the event loop; starting, stepping and killing processes |
 //! | `network`, `echo`, `disk`, `corruption` | the simulated I/O and its faults |
 //! | `nemesis`, `operator` | choose faults and operator actions, at random or aimed at a state |
+//! | `stray`, `forced` | a second process with one node ID; forced recovery |
 //! | `clients` | make XML-RPC calls and check the responses |
 //! | `oracle` | checks the safety invariants after each turn of a driver |
 //! | `liveness` | heals a majority and requires progress |
@@ -22,12 +23,14 @@ mod corruption;
 pub mod coverage;
 mod disk;
 mod echo;
+mod forced;
 mod liveness;
 mod machine;
 mod nemesis;
 mod network;
 mod operator;
 mod oracle;
+mod stray;
 mod swarm;
 #[cfg(test)]
 mod tests;
@@ -110,6 +113,7 @@ pub fn run(case: &Case, options: &Options) -> io::Result<Report> {
     let mut world = World::new(case, options)?;
     let mut io_result = Ok(());
     let verdict = crate::unless_panic(|| match world.play() {
+        Ok(()) if world.histories.is_some() => Ok(()),
         Ok(()) => world.check_history(),
         Err(Stop::Violation(broken)) => Err(broken),
         Err(Stop::Undetectable(fault)) => {

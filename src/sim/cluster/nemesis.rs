@@ -58,6 +58,7 @@ actions! {
     Transfer: "operator: transfer leadership",
     Compact: "operator: compact the key history",
     Backup: "operator: back up or restore",
+    Stray: "operator: start a second process with a member's ID",
     Burst: "clients: burst of calls",
     Idle: "clients: idle period",
 }
@@ -210,6 +211,7 @@ impl World {
             Action::Transfer => self.operate(vec![Task::Transfer(at)]),
             Action::Compact => self.operate(vec![Task::Compact]),
             Action::Backup => self.back_up_or_restore()?,
+            Action::Stray => self.start_stray(at, until)?,
             Action::Burst => self.burst(at),
             Action::Idle => self.clients.idle_until = self.now + self.dice.between(0, self.setup.fault_phase / 4),
         }

@@ -15,10 +15,12 @@ use super::clients::{ClientEvent, Clients};
 use super::coverage::{Coverage, Sometimes};
 use super::disk::Image;
 use super::echo::Echoes;
+use super::forced::Histories;
 use super::machine::{Crash, Machine};
 use super::network::{Network, NetworkEvent};
 use super::operator::Operator;
 use super::oracle::Oracle;
+use super::stray::Strays;
 use super::swarm::{Dice, FaultMix, MS, SECOND, Setup};
 use super::{Case, MAX_INITIAL_MEMBERS, Options, Report, Violation};
 use crate::check::BrokenInvariant;
@@ -49,6 +51,7 @@ pub(super) enum Event {
     Network(NetworkEvent),
     Echo { at: usize, arrival: Box<Arrival> },
     Client(ClientEvent),
+    Stray { until: u64 },
     RandomFault,
     AimedFault { at: usize },
     Branch { seed: u64 },
@@ -71,6 +74,9 @@ pub(super) struct World {
     pub(super) clients: Clients,
     pub(super) operator: Operator,
     pub(super) oracle: Oracle,
+    pub(super) strays: Strays,
+    /// Replaces the oracle once a majority is lost.
+    pub(super) histories: Option<Histories>,
     pub(super) coverage: Coverage,
     queue: Queue<Event>,
     hash: u64,
@@ -118,6 +124,8 @@ impl World {
             clients: Clients::new(options.data.is_none()),
             operator: Operator::default(),
             oracle,
+            strays: Strays::default(),
+            histories: None,
             coverage: Coverage::default(),
             queue,
             hash: 0,
@@ -144,7 +152,7 @@ impl World {
         }
         self.check_liveness()?;
         self.check_transfers()?;
-        self.play_disaster()
+        if self.is_settled() && self.dice.one_in(4) { self.play_forced_recovery() } else { self.play_disaster() }
     }
 
     pub(super) const fn is_fault_phase(&self) -> bool {
@@ -171,6 +179,7 @@ impl World {
                 job();
                 self.nudge(at);
             }
+            Event::Stray { until } => self.step_stray(until)?,
             _ if !self.is_fault_phase() => {}
             Event::Start { at, boot } if self.machines[at].boot == boot => self.start(at)?,
             Event::Crash { at, boot, crash } if self.machines[at].runs(boot) => self.crash(at, crash)?,

@@ -18,6 +18,8 @@ const VALUES_PER_DIGEST: u64 = 256;
 #[derive(Clone, Default)]
 pub(crate) struct Catalog {
     pub(crate) summary: Summary,
+    /// The digest of the loaded values.
+    pub(super) values: u64,
     /// `archive_names` has the rows up to this number.
     indexed: u64,
     /// The numbers of the later ones, by name.

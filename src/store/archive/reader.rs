@@ -166,6 +166,10 @@ impl Source for ArchiveReader {
         summary.digest
     }
 
+    fn digest_of_values(&self) -> Option<u64> {
+        Some(self.catalog.lock().1.values)
+    }
+
     fn has_failed(&self) -> bool {
         self.failure().is_some()
     }

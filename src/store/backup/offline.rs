@@ -25,11 +25,14 @@ pub fn from_directory(dir: &Path, seal_dir: Option<&Path>, path: &Path) -> Resul
     let corrupt =
         |what: &str| BackupError::Damaged { file: dir.to_owned(), what: format!("{what}; no backup was written") };
     let report = verify(dir, seal_dir)?;
-    let id = report.id.filter(|_| report.is_whole());
-    let id = id.ok_or_else(|| corrupt("'synod verify' shows what is lost, and 'synod recover' accepts the loss"))?;
+    let incomplete = || corrupt("'synod verify' shows what is lost, and 'synod recover' accepts the loss");
+    let id = report.id.ok_or_else(incomplete)?;
     let (copy, seals) = copy_of(dir, id, seal_dir)?;
     let mut store = Sqlite::open_with(copy.path(), id, seals.as_deref())?;
     let mut durable = store.load()?;
+    if !durable.losses().is_empty() && !durable.recovery.is_forced() {
+        return Err(incomplete());
+    }
     let archive = durable.archive.source.clone();
     durable.load_archive();
     if archive.is_some_and(|archive| archive.has_failed()) {
@@ -55,7 +58,7 @@ pub fn from_directory(dir: &Path, seal_dir: Option<&Path>, path: &Path) -> Resul
 }
 
 /// Applies the whole log. The stored commit index lags, so the entries beyond it may well have been acknowledged.
-fn replay(log: &DurableState) -> Option<Services> {
+pub(crate) fn replay(log: &DurableState) -> Option<Services> {
     let mut state = log.snapshot.as_ref().map(|snapshot| snapshot.state.clone()).unwrap_or_default();
     for counter in state.applied().counter + 1..=log.length() {
         let entry = log.entries.get(counter)?;

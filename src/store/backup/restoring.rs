@@ -4,16 +4,22 @@
 //! nodes and those of the old cluster ignore each other (`protocol::host`). All locks are released, and revisions,
 //! fencing tokens and post IDs skip the range that the old cluster may have used since the backup. Request IDs are kept,
 //! so a retried write is still applied exactly once.
+//!
+//! Each machine may also restore its own directory. The generation then derives from the backup and the members. The skipped
+//! range depends on each machine's clock, so the log counts as lost until all members have compared theirs.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use jiff::Timestamp;
 use synod_protocol::cluster::{Cluster, Stored};
+use synod_protocol::log::members::MAX_MEMBERS;
 use synod_protocol::log::state::{Record as LogRecord, Snapshot};
 use synod_protocol::quorum::Members;
-use synod_protocol::recovery::state::Record as RecoveryRecord;
+use synod_protocol::recovery::state::{Part, Record as RecoveryRecord};
+use synod_protocol::service::Services;
 use synod_protocol::types::{Ballot, NodeId};
 use synod_protocol::{Record, leaderless};
 
@@ -22,6 +28,28 @@ use crate::Store;
 use crate::files::{create_directory, missing_ancestors, sync_directory};
 use crate::recovery_tables::DATABASE;
 use crate::sqlite::Sqlite;
+
+/// How to restore.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// All members of the new cluster; empty if they are the nodes whose directories are restored.
+    pub members: BTreeSet<NodeId>,
+    /// The highest number that was ever issued, if the operator knows it.
+    pub highest: Option<u64>,
+}
+
+/// The result of a restore.
+#[derive(Debug, Clone, Copy)]
+#[non_exhaustive]
+pub struct Restored {
+    /// The generation of the new cluster.
+    pub generation: u64,
+    /// The number after which its revisions, tokens and IDs continue.
+    pub revision: u64,
+    /// What the backup is of.
+    pub head: Head,
+}
 
 /// Like [`restore_nodes`], for directories that are named after their nodes. Returns the generation and the node IDs.
 ///
@@ -49,14 +77,52 @@ pub fn node_of(dir: &Path) -> Result<NodeId, BackupError> {
 /// # Errors
 /// The backup is corrupt, or a directory is not empty or cannot be written.
 pub fn restore_nodes(path: &Path, nodes: &[(NodeId, PathBuf)], random: u64) -> Result<(u64, Head), BackupError> {
+    restore_with(path, nodes, &RestoreOptions::default(), random).map(|restored| (restored.generation, restored.head))
+}
+
+/// The snapshot with which a new cluster begins, from the state that another one had at a time.
+pub(crate) fn first_snapshot(mut state: Services, time: Timestamp, highest: Option<u64>) -> Result<Snapshot, String> {
+    let (known, most, now) = (state.highest_number(), Services::MAX_FIRST_NUMBER - 1, crate::timestamp());
+    let since = |time| u64::try_from(now.duration_since(time).as_millis()).unwrap_or(0);
+    state.start_new_cluster_at(match highest {
+        None => state.unreached_number(since(time), since(Timestamp::UNIX_EPOCH)),
+        Some(highest) if (known..=most).contains(&highest) => highest + 1,
+        Some(_) => return Err(format!("--highest must be between {known}, which the data contains, and {most}")),
+    });
+    Ok(Snapshot { slot: state.applied().counter, hash: state.state_hash(), state, members: None })
+}
+
+/// Like [`restore_nodes`], with options.
+///
+/// # Errors
+/// Also if an option contradicts the directories or the backup.
+pub fn restore_with(
+    path: &Path,
+    nodes: &[(NodeId, PathBuf)],
+    options: &RestoreOptions,
+    random: u64,
+) -> Result<Restored, BackupError> {
     let ids: BTreeSet<NodeId> = nodes.iter().map(|(id, _)| *id).collect();
-    let Some(&(first, _)) = nodes.first().filter(|_| ids.len() == nodes.len()) else {
+    let members = if options.members.is_empty() { &ids } else { &options.members };
+    if !ids.is_subset(members) || members.len() > MAX_MEMBERS {
+        return Err(BackupError::Directories(format!(
+            "the members must include each directory's node, and be at most {MAX_MEMBERS}"
+        )));
+    }
+    let Some(&first) = members.first().filter(|_| ids.len() == nodes.len()) else {
         return Err(BackupError::Directories("each node needs a data directory and a unique ID".to_owned()));
     };
     nodes.iter().try_for_each(|(_, dir)| check_empty(dir))?;
-    let Contents { head, mut state, leaderless } = read_contents(path)?;
-    let age = crate::timestamp().duration_since(head.time);
-    state.start_new_cluster(u64::try_from(age.as_millis()).unwrap_or(0));
+    let Contents { head, state, leaderless } = read_contents(path)?;
+    let is_partial = ids != *members;
+    let shared = postcard::to_stdvec(&(
+        head.time.as_second(),
+        head.generation,
+        head.at,
+        Vec::from_iter(members.iter().map(|id| id.number())),
+    ));
+    let random = if is_partial { xxhash_rust::xxh3::xxh3_64(&shared.unwrap_or_default()) } else { random };
+    let snapshot = first_snapshot(state, head.time, options.highest).map_err(BackupError::Directories)?;
     let leaderless = leaderless::records(leaderless, first)
         .ok_or_else(|| BackupError::Damaged { file: path.to_owned(), what: "invalid instance name".to_owned() })?;
     // Short enough to be typed. Not that of a cluster that began empty, and not the old cluster's own.
@@ -64,10 +130,10 @@ pub fn restore_nodes(path: &Path, nodes: &[(NodeId, PathBuf)], random: u64) -> R
     if generation == head.generation {
         generation = if generation == 2 { 3 } else { generation - 1 };
     }
-    let snapshot = Snapshot { slot: state.applied().counter, hash: state.state_hash(), state, members: None };
+    let restored = Restored { generation, revision: snapshot.slot, head };
     // All have accepted the same log, in an epoch of which none is the leader any more.
     let epoch = Ballot { round: head.at.epoch, node: first };
-    let cluster = Cluster { initial: Members::new(ids), ..Cluster::default() };
+    let cluster = Cluster { initial: Members::new(members.iter().copied()), ..Cluster::default() };
     let mut records = vec![
         Record::Generation { generation, followed: false },
         Record::Recovery(RecoveryRecord::Cluster(Box::new(Stored { cluster, generation, ..Stored::default() }))),
@@ -75,6 +141,7 @@ pub fn restore_nodes(path: &Path, nodes: &[(NodeId, PathBuf)], random: u64) -> R
         Record::Log(LogRecord::Install { epoch, snapshot, entries: Vec::new() }),
     ];
     records.extend(leaderless);
+    records.extend(is_partial.then(|| Record::Recovery(RecoveryRecord::Forget { parts: [Part::Log].into() })));
     let mut created = Vec::new();
     let filled = nodes.iter().try_for_each(|(id, dir)| fill(dir, *id, &records, &mut created));
     if filled.is_err() {
@@ -82,7 +149,7 @@ pub fn restore_nodes(path: &Path, nodes: &[(NodeId, PathBuf)], random: u64) -> R
             _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
         }
     }
-    filled.map(|()| (generation, head))
+    filled.map(|()| restored)
 }
 
 /// Writes a node's files, and adds each new path to `created`. They are prepared inside the directory, because that may be

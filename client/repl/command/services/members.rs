@@ -24,6 +24,7 @@ pub(crate) const COMMAND: Definition = Definition {
         ("members learn <node> [host:port]", "add a learner (non-voting member)"),
         ("members promote <node>", "promote a learner to voting member"),
         ("members remove <node>", "remove a node, even if it is down"),
+        ("members update <node> <host:port>", "change the address of a member"),
     ],
     help: "\
 Membership changes one node at a time, through the replicated log. If this
@@ -43,8 +44,8 @@ restores it.
 A learner replicates the log and serves reads, but does not vote: no write
 waits for it, and its failure does not affect availability.
 
-Watch for: in a cluster of two, a member that is down cannot be removed,
-because both are needed to commit the change.
+Watch for: a change that would leave no live majority is refused. In a cluster
+of two, a member that is down cannot be removed, because both must commit that.
 
 Examples:
   members add 8005
@@ -52,8 +53,8 @@ Examples:
   members remove 8000",
     parse: |words| parse(words).map(Command::beginning_a_run),
     complete: |typed| match typed.words {
-        [_] => typed.first(&["add ", "learn ", "promote ", "remove "]),
-        [_, verb] if verb.is("promote") || verb.is("remove") => typed.any_port(),
+        [_] => typed.first(&["add ", "learn ", "promote ", "remove ", "update "]),
+        [_, verb] if verb.is("promote") || verb.is("remove") || verb.is("update") => typed.any_port(),
         _ => Vec::new(),
     },
     ..Definition::COMMON
@@ -63,11 +64,15 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     if words.is_at_end() {
         return Ok(Command::new("members", (), list));
     }
-    let verb = words.keyword(&["add", "learn", "promote", "remove"])?;
+    let verb = words.keyword(&["add", "learn", "promote", "remove", "update"])?;
     let node = words.port("node")?;
     match verb {
         "promote" => return Ok(Command::new(format!("members promote {node}"), node, promote)),
         "remove" => return Ok(Command::new(format!("members remove {node}"), node, remove)),
+        "update" => {
+            let address = words.text("address")?;
+            return Ok(Command::new(format!("members update {node} {}", word_of(&address)), (node, address), update));
+        }
         _ => {}
     }
     let address = words.optional_text("address")?;
@@ -101,6 +106,10 @@ fn learn(lab: &mut Lab, node: &(Port, Option<String>)) -> Ended {
 
 fn promote(lab: &mut Lab, node: &Port) -> Ended {
     change(lab, "cluster.promote", &(node.number(),))
+}
+
+fn update(lab: &mut Lab, (node, address): &(Port, String)) -> Ended {
+    change(lab, "cluster.update", &(node.number(), address))
 }
 
 /// Without an address the node listens on this machine, at the port that is its id.

@@ -170,22 +170,25 @@ fn a_node_of_a_new_cluster_does_not_take_the_place_of_a_member() {
 }
 
 #[test]
-fn an_empty_node_is_not_taken_for_a_running_member() {
-    let mut cluster = HostCluster::of(&THREE, 1);
-    let mut other = HostCluster::empty(2);
-    other.boot(3, &THREE);
-    let sender = Sender { identity: Some(other.host(3).identity().clone()), ..of(3, 1) };
-    let (leader, _) = cluster.host(1).strong().unwrap().leader().unwrap();
-    for _ in 0..20 {
-        cluster.run(5);
-        for id in [1, 2] {
+fn an_empty_caller_is_not_taken_for_a_member() {
+    use crate::recovery::Message::{Blank, Refused};
+    for is_running in [true, false] {
+        let (mut cluster, mut other) = (HostCluster::of(&THREE, 1), HostCluster::empty(2));
+        other.boot(3, &[1]);
+        let identity = Identity { progress: Some(1), ..Identity::clone(other.host(3).identity()) };
+        let (life, sender) = (identity.life, Sender { identity: Some(Arc::new(identity)), ..of(3, 1) });
+        if !is_running {
+            cluster.stop(&[3]);
+        }
+        for round in 0..20 {
             let mut out = Out::default();
-            let blank = crate::recovery::Message::Blank.into();
-            cluster.nodes.get_mut(&node(id)).unwrap().on_message(sender.clone(), blank, &mut out);
-            assert!(!out.drain().any(|effect| matches!(effect, Effect::Send { .. })), "{id} under {leader}");
+            cluster.nodes.get_mut(&node(1)).unwrap().on_call(sender.clone(), Blank.into(), &mut out);
+            let message = Refused { life, is_duplicate: is_running && round > 0 }.into();
+            assert_eq!(out.drain().next(), Some(Effect::Send { to: node(3), message }));
+            cluster.step(node(1), Host::supervise);
+            cluster.run(10);
         }
     }
-    assert!(cluster.host(1).foreign().is_some());
 }
 
 #[test]

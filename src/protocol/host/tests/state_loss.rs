@@ -37,7 +37,7 @@ pub(crate) fn who_has_forgotten_a_part_tells_nothing_of_it() {
             forgotten: forgotten.then_some(Part::Single).into_iter().collect(),
             ..DurableState::default()
         };
-        let inquiry = Inquiry { part: Part::Single, incarnation: LOST, after: None, learn: None };
+        let inquiry = Inquiry { part: Part::Single, incarnation: LOST, after: None, learn: None, is_forced: false };
         match answered(memory, Memories::Inquire(inquiry)) {
             Some(Memories::Told(told)) => assert_eq!(told.page.is_none(), forgotten),
             other => panic!("{other:?}"),
@@ -201,6 +201,7 @@ pub(crate) fn answers_of_before_a_loss_do_not_count() {
     for (part, page) in pages {
         let (mut host, _) = asking(5, &[part]);
         let told = Memories::Told(InquiryResponse {
+            is_salvaged: false,
             part,
             incarnation: 0,
             after: None,
@@ -235,6 +236,7 @@ pub(crate) fn a_repair_that_finds_no_room_asks_again() {
         previous: None,
     })));
     let told = Message::from(Memories::Told(InquiryResponse {
+        is_salvaged: false,
         part: Part::Log,
         incarnation: 0,
         after: None,
@@ -314,6 +316,7 @@ fn who_has_forgotten_its_log_asks_the_members_before_an_unknown_change_too() {
         let holds = Holding { accepted: None, length: 0, committed: 0 };
         let log = Box::new(Log { promised: None, holds, hash: 0, members: None, previous: None });
         let told = InquiryResponse {
+            is_salvaged: false,
             part: Part::Log,
             incarnation: 0,
             after: None,
@@ -348,6 +351,7 @@ pub(crate) fn a_third_member_is_asked_until_its_removal_is_chosen() {
             (0..3).for_each(|_| _ = effects(&mut recovering, Host::on_tick));
             let log = host(2, other_has, committed).strong().unwrap().log().tell().unwrap();
             let told = InquiryResponse {
+                is_salvaged: false,
                 part: Part::Log,
                 incarnation: 0,
                 after: None,
@@ -401,7 +405,8 @@ fn abstain(host: &mut Host, from: u32, is_unused: bool) {
         let initial = Some(Arc::new(host.members().clone().into()));
         let referral = Some(Box::new(Referral { members: None, initial, is_unused }));
         let incarnation = host.identity().life.incarnation;
-        let response = InquiryResponse { part, incarnation, after: None, page: None, learned: None, referral };
+        let response =
+            InquiryResponse { is_salvaged: false, part, incarnation, after: None, page: None, learned: None, referral };
         let sender = in_life(host, (from, 0, false));
         effects(host, |host, out| host.on_message(sender, Memories::Told(response).into(), out));
     }

@@ -230,7 +230,10 @@ impl PeerConnection {
         let (generation, clock, life) = (*generation, Some(clock.clone()), Some(identity.clone()));
         let (from, to, cluster, alone) =
             (self.shared.me, self.peer.peer(), wire::cluster_of(identity), identity.lacks_contacts);
-        wire::call(&outgoing.message, Envelope { from, to, generation, clock, life, cluster, alone })
+        wire::call(
+            &outgoing.message,
+            Envelope { from, to, generation, clock, life, cluster, alone, progress: identity.progress },
+        )
     }
 
     /// The peer's messages in the answer to a call.
@@ -256,7 +259,7 @@ impl PeerConnection {
         if answer.from.is_some_and(|from| from != self.peer.peer()) {
             return None;
         }
-        let identity = wire::identity(answer.life.take(), answer.cluster.take(), false);
+        let identity = wire::identity(answer.life.take(), answer.cluster.take(), false, answer.progress);
         let late = answer.late_ms.map(|ms| Duration::from_millis(ms.into()));
         self.peer.note_delay(late.unwrap_or_default());
         if let Some(reason) = &answer.ignored {

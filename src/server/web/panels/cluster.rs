@@ -53,6 +53,7 @@ fn health_row(node: NodeId, status: Option<&Status>) -> Markup {
     let state = match &status.memory {
         state if !state.is_reported() => "not reported: older release",
         state if state.whole && state.damage.is_empty() => "intact",
+        state if state.whole => "intact after a forced recovery",
         _ => "▲ needs repair",
     };
     let certificate = match status.certificate_expiry_s.map(u64::try_from) {
@@ -99,6 +100,9 @@ fn summary(view: &View) -> Markup {
                     }
                 }
             }
+        }
+        @for problem in view.nodes().filter_map(|(_, status)| status).flat_map(|status| &status.problems) {
+            p class="verdict bad" { strong { (icon("▲")) " Needs repair:" } " " (problem.what) }
         }
         @if let Some(alarm) = log.and_then(|log| log.kv.alarm()) {
             p class="verdict bad" { strong { (icon("▲")) " Nearly full:" } " " (alarm) }

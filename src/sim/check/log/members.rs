@@ -42,7 +42,7 @@ pub(super) struct Changes {
 
 pub(super) const fn about(change: &Change) -> (NodeId, ChangeKind) {
     match change {
-        Change::Add { node, .. } => (*node, ChangeKind::Add),
+        Change::Add { node, .. } | Change::Update { node, .. } => (*node, ChangeKind::Add),
         Change::Learn { node, .. } => (*node, ChangeKind::Learn),
         Change::Remove { node } => (*node, ChangeKind::Remove),
     }

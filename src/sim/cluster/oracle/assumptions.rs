@@ -29,7 +29,12 @@ impl World {
         let is_stale = self.oracle.nodes[index(sender.from)].stale_boots.contains(&identity.life);
         let (life, seen) =
             (identity.life, host.recovery().memory().heard.get(&sender.from).copied().unwrap_or_default());
-        if !is_stale || is_behind(life, seen.life, seen.progress) {
+        // A node acts on no probe or refusal, and records nothing of its sender.
+        let is_admission = matches!(
+            message,
+            Message::Recovery(Recovery::Probe { .. } | Recovery::Present { .. } | Recovery::Refused { .. })
+        );
+        if !is_stale || is_admission || is_behind(life, seen.life, seen.progress) {
             return Ok(());
         }
         self.oracle.nodes[at].misled_by.insert(index(sender.from));
@@ -85,7 +90,10 @@ impl World {
 
 /// Whether a node's boot lacks state that a peer has seen.
 const fn is_behind(own: BootId, seen: BootId, progress: u64) -> bool {
-    !own.accounts_for(seen) || own.incarnation == seen.incarnation && progress > own.progress
+    !own.accounts_for(seen)
+        || own.incarnation == seen.incarnation
+            && progress > own.progress.saturating_sub(own.start.saturating_sub(seen.start + 1))
+            && own.start != seen.start
 }
 
 fn has_lost_all(host: &Host) -> bool {

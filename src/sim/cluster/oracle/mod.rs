@@ -328,6 +328,8 @@ impl World {
         if let (Some(host), Some(ledger)) = (machine.host(), &mut self.oracle.ledger) {
             let who =
                 NodeIdentity { node: host.id(), starts: self.oracle.nodes[at].loads, generation: 0, incarnation: 0 };
+            let problem = host.problems().into_iter().find(|problem| problem.name.ends_with("_diverged"));
+            ensure(problem.is_none(), rule::NO_FALSE_ALARM, || format!("{problem:?}"))?;
             ledger.expiry.stepped(who, strong(host), machine.local_time(self.now).as_millis() as u64)?;
         }
         Ok(())

@@ -21,3 +21,6 @@ pub(crate) const ACCOUNTED: &str = "the size of the key history includes all its
 pub(crate) const CONFINED: &str = "a listing does not depend on keys outside its prefix";
 pub(crate) const BOUNDED: &str = "a multicall stops reading at its limit";
 pub(crate) const LAST_WRITER: &str = "the eventual board keeps an acknowledged write until a later one replaces it";
+pub(crate) const ONE_PROCESS: &str = "a member is the process at its address";
+pub(crate) const FORCED: &str = "a forced recovery gives one working cluster with a new ID";
+pub(crate) const NO_FALSE_ALARM: &str = "nodes with one history report no divergence";

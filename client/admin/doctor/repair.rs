@@ -1,0 +1,142 @@
+//! The commands that repair a cluster, as a pure function of the [`Observation`]. A repair may take several rounds, because
+//! each round can only use what the running nodes report.
+
+use serde::Serialize;
+use synod::api::{Problem, Status};
+use synod::protocol::text::shell_word;
+
+use super::probe::{Node, Observation, Process};
+use super::rules::lab_nodes;
+
+/// One command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Step {
+    /// The node on whose machine it must run, if that matters and the node is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) node: Option<u32>,
+    /// The address of that node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) address: Option<String>,
+    pub(crate) command: String,
+    /// Whether acknowledged writes may be lost.
+    pub(crate) loses_data: bool,
+}
+
+impl Step {
+    pub(super) fn service(verb: &str, node: Option<u32>, address: &str) -> Self {
+        Self { node, address: Some(address.to_owned()), command: format!("systemctl {verb} synod"), loses_data: false }
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Repair {
+    /// What to run first.
+    pub(crate) now: Vec<Step>,
+    /// What to run instead if that does not help, because a machine is lost for good.
+    pub(crate) otherwise: Vec<Step>,
+}
+
+/// `options` are those with which this program has connected, without `--connect`.
+pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
+    let Repair { mut now, mut otherwise } = Repair::default();
+    let members: Vec<&Process> = observation.own().filter(|process| observation.is_member(process)).collect();
+    let leader = members.iter().find(|it| it.status.log.as_ref().is_some_and(|log| log.leader == Some(it.status.node)));
+    let shell = |line: String| {
+        let command = format!("synod --connect {}{options} -c {}", shell_word(&leader?.address), shell_word(&line));
+        Some(Step { node: None, address: None, command, loses_data: false })
+    };
+
+    for process in observation.foreign().filter(|process| observation.is_entangled_with(process)) {
+        now.extend(recover(process, " --discard", process.status.cluster_id.is_some()));
+    }
+    let diverged = diverged(observation, &members);
+    now.extend(diverged.iter().flat_map(|process| recover(process, " --discard", true)));
+
+    now.extend(lab_nodes(observation).map(|it| Step::service("restart", Some(it.status.node.number()), &it.address)));
+
+    let is_down = |node: &&Node| node.report.is_err() && !node.is_closed && !node.is_foreign;
+    for node in observation.nodes.iter().filter(is_down) {
+        let id = node.id.number().into();
+        let moved = members.iter().find(|process| process.status.node.number() == id);
+        let update = moved.and_then(|process| shell(format!("members update {id} {}", process.address)));
+        now.push(update.unwrap_or_else(|| Step::service("restart", Some(id), &node.address)));
+        otherwise.extend(shell(format!("members remove {id}")));
+    }
+    if let Some(Process { status, .. }) = leader {
+        let moved =
+            status.members.iter().filter(|it| peers_of(status, &[Problem::STALE_ADDRESS]).contains(&it.node.number()));
+        now.extend(moved.filter_map(|member| shell(format!("members update {} {}", member.node, member.address))));
+    }
+    let joins = |process: &Process| shell(format!("members add {} {}", process.status.node, process.address));
+    if now.is_empty() {
+        now.extend(observation.outsiders().filter_map(joins));
+    }
+
+    // Readmission takes enough intact members to intersect every majority.
+    let damaged: Vec<_> =
+        members.iter().filter(|it| it.status.memory.is_reported() && !it.status.memory.whole).collect();
+    let can_readmit = members.len() - damaged.len() >= observation.nodes.len().div_ceil(2);
+    if can_readmit {
+        otherwise.extend(damaged.iter().flat_map(|process| recover(process, " --discard", false)));
+    } else if now.is_empty() && members.len() == observation.nodes.len() {
+        now.extend(damaged.iter().flat_map(|process| recover(process, "", true)));
+    }
+    let is_stuck = leader.is_none_or(|leader| leader.status.handoff) || !can_readmit;
+    if is_stuck && observation.nodes.iter().all(|node| !node.is_closed) {
+        otherwise = new_cluster(observation, &diverged);
+    }
+    Repair { now, otherwise }
+}
+
+/// The peers in a node's problems of these kinds.
+fn peers_of(status: &Status, names: &[&str]) -> Vec<u32> {
+    let problems = status.problems.iter().filter(|problem| names.contains(&&*problem.name));
+    problems.flat_map(|problem| &problem.peers).map(|peer| peer.number()).collect()
+}
+
+/// The nodes that disagree with a majority of the members.
+fn diverged<'a>(observation: &'a Observation, members: &[&Process]) -> Vec<&'a Process> {
+    let names = |one: &Process, other: &Process| {
+        peers_of(&one.status, &[Problem::LOG_DIVERGED, Problem::INSTANCES_DIVERGED])
+            .contains(&other.status.node.number())
+    };
+    let is_outvoted = |process: &&Process| {
+        let against: Vec<_> = members.iter().filter(|other| names(process, other) || names(other, process)).collect();
+        // Between two halves, that with the lowest node ID stays.
+        let is_tie_lost = against.iter().any(|other| members.iter().all(|any| other.status.node <= any.status.node));
+        2 * against.len() + usize::from(is_tie_lost) > observation.nodes.len()
+    };
+    let outvoted: Vec<&Process> = observation.own().filter(is_outvoted).collect();
+    // If no two agree, one copy must stay.
+    let spared = usize::from(outvoted.len() >= observation.nodes.len());
+    outvoted.into_iter().skip(spared).collect()
+}
+
+/// Makes a cluster from the node with the most data. The next round adds the others to it.
+fn new_cluster(observation: &Observation, diverged: &[&Process]) -> Vec<Step> {
+    let rank = |process: &&Process| {
+        let log = process.status.log.as_ref().map_or((0, 0), |log| (log.committed, log.length));
+        (
+            diverged.iter().all(|other| other.address != process.address),
+            log,
+            process.status.counters.get("decided").copied(),
+        )
+    };
+    let has_data = |process: &&Process| process.status.log.as_ref().is_some_and(|log| log.length > 0);
+    let Some(best) = observation.own().filter(has_data).max_by_key(rank) else { return Vec::new() };
+    let others = observation.own().filter(|process| process.address != best.address);
+    let each: Vec<[Step; 3]> = [recover(best, " --new-cluster", true)]
+        .into_iter()
+        .chain(others.map(|it| recover(it, " --discard", true)))
+        .collect();
+    // All stop first, or an emptied node would rejoin the former cluster.
+    (0..3).flat_map(|phase| each.iter().map(move |steps| steps[phase].clone())).collect()
+}
+
+fn recover(Process { address, status }: &Process, mode: &str, loses_data: bool) -> [Step; 3] {
+    let service = |verb| Step::service(verb, Some(status.node.number()), address);
+    let dir = shell_word(status.data_dir.as_deref().unwrap_or("/var/lib/synod"));
+    let seal = status.seal_dir.as_deref().map(|seal| format!(" --seal {}", shell_word(seal))).unwrap_or_default();
+    let command = format!("synod recover {dir}{seal}{mode} --yes");
+    [service("stop"), Step { command, loses_data, ..service("") }, service("start")]
+}

@@ -1,0 +1,162 @@
+//! Admission: a member is the process that responds at the member's address.
+//!
+//! Any process can call with any node ID. If its boot ID were recorded, the member would look like a rolled-back copy and
+//! would discard its state. So a production node refuses the calls of an unknown process, and sends a `Probe` with that
+//! process's boot ID to the member's address:
+//!
+//! | the response comes from | consequence |
+//! |---|---|
+//! | the same process | its calls count |
+//! | another process | both are running, because the response repeats the caller's boot ID; the caller must exit |
+//! | nowhere | its calls are still refused, and it reports that |
+//!
+//! Only a process that continues the recorded data directory is admitted without a response, once its predecessor and the
+//! address are both silent. A member can therefore move, and still reach the peers that have its former address.
+
+use std::collections::BTreeMap;
+
+use super::{Host, Message, Out, Sender};
+use crate::recovery::state::BootId;
+use crate::recovery::{Identity, Message as Recovery};
+use crate::types::NodeId;
+
+/// How long after its last message a process counts as running, in ticks.
+const RUNNING_TICKS: u64 = 100;
+/// After how long without a response to probes an address counts as silent, in ticks.
+const SILENT_TICKS: u64 = 30;
+/// How long a peer must have refused this node before that is reported, in ticks.
+const REFUSED_TICKS: u64 = 200;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Admission {
+    /// The tick of the last message of each peer's recorded process.
+    heard_ticks: BTreeMap<NodeId, u64>,
+    /// The callers to probe for at the next tick.
+    unknown: BTreeMap<NodeId, BootId>,
+    /// The tick of the first probe to each address since the last sign of life there.
+    probed_ticks: BTreeMap<NodeId, u64>,
+    /// The processes that have responded to a probe for themselves.
+    confirmed: BTreeMap<NodeId, BootId>,
+    /// The processes for which another one has responded.
+    duplicates: BTreeMap<NodeId, BootId>,
+    /// The ticks of each peer's first and last refusal of this node.
+    refusals: BTreeMap<NodeId, (u64, u64)>,
+    /// The peer that has found another process with this node's ID.
+    rejected_by: Option<NodeId>,
+}
+
+impl Admission {
+    pub(super) fn heard(&mut self, peer: NodeId, now_ticks: u64) {
+        self.heard_ticks.insert(peer, now_ticks);
+        self.probed_ticks.remove(&peer);
+    }
+
+    pub(super) fn disconnected(&mut self, peer: NodeId) {
+        self.heard_ticks.remove(&peer);
+    }
+
+    /// The peers that keep refusing this node.
+    pub(super) fn refusing(&self) -> Vec<NodeId> {
+        let lasting = self.refusals.iter().filter(|(_, (first, last))| first + REFUSED_TICKS <= *last);
+        lasting.map(|(peer, _)| *peer).collect()
+    }
+}
+
+impl Host {
+    /// Handles a message that has arrived as a call. Unlike a response, it may come from any process.
+    #[doc(hidden)]
+    pub fn on_call(&mut self, sender: Sender, message: Message, out: &mut Out) {
+        let (from, is_probe) = (sender.from, matches!(message, Message::Recovery(Recovery::Probe { .. })));
+        let Some(caller) = sender.identity.as_ref().filter(|caller| !is_probe && !self.admits(from, caller)) else {
+            return self.on_message(sender, message, out);
+        };
+        let life = caller.life;
+        let is_duplicate = self.admission.duplicates.get(&from).is_some_and(|known| known.is_same_process(life));
+        self.admission.unknown.insert(from, life);
+        out.send(from, Recovery::Refused { life, is_duplicate });
+        out.ignore(from, "the sender has not responded at the address of its node ID");
+    }
+
+    /// The peer that has found another process at the address of this node's ID. This process must then exit.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn rejected_by(&self) -> Option<NodeId> {
+        self.admission.rejected_by
+    }
+
+    fn admits(&self, from: NodeId, caller: &Identity) -> bool {
+        let known = self.recovery.memory().heard.get(&from).copied().unwrap_or_default();
+        // Earlier releases report no progress, and do not respond to probes.
+        let is_exempt = self.options.lab || caller.progress.is_none() || mutant!(AnyCallerIsMember);
+        if caller.life == known.life || is_exempt || !self.has_address_of_member(from) {
+            return true;
+        }
+        let is_stale = !self.recovery.is_current(from, caller.life);
+        let patience = SILENT_TICKS + 3 * self.latency_ticks;
+        let is_silent = self.admission.probed_ticks.get(&from).is_some_and(|probed| probed + patience < self.now_ticks);
+        let continues = !is_stale && caller.life.incarnation == known.life.incarnation;
+        let has_moved = continues && is_silent && !self.is_running(from);
+        let is_harmless = match (self.cluster().id, caller.cluster.id) {
+            // A node of another cluster is ignored anyway, and a stale one only gets a `Remember`.
+            (Some(ours), Some(theirs)) => ours != theirs || is_stale || has_moved || !known.is_first_hand(),
+            (None, Some(_)) => true,
+            (None, None) => has_moved || continues && !known.is_first_hand(),
+            (Some(_), None) => false,
+        };
+        is_harmless || self.admission.confirmed.get(&from).is_some_and(|known| known.is_same_process(caller.life))
+    }
+
+    fn has_address_of_member(&self, node: NodeId) -> bool {
+        self.strong.as_ref().is_some_and(|strong| strong.knows(node) || self.acceptors().contains(node))
+            && self.reachable().contains(node)
+    }
+
+    pub(super) fn is_running(&self, peer: NodeId) -> bool {
+        let patience = RUNNING_TICKS + 3 * self.latency_ticks;
+        self.admission.heard_ticks.get(&peer).is_some_and(|heard| self.now_ticks < heard + patience)
+    }
+
+    /// Handles a message of this protocol, and returns whether it was one. Nothing of its sender's identity is saved.
+    pub(super) fn on_admission(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> bool {
+        let (from, Some(theirs), Message::Recovery(message)) = (sender.from, &sender.identity, message) else {
+            return false;
+        };
+        if matches!(message, Recovery::Present { .. }) && !self.is_foreign(&theirs.cluster) {
+            self.admission.probed_ticks.remove(&from);
+        }
+        match *message {
+            Recovery::Probe { life } => out.send(from, Recovery::Present { life, serves: self.has_quorum() }),
+            Recovery::Present { life, serves } if life.is_same_process(self.identity().life) => {
+                self.on_contact(from, &theirs.cluster, serves);
+            }
+            Recovery::Present { life, .. } if life.is_same_process(theirs.life) => {
+                self.admission.confirmed.insert(from, life);
+            }
+            Recovery::Present { life, .. } => {
+                if theirs.cluster.id == self.cluster().id && self.recovery.is_current(from, theirs.life) {
+                    self.admission.duplicates.insert(from, life);
+                }
+            }
+            Recovery::Refused { life, .. } if !life.is_same_process(self.identity().life) => {}
+            Recovery::Refused { is_duplicate: true, .. } => self.admission.rejected_by = Some(from),
+            Recovery::Refused { .. } => {
+                // Every restart begins with a refusal, which must not delay the catch-up.
+                if !self.admission.refusals.contains_key(&from) {
+                    self.paxos.poll_all_soon();
+                }
+                self.admission.refusals.entry(from).or_insert((self.now_ticks, 0)).1 = self.now_ticks;
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// A probe leaves at a tick, because a message to a caller would be the response to its call.
+    pub(super) fn tick_admission(&mut self, out: &mut Out) {
+        for (node, life) in std::mem::take(&mut self.admission.unknown) {
+            self.admission.probed_ticks.entry(node).or_insert(self.now_ticks);
+            out.send(node, Recovery::Probe { life });
+        }
+        self.admission.refusals.retain(|_, (_, last)| self.now_ticks < *last + RUNNING_TICKS);
+    }
+}

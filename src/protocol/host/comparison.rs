@@ -1,0 +1,91 @@
+//! Divergence detection: once a second, each node sends [`Digests`] of its replicated state to the members.
+//!
+//! Nodes are seldom at the same position, so each keeps some recent digests, and the one that is ahead compares. It
+//! returns its verdict, which both keep until the next one. If the digests of the learned values differ, they read each
+//! other's values to find the instance.
+
+use std::collections::BTreeSet;
+
+use super::{Host, Out};
+use crate::recovery::Message as Recovery;
+use crate::recovery::message::{Digests, Verdict};
+use crate::service::command::VERSION;
+use crate::strong::Strong;
+use crate::types::NodeId;
+
+/// How often a node sends its digests, in ticks.
+const COMPARE_TICKS: u64 = 100;
+
+/// The peers whose state differs from this node's.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Disagreements {
+    pub(super) log: BTreeSet<NodeId>,
+    pub(super) instances: BTreeSet<NodeId>,
+}
+
+impl Host {
+    /// The log, unless it is being recovered.
+    fn comparable_log(&self) -> Option<&Strong> {
+        self.strong.as_ref().filter(|strong| strong.log().votes())
+    }
+
+    pub(super) fn tick_comparison(&mut self, out: &mut Out) {
+        let Some(strong) = self.comparable_log().filter(|_| self.now_ticks % COMPARE_TICKS == 1) else { return };
+        let (position, (names, values)) = (strong.services().applied(), self.paxos.digests());
+        let digests = Digests {
+            version: VERSION,
+            epoch: position.epoch,
+            applied: strong.applied(),
+            chain: strong.log().memory().entries.hash_at(strong.applied()).map(u64::cast_signed),
+            states: strong.state_hashes().take(2).map(|(slot, hash)| (slot, hash.cast_signed())).collect(),
+            restarts: self.identity().restarts,
+            names,
+            values: values.cast_signed(),
+        };
+        for member in strong.log().members().others(self.id) {
+            out.send(member, Recovery::Compare(Box::new(digests.clone())));
+        }
+    }
+
+    pub(super) fn on_compare(&mut self, from: NodeId, theirs: &Digests, out: &mut Out) {
+        let verdict = Verdict { log: self.has_same_log(theirs), instances: self.has_same_values(theirs) };
+        out.send(from, Recovery::Compared(verdict));
+        self.on_verdict(from, verdict);
+    }
+
+    /// `None` if this node has no digest of the same position.
+    fn has_same_log(&self, theirs: &Digests) -> Option<bool> {
+        let strong = self.comparable_log()?;
+        let chains = strong.log().memory().entries.hash_at(theirs.applied).zip(theirs.chain);
+        // Epochs never decrease along a log, which reveals a fork even after the entries are compacted.
+        let is_forked = theirs.epoch > strong.services().applied().epoch
+            || chains.is_some_and(|(own, other)| own.cast_signed() != other);
+        if theirs.applied <= strong.applied() && is_forked {
+            return Some(false);
+        }
+        // Another version may hash the same state differently.
+        theirs.states.iter().take(2).filter(|_| theirs.version == VERSION).find_map(|(slot, hash)| {
+            strong.state_hashes().find(|(own, _)| own == slot).map(|(_, own)| own.cast_signed() == *hash)
+        })
+    }
+
+    fn has_same_values(&self, theirs: &Digests) -> Option<bool> {
+        if theirs.restarts != self.identity().restarts {
+            // Lab nodes follow each other's restarts. In production the difference is permanent.
+            return (!self.options.lab && !self.paxos.is_recovering()).then_some(false);
+        }
+        self.paxos.digest_of_values(theirs.names).map(|own| own.cast_signed() == theirs.values)
+    }
+
+    pub(super) fn on_verdict(&mut self, peer: NodeId, verdict: Verdict) {
+        let Disagreements { log, instances } = &mut self.disagreements;
+        for (peers, agrees) in [(log, verdict.log), (instances, verdict.instances)] {
+            match agrees {
+                Some(true) => _ = peers.remove(&peer),
+                Some(false) => _ = peers.insert(peer),
+                None => {}
+            }
+        }
+        verdict.instances.into_iter().for_each(|agrees| self.paxos.set_suspect(peer, !agrees));
+    }
+}

@@ -1,0 +1,75 @@
+//! Readmits a node from the responses of all members, intact or not: see [`crate::recovery::forced`].
+
+use synod_base::warn;
+
+use super::{Host, Out};
+use crate::cluster::Cluster;
+use crate::quorum::Configuration;
+use crate::recovery::message::Log;
+use crate::recovery::state::Part;
+use crate::strong::Strong;
+use crate::types::NodeId;
+
+/// How long a node that does not know its cluster listens for former peers first, in ticks.
+const LISTEN_TICKS: u64 = 100;
+
+impl Host {
+    /// Whether this node's directory was restored on its own. Each such directory skips to another revision, so the members
+    /// must first settle on the highest.
+    pub(super) fn is_restoring(&self) -> bool {
+        let (memory, Some(log)) = (self.recovery.memory(), self.strong.as_ref().map(Strong::log)) else { return false };
+        self.cluster().id.is_none()
+            && self.generation > 1
+            && memory.forgotten.iter().eq(&[Part::Log])
+            && memory.damages.is_empty()
+            && log.memory().snapshot.as_ref().is_some_and(|snapshot| snapshot.slot == log.memory().length())
+    }
+
+    pub(super) fn is_forced(&self) -> bool {
+        self.recovery.memory().is_forced() || self.is_restoring()
+    }
+
+    /// Adopts the best log that any member has, if the recovery is forced and all have responded. Returns whether it has.
+    pub(super) fn force_log(&mut self, out: &mut Out) -> bool {
+        let Some(strong) = self.strong.as_ref().filter(|_| self.is_forced()) else { return false };
+        let reported = self.recovery.all_logs().map(|(node, log)| (node, log.clone()));
+        let logs: Vec<(NodeId, Log)> = reported.chain([(self.id, strong.log().salvage())]).collect();
+        let Some((_, best)) = logs.iter().max_by_key(|(_, log)| log.rank()) else { return false };
+        let members = best.members.as_ref().map_or_else(|| self.members(), |members| members.members()).clone();
+        let previous = best.previous.as_ref().map(|previous| previous.members().clone());
+        if !self.force(Part::Log, &Configuration { members, previous }, out) {
+            return false;
+        }
+        if best.members.is_none() {
+            self.adopt_contacts(out);
+        }
+        self.strong.iter_mut().for_each(|strong| strong.inherit(logs.iter().map(|(node, log)| (*node, log)), out));
+        true
+    }
+
+    /// Whether the recovery is forced, and all these nodes have responded about a part. Acknowledged writes may be lost then,
+    /// so the cluster gets a new ID.
+    pub(super) fn force(&mut self, part: Part, configuration: &Configuration, out: &mut Out) -> bool {
+        let has_listened =
+            self.listening_ticks == 0 && (self.cluster().initial.is_some() || self.now_ticks >= LISTEN_TICKS);
+        let nodes = configuration.nodes();
+        if !(self.is_forced() && has_listened && nodes.contains(self.id) && self.recovery.has_heard_all(part, &nodes)) {
+            return false;
+        }
+
+        if (part == Part::Log || part.is_founders())
+            && !std::mem::replace(&mut self.has_forced, true)
+            && let Some(id) = self.cluster().id
+        {
+            warn!("forced recovery: continuing with what the members still have; cluster {id} gets a new ID");
+            self.save_cluster(Cluster { id: Some(id.successor()), ..self.cluster().clone() }, out);
+            // All must respond again under the new ID. Otherwise another loss could derive the same one for another history.
+            self.recovery.discard_responses();
+            return false;
+        }
+        if nodes.len() == 1 {
+            self.registered.each_mut().filter(|it| it.part() == Some(part)).for_each(|protocol| protocol.founded());
+        }
+        true
+    }
+}

@@ -1,0 +1,102 @@
+//! The problems that a node finds by comparing itself with its peers, and that only an operator can solve.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Host, Out};
+use crate::types::NodeId;
+
+/// Something that a node reports for an operator to solve.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Problem {
+    /// Its kind: one of the constants of this type, or a name of a later version.
+    pub name: String,
+    /// A sentence for people.
+    pub what: String,
+    /// The other nodes that it concerns.
+    pub peers: Vec<NodeId>,
+    /// Whether the node refuses calls on the affected data.
+    pub refuses: bool,
+}
+
+impl Problem {
+    /// The replicated log, or the state that results from it, differs from the peers'.
+    pub const LOG_DIVERGED: &str = "log_diverged";
+    /// A Paxos instance has another value on the peers.
+    pub const INSTANCES_DIVERGED: &str = "instances_diverged";
+    /// Contacts serve another cluster.
+    pub const RIVAL_CLUSTER: &str = "rival_cluster";
+    /// The peers do not reach this process at the address that they have for its ID.
+    pub const NOT_ADMITTED: &str = "not_admitted";
+    /// A member responds at another address than the one in the replicated log.
+    pub const STALE_ADDRESS: &str = "stale_address";
+
+    /// `None` if it concerns no peer. `describe` gets their list.
+    fn of(name: &str, peers: Vec<NodeId>, refuses: bool, describe: impl FnOnce(String) -> String) -> Option<Self> {
+        let list = (!peers.is_empty()).then(|| peers.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "))?;
+        let what = describe(list) + if refuses { ", and does not serve that data" } else { "" };
+        Some(Self { name: name.to_owned(), what, peers, refuses })
+    }
+}
+
+impl Host {
+    /// Runs the checks against operators' mistakes. The driver of a whole node calls this after each tick.
+    #[doc(hidden)]
+    pub fn supervise(&mut self, out: &mut Out) {
+        self.tick_admission(out);
+        self.tick_contacts(out);
+        self.tick_comparison(out);
+        let is_diverged = self.log_divergence().is_some_and(|problem| problem.refuses);
+        self.strong.iter_mut().for_each(|strong| strong.set_diverged(is_diverged));
+    }
+
+    /// The present problems, the worst first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn problems(&self) -> Vec<Problem> {
+        let (id, Some(strong)) = (self.id, &self.strong) else { return Vec::new() };
+        let rivals = Vec::from_iter(self.contact_checks.rivals.iter().copied());
+        let refuses = rivals.len() >= strong.log().members().majority();
+        let rival = Problem::of(Problem::RIVAL_CLUSTER, rivals, refuses, |rivals| {
+            format!("node {id} has the data of another cluster than its contacts {rivals}")
+        });
+        let refused = Problem::of(Problem::NOT_ADMITTED, self.admission.refusing(), false, |peers| {
+            format!(
+                "node {id} is refused by {peers}, which cannot reach it at the address that they have for this ID; \
+                 correct --id, or run 'members update {id} HOST:PORT'"
+            )
+        });
+        // One node's options are enough, and those of several may differ.
+        let moved = self.contact_checks.moved().filter(|_| strong.log().leads().is_some()).map(|(node, address)| {
+            Problem::of(Problem::STALE_ADDRESS, vec![node], false, |node| {
+                format!("node {id} lists member {node} at {address}, but the replicated log has another address")
+            })
+        });
+        [self.log_divergence(), self.instance_divergence(), rival, refused].into_iter().chain(moved).flatten().collect()
+    }
+
+    /// A node refuses calls once the members that disagree with it intersect every majority.
+    fn log_divergence(&self) -> Option<Problem> {
+        let members = self.strong.as_ref()?.log().members();
+        let peers: Vec<NodeId> = members.iter().filter(|node| self.disagreements.log.contains(node)).collect();
+        let refuses = peers.len() >= members.blocking();
+        Problem::of(Problem::LOG_DIVERGED, peers, refuses, |peers| {
+            format!("node {} disagrees with {peers} about the state of the replicated log", self.id)
+        })
+    }
+
+    /// A lab node goes on serving, because two chosen values are the result of its user's experiment.
+    fn instance_divergence(&self) -> Option<Problem> {
+        let members = &self.acceptors().members;
+        let differs =
+            |node: &NodeId| self.disagreements.instances.contains(node) || self.paxos.conflict(*node).is_some();
+        let peers: Vec<NodeId> = members.iter().filter(differs).collect();
+        let refuses = peers.len() >= members.blocking() && !self.options.lab;
+        let instance = peers.iter().find_map(|peer| self.paxos.conflict(*peer));
+        Problem::of(Problem::INSTANCES_DIVERGED, peers, refuses, |peers| {
+            let example =
+                instance.map(|name| format!(", such as '{}'", name.as_str().escape_debug())).unwrap_or_default();
+            format!("node {} disagrees with {peers} about the values of Paxos instances{example}", self.id)
+        })
+    }
+}

@@ -1,0 +1,142 @@
+//! Ends a run with the loss of a majority and a forced recovery.
+//!
+//! Acknowledged writes may be lost then, so the oracle stops. Three rules remain: one cluster ID has one history, what a
+//! survivor has committed is kept, and the cluster works again.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use synod_protocol::cluster::ClusterId;
+use synod_protocol::host::Host;
+use synod_store::sqlite::Sqlite;
+use synod_store::{Store as _, recover};
+
+use super::clients::Task;
+use super::coverage::Sometimes;
+use super::machine::Crash;
+
+use super::oracle::{rule, strong};
+use super::swarm::{FaultMix, MS, SECOND};
+use super::world::{Step, World, index, node_id};
+use crate::check::{Verdict, ensure};
+
+/// The hashes of the committed entries, by cluster ID and log index.
+#[derive(Default)]
+pub(super) struct Histories(BTreeMap<(u64, u64), u64>);
+
+impl Histories {
+    pub(super) fn observe(&mut self, host: &Host) -> Verdict {
+        let (Some(id), log) = (host.cluster().id, strong(host).log().memory()) else { return Ok(()) };
+        for slot in (log.entries.base()..=log.committed).rev() {
+            let hash = log.entries.hash_at(slot).unwrap_or_default();
+            if let Some(known) = self.0.insert((id.random, slot), hash) {
+                return ensure(known == hash, rule::FORCED, || {
+                    format!("node {} forks {id} at entry {slot}", host.id())
+                });
+            }
+        }
+        Ok(())
+    }
+}
+
+impl World {
+    /// Whether all members are intact and agree on the members.
+    pub(super) fn is_settled(&self) -> bool {
+        let members = self.oracle.members();
+        let is_settled = |at: usize| {
+            let agrees = |host: &Host| {
+                host.cluster().id.is_some()
+                    && strong(host).log().members() == members
+                    && *host.acceptors() == members.clone().into()
+            };
+            self.oracle.nodes[at].is_intact() && self.machines[at].host().is_some_and(agrees)
+        };
+        self.oracle.is_established() && members.len() > 1 && members.iter().map(index).all(is_settled)
+    }
+
+    pub(super) fn play_forced_recovery(&mut self) -> Step {
+        let members = self.dice.shuffled(self.oracle.members().iter().map(index).collect());
+        let (survivors, lost) = members.split_at((members.len() - self.oracle.members().majority()).max(1));
+        let Some(host) = self.machines[survivors[0]].host() else { return Ok(()) };
+        let (former, committed) = (host.cluster().id, strong(host).applied());
+        // The survivors miss some writes.
+        survivors.iter().try_for_each(|at| self.crash(*at, Crash::Process))?;
+        (0..5).for_each(|_| self.visit(lost[0], vec![Task::ProbePut]));
+        self.run_until(self.now + SECOND + 10 * self.setup.round())?;
+        if self.memberships(&self.in_use()).iter().any(|now| now.len() != members.len()) {
+            return Ok(());
+        }
+        self.lose_majority(&members, lost)?;
+
+        let is_new_cluster = self.dice.one_in(2);
+        self.log(|_| format!("forced recovery; new cluster on node {}: {is_new_cluster}", node_id(survivors[0])));
+        let forced = if is_new_cluster { &survivors[..1] } else { lost };
+        for &at in forced {
+            self.crash(at, Crash::Process)?;
+            self.force(at, is_new_cluster).map_err(io::Error::other)?;
+        }
+        // The empty nodes may get a head start, and any node may crash.
+        let order = if is_new_cluster { forced.to_vec() } else { self.dice.shuffled(members.clone()) };
+        for at in order.iter().copied().chain(self.dice.choose(&order)) {
+            self.crash(at, Crash::Process)?;
+            self.start(at)?;
+            let delay = self.dice.scaled(MS, 2 * SECOND);
+            self.run_until(self.now + delay)?;
+        }
+        // The other member of two can readmit a node, so that nothing is lost.
+        let former = former.filter(|_| is_new_cluster || members.len() > 2);
+        self.require_recovery(&order, former, committed)
+    }
+
+    fn lose_majority(&mut self, members: &[usize], lost: &[usize]) -> Step {
+        self.check_history()?;
+        self.clients.forget_cluster();
+        let mut histories = Histories::default();
+        self.machines.iter().filter_map(|machine| machine.host()).try_for_each(|host| histories.observe(host))?;
+        (self.histories, self.faults) = (Some(histories), FaultMix::default());
+        self.in_use().into_iter().try_for_each(|at| self.crash(at, Crash::Process))?;
+
+        for &at in lost {
+            self.wipe(at)?;
+            let machine = &mut self.machines[at];
+            (machine.contacts, machine.joins) = (members.iter().copied().map(node_id).collect(), true);
+            self.start(at)?;
+        }
+        Ok(())
+    }
+
+    /// Runs `synod recover --yes`.
+    fn force(&mut self, at: usize, is_new_cluster: bool) -> Result<(), recover::RecoverError> {
+        let (machine, random) = (&self.machines[at], self.dice.any());
+        if is_new_cluster {
+            return recover::new_cluster(&machine.dir, machine.seal_dir.as_deref(), None, random).map(drop);
+        }
+        let mut store = Sqlite::open_with(&machine.dir, machine.id, machine.seal_dir.as_deref())?;
+        let records = store.load()?.give_up("", random).records;
+        Ok(store.write(&records, "", true)?)
+    }
+
+    fn require_recovery(&mut self, members: &[usize], former: Option<ClusterId>, committed: u64) -> Step {
+        let works = |host: &Host| {
+            let applied = strong(host).services().applied();
+            host.recovery().memory().forgotten.is_empty()
+                && strong(host).leader().is_some_and(|(_, epoch)| epoch.round == applied.epoch)
+                && applied.counter > committed
+                && host.cluster().id != former
+                && host.problems().is_empty()
+        };
+        let failing = |world: &Self| members.iter().find(|at| !world.machines[**at].host().is_some_and(works));
+        let deadline = self.now + self.patience();
+        while failing(self).is_some() && self.now < deadline {
+            self.run_until(self.now + 100 * MS)?;
+        }
+        self.reach(Sometimes::Forced);
+        let host = failing(self).and_then(|at| self.machines[*at].host());
+        Ok(ensure(host.is_none(), rule::FORCED, || {
+            format!(
+                "{:?} after entry {committed}",
+                host.map(|it| (it.id(), it.cluster(), strong(it).applied(), it.memory_status()))
+            )
+        })?)
+    }
+}

@@ -1,0 +1,145 @@
+//! Forced recovery and restores after the loss of a majority.
+
+use std::time::Duration;
+
+use serde_json::Value as Json;
+use synod::api::LockAnswer;
+use synod::protocol::faults::UNAVAILABLE;
+
+use super::cluster::{Cluster, THREE};
+use super::mistakes::wait_for_problem;
+use crate::support::nodes::fault;
+use crate::support::until_so;
+
+fn token(cluster: &Cluster, machine: u32) -> u64 {
+    cluster.retry::<LockAnswer>(machine, "lock.acquire", &("L", "owner", 60_000, 0)).token.unwrap()
+}
+
+fn back_up(cluster: &Cluster, name: &str) {
+    cluster.run(&format!("synod backup --connect {} {name}", cluster.address(1)));
+}
+
+#[test]
+fn empty_nodes_never_outvote_the_survivor() {
+    let mut cluster = Cluster::filled(3, &[]);
+    let former = cluster.id(&THREE);
+    cluster.wipe(&[1, 2]);
+    cluster.start(&[1, 2], &THREE, &[]);
+    cluster.id(&THREE);
+    cluster.kill(&THREE);
+    cluster.run("synod recover 1 --yes && synod recover 2 --yes");
+    cluster.start(&[1, 2], &THREE, &[]);
+    cluster.assert_no_read(1, "k", Duration::from_secs(2));
+    cluster.start(&[3], &THREE, &[]);
+    cluster.assert_intact(&THREE);
+    assert_ne!(cluster.id(&THREE), former);
+}
+
+#[test]
+fn the_survivor_becomes_a_new_cluster_that_the_others_join() {
+    let mut cluster = Cluster::filled(3, &[]);
+    let (former, issued) = (cluster.id(&THREE), token(&cluster, 1));
+    cluster.wipe(&[2, 3]);
+    cluster.kill(&[1]);
+    assert!(cluster.run("synod recover 1 --yes").contains("synod recover 1 --new-cluster"));
+    cluster.run("cp -R 1 before");
+    let dry_run = cluster.sh("synod recover 1 --new-cluster");
+    assert!(dry_run.code == Some(1) && dry_run.stdout.contains("acknowledged writes"), "{dry_run:?}");
+    assert_eq!(cluster.sh("synod recover 1 --new-cluster --highest 0 --yes").code, Some(2));
+    cluster.run("diff -r 1 before && synod recover 1 --new-cluster --yes && synod verify 1/set-aside-1");
+    cluster.start(&[1], &THREE, &[]);
+    cluster.assert_intact(&[1]);
+    assert!(token(&cluster, 1) > issued);
+    cluster.start(&[2, 3], &THREE, &[]);
+    [2, 3].into_iter().for_each(|node| _ = cluster.add(1, node));
+    cluster.assert_intact(&THREE);
+    assert_ne!(cluster.id(&THREE), former);
+}
+
+#[test]
+fn a_recovering_survivor_still_gives_all_its_data() {
+    let mut cluster = Cluster::filled(3, &[]);
+    cluster.snapshot(1);
+    cluster.wipe(&[3]);
+    cluster.propose(1, "later", "v");
+    cluster.kill(&[1]);
+    cluster.copy("snapshot-1", 1);
+    cluster.start(&[1], &THREE, &[]);
+    until_so("the rollback to be noticed", || cluster.status(1)["memory"]["whole"] == false);
+    cluster.wipe(&[2]);
+    cluster.kill(&[1]);
+    cluster.run("cp -R 1 copy && synod recover copy --yes && synod backup --data copy backup");
+    assert!(cluster.run("synod backup verify backup").contains("1 keys"));
+    // Only the empty nodes are forced.
+    cluster.start(&[2, 3], &THREE, &[]);
+    cluster.kill(&[2, 3]);
+    cluster.run("synod recover 2 --yes && synod recover 3 --yes");
+    cluster.start(&THREE, &THREE, &[]);
+    cluster.assert_intact(&THREE);
+}
+
+#[test]
+fn a_restore_needs_neither_new_seals_nor_its_generation() {
+    let seal = ["--seal", "seals"];
+    let mut cluster = Cluster::filled(4, &seal);
+    back_up(&cluster, "backup");
+    cluster.wipe(&THREE);
+    cluster.run("synod restore backup --data 1 2 3");
+    cluster.start(&THREE, &THREE, &seal);
+    cluster.assert_intact(&THREE);
+    cluster.wipe(&[3]);
+    cluster.start(&[3], &THREE, &seal);
+    cluster.start(&[4], &[1], &["--join"]);
+    cluster.add(1, 4);
+    cluster.assert_intact(&[3, 4]);
+}
+
+#[test]
+fn a_restore_on_each_machine_needs_the_members() {
+    let mut cluster = Cluster::filled(3, &[]);
+    back_up(&cluster, "backup");
+    cluster.wipe(&THREE);
+    for node in THREE {
+        cluster.run(&format!("synod restore backup --data {node}"));
+        cluster.spawn(node, &THREE, &[]);
+        assert_eq!(cluster.exit_code(node), Some(2));
+        assert!(cluster.logged(node).contains("restore again"));
+        cluster.start(&[node], &[node], &[]);
+    }
+    // Clusters that have run separately do not serve once they list each other.
+    cluster.kill(&THREE);
+    cluster.start(&THREE, &THREE, &[]);
+    for node in THREE {
+        wait_for_problem(&cluster, node, "rival_cluster", true);
+        assert_eq!(fault(cluster.call::<Json>(node, "lock.acquire", &("L", "owner", 9000, 0))).code, UNAVAILABLE.code);
+    }
+    assert_eq!(cluster.doctor(&THREE)["findings"][0]["name"], "other_cluster");
+
+    cluster.wipe(&THREE);
+    let members = THREE.map(|node| format!("--member {node}={}", cluster.address(node))).join(" ");
+    THREE.into_iter().for_each(|node| _ = cluster.run(&format!("synod restore backup --data {node} {members}")));
+    cluster.start(&THREE, &THREE, &[]);
+    cluster.assert_intact(&THREE);
+    cluster.id(&THREE);
+}
+
+#[test]
+fn tokens_never_go_back_across_restores() {
+    let mut cluster = Cluster::bootstrap(1, &[1]);
+    let mut issued = token(&cluster, 1);
+    back_up(&cluster, "older");
+    let time = |name| synod::store::backup::look(&cluster.root().join(name)).unwrap().time.as_second();
+    until_so("a later backup", || {
+        back_up(&cluster, "newer");
+        time("newer") > time("older") + 2
+    });
+    for arguments in ["older --highest 5000", "older", "newer", "older"] {
+        cluster.wipe(&[1]);
+        let is_warned = cluster.run(&format!("synod restore {arguments} --data 1")).contains("beyond 32 bits");
+        cluster.start(&[1], &[1], &[]);
+        let next = token(&cluster, 1);
+        assert!(next > issued.max(5000), "{arguments}: {next} after {issued}");
+        assert_eq!([is_warned, next > i32::MAX as u64], [!arguments.contains("--highest"); 2]);
+        issued = next;
+    }
+}
