@@ -139,6 +139,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has lost state and has not recovered it for ten minutes."
           description: "It is waiting for other nodes; 'synod status' shows which."
+      - alert: SynodNodeDiverged
+        expr: synod_diverged == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} disagrees with its peers, and refuses calls."
+          description: "'synod doctor' prints the commands that repair it."
+      - alert: SynodNeedsRepair
+        expr: synod_problems > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports a disagreement or a wrong address."
+          description: "'synod doctor' prints the commands that repair it."
       - alert: SynodCommittedEntriesLost
         expr: synod_memory_alarm == 1
         labels: {severity: critical}

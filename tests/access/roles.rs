@@ -160,6 +160,8 @@ fn said_by(method: &str, node: &Value) -> Value {
         "recovery.probe" | "recovery.present" | "recovery.refused" => {
             vec![("life", "0.0.0.0".into()), ("flag", false.into())]
         }
+        "recovery.compare" => vec![("digests", Value::Struct(Default::default()))],
+        "recovery.compared" => vec![("verdict", Value::Struct(Default::default()))],
         "recovery.remember" | "recovery.progress" => vec![("life", "0.0.0.0".into()), ("batches", number(0))],
         "recovery.inquire" | "recovery.told" => vec![("part", "single".into()), ("incarnation", number(0))],
         "log.copied" => vec![("slot", number(1))],

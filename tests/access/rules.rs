@@ -135,8 +135,11 @@ const METHODS_FOR: &[(For, &[&str])] = &[
         ],
     ),
     (For::Clients, &["session.close", "session.open", "session.renew", "session.renew_all"]),
-    (For::ReadersOfAll, &["dht.fingers", "dht.ring", "tpc.accounts", "tpc.balance", "tpc.outcome", "tpc.status"]),
-    (For::WritersOfAll, &["tpc.open", "tpc.transfer"]),
+    (
+        For::ReadersOfAll,
+        &["dht.fingers", "dht.ring", "tpc.accounts", "tpc.balance", "tpc.lost", "tpc.outcome", "tpc.status"],
+    ),
+    (For::WritersOfAll, &["tpc.open", "tpc.resolve", "tpc.transfer"]),
 ];
 
 pub(super) fn whom(method: &Method) -> For {

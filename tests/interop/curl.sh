@@ -561,6 +561,7 @@ has "$result" "<name>changing</name><value>$(b 0)</value>" cluster.members
 fault 124 'is already a member' cluster.add "$(i "$second")" "$(s 127.0.0.1:7)"
 fault 114 'the address is not HOST:PORT' cluster.add "$(i 7)" "$(s here)"
 fault 125 '7 is not a member' cluster.remove "$(i 7)"
+fault 125 '7 is not a member' cluster.update "$(i 7)" "$(s 127.0.0.1:7)"
 fault 125 '7 is not a learner' cluster.promote "$(i 7)"
 fault 125 '7 is not a member' cluster.transfer "$(i 7)"
 call lock.steal "$(s 'curl stolen')" "$(s eve)" "$(i 1)"
@@ -604,6 +605,8 @@ gives "$(i 100)" tpc.open "$(s 'curl A')" "$(i 100)"
 gives "$(i 0)" tpc.open "$(s 'curl B')" "$(i 0)"
 call tpc.transfer "$(i 20)" "$(s 'curl A')" "$(i "$first")" "$(s 'curl B')" "$(i "$first")"
 gives "$(s committed)" tpc.outcome "$(member id)"
+call tpc.lost
+fault 117 'is not in doubt' tpc.resolve "$(s 7.7)" "$(b 0)"
 gives "$(i 20)" tpc.balance "$(s 'curl B')"
 call tpc.accounts
 call tpc.status
@@ -646,6 +649,7 @@ for method in accept accepted answer change confirm confirmed copied fetch fetch
   fault -32602 'has a missing or invalid member' "log.$method" "$(struct)" "$envelope"
 done
 for method in eventual.ask eventual.have eventual.spread eventual.tell recovery.inquire recovery.memory \
+  recovery.compare recovery.compared recovery.present recovery.probe recovery.refused \
   recovery.progress recovery.remember recovery.told register.held register.query register.store register.stored \
   tpc.abort tpc.acknowledge tpc.commit tpc.inquire tpc.prepare tpc.vote; do
   fault -32602 'has a missing or invalid member' "$method" "$(struct)" "$envelope"

@@ -482,6 +482,7 @@ async function members() {
   await fault(124, "is already a member", "cluster.add", PORTS[1], "127.0.0.1:7");
   await fault(114, "the address is not HOST:PORT", "cluster.add", 7, "here");
   await fault(125, "7 is not a member", "cluster.remove", 7);
+  await fault(125, "7 is not a member", "cluster.update", 7, "127.0.0.1:7");
   await fault(125, "7 is not a learner", "cluster.promote", 7);
   await fault(125, "7 is not a member", "cluster.transfer", 7);
   same((await call("lock.steal", "node stolen", "eve", 1)).granted, true);
@@ -524,6 +525,8 @@ async function transfers() {
   same([await call("tpc.open", "node A", 100), await call("tpc.open", "node B", 0)], [100, 0]);
   const moved = await call("tpc.transfer", 20, "node A", PORTS[0], "node B", PORTS[0]);
   same([moved.silent, await call("tpc.outcome", moved.id)], [[], "committed"]);
+  await call("tpc.lost");
+  await fault(117, "is not in doubt", "tpc.resolve", "7.7", false);
   same([await call("tpc.balance", "node B"), (await call("tpc.accounts"))["node A"]], [20, 80]);
   same(await call("tpc.status"), []);
   return "transfers";

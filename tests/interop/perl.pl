@@ -555,6 +555,7 @@ sub members {
     fault(124, 'is already a member', 'cluster.add', int_($ports[1]), text('127.0.0.1:7'));
     fault(114, 'the address is not HOST:PORT', 'cluster.add', int_(7), text('here'));
     fault(125, '7 is not a member', 'cluster.remove', int_(7));
+    fault(125, '7 is not a member', 'cluster.update', int_(7), text('127.0.0.1:7'));
     fault(125, '7 is not a learner', 'cluster.promote', int_(7));
     fault(125, '7 is not a member', 'cluster.transfer', int_(7));
     same(call('lock.steal', text('perl stolen'), text('eve'), int_(1))->{granted}, boolean(1));
@@ -604,6 +605,8 @@ sub transfers {
     my $moved = call('tpc.transfer', int_(20), text('perl A'), int_($ports[0]), text('perl B'), int_($ports[0]));
     same($moved->{silent}, array());
     same(call('tpc.outcome', $moved->{id}), text('committed'));
+    call('tpc.lost');
+    fault(117, 'is not in doubt', 'tpc.resolve', text('7.7'), boolean(0));
     same(call('tpc.balance', text('perl B')), int_(20));
     call('tpc.accounts');
     call('tpc.status');

@@ -544,6 +544,7 @@ $parts[] = function () use ($ports): string {
     fault(124, 'is already a member', 'cluster.add', $ports[1], '127.0.0.1:7');
     fault(114, 'the address is not HOST:PORT', 'cluster.add', 7, 'here');
     fault(125, '7 is not a member', 'cluster.remove', 7);
+    fault(125, '7 is not a member', 'cluster.update', 7, '127.0.0.1:7');
     fault(125, '7 is not a learner', 'cluster.promote', 7);
     fault(125, '7 is not a member', 'cluster.transfer', 7);
     same(call('lock.steal', 'php stolen', 'eve', 1)['granted'], true);
@@ -608,6 +609,8 @@ $parts[] = function () use ($ports): string {
     same([call('tpc.open', 'php A', 100), call('tpc.open', 'php B', 0)], [100, 0]);
     $moved = call('tpc.transfer', 20, 'php A', $ports[0], 'php B', $ports[0]);
     same([$moved['silent'], call('tpc.outcome', $moved['id'])], [[], 'committed']);
+    call('tpc.lost');
+    fault(117, 'is not in doubt', 'tpc.resolve', '7.7', false);
     same([call('tpc.balance', 'php B'), call('tpc.accounts')['php A'], call('tpc.status')], [20, 80, []]);
     return 'transfers';
 };

@@ -790,6 +790,7 @@ def members():
     for bad in ["", "here", "127.0.0.1:", "127.0.0.1:0", "127.0.0.1:65536", "::1:7", "a b:7", "x" * 255 + ":7"]:
         fault(114, "the address is not HOST:PORT", "cluster.add", 7, bad)
     fault(125, "7 is not a member", "cluster.remove", 7)
+    fault(125, "7 is not a member", "cluster.update", 7, "127.0.0.1:7")
     fault(125, "7 is not a learner", "cluster.promote", 7)
     fault(125, "7 is not a member", "cluster.transfer", 7)
     until("a refusal of a silent learner", lambda: is_silent(7, "127.0.0.1:1", {"learner": True}))
@@ -905,6 +906,8 @@ def transfers():
     same([call("tpc.open", name, money) for name, money in (("python A", 100), ("python ✓", 0))], [100, 0])
     moved = call("tpc.transfer", 20, "python A", PORTS[0], "python ✓", PORTS[0])
     same((moved["silent"], call("tpc.outcome", moved["id"])), ([], "committed"))
+    call("tpc.lost")
+    fault(117, "is not in doubt", "tpc.resolve", "7.7", False)
     same((call("tpc.balance", "python ✓"), call("tpc.accounts")["python A"], call("tpc.status")), (20, 80, []))
     fault(160, "below 0", "tpc.transfer", 81, "python A", PORTS[0], "python ✓", PORTS[0])
     fault(160, "does not exist", "tpc.transfer", 1, "python A", PORTS[0], "none", PORTS[1])

@@ -489,6 +489,7 @@ def members
   fault(124, "is already a member", "cluster.add", PORTS[1], "127.0.0.1:7")
   fault(114, "the address is not HOST:PORT", "cluster.add", 7, "here")
   fault(125, "7 is not a member", "cluster.remove", 7)
+  fault(125, "7 is not a member", "cluster.update", 7, "127.0.0.1:7")
   fault(125, "7 is not a learner", "cluster.promote", 7)
   fault(125, "7 is not a member", "cluster.transfer", 7)
   same(call("lock.steal", "ruby stolen", "eve", 1)["granted"], true)
@@ -532,6 +533,8 @@ def transfers
   same([call("tpc.open", "ruby A", 100), call("tpc.open", "ruby B", 0)], [100, 0])
   moved = call("tpc.transfer", 20, "ruby A", PORTS[0], "ruby B", PORTS[0])
   same([moved["silent"], call("tpc.outcome", moved["id"])], [[], "committed"])
+  call("tpc.lost")
+  fault(117, "is not in doubt", "tpc.resolve", "7.7", false)
   same([call("tpc.balance", "ruby B"), call("tpc.accounts")["ruby A"], call("tpc.status")], [20, 80, []])
   "transfers"
 end

@@ -30,6 +30,8 @@ tests:
       - {series: 'synod_kv_bytes_limit{job="s", instance="1"}', values: 100x60}
       - {series: 'synod_memory_whole{job="s", instance="1"}', values: 1x60}
       - {series: 'synod_memory_alarm{job="s", instance="1"}', values: 0x60}
+      - {series: 'synod_diverged{job="s", instance="1"}', values: 0x60}
+      - {series: 'synod_problems{job="s", instance="1"}', values: 0x60}
     promql_expr_test:
       - {expr: 'count(ALERTS)', eval_time: 30m, exp_samples: []}
       - {expr: 'count(ALERTS)', eval_time: 59m, exp_samples: []}
@@ -63,6 +65,8 @@ tests:
       - {series: 'synod_kv_bytes_limit{job="s", instance="1"}', values: 100x60}
       - {series: 'synod_memory_whole{job="s", instance="1"}', values: 0x60}
       - {series: 'synod_memory_alarm{job="s", instance="1"}', values: 1x60}
+      - {series: 'synod_diverged{job="s", instance="1"}', values: 1x60}
+      - {series: 'synod_problems{job="s", instance="1"}', values: 1x60}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 30m
@@ -82,3 +86,5 @@ tests:
           - {labels: '{alertname="SynodInstancesNearLimit"}', value: 1}
           - {labels: '{alertname="SynodMemoryIncomplete"}', value: 1}
           - {labels: '{alertname="SynodCommittedEntriesLost"}', value: 1}
+          - {labels: '{alertname="SynodNodeDiverged"}', value: 1}
+          - {labels: '{alertname="SynodNeedsRepair"}', value: 1}

@@ -43,13 +43,13 @@ impl Host {
             values: values.cast_signed(),
         };
         for member in strong.log().members().others(self.id) {
-            out.send(member, Recovery::Compare(Box::new(digests.clone())));
+            out.send(member, Recovery::Compare { digests: Box::new(digests.clone()) });
         }
     }
 
     pub(super) fn on_compare(&mut self, from: NodeId, theirs: &Digests, out: &mut Out) {
         let verdict = Verdict { log: self.has_same_log(theirs), instances: self.has_same_values(theirs) };
-        out.send(from, Recovery::Compared(verdict));
+        out.send(from, Recovery::Compared { verdict });
         self.on_verdict(from, verdict);
     }
 

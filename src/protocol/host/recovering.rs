@@ -121,8 +121,8 @@ impl Host {
             Memories::Progress { batches } => self.recovery.on_progress(from, batches, out),
             Memories::Inquire(inquiry) => self.on_inquire(from, &inquiry, out),
             Memories::Told(told) => self.on_inquiry_response(from, told, out),
-            Memories::Compare(digests) => self.on_compare(from, &digests, out),
-            Memories::Compared(verdict) => self.on_verdict(from, verdict),
+            Memories::Compare { digests } => self.on_compare(from, &digests, out),
+            Memories::Compared { verdict } => self.on_verdict(from, verdict),
             Memories::Probe { .. } | Memories::Present { .. } | Memories::Refused { .. } => {
                 out.ignore(from, "the sender has no boot ID")
             }

@@ -82,10 +82,16 @@ pub enum Message {
     },
     /// Asks the receiver to compare its replicated state with the sender's.
     #[serde(rename = "recovery.compare")]
-    Compare(Box<Digests>),
+    Compare {
+        /// The sender's digests.
+        digests: Box<Digests>,
+    },
     /// The response to `Compare`.
     #[serde(rename = "recovery.compared")]
-    Compared(Verdict),
+    Compared {
+        /// The result.
+        verdict: Verdict,
+    },
 }
 
 /// Digests of a node's replicated state. Hashes are signed, as XML-RPC's integers are.
@@ -139,7 +145,11 @@ impl Message {
     pub(crate) const fn is_upkeep(&self) -> bool {
         matches!(
             self,
-            Self::Progress { .. } | Self::Probe { .. } | Self::Present { .. } | Self::Compare(_) | Self::Compared(_)
+            Self::Progress { .. }
+                | Self::Probe { .. }
+                | Self::Present { .. }
+                | Self::Compare { .. }
+                | Self::Compared { .. }
         )
     }
 }

@@ -16,11 +16,11 @@ impl Message {
             Self::Probe { life } | Self::Present { life, .. } => format!("about boot ID {life}"),
             Self::Refused { is_duplicate: true, .. } => "another process has this node ID".to_owned(),
             Self::Refused { .. } => "not reached at its address".to_owned(),
-            Self::Compare(digests) => format!("the state at index {}", digests.applied),
-            Self::Compared(verdict) if [verdict.log, verdict.instances].contains(&Some(false)) => {
+            Self::Compare { digests } => format!("the state at index {}", digests.applied),
+            Self::Compared { verdict } if [verdict.log, verdict.instances].contains(&Some(false)) => {
                 "the states differ".to_owned()
             }
-            Self::Compared(_) => "no difference".to_owned(),
+            Self::Compared { .. } => "no difference".to_owned(),
             Self::Inquire(Inquiry { part, .. }) => format!("requests state '{part}'"),
             Self::Told(InquiryResponse { part, page, .. }) => match page {
                 None => format!("state '{part}' is unavailable: also recovering"),

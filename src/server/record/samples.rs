@@ -269,8 +269,8 @@ fn recovery() -> Vec<Message> {
         Recovery::Probe { life },
         Recovery::Present { life, serves: true },
         Recovery::Refused { life, is_duplicate: true },
-        Recovery::Compare(Box::default()),
-        Recovery::Compared(Default::default()),
+        Recovery::Compare { digests: Box::default() },
+        Recovery::Compared { verdict: Default::default() },
         Recovery::Inquire(Inquiry { part: Part::Single, incarnation, after: None, learn: None, is_forced: false }),
         Recovery::Inquire(Inquiry {
             part: Part::Register,

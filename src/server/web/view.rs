@@ -62,7 +62,11 @@ impl Services {
         let local = || ReadOptions { read: Some(Consistency::Local), ..ReadOptions::default() };
         let limited = || ReadOptions { limit: Some(ROWS), ..local() };
         let newest = ReadOptions { newest: Some(true), ..limited() };
-        let keys: Listed = nodes.call_local(caller, "kv.list", &("", limited()))?;
+        let keys: Listed = match nodes.call_local(caller, "kv.list", &("", limited())) {
+            // A diverged node serves none of this, and the rest of the page explains why.
+            Err(fault) if fault.code == synod_protocol::faults::UNAVAILABLE.code => return Ok(Self::default()),
+            keys => keys?,
+        };
         let sessions: ListedSessions = nodes.call_local(caller, "session.list", &(limited(),))?;
         let queues: ListedQueues = nodes.call_local(caller, "queue.names", &(limited(),))?;
         let endpoints: Listed = nodes.call_local(caller, "kv.list", &(SERVICES, limited()))?;

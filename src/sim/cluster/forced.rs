@@ -66,6 +66,7 @@ impl World {
         if self.memberships(&self.in_use()).iter().any(|now| now.len() != members.len()) {
             return Ok(());
         }
+        let patience = self.patience();
         self.lose_majority(&members, lost)?;
 
         let is_new_cluster = self.dice.one_in(2);
@@ -85,7 +86,7 @@ impl World {
         }
         // The other member of two can readmit a node, so that nothing is lost.
         let former = former.filter(|_| is_new_cluster || members.len() > 2);
-        self.require_recovery(&order, former, committed)
+        self.require_recovery(&order, former, committed, patience)
     }
 
     fn lose_majority(&mut self, members: &[usize], lost: &[usize]) -> Step {
@@ -116,7 +117,13 @@ impl World {
         Ok(store.write(&records, "", true)?)
     }
 
-    fn require_recovery(&mut self, members: &[usize], former: Option<ClusterId>, committed: u64) -> Step {
+    fn require_recovery(
+        &mut self,
+        members: &[usize],
+        former: Option<ClusterId>,
+        committed: u64,
+        patience: u64,
+    ) -> Step {
         let works = |host: &Host| {
             let applied = strong(host).services().applied();
             host.recovery().memory().forgotten.is_empty()
@@ -126,7 +133,7 @@ impl World {
                 && host.problems().is_empty()
         };
         let failing = |world: &Self| members.iter().find(|at| !world.machines[**at].host().is_some_and(works));
-        let deadline = self.now + self.patience();
+        let deadline = self.now + patience;
         while failing(self).is_some() && self.now < deadline {
             self.run_until(self.now + 100 * MS)?;
         }
