@@ -50,9 +50,8 @@ pub(crate) fn restored(file: &Path) -> Nodes {
     paths.extend(dirs.iter().map(|dir| &**dir));
     let said = good(synod(&["restore"], &paths));
     nodes.start_those_down();
-    let generation = nodes.status(0).generation;
     for port in nodes.ports.all() {
-        let command = format!("synod serve --id {port} --cluster cluster.toml --generation {generation} --data ");
+        let command = format!("synod serve --id {port} --cluster cluster.toml --data ");
         assert!(said.contains(&command), "{said}");
     }
     until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("a leader", 1)).is_ok());
@@ -204,14 +203,19 @@ fn a_node_of_a_new_cluster_that_loses_its_disk_recovers() {
     for first in [&[][..], &["--new".into()]] {
         fs::remove_dir_all(new.data_of(2)).unwrap();
         new.give(2, first);
+        // An empty node would adopt the generation of the new nodes.
+        if old_node.is_some() {
+            new.kill_all();
+        }
         new.start(2);
-        until_so("word of the generation", || new.logged(2).contains(&format!("--generation {generation}")));
         if old_node.is_some() {
             until_so("word of the old node", || knows_of(&new.data_of(2), new.ports.at(0)));
+        } else {
+            until_so("word of the generation", || new.logged(2).contains(&format!("--generation {generation}")));
         }
         new.kill(2);
         new.give(2, &option(generation));
-        new.start(2);
+        new.start_those_down();
         until_so("the memory of the node", || new.status(2).memory.whole);
         for node in new.all() {
             let status = new.status(node);

@@ -116,6 +116,8 @@ fn options_that_the_stored_lab_cannot_follow_are_refused() {
     drop(taken);
     lab(&sandbox, 3, Some(1)).commands(["put k other"]).good();
     is_refused(0, 4, "holds the state of another lab");
+    lab(&sandbox, 0, None).commands([format!("accounts open A 5 on {}", sandbox.port(1))]).good();
+    is_refused(0, 1, "has accounts");
     keeps_data(&sandbox, None, 2);
 
     // Earlier releases stored the initial members elsewhere, or not at all.

@@ -30,7 +30,7 @@
 //! - [`certificates`]: does what `synod certs` makes work, and does a node read it again without losing a connection?
 //! - [`directories`]: where do nodes keep their state by default, who can read it, and what if none can be kept there?
 //! - [`doctor`]: does the doctor find what was broken, and is nothing that users wrote in a report?
-//! - [`diagnostic_log`]: does a node in service say who leads, who is lost and what is slow, and is a shell's node quiet?
+//! - [`diagnostic_log`]: does a node in production say who leads, who is lost and what is slow, and is a shell's node quiet?
 //! - [`generations`]: does a message from before a restart act after it?
 //! - [`restarts`]: does `restart` keep keys, files and locks, and can any shell crash and start a node?
 //! - [`python`]: does Python's stock client see the same?

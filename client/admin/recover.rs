@@ -26,7 +26,7 @@ pub(crate) struct RecoverArgs {
     #[arg(long, value_name = "DIR")]
     pub(crate) seal: Option<PathBuf>,
 
-    /// Make this node the only member of a new cluster, with all that it holds. For when a majority is lost for good.
+    /// Make this node the only member of a new cluster, with all that it holds. For when a majority is lost permanently.
     #[arg(long)]
     pub(crate) new_cluster: bool,
     /// The highest revision, fencing token or ID that was ever issued, as for 'synod restore'.
@@ -103,7 +103,8 @@ fn new_cluster(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     let (new, aside) =
         recover::new_cluster(&args.dir, seal, args.highest, getrandom::u64().map_err(RecoverError::Random)?)?;
     let text = format!(
-        "{}Node {} is now the only member of cluster {}; its former state is kept in {}.\nStart it. Then start each other \
+        "{}Node {} is now the only member of cluster {}; to undo this, or to repeat it with --highest, use its \
+         former state in {} as the data directory.\nStart it. Then start each other \
          node with --join and an empty directory, or after 'synod recover DIR --discard --yes', and run 'members add ID \
          HOST:PORT'.\n",
         describe(&new),
@@ -127,7 +128,11 @@ fn discard(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     }
     let aside = quietly(|| recover::discard(&args.dir, seal))?;
     Ok((
-        format!("{dir}: the node will copy the state of its peers; its own is kept in {}\n", aside.display()),
+        format!(
+            "{dir}: the node will wait for peers to copy the state from. If there are none, use its former state in {} as \
+             the data directory again.\n",
+            aside.display()
+        ),
         Outcome::Done,
     ))
 }
@@ -136,7 +141,7 @@ fn discard(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
 fn if_members_are_gone(args: &RecoverArgs) -> String {
     let command = command(&RecoverArgs { new_cluster: true, ..args.clone() });
     format!(
-        "If a majority is lost for good, and this is the best survivor, see: {}\n",
+        "If a majority is lost permanently, and this is the best survivor, see: {}\n",
         command.trim_end_matches(" --yes")
     )
 }

@@ -5,12 +5,13 @@
 //! Repeating the `--nodes` of the last start does not undo `members add` and `members remove`. So the file
 //! `lab-PORT.size` keeps the size of the last resize. Safety does not depend on it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use log::warn;
+use serde::de::IgnoredAny;
 use synod::api::{MembersAnswer, Wrote};
 
 use super::args::LocalArgs;
@@ -79,7 +80,15 @@ impl Cluster {
     /// The nodes to remove, from the highest port, or to add, from the lowest.
     fn plan(&self, size: usize, dirs: &Directories, lab: &StoredLab) -> Result<Vec<Port>, String> {
         let Some(missing) = size.checked_sub(self.present.len()) else {
-            return Ok(self.ports().into_iter().skip(size).rev().collect());
+            let removed: Vec<Port> = self.ports().into_iter().skip(size).rev().collect();
+            for (port, member) in self.members().filter(|(port, _)| removed.contains(port)) {
+                let accounts: BTreeMap<String, IgnoredAny> =
+                    member.client.call("tpc.accounts", &()).map_err(|error| error.to_string())?;
+                if !accounts.is_empty() {
+                    return Err(format!("node {port} has accounts, which 'members remove {port}' would give up"));
+                }
+            }
+            return Ok(removed);
         };
         let candidates = (self.base_port()..).map_while(Port::new).filter(|port| !self.present.contains(port));
         let check = |port| {

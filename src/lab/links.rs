@@ -168,7 +168,7 @@ impl Links {
         if state.late.len() >= MAX_DELAYED {
             return false;
         }
-        let key = (Instant::now() + delay.min(MAX_DELAY), state.next);
+        let key = (synod_base::clock::now() + delay.min(MAX_DELAY), state.next);
         state.next += 1;
         state.late.insert(key, late);
         self.any.store(true, Ordering::Release);
@@ -183,7 +183,7 @@ impl Links {
             return Vec::new();
         }
         let mut state = self.state.lock();
-        let now = Instant::now();
+        let now = synod_base::clock::now();
         state.expire(now);
         let still_late = state.late.split_off(&(now, u64::MAX));
         let due = std::mem::replace(&mut state.late, still_late);

@@ -424,7 +424,7 @@ impl Host {
     /// The transport saw that a peer's process has ended.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         self.admission.disconnected(peer);
-        self.contact_checks.disconnected(peer);
+        self.contact_checks.disconnected(peer, self.now_ticks);
         self.paxos.disconnected(peer, out);
         self.registered.each_mut().for_each(|protocol| protocol.disconnected(peer, out));
         if let Some(strong) = &mut self.strong {

@@ -81,6 +81,14 @@ fn a_replaced_machine_that_reboots_exits() {
         cluster.assert_intact(&now);
         let before = incarnation(&cluster, 4);
         assert_exits_as_duplicate(&mut cluster, 3, &THREE, &[]);
+        // After a power failure, the replacement is the last to start.
+        cluster.wait_until_voting(&now);
+        cluster.kill(&now);
+        cluster.start(&[1, 2], if is_by_command { &THREE } else { &now }, &[]);
+        cluster.start(&[3], &THREE, &[]);
+        wait_for_problem(&cluster, 3, "not_admitted", false);
+        cluster.start(&[4], &now, &[]);
+        assert_eq!(cluster.exit_code(3), Some(2));
         assert_eq!(incarnation(&cluster, 4), before);
     }
 }
@@ -141,6 +149,20 @@ fn a_change_that_leaves_no_live_majority_is_refused() {
     cluster.start(&[4], &[1], &["--join"]);
     cluster.add(1, 4);
     cluster.assert_intact(&[1, 2, 4]);
+}
+
+#[test]
+fn removed_machines_may_serve_another_cluster() {
+    let mut cluster = Cluster::filled(3, &[]);
+    [2, 3].into_iter().for_each(|node| cluster.remove(1, node));
+    cluster.wait_for_handoff(&[1]);
+    cluster.wipe(&[2, 3]);
+    cluster.start(&[2, 3], &[2, 3], &["--new"]);
+    cluster.put(2, "k", "other");
+    cluster.kill(&[1]);
+    cluster.start(&[1], &THREE, &[]);
+    assert_eq!(cluster.doctor(&THREE)["repair"], json!([]));
+    cluster.assert_intact(&[1]);
 }
 
 #[test]

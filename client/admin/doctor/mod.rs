@@ -88,7 +88,11 @@ fn options_of(connection: &Connection) -> String {
 fn advise(console: &mut Console, Repair { now, otherwise }: &Repair) {
     let sections = [
         ("repair", "Run this, and then 'synod doctor' again:", now),
-        ("last_resort", "Only if that state persists, as when a machine is lost for good:", otherwise),
+        (
+            "last_resort",
+            "Only if this persists, the unreachable machines are lost, and you can spare the data to discard:",
+            otherwise,
+        ),
     ];
     for (member, title, steps) in sections {
         console.put(member, json!(steps));
@@ -107,6 +111,15 @@ fn advise(console: &mut Console, Repair { now, otherwise }: &Repair) {
 fn tell(console: &mut Console, observation: &Observation, findings: &[Finding], repair: &Repair) {
     for finding in findings {
         console.say_bad(one_line(&finding.to_string()));
+    }
+    if observation.foreign().next().is_some() {
+        for probe::Process { address, status } in &observation.processes {
+            let (id, revision) = (
+                status.cluster_id.as_deref().unwrap_or("without ID"),
+                status.log.as_ref().map_or(0, |log| log.applied),
+            );
+            console.tell(one_line(&format!("node {} at {address}: cluster {id}, revision {revision}", status.node)));
+        }
     }
     advise(console, repair);
     let answer: Vec<String> =

@@ -39,6 +39,14 @@ pub(crate) struct Process {
     pub(crate) status: NodeStatus,
 }
 
+impl Process {
+    /// Whether it may hold client data.
+    pub(super) fn has_data(&self) -> bool {
+        self.status.log.as_ref().is_none_or(|log| log.has_data != Some(false) || log.length > log.applied)
+            || self.status.counters.get("instances") > Some(&0)
+    }
+}
+
 impl Observation {
     /// An intact node without an ID has bootstrapped another cluster, unless its release has no IDs.
     fn is_foreign(&self, Process { status, .. }: &Process) -> bool {
@@ -95,10 +103,15 @@ pub(super) fn survey(addresses: &[String], calling: &Calling) -> Vec<Process> {
     })
 }
 
-/// The node whose cluster is examined: one that works on several nodes, or else the one with the highest revision.
+/// The node whose cluster is examined: preferably one with data, then one that works on several nodes, then the one
+/// with the highest revision.
 pub(super) fn reference(processes: &[Process]) -> Option<&Process> {
     processes.iter().rev().max_by_key(|process| {
-        process.status.log.as_ref().map(|log| (log.leader.is_some() && !log.hears.is_empty(), log.applied, log.member))
+        process
+            .status
+            .log
+            .as_ref()
+            .map(|log| (process.has_data(), log.leader.is_some() && !log.hears.is_empty(), log.applied, log.member))
     })
 }
 

@@ -46,9 +46,10 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         Some(Step { node: None, address: None, command, loses_data: false })
     };
 
-    for process in observation.foreign().filter(|process| observation.is_entangled_with(process)) {
-        now.extend(recover(process, " --discard", process.status.cluster_id.is_some()));
-    }
+    // Only the operator knows which of two clusters with data is the right one.
+    let entangled = observation.foreign().filter(|process| observation.is_entangled_with(process));
+    let (rivals, empty): (Vec<_>, Vec<_>) = entangled.partition(|process| process.has_data());
+    now.extend(empty.iter().flat_map(|process| recover(process, " --discard", process.status.cluster_id.is_some())));
     let diverged = diverged(observation, &members);
     now.extend(diverged.iter().flat_map(|process| recover(process, " --discard", true)));
 
@@ -67,9 +68,19 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
             status.members.iter().filter(|it| peers_of(status, &[Problem::STALE_ADDRESS]).contains(&it.node.number()));
         now.extend(moved.filter_map(|member| shell(format!("members update {} {}", member.node, member.address))));
     }
-    let joins = |process: &Process| shell(format!("members add {} {}", process.status.node, process.address));
     if now.is_empty() {
-        now.extend(observation.outsiders().filter_map(joins));
+        for Process { address, status } in observation.outsiders() {
+            let add = shell(format!("members add {} {address}", status.node));
+            if status.initial_members.contains(&status.node) {
+                // It was removed, and is needed only for the handoff.
+                let stop = Step::service("stop", Some(status.node.number()), address);
+                now.extend(leader.is_some_and(|leader| !leader.status.handoff).then_some(stop));
+            } else if observation.nodes.len() < 3 {
+                now.extend(add);
+            } else {
+                otherwise.extend(add);
+            }
+        }
     }
 
     // Readmission takes enough intact members to intersect every majority.
@@ -84,6 +95,9 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     let is_stuck = leader.is_none_or(|leader| leader.status.handoff) || !can_readmit;
     if is_stuck && observation.nodes.iter().all(|node| !node.is_closed) {
         otherwise = new_cluster(observation, &diverged);
+    }
+    if !rivals.is_empty() {
+        otherwise = in_phases(rivals.iter().map(|process| recover(process, " --discard", true)));
     }
     Repair { now, otherwise }
 }
@@ -125,11 +139,14 @@ fn new_cluster(observation: &Observation, diverged: &[&Process]) -> Vec<Step> {
     let has_data = |process: &&Process| process.status.log.as_ref().is_some_and(|log| log.length > 0);
     let Some(best) = observation.own().filter(has_data).max_by_key(rank) else { return Vec::new() };
     let others = observation.own().filter(|process| process.address != best.address);
-    let each: Vec<[Step; 3]> = [recover(best, " --new-cluster", true)]
-        .into_iter()
-        .chain(others.map(|it| recover(it, " --discard", true)))
-        .collect();
-    // All stop first, or an emptied node would rejoin the former cluster.
+    in_phases(
+        [recover(best, " --new-cluster", true)].into_iter().chain(others.map(|it| recover(it, " --discard", true))),
+    )
+}
+
+/// All nodes stop first, or an emptied one would rejoin its former cluster.
+fn in_phases(each: impl Iterator<Item = [Step; 3]>) -> Vec<Step> {
+    let each: Vec<[Step; 3]> = each.collect();
     (0..3).flat_map(|phase| each.iter().map(move |steps| steps[phase].clone())).collect()
 }
 

@@ -130,7 +130,8 @@ pub(crate) const RULES: [Rule; 29] = [
         meaning: "the members, their contacts or the given addresses have different cluster IDs",
         check: other_cluster,
         advice: "stop the node that is in the wrong cluster, and restart it without --new, with its own data directory \
-                 or an empty one, and with --member pointing to another member",
+                 or an empty one, and with --member pointing to another member; if both clusters are wanted, \
+                 correct their --member lists",
     },
     Rule {
         name: "disk_full",
@@ -156,7 +157,8 @@ pub(crate) const RULES: [Rule; 29] = [
         severity: Severity::Error,
         meaning: "a node has lost persistent state and has not recovered it",
         check: |observation| each(observation, memory_damaged),
-        advice: "start the members that are down, and wait for recovery; if too few members have intact state, see \
+        advice: "start the members that are down, and wait for recovery; separate restores need the same backup on \
+                 all members; if too few members have intact state, see \
                  'synod recover --help'",
     },
     Rule {
@@ -474,7 +476,7 @@ fn memory_damaged(report: &NodeReport) -> Option<String> {
 fn lag(observation: &Observation) -> Vec<String> {
     let committed = |report: &NodeReport| report.before.of("synod_server_proposals_committed_total");
     let newest = answering(observation).filter_map(|(_, report)| committed(report)).fold(0.0, f64::max) as u64;
-    let behind = logs(observation).filter(|(_, log)| log.applied < newest);
+    let behind = logs(observation).filter(|(_, log)| log.applied < newest && (log.votes || log.learner));
     behind
         .map(|(node, log)| {
             format!("node {} is {} entries behind the commit index of a second ago", node.id, newest - log.applied)

@@ -53,6 +53,9 @@ fn the_repair_discards_only_the_minority_and_spares_unrelated_clusters() {
     observation.processes.push(process(9));
     observation.processes[3].status.cluster_id = Some("other".to_owned());
     assert_eq!(super::repair::plan(&observation, ""), Default::default());
+    observation.processes[3].address = observation.nodes[2].address.clone();
+    let repair = super::repair::plan(&observation, "");
+    assert_eq!((repair.now.len(), repair.otherwise.len()), (0, 3), "it may have data");
     add_problem(&mut observation, "log_diverged");
     let steps = super::repair::plan(&observation, "").now;
     assert!(steps.len() == 3 && steps.iter().all(|step| step.node == Some(1)), "{steps:?}");

@@ -263,7 +263,7 @@ fn completion() {
     check_completion("files |", 6, &["history"]);
     check_completion("limits |", 7, &["keys ", "bytes ", "value ", "history_ms ", "history_bytes ", "instances "]);
     check_completion("limits keys |", 12, &[]);
-    check_completion("members |", 8, &["add ", "learn ", "promote ", "remove "]);
+    check_completion("members |", 8, &["add ", "learn ", "promote ", "remove ", "update "]);
     check_completion("members promote |", 16, &["8000", "8001", "8002"]);
     check_completion("members learn |", 14, &[]);
     check_completion("leader |", 7, &["8000", "8001", "8002"]);

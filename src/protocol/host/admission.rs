@@ -67,6 +67,7 @@ impl Host {
     #[doc(hidden)]
     pub fn on_call(&mut self, sender: Sender, message: Message, out: &mut Out) {
         let (from, is_probe) = (sender.from, matches!(message, Message::Recovery(Recovery::Probe { .. })));
+        self.contact_checks.called(from);
         let Some(caller) = sender.identity.as_ref().filter(|caller| !is_probe && !self.admits(from, caller)) else {
             return self.on_message(sender, message, out);
         };
@@ -91,14 +92,15 @@ impl Host {
         if caller.life == known.life || is_exempt || !self.has_address_of_member(from) {
             return true;
         }
-        let is_stale = !self.recovery.is_current(from, caller.life);
+
         let patience = SILENT_TICKS + 3 * self.latency_ticks;
         let is_silent = self.admission.probed_ticks.get(&from).is_some_and(|probed| probed + patience < self.now_ticks);
-        let continues = !is_stale && caller.life.incarnation == known.life.incarnation;
+        let continues =
+            self.recovery.is_current(from, caller.life) && caller.life.incarnation == known.life.incarnation;
         let has_moved = continues && is_silent && !self.is_running(from);
         let is_harmless = match (self.cluster().id, caller.cluster.id) {
-            // A node of another cluster is ignored anyway, and a stale one only gets a `Remember`.
-            (Some(ours), Some(theirs)) => ours != theirs || is_stale || has_moved || !known.is_first_hand(),
+            // A node of another cluster is ignored anyway.
+            (Some(ours), Some(theirs)) => ours != theirs || has_moved || !known.is_first_hand(),
             (None, Some(_)) => true,
             (None, None) => has_moved || continues && !known.is_first_hand(),
             (Some(_), None) => false,
@@ -127,8 +129,9 @@ impl Host {
         match *message {
             Recovery::Probe { life } => out.send(from, Recovery::Present { life, serves: self.has_quorum() }),
             Recovery::Present { life, serves } if life.is_same_process(self.identity().life) => {
-                self.on_contact(from, &theirs.cluster, serves);
+                self.on_contact(from, theirs, serves);
             }
+            Recovery::Present { .. } if self.contact_checks.is_trying(from) => {}
             Recovery::Present { life, .. } if life.is_same_process(theirs.life) => {
                 self.admission.confirmed.insert(from, life);
             }
@@ -140,10 +143,6 @@ impl Host {
             Recovery::Refused { life, .. } if !life.is_same_process(self.identity().life) => {}
             Recovery::Refused { is_duplicate: true, .. } => self.admission.rejected_by = Some(from),
             Recovery::Refused { .. } => {
-                // Every restart begins with a refusal, which must not delay the catch-up.
-                if !self.admission.refusals.contains_key(&from) {
-                    self.paxos.poll_all_soon();
-                }
                 self.admission.refusals.entry(from).or_insert((self.now_ticks, 0)).1 = self.now_ticks;
             }
             _ => return false,

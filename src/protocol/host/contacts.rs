@@ -1,16 +1,16 @@
 //! Compares the contacts in a node's start options with its stored cluster.
 //!
 //! - The options and the log may give different addresses for a member, and either may be the newer one. The node begins
-//!   with the one that it learned last, and alternates until the member responds.
+//!   with the log's, and alternates until the member responds. It sends only probes to the listed address at first, because a
+//!   replaced machine may be running there.
 //! - A contact may serve another cluster, for example after separate restores. If there are enough such *rivals* for a
 //!   majority of this node's members, clients cannot tell which cluster is meant, and the node does not serve.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Host, Out};
-use crate::cluster::Cluster;
-use crate::recovery::Message as Recovery;
+use super::{Host, Message, Out};
+use crate::recovery::{Identity, Message as Recovery};
 use crate::types::NodeId;
 
 /// How often a contact with two addresses is probed, and how often a silent one, in ticks.
@@ -33,13 +33,26 @@ struct Route {
     logged: Arc<str>,
     uses_listed: bool,
     has_responded: bool,
+    /// Whether the member may be up, so that the other address is worth trying soon.
+    is_urgent: bool,
     until_ticks: u64,
 }
 
 impl ContactChecks {
-    pub(super) fn disconnected(&mut self, peer: NodeId) {
+    pub(super) fn disconnected(&mut self, peer: NodeId, now_ticks: u64) {
         self.rivals.remove(&peer);
-        self.routes.entry(peer).and_modify(|route| route.until_ticks = 0);
+        if let Some(route) = self.routes.get_mut(&peer) {
+            (route.has_responded, route.until_ticks) = (false, route.until_ticks.min(now_ticks));
+        }
+    }
+
+    pub(super) fn called(&mut self, peer: NodeId) {
+        self.routes.entry(peer).and_modify(|route| route.is_urgent = true);
+    }
+
+    /// Whether a member's listed address is being tried.
+    pub(super) fn is_trying(&self, peer: NodeId) -> bool {
+        self.routes.get(&peer).is_some_and(|route| route.uses_listed && !route.has_responded)
     }
 
     /// The members that respond at another address than the log's, with that address.
@@ -57,15 +70,25 @@ impl Host {
         })
     }
 
+    /// Whether the driver may send a message as a call.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_send(&self, to: NodeId, message: &Message) -> bool {
+        !self.contact_checks.is_trying(to) || matches!(message, Message::Recovery(Recovery::Probe { .. }))
+    }
+
     /// A contact has responded to a probe.
-    pub(super) fn on_contact(&mut self, from: NodeId, theirs: &Cluster, serves: bool) {
-        let (is_foreign, checks) = (self.is_foreign(theirs), &mut self.contact_checks);
+    pub(super) fn on_contact(&mut self, from: NodeId, theirs: &Identity, serves: bool) {
+        let is_replaced = self.contact_checks.is_trying(from)
+            && theirs.cluster.id.is_some()
+            && !self.recovery.is_current(from, theirs.life);
+        let (is_foreign, checks) = (self.is_foreign(&theirs.cluster), &mut self.contact_checks);
         if is_foreign && serves {
             checks.rivals.insert(from);
         } else {
             checks.rivals.remove(&from);
         }
-        if let Some(route) = checks.routes.get_mut(&from).filter(|_| !is_foreign) {
+        if let Some(route) = checks.routes.get_mut(&from).filter(|_| !is_foreign && !is_replaced) {
             (route.has_responded, route.until_ticks) = (true, self.now_ticks + KEEP_TICKS);
         }
     }
@@ -80,9 +103,13 @@ impl Host {
                 None => _ = routes.remove(&node),
                 Some(logged) if routes.get(&node).is_some_and(|route| route.logged == *logged) => {}
                 Some(logged) => {
-                    let (listed, logged, uses_listed) = (listed.clone(), logged.clone(), self.now_ticks == 0);
+                    let (listed, logged, uses_listed) =
+                        (listed.clone(), logged.clone(), node == self.id && self.now_ticks == 0);
                     let (has_responded, until_ticks) = (node == self.id, self.now_ticks + TRY_TICKS);
-                    routes.insert(node, Route { listed, logged, uses_listed, has_responded, until_ticks });
+                    routes.insert(
+                        node,
+                        Route { listed, logged, uses_listed, has_responded, is_urgent: true, until_ticks },
+                    );
                 }
             }
         }
@@ -94,8 +121,9 @@ impl Host {
         let now = self.now_ticks;
         let is_due = now % ROUTE_TICKS == 1;
         for (node, route) in &mut self.contact_checks.routes {
-            if is_due && *node != self.id && route.until_ticks <= now {
-                (route.uses_listed, route.has_responded) = (!route.uses_listed, false);
+            let pause = if route.is_urgent { 0 } else { KEEP_TICKS };
+            if is_due && *node != self.id && route.until_ticks + pause <= now {
+                (route.uses_listed, route.has_responded, route.is_urgent) = (!route.uses_listed, false, false);
                 route.until_ticks = now + TRY_TICKS + 3 * self.latency_ticks;
             }
         }

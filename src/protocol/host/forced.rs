@@ -10,7 +10,7 @@ use crate::recovery::state::Part;
 use crate::strong::Strong;
 use crate::types::NodeId;
 
-/// How long a node that does not know its cluster listens for former peers first, in ticks.
+/// How long a node listens for former peers first, in ticks.
 const LISTEN_TICKS: u64 = 100;
 
 impl Host {
@@ -37,6 +37,15 @@ impl Host {
         let Some((_, best)) = logs.iter().max_by_key(|(_, log)| log.rank()) else { return false };
         let members = best.members.as_ref().map_or_else(|| self.members(), |members| members.members()).clone();
         let previous = best.previous.as_ref().map(|previous| previous.members().clone());
+        // That log may predate the present members, so any other sign of a node counts too.
+        let acceptors = self.cluster().view.iter().flat_map(|view| view.acceptors.members.iter());
+        let running = self.recovery.memory().heard.keys().copied().filter(|node| self.is_running(*node));
+        let contacts = self.contacts.members().iter().filter(|_| best.holds.length == 0);
+        let others: Vec<NodeId> = acceptors.chain(running).chain(contacts).collect();
+        let is_silent = |node| logs.iter().all(|(responder, _)| *responder != node);
+        if !self.has_forced && others.into_iter().any(is_silent) {
+            return false;
+        }
         if !self.force(Part::Log, &Configuration { members, previous }, out) {
             return false;
         }
@@ -50,8 +59,7 @@ impl Host {
     /// Whether the recovery is forced, and all these nodes have responded about a part. Acknowledged writes may be lost then,
     /// so the cluster gets a new ID.
     pub(super) fn force(&mut self, part: Part, configuration: &Configuration, out: &mut Out) -> bool {
-        let has_listened =
-            self.listening_ticks == 0 && (self.cluster().initial.is_some() || self.now_ticks >= LISTEN_TICKS);
+        let has_listened = self.now_ticks >= LISTEN_TICKS || self.is_restoring();
         let nodes = configuration.nodes();
         if !(self.is_forced() && has_listened && nodes.contains(self.id) && self.recovery.has_heard_all(part, &nodes)) {
             return false;

@@ -55,7 +55,11 @@ impl Host {
     #[must_use]
     pub fn problems(&self) -> Vec<Problem> {
         let (id, Some(strong)) = (self.id, &self.strong) else { return Vec::new() };
-        let rivals = Vec::from_iter(self.contact_checks.rivals.iter().copied());
+        // After a membership change, a contact that is no member may have been removed, and its machine reused.
+        let has_changed = strong.log().memory().members_at(u64::MAX).is_some();
+        let rivals = self.contact_checks.rivals.iter().copied();
+        let rivals: Vec<NodeId> =
+            rivals.filter(|node| !has_changed || strong.log().members().contains(*node)).collect();
         let refuses = rivals.len() >= strong.log().members().majority();
         let rival = Problem::of(Problem::RIVAL_CLUSTER, rivals, refuses, |rivals| {
             format!("node {id} has the data of another cluster than its contacts {rivals}")

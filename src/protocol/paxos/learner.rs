@@ -141,11 +141,6 @@ impl Paxos {
         }
     }
 
-    /// Repeats the poll of a start, after the time that the peers need to admit this process.
-    pub(crate) const fn poll_all_soon(&mut self) {
-        (self.learner.last_asked, self.learner.ask_at_ticks) = (None, self.now_ticks + 5 + 2 * self.latency_ticks);
-    }
-
     pub(super) fn tick_learner(&mut self, out: &mut Out) {
         if self.now_ticks < self.learner.ask_at_ticks {
             return;

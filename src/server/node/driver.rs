@@ -678,7 +678,9 @@ impl Driver {
     }
 
     fn send(&self, outgoing: Outgoing) {
-        self.peers.send(Outgoing { identity: self.with_progress(outgoing.identity), ..outgoing });
+        if self.host.may_send(outgoing.to, &outgoing.message) {
+            self.peers.send(Outgoing { identity: self.with_progress(outgoing.identity), ..outgoing });
+        }
     }
 
     /// A sole member commits and applies its entries before they are saved, and a call that ends now would see them.

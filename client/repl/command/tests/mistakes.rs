@@ -270,7 +270,7 @@ fn members_and_what_has_no_leader() {
     check_errors(
         "members [add|learn|remove|... <node>]",
         &[
-            ("members drop 8001", "expected one of 'add', 'learn', 'promote', 'remove'"),
+            ("members drop 8001", "expected one of 'add', 'learn', 'promote', 'remove', 'update'"),
             ("members add", "the node is missing"),
             ("members remove x", "the node must be a number such as 8000, not 'x'"),
         ],

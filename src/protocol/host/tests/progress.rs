@@ -124,6 +124,8 @@ fn a_recovery_outlives_the_only_holder_of_the_best_log() {
     cluster.boot(wiped, &all);
     cluster.until("transfer", |cluster| cluster.host(wiped).strong().unwrap().log().is_fetching());
     cluster.stop(&[leader]);
+    // Otherwise the write is forwarded to the stopped leader.
+    cluster.run(50);
     cluster.boot(late, &all);
     cluster.adapter.is_lost = None;
     assert!(cluster.put(late, "new"));

@@ -19,7 +19,7 @@ use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
 use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -33,7 +33,7 @@ use synod_protocol::Message;
 use synod_protocol::answer::Answer;
 use synod_protocol::delivery::{Arrival, Kind, Outgoing};
 use synod_protocol::host::Sender;
-use synod_protocol::recovery::Identity;
+use synod_protocol::recovery::{Identity, Message as Recovery};
 use synod_protocol::restart_count::RestartCount;
 use synod_protocol::types::NodeId;
 use synod_xmlrpc::{EncodeError, Fault, to_call};
@@ -46,6 +46,9 @@ use crate::node::combining_queue::{CombiningQueue, Ended};
 use crate::node::input::Input;
 
 const MAX_QUEUED: usize = 4096;
+/// After how long a refused message is sent again, and how many are in a row.
+const REPEAT_DELAY: Duration = Duration::from_millis(20);
+const MAX_REPEATS: u32 = 256;
 /// The most messages in one `system.multicall`, and the most bytes of values in it.
 const MAX_TOGETHER: usize = 256;
 const MAX_TOGETHER_BYTES: usize = 1 << 20;
@@ -69,6 +72,8 @@ pub(super) struct PeerConnection {
     state: Mutex<State>,
     /// Notified when the connection's thread must connect, make a call, or end.
     filled: Condvar,
+    /// How many refused messages were repeated since the peer last took one.
+    repeats: AtomicU32,
 }
 
 #[derive(Default)]
@@ -135,7 +140,7 @@ impl PeerConnection {
     pub(super) fn new(shared: Shared, peer: Arc<Reachability>) -> Self {
         let client = || Client::calling(peer.address(), &shared.calling).counting(peer.traffic().clone());
         let client = shared.calling.authorities.is_some().then(client);
-        Self { shared, peer, client, state: Mutex::default(), filled: Condvar::new() }
+        Self { shared, peer, client, state: Mutex::default(), filled: Condvar::new(), repeats: AtomicU32::new(0) }
     }
 
     /// Sends a message, or queues it. It never blocks.
@@ -272,7 +277,9 @@ impl PeerConnection {
         };
         let elsewhere =
             (generation != asked.generation || identity.as_ref().is_some_and(is_news)).then_some(Message::Elsewhere);
-        let message = answer.understood(&asked.message).or(elsewhere)?;
+        let message = answer.understood(&asked.message).or(elsewhere);
+        self.repeat_if_refused(asked, message.as_ref());
+        let message = message?;
         let sender = Sender { from: self.peer.peer(), generation: Some(generation), identity };
         let arrival = Arrival { sender, message, clock };
         let Some(delay) = late else { return Some(arrival) };
@@ -280,6 +287,18 @@ impl PeerConnection {
             debug!("too many delayed messages: dropped a response from {}", self.peer.peer());
         }
         None
+    }
+
+    /// A peer refuses a new process until it has probed its address. The message, perhaps a client's write, is sent again then.
+    fn repeat_if_refused(&self, asked: &Outgoing, response: Option<&Message>) {
+        if asked.message.is_upkeep() || once(std::slice::from_ref(asked)) {
+            return;
+        }
+        if !matches!(response, Some(Message::Recovery(Recovery::Refused { .. }))) {
+            self.repeats.store(0, Ordering::Relaxed);
+        } else if self.repeats.fetch_add(1, Ordering::Relaxed) < MAX_REPEATS {
+            _ = self.shared.links.postpone(Late::Leaves(asked.clone()), REPEAT_DELAY);
+        }
     }
 
     /// Fails if the answer to the call under way has taken too long.
