@@ -283,7 +283,7 @@ impl Cluster {
         format!("{}://{}", if self.calling.authorities.is_some() { "https" } else { "http" }, member.address)
     }
 
-    fn member_at(&self, port: Port, address: &str) -> Member {
+    pub(crate) fn member_at(&self, port: Port, address: &str) -> Member {
         let socket = self.socket.as_ref().filter(|(behind, _)| *behind == port);
         let called = socket.map_or(address, |(_, socket)| socket.as_str());
         let within = |timeout| Client::expecting(called, &Calling { timeout, ..self.calling.clone() }, &self.expected);

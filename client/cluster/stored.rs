@@ -96,7 +96,7 @@ impl Directories {
         let Some(source) = local.ports().into_iter().find(|port| is_unrecorded(&port.number())) else {
             return Ok(None);
         };
-        let base = (1..source.number()).rev().take_while(is_unrecorded).last().unwrap_or(source.number());
+        let base = (1..source.number()).rev().take_while(is_unrecorded).last().unwrap_or_else(|| source.number());
         let last = (base..base + MAX_NODES).rfind(is_unrecorded).unwrap_or(base);
         let initial: Vec<Port> = (base..=last).filter_map(Port::new).collect();
         if base == local.base_port && local.size().is_none_or(|size| size == initial.len()) {

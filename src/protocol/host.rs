@@ -89,6 +89,8 @@ const MAX_LATENCY_TICKS: u64 = 200;
 
 /// How far above its own a node believes a generation to be.
 pub const MAX_GENERATION_LEAP: u64 = 1 << 20;
+/// The same for a sender without this node's cluster ID, which has missed the lab's first election.
+const MAX_UNRELATED_LEAP: u64 = 64;
 
 /// How long the only member listens after a start, in ticks. If its directory was rolled back to a time when it was alone, the
 /// present members call it within a few heartbeats.
@@ -277,7 +279,10 @@ impl Host {
             return;
         }
         if let Some(generation) = sender.generation {
-            self.follow_restore(generation, out);
+            let their_id = sender.identity.as_ref().and_then(|theirs| theirs.cluster.id);
+            if their_id.is_some() {
+                self.follow_restore(generation, out);
+            }
             if from != self.id && !self.meet_cluster(&sender, &message, out) {
                 return;
             }
@@ -288,10 +293,15 @@ impl Host {
             if generation > self.generation {
                 if !self.options.lab && !mutant!(ServiceFollows) {
                     self.later = Some(generation);
-                    self.on_verdict(from, Verdict::of_both(false));
+                    if their_id.is_some() {
+                        self.on_verdict(from, Verdict::of_both(false));
+                    }
                     return out.ignore(from, "the sender is in a later generation, and this is a production node");
                 }
-                if generation - self.generation > MAX_GENERATION_LEAP {
+                // A member that was started as a lab node must not take another cluster's restore for a restart.
+                let is_unrelated =
+                    sender.identity.is_some() && self.cluster().id.is_some_and(|id| Some(id) != their_id);
+                if generation - self.generation > if is_unrelated { MAX_UNRELATED_LEAP } else { MAX_GENERATION_LEAP } {
                     return out.ignore(from, "the sender's generation is too far ahead");
                 }
                 if !mutant!(LaterGenerationHeard) {

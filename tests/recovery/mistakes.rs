@@ -90,6 +90,10 @@ fn a_replaced_machine_that_reboots_exits() {
         cluster.start(&[4], &now, &[]);
         assert_eq!(cluster.exit_code(3), Some(2));
         assert_eq!(incarnation(&cluster, 4), before);
+        // A wiped member learns the new address from its peers.
+        cluster.wipe(&[1]);
+        cluster.start(&[1], if is_by_command { &THREE } else { &now }, &[]);
+        cluster.assert_intact(&[1]);
     }
 }
 

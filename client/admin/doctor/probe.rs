@@ -103,15 +103,19 @@ pub(super) fn survey(addresses: &[String], calling: &Calling) -> Vec<Process> {
     })
 }
 
-/// The node whose cluster is examined: preferably one with data, then one that works on several nodes, then the one
+/// The node whose cluster is examined: preferably one with data and an ID, then one that works on several nodes, then the one
 /// with the highest revision.
 pub(super) fn reference(processes: &[Process]) -> Option<&Process> {
     processes.iter().rev().max_by_key(|process| {
-        process
-            .status
-            .log
-            .as_ref()
-            .map(|log| (process.has_data(), log.leader.is_some() && !log.hears.is_empty(), log.applied, log.member))
+        process.status.log.as_ref().map(|log| {
+            (
+                process.has_data(),
+                process.status.cluster_id.is_some(),
+                log.leader.is_some() && !log.hears.is_empty(),
+                log.applied,
+                log.member,
+            )
+        })
     })
 }
 

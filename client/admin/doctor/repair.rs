@@ -1,12 +1,17 @@
 //! The commands that repair a cluster, as a pure function of the [`Observation`]. A repair may take several rounds, because
 //! each round can only use what the running nodes report.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
 use serde::Serialize;
 use synod::api::{Problem, Status};
 use synod::protocol::text::shell_word;
 
 use super::probe::{Node, Observation, Process};
 use super::rules::lab_nodes;
+
+const DIVERGED: [&str; 2] = [Problem::LOG_DIVERGED, Problem::INSTANCES_DIVERGED];
 
 /// One command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -57,7 +62,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
 
     let is_down = |node: &&Node| node.report.is_err() && !node.is_closed && !node.is_foreign;
     for node in observation.nodes.iter().filter(is_down) {
-        let id = node.id.number().into();
+        let id = node.id.number();
         let moved = members.iter().find(|process| process.status.node.number() == id);
         let update = moved.and_then(|process| shell(format!("members update {id} {}", process.address)));
         now.push(update.unwrap_or_else(|| Step::service("restart", Some(id), &node.address)));
@@ -86,13 +91,20 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     // Readmission takes enough intact members to intersect every majority.
     let damaged: Vec<_> =
         members.iter().filter(|it| it.status.memory.is_reported() && !it.status.memory.whole).collect();
-    let can_readmit = members.len() - damaged.len() >= observation.nodes.len().div_ceil(2);
+    let is_with_leader = |it: &Process| leader.is_none_or(|leader| leader.status.generation == it.status.generation);
+    let intact =
+        members.iter().filter(|it| is_with_leader(it) && damaged.iter().all(|other| other.address != it.address));
+    let can_readmit =
+        intact.map(|it| it.status.node).collect::<BTreeSet<_>>().len() >= observation.nodes.len().div_ceil(2);
     if can_readmit {
         otherwise.extend(damaged.iter().flat_map(|process| recover(process, " --discard", false)));
     } else if now.is_empty() && members.len() == observation.nodes.len() {
         now.extend(damaged.iter().flat_map(|process| recover(process, "", true)));
     }
-    let is_stuck = leader.is_none_or(|leader| leader.status.handoff) || !can_readmit;
+    let is_stuck = leader.is_none_or(|leader| leader.status.handoff)
+        || !can_readmit
+        || 2 * observation.nodes.iter().filter(is_down).count() >= observation.nodes.len()
+        || diverged.is_empty() && reports(observation, &DIVERGED);
     if is_stuck && observation.nodes.iter().all(|node| !node.is_closed) {
         otherwise = new_cluster(observation, &diverged);
     }
@@ -108,17 +120,19 @@ fn peers_of(status: &Status, names: &[&str]) -> Vec<u32> {
     problems.flat_map(|problem| &problem.peers).map(|peer| peer.number()).collect()
 }
 
+fn reports(observation: &Observation, names: &[&str]) -> bool {
+    observation.own().any(|process| !peers_of(&process.status, names).is_empty())
+}
+
 /// The nodes that disagree with a majority of the members.
 fn diverged<'a>(observation: &'a Observation, members: &[&Process]) -> Vec<&'a Process> {
-    let names = |one: &Process, other: &Process| {
-        peers_of(&one.status, &[Problem::LOG_DIVERGED, Problem::INSTANCES_DIVERGED])
-            .contains(&other.status.node.number())
-    };
+    let names = |one: &Process, other: &Process| peers_of(&one.status, &DIVERGED).contains(&other.status.node.number());
     let is_outvoted = |process: &&Process| {
-        let against: Vec<_> = members.iter().filter(|other| names(process, other) || names(other, process)).collect();
-        // Between two halves, that with the lowest node ID stays.
-        let is_tie_lost = against.iter().any(|other| members.iter().all(|any| other.status.node <= any.status.node));
-        2 * against.len() + usize::from(is_tie_lost) > observation.nodes.len()
+        let against: Vec<_> = members
+            .iter()
+            .filter(|other| other.status.memory.whole && (names(process, other) || names(other, process)))
+            .collect();
+        2 * against.len() > observation.nodes.len()
     };
     let outvoted: Vec<&Process> = observation.own().filter(is_outvoted).collect();
     // If no two agree, one copy must stay.
@@ -132,6 +146,8 @@ fn new_cluster(observation: &Observation, diverged: &[&Process]) -> Vec<Step> {
         let log = process.status.log.as_ref().map_or((0, 0), |log| (log.committed, log.length));
         (
             diverged.iter().all(|other| other.address != process.address),
+            // A lab's restart has deleted instances.
+            Reverse(process.status.restarts),
             log,
             process.status.counters.get("decided").copied(),
         )

@@ -475,7 +475,8 @@ fn memory_damaged(report: &NodeReport) -> Option<String> {
 /// A node lags if it has not applied what another one knew to be chosen at the first look.
 fn lag(observation: &Observation) -> Vec<String> {
     let committed = |report: &NodeReport| report.before.of("synod_server_proposals_committed_total");
-    let newest = answering(observation).filter_map(|(_, report)| committed(report)).fold(0.0, f64::max) as u64;
+    let intact = answering(observation).filter(|(_, report)| report.status.log.as_ref().is_some_and(|log| log.votes));
+    let newest = intact.filter_map(|(_, report)| committed(report)).fold(0.0, f64::max) as u64;
     let behind = logs(observation).filter(|(_, log)| log.applied < newest && (log.votes || log.learner));
     behind
         .map(|(node, log)| {

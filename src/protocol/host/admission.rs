@@ -127,8 +127,12 @@ impl Host {
             self.admission.probed_ticks.remove(&from);
         }
         match *message {
-            Recovery::Probe { life } => out.send(from, Recovery::Present { life, serves: self.has_quorum() }),
-            Recovery::Present { life, serves } if life.is_same_process(self.identity().life) => {
+            Recovery::Probe { life, is_listed } => {
+                out.send(from, Recovery::Present { life, serves: self.has_quorum(), is_listed })
+            }
+            // It comes from the member's other address.
+            Recovery::Present { is_listed, .. } if is_listed != self.contact_checks.uses_listed(from) => {}
+            Recovery::Present { life, serves, .. } if life.is_same_process(self.identity().life) => {
                 self.on_contact(from, theirs, serves);
             }
             Recovery::Present { .. } if self.contact_checks.is_trying(from) => {}
@@ -154,7 +158,7 @@ impl Host {
     pub(super) fn tick_admission(&mut self, out: &mut Out) {
         for (node, life) in std::mem::take(&mut self.admission.unknown) {
             self.admission.probed_ticks.entry(node).or_insert(self.now_ticks);
-            out.send(node, Recovery::Probe { life });
+            out.send(node, Recovery::Probe { life, is_listed: self.contact_checks.uses_listed(node) });
         }
         self.admission.refusals.retain(|_, (_, last)| self.now_ticks < *last + RUNNING_TICKS);
     }

@@ -30,7 +30,11 @@ impl Host {
     }
 
     pub(super) fn tick_comparison(&mut self, out: &mut Out) {
-        let Some(strong) = self.comparable_log().filter(|_| self.now_ticks % COMPARE_TICKS == 1) else { return };
+        let Some(strong) =
+            self.comparable_log().filter(|_| self.now_ticks % COMPARE_TICKS == 1 && !self.paxos.is_recovering())
+        else {
+            return;
+        };
         let (position, (names, values)) = (strong.services().applied(), self.paxos.digests());
         let digests = Digests {
             version: VERSION,

@@ -50,6 +50,10 @@ impl ContactChecks {
         self.routes.entry(peer).and_modify(|route| route.is_urgent = true);
     }
 
+    pub(super) fn uses_listed(&self, peer: NodeId) -> bool {
+        self.routes.get(&peer).is_some_and(|route| route.uses_listed)
+    }
+
     /// Whether a member's listed address is being tried.
     pub(super) fn is_trying(&self, peer: NodeId) -> bool {
         self.routes.get(&peer).is_some_and(|route| route.uses_listed && !route.has_responded)
@@ -96,8 +100,14 @@ impl Host {
     /// Finds the members with two addresses, and passes the listed ones that are in use to the log.
     pub(super) fn update_routes(&mut self) {
         let (Some(strong), routes) = (&mut self.strong, &mut self.contact_checks.routes) else { return };
+        // The log of a recovering node is out of date, but its peers report the addresses in theirs.
+        let own = strong.log().membership().addresses();
+        let mut overrides = self.referred.clone();
+        overrides.retain(|node, address| {
+            !address.is_empty() && own.get(node).is_some_and(|own| !own.is_empty() && own != address)
+        });
         for (&node, listed) in self.contacts.addresses() {
-            let logged = strong.log().membership().addresses().get(&node);
+            let logged = overrides.get(&node).or_else(|| own.get(&node));
             let logged = logged.or_else(|| strong.services().learners().addresses().get(&node));
             match logged.filter(|logged| *logged != listed && !listed.is_empty()) {
                 None => _ = routes.remove(&node),
@@ -114,7 +124,8 @@ impl Host {
             }
         }
         let in_use = routes.iter().filter(|(_, route)| route.uses_listed);
-        strong.override_addresses(in_use.map(|(node, route)| (*node, route.listed.clone())).collect());
+        overrides.extend(in_use.map(|(node, route)| (*node, route.listed.clone())));
+        strong.override_addresses(overrides);
     }
 
     pub(super) fn tick_contacts(&mut self, out: &mut Out) {
@@ -137,7 +148,10 @@ impl Host {
         for node in self.contacts.members().others(self.id) {
             let is_silent = now % SILENT_TICKS == 1 && !self.options.lab && !self.is_running(node);
             if is_silent || routes.contains_key(&node) || rivals.contains(&node) {
-                out.send(node, Recovery::Probe { life: self.identity().life });
+                out.send(
+                    node,
+                    Recovery::Probe { life: self.identity().life, is_listed: self.contact_checks.uses_listed(node) },
+                );
             }
         }
     }

@@ -43,8 +43,9 @@ impl Host {
     /// Runs the checks against operators' mistakes. The driver of a whole node calls this after each tick.
     #[doc(hidden)]
     pub fn supervise(&mut self, out: &mut Out) {
-        self.tick_admission(out);
+        // First, because it may change the addresses to probe.
         self.tick_contacts(out);
+        self.tick_admission(out);
         self.tick_comparison(out);
         let is_diverged = self.log_divergence().is_some_and(|problem| problem.refuses);
         self.strong.iter_mut().for_each(|strong| strong.set_diverged(is_diverged));

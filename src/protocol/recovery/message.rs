@@ -61,6 +61,9 @@ pub enum Message {
     Probe {
         /// The boot ID of the caller in question, or else the sender's own.
         life: BootId,
+        /// Whether it goes to an address in the sender's start options that differs from the log's.
+        #[serde(default, rename = "listed", skip_serializing_if = "std::ops::Not::not")]
+        is_listed: bool,
     },
     /// The response to `Probe`.
     #[serde(rename = "recovery.present")]
@@ -70,6 +73,9 @@ pub enum Message {
         /// Whether the sender's cluster has a quorum.
         #[serde(rename = "flag")]
         serves: bool,
+        /// As in the probe.
+        #[serde(default, rename = "listed", skip_serializing_if = "std::ops::Not::not")]
+        is_listed: bool,
     },
     /// The response to a caller that has not responded at the address of its node ID.
     #[serde(rename = "recovery.refused")]

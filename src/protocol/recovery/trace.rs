@@ -13,7 +13,7 @@ impl Message {
             Self::Memory { blank: false, .. } => "has state".to_owned(),
             Self::Remember { life, .. } => format!("last seen with boot ID {life}"),
             Self::Progress { batches } => format!("{batches} batches synced"),
-            Self::Probe { life } | Self::Present { life, .. } => format!("about boot ID {life}"),
+            Self::Probe { life, .. } | Self::Present { life, .. } => format!("about boot ID {life}"),
             Self::Refused { is_duplicate: true, .. } => "another process has this node ID".to_owned(),
             Self::Refused { .. } => "not reached at its address".to_owned(),
             Self::Compare { digests } => format!("the state at index {}", digests.applied),

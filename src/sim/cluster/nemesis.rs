@@ -334,6 +334,7 @@ impl World {
             && earlier.is_ahead_of(&Image::of(&self.machines[at].dir)?)
         {
             earlier.write_to(&self.machines[at].dir)?;
+            self.log(|_| format!("the stale database of node {} is ahead of its seal", node_id(at)));
             (action, what) = (Action::Rollback, Some("rolled back".to_owned()));
         }
         if let Some(what) = what {

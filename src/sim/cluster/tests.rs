@@ -51,28 +51,58 @@ fn case(options: &str) -> Option<Case> {
     Some(Case { seed, branches: parts.map(|part| part.parse().ok()).collect::<Option<_>>()? })
 }
 
-/// Each case has an event that shows that it still reaches its state. Other random draws need other cases.
-#[test]
-#[ignore = "slow"]
+/// Cases that reach rare states. `tests/refresh` finds others when the random draws change.
 #[cfg(feature = "testing")]
-fn rare_states_hold() {
-    let cases = [
-        // The last member's disk fills while it repeats a membership change.
-        ("100000477", "accepted 3.1, length 8, committed 7, snapshot 0, changing members"),
-        // A wiped sole member bootstraps during a power failure, or with a corrupt empty disk.
-        ("70000021", Sometimes::SecondBootstrap.name()),
-        ("100000318", Sometimes::SecondBootstrap.name()),
-        // A node releases a queue item that its client never received.
-        ("90000239 --branch 2900:90000402", r#""deliveries":2,"id":18"#),
-        // Both members are wiped, and ignore the first message of a joiner that has their log.
-        ("130003888", "12.639412 node 1: Recovering"),
-        // A stale database is ahead of a rolled-back seal.
-        ("3000086 --branch 4936:3000186", "7.860599 the disk of node 1: rolled back"),
+mod rare_states {
+    use super::*;
+    use crate::tests::recorded::{self, Target};
+
+    /// A name, the number of initial members, and whether a run's events show the state.
+    struct RareState(&'static str, u32, fn(&str) -> bool);
+
+    const STATES: [RareState; 5] = [
+        RareState("FullDiskDuringChange", 2, |events| {
+            events.match_indices("fault: full disk, at ").any(|(at, fault)| {
+                let view = events[..at].rsplit_once(&format!(" {}: ", &events[at + fault.len()..][.."node 1".len()]));
+                view.and_then(|(_, view)| view.lines().next())
+                    .is_some_and(|view| view.contains("leader, changing members"))
+            })
+        }),
+        RareState("SoleMemberBootstrapsAgain", 1, |events| events.contains(Sometimes::SecondBootstrap.name())),
+        RareState("ItemIsDeliveredAgain", 1, |events| events.contains(r#""deliveries":2"#)),
+        RareState("BothMembersWipedBesideJoiner", 2, |events| {
+            events
+                .split_once("not a member")
+                .is_some_and(|(_, later)| later.contains("node 1: wiped") && later.contains("node 2: wiped"))
+        }),
+        RareState("StaleDatabaseAheadOfSeal", 2, |events| events.contains("is ahead of its seal")),
     ];
-    cases.into_par_iter().for_each(|(options, event)| {
-        let report = held(&case(options).unwrap(), &Options { logs_events: true, ..Options::default() });
-        assert!(report.events.contains(event), "{options} no longer reaches: {event}");
-    });
+
+    impl RareState {
+        fn options(&self) -> Options {
+            Options { nodes: Some(self.1), logs_events: true, ..Options::default() }
+        }
+    }
+
+    impl Target for RareState {
+        fn name(&self) -> String {
+            self.0.to_owned()
+        }
+
+        fn replay(&self, options: &str) -> Option<String> {
+            self.2(&held(&case(options.strip_prefix("--seed ")?)?, &self.options()).events).then(|| "none".to_owned())
+        }
+
+        fn search(&self) -> Option<String> {
+            (0..1000).map(|seed| Case::from(seed).to_string()).find(|case| self.replay(case).is_some())
+        }
+    }
+
+    #[test]
+    #[ignore = "slow"]
+    fn recorded_seeds_reach_rare_states_and_hold() {
+        recorded::assert_current("rare_states.txt", &STATES);
+    }
 }
 
 #[test]

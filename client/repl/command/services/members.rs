@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde_json::json;
-use synod::api::{AddOptions, MembersAnswer, Wrote};
+use synod::api::{AddOptions, MembersAnswer, StrongStatus, Wrote};
 
 use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError, and, word_of,
@@ -109,7 +109,17 @@ fn promote(lab: &mut Lab, node: &Port) -> Ended {
 }
 
 fn update(lab: &mut Lab, (node, address): &(Port, String)) -> Ended {
-    change(lab, "cluster.update", &(node.number(), address))
+    // A member that has moved may lead, although the others cannot forward a call to it yet.
+    let (moved, params) = (lab.cluster.member_at(*node, address), (node.number(), address));
+    let leads = moved
+        .quick
+        .call("bully.status", &())
+        .is_ok_and(|log: StrongStatus| log.leader.is_some_and(|leader| Port::new(leader.number()) == Some(*node)));
+    // Repeating this change is harmless.
+    match leads.then(|| moved.client.call("cluster.update", &params)) {
+        Some(Ok(wrote)) => report(lab, wrote),
+        _ => change(lab, "cluster.update", &params),
+    }
 }
 
 /// Without an address the node listens on this machine, at the port that is its id.
@@ -145,6 +155,10 @@ fn remove(lab: &mut Lab, node: &Port) -> Ended {
 /// Asks the first node that can be reached. Never a second one after that: the change might have been made.
 fn change(lab: &mut Lab, method: &str, params: &impl Serialize) -> Ended {
     let wrote: Wrote = lab.ask_one_with(|member| &member.client, None, method, params)?.answer;
+    report(lab, wrote)
+}
+
+fn report(lab: &mut Lab, wrote: Wrote) -> Ended {
     lab.console.put_all(json!({ "epoch": wrote.epoch, "counter": wrote.counter }));
     if let Some(warning) = &wrote.warning {
         lab.console.put("warning", json!(warning));
