@@ -90,6 +90,9 @@ pub struct Answer {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub progress: Option<u64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub lab: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignored: Option<String>,
     /// In a lab: the delay after which the answer takes effect.

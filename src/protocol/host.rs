@@ -89,8 +89,6 @@ const MAX_LATENCY_TICKS: u64 = 200;
 
 /// How far above its own a node believes a generation to be.
 pub const MAX_GENERATION_LEAP: u64 = 1 << 20;
-/// The same for a sender without this node's cluster ID, which has missed the lab's first election.
-const MAX_UNRELATED_LEAP: u64 = 64;
 
 /// How long the only member listens after a start, in ticks. If its directory was rolled back to a time when it was alone, the
 /// present members call it within a few heartbeats.
@@ -291,17 +289,14 @@ impl Host {
                 return out.ignore(from, "the sender is not a member");
             }
             if generation > self.generation {
-                if !self.options.lab && !mutant!(ServiceFollows) {
+                if !self.shares_lab_with(sender.identity.as_deref()) && !mutant!(ServiceFollows) {
                     self.later = Some(generation);
                     if their_id.is_some() {
                         self.on_verdict(from, Verdict::of_both(false));
                     }
                     return out.ignore(from, "the sender is in a later generation, and this is a production node");
                 }
-                // A member that was started as a lab node must not take another cluster's restore for a restart.
-                let is_unrelated =
-                    sender.identity.is_some() && self.cluster().id.is_some_and(|id| Some(id) != their_id);
-                if generation - self.generation > if is_unrelated { MAX_UNRELATED_LEAP } else { MAX_GENERATION_LEAP } {
+                if generation - self.generation > MAX_GENERATION_LEAP {
                     return out.ignore(from, "the sender's generation is too far ahead");
                 }
                 if !mutant!(LaterGenerationHeard) {
@@ -314,8 +309,7 @@ impl Host {
                 }
                 return out.ignore(from, "the sender is in an earlier generation");
             }
-            if sender.identity.as_ref().is_some_and(|theirs| !self.meet_restarts(from, theirs.restarts, &message, out))
-            {
+            if sender.identity.as_ref().is_some_and(|theirs| !self.meet_restarts(from, theirs, &message, out)) {
                 return;
             }
             if let Some(identity) = sender.identity.as_ref().filter(|_| from != self.id) {
@@ -341,6 +335,19 @@ impl Host {
             },
         }
         self.check();
+    }
+
+    /// Whether this is a lab node.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_lab(&self) -> bool {
+        self.options.lab
+    }
+
+    /// Whether this node follows a sender's restarts. A production member that was started as a lab node by mistake must not.
+    /// Earlier releases report neither their progress nor their mode.
+    fn shares_lab_with(&self, sender: Option<&Identity>) -> bool {
+        self.is_lab() && sender.is_none_or(|sender| sender.is_lab || sender.progress.is_none())
     }
 
     /// Whether this node listens to another one with such a message.
@@ -621,10 +628,11 @@ impl Host {
     }
 
     /// Follows a sender that has counted more restarts or resets. Returns whether to handle its message.
-    fn meet_restarts(&mut self, from: NodeId, theirs: u64, message: &Message, out: &mut Out) -> bool {
-        let (theirs, ours) = (RestartCount::from(theirs), self.restart_count());
+    fn meet_restarts(&mut self, from: NodeId, sender: &Identity, message: &Message, out: &mut Out) -> bool {
+        let (theirs, ours) = (RestartCount::from(sender.restarts), self.restart_count());
         // A production cluster may have begun as a lab. A node without instances loses nothing by following it.
-        let follows = self.options.lab || self.recovery.is_forgotten(Part::Single) && self.paxos.instance_count() == 0;
+        let follows = self.shares_lab_with(Some(sender))
+            || self.recovery.is_forgotten(Part::Single) && self.paxos.instance_count() == 0;
         if follows && theirs.is_ahead_of(ours, MAX_GENERATION_LEAP) {
             if theirs.restarts > ours.restarts {
                 self.enter_restart(theirs, true, out);

@@ -336,7 +336,10 @@ fn play(seed: u64) {
 
 #[test]
 fn mistakes_lose_nothing_and_the_doctors_advice_repairs_them() {
-    let seeds = env::var("SYNOD_TEST_OPERATOR_SEEDS").unwrap_or_else(|_| "0..4".to_owned());
+    // These reach a moved leader, a moved member's wiped peer, a tie, two separate clusters, and two members with --lab.
+    let Ok(seeds) = env::var("SYNOD_TEST_OPERATOR_SEEDS") else {
+        return [17, 54, 128, 166, 167].into_iter().for_each(play);
+    };
     let (first, end) = seeds.split_once("..").expect("FIRST..END");
     (first.parse().unwrap()..end.parse().unwrap()).for_each(play);
 }

@@ -81,7 +81,10 @@ impl Observation {
     /// Whether a node of another cluster is meant to be in this one. The user may also have given an unrelated address.
     pub(super) fn is_entangled_with(&self, process: &Process) -> bool {
         let is_listed = |address: &str| self.nodes.iter().any(|node| node.address == address);
+        let is_rival =
+            |problem: &Problem| problem.name == Problem::RIVAL_CLUSTER && problem.peers.contains(&process.status.node);
         is_listed(&process.address)
+            || self.own().any(|own| own.status.problems.iter().any(is_rival))
             || process.status.members.iter().any(|member| is_listed(&member.address))
             || process.status.problems.iter().any(|problem| problem.name == Problem::RIVAL_CLUSTER)
     }

@@ -24,6 +24,8 @@ pub struct Identity {
     pub lacks_contacts: bool,
     /// How many batches the sender had synced when the message left. Earlier releases leave it out.
     pub progress: Option<u64>,
+    /// Whether the sender is a lab node. Earlier releases leave it out.
+    pub is_lab: bool,
 }
 
 impl fmt::Display for Identity {

@@ -671,9 +671,10 @@ impl Driver {
         }
     }
 
-    /// Adds this node's progress to a message that leaves, and so after the saves that it depends on.
+    /// Adds this node's mode and progress to a message that leaves, and so after the saves that it depends on.
     fn with_progress(&self, mut identity: Arc<Identity>) -> Arc<Identity> {
-        Arc::make_mut(&mut identity).progress = Some(self.store.progress());
+        let own = Arc::make_mut(&mut identity);
+        (own.progress, own.is_lab) = (Some(self.store.progress()), self.host.is_lab());
         identity
     }
 

@@ -351,6 +351,7 @@ pub(super) fn reacted(refusal: Refusal, is_peer: bool, reaction: PeerResponse) -
         answer.generation = Some(reaction.generation);
         answer.clock = Some(reaction.clock);
         (answer.from, answer.cluster) = (Some(reaction.from), wire::cluster_of(&reaction.identity));
+        answer.lab = reaction.identity.is_lab;
         (answer.progress, answer.life) = (reaction.identity.progress, Some(reaction.identity));
         answer.ignored = reaction.ignored.map(str::to_owned);
         match reaction.fate {

@@ -45,6 +45,9 @@ pub struct Envelope {
     /// How many batches the sender has synced. A node of an earlier release leaves it out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<u64>,
+    /// Whether the sender is a lab node. A node of an earlier release leaves it out.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lab: bool,
 }
 
 impl Envelope {
@@ -56,8 +59,8 @@ impl Envelope {
 
     /// The same without copying.
     pub(super) fn into_sender(self) -> Sender {
-        let Self { from, generation, life, cluster, alone, progress, .. } = self;
-        Sender { from, generation: Some(generation), identity: identity(life, cluster, alone, progress) }
+        let Self { from, generation, life, cluster, alone, progress, lab, .. } = self;
+        Sender { from, generation: Some(generation), identity: identity(life, cluster, alone, progress, lab) }
     }
 }
 
@@ -67,10 +70,12 @@ pub(super) fn identity(
     cluster: Option<Cluster>,
     alone: bool,
     progress: Option<u64>,
+    lab: bool,
 ) -> Option<Arc<Identity>> {
     let mut identity = life?;
     let whole = Arc::make_mut(&mut identity);
     (whole.cluster, whole.lacks_contacts, whole.progress) = (cluster.unwrap_or_default(), alone, progress);
+    whole.is_lab = lab;
     Some(identity)
 }
 

@@ -237,7 +237,17 @@ impl PeerConnection {
             (self.shared.me, self.peer.peer(), wire::cluster_of(identity), identity.lacks_contacts);
         wire::call(
             &outgoing.message,
-            Envelope { from, to, generation, clock, life, cluster, alone, progress: identity.progress },
+            Envelope {
+                from,
+                to,
+                generation,
+                clock,
+                life,
+                cluster,
+                alone,
+                progress: identity.progress,
+                lab: identity.is_lab,
+            },
         )
     }
 
@@ -264,7 +274,7 @@ impl PeerConnection {
         if answer.from.is_some_and(|from| from != self.peer.peer()) {
             return None;
         }
-        let identity = wire::identity(answer.life.take(), answer.cluster.take(), false, answer.progress);
+        let identity = wire::identity(answer.life.take(), answer.cluster.take(), false, answer.progress, answer.lab);
         let late = answer.late_ms.map(|ms| Duration::from_millis(ms.into()));
         self.peer.note_delay(late.unwrap_or_default());
         if let Some(reason) = &answer.ignored {
