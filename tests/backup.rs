@@ -184,12 +184,6 @@ fn a_node_of_a_new_cluster_that_loses_its_disk_recovers() {
     until_so("a leader", || old.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
     good(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
     let mut new = restored(&file);
-    // A node of an old cluster with the same ids still runs, and calls the new nodes.
-    let ports = Ports::take(1);
-    let mut old_node = new.command(0, ports.at(0), &new.data().join("old"));
-    old_node.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-    let mut old_node = Some(Process(old_node.spawn().unwrap()));
-
     let generation = new.status(0).generation;
     let option = |generation: u64| [OsString::from("--generation"), generation.to_string().into()];
     new.kill(2);
@@ -197,16 +191,21 @@ fn a_node_of_a_new_cluster_that_loses_its_disk_recovers() {
     let refused = other.arg("--until-stdin-closes").args(option(generation + 1)).output().unwrap();
     let said = String::from_utf8_lossy(&refused.stderr);
     assert!(!refused.status.success() && said.contains("holds generation"), "{refused:?}");
+
+    // An empty node would adopt the generation of the new nodes, and they would make the old node exit.
+    new.kill_all();
+    // A node of an old cluster with the same ids still runs, and calls the new nodes.
+    let ports = Ports::take(1);
+    let mut old_node = new.command(0, ports.at(0), &new.data().join("old"));
+    old_node.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut old_node = Some(Process(old_node.spawn().unwrap()));
+
     // First started without the option it hears the old node, and can begin in the new cluster all the same. What it
     // heard must not become a reminder to the node with the same id there. The same goes for one that was first started
     // as a founder, alone.
     for first in [&[][..], &["--new".into()]] {
         fs::remove_dir_all(new.data_of(2)).unwrap();
         new.give(2, first);
-        // An empty node would adopt the generation of the new nodes.
-        if old_node.is_some() {
-            new.kill_all();
-        }
         new.start(2);
         if old_node.is_some() {
             until_so("word of the old node", || knows_of(&new.data_of(2), new.ports.at(0)));

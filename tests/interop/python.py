@@ -923,7 +923,7 @@ def messages():
     names = [name for name in call("system.listMethods") if name.startswith(families) or name.endswith(".message")]
     own = ("bully.status", "bully.elect", "register.read", "register.write", "register.quorum")
     names = [name for name in names if name not in own] + transfer
-    same(len(names), 47)
+    same(len(names), 52)
     envelope = {"from": PORTS[1], "to": PORTS[0], "generation": call("status")["generation"]}
     alice = ServerProxy(f"http://alice:{SECRET}@127.0.0.1:{GUARDED}")
 

@@ -56,7 +56,9 @@ fn next(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
         }
         10 => LogRecord::Prove,
         11 => {
-            let life = BootId { incarnation: u64::MAX - number, start: number, nonce: 7, progress: 9 };
+            // An incarnation never decreases, and the seal enforces that.
+            let incarnation = durable.recovery.life.incarnation.max(u64::MAX - number);
+            let life = BootId { incarnation, start: number, nonce: 7, progress: 9 };
             let record = match size % 6 {
                 0 => Recovery::Start { life },
                 1 => Recovery::Found,
