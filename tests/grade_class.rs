@@ -20,8 +20,8 @@ use crate::support::until_so;
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/grade");
 /// For correct servers, which never use it up.
 const PATIENT: u32 = 30_000;
-/// For wrong servers, whose failure is often that nothing happens.
-const IMPATIENT: u32 = 600;
+/// For wrong servers, whose failure is often that nothing happens. Their steps before the defect must fit too.
+const IMPATIENT: u32 = 2000;
 
 /// The interpreter itself: wrappers and site packages would cost more than the cases.
 static PYTHON: LazyLock<String> = LazyLock::new(|| {

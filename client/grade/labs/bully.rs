@@ -134,7 +134,9 @@ impl Bully {
         run.kill(run.count())?;
         self.trigger(run, 1)?;
         run.step(&format!("Wait until server {winner} has responded to an election message."));
-        run.wait(run.patience, |run| self.election.sent(run).any(|message| message.to == winner))?;
+        run.wait(run.patience, |run| {
+            self.election.sent(run).any(|it| it.to == winner && it.progress.has_response.get())
+        })?;
         run.settle()?;
         run.observes_lost_calls = self.leader.is_none();
         run.kill(winner)?;
