@@ -241,6 +241,54 @@ fn the_election_is_explained_at_once_and_with_the_first_write_after_it() {
 }
 
 #[test]
+fn explain_and_diagram_describe_the_last_operation_or_say_that_they_cannot() {
+    let sandbox = Sandbox::new();
+    let [p0, p1, p2] = [0, 1, 2].map(|node| sandbox.port(node));
+    let mut session = sandbox.shell().with(["--output", "json"]).session();
+    let mut ask = |command: &str| -> Json { serde_json::from_str(&session.tell(command, "{")[0]).unwrap() };
+    ask("put color red");
+    let mut check = |command: &str, explained: &str, drawn: &str| {
+        ask(command);
+        let (explanation, diagram) = (lines(&ask("explain"), "explanation"), lines(&ask("diagram"), "lines"));
+        assert!(explanation.contains(explained) && !explanation.contains(" won"), "{command}: {explanation}");
+        assert!(diagram.contains(drawn) && !diagram.contains("Election"), "{command}: {diagram}");
+        diagram
+    };
+    check("register write r 5", "stored '5' with timestamp 1.", "Store 5");
+    check("register read r", "reported '5'", "has 5");
+    check("get color", "A read adds no entry", "Am I still the leader?");
+    check("lock door me 600", "Lock requests", "Accept entr");
+    let demo = check("mutex demo 2", "There were 10 grants", "client-2 is granted token");
+    assert!(demo.matches("releases the lock").count() == 2 && !demo.contains("Accept"), "{demo}");
+    check("dht set k v", "Route: ", "Store 'k'");
+    check("board eventual post hello", "of the eventual board", "Post hello");
+    check(&format!("accounts open A 9 on {p1}"), "Cannot explain 'accounts open", "Cannot draw 'accounts open");
+    check(&format!("accounts open B 0 on {p2}"), "Cannot explain", "Cannot draw");
+    check(&format!("transfer 5 from A on {p1} to B on {p2} by {p0}"), "all votes were yes", "Commit 1.");
+    check("status", "all votes were yes", "Commit 1.");
+    session.leave();
+}
+
+#[test]
+fn a_clients_own_ballot_supersedes_the_shells_race() {
+    let nodes = Nodes::lab(3);
+    let [p0, p1] = [0, 1].map(|node| nodes.ports.at(node));
+    let mut session = Shell::connect(p0).with(["--output", "json"]).session();
+    let mut ask = |command: &str| -> Json { serde_json::from_str(&session.tell(command, "{")[0]).unwrap() };
+    ask(&format!("A_wins {p0} {p1} red blue"));
+    for (node, verdict) in [(0, "no chosen value"), (1, "'green' is chosen: 2 of 3")] {
+        let _: Value = nodes.client(node).call("prepare", &(7, "mine")).unwrap();
+        let _: Value = nodes.client(node).call("accept", &(7, "green", "mine")).unwrap();
+        let told = lines(&ask("explain"), "explanation");
+        assert!(told.contains(verdict) && !told.contains("'red'"), "{told}");
+    }
+    let _: Value = nodes.client(0).call("prepare", &(3, "mine")).unwrap();
+    let drawn = lines(&ask("diagram"), "lines");
+    assert!(drawn.contains("green") && drawn.contains("Reject 3") && !drawn.contains("blue"), "{drawn}");
+    session.leave();
+}
+
+#[test]
 fn slides_have_their_size_their_theme_and_their_text() {
     let (nodes, files) = (Nodes::lab(3), TempDir::new().unwrap());
     let trace = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/traces/B_wins.jsonl");

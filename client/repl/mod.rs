@@ -5,6 +5,7 @@
 pub(crate) mod command;
 pub(crate) mod lab;
 mod names;
+mod operation;
 #[cfg(feature = "slides")]
 mod render;
 pub(crate) mod shell;
@@ -171,14 +172,13 @@ impl Executor for Lab {
         if let Some(port) = command.ends_with_node.filter(|port| self.cluster.member(*port).is_some()) {
             log::warn!("'on {port}' is part of the value, because this command selects no node; quote it to confirm");
         }
-        if command.begins_a_run {
-            self.begin_run();
-        }
+        self.begin_operation(command);
         let ended = match &command.work {
             Work::Lab(work) => work.run(self),
             // The shell keeps these for itself.
             Work::Say(_) | Work::Help(_) | Work::Sleep(_) | Work::History | Work::Leave => Ok(Status::Done),
         };
+        self.end_race();
         let status = ended.unwrap_or_else(|failed| self.fail(&failed));
         self.console.end(&command.to_string(), status)
     }

@@ -5,14 +5,16 @@ use std::time::Instant;
 
 use synod::api::{MAX_EVENTS, TracePage};
 use synod::control::race;
+use synod::lab::explain::operation::Subject;
 use synod::lab::trace::merge::{Part, merge};
 use synod::lab::trace::ring::Row;
-use synod::lab::trace::{Kind, Trace};
+use synod::lab::trace::{Header, Kind, Trace};
 use synod::rpc::client::CallError;
 
 use crate::cluster::failed::Failed;
 use crate::port::Port;
 use crate::repl::lab::Lab;
+use crate::repl::operation::Origin;
 use crate::status::Status;
 
 /// Events that are fetched of one node, at most.
@@ -32,6 +34,9 @@ pub(crate) struct TraceCache {
     pub(super) ended_mark: usize,
     /// The trace of the last run, if that was a race.
     pub(super) race: Option<Trace>,
+    /// Whether the marks were moved to the end of that race.
+    has_race_ended: bool,
+    pub(super) origin: Option<Origin>,
     /// Whether every race is drawn.
     pub(super) draws_races: bool,
 }
@@ -44,6 +49,8 @@ impl Default for TraceCache {
             ended: Vec::new(),
             ended_mark: 0,
             race: None,
+            has_race_ended: false,
+            origin: None,
             draws_races: false,
         }
     }
@@ -61,6 +68,17 @@ impl Lab {
         self.trace_cache.marks.extend(pages.into_iter().filter_map(mark));
         self.trace_cache.ended_mark = self.trace_cache.ended.len();
         self.trace_cache.race = None;
+        self.trace_cache.has_race_ended = false;
+    }
+
+    /// Marks the end of a race, so that a later request from another client can be told from it.
+    pub(super) fn end_race(&mut self) {
+        if !self.trace_cache.has_race_ended
+            && let Some(race) = self.trace_cache.race.take()
+        {
+            self.begin_run();
+            (self.trace_cache.race, self.trace_cache.has_race_ended) = (Some(race), true);
+        }
     }
 
     /// Keeps what happened at a node that is about to die.
@@ -112,12 +130,29 @@ impl Lab {
     }
 
     pub(super) fn last_trace(&self) -> Result<Trace, Failed> {
-        self.race_or(|lab| lab.fetch_all(lab.trace_cache.ended[lab.trace_cache.ended_mark..].to_vec(), Self::mark))
+        self.race_or(Self::fetch_run)
+    }
+
+    fn fetch_run(&self) -> Result<Trace, Failed> {
+        self.fetch_all(self.trace_cache.ended[self.trace_cache.ended_mark..].to_vec(), Self::mark)
+    }
+
+    /// The events since the marks, if any.
+    pub(super) fn run_trace(&self) -> Trace {
+        self.fetch_run().unwrap_or_else(|_| self.empty_trace())
+    }
+
+    pub(super) fn empty_trace(&self) -> Trace {
+        Trace {
+            header: Header::of(self.cluster.all_ports().iter().map(|port| port.number()).collect()),
+            events: Vec::new(),
+        }
     }
 
     /// The race alone, with its own names of events, if the last run was one; else what `fetch` gives.
     pub(super) fn race_or(&self, fetch: impl FnOnce(&Self) -> Result<Trace, Failed>) -> Result<Trace, Failed> {
-        if let Some(race) = &self.trace_cache.race {
+        let is_superseded = || self.trace_cache.has_race_ended && Subject::last_requested(&self.run_trace()).is_some();
+        if let Some(race) = self.trace_cache.race.as_ref().filter(|_| !is_superseded()) {
             return Ok(race.clone());
         }
         // A page or another shell may have played it. A write or an election since then has saved something else.
@@ -154,8 +189,13 @@ impl Lab {
             let page = page.ok()?;
             // Both clocks run at one speed; where they differ is found out anew with each answer.
             offset_us = signed(micros(self.trace_cache.started)) - signed(page.now_us);
+            // Of too many events, the newest are kept.
+            let oldest = end.get_or_insert(page.last).saturating_sub(MAX_FETCHED as u64);
+            if next < oldest {
+                next = oldest;
+                continue;
+            }
             next = page.next;
-            end = end.or(Some(page.last));
             if page.events.is_empty() {
                 break;
             }

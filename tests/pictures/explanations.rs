@@ -92,6 +92,23 @@ fn of_the_eventual_board_is_told_which_stamp_beat_which() {
 }
 
 #[test]
+fn a_textbook_election_has_its_own_message_count_and_coordinators() {
+    let mut words = Vec::new();
+    let mut after = |messages: &str| {
+        words.extend(messages.split(", ").map(|message| message.replace(' ', " textbook.")));
+        let mut trace = super::trace(&Vec::from_iter(words.iter().map(String::as_str)));
+        trace.events.iter_mut().for_each(|event| event.about.instance = None);
+        tell(&trace).unwrap().join(" ")
+    };
+    let text = after("1>2 election, 1>3 election, 2>3 election, 2>1 ok, 3>1 ok, 3>2 ok, 3>1 won, 3>2 won");
+    assert!(text.ends_with("3 Election, 3 OK and 2 I won. 3 is the coordinator for 1, 2 and 3."), "{text}");
+    let text = after("1>2 election, 1x3 election, 2x3 election, 2>1 ok, 2>1 won");
+    assert!(text.contains("5 messages") && text.contains("There are 2 coordinators"), "{text}");
+    let text = after("3>1 won, 3>2 won");
+    assert!(text.ends_with("0 Election, 0 OK and 2 I won. 3 is the coordinator for 1, 2 and 3."), "{text}");
+}
+
+#[test]
 fn paragraphs_are_wrapped() {
     assert_eq!(wrap("one two three", 7), ["one two", "three"]);
     assert_eq!(wrap("  one two threefour", 6), ["  one", "  two", "  threefour"]);

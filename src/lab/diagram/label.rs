@@ -28,7 +28,7 @@ pub(super) fn describe<'a>(event: &'a Event, names: &Names) -> Description<'a> {
     let value = facts.value.as_deref().map(short).unwrap_or_default();
     let described = |label: String, tone| plain(label, tone, facts.instance.is_some());
     let vote = |what| vote(event, what);
-    let is_key = matches!(name, "propose" | "Answered" | "Coordinates");
+    let is_key = matches!(name, "propose" | "Answered" | "Coordinates" | "lock.grant");
     let marked = |label: String, tone, mark| Description { mark: Some(mark), is_key, ..described(label, tone) };
     let lifecycle = |label: String, mark| Description { is_single_decree: true, ..marked(label, Tone::Plain, mark) };
     match (event.kind, name) {
@@ -52,13 +52,23 @@ pub(super) fn describe<'a>(event: &'a Event, names: &Names) -> Description<'a> {
             }
         }
         (Kind::Tell, "Coordinates") => marked(format!("leads, epoch {ballot}"), Tone::Election, Mark::Knows),
-        (Kind::Tell, "Follows") => marked(format!("follows {ballot}"), Tone::Election, Mark::Other),
-        (Kind::Tell, "Looks") => marked("has no leader".to_owned(), Tone::Election, Mark::Other),
+        (Kind::Tell, "Follows") => {
+            let leader = event.ballot().map_or_else(|| "a new leader".to_owned(), |(_, node)| names.node(node));
+            marked(format!("follows {leader}"), Tone::Election, Mark::Other)
+        }
+        (Kind::Tell, "Looks") => marked("loses its leader".to_owned(), Tone::Election, Mark::Other),
         (Kind::Tell, "Stands") => marked("starts an election".to_owned(), Tone::Election, Mark::Begins),
         (Kind::Call, "propose") => marked(format!("client proposes {value}"), Tone::Plain, Mark::Asked),
         (Kind::Call, "request") => {
             marked(format!("request: {}", short(facts.note.as_deref().unwrap_or_default())), Tone::Plain, Mark::Asked)
         }
+        (Kind::Tell, "Promise") => marked(format!("promises {ballot}"), Tone::Promise, Mark::Other),
+        (Kind::Tell, "Reject") => Description { mark: Some(Mark::Other), ..message(event, names, &ballot, &value) },
+        (Kind::Tell, "lock.request") => marked(printable(&event.text), Tone::Prepare, Mark::Asked),
+        (Kind::Tell, "lock.grant") => marked(printable(&event.text), Tone::Commit, Mark::Answers),
+        (Kind::Tell, "lock.release") => marked(printable(&event.text), Tone::Plain, Mark::Asked),
+        // A caption is shown in full.
+        (Kind::Phase, _) if event.tick.is_none() => lifecycle(printable(&event.text), Mark::Other),
         (Kind::Start, _) => lifecycle("starts".to_owned(), Mark::Starts),
         (Kind::Crash, _) => lifecycle("crashes".to_owned(), Mark::Crashes),
         (Kind::Quarantine, _) => lifecycle("detects disk corruption".to_owned(), Mark::Crashes),
@@ -107,30 +117,32 @@ fn message<'a>(event: &'a Event, names: &Names, ballot: &str, value: &str) -> De
 fn other<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Description<'a> {
     let (facts, name) = (&event.about, event.name.as_deref().unwrap_or_default());
     let last = facts.counter.unwrap_or_default();
+    let note = facts.note.as_deref().unwrap_or_default();
+    let timestamp = || names.spelled(note.rsplit(' ').next().unwrap_or_default());
     let (label, tone) = match name {
-        "bully.election" => (format!("Election, log to {last}"), Tone::Election),
-        "bully.answer" => {
-            let named = |word: &str| word.parse().map_or_else(|_| word.to_owned(), |node| names.node(node));
-            let words: Vec<String> = facts.note.iter().flat_map(|note| note.split(' ')).map(named).collect();
-            (words.join(" "), Tone::Election)
-        }
-        "bully.coordinator" => (format!("Coordinator {epoch}"), Tone::Election),
-        "bully.resign" => (format!("Resign {epoch}"), Tone::Election),
+        "bully.election" | "textbook.election" => ("Election".to_owned(), Tone::Election),
+        "textbook.ok" => ("OK".to_owned(), Tone::Election),
+        "bully.answer" if facts.ballot.is_some() => ("I still have a leader".to_owned(), Tone::Election),
+        "bully.answer" if note.starts_with("ok") => ("OK".to_owned(), Tone::Election),
+        "bully.answer" => ("No objection".to_owned(), Tone::Election),
+        "bully.coordinator" | "textbook.won" => ("I won".to_owned(), Tone::Election),
+        "bully.resign" => ("I resign".to_owned(), Tone::Election),
         "log.prepare" => (format!("Prepare epoch {epoch}"), Tone::Prepare),
-        "log.promise" => (format!("Promise epoch {epoch}, to {last}"), Tone::Promise),
+        "log.promise" => (format!("Promise epoch {epoch}"), Tone::Promise),
         "log.reject" => (format!("Reject epoch {epoch}"), Tone::Reject),
         "log.accept" => match facts.entries {
-            Some(0) | None => (format!("no entries after {last}"), Tone::Plain),
+            Some(0) | None => (format!("Committed up to {}", facts.committed.unwrap_or_default()), Tone::Commit),
             Some(1) => (format!("Accept entry {last}"), Tone::Accept),
             Some(entries) => (format!("Accept entries {}–{last}", last.saturating_sub(entries - 1)), Tone::Accept),
         },
+        "log.accepted" if facts.counter.is_none() => ("needs to catch up".to_owned(), Tone::Plain),
         "log.accepted" => (format!("Accepted up to {last}"), Tone::Accepted),
         "log.forward" => ("forwards a write".to_owned(), Tone::Plain),
         "log.answer" => ("write result".to_owned(), Tone::Plain),
         "log.read" => ("requests read index".to_owned(), Tone::Plain),
         "log.renew" => ("renews sessions".to_owned(), Tone::Plain),
-        "log.confirm" => (format!("confirm epoch {epoch}?"), Tone::Prepare),
-        "log.confirmed" => (format!("confirms epoch {epoch}"), Tone::Promise),
+        "log.confirm" => ("Am I still the leader?".to_owned(), Tone::Prepare),
+        "log.confirmed" => ("You still lead".to_owned(), Tone::Promise),
         "log.readable" => ("read index".to_owned(), Tone::Plain),
         "log.fetch" => (format!("fetch entries after {last}"), Tone::Prepare),
         "log.fetched" => (format!("entries up to {last}"), Tone::Promise),
@@ -139,18 +151,33 @@ fn other<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Descr
         "log.transfer" => ("requests leadership transfer".to_owned(), Tone::Election),
         "log.lead" => ("transfers leadership".to_owned(), Tone::Election),
         "Elsewhere" => ("stale generation".to_owned(), Tone::Plain),
-        "eventual.spread" => (short(facts.note.as_deref().unwrap_or_default()), Tone::Accept),
+        "eventual.spread" => (update(note, &names.spelled(facts.stamp.as_deref().unwrap_or_default())), Tone::Accept),
         "eventual.ask" => ("requests missing updates".to_owned(), Tone::Prepare),
-        "eventual.tell" if facts.entries == Some(1) => ("sends 1 operation".to_owned(), Tone::Promise),
-        "eventual.tell" => (format!("sends {} operations", facts.entries.unwrap_or_default()), Tone::Promise),
-        "register.query" => (format!("query {}", short(facts.note.as_deref().unwrap_or_default())), Tone::Prepare),
-        "register.held" => (format!("holds {value} {}", facts.note.as_deref().unwrap_or_default()), Tone::Promise),
-        "register.store" => (format!("store {value} {}", facts.note.as_deref().unwrap_or_default()), Tone::Accept),
-        "register.stored" => (facts.note.clone().unwrap_or_default(), Tone::Accepted),
-        "tpc.prepare" => (format!("Prepare {}", short(facts.note.as_deref().unwrap_or_default())), Tone::Prepare),
-        "tpc.vote" => (format!("Vote {}", short(facts.note.as_deref().unwrap_or_default())), Tone::Promise),
-        "tpc.commit" => (format!("Commit {}", facts.note.as_deref().unwrap_or_default()), Tone::Commit),
-        "tpc.abort" => (format!("Abort {}", facts.note.as_deref().unwrap_or_default()), Tone::Reject),
+        "eventual.tell" if facts.entries == Some(1) => ("sends 1 missed update".to_owned(), Tone::Promise),
+        "eventual.tell" => (format!("sends {} missed updates", facts.entries.unwrap_or_default()), Tone::Promise),
+        "register.query" => (format!("Query {}", short(note)), Tone::Prepare),
+        "register.held" if facts.value.is_none() => ("has no value".to_owned(), Tone::Promise),
+        "register.held" => (format!("has {value}, timestamp {}", timestamp()), Tone::Promise),
+        "register.store" => (format!("Store {value}, timestamp {}", timestamp()), Tone::Accept),
+        "register.stored" => (format!("Stored {}", timestamp()), Tone::Accepted),
+        "tpc.prepare" => (format!("Prepare {}", short(note)), Tone::Prepare),
+        "tpc.vote" => (format!("Vote {}", short(note)), Tone::Promise),
+        "tpc.commit" => (format!("Commit {note}"), Tone::Commit),
+        "tpc.abort" => (format!("Abort {note}"), Tone::Reject),
+        "tpc.acknowledge" => (format!("Acknowledge {note}"), Tone::Accepted),
+        "tpc.inquire" => (format!("Outcome of {note}?"), Tone::Plain),
+        "dht.find" => ("Who owns this position?".to_owned(), Tone::Prepare),
+        "dht.next" => ("names a closer node".to_owned(), Tone::Promise),
+        "dht.found" => ("names the owner".to_owned(), Tone::Promise),
+        "dht.fetch" | "index.fetch" => (format!("Fetch {}", short(note)), Tone::Prepare),
+        "dht.held" | "index.held" => ("returns its copy, if any".to_owned(), Tone::Promise),
+        "dht.copies" => (format!("Store {}", short(facts.note.as_deref().unwrap_or("keys"))), Tone::Accept),
+        "dht.copied" => ("Stored".to_owned(), Tone::Accepted),
+        "flood.query" | "index.ask" => (format!("Who has {}?", short(note)), Tone::Prepare),
+        "index.holder" => ("names the holder, if any".to_owned(), Tone::Promise),
+        "index.enter" => (format!("I hold {}", short(note)), Tone::Accept),
+        "index.entered" => ("Index updated".to_owned(), Tone::Accepted),
+        "flood.hit" => ("I have it".to_owned(), Tone::Promise),
         _ => (format!("{name} {epoch}").trim_end().to_owned(), Tone::Plain),
     };
     let promises = name == "log.promise" && facts.note.is_none();
@@ -158,15 +185,28 @@ fn other<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Descr
     Description { vote, ..plain(label, tone, facts.instance.is_some()) }
 }
 
+/// The label for an update of the eventual board, from a note such as `7.8000 modifies 3.8001: text`.
+fn update(note: &str, stamp: &str) -> String {
+    match note.split_once(": ") {
+        Some((what, text)) if what.ends_with("posted") => format!("Post {} ({stamp})", short(text)),
+        Some((_, text)) => format!("Modify to {} ({stamp})", short(text)),
+        None => format!("Delete ({stamp})"),
+    }
+}
+
 /// A label without a mark or a vote.
 const fn plain<'a>(label: String, tone: Tone, is_single_decree: bool) -> Description<'a> {
     Description { label, tone, is_single_decree, is_noise: false, is_key: false, mark: None, vote: None }
 }
 
+fn printable(text: &str) -> String {
+    text.replace(char::is_control, "·")
+}
+
 /// Shortens a value for a label.
 fn short(text: &str) -> String {
     const MAX_CHARS: usize = 24;
-    let clean: String = text.chars().map(|c| if c.is_control() { '·' } else { c }).collect();
+    let clean = printable(text);
     if clean.chars().count() <= MAX_CHARS {
         return clean;
     }

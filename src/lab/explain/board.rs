@@ -55,6 +55,10 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     Some(paragraphs)
 }
 
+pub(super) fn is_update(event: &Event) -> bool {
+    client_operation(event).is_some()
+}
+
 /// The operation that a node took from a client; the node saves it first.
 fn client_operation(event: &Event) -> Option<(&str, Operation<'_>)> {
     let (entry, shown) = (event.about.entry.as_deref()?, event.about.stamp.as_deref()?);

@@ -12,11 +12,18 @@ pub mod board;
 pub mod counterfactual;
 pub mod entry;
 pub mod leader;
+mod manual;
+#[doc(hidden)]
+pub mod operation;
 pub mod outcome;
 pub mod questions;
+mod register;
 pub mod single;
 pub mod story;
+mod textbook;
+mod transfer;
 
+use operation::Subject;
 use story::Story;
 use textwrap::core::Word;
 use textwrap::wrap_algorithms::wrap_first_fit;
@@ -39,13 +46,18 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
 
 /// Explains the last decision in a trace; without one, the eventual board; without that, or if the leader was lost
 /// after them, the last change of leader and the last write to the log after it. `None` if the trace shows none of
-/// these.
+/// these. A trace of real nodes that ends with a register request, a transfer or a client's own ballot explains that.
 #[must_use]
 pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
+    if let Some(scenario) = crate::topics::explain(trace) {
+        return Some(scenario);
+    }
+    let last = Subject::last(trace).filter(|_| trace.header.seed.is_none());
+    if let Some(subject @ (Subject::Manual | Subject::Register | Subject::Transfer)) = last {
+        return subject.tell(&subject.select(trace, trace), trace);
+    }
     let other = trace.events.iter().rposition(|event| event.about.instance.is_some() || event.about.entry.is_some());
-    let declined = || story::has_production_rules(trace).then(|| vec![PRODUCTION_RULES.to_owned()]);
-    let decision =
-        || Story::of(trace).map(|story| single::tell(&story)).or_else(|| board::tell(trace)).or_else(declined);
+    let decision = || decision(trace).or_else(|| board::tell(trace));
     let election = || election(trace);
     let explanation =
         if leader::lost_at(trace) > other { election().or_else(decision) } else { decision().or_else(election) };
@@ -63,14 +75,26 @@ pub fn last_run(run: &Trace, whole: impl FnOnce() -> Option<Trace>) -> Option<Ve
     let calls: u64 =
         leader::elections(&whole).into_iter().map(|at| entry::calls_in(&whole, whole.events[at].ballot())).sum();
     let is_about_election = leader::is_missing(&whole) || calls <= 1;
-    if leader::lost_at(&whole).is_some() && is_about_election && explanation.is_some() {
+    if leader::lost_at(&whole).is_some()
+        && is_about_election
+        && explanation.is_some()
+        && textbook::Election::last(&whole).is_none()
+    {
         return election(&whole).or(explanation);
     }
     explanation.or_else(|| paragraphs(&whole))
 }
 
+fn decision(trace: &Trace) -> Option<Vec<String>> {
+    let declined = || story::has_production_rules(trace).then(|| vec![PRODUCTION_RULES.to_owned()]);
+    Story::of(trace).map(|story| single::tell(&story)).or_else(declined)
+}
+
 /// The last change of leader, and the last write of the new one.
 fn election(trace: &Trace) -> Option<Vec<String>> {
+    if let Some(election) = textbook::Election::last(trace) {
+        return Some(election.tell());
+    }
     let mut epochs = leader::elections(trace).into_iter().map(|at| trace.events[at].ballot());
     let written = epochs.rfind(|&epoch| entry::calls_in(trace, epoch) > 0).filter(|_| !leader::is_missing(trace));
     Some(

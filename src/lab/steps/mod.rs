@@ -3,6 +3,7 @@
 //!
 //! The rows' events are replayed into the same [`Story`] that `explain` uses, so the two are consistent.
 
+mod captions;
 mod quiz;
 mod sentences;
 

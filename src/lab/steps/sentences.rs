@@ -5,7 +5,7 @@ use crate::diagram::{Delivery, Tone};
 use crate::explain::quoted;
 use crate::explain::single::describe_value;
 use crate::explain::story::{Acceptor, Number, grouped, is_overruled};
-use crate::trace::{Facts, Kind};
+use crate::trace::Kind;
 
 /// What an acceptor does with a Prepare or an Accept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,7 +79,7 @@ impl Context<'_> {
     }
 
     /// Nodes with a regular verb: `8000 accepts`, `8000 and 8001 accept`.
-    fn subject(&self, nodes: &[u32], verb: &str) -> String {
+    pub(super) fn subject(&self, nodes: &[u32], verb: &str) -> String {
         format!("{} {verb}{}", self.names.list(nodes), if nodes.len() == 1 { "s" } else { "" })
     }
 
@@ -88,6 +88,9 @@ impl Context<'_> {
         let does = |verb| self.subject(&self.to, verb);
         let (what, why) = match (self.event.kind, self.name()) {
             _ if self.to.is_empty() => (format!("{}.", self.event.text.trim_end_matches('.')), ""),
+            (_, "lock.request") => (format!("{}.", self.row.label), "Requests wait in the order of the log."),
+            (_, "lock.grant") => (format!("{}.", self.row.label), "Each grant has a higher token than the last."),
+            (_, "lock.release") => (format!("{}.", self.row.label), "The first client in the queue is next."),
             (Kind::Call, _) => return (format!("A client calls {nodes} to propose {value}."), self.unaware()),
             (Kind::Tell, "Proposing") => (
                 format!("{} ballot {number}.", does("start")),
@@ -102,9 +105,13 @@ impl Context<'_> {
                     ""
                 },
             ),
-            (Kind::Tell, "Looks") => (format!("{} of no leader.", does("know")), ""),
+            (Kind::Tell, "Looks") => (format!("{} contact with the leader.", does("lose")), ""),
             (Kind::Tell, "Stands") => (format!("{} an election.", does("start")), ""),
-            (Kind::Tell, "Follows") => (format!("{} the leader of epoch {number}.", does("follow")), ""),
+            (Kind::Tell, "Follows") => {
+                let leader =
+                    self.event.ballot().map_or_else(|| "a new leader".to_owned(), |(_, node)| self.names.node(node));
+                (format!("{} {leader}.", does("follow")), "")
+            }
             (Kind::Tell, "Coordinates") => {
                 (format!("{} in epoch {number}.", does("lead")), "A majority has promised to reject earlier epochs.")
             }
@@ -155,6 +162,7 @@ impl Context<'_> {
     fn arrival(&self) -> (String, String) {
         let (from, to, number) = (self.names.list(&self.from), self.names.list(&self.to), self.number());
         let facts = &self.event.about;
+        let (caption, reason) = self.caption().unzip();
         let what = match self.name() {
             "Promise" => {
                 let accepted =
@@ -186,9 +194,9 @@ impl Context<'_> {
                     "A proposer cannot determine from one promise whether the reported value is chosen.".to_owned(),
                 );
             }
-            None => why.extend(rule(self.name(), facts).map(str::to_owned)),
+            None => why.extend(reason.or_else(|| rule(self.name())).map(str::to_owned)),
         }
-        (what, why.join(" "))
+        (caption.unwrap_or(what), why.join(" "))
     }
 
     fn reactions(&self) -> Vec<String> {
@@ -228,25 +236,13 @@ impl Context<'_> {
     }
 }
 
-/// The rule of the protocol behind a message.
-fn rule(name: &str, facts: &Facts) -> Option<&'static str> {
+/// The rule of Paxos behind a message.
+fn rule(name: &str) -> Option<&'static str> {
     Some(match name {
         "Promise" => "A proposer uses the first majority of promises that it receives.",
         "Accepted" => "A proposer needs acceptances from a majority.",
         "Reject" => "A proposer whose ballot is rejected can only retry with a higher one.",
         "Commit" => "Acceptors do not see each other's votes, so the proposer announces the chosen value.",
-        "bully.election" => "The node with the most up-to-date log wins; the highest ID breaks a tie.",
-        "bully.answer" if facts.ballot.is_some() => "A node that still has a leader reports it to the candidate.",
-        "bully.answer" => "A candidate wins unless a node of higher rank takes over.",
-        "log.prepare" => "The winner of an election may lead only after a majority has promised its epoch.",
-        "log.accept" if facts.entries == Some(0) => "Even without new entries, the leader announces its commit index.",
-        "log.accept" => "A leader needs no Prepare per entry: the promises for its epoch cover all entries.",
-        "log.accepted" => "An entry is committed once a majority has stored it on disk.",
-        "log.forward" => "Only the leader appends entries to the log.",
-        "log.confirm" => {
-            "A leader may have been replaced without noticing, so it confirms its epoch with a majority before each \
-             read."
-        }
         _ => return None,
     })
 }

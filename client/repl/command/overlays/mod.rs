@@ -109,7 +109,29 @@ fn call<P: Serialize>(
 ) -> Result<Answered<KeyAnswer>, Failed> {
     let done: Answered<KeyAnswer> = lab.ask_one(on, &format!("{overlay}.{verb}"), params)?;
     lab.console.put_all(json!({ "node": done.node.number(), "hops": done.answer.hops, "copies": done.answer.copies }));
+    if OF_KEYS.contains(&verb) {
+        let lookup = format!("{} looked up the key. {}", done.node, route(&done.answer.hops));
+        lab.report_operation(vec![lookup, rule(overlay).to_owned()], None);
+    }
     Ok(done)
+}
+
+/// How an overlay finds a key.
+fn rule(overlay: &str) -> &'static str {
+    match overlay {
+        "dht" => {
+            "The key is hashed to a position on the ring, and the next node on the ring owns it. Each node on the \
+             route names a closer one, until the owner is found. The owner and its two successors hold the copies."
+        }
+        "flood" => {
+            "A key stays on the node where it was set. Each node passes a query on to its neighbours, and a holder \
+             responds directly. A write queries first, to supersede older versions."
+        }
+        _ => {
+            "A key stays on the node where it was set. One node keeps an index of the holders, so a lookup takes at \
+             most two hops, and fails while that node is down."
+        }
+    }
 }
 
 /// The route, as a sentence: `Route: 8000 → 8003 → 8004.`

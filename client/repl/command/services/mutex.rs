@@ -1,16 +1,21 @@
 //! `mutex demo`: demonstrates lost updates. Several clients increment a number in a file, without and then with a lock.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use serde_json::json;
 use synod::api::{LockAnswer, Wrote};
+use synod::lab::trace::{Event, Facts, Kind, Trace};
 
 use crate::cluster::caller::{ATTEMPT, Caller};
-use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError, and};
+use crate::repl::command::{
+    Answered, Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError, and,
+};
 
 /// How many clients there are if the command gives no number, and at most.
 const CLIENTS: u64 = 4;
@@ -55,7 +60,7 @@ fn demo(lab: &mut Lab, &clients: &Option<u64>) -> Ended {
     let expected = clients * TIMES;
     lab.console.say(format!("{clients} clients increment a number in one file, {TIMES} times each."));
     let callers = || (0..clients).map(|_| None).collect();
-    let without = count(&file, callers())?;
+    let (without, _) = count(&file, callers())?;
     let lost = expected.saturating_sub(without);
     lab.console.put_all(json!({ "expected": expected, "without": without }));
     let text =
@@ -66,7 +71,8 @@ fn demo(lab: &mut Lab, &clients: &Option<u64>) -> Ended {
         lab.console.say(text)
     }
     let callers = (0..clients).map(|_| Some(lab.caller.fork())).collect();
-    let with = count(&file, callers)?;
+    let (with, turns) = count(&file, callers)?;
+    report(lab, turns, lost);
     lab.console.put("with", json!(with));
     let text = format!("With the lock '{LOCK}': {with} of {expected}.");
     if with == expected {
@@ -77,13 +83,70 @@ fn demo(lab: &mut Lab, &clients: &Option<u64>) -> Ended {
     }
 }
 
-/// Lets each client count; those that have a caller take the lock meanwhile. What stands in the file at the end.
-fn count(file: &File, callers: Vec<Option<Caller>>) -> Result<u64, Failed> {
+/// One use of the lock, as its client saw it. The nodes' traces show only log entries.
+struct Turn {
+    owner: String,
+    node: Port,
+    token: u64,
+    /// When the client requested the lock, received it, and began to release it.
+    times: [Instant; 3],
+}
+
+/// Gives `explain` and `diagram` the first turn of each client.
+fn report(lab: &mut Lab, mut turns: Vec<Turn>, lost: u64) {
+    let grants = turns.len();
+    let mut owners = BTreeSet::new();
+    turns.sort_by_key(|turn| turn.token);
+    turns.retain(|turn| owners.insert(turn.owner.clone()));
+    let order = Vec::from_iter(turns.iter().map(|turn| format!("{} (token {})", turn.owner, turn.token))).join(", ");
+    let explanation =
+        vec![
+format!("Without mutual exclusion, two clients can read the same number and overwrite each other: {lost} lost."),
+format!("With the lock, each client requested it, waited for the grant, incremented the number and released it. \
+             There were {grants} grants. The first turns were: {order}."),
+"Requests and releases are entries of the replicated log, so all nodes agree on one holder and one queue. A \
+         release grants the lock to the first waiter, with a higher fencing token.".to_owned()];
+    let mut steps = Vec::new();
+    for Turn { owner, node, token, times: [requested, granted, released] } in turns {
+        steps.push((requested, node, "lock.request", format!("{owner} requests the lock")));
+        steps.push((granted, node, "lock.grant", format!("{owner} is granted token {token}")));
+        steps.push((released, node, "lock.release", format!("{owner} releases the lock")));
+    }
+    steps.sort_by_key(|(time, ..)| *time);
+    let caption = Event {
+        step: None,
+        tick: None,
+        us: None,
+        node: None,
+        clock: Vec::new(),
+        kind: Kind::Phase,
+        message: None,
+        peer: None,
+        name: None,
+        about: Facts::default(),
+        text: format!("Each client's first turn of {TIMES}"),
+    };
+    let mut events = vec![caption.clone()];
+    for (_, node, name, text) in steps {
+        events.push(Event {
+            node: Some(node.number()),
+            kind: Kind::Tell,
+            name: Some(name.to_owned()),
+            text,
+            ..caption.clone()
+        });
+    }
+    lab.report_operation(explanation, Some(Trace { events, ..lab.empty_trace() }));
+}
+
+/// Lets each client count; those that have a caller take the lock meanwhile. Returns the final number and all turns.
+fn count(file: &File, callers: Vec<Option<Caller>>) -> Result<(u64, Vec<Turn>), Failed> {
+    let turns = &Mutex::new(Vec::new());
     file.write(0).map_err(|error| file.failed(&error))?;
     thread::scope(|scope| {
         let client = |(number, mut caller): (usize, Option<Caller>)| {
             let owner = format!("client-{}", number + 1);
-            scope.spawn(move || (0..TIMES).try_for_each(|_| once(file, caller.as_mut(), &owner)))
+            scope.spawn(move || (0..TIMES).try_for_each(|_| once(file, caller.as_mut(), &owner, turns)))
         };
         let threads: Vec<_> = callers.into_iter().enumerate().map(client).collect();
         let ended = threads
@@ -91,26 +154,29 @@ fn count(file: &File, callers: Vec<Option<Caller>>) -> Result<u64, Failed> {
             .map(|thread| thread.join().unwrap_or_else(|_| Err(Failed::refused("a demo client panicked"))));
         ended.collect::<Result<(), Failed>>()
     })?;
-    file.read().map_err(|error| file.failed(&error))
+    Ok((file.read().map_err(|error| file.failed(&error))?, std::mem::take(&mut *turns.lock())))
 }
 
 /// Counts once: reads, thinks, writes.
-fn once(file: &File, caller: Option<&mut Caller>, owner: &str) -> Result<(), Failed> {
+fn once(file: &File, caller: Option<&mut Caller>, owner: &str, turns: &Mutex<Vec<Turn>>) -> Result<(), Failed> {
     let count = || {
         let number = file.read()?;
         thread::sleep(THOUGHT);
         file.write(number + 1)
     };
     let Some(caller) = caller else { return count().map_err(|error| file.failed(&error)) };
-    let token = loop {
-        let Answered { answer, .. } = caller.write_within::<_, LockAnswer>(ATTEMPT, "lock.acquire", |options| {
+    let requested = Instant::now();
+    let (node, token) = loop {
+        let Answered { node, answer } = caller.write_within::<_, LockAnswer>(ATTEMPT, "lock.acquire", |options| {
             (LOCK, owner, TTL_MS, WAIT_MS, options)
         })?;
         if let (true, Some(token)) = (answer.granted, answer.token) {
-            break token;
+            break (node, token);
         }
     };
+    let granted = Instant::now();
     let counted = count().map_err(|error| file.failed(&error));
+    turns.lock().push(Turn { owner: owner.to_owned(), node, token, times: [requested, granted, Instant::now()] });
     let released: Result<Answered<Wrote>, Failed> =
         caller.write("lock.release", |options| (LOCK, owner, token, options));
     counted?;

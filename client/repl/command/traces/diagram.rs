@@ -16,6 +16,7 @@ use crate::repl::command::words::quote;
 use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError, and, shown, word_of,
 };
+use crate::repl::operation::Operation;
 use crate::screen;
 
 /// Rows of a picture in the terminal, and in a file.
@@ -180,7 +181,19 @@ fn render(_: &str, _: &str) -> Result<(Vec<u8>, bool), String> {
 
 fn run(lab: &mut Lab, request: &Request) -> Ended {
     let format = request.format()?;
-    let trace = lab.trace_of(request.source.as_deref())?;
+    let trace = if request.source.is_some() || request.scope == Scope::All {
+        lab.trace_of(request.source.as_deref())?
+    } else {
+        let Operation { name, trace, .. } = lab.last_operation()?;
+        if trace.events.is_empty() {
+            lab.console.say(format!("Cannot draw {name}: the trace shows no messages for it."));
+            if request.file.is_none() {
+                lab.console.put("diagram", json!(""));
+                return Ok(Status::Done);
+            }
+        }
+        trace
+    };
     let Some(file) = &request.file else {
         let lines = lines(lab, &request.picture(&trace, TERMINAL_ROWS)?);
         lab.console.page(lines);

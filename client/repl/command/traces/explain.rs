@@ -1,22 +1,16 @@
 //! `explain`: describes the last run in prose, and uses it to answer common questions about Paxos.
 
-use std::thread;
-use std::time::{Duration, Instant};
-
 use serde_json::json;
 use synod::lab::explain::questions::{Question, answer};
 use synod::lab::explain::story::Story;
-use synod::lab::explain::{self, leader, wrap};
+use synod::lab::explain::{self, wrap};
 use synod::lab::trace::Trace;
 
 use super::{from, from_file};
 use crate::repl::command::shell::help::define;
 use crate::repl::command::{Arguments, Command, Definition, Ended, Lab, Status, UsageError, and, shown};
+use crate::repl::operation::Operation;
 use crate::screen;
-
-/// How long `explain` waits for the end of an election, and how often it looks.
-const ELECTION: Duration = Duration::from_secs(3);
-const POLL: Duration = Duration::from_millis(100);
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "explain [question]",
@@ -29,6 +23,10 @@ could have won, verified by simulation.
 After a leader failure: which nodes detected it, why the new leader won, and
 what it had to recover. For the eventual board: which updates to an entry were
 concurrent, and which timestamp won.
+
+It also explains writes, reads, locks, registers, transfers, lookups and your
+own calls of prepare and accept, or says that it cannot. Listings such as
+'status', and commands such as 'heal' and 'release', continue the last run.
 
 Name a topic to have it explained with your last run as the example: roles,
 adopt, ballots, majority or livelock. Other glossary terms are defined.
@@ -85,7 +83,10 @@ fn explain(lab: &mut Lab, (question, file): &(Option<Question>, Option<String>))
             answer(*question, story.as_ref())
         }
         None if file.is_some() => explain::paragraphs(&lab.trace_of(file)?).unwrap_or_else(nothing),
-        None => explain::last_run(&lab.trace_of(None)?, || after_election(lab)).unwrap_or_else(nothing),
+        None => {
+            let Operation { name, explanation, .. } = lab.last_operation()?;
+            explanation.unwrap_or_else(|| vec![format!("Cannot explain {name}: the trace shows too little of it.")])
+        }
     };
     let wrapped: Vec<Vec<String>> = paragraphs.iter().map(|paragraph| wrap(paragraph, screen::width())).collect();
     let lines = wrapped.concat();
@@ -93,18 +94,6 @@ fn explain(lab: &mut Lab, (question, file): &(Option<Question>, Option<String>))
     // Empty lines separate the ballots; the answer to a question is short, or a list.
     lab.console.page(if question.is_some() { lines } else { wrapped.join(&String::new()) });
     Ok(Status::Done)
-}
-
-/// The last run and what came before it. Right after the crash of a leader this waits for the election.
-fn after_election(lab: &Lab) -> Option<Trace> {
-    let began = Instant::now();
-    loop {
-        let trace = lab.fetch_all(lab.trace_cache.ended.clone(), Lab::recent).ok()?;
-        if !leader::is_missing(&trace) || began.elapsed() > ELECTION {
-            return Some(trace);
-        }
-        thread::sleep(POLL);
-    }
 }
 
 /// What a question is answered by: the last run, or if that decided nothing, all that is kept.

@@ -102,6 +102,11 @@ fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
     lab.console.say(format!(
         "8. A read at {reader} queries a majority and returns '{after}': it misses no acknowledged write."
     ));
+    let explanation = format!(
+        "With R = W = 1, 'new' was written to {writer} alone, and a read of {reader} alone returned '{found}': the \
+         quorums did not overlap. With R = W = {majority} they always do. 'diagram' draws the final read."
+    );
+    lab.report_operation(vec![explanation], None);
     if is_stale { Ok(Status::Done) } else { Err(Failed::refused("the read was not stale; try again")) }
 }
 
