@@ -1,7 +1,7 @@
 //! The last operation, which `explain` and `diagram` describe.
 //!
-//! It is this shell's last command, not counting those that only list state or control links. If the trace shows a later
-//! request from another client, it is that request. An older operation never stands in for one that left no events.
+//! It is this shell's last command, except those that only list state or control links. If the trace shows a later
+//! request from another client, it is that request. An older operation never replaces one that left no events.
 
 use std::thread;
 use std::time::{Duration, Instant};

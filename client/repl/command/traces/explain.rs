@@ -25,7 +25,7 @@ what it had to recover. For the eventual board: which updates to an entry were
 concurrent, and which timestamp won.
 
 It also explains writes, reads, locks, registers, transfers, lookups and your
-own calls of prepare and accept, or says that it cannot. Listings such as
+own calls of prepare and accept, or reports that it cannot. Listings such as
 'status', and commands such as 'heal' and 'release', continue the last run.
 
 Name a topic to have it explained with your last run as the example: roles,
