@@ -24,11 +24,15 @@ fn a_cut_takes_calls_and_answers_of_one_direction() {
         assert!(rows.iter().all(|row| row.cut && row.ttl_ms <= 300_000));
     }
     let mute: Result<Proposed, CallError> = nodes.client(0).call("propose", &(5, "mute", SHORT));
-    assert_eq!(fault(mute).code, UNAVAILABLE.code, "its Prepare reaches no node");
+    let mute = fault(mute);
+    assert_eq!(mute.code, UNAVAILABLE.code, "its Prepare reaches no node");
+    assert!(mute.string.contains("'heal' the partition") && !mute.string.contains("; start"), "{mute}");
     // The answers of nodes 0 and 1 to node 2 are lost: node 2 hears itself only.
     let _: Vec<LinkRow> = nodes.client(1).call("lab.link.cut", &(port(2),)).unwrap();
     let deaf: Result<Proposed, CallError> = nodes.client(2).call("propose", &(6, "deaf", SHORT));
-    assert_eq!(fault(deaf).code, UNAVAILABLE.code, "its Prepare is promised by all, and it hears no answer");
+    let deaf = fault(deaf);
+    assert_eq!(deaf.code, UNAVAILABLE.code, "its Prepare is promised by all, and it hears no answer");
+    assert!(deaf.string.contains("'heal' any faulty links"), "{deaf}");
     let healed: Value = nodes.client(1).call("lab.link.heal", &()).unwrap();
     assert_eq!(healed, Value::Struct([("healed".to_owned(), Value::Int(1))].into()));
     let proposed: Proposed = nodes.client(2).call("propose", &(7, "healed")).unwrap();

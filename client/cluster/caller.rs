@@ -427,9 +427,12 @@ fn in_doubt(first: Failed, request: &str) -> Failed {
     // What the node says of the outcome and of what to do is said better here.
     let cause = first.text.replacen("outcome unknown: ", "", 1);
     let cause = cause.split("; ").next().unwrap_or_default();
+    // Only the node knows that it is cut off.
+    let heal = first.text.split("; ").skip(1).find(|clause| clause.contains("'heal'"));
+    let heal = heal.map_or_else(String::new, |advice| format!("; {advice}"));
     let text = format!(
         "outcome unknown: {cause}; retries with the same request ID were inconclusive; the write is applied at most \
-         once; check with 'outcome {request}' once a majority is up"
+         once; check with 'outcome {request}' once a majority is reachable{heal}"
     );
     Failed { status: Status::Unknown, text, ..first }
 }
@@ -449,6 +452,13 @@ mod tests {
         assert_eq!((definite.status, definite.code), (Status::Refused, Some(OTHER_CLUSTER.code)));
         let indefinite = replaced(failed(OTHER_CLUSTER), Some(failed(UNKNOWN)));
         assert_eq!((indefinite.status, indefinite.code), (Status::Unknown, Some(UNKNOWN.code)));
+    }
+
+    #[test]
+    fn a_write_in_doubt_keeps_the_advice_to_heal() {
+        let fault = UNKNOWN.fault("no response; retry; 1 is cut off from 2: 'heal' the partition");
+        let failed = in_doubt(Failed::of(Port::new(1).unwrap(), &CallError::Fault(fault)), "me/1");
+        assert!(failed.text.ends_with("reachable; 1 is cut off from 2: 'heal' the partition"), "{failed:?}");
     }
 
     #[test]

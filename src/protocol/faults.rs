@@ -18,6 +18,11 @@ pub struct FaultKind {
     pub meaning: &'static str,
 }
 
+/// The advice in an [`UNAVAILABLE`] fault. A protocol cannot distinguish a crash from a partition, so the server
+/// replaces this if it knows more.
+#[doc(hidden)]
+pub const START_NODES: &str = "start the nodes that are down";
+
 /// No majority answered before the deadline, and no Accept with the value was sent.
 pub const UNAVAILABLE: FaultKind = FaultKind {
     code: 100,

@@ -10,7 +10,7 @@ use super::message::Known;
 use super::{Outcome, Paxos, Proposal};
 use crate::ask::{Ask, Done};
 use crate::durable::InstanceState;
-use crate::faults::{BAD_OPTION, FULL, NO_MEMBER, NOT_A_LAB, PREEMPTED, RESTARTED, UNAVAILABLE, UNKNOWN};
+use crate::faults::{BAD_OPTION, FULL, NO_MEMBER, NOT_A_LAB, PREEMPTED, RESTARTED, START_NODES, UNAVAILABLE, UNKNOWN};
 use crate::method::limits::Checker;
 use crate::method::{
     AnswerOptions, Caller, Method, NodeInfo, Options, Plan, deadline, disk_full, method, methods, ticks,
@@ -144,7 +144,7 @@ fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) ->
         ))),
         Outcome::Unavailable { silent: nodes, attempts } => Err(UNAVAILABLE.fault(format!(
             "unavailable: {me} reached no majority in {attempts} attempts, {}; your value '{wanted}' was not \
-             written; start the nodes that are down, or try again",
+             written; {START_NODES}, or try again",
             silent(&nodes)
         ))),
         Outcome::Unknown { ballot, silent: nodes, attempts } => Err(UNKNOWN.fault(format!(

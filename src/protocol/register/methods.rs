@@ -5,7 +5,7 @@ use synod_xmlrpc::Fault;
 
 use super::{Ask, Done, Failure, InvalidQuorumSizes, MAX_NAME_BYTES, QuorumSizes, Register, Timestamp};
 use crate::ask;
-use crate::faults::{APART, BAD_OPTION, FULL, HALF_WRITTEN, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE};
+use crate::faults::{APART, BAD_OPTION, FULL, HALF_WRITTEN, NOT_FOUND, RESTARTED, START_NODES, TOO_LARGE, UNAVAILABLE};
 use crate::host::Host;
 use crate::method::{
     Caller, Definition, Method, NodeInfo, Options, Parameter, Plan, Role, deadline, disk_full, method, methods,
@@ -201,7 +201,7 @@ fn failed(me: NodeId, name: &str, failure: &Failure) -> Fault {
         Failure::NoMember => no_acceptor(me, "nothing was done"),
         Failure::Unavailable { heard, needed } => UNAVAILABLE.fault(format!(
             "unavailable: {me} needs a quorum of {needed} for register '{name}', but only reached {}; nothing was \
-             written; start the nodes that are down, or try again",
+             written; {START_NODES}, or try again",
             names(heard)
         )),
         Failure::Unknown { timestamp, stored, needed } => HALF_WRITTEN.fault(format!(

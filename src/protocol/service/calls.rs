@@ -16,7 +16,9 @@ use super::txn;
 use super::txn::methods::TxnAnswer;
 use crate::acl::{self, Concerns as _, Object, Space, Use};
 use crate::ask::{Ask, Done};
-use crate::faults::{BAD_OPTION, CHANGING, FENCED, NO_MEMBER, NOT_FOUND, RESTARTED, TOO_LARGE, UNAVAILABLE, UNKNOWN};
+use crate::faults::{
+    BAD_OPTION, CHANGING, FENCED, NO_MEMBER, NOT_FOUND, RESTARTED, START_NODES, TOO_LARGE, UNAVAILABLE, UNKNOWN,
+};
 use crate::host::Host;
 use crate::method::limits::Checker;
 use crate::method::{Caller, DEFAULT_DEADLINE, NodeInfo, Options, Plan, Topic, deadline, disk_full, ticks, timeout};
@@ -434,7 +436,7 @@ pub(crate) fn failed(node_info: &NodeInfo, failure: &Failure, nothing: &str) -> 
         Failure::Unavailable { leader } => {
             let leader =
                 leader.map_or_else(|| "has no leader".to_owned(), |leader| format!("got no response from {leader}"));
-            UNAVAILABLE.fault(format!("unavailable: {id} {leader}; {nothing}; start the nodes that are down, or retry"))
+            UNAVAILABLE.fault(format!("unavailable: {id} {leader}; {nothing}; {START_NODES}, or retry"))
         }
         Failure::NoMember => NO_MEMBER.fault(format!(
             "{id} is not a member of the cluster, so it has no leader; {nothing}; call a member, or add this node \

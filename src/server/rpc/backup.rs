@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use synod_protocol::faults::{BAD_OPTION, NOT_NOW, UNAVAILABLE};
+use synod_protocol::faults::{BAD_OPTION, NOT_NOW, START_NODES, UNAVAILABLE};
 use synod_protocol::host::Host;
 use synod_protocol::leaderless::{Name, Page};
 use synod_protocol::method::{Caller, Definition as _, Method, Plan, method, methods};
@@ -128,8 +128,8 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
         return Err(match outdated.first().filter(|_| !upgraded.is_quorum(&acceptors)) {
             Some(node) => NOT_NOW.fault(format!("{node} runs an earlier version; nothing was read; upgrade it")),
             None => UNAVAILABLE.fault(format!(
-                "unavailable: {me} reached no majority, because nodes {late:?} are down, recovering or in a membership \
-                 change; nothing was read; start them, or retry"
+                "unavailable: {me} reached no majority, because nodes {late:?} are unreachable, recovering or in a membership \
+                 change; nothing was read; {START_NODES}, or retry"
             )),
         });
     }

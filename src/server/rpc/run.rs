@@ -14,7 +14,9 @@ use parking_lot::Mutex;
 use serde::Serialize;
 use synod_base::{debug, error, info};
 use synod_protocol::ask::Ask;
-use synod_protocol::faults::{NOT_NOW, NOT_REACHED, STOPPED, UNAVAILABLE, UNKNOWN};
+use synod_protocol::faults::{
+    HALF_WRITTEN, NOT_CONFIRMED, NOT_NOW, NOT_REACHED, START_NODES, STOPPED, UNAVAILABLE, UNKNOWN,
+};
 use synod_protocol::host::Host;
 use synod_protocol::method::{Plan, Runner, Watcher};
 use synod_xmlrpc::{self as xmlrpc, ArrayResponse, EncodeError, Fault, I8, WithI8};
@@ -178,7 +180,7 @@ impl Recipient {
 
     /// Delivers an answer, without waiting for the client.
     pub(super) fn answer(mut self, handle: &Handle, answer: Outcome) {
-        let answer = answer.map_err(|fault| with_what_is_missing(handle, fault));
+        let answer = answer.map_err(|fault| with_what_is_missing(handle, with_link_advice(handle, fault)));
         if let Some(act) = self.act.take() {
             act.end(&answer);
         }
@@ -481,6 +483,26 @@ fn wait_and_look(
             return Err(UNKNOWN.fault("outcome unknown: the client disconnected and was removed from the wait queue"));
         }
     }
+}
+
+/// In a lab, silent peers may be up behind cut links. Then the remedy is `heal`.
+fn with_link_advice(handle: &Handle, fault: Fault) -> Fault {
+    let timeouts = [UNAVAILABLE, UNKNOWN, HALF_WRITTEN, NOT_REACHED, NOT_CONFIRMED];
+    if !handle.node_info.lab || timeouts.iter().all(|kind| kind.code != fault.code) {
+        return fault;
+    }
+    let cut = handle.peers.links().standing().into_iter().filter(|link| link.cut || link.loss_percent == Some(100));
+    let cut: Vec<_> = cut.map(|link| link.to.to_string()).collect();
+    let is_cut_off = 2 * cut.len() > handle.peers.addresses().len();
+    let heal = format!("{} is cut off from {}: 'heal' the partition", handle.node_info.id, cut.join(", "));
+    let string = match fault.string.rsplit_once(START_NODES).filter(|_| fault.code == UNAVAILABLE.code) {
+        Some((before, after)) if is_cut_off => format!("{before}{heal}{after}"),
+        // Only the sender knows that a link is faulty, so links to this node may be.
+        Some((before, after)) => format!("{before}start any crashed nodes, 'heal' any faulty links{after}"),
+        None if is_cut_off => format!("{}; {heal}", fault.string),
+        None => return fault,
+    };
+    Fault { string, ..fault }
 }
 
 /// If this node may have forgotten something, it refuses many calls for that reason. Then the fault also says what is
