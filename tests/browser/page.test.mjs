@@ -503,7 +503,12 @@ describe('faults by hand', () => {
       await post(there, 'only with a majority').waitFor();
       assert.equal(await post(here, 'only with a majority').count(), 0);
       await write(here, 'refused where there is none');
-      await here.locator('#said.bad').waitFor();
+      await here.locator('#said.bad').getByText("'heal' the partition").waitFor();
+      await here.locator('#live').getByText('▲ stale').waitFor();
+      await there.locator('#live').getByText('● live').waitFor();
+      for (const path of ['/keys', '/files', '/locks', '/services']) {
+        assert.match(await (await fetch(cluster.url(0, path))).text(), /Possibly stale/, path);
+      }
       assert.equal(await post(here, 'refused where there is none').count(), 0);
       await write(here, 'said on the smaller side', 'eventual');
       await post(here, 'said on the smaller side', 'eventual').getByText('sent').waitFor();
@@ -521,6 +526,7 @@ describe('faults by hand', () => {
           await post(page, `said on the ${side} side`, 'eventual').getByText('everywhere').waitFor();
         }
         await page.getByText('All 5 reachable nodes agree').waitFor();
+        await page.locator('#live').getByText('● live').waitFor();
       }
     }));
     await cluster.isReady();
@@ -580,6 +586,25 @@ describe('for everybody', () => {
       });
     }
   }
+
+  check('on a phone, tables keep their words whole and the guide has the navigation', async () => {
+    await withPage(0, { viewport: SIZES.phone }, async (page) => {
+      for (const path of ['/dashboard', '/overlays', '/guide/algorithms']) {
+        await page.goto(cluster.url(0, path));
+        const broken = await page.evaluate(() => [...document.querySelectorAll('table :not(.sr)')]
+          .flatMap((element) => [...element.childNodes].filter((node) => node.nodeType === Node.TEXT_NODE))
+          .flatMap((text) => [...text.data.matchAll(/\w+/g)].filter(({ 0: word, index }) => {
+            const range = new Range();
+            range.setStart(text, index);
+            range.setEnd(text, index + word.length);
+            return range.getClientRects().length > 1;
+          })));
+        assert.deepEqual(broken, [], path);
+      }
+      assert.deepEqual(await page.locator('.top nav a').allTextContents(), ['Tour', 'Stage', 'Explorer', 'Museum', 'Store', 'Guide']);
+      await assertAccessible(page);
+    });
+  });
 
   check('the page of methods is accessible', async () => {
     const context = await browser.newContext({ viewport: DESKTOP });

@@ -5,21 +5,31 @@ use std::slice;
 use maud::{Markup, html};
 use pulldown_cmark::{Event, HeadingLevel, Tag};
 
-use super::html::static_page;
+use super::html::document;
+use super::site::Site;
 use crate::guide::{self, Chapter};
 
 type Events<'a> = slice::Iter<'a, Event<'static>>;
 
+pub(super) const PATH: &str = "/guide";
+
 /// The page of the guide with this path, if there is one.
-pub(super) fn page(path: &str) -> Option<Markup> {
-    match path.strip_prefix("/guide")? {
-        "" | "/" => Some(index()),
-        rest => guide::chapter(rest.strip_prefix('/')?).map(chapter),
-    }
+pub(super) fn page(path: &str, site: Site) -> Option<Markup> {
+    let (title, content) = match path.strip_prefix(PATH)? {
+        "" | "/" => ("guide", index()),
+        rest => guide::chapter(rest.strip_prefix('/')?).map(|found| (found.title(), chapter(found)))?,
+    };
+    let body = html! {
+        body class="guide" {
+            (site.header("guide", PATH, Markup::default()))
+            main id="main" { (content) }
+        }
+    };
+    Some(document(title, Markup::default(), body))
 }
 
 fn index() -> Markup {
-    let content = html! {
+    html! {
         h1 { "Guide" }
         @for (section, chapters) in guide::sections() {
             h2 id=(section) { (section[..1].to_uppercase()) (section[1..]) }
@@ -29,18 +39,16 @@ fn index() -> Markup {
                 }
             }
         }
-        p { a href="/" { "Home" } " " a href="/RPC2" { "Methods" } }
-    };
-    static_page("guide", "text guide", content)
+        p { a href="/RPC2" { "Methods" } }
+    }
 }
 
 fn chapter(chapter: &Chapter) -> Markup {
     let events: Vec<_> = chapter.parse().collect();
-    let content = html! {
+    html! {
         (children(&mut events.iter(), false))
-        p { a href="/guide" { "All chapters" } " " a href="/" { "Home" } }
-    };
-    static_page(chapter.title(), "text guide", content)
+        p { a href="/guide" { "All chapters" } }
+    }
 }
 
 /// Renders the rest of the open element, and consumes its end tag.
@@ -53,7 +61,7 @@ fn next_child(events: &mut Events<'_>, in_table_head: bool) -> Option<Markup> {
     Some(match events.next()? {
         Event::Start(Tag::Table(_)) => {
             let head = next_child(events, false)?;
-            html! { div class="scroll" { table { (head) tbody { (children(events, false)) } } } }
+            html! { div class="scroll" tabindex="0" { table { (head) tbody { (children(events, false)) } } } }
         }
         Event::Start(tag) => {
             let anchor = guide::anchor(tag, events.as_slice());
@@ -105,7 +113,7 @@ mod tests {
             let body: serde_json::Value = serde_json::from_slice(&problem(&kind.fault("")).body).unwrap();
             let (path, anchor) = body["type"].as_str().unwrap().split_once('#').unwrap();
             let row = format!("<tr id=\"{anchor}\"><td><code>{}</code>", kind.code);
-            assert!(super::page(path).unwrap().into_string().contains(&row), "{row}");
+            assert!(super::page(path, super::Site::Node).unwrap().into_string().contains(&row), "{row}");
         }
     }
 }

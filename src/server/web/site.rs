@@ -47,7 +47,7 @@ impl Site {
             (EXPLORER, "Explorer", has_lessons),
             (MUSEUM, "Museum", has_lessons),
             (DASHBOARD, "Store", has_node),
-            ("/guide", "Guide", true),
+            (guide::PATH, "Guide", true),
         ];
         html! {
             a class="skip" href="#main" { "Skip the navigation" }
@@ -61,6 +61,12 @@ impl Site {
                 }
             }
         }
+    }
+
+    /// An asset or a page of the guide; these need no node.
+    #[must_use]
+    pub fn static_content(self, request: &Request<'_>) -> Option<Reply> {
+        assets::asset(request).or_else(|| guide::page(request.path, self).map(|page| markup::reply(200, page)))
     }
 
     /// A lesson's page. `head` links its own styles and scripts.
@@ -82,10 +88,4 @@ pub(super) fn styles() -> Markup {
         link rel="stylesheet" href={ "/assets/diagram.css?" (*VERSION) };
         link rel="stylesheet" href={ "/assets/stage.css?" (*VERSION) };
     }
-}
-
-/// An asset or a page of the guide; these need no node.
-#[must_use]
-pub fn static_content(request: &Request<'_>) -> Option<Reply> {
-    assets::asset(request).or_else(|| guide::page(request.path).map(|page| markup::reply(200, page)))
 }

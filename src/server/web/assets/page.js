@@ -14,7 +14,9 @@ const body = document.body;
 // The page's address may contain a name and a secret. Fetch refuses such addresses, and relative ones would inherit
 // them. The browser sends the credentials in any case.
 const at = (path) => new URL(path, location.origin).href;
-let after = body.dataset.after;
+const isStale = () => Boolean(document.querySelector('.panel [data-stale]'));
+// The stream may never have seen a brief election during which this page was drawn, so such a page requests all panels.
+let after = isStale() ? '' : body.dataset.after;
 
 // Answers may arrive out of order. For each element this map holds the number of the last request whose answer is
 // shown.
@@ -36,9 +38,16 @@ function request(what) {
 
 const live = document.getElementById('live');
 
+let connection = ['', ''];
+
 function tell(text, kind) {
-  live.textContent = text;
+  connection = [text, kind];
+  const warns = kind === 'on' && isStale();
+  const shown = warns ? '▲ stale' : text;
+  // A screen reader would announce the same text again.
+  if (live.textContent !== shown) live.textContent = shown;
   live.className = `live ${kind}`;
+  live.classList.toggle('warns', warns);
 }
 
 const said = document.getElementById('said');
@@ -120,6 +129,7 @@ async function show({ panel, html }) {
   const posts = element.querySelector('.posts');
   const follows = !posts || isAtEnd(posts);
   morphChildren(element, template.content);
+  tell(...connection);
   if (follows) scrollToEnd(element);
 }
 

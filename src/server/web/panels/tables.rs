@@ -5,6 +5,7 @@ use std::fmt::Display;
 use maud::{Markup, html};
 use synod_protocol::values::shown;
 
+use super::super::html::icon;
 use super::super::view::{ROWS, SERVICES, View};
 use super::short;
 use crate::api::LockRow;
@@ -23,7 +24,7 @@ pub(super) fn locks(view: &View) -> Markup {
             (row(&key, &lock.name, &[&mode(lock), &lock.owner, &lock.token, &held_for(lock), &left, &waiting(lock)]))
         }
     };
-    table("Held locks", "No lock is held.", &columns, locks.len(), rows)
+    replica(view, table("Held locks", "No lock is held.", &columns, locks.len(), rows))
 }
 
 pub(super) fn sessions(view: &View) -> Markup {
@@ -37,7 +38,7 @@ pub(super) fn sessions(view: &View) -> Markup {
             (row(&session.id, &session.id, &[&name, &ttl, &session.keys, &session.locks]))
         }
     };
-    table("Open sessions", "No session is open.", &columns, count, rows)
+    replica(view, table("Open sessions", "No session is open.", &columns, count, rows))
 }
 
 pub(super) fn files(view: &View) -> Markup {
@@ -47,7 +48,10 @@ pub(super) fn files(view: &View) -> Markup {
             (row(&file.name, &file.name, &[&file.lines, &file.bytes, &format!("{}.{}", file.epoch, file.counter)]))
         }
     };
-    table("Text files", "There are no files.", &["File", "Lines", "Bytes", "Last change"], files.len(), rows)
+    replica(
+        view,
+        table("Text files", "There are no files.", &["File", "Lines", "Bytes", "Last change"], files.len(), rows),
+    )
 }
 
 pub(super) fn keys(view: &View) -> Markup {
@@ -58,7 +62,7 @@ pub(super) fn keys(view: &View) -> Markup {
             (row(&entry.key, &short(&entry.key), &[&short(&shown(&entry.value)), &entry.version]))
         }
     };
-    table("Keys and their values", "There are no keys.", &["Key", "Value", "Version"], count, rows)
+    replica(view, table("Keys and their values", "There are no keys.", &["Key", "Value", "Version"], count, rows))
 }
 
 pub(super) fn changes(view: &View) -> Markup {
@@ -73,7 +77,7 @@ pub(super) fn changes(view: &View) -> Markup {
             (row(&key, &change.counter, &[&short(&change.key), &value, &change.version]))
         }
     };
-    table("Recent key changes", "No key has changed recently.", &columns, changes.len(), rows)
+    replica(view, table("Recent key changes", "No key has changed recently.", &columns, changes.len(), rows))
 }
 
 /// An election is the lock of the same name, so every lock with one holder is listed.
@@ -87,14 +91,14 @@ pub(super) fn elections(view: &View) -> Markup {
             (row(&lock.name, &lock.name, &[&lock.owner, &lock.token, &held_for(lock), &waiting(lock)]))
         }
     };
-    table("Elections and their leaders", "No election has a leader.", &columns, locks.len(), rows)
+    replica(view, table("Elections and their leaders", "No election has a leader.", &columns, locks.len(), rows))
 }
 
 pub(super) fn queues(view: &View) -> Markup {
     let (queues, has_more) = &view.services.queues;
     let count = queues.len() + usize::from(*has_more);
     let rows = html! { @for queue in queues { (row(&queue.name, &queue.name, &[&queue.items])) } };
-    table("Non-empty queues", "All queues are empty.", &["Queue", "Items"], count, rows)
+    replica(view, table("Non-empty queues", "All queues are empty.", &["Queue", "Items"], count, rows))
 }
 
 pub(super) fn services(view: &View) -> Markup {
@@ -107,7 +111,47 @@ pub(super) fn services(view: &View) -> Markup {
             }
         }
     };
-    table("Service instances", "No service is registered.", &["Service", "Instance", "Address"], count, rows)
+    replica(
+        view,
+        table("Service instances", "No service is registered.", &["Service", "Instance", "Address"], count, rows),
+    )
+}
+
+/// A table of this node's copy of replicated data.
+fn replica(view: &View, table: Markup) -> Markup {
+    html! { (staleness(view)) (table) }
+}
+
+/// Warns if this node's copy of replicated data may be stale. The outer element is always present, so that the script
+/// keeps the elements after it, with any typed text.
+pub(super) fn staleness(view: &View) -> Markup {
+    html! {
+        div {
+            @if !has_working_leader(view) {
+                p class="verdict bad" data-stale {
+                    strong { (icon("▲")) " Possibly stale:" } " " (view.here.node)
+                    " reaches no leader with a majority, and shows its last copy."
+                    @if view.links.values().flatten().any(|link| link.cut) {
+                        " " a href="/boards#faults" { "Heal the partition" } "."
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Whether this node is, or is connected to, a leader that has a majority.
+fn has_working_leader(view: &View) -> bool {
+    let Some(log) = &view.here.log else { return true };
+    let Some(leader) = log.leader else { return false };
+    let me = view.here.node;
+    let has_majority = view.status(leader).and_then(|status| status.log.as_ref()).map(|log| log.eligible);
+    if log.learner {
+        // A learner exchanges no heartbeats, so the page's own poll of the leader has to do.
+        let is_cut = view.links.get(&leader).into_iter().flatten().any(|link| link.to == me && link.cut);
+        return has_majority == Some(true) && !is_cut;
+    }
+    (leader == me || log.hears.contains(&leader)) && has_majority.unwrap_or(log.eligible)
 }
 
 fn seconds(ms: u64) -> String {
