@@ -17,6 +17,13 @@ fn the_stock_client_of_python_sees_the_interface_as_it_is_described() {
 }
 
 #[test]
+fn the_manuals_proposer_gets_a_value_chosen() {
+    let mut nodes = Nodes::lab(5);
+    nodes.kill(4);
+    run("proposer.py", nodes.ports.all().iter().map(ToString::to_string));
+}
+
+#[test]
 fn a_connection_of_python_is_kept() {
     let nodes = Nodes::lab(5);
     run("keep_alive.py", nodes.ports.all().iter().map(ToString::to_string));

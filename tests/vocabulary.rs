@@ -38,7 +38,7 @@ const RETIRED: &[(&str, &str)] = &[
 /// Standard phrases that contain a retired word.
 const STANDARD: &str = concat!(
     r"in[- ]memory|(?:of|resident|shar(?:ed|ing)|much|more|less) memory|memory (?:use|usage|limit|grow\w*)",
-    "|in place|strong eventual|(?:atomic|prometheus|lamport) counters?",
+    "|in place|strong (?:eventual|consistency|(?:black)?board)|(?:atomic|prometheus|lamport) counters?",
 );
 
 /// Code spans, placeholders, quoted names, link targets, signatures, paths and options.

@@ -61,9 +61,10 @@ chapters! {
     "concepts" {
         guarantees: "consistency, the failure model, and how each is tested",
         walks: "each race, message by message",
+        algorithms: "Bully, log replication, blackboards, mutual exclusion",
         instances: "the fast ballot, batches and the archive",
         log: "keys, transactions, locks, sessions and watches",
-        consistency: "eventual consistency, quorum registers and overlays",
+        consistency: "stale reads, quorum registers, overlays, two-phase commit",
         membership: "how a cluster forms, changes and readmits nodes",
         security: "what is trusted, and what is not protected",
         glossary: "the terms of this manual",
