@@ -10,10 +10,12 @@
 mod arguments;
 mod failures;
 pub(crate) mod lab;
+mod manual;
 mod overlays;
 mod races;
 pub(crate) mod services;
 pub(crate) mod shell;
+mod synonyms;
 pub(crate) mod table;
 #[cfg(test)]
 mod tests;

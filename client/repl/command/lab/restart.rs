@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use synod::control::{self, Scope};
 
-use crate::repl::command::{Command, Definition, Ended, Failed, Lab, Status, and};
+use crate::repl::command::{Command, Definition, Ended, Failed, Lab, Port, Status, UsageError, and};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "restart [--all]",
@@ -27,6 +27,12 @@ Examples:
   restart
   restart --all",
     parse: |words| {
+        if let Some(port) = words.peek().and_then(|word| word.raw.parse().ok()).and_then(Port::new) {
+            return Err(UsageError::new(
+                "'restart' resets the Paxos state of all nodes, and takes no port",
+                format!("did you mean 'start {port}'? It starts the node after 'crash {port}'"),
+            ));
+        }
         if !words.takes("--all") {
             return Ok(Command::new("restart", Scope::Agreement, restart).beginning_a_run());
         }

@@ -5,7 +5,7 @@ use synod::guide::{self, CHAPTERS};
 use synod::lab::explain::wrap;
 
 use crate::repl::command::table::{COMMANDS, all_names, find, unknown_command};
-use crate::repl::command::{Arguments, Command, Definition, Port, Typed, UsageError, Work};
+use crate::repl::command::{Arguments, Command, Definition, Port, Typed, UsageError, Work, manual, synonyms};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "help [command|chapter|term]",
@@ -13,13 +13,16 @@ pub(crate) const COMMAND: Definition = Definition {
     summary: "list the commands, or explain one",
     help: "\
 Also lists a group of commands, defines a term of the glossary, or shows a
-chapter of the guide; 'help guide' lists them. Every node serves it at /guide.
+chapter or section of the guide; for any other words, it searches the guide.
+'help guide' lists the chapters. Every node serves the guide at /guide.
 
 Examples:
   help
   help B_wins
   help failures
   help ballot
+  help bully
+  help mutual exclusion
   help all
   help races",
     parse,
@@ -47,39 +50,62 @@ const GROUPS: [(&str, &str); 8] = [
     ("shell", "sleep"),
 ];
 
-/// A topic may be the whole beginning of a command, as in `help set value`. If a command and a chapter have one name,
-/// the command is meant.
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
-    let topic = words.words.rest().trim();
-    if find(topic).is_none()
-        && guide::chapter(topic).is_none()
-        && let Some(command) = define(words)
-    {
-        return Ok(command);
-    }
-    let Some(word) = words.words.next() else {
+    let Some(first) = words.peek() else {
         return Ok(Command::of_shell("help", Work::Help(overview())));
     };
-    let group = groups().find(|(name, _)| word.is(name));
-    let (topic, work) = match (find(word.raw), group, guide::chapter(word.raw)) {
+    let topic = words.words.rest().trim_matches(|c: char| c.is_whitespace() || c == '"');
+    let topic = topic.split_whitespace().collect::<Vec<_>>().join(" ");
+    if let Some(command) = named(&topic).or_else(|| described(&topic)) {
+        words.words.finish();
+        return Ok(command);
+    }
+    // The caller reports the words after a known name as unexpected.
+    words.words.next();
+    named(first.raw).ok_or_else(|| unknown_command(&topic))
+}
+
+/// Help on the command, group or chapter of this name, in that order. A command may come with its verbs, as in
+/// `help set value`.
+fn named(topic: &str) -> Option<Command> {
+    let topic = topic.to_ascii_lowercase();
+    let begins = |form: &str| format!("{form} ").starts_with(&format!("{topic} "));
+    let command = match topic.split_once(' ') {
+        None => find(&topic),
+        Some((name, _)) => find(name).filter(|it| begins(it.usage) || it.forms.iter().any(|(form, _)| begins(form))),
+    };
+    let (name, work) = match (command, groups().find(|(name, _)| *name == topic), guide::chapter(&topic)) {
         (Some(definition), ..) => (definition.name(), Work::Help(details(definition))),
         (_, Some((name, commands)), _) => (name, Work::Say(rows(commands))),
         (.., Some(chapter)) => (chapter.name, Work::Say(chapter.in_terminal())),
-        _ if word.is("guide") => ("guide", Work::Say(chapters())),
-        _ if word.is("all") => ("all", Work::Say(everything())),
-        _ => return Err(unknown_command(word.raw)),
+        _ if topic == "guide" => ("guide", Work::Say(chapters())),
+        _ if topic == "all" => ("all", Work::Say(everything())),
+        _ => return None,
     };
-    if topic == "set" && words.words.rest().trim().eq_ignore_ascii_case("value") {
-        words.words.next();
-    }
-    Ok(Command::of_shell(format!("help {topic}"), work))
+    Some(Command::of_shell(format!("help {name}"), work))
+}
+
+/// The glossary's entry and the manual's section on a topic; else the command that it is a synonym of; else a search.
+fn described(topic: &str) -> Option<Command> {
+    let term = guide::term(topic).map(|(term, _)| term);
+    let section = manual::titled(synonyms::heading(topic).unwrap_or(topic));
+    let text = match (term, section.is_empty()) {
+        (Some(term), true) => definition(term) + MORE_TERMS,
+        (Some(term), false) => format!("{}\n{section}", definition(term)),
+        (None, false) => section,
+        (None, true) => match synonyms::command(topic) {
+            Some(command) => return named(command.name()),
+            None => manual::search(topic)?,
+        },
+    };
+    Some(Command::of_shell(format!("help {}", term.unwrap_or(topic)), Work::Say(text)))
 }
 
 /// If the rest of the line is a term of the glossary, takes it, and returns the command that prints its definition.
 pub(crate) fn define(words: &mut Arguments<'_>) -> Option<Command> {
     let (term, _) = guide::term(words.words.rest().trim().trim_matches('"'))?;
     words.words.finish();
-    let text = definition(term) + "'help glossary' lists all terms; 'tutorial' teaches Paxos in five minutes.\n";
+    let text = definition(term) + MORE_TERMS;
     Some(Command::of_shell(format!("{} {term}", words.definition.name()), Work::Say(text)))
 }
 
@@ -109,7 +135,7 @@ pub(crate) fn overview() -> String {
     };
     let groups: String =
         groups().map(|(name, commands)| row(name, commands.iter().map(|it| it.name()).collect())).collect();
-    let chapters = row("the guide", vec!["races", "guarantees", "glossary", "operating", "('help guide' lists all)"]);
+    let chapters = row("the guide", vec!["races", "bully", "blackboard", "operating", "('help guide' lists all)"]);
     format!("{INTRODUCTION}\n{groups}{chapters}\n{CONCLUSION}")
 }
 
@@ -162,6 +188,8 @@ pub(crate) fn details(command: &Definition) -> String {
     format!("{}\n  {}\n{aliases}\n{term}{rows}{gap}{}\n", command.usage, command.summary, command.help)
 }
 
+const MORE_TERMS: &str = "'help glossary' lists all terms; 'tutorial' teaches Paxos in five minutes.\n";
+
 const INTRODUCTION: &str = "\
 Each node is a process, named by its port. The nodes use Paxos to agree on a
 value even if some are slow or down: once a majority accepts a value, it is
@@ -169,7 +197,7 @@ chosen and never changes. A replicated log adds keys, files, boards and locks.
 ";
 
 const CONCLUSION: &str = "\
-'help <name>' explains a command, group, chapter or term; 'help all' lists all.
+'help <word>' explains a command, group, topic or term; 'help all' lists all.
 Start with 'tutorial', or with 'set value 5 on 8000', 'explain' and 'diagram'.
 Each node has a web page, such as http://127.0.0.1:8000/ in a local lab.
 ";

@@ -2,10 +2,10 @@
 
 use synod::guide::CHAPTERS;
 
-use super::understood;
-use crate::repl::command::Work;
+use super::{check, understood, wrong};
 use crate::repl::command::shell::help::{details, everything};
 use crate::repl::command::table::find;
+use crate::repl::command::{Work, synonyms};
 
 #[test]
 fn chapters_can_be_asked_for_where_no_command_has_their_name() {
@@ -14,6 +14,42 @@ fn chapters_can_be_asked_for_where_no_command_has_their_name() {
         let expected = find(chapter.name).map_or_else(|| chapter.in_terminal(), details);
         let Work::Say(text) = understood(&format!("help {}", chapter.name)).work else { panic!("{}", chapter.name) };
         assert_eq!(text, expected);
+    }
+}
+
+fn help(topic: &str) -> String {
+    let Work::Say(text) = understood(&format!("help {topic}")).work else { panic!("{topic}") };
+    text
+}
+
+#[test]
+fn help_finds_sections_and_commands_by_their_synonyms() {
+    for (heading, synonyms) in synonyms::SECTIONS {
+        for topic in synonyms.iter().chain([heading]) {
+            assert!(help(topic).contains(&format!("{heading}\n---")), "{topic}");
+        }
+    }
+    let bully = help("BULLY");
+    assert!(bully.contains("bully-crash") && !bully.contains("Raft"), "{bully}");
+    check(&[
+        ("help kill", "help crash"),
+        ("help board eventual", "help board"),
+        ("help \"mutual  exclusion\"", "help mutual exclusion"),
+    ]);
+}
+
+#[test]
+fn help_searches_the_guide_for_other_words() {
+    let found = help("bloom FILTER");
+    assert!(found.contains("instances: The archive") && found.contains("MiB Bloom filter of"), "{found}");
+    assert!(help("the").lines().count() < 24);
+    assert_eq!(wrong("help loom filter").0, "unknown command 'loom filter'");
+}
+
+#[test]
+fn recovering_or_restarting_one_node_suggests_start() {
+    for line in ["recover 8002", "restart 8002"] {
+        assert!(wrong(line).1.starts_with("did you mean 'start"), "{line}");
     }
 }
 
