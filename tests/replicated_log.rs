@@ -9,6 +9,7 @@
 //! - [`state_loss`]: what is forgotten so is not taken for what never was, in any protocol.
 //! - [`fsync`]: killed at a sync, and a sync that fails.
 //! - [`disk_full`]: disks that take no more.
+//! - [`textbook`]: the textbook election selects the leader.
 //! - [`rolling_upgrade`]: nodes run the next version, one after the other.
 //!
 //! [`load`] is what clients do meanwhile, and how it is judged.
@@ -25,6 +26,7 @@ mod partitions;
 mod pauses;
 mod rolling_upgrade;
 mod state_loss;
+mod textbook;
 mod workloads;
 
 use std::time::Duration;

@@ -328,6 +328,9 @@ impl Host {
             Message::Paxos(message) if self.decides() => self.paxos.on_message(from, message, out),
             Message::Paxos(_) => out.ignore(from, "this node is not an acceptor"),
             Message::Elsewhere => {}
+            Message::Bully(message) if message.is_for_lab() && !self.is_lab() => {
+                out.ignore(from, "only lab nodes run the textbook election");
+            }
             Message::Registered(message) => self.registered.on_message(from, message, out),
             message => match &mut self.strong {
                 Some(strong) => strong.on_message(from, message, out),
@@ -342,6 +345,15 @@ impl Host {
     #[must_use]
     pub const fn is_lab(&self) -> bool {
         self.options.lab
+    }
+
+    /// Switches a lab node between the textbook election and the default one; its peers follow. A production node ignores
+    /// this.
+    #[doc(hidden)]
+    pub fn set_textbook(&mut self, on: bool, out: &mut Out) {
+        if let Some(strong) = self.strong.as_mut().filter(|_| self.options.lab) {
+            strong.set_textbook(on, out);
+        }
     }
 
     /// Whether this node follows a sender's restarts. A production member that was started as a lab node by mistake must not.

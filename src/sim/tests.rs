@@ -15,6 +15,7 @@ mod planted;
 #[cfg(feature = "testing")]
 pub(crate) mod recorded;
 mod sizes;
+mod textbook;
 mod traces;
 
 #[cfg(feature = "testing")]

@@ -182,7 +182,7 @@ pub(super) struct World {
     hasher: DefaultHasher,
     subjects: Subjects,
     /// Whether the nodes are those of a lab; otherwise they are in service.
-    is_lab: bool,
+    pub(super) is_lab: bool,
     /// Present once a person has taken over from the seed.
     manual: Option<manual::Manual>,
     /// Present while the seed plays for a person who will take over.

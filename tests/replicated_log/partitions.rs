@@ -62,7 +62,7 @@ fn hold_between(nodes: &Nodes, one: &[usize], other: &[usize]) {
     let methods: Vec<String> = nodes.call(0, "system.listMethods", &());
     let is_message = |method: &&String| {
         (method.starts_with("bully.") || method.starts_with("log."))
-            && !["bully.status", "bully.elect"].contains(&method.as_str())
+            && !["bully.status", "bully.elect", "bully.mode"].contains(&method.as_str())
     };
     for method in methods.iter().filter(is_message) {
         for &from in one {

@@ -66,6 +66,9 @@ fn node(number: u32) -> Node {
     let log = StrongStatus {
         instance_limit: Some(10),
         has_data: None,
+        textbook: None,
+        coordinator: None,
+        messages: None,
         leader: Some(id(3)),
         epoch: None,
         state: "following".to_owned(),

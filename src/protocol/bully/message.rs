@@ -41,12 +41,20 @@ pub enum Message {
     Heartbeat(Heartbeat),
     #[serde(rename = "bully.resign")]
     Resign(Announcement),
+    #[doc(hidden)]
+    #[serde(rename = "bully.textbook")]
+    Textbook(TextbookMessage),
 }
 
 impl Message {
+    /// Whether only lab nodes take it.
+    pub(crate) const fn is_for_lab(&self) -> bool {
+        matches!(self, Self::Textbook(_))
+    }
+
     /// Whether it is periodic maintenance.
     pub(crate) const fn is_upkeep(&self) -> bool {
-        matches!(self, Self::Heartbeat(_))
+        matches!(self, Self::Heartbeat(_) | Self::Textbook(TextbookMessage { kind: TextbookKind::Alive, .. }))
     }
 }
 
@@ -125,6 +133,40 @@ impl Message {
     }
 }
 
+/// A message of the textbook election.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct TextbookMessage {
+    pub kind: TextbookKind,
+    /// How often the lab's mode was switched, as far as the sender knows.
+    pub switches: u64,
+    /// The sender's coordinator; a candidate names itself.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub choice: Option<NodeId>,
+}
+
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum TextbookKind {
+    Election,
+    Ok,
+    Won,
+    Alive,
+}
+
+/// The messages that a node has sent in a textbook election, including those to unreachable nodes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MessageCounts {
+    /// *Election* messages, to higher IDs.
+    pub election: u64,
+    /// *Ok* responses.
+    pub ok: u64,
+    /// *I won* messages, to lower IDs.
+    pub won: u64,
+}
+
 /// Why a message is invalid in any state, if it is.
 pub(super) fn implausible(from: NodeId, message: &Message) -> Option<&'static str> {
     match message {
@@ -144,7 +186,7 @@ pub(super) fn implausible(from: NodeId, message: &Message) -> Option<&'static st
 /// implausible.
 pub(super) fn leaps(message: &Message, known: Option<Ballot>) -> Option<&'static str> {
     let epoch = match message {
-        Message::Election(_) => None,
+        Message::Election(_) | Message::Textbook(_) => None,
         Message::Answer(answer) => answer.coordinator,
         Message::Coordinator(Announcement { epoch }) | Message::Resign(Announcement { epoch }) => Some(*epoch),
         Message::Heartbeat(beat) => beat.coordinator,

@@ -39,6 +39,8 @@
 //!
 //! These timeouts apply on loopback. They grow with the measured latency, and after elections that time out.
 //!
+//! A lab can switch to the unmodified algorithm in `textbook.rs`. It replaces steps 4 to 7; heartbeats and epochs stay.
+//!
 //! # Who takes part
 //!
 //! Each node uses the membership in its own log, and the logs differ for a while after every membership change. If the
@@ -88,11 +90,14 @@
 mod message;
 mod peer;
 mod phase;
+mod textbook;
 mod trace;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-pub use message::{Announcement, Answer, Election, Heartbeat, LogTime, Message, Rank};
+pub use message::{Announcement, Answer, Election, Heartbeat, LogTime, Message, MessageCounts, Rank};
+#[doc(hidden)]
+pub use message::{TextbookKind, TextbookMessage};
 use message::{implausible, leaps};
 use peer::Peer;
 use phase::Phase;
@@ -100,6 +105,7 @@ pub use phase::{State, Status};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use synod_base::debug;
+use textbook::{Role, Textbook};
 
 use super::Out;
 use super::quorum::Members;
@@ -111,6 +117,9 @@ pub const MIN_SILENCE_TICKS: u64 = 23;
 
 /// The most latency that failed elections make a node assume, in ticks.
 const MAX_BACKOFF_TICKS: u64 = 16;
+
+/// What the textbook election's timeout adds to the silence, in ticks. A late *ok* would make a second coordinator.
+const TEXTBOOK_GRACE_TICKS: u64 = 50;
 
 /// The options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -190,6 +199,8 @@ pub struct Bully {
     /// The earliest time for the next forced election, unless a client commands it: for pre-emption, or in reaction to
     /// another one.
     next_forced: u64,
+    /// The election that selects the winner instead, if the lab has switched to it.
+    textbook: Textbook,
 }
 
 /// How a receiver reacts to an Election.
@@ -238,6 +249,7 @@ impl Bully {
             version: 0,
             time: None,
             next_forced: 0,
+            textbook: Textbook::new(id),
         }
     }
 
@@ -267,6 +279,12 @@ impl Bully {
             return out.ignore(from, "the sender's process has just exited");
         }
         match message {
+            Message::Textbook(message) => {
+                self.textbook.learn_mode(message.switches);
+                self.textbook.join_or_leave(self.may_lead, &self.members, out);
+                self.textbook.on_message(from, message, &self.members, self.textbook_timeout_ticks(), out);
+            }
+            Message::Election(_) if self.is_textbook() => out.ignore(from, "this node runs the textbook election"),
             Message::Election(election) => self.on_election(from, election, out),
             Message::Answer(answer) => self.on_answer(from, answer),
             Message::Coordinator(Announcement { epoch }) => self.on_coordinator(from, epoch, out),
@@ -280,8 +298,10 @@ impl Bully {
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
         self.expire_callers(out);
+        self.textbook.on_tick(&self.members, self.textbook_timeout_ticks(), out);
         match self.phase {
             Phase::Coordinating { epoch, .. } => self.watch_majority(epoch, out),
+            _ if self.is_textbook() => {}
             Phase::Following { epoch } if self.options.preempt || mutant!(PreemptsUnasked) => self.preempt(epoch, out),
             _ => {}
         }
@@ -346,7 +366,10 @@ impl Bully {
         }
         self.enter(Phase::Coordinating { epoch, alone_since: None });
         self.known = Some(epoch);
-        self.broadcast(&Message::Coordinator(Announcement { epoch }), out);
+        // After *I won*, the next heartbeat is enough to announce the epoch.
+        if !self.is_textbook() {
+            self.broadcast(&Message::Coordinator(Announcement { epoch }), out);
+        }
         self.review(out);
     }
 
@@ -370,6 +393,7 @@ impl Bully {
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         let Some(dead) = self.peers.get_mut(&peer) else { return };
         dead.died(self.now);
+        self.textbook.disconnected(peer, &self.members, out);
         match &mut self.phase {
             Phase::Following { epoch } if epoch.node == peer => {
                 // The others may not have noticed yet; only what they send from now on counts.
@@ -396,9 +420,11 @@ impl Bully {
     }
 
     /// Starts an election by a client's command, even if a coordinator is alive. A node that is not eligible cannot
-    /// start one.
+    /// start one, except in textbook mode.
     pub fn elect(&mut self, out: &mut Out) {
-        if self.is_eligible() {
+        if self.is_textbook() {
+            self.textbook.elect(&self.members, out);
+        } else if self.is_eligible() {
             self.stand(true, out);
             self.review(out);
         }
@@ -446,16 +472,73 @@ impl Bully {
     /// This node's view of the cluster.
     #[must_use]
     pub fn status(&self) -> Status {
-        let (leader, epoch) = self.coordinator().unzip();
-        let state = match self.phase {
-            Phase::Looking { .. } => State::Looking,
-            Phase::Electing { .. } => State::Electing,
-            Phase::Yielding { .. } => State::Yielding,
-            Phase::Won { .. } => State::Won,
-            Phase::Following { .. } => State::Following,
-            Phase::Coordinating { .. } => State::Coordinating,
+        let state = match (self.textbook.role, &self.phase) {
+            (Role::Follower(_), _) | (Role::Idle, Phase::Following { .. }) => State::Following,
+            (Role::DroppedOut, _) | (_, Phase::Yielding { .. }) => State::Yielding,
+            (_, Phase::Coordinating { .. }) => State::Coordinating,
+            (Role::Candidate, _) | (_, Phase::Electing { .. }) => State::Electing,
+            (Role::Coordinator, _) | (_, Phase::Won { .. }) => State::Won,
+            (Role::Idle, Phase::Looking { .. }) => State::Looking,
         };
+        // A textbook winner is known before it has replaced the previous epoch.
+        let is_current = |(leader, _): &(NodeId, Ballot)| self.elected().is_none_or(|elected| elected == *leader);
+        let (leader, epoch) = self.coordinator().filter(is_current).unzip();
         Status { leader, epoch, eligible: self.is_eligible(), hears: self.linked().collect(), state }
+    }
+
+    // Textbook mode.
+
+    /// Whether this node runs the textbook election.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn is_textbook(&self) -> bool {
+        self.textbook.is_on()
+    }
+
+    /// The node that this one takes for the coordinator, even without an epoch. `None` during an election.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn elected(&self) -> Option<NodeId> {
+        match self.textbook.role {
+            Role::Idle => self.coordinator().map(|(node, _)| node),
+            Role::Candidate | Role::DroppedOut => None,
+            Role::Follower(coordinator) => Some(coordinator),
+            Role::Coordinator => Some(self.id),
+        }
+    }
+
+    /// What this node has sent in the last textbook election, if it takes part.
+    pub(crate) fn textbook_messages(&self) -> Option<MessageCounts> {
+        (self.textbook.role != Role::Idle).then_some(self.textbook.sent)
+    }
+
+    /// Switches the mode; the peers follow.
+    pub(crate) fn set_textbook(&mut self, on: bool, out: &mut Out) {
+        self.textbook.switch(on);
+        self.review(out);
+    }
+
+    const fn textbook_timeout_ticks(&self) -> u64 {
+        self.options.silence_ticks.saturating_add(TEXTBOOK_GRACE_TICKS)
+    }
+
+    /// The textbook's coordinator requests an epoch whenever it has none and reaches a majority.
+    fn request_textbook_epoch(&mut self, out: &mut Out) {
+        match self.phase {
+            // A default election was running when the mode changed.
+            Phase::Electing { .. } | Phase::Yielding { .. } => self.look(false, 0, out),
+            // After losing an epoch it pauses, so that two coordinators do not duel.
+            Phase::Won { .. } | Phase::Coordinating { .. } => {
+                self.next_forced = self.now.saturating_add(self.textbook_timeout_ticks());
+            }
+            Phase::Following { epoch } if epoch.node > self.id => {}
+            Phase::Looking { .. } | Phase::Following { .. } => {
+                if self.textbook.role == Role::Coordinator && self.now >= self.next_forced && self.is_eligible() {
+                    self.next_forced = self.now.saturating_add(self.textbook_timeout_ticks());
+                    self.enter(Phase::Won { since: self.now });
+                }
+            }
+        }
     }
 
     // Reachable nodes.
@@ -565,6 +648,10 @@ impl Bully {
     /// After every input: reacts to the changed view.
     fn review(&mut self, out: &mut Out) {
         self.follow_the_living(out);
+        self.textbook.join_or_leave(self.may_lead, &self.members, out);
+        if self.is_textbook() {
+            self.request_textbook_epoch(out);
+        }
         self.run_election(out);
         self.beat_if_changed(out);
     }
@@ -618,7 +705,7 @@ impl Bully {
     /// After every input: becomes a candidate when it is time, and continues a running election.
     fn run_election(&mut self, out: &mut Out) {
         match self.phase {
-            Phase::Looking { .. } => self.stand_if_due(out),
+            Phase::Looking { .. } if !self.is_textbook() => self.stand_if_due(out),
             Phase::Electing { .. } => self.count(out),
             Phase::Yielding { since, to, .. } if self.now - since >= self.options.coordinator_ticks => {
                 if let Some(peer) = self.peers.get_mut(&to) {
@@ -943,6 +1030,7 @@ impl Bully {
         }
         let beat = self.heartbeat(asks);
         self.broadcast(&Message::Heartbeat(beat.clone()), out);
+        self.textbook.beat(&self.members, out);
         self.last_beat = Some((self.now, beat));
         self.next_beat = self.now + self.options.heartbeat_ticks;
     }
@@ -977,7 +1065,7 @@ impl Bully {
     fn is_call(&self, from: NodeId, message: &Message) -> bool {
         let rank = match message {
             Message::Heartbeat(Heartbeat { rank, .. }) | Message::Election(Election { rank, .. }) => rank,
-            Message::Answer(_) | Message::Coordinator(_) | Message::Resign(_) => return false,
+            Message::Answer(_) | Message::Coordinator(_) | Message::Resign(_) | Message::Textbook(_) => return false,
         };
         let room = self.callers.len() < MAX_CALLERS && from != self.id && from != NodeId::GUEST;
         let knows_more = rank.knows() > self.rank.knows() || mutant!(AnyCallerHeard);

@@ -5,6 +5,7 @@ use crate::testing::cluster::node;
 mod adapter;
 pub(crate) mod candidates;
 mod format;
+mod modes;
 pub(crate) mod non_members;
 pub(crate) mod properties;
 pub(crate) mod scripts;

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::{Answer, Heartbeat, Message};
+use super::{Answer, Heartbeat, Message, TextbookKind};
 use crate::description::Description;
 use crate::log::trace::shown;
 
@@ -25,6 +25,15 @@ impl Message {
             }
             Self::Coordinator(announcement) | Self::Resign(announcement) => {
                 Description::new(name, Some(announcement.epoch))
+            }
+            Self::Textbook(message) => {
+                let name = match message.kind {
+                    TextbookKind::Election => "textbook.election",
+                    TextbookKind::Ok => "textbook.ok",
+                    TextbookKind::Won => "textbook.won",
+                    TextbookKind::Alive => "textbook.alive",
+                };
+                Description::new(name, None)
             }
             Self::Heartbeat(beat) => {
                 let hears: Vec<String> = beat.hears.iter().map(ToString::to_string).collect();
@@ -55,6 +64,7 @@ impl Message {
                 format!("Heartbeat(length {counter}, coordinator {known}, receives from {}{asks})", hears.join(" "))
             }
             Self::Resign(said) => format!("Resign({})", said.epoch),
+            Self::Textbook(message) => format!("Textbook({:?}, switch {})", message.kind, message.switches),
         }
     }
 }

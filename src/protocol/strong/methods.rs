@@ -25,7 +25,7 @@ const CHANGE_DEADLINE_MS: u32 = 30_000;
 
 methods! {
     /// The methods of the cluster.
-    ClusterMethods for NodeInfo: Add, Promote, Remove, Update, Transfer, Members, Backup, Leader, Elect
+    ClusterMethods for NodeInfo: Add, Promote, Remove, Update, Transfer, Members, Backup, Leader, Elect, Mode
 }
 
 /// The last argument of a change of the members.
@@ -340,7 +340,8 @@ impl Method for Members {
 method! {
     /// Returns this node's view of the leader election: leader (absent if unknown), epoch, eligible (boolean), `hears`
     /// (an array of reachable nodes), state; the progress of its replicated log; and kv (limits and used, as in
-    /// kv.limits).
+    /// kv.limits). In textbook mode (see bully.mode) also textbook (true), coordinator (absent during an election) and
+    /// messages (election, ok and won: how many this node sent in the last election).
     public "bully.status" as Leader() -> StrongStatus
 }
 
@@ -367,6 +368,28 @@ impl Method for Elect {
                 Ok(StrongStatus::of(strong))
             }
             None => Err(UNAVAILABLE.fault("this node does not run leader election")),
+        }))
+    }
+}
+
+method! {
+    /// Switches the lab's leader election to "textbook" (the highest running ID wins) or "default". The other nodes
+    /// follow, also after a restart; the mode is not stored on disk. Returns the same as bully.status.
+    lab admin "bully.mode" as Mode(mode: String) -> StrongStatus
+}
+
+impl Method for Mode {
+    type Node = NodeInfo;
+
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<StrongStatus>, Fault> {
+        let is_textbook = match self.mode.as_str() {
+            "textbook" => true,
+            "default" => false,
+            _ => return Err(BAD_OPTION.fault("the mode must be 'textbook' or 'default'; nothing was changed")),
+        };
+        Ok(Plan::act(node_info.id, move |host, out| {
+            host.set_textbook(is_textbook, out);
+            log_of(Some(host)).map(StrongStatus::of)
         }))
     }
 }

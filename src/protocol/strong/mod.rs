@@ -290,6 +290,12 @@ impl Strong {
         self.settle(out);
     }
 
+    /// Switches between the textbook election and the default one.
+    pub(super) fn set_textbook(&mut self, on: bool, out: &mut Out) {
+        self.bully.set_textbook(on, out);
+        self.settle(out);
+    }
+
     /// Sets whether the disk is nearly full.
     pub(super) fn set_disk_low(&mut self, disk_low: bool) {
         self.disk.set_low(disk_low, &self.log, self.now_ticks);

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Strong;
+use crate::bully::MessageCounts;
 use crate::service::kv::limits::KvUsage;
 use crate::types::{Ballot, NodeId};
 
@@ -49,6 +50,15 @@ pub struct StrongStatus {
     /// Whether there is any key, file, post, lock, session or queue. Absent before version 0.2.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_data: Option<bool>,
+    /// True if the node runs the textbook election; otherwise absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub textbook: Option<bool>,
+    /// The winner of the textbook election, which leads only if it reaches a majority. Absent during an election.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub coordinator: Option<NodeId>,
+    /// What this node has sent in the last textbook election. Absent if it takes no part.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub messages: Option<MessageCounts>,
 }
 
 impl StrongStatus {
@@ -56,6 +66,7 @@ impl StrongStatus {
     pub fn of(strong: &Strong) -> Self {
         let (status, durable) = (strong.bully().status(), strong.log().memory());
         let (leader, epoch) = strong.leader().unzip();
+        let textbook = strong.bully().is_textbook().then_some(true);
         Self {
             leader,
             epoch,
@@ -74,6 +85,9 @@ impl StrongStatus {
             kv: strong.services().kv_usage(),
             instance_limit: Some(strong.services().instance_limit_or_default()),
             has_data: Some(strong.services().has_data()),
+            textbook,
+            coordinator: textbook.and(strong.bully().elected()),
+            messages: strong.bully().textbook_messages(),
         }
     }
 }

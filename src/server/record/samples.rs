@@ -5,7 +5,9 @@ mod overlays;
 
 use std::sync::Arc;
 
-use synod_protocol::bully::{Announcement, Answer, Election, Heartbeat, Message as Bully, Rank};
+use synod_protocol::bully::{
+    Announcement, Answer, Election, Heartbeat, Message as Bully, Rank, TextbookKind, TextbookMessage,
+};
 use synod_protocol::durable::InstanceState;
 use synod_protocol::eventual::Message as Eventual;
 use synod_protocol::eventual::message::{Ask, Have, Spread, Tell};
@@ -141,6 +143,7 @@ fn bully() -> Vec<Message> {
         Bully::Heartbeat(heartbeat),
         Bully::Heartbeat(lonely),
         Bully::Resign(Announcement { epoch }),
+        Bully::Textbook(TextbookMessage { kind: TextbookKind::Won, switches: 1, choice: Some(node()) }),
     ];
     messages.map(Message::from).into()
 }

@@ -295,7 +295,7 @@ impl Subject for ElectionChecker {
         let acts = match message {
             Message::Election(_) | Message::Coordinator(_) => true,
             Message::Answer(Answer { ok, .. }) => *ok == Some(who.node),
-            Message::Heartbeat(_) | Message::Resign(_) => false,
+            Message::Heartbeat(_) | Message::Resign(_) | Message::Textbook(_) => false,
         };
         let eligible = || host.strong().is_some_and(|strong| strong.bully().status().eligible);
         ensure(!acts || eligible(), rule::ELIGIBLE, || format!("{} sends {message:?}", who.node))

@@ -99,6 +99,8 @@ pub(super) enum Call {
     Tell(Instance),
     /// Starts an election, even if there is a coordinator.
     Elect,
+    /// Switches a lab node to the textbook election, or back.
+    Textbook(bool),
     /// Has the leader's place handed over to a node.
     Transfer(NodeId),
     /// An operation on the node's eventual board.
@@ -134,6 +136,7 @@ impl fmt::Display for Call {
             }
             Self::Tell(instance) => write!(f, "Tell({instance:?})"),
             Self::Elect => f.write_str("elect"),
+            Self::Textbook(on) => f.write_str(if *on { "elect textbook" } else { "elect default" }),
             Self::Transfer(node) => write!(f, "transfer to {node}"),
             Self::Open { account, balance } => write!(f, "open account {account} with {balance}"),
             Self::Board(call) => write!(f, "{call:?}"),

@@ -182,6 +182,7 @@ impl World {
                 }
             }
             Input::Call(Call::Elect) => host.strong_mut().into_iter().for_each(|strong| strong.elect(out)),
+            Input::Call(Call::Textbook(on)) => host.set_textbook(on, out),
             Input::Call(Call::Transfer(to)) => {
                 host.strong_mut().into_iter().for_each(|strong| strong.transfer(to, TRANSFER_TICKS, out));
             }

@@ -1,47 +1,96 @@
-//! `elect`: starts a leader election at a node.
+//! `elect`: starts a leader election at a node, or switches the election algorithm.
+
+pub(super) mod textbook;
 
 use std::thread;
 use std::time::Instant;
 
 use serde_json::json;
 use synod::api::StrongStatus;
+use synod::rpc::client::CallError;
 
+use self::textbook::Election;
 use super::leader::{ELECTION, POLL, leader_views, plurality};
-use crate::repl::command::{Command, Definition, Ended, Failed, Lab, Port, Status};
+use crate::repl::command::{Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError};
 
 pub(crate) const COMMAND: Definition = Definition {
-    usage: "elect <port>",
-    summary: "start a leader election at a node",
+    usage: "elect <port>|textbook|default",
+    summary: "start an election or switch the rules",
+    forms: &[
+        ("elect <port>", "start a leader election at a node"),
+        ("elect textbook|default", "switch the Bully algorithm's rules"),
+    ],
     help: "\
 The node at <port> starts an election, even if the leader is up. Under the
 Bully algorithm, the node with the most up-to-date log wins, and the highest ID
 breaks ties. So the node that starts the election may not win it, and a running
 leader of higher rank stays the leader. No acknowledged write is lost.
 
+'elect textbook' switches a lab to the textbook's rules. A node sends
+'election' to all higher IDs. Each responds 'ok' and starts its own election.
+A node that gets no 'ok' sends 'I won' to all lower IDs. So the highest running
+ID always takes over. 'elect <port>' and 'leader' then count the messages: the
+lowest ID is the worst case, and the highest is the best. In a partition each
+side elects a coordinator, but only the majority's can write. The mode lasts
+until 'elect default' or 'restart --all', or until all nodes have stopped.
+
 Watch for: the epoch in 'leader' and 'status' increases with each new leader.
 
-Example:
-  elect 8001",
-    parse: |words| words.only_port(elect).map(Command::beginning_a_run),
-    complete: |typed| typed.only_port(),
+Examples:
+  elect 8001
+  elect textbook
+  elect default",
+    parse,
+    complete: |typed| [typed.only_port(), typed.first(&MODES)].concat(),
     ..Definition::COMMON
 };
+
+const MODES: [&str; 2] = ["textbook", "default"];
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    if let Some(mode) = MODES.into_iter().find(|mode| words.takes(mode)) {
+        return Ok(Command::new(format!("elect {mode}"), mode, switch).beginning_a_run());
+    }
+    words.takes("on");
+    words.only_port(elect).map(Command::beginning_a_run)
+}
+
+/// Calls every node, because the mode cannot spread across a partition.
+fn switch(lab: &mut Lab, &mode: &&'static str) -> Ended {
+    let results = lab.ask_all(|member| member.service.call::<_, StrongStatus>("bully.mode", &(mode,)));
+    // A refusal says more than a node that is down.
+    let best = results.iter().max_by_key(|(_, result)| (result.is_ok(), matches!(result, Err(CallError::Fault(_)))));
+    if let Some((port, Err(error))) = best {
+        return Err(Failed::of(*port, error));
+    }
+    lab.console.put("mode", json!(mode));
+    if mode == "default" {
+        lab.console.say("Default election: the most up-to-date log wins, and a running leader stays.");
+        return Ok(Status::Done);
+    }
+    lab.console.say("Textbook election: the highest running ID wins.");
+    Election::watch(lab).report(None, &mut lab.console)
+}
 
 /// Has the given node hold the election, and no other.
 fn elect(lab: &mut Lab, &port: &Port) -> Ended {
     let client = lab.member(port)?.service.clone();
     let before = plurality(&leader_views(lab));
-    match client.call::<_, StrongStatus>("bully.elect", &()) {
-        Err(error) => return Err(Failed::of(port, &error)),
-        Ok(status) if !status.eligible => {
-            return Err(Failed::refused(format!(
-                "node {port} did not start an election: it cannot reach a majority; nothing was changed"
-            )));
-        }
-        Ok(_) => {}
+    let status: StrongStatus = client.call("bully.elect", &()).map_err(|error| Failed::of(port, &error))?;
+    let is_textbook = status.messages.is_some();
+    if !status.eligible && !is_textbook {
+        let why = if status.textbook.is_some() {
+            "it cannot lead at present ('status' shows why)"
+        } else {
+            "it cannot reach a majority ('heal' any partition, and 'start' any node that is down)"
+        };
+        return Err(Failed::refused(format!("node {port} did not start an election: {why}; nothing was changed")));
     }
     lab.console.put("node", json!(port.number()));
     lab.console.say(format!("Node {port} started an election."));
+    if is_textbook {
+        return Election::watch(lab).report(Some(port.number()), &mut lab.console);
+    }
     let majority = lab.cluster.ports().len() / 2 + 1;
     let deadline = Instant::now() + ELECTION;
     loop {

@@ -8,6 +8,7 @@ use serde_json::{Value as Json, json};
 use synod::api::StrongStatus;
 use synod::rpc::client::CallError;
 
+use super::elect::textbook::Election;
 use crate::cluster::diagnosis::is_closed;
 use crate::repl::command::{Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError};
 
@@ -32,6 +33,9 @@ With a port, leadership is transferred to that node once it has the whole log.
 Writes pause for a few milliseconds, and none is lost. A leader also transfers
 leadership when SIGTERM stops it.
 
+After 'elect textbook' it also counts the last election's messages, and shows
+any coordinator that has no majority.
+
 Examples:
   leader
   leader 8001",
@@ -55,6 +59,9 @@ fn transfer(lab: &mut Lab, &port: &Port) -> Ended {
     let epoch = status.epoch.map_or(0, |epoch| epoch.round);
     lab.console.put_all(json!({ "leader": port.number(), "epoch": epoch }));
     lab.console.say_good(format!("{port} is the leader in epoch {epoch}."));
+    if status.coordinator.is_some_and(|coordinator| Some(coordinator) != status.leader) {
+        lab.console.say("The textbook election is on, so the highest running ID will take over again.");
+    }
     Ok(Status::Done)
 }
 
@@ -63,8 +70,15 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
     let deadline = Instant::now() + ELECTION;
     let up = |leader_views: &LeaderViews| leader_views.values().filter(|view| **view != LeaderView::Silent).count();
     // Nodes that have just been started, or have just lost their leader, are about to elect one.
+    let mut election = None;
     let leader_views = loop {
-        let leader_views = leader_views(lab);
+        let statuses = statuses(lab);
+        if election.is_none() && statuses.iter().flat_map(|(_, status)| status).any(|status| status.textbook.is_some())
+        {
+            election = Some(Election::watch(lab));
+            continue;
+        }
+        let leader_views = views_of(statuses);
         let closed = leader_views.values().filter(|view| **view == LeaderView::Closed).count();
         let hopeless = up(&leader_views) <= total / 2;
         let known = plurality(&leader_views).is_some_and(|(.., count)| count > (total - closed) / 2);
@@ -73,6 +87,7 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
         }
         thread::sleep(POLL);
     };
+    let coordinator_of = |port: &Port| election.as_ref()?.coordinator_of(port.number());
     let rows: Vec<Json> = leader_views
         .iter()
         .map(|(port, view)| {
@@ -81,17 +96,24 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
                 row["leader"] = json!(leader);
                 row["epoch"] = json!(epoch);
             }
+            if let Some(coordinator) = coordinator_of(port) {
+                row["coordinator"] = json!(coordinator);
+            }
             row
         })
         .collect();
     lab.console.put("nodes", json!(rows));
     let Some((leader, epoch, count)) = plurality(&leader_views) else {
+        if let Some(election) = &election {
+            election.report_coordinators(&mut lab.console);
+        }
         let up = up(&leader_views);
+        let advice = if up > total / 2 { "'heal' any partition" } else { "start the nodes that are down" };
         return Err(Failed::new(
             Status::Unavailable,
             format!(
-                "unavailable: no leader is known ({up} of {total} nodes are up, and an election needs {}); start the \
-                 nodes that are down, or retry shortly",
+                "unavailable: no leader is known ({up} of {total} nodes are up, and a leader needs {}); {advice}, or \
+                 retry shortly",
                 total / 2 + 1
             ),
         ));
@@ -104,12 +126,17 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
             LeaderView::Closed => {
                 lab.console.say_bad(format!("Node {port} is up but not accessible; 'status' shows why."))
             }
+            LeaderView::NamesNone if coordinator_of(port).is_some_and(|coordinator| coordinator != leader) => {}
             LeaderView::NamesNone => lab.console.say_bad(format!("Node {port} has no leader.")),
             LeaderView::Names(other) if *other != (leader, epoch) => {
                 lab.console.say_bad(format!("Node {port} reports leader {} in epoch {}.", other.0, other.1));
             }
             LeaderView::Names(_) => {}
         }
+    }
+    if let Some(election) = &election {
+        election.report_coordinators(&mut lab.console);
+        election.report_messages(leader, &mut lab.console);
     }
     Ok(Status::Done)
 }
@@ -128,7 +155,14 @@ type LeaderViews = BTreeMap<Port, LeaderView>;
 
 /// What each node says.
 pub(super) fn leader_views(lab: &Lab) -> LeaderViews {
-    let statuses = lab.ask_all(|member| member.quick.call::<_, StrongStatus>("bully.status", &()));
+    views_of(statuses(lab))
+}
+
+pub(super) fn statuses(lab: &Lab) -> Vec<(Port, Result<StrongStatus, CallError>)> {
+    lab.ask_all(|member| member.quick.call("bully.status", &()))
+}
+
+fn views_of(statuses: Vec<(Port, Result<StrongStatus, CallError>)>) -> LeaderViews {
     let view = |status: Result<StrongStatus, CallError>| match status {
         Ok(status) => leadership_of(&status).map_or(LeaderView::NamesNone, LeaderView::Names),
         Err(error) if is_closed(&error) => LeaderView::Closed,

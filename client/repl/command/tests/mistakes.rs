@@ -264,7 +264,7 @@ fn keys_and_locks() {
 #[test]
 fn members_and_what_has_no_leader() {
     check_errors(
-        "elect <port>",
+        "elect <port>|textbook|default",
         &[("elect", "the port is missing"), ("elect me", "the port must be a number such as 8000, not 'me'")],
     );
     check_errors(

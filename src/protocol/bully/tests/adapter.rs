@@ -67,8 +67,18 @@ impl Node for Bully {
 impl Adapter for BullyAdapter {
     type Node = Bully;
 
-    const KINDS: &'static [&'static str] =
-        &["election", "answer", "coordinator", "heartbeat", "resign", "prepare", "promise", "reject", "entry"];
+    const KINDS: &'static [&'static str] = &[
+        "election",
+        "answer",
+        "coordinator",
+        "heartbeat",
+        "resign",
+        "prepare",
+        "promise",
+        "reject",
+        "entry",
+        "textbook",
+    ];
 
     fn start(cluster: &mut BullyCluster, id: NodeId) {
         let Self { members, options, seed, .. } = &cluster.adapter;
@@ -83,7 +93,8 @@ impl Adapter for BullyAdapter {
             AnyMessage::Bully(Message::Election(_)) => "election",
             AnyMessage::Bully(Message::Answer(_)) => "answer",
             AnyMessage::Bully(Message::Coordinator(_)) => "coordinator",
-            AnyMessage::Bully(Message::Heartbeat(_)) => "heartbeat",
+            AnyMessage::Bully(message) if message.is_upkeep() => "heartbeat",
+            AnyMessage::Bully(Message::Textbook(_)) => "textbook",
             AnyMessage::Bully(Message::Resign(_)) => "resign",
             AnyMessage::Log(LogMessage::Prepare { .. }) => "prepare",
             AnyMessage::Log(LogMessage::Promise { .. }) => "promise",

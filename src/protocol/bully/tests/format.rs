@@ -1,6 +1,6 @@
 //! Formats the events for the scripts' output.
 
-use super::super::{Announcement, Answer, Bully, Election, Heartbeat, Message, Phase, Rank, State};
+use super::super::{Announcement, Answer, Bully, Election, Heartbeat, Message, Phase, Rank, State, TextbookKind};
 use crate::types::NodeId;
 
 pub(super) fn message(message: &Message) -> String {
@@ -14,6 +14,8 @@ pub(super) fn message(message: &Message) -> String {
         Message::Coordinator(Announcement { epoch }) => format!("Coordinator {epoch}"),
         Message::Resign(Announcement { epoch }) => format!("Resign {epoch}"),
         Message::Heartbeat(beat) => heartbeat(beat),
+        Message::Textbook(message) if message.kind == TextbookKind::Won => "I won".to_owned(),
+        Message::Textbook(message) => format!("{:?}", message.kind).to_lowercase(),
     }
 }
 
@@ -59,6 +61,7 @@ pub(super) fn status(id: NodeId, bully: Option<&Bully>) -> String {
     let what = match (status.state, status.leader, status.epoch) {
         (State::Coordinating, _, Some(epoch)) => format!("coordinates in {epoch}"),
         (_, Some(leader), Some(epoch)) => format!("follows {leader} in {epoch}"),
+        (State::Following, ..) => format!("follows {} without an epoch", ids(bully.elected().into_iter())),
         (state, ..) => format!("{state:?}").to_lowercase(),
     };
     let eligible = if status.eligible { "eligible" } else { "not eligible" };

@@ -49,6 +49,12 @@ synod_testkit::scripts! { BullyCluster::of(5, Options::default(), 1), "bully":
     stale_coordinator
     stall_is_no_death
     star
+    textbook_best_and_worst_case
+    textbook_crash_and_return
+    textbook_lost_messages
+    textbook_mode_switches
+    textbook_partition
+    textbook_winner_crashes
     vouching
     vouching_ends_with_the_coordinator
     who_dies_is_not_waited_for
@@ -74,6 +80,17 @@ impl Interpreter for BullyCluster {
             // promised ID B: its log promises this epoch to a candidate that no other node knows of
             "promised" => self.set_promised(pos(args)?, pos(args)?),
             "elect" => self.elect(pos(args)?),
+            // textbook | default ID: switches the mode at this node
+            "textbook" | "default" => {
+                _ = self.step(pos(args)?, |bully, out| bully.set_textbook(name == "textbook", out))
+            }
+            // count: the messages of the last textbook election, as the nodes report them
+            "count" => {
+                let sent = self.nodes.values().filter_map(|bully| bully.textbook_messages());
+                let (election, ok, won) =
+                    sent.fold((0, 0, 0), |sum, sent| (sum.0 + sent.election, sum.1 + sent.ok, sum.2 + sent.won));
+                self.print(&format!("{election} election, {ok} ok, {won} I won"));
+            }
             // members ID ...: all nodes learn of new members
             "members" => self.set_members(&Members::new(rest::<NodeId>(args)?).ok_or("no members")?),
             // deaf | mute | isolate ID
@@ -108,7 +125,7 @@ impl Interpreter for BullyCluster {
             "status" => self.ids().into_iter().for_each(|id| self.print(&format::status(id, self.nodes.get(&id)))),
             _ => self.common_command(name, args)?,
         }
-        if matches!(name, "crash" | "disconnect" | "elect" | "members" | "forge") {
+        if matches!(name, "crash" | "disconnect" | "elect" | "members" | "forge" | "textbook") {
             self.deliver_due();
         }
         Ok(std::mem::take(&mut self.output))
@@ -116,7 +133,7 @@ impl Interpreter for BullyCluster {
 }
 
 /// cluster nodes=5 [seed=1] [delay=0] [preempt=true] [heartbeats=true] [up=false] [settled=true]: with the highest id
-/// as long-standing coordinator
+/// as long-standing coordinator, [textbook=true]: and then switched to that mode
 fn cluster(args: &mut Args<'_>) -> Fallible<BullyCluster> {
     let options = Options { preempt: key(args, "preempt")?.unwrap_or(false), ..Options::default() };
     let mut cluster = BullyCluster::of(key(args, "nodes")?.unwrap_or(5), options, key(args, "seed")?.unwrap_or(1));
@@ -127,6 +144,10 @@ fn cluster(args: &mut Args<'_>) -> Fallible<BullyCluster> {
     }
     if key(args, "settled")?.unwrap_or(false) {
         cluster.run(50);
+        if key(args, "textbook")?.unwrap_or(false) {
+            cluster.step(cluster.ids()[0], |bully, out| bully.set_textbook(true, out));
+            cluster.run(150);
+        }
         let last = *cluster.ids().last().ok_or("no nodes")?;
         cluster.output = format::status(last, cluster.nodes.get(&last));
     }

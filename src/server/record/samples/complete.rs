@@ -54,6 +54,7 @@ kinds! {
     Message::Bully(Bully::Coordinator(_)),
     Message::Bully(Bully::Heartbeat(_)),
     Message::Bully(Bully::Resign(_)),
+    Message::Bully(Bully::Textbook(_)),
     Message::Strong(Call::Forward { .. }),
     Message::Strong(Call::Change { change: Change::Add { .. }, .. }),
     Message::Strong(Call::Change { change: Change::Learn { .. }, .. }),

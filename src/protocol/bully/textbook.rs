@@ -1,0 +1,183 @@
+//! The Bully algorithm as textbooks teach it: the highest running ID wins. It is a mode of lab nodes.
+//!
+//! 1. A node that has just recovered, or cannot reach the coordinator, sends *election* to all higher IDs.
+//! 2. A receiver responds *ok*, and starts its own election unless it is in one. A node that gets an *ok* drops out and
+//!    waits. If no winner appears, it starts again.
+//! 3. A node that gets no *ok* in time becomes coordinator, and sends *I won* to all lower IDs.
+//!
+//! Among n nodes whose highest has crashed, an election that the lowest starts takes n(n-1)/2 *election*, (n-1)(n-2)/2
+//! *ok* and n-2 *I won* messages. If the highest survivor starts it, it takes one *election* and n-2 *I won*.
+//!
+//! # Additions
+//!
+//! The textbook assumes a failure detector and a reliable network. Here a periodic *alive* names the sender's choice of
+//! coordinator. A coordinator that learns of a lower choice starts an election, which repairs a lost *I won* and reunites
+//! the sides of a partition. Every message also carries the number of mode switches, and the highest number wins. So a
+//! restarted node learns the mode from its peers.
+//!
+//! # Caveats
+//!
+//! - No majority is involved, so each side of a partition elects a coordinator. The log stays safe, because a coordinator
+//!   leads it only after a majority has promised its epoch.
+//! - Under a partial partition the winner may lack a majority that a lower node has. The log may then have no leader.
+//! - Even the highest ID waits for the timeout. If it won at once, each *election* still in flight would start another
+//!   election, and the message count would depend on the order of delivery.
+
+use super::message::{Message, MessageCounts, TextbookKind as Kind, TextbookMessage};
+use crate::Out;
+use crate::quorum::Members;
+use crate::types::NodeId;
+
+/// One message must not use up the numbers of mode switches.
+const MAX_SWITCH_LEAP: u64 = 1 << 20;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// The mode is off, or this node could not lead the log. To the others it looks crashed.
+    Idle,
+    /// It has sent *election*, and waits for an *ok*.
+    Candidate,
+    /// It has received an *ok*, and waits for *I won*.
+    DroppedOut,
+    Follower(NodeId),
+    Coordinator,
+}
+
+/// One node's state in the textbook election.
+#[derive(Debug, Clone)]
+pub(super) struct Textbook {
+    id: NodeId,
+    /// How often the lab's mode was switched; odd while this mode is on.
+    switches: u64,
+    pub(super) role: Role,
+    /// Ticks in this role; for a follower, since the coordinator's last *alive*.
+    waited_ticks: u64,
+    /// What this node has sent in the last election.
+    pub(super) sent: MessageCounts,
+}
+
+impl Textbook {
+    pub(super) fn new(id: NodeId) -> Self {
+        Self { id, switches: 0, role: Role::Idle, waited_ticks: 0, sent: MessageCounts::default() }
+    }
+
+    /// Step 1, unless this node is idle or already in an election.
+    pub(super) fn elect(&mut self, members: &Members, out: &mut Out) {
+        if matches!(self.role, Role::Follower(_) | Role::Coordinator) {
+            self.sent = MessageCounts::default();
+            self.challenge(members, out);
+        }
+    }
+
+    fn challenge(&mut self, members: &Members, out: &mut Out) {
+        self.enter(Role::Candidate);
+        self.sent.election += self.send(Kind::Election, members.iter().filter(|&node| node > self.id), out);
+    }
+
+    pub(super) fn on_message(
+        &mut self,
+        from: NodeId,
+        message: TextbookMessage,
+        members: &Members,
+        timeout_ticks: u64,
+        out: &mut Out,
+    ) {
+        if message.switches != self.switches || self.role == Role::Idle {
+            return;
+        }
+        match (message.kind, self.role) {
+            // Step 2.
+            (Kind::Election, _) if from < self.id => {
+                self.elect(members, out);
+                self.sent.ok += self.send(Kind::Ok, [from], out);
+            }
+            (Kind::Ok, Role::Candidate) if from > self.id => self.enter(Role::DroppedOut),
+            (Kind::Won, role) if from > self.id => {
+                if !matches!(role, Role::Candidate | Role::DroppedOut) {
+                    self.sent = MessageCounts::default();
+                }
+                self.enter(Role::Follower(from));
+            }
+            (Kind::Alive, Role::Follower(coordinator)) if from == coordinator && message.choice == Some(from) => {
+                self.waited_ticks = 0;
+            }
+            // Before the timeout, this node's *I won* may still be in flight.
+            (Kind::Alive, Role::Coordinator)
+                if self.waited_ticks >= timeout_ticks && message.choice.is_some_and(|choice| choice < self.id) =>
+            {
+                self.elect(members, out);
+            }
+            _ => {}
+        }
+    }
+
+    pub(super) fn on_tick(&mut self, members: &Members, timeout_ticks: u64, out: &mut Out) {
+        self.waited_ticks += 1;
+        match self.role {
+            // Step 3.
+            Role::Candidate if self.waited_ticks >= timeout_ticks => {
+                self.enter(Role::Coordinator);
+                self.sent.won += self.send(Kind::Won, members.iter().filter(|&node| node < self.id), out);
+            }
+            Role::DroppedOut if self.waited_ticks / 3 >= timeout_ticks => self.challenge(members, out),
+            Role::Follower(_) if self.waited_ticks >= timeout_ticks => self.elect(members, out),
+            _ => {}
+        }
+    }
+
+    /// A peer's process has ended.
+    pub(super) fn disconnected(&mut self, peer: NodeId, members: &Members, out: &mut Out) {
+        if self.role == Role::Follower(peer) {
+            self.elect(members, out);
+        }
+    }
+
+    /// A node takes part while the mode is on and it could lead the log. It joins like one that has just recovered.
+    pub(super) fn join_or_leave(&mut self, may_lead: bool, members: &Members, out: &mut Out) {
+        if !(self.is_on() && may_lead && members.contains(self.id)) {
+            (self.role, self.sent) = (Role::Idle, MessageCounts::default());
+        } else if self.role == Role::Idle {
+            self.challenge(members, out);
+        }
+    }
+
+    /// Sends *alive*, if the mode was ever switched.
+    pub(super) fn beat(&self, members: &Members, out: &mut Out) {
+        if self.switches > 0 {
+            self.send(Kind::Alive, members.others(self.id), out);
+        }
+    }
+
+    pub(super) const fn is_on(&self) -> bool {
+        self.switches % 2 == 1
+    }
+
+    pub(super) fn switch(&mut self, on: bool) {
+        self.switches += u64::from(on != self.is_on());
+    }
+
+    /// Adopts a peer's mode, if it is newer.
+    pub(super) fn learn_mode(&mut self, switches: u64) {
+        if switches.saturating_sub(self.switches) <= MAX_SWITCH_LEAP {
+            self.switches = self.switches.max(switches);
+        }
+    }
+
+    const fn enter(&mut self, role: Role) {
+        (self.role, self.waited_ticks) = (role, 0);
+    }
+
+    /// Returns the number of messages sent.
+    fn send(&self, kind: Kind, receivers: impl IntoIterator<Item = NodeId>, out: &mut Out) -> u64 {
+        let choice = match self.role {
+            Role::Candidate | Role::Coordinator => Some(self.id),
+            Role::Follower(coordinator) => Some(coordinator),
+            Role::Idle | Role::DroppedOut => None,
+        };
+        let before = out.len();
+        for to in receivers {
+            out.send(to, Message::Textbook(TextbookMessage { kind, switches: self.switches, choice }));
+        }
+        (out.len() - before) as u64
+    }
+}

@@ -1,0 +1,61 @@
+//! The textbook election on real nodes, driven from the shell.
+
+use serde_json::{Value as Json, json};
+use synod::api::StrongStatus;
+use synod::protocol::faults::{BAD_OPTION, UNAVAILABLE};
+
+use crate::support::nodes::{Nodes, fault};
+use crate::support::shell::Shell;
+use crate::support::until_so;
+
+/// Repeats a command until its output has these members. A stalled machine can add an election.
+#[track_caller]
+fn until_reports(nodes: &Nodes, command: &str, expected: &Json) {
+    until_so(&format!("'{command}' to report {expected}"), || {
+        let ran = Shell::connect(nodes.ports.at(0)).with(["--output", "json"]).commands([command]);
+        let output: Json = serde_json::from_str(&ran.stdout).unwrap_or_default();
+        expected.as_object().unwrap().iter().all(|(name, value)| output[name] == *value)
+    });
+}
+
+#[test]
+fn the_highest_running_node_leads_and_only_a_majority_can_post() {
+    let mut nodes = Nodes::lab(3);
+    let [low, middle, high] = [0, 1, 2].map(|node| nodes.ports.at(node));
+    let won = |leader: u16, [election, ok, won]: [u64; 3]| json!({ "leader": leader, "messages": { "election": election, "ok": ok, "won": won } });
+    assert_eq!(fault(nodes.client(0).call::<_, StrongStatus>("bully.mode", &("ring",))).code, BAD_OPTION.code);
+    until_reports(&nodes, "elect textbook", &json!({ "mode": "textbook", "leader": high }));
+
+    nodes.kill(2);
+    until_reports(&nodes, &format!("elect {low}"), &won(middle, [3, 1, 1]));
+    until_reports(&nodes, &format!("elect on {middle}"), &won(middle, [1, 0, 1]));
+    nodes.start(2);
+    until_reports(&nodes, "leader", &json!({ "leader": high, "coordinators": [high] }));
+
+    for (from, to) in [(0, high), (1, high), (2, low), (2, middle)] {
+        nodes.call::<Json>(from, "lab.link.cut", &(to, 600_000));
+    }
+    until_reports(&nodes, "leader", &json!({ "leader": middle, "coordinators": [middle, high] }));
+    let post =
+        |node, text| nodes.client(node).call::<_, Json>("board.strong.post", &(text, json!({ "deadline_ms": 500 })));
+    assert_eq!(fault(post(2, "minority")).code, UNAVAILABLE.code);
+    until_so("a post on the majority's side", || post(0, "majority").is_ok());
+
+    nodes.all().for_each(|node| _ = nodes.call::<Json>(node, "lab.link.heal", &()));
+    until_reports(&nodes, "leader", &json!({ "leader": high, "coordinators": [high] }));
+    until_so("the post to survive the takeover", || {
+        let board = nodes.client(2).call::<_, Json>("board.strong.list", &()).unwrap_or_default().to_string();
+        board.contains("majority") && !board.contains("minority")
+    });
+
+    until_reports(&nodes, "elect default", &json!({ "mode": "default" }));
+    assert!(nodes.all().all(|node| nodes.call::<StrongStatus>(node, "bully.status", &()).textbook.is_none()));
+}
+
+#[test]
+fn a_production_node_refuses_the_mode() {
+    let nodes = Nodes::service(1);
+    let refusal = fault(nodes.client(0).call::<_, StrongStatus>("bully.mode", &("textbook",)));
+    assert!(refusal.string.contains("lab"), "{refusal}");
+    assert_eq!(nodes.call::<StrongStatus>(0, "bully.status", &()).textbook, None);
+}
