@@ -164,6 +164,11 @@ fn any_majority_plays_every_race_and_says_what_differs() {
                 assert_eq!(written(&play(&nodes, case).trace), written(&played.trace), "{about}");
                 check_causality(&played.trace);
                 check_narration(&played);
+                if case == Case::BBWins {
+                    let votes = played.trace.events.iter().filter(|event| event.is(Kind::Save, "Accept"));
+                    let early = votes.take_while(|vote| vote.about.value.as_deref() == Some("red")).count();
+                    assert_eq!(early, up - (size / 2 + 1), "{about}");
+                }
             }
             nodes.kill(up - 1);
         }

@@ -11,13 +11,13 @@ pub(crate) const COMMAND: Definition = Definition {
     help: "\
 Result: both return v2.
 
-Node p1 collects its promises, but is delayed before any node in p2's majority
-accepts v1. Then p2 proposes with a higher ballot, sees no accepted value, and
-gets v2 chosen. When p1 continues, its Accepts are rejected, because a majority
-has promised p2's ballot. It retries with a higher ballot and learns v2.
+Node p1 collects its promises, but only a minority accepts v1. Then p2 proposes
+with a higher ballot to the other nodes, sees no accepted value, and gets v2
+chosen. The remaining Accepts of p1 are rejected, because a majority has
+promised p2's ballot. It retries with a higher ballot and learns v2.
 
-Watch for: the rejected Accepts, p1's second ballot, and that both return v2.
-The first proposer does not always win.
+Watch for: the nodes that accept v1, the rejected Accepts, and p1's second
+ballot. An accepted value is not yet a chosen one.
 
 To follow the race step by step, add --pace 1s, or --step to advance with
 Enter. --quiz lets you predict each turning point. --diagram draws the race.

@@ -97,19 +97,29 @@ fn b_wins(race: &Race, acceptors: &Acceptors, run: &mut Schedule<'_, impl Nodes>
     run.deliver(p1, Commit, all).map(drop)
 }
 
-/// *Previous value not chosen, and the new proposer does not see it.* The first ballot is promised everywhere, and its
-/// value is accepted nowhere, when the second proposer asks.
+/// *Previous value not chosen, and the new proposer does not see it.* Only the acceptors outside the second proposer's
+/// majority accept the first value.
 fn bb_wins(race: &Race, acceptors: &Acceptors, run: &mut Schedule<'_, impl Nodes>) -> Result<(), Error> {
-    let ([p1, p2], v2, all) = (race.proposers, shown(&race.values[1]), &acceptors.all);
-    let others = without(all, &[p1]);
-    let asked = if needs_all(acceptors) { all } else { &others };
+    let ([p1, p2], [v1, v2]) = (race.proposers, race.values.each_ref().map(shown));
+    let mut minority = [vec![p1], without(&acceptors.up, &[p1, p2])].concat();
+    minority.truncate(acceptors.up.len() - acceptors.majority());
+    minority.sort_unstable();
+    run.deliver(p1, Accept, &minority)?;
+    run.tell(if minority.is_empty() {
+        format!("With all nodes up, a minority would accept '{v1}'. Here {p2} would see that, so every Accept is late.")
+    } else {
+        format!("Its Accept reaches only {}. That is not a majority, so '{v1}' is not chosen.", list(&minority))
+    });
+
+    let asked = without(&acceptors.all, &minority);
     run.propose(p2, &race.values[1])?;
-    let second = run.deliver(p2, Prepare, asked)?;
-    run.tell(format!("Its Accepts are still in flight when {p2} proposes '{v2}', and a majority promises {second}."));
-    run.deliver(p2, Accept, asked)?;
+    let second = run.deliver(p2, Prepare, &asked)?;
+    let promised = list(&without(&acceptors.up, &minority));
+    run.tell(format!("{p2} proposes '{v2}'. Its ballot {second} is promised by {promised}."));
+    run.deliver(p2, Accept, &asked)?;
     run.tell(format!("No promise reports a value, so {p2} keeps '{v2}', and gets it chosen in {second}."));
-    run.deliver(p2, Commit, &others)?;
-    let first = run.deliver_too_late(p1, all)?;
+    run.deliver(p2, Commit, &without(&asked, &[p1]))?;
+    let first = run.deliver_too_late(p1, &asked)?;
     retry(p1, [&first, &second], &v2, acceptors, run)
 }
 
