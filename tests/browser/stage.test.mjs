@@ -41,10 +41,16 @@ async function usePlayer(page) {
   assert.match(await card(page, 1).textContent(), /wants blue/);
   await press(page, 'Step');
   await shows(page, `Accept 2.${b} red`);
-  assert.equal(await page.locator('#run .now').getAttribute('data-step'), `${adopted}`);
+  assert.equal(await page.locator('#run .now:visible').getAttribute('data-step'), `${adopted}`);
   await press(page, 'Step back');
   assert.equal(await page.locator('#past').textContent(), before);
 }
+
+/** The names and labels of the diagram that are off screen or tiny. */
+const unreadableLabels = (page) => page.locator('.canvas :is(.words, .name):visible').evaluateAll((labels) => labels.filter((label) => {
+  const [box, canvas] = [label, label.closest('.canvas')].map((element) => element.getBoundingClientRect());
+  return box.left < canvas.left || box.right > canvas.right || box.height < 10;
+}).map((label) => label.textContent));
 
 /** Plays up to the next question. */
 async function untilAsked(page) {
@@ -96,6 +102,7 @@ describe('the stage at each size', () => {
         const [, b, c] = cluster.ports;
         await race(page, 'B wins');
         await usePlayer(page);
+        assert.deepEqual(await unreadableLabels(page), []);
         await slide(page, await find(page, `Promise 2.${b}: red`));
         await shoot(page, `stage-${size}-${colorScheme}`);
         await assertAccessible(page);
@@ -250,7 +257,7 @@ describe('the races', () => {
     for (const [name, step] of [['Step', 2], ['Step', 3], ['Step back', 2]]) {
       await page.getByRole('link', { name, exact: true }).click();
       await shows(page, `Step ${step} of`);
-      assert.equal(await page.locator('#run .now').getAttribute('data-step'), `${step - 1}`);
+      assert.equal(await page.locator('#run .now:visible').getAttribute('data-step'), `${step - 1}`);
     }
     await page.emulateMedia({ media: 'print' });
     assert.equal(await page.locator('button:visible').count(), 0);

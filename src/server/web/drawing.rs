@@ -1,8 +1,8 @@
 //! The drawing of a cluster that the stage, the tour, the explorer and the museum share: a row of nodes, with their
 //! messages as arcs above them. Its styles are in `assets/stage.css`.
 
-use maud::{Markup, Render, html};
-use synod_lab::diagram::Picture;
+use maud::{Markup, PreEscaped, Render, html};
+use synod_lab::diagram::{Picture, svg};
 use synod_lab::steps::Cells;
 
 use super::panels::short;
@@ -10,6 +10,7 @@ use super::panels::short;
 /// The size of the area above the nodes, in its own units.
 const WIDTH: f64 = 1000.0;
 const HEIGHT: f64 = 140.0;
+const LABELLED_HEIGHT: f64 = 290.0;
 /// The colours of values; the style sheet has a class for each.
 const COLOURS: [&str; 6] = ["red", "blue", "green", "orange", "purple", "teal"];
 
@@ -30,12 +31,30 @@ pub struct Scene<'a> {
 
 impl Render for Scene<'_> {
     fn render(&self) -> Markup {
+        self.draw(None)
+    }
+}
+
+impl Scene<'_> {
+    /// The scene with a label for each of its wires, in their order. The arcs are higher, and a response runs below its request.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn labelled(&self, labels: &[&str]) -> Markup {
+        self.draw(Some(labels))
+    }
+
+    fn draw(&self, labels: Option<&[&str]>) -> Markup {
+        let height = if labels.is_some() { LABELLED_HEIGHT } else { HEIGHT };
         let nodes: Vec<u32> = self.cards.iter().map(|card| card.cells.node).collect();
         html! {
             div class="scene" data-tone=(self.tone) {
                 p class="message" { bdi { (prose(self.label, &nodes)) } }
-                svg class="wires" viewBox={ "0 0 " (WIDTH) " " (HEIGHT) } aria-hidden="true" {
-                    @for wire in &self.wires { (wire.draw(&nodes)) }
+                svg class="wires" viewBox={ "0 0 " (WIDTH) " " (height) } aria-hidden="true" {
+                    @for (at, wire) in self.wires.iter().enumerate() {
+                        @let label = labels.and_then(|labels| labels.get(at).copied());
+                        @let is_reverse = |other: &Wire| (other.to, other.from) == (wire.from, wire.to);
+                        (wire.draw(&nodes, height, label, label.is_some() && self.wires[..at].iter().any(is_reverse)))
+                    }
                 }
                 @if let Some(inboxes) = &self.inboxes {
                     div class="nodes inboxes" { @for inbox in inboxes { div class="inbox" { (inbox) } } }
@@ -60,29 +79,40 @@ pub struct Wire {
 }
 
 impl Wire {
-    fn draw(&self, nodes: &[u32]) -> Markup {
+    fn draw(&self, nodes: &[u32], height: f64, label: Option<&str>, is_nested: bool) -> Markup {
         let centre = |node| nodes.iter().position(|&known| known == node).map(|at| at as f64 + 0.5);
         let Some((from, to)) = centre(self.from).zip(centre(self.to)).filter(|_| self.from != self.to) else {
             return Markup::default();
         };
         let (column, span) = (WIDTH / nodes.len() as f64, to - from);
         // Longer arcs are higher and end further out, so that the arcs of one node do not cross.
-        let inset = column * span.signum() * (0.5 * (1.0 - span.abs() / nodes.len() as f64) - 0.2);
+        let outward = match label {
+            None => 0.2,
+            Some(_) if is_nested => 0.16,
+            Some(_) => 0.27,
+        };
+        let inset = column * span.signum() * (0.5 * (1.0 - span.abs() / nodes.len() as f64) - outward);
         let (start, end) = ((from * column + inset).round(), (to * column - inset).round());
-        let foot = HEIGHT - 16.0;
-        let rise = foot * (0.2 + 0.85 * span.abs() / nodes.len() as f64);
+        let foot = height - 16.0;
+        let rise = match label {
+            None => foot * (0.2 + 0.85 * span.abs() / nodes.len() as f64),
+            Some(_) => foot * (0.84 * span.abs() / (nodes.len() - 1) as f64 - if is_nested { 0.26 } else { 0.0 }),
+        };
         // A cubic curve reaches three quarters of the height of its control points.
-        let (control, tip) = ((foot - rise / 0.75).round(), HEIGHT - 8.0);
-        let path = format!("M{start} {HEIGHT}V{foot}C{start} {control} {end} {control} {end} {foot}V{tip}");
+        let (control, tip) = ((foot - rise / 0.75).round(), height - 8.0);
+        let path = format!("M{start} {height}V{foot}C{start} {control} {end} {control} {end} {foot}V{tip}");
         let (x, y) = (start.midpoint(end), (foot - rise).round());
         let sign = if self.fate == "held" { "m-4-6v12m8-12v12" } else { "m-5-5l10 10m0-10l-10 10" };
         html! {
             g class={ "wire " (self.fate) } data-tone=[self.tone] data-link={ (self.from) " " (self.to) } {
                 path class="arc" d=(path) {}
                 @match self.fate {
-                    "idle" => path d=(format!("M{end} {foot}V{HEIGHT}")) {},
-                    "arrives" => path class="head" d=(format!("M{end} {HEIGHT}l-9-17h18z")) {},
+                    "idle" => path d=(format!("M{end} {foot}V{height}")) {},
+                    "arrives" => path class="head" d=(format!("M{end} {height}l-9-17h18z")) {},
                     _ => g class="sign" { circle cx=(x) cy=(y) r="14" {} path d=(format!("M{x} {y}{sign}")) {} },
+                }
+                @if let Some(label) = label.filter(|label| !label.is_empty()) {
+                    text x=(x) y=(y - if self.fate == "arrives" { 12.0 } else { 22.0 }) { (label) }
                 }
                 path class="envelope" d="M-17-12h34v24h-34zl17 14 17-14" {}
             }
@@ -200,6 +230,29 @@ pub fn ballot(text: &str) -> Markup {
 pub fn prose(text: &str, nodes: &[u32]) -> Markup {
     html! {
         @for (found, rest) in split_ballots(text, nodes) { @if let Some(found) = found { (ballot(found)) } (rest) }
+    }
+}
+
+/// A space-time diagram with one row marked. It has two layouts; the style sheet shows the one that fits the screen.
+#[doc(hidden)]
+#[must_use]
+pub fn diagram(picture: &Picture, marked: Option<usize>) -> Markup {
+    let layouts = [("wide", (svg::lane_names(picture), svg::embedded(picture))), ("narrow", svg::narrow(picture))];
+    let mark = |rows: String| match marked {
+        Some(row) => rows.replace(&format!(r#""r" data-step="{row}""#), &format!(r#""r now" data-step="{row}""#)),
+        None => rows,
+    };
+    html! {
+        div class="canvas" tabindex="0" role="region" aria-label="Lanes and messages" {
+            @for (class, (names, rows)) in layouts {
+                div class=(class) {
+                    @if picture.cut && class == "narrow" { small { "Earlier rows are omitted." } }
+                    // This copy of the lane names does not scroll.
+                    div class="lanes" aria-hidden="true" { (PreEscaped(names)) }
+                    (PreEscaped(mark(rows)))
+                }
+            }
+        }
     }
 }
 

@@ -91,7 +91,7 @@ fn ask(lab: &mut Lab, question: &Question) -> Option<bool> {
     if is_right {
         lab.console.say_good(format!("Correct. {explanation}"));
     } else {
-        lab.console.say_bad(format!("No, the correct answer is {}. {explanation}", right + 1));
+        lab.console.say(format!("No, the correct answer is {}. {explanation}", right + 1));
     }
     lab.console.say("");
     Some(is_right)

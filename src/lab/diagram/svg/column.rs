@@ -6,6 +6,7 @@ use super::style::class_of;
 use super::symbols::{self, path, rect, text};
 use super::{escaped, width_of};
 use crate::diagram::{Arrow, Delivery, Mark, Picture, Row, Shape};
+use crate::explain::wrap;
 
 /// The height of the lanes' names.
 pub(super) const NAMES: f64 = 34.0;
@@ -15,6 +16,12 @@ const LEFT: f64 = 54.0;
 const GAP: f64 = 26.0;
 /// How far a message descends on its way from the first lane to the last.
 const DESCENT: f64 = 16.0;
+/// The width of a narrow column, and the position of its labels.
+const NARROW: f64 = 400.0;
+const NARROW_LABELS: f64 = 36.0;
+/// The height and the length of a line of those labels.
+const LINE: f64 = 19.0;
+const LINE_CHARS: usize = 40;
 
 /// The measures of a column.
 #[derive(Clone, Copy)]
@@ -28,6 +35,8 @@ pub(super) struct Column<'a> {
     label_width: f64,
     /// The factor by which rows are higher than they must be.
     pub(super) stretch: f64,
+    /// Whether labels are above their rows, instead of beside them.
+    is_narrow: bool,
 }
 
 impl<'a> Column<'a> {
@@ -39,7 +48,20 @@ impl<'a> Column<'a> {
             label + row.fate().map_or(0.0, |fate| width_of(&fate, 13.0) + 8.0)
         });
         let label_width = label_width.fold(200.0, f64::max);
-        Self { picture, left: LEFT.max(name / 2.0), lane: lane.max(name + 8.0), label_width, stretch: 1.0 }
+        Self {
+            picture,
+            left: LEFT.max(name / 2.0),
+            lane: lane.max(name + 8.0),
+            label_width,
+            stretch: 1.0,
+            is_narrow: false,
+        }
+    }
+
+    /// A column whose width depends on neither the nodes nor the labels.
+    pub(super) fn narrow(picture: &'a Picture) -> Self {
+        let (lane, label_width) = (NARROW / picture.nodes.len().max(1) as f64, NARROW - NARROW_LABELS - 10.0);
+        Self { picture, left: lane / 2.0, lane, label_width, stretch: 1.0, is_narrow: true }
     }
 
     /// Moves the lanes apart towards this width, but at most to twice their distance.
@@ -61,7 +83,11 @@ impl<'a> Column<'a> {
             Shape::Arrows(_) => 31.0,
             Shape::Marks(..) => 26.0,
         };
-        least * self.stretch
+        least * self.stretch + self.heading_height(row)
+    }
+
+    fn heading_height(&self, row: &Row) -> f64 {
+        if self.is_narrow { LINE * self.heading_lines(row).len() as f64 } else { 0.0 }
     }
 
     fn gaps(&self) -> f64 {
@@ -73,11 +99,11 @@ impl<'a> Column<'a> {
     }
 
     fn labels(&self) -> f64 {
-        self.left + self.lane * self.gaps() + GAP
+        if self.is_narrow { NARROW_LABELS } else { self.left + self.lane * self.gaps() + GAP }
     }
 
     pub(super) fn names(&self) -> String {
-        let name = |lane| text("name", (self.x(lane), NAMES - 10.0), &escaped(&self.picture.name(lane)));
+        let name = |lane| fitted("name", 19.0, (self.x(lane), NAMES - 10.0), self.lane, &self.picture.name(lane));
         let names: String = (0..self.picture.nodes.len()).map(name).collect();
         format!("<g class=\"heads\">{}{names}</g>\n", rect("paper", (0.0, 0.0), (self.width(), NAMES), 0.0))
     }
@@ -85,18 +111,23 @@ impl<'a> Column<'a> {
     /// The names, the lanes, and a group of class `r` for each row.
     pub(super) fn draw(&self, rows: Range<usize>) -> String {
         let mut out = self.names();
-        if self.picture.cut && rows.start == 0 {
+        if self.picture.cut && rows.start == 0 && !self.is_narrow {
             out += &text("remark", (self.labels() + 8.0, NAMES - 10.0), "earlier rows omitted");
         }
         (0..self.picture.nodes.len()).for_each(|lane| out += &self.lane(lane, rows.clone()));
         let mut top = NAMES;
         for at in rows {
             let row = &self.picture.rows[at];
-            let height = self.height_of(row);
-            let middle = top + height / 2.0;
+            let (height, heading) = (self.height_of(row), self.heading_height(row));
+            let middle = top + heading.midpoint(height);
             out += &format!("\n<g class=\"r\" data-step=\"{at}\"><g class=\"{}\">", class_of(row.tone));
+            if self.is_narrow {
+                // Keeps the lanes from crossing the label.
+                out += &rect("paper", (0.0, top), (self.width(), heading), 0.0);
+            }
             out += &rect("focus", (0.0, top), (self.width(), height), 6.0);
-            out += &text("number", (29.0, middle + 4.0), &(at + 1).to_string());
+            let baseline = if self.is_narrow { top + LINE - 4.0 } else { middle + 4.0 };
+            out += &text("number", (29.0, baseline), &(at + 1).to_string());
             for &lane in row.quorum.iter().flat_map(|quorum| &quorum.lanes) {
                 out += &rect("voter", (self.x(lane) - 13.0, middle - 19.0), (26.0, 38.0), 13.0);
             }
@@ -104,7 +135,7 @@ impl<'a> Column<'a> {
                 out.extend(lanes.iter().map(|&lane| symbols::mark(*mark, (self.x(lane), middle))));
             }
             out += &self.arrows(row, middle);
-            out += &self.label(row, middle);
+            out += &if self.is_narrow { self.heading(row, baseline) } else { self.label(row, middle) };
             out += "</g></g>";
             top += height;
         }
@@ -117,10 +148,11 @@ impl<'a> Column<'a> {
         for row in &self.picture.rows[rows] {
             let is_up = !row.down.contains(&lane);
             let changes = [Mark::Crashes, Mark::Starts].iter().any(|&mark| row.marked(mark).contains(&lane));
-            for is_drawn in [is_up != changes, is_up] {
+            let below = (self.height_of(row) - self.heading_height(row)) / 2.0;
+            for (is_drawn, height) in [(is_up != changes, self.height_of(row) - below), (is_up, below)] {
                 match parts.last_mut().filter(|(last, _)| *last == is_drawn) {
-                    Some((_, length)) => *length += self.height_of(row) / 2.0,
-                    None => parts.push((is_drawn, self.height_of(row) / 2.0)),
+                    Some((_, length)) => *length += height,
+                    None => parts.push((is_drawn, height)),
                 }
             }
         }
@@ -166,8 +198,37 @@ impl<'a> Column<'a> {
         let mut label = escaped(&row.label);
         label.extend(row.fate().map(|fate| format!(r#" <tspan class="remark" dx="3">{fate}</tspan>"#)));
         let class = if row.is_key { "words bold" } else { "words" };
-        let Some(quorum) = &row.quorum else { return text(class, (self.labels(), middle + 5.0), &label) };
-        let remark = format!("{} of {} {}: a majority", quorum.lanes.len(), self.picture.nodes.len(), quorum.what);
+        let Some(remark) = self.majority(row) else { return text(class, (self.labels(), middle + 5.0), &label) };
         text(class, (self.labels(), middle - 2.0), &label) + &text("remark", (self.labels(), middle + 14.0), &remark)
     }
+
+    fn majority(&self, row: &Row) -> Option<String> {
+        let quorum = row.quorum.as_ref()?;
+        Some(format!("{} of {} {}: a majority", quorum.lanes.len(), self.picture.nodes.len(), quorum.what))
+    }
+
+    /// The label of a row in a narrow column.
+    fn heading(&self, row: &Row, baseline: f64) -> String {
+        let lines = self.heading_lines(row).into_iter().enumerate().map(|(at, (class, size, line))| {
+            fitted(class, size, (self.labels(), baseline + LINE * at as f64), self.label_width, &line)
+        });
+        lines.collect()
+    }
+
+    /// Each line with its class and font size.
+    fn heading_lines(&self, row: &Row) -> Vec<(&'static str, f64, String)> {
+        let (class, size) = if row.is_key { ("words bold", 17.0) } else { ("words", 15.0) };
+        let label = row.fate().map_or_else(|| row.label.clone(), |fate| format!("{} ({fate})", row.label));
+        let lines = wrap(&label, LINE_CHARS).into_iter().map(|line| (class, size, line));
+        lines.chain(self.majority(row).map(|remark| ("remark", 13.0, remark))).collect()
+    }
+}
+
+/// A text that shrinks if it would exceed `width`.
+fn fitted(class: &str, size: f64, (x, y): (f64, f64), width: f64, words: &str) -> String {
+    let (scale, words) = (width / width_of(words, size), escaped(words));
+    if scale >= 1.0 {
+        return text(class, (x, y), &words);
+    }
+    format!("<g transform=\"translate({x:.1} {y:.1}) scale({scale:.2})\">{}</g>", text(class, (0.0, 0.0), &words))
 }

@@ -42,7 +42,7 @@ pub fn draw(picture: &Picture) -> String {
 /// The same in a theme.
 #[must_use]
 pub fn themed(picture: &Picture, theme: Theme) -> String {
-    long(picture, Some(theme))
+    long(picture, Column::new(picture, LANE), Some(theme))
 }
 
 /// Renders a picture for a page that has [`stylesheet`]. The element has no inline style and no ids.
@@ -50,7 +50,15 @@ pub fn themed(picture: &Picture, theme: Theme) -> String {
 /// Row `i`, counted from 0, is `<g class="r" data-step="i">`. The class `now` highlights a row, and `later` hides it.
 #[must_use]
 pub fn embedded(picture: &Picture) -> String {
-    long(picture, None)
+    long(picture, Column::new(picture, LANE), None)
+}
+
+/// [`lane_names`] and [`embedded`] for a phone: the lanes share a fixed width, and each label is above its row.
+#[doc(hidden)]
+#[must_use]
+pub fn narrow(picture: &Picture) -> (String, String) {
+    let column = Column::narrow(picture);
+    (strip((column.width(), NAMES), &column.names()), long(picture, column, None))
 }
 
 /// Only the top of [`embedded`], with the names of the lanes. A page keeps it in view while the rows scroll.
@@ -74,8 +82,8 @@ fn strip((width, height): (f64, f64), body: &str) -> String {
     )
 }
 
-fn long(picture: &Picture, theme: Option<Theme>) -> String {
-    let (column, rows) = (Column::new(picture, LANE), 0..picture.rows.len());
+fn long(picture: &Picture, column: Column<'_>, theme: Option<Theme>) -> String {
+    let rows = 0..picture.rows.len();
     let (legend, legend_height) = draw_legend(picture, column.width());
     let bottom = column.height(rows.clone());
     let size = (column.width(), bottom + legend_height);

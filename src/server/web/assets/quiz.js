@@ -42,7 +42,7 @@ export class Quiz {
       this.answered.add(step);
       this.update({ right: this.state.right + Number(isRight), asked: this.state.asked + 1 });
       const [result, verdict] = ['p', 'strong'].map((name) => document.createElement(name));
-      result.className = `why verdict ${isRight ? 'good' : 'bad'}`;
+      result.className = `why verdict ${isRight ? 'good' : 'missed'}`;
       verdict.textContent = isRight ? 'Right.' : `No, the answer is: ${right.textContent}.`;
       result.append(verdict, ' ', ...question.querySelector('.explanation').childNodes);
       onAnswer(result);
