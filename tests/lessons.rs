@@ -81,12 +81,26 @@ fn status_shows_the_log_once_it_is_used() {
 }
 
 #[test]
+fn the_tutorial_plays_a_chapter_and_names_where_to_resume() {
+    let nodes = Nodes::lab(1);
+    let play = |command, typed| Shell::connect(nodes.ports.first()).with(["-c", command]).run(typed);
+    let bully = play("tutorial bully", "1\n\n1\n\n1\n\n").good().join("\n");
+    for text in ["8001 to 8000: I won", "The answer is: 8001", "scenario bully-crash", "/stage?show=bully"] {
+        assert!(bully.contains(text), "{text}: {bully}");
+    }
+    let boards = play("tutorial blackboard 4", "1\n\nq\n").good().join("\n");
+    assert!(boards.contains("red (1, 8000)") && boards.contains("'tutorial blackboard 5' resumes"), "{boards}");
+    play("tutorial bully 4", "").complains(&["from 1 to 3"]);
+    play("tutorial raft", "").complains(&["'blackboard'"]);
+}
+
+#[test]
 fn only_a_lab_serves_the_lessons() {
     let (lab, production) = (Nodes::lab(1), Nodes::service(1));
     for path in ["/tour", "/tour?scene=2&answer=3", "/explore", "/museum"] {
         assert!(lab.client(0).get(path).is_ok() && production.client(0).get(path).is_err(), "{path}");
     }
-    for query in ["scene=0", "scene=10", "scene=x", "answer=4"] {
+    for query in ["scene=0", "scene=12", "chapter=raft", "chapter=bully&scene=5", "scene=x", "answer=4"] {
         assert!(lab.client(0).get(&format!("/tour?{query}")).is_err(), "{query}");
     }
     let expected = format!("http://127.0.0.1:{}/explore?exhibit=broken-promise", lab.ports.first());

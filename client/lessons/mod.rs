@@ -6,7 +6,7 @@
 //!
 //! | route | purpose |
 //! |---|---|
-//! | `GET /tour?scene=N&answer=M` | a scene, before or after the prediction |
+//! | `GET /tour?chapter=NAME&scene=N&answer=M` | a scene, before or after the prediction |
 //! | `GET /explore` | the explorer; `?exhibit=NAME` opens that counterexample |
 //! | `POST /explore/act`, `GET /explore/run` | an action as JSON; the run as a file |
 //! | `GET /museum` | the exhibits, as a page or as JSON |
@@ -26,7 +26,7 @@ use synod::rpc::http::{Reply, Request, Service};
 use synod::sim::Protocol;
 use synod::sim::manual::{Session, Setup};
 use synod::sim::museum::EXHIBITS;
-use synod_server::site::{EXPLORER, Lessons, MUSEUM, Site, TOUR, static_content};
+use synod_server::site::{EXPLORER, Lessons, MUSEUM, Site, TOUR};
 use synod_server::{wants_html, with_security_headers};
 
 const ACT: &str = "/explore/act";
@@ -111,7 +111,7 @@ fn from_root(path: &str) -> &str {
 
 impl Service for Pages {
     fn answer(&self, request: &Request<'_>) -> Reply {
-        let reply = self.route(from_root(request.path), request).or_else(|| static_content(request));
+        let reply = self.route(from_root(request.path), request).or_else(|| Site::Simulator.static_content(request));
         with_security_headers(reply.unwrap_or_else(|| Reply::line(404, "not found; the page is at /")))
     }
 

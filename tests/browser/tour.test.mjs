@@ -4,11 +4,11 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe } from 'node:test';
 
-import { WORK, assertAccessible, check, withPage } from './pages.mjs';
+import { SIZES, WORK, assertAccessible, check, withPage } from './pages.mjs';
 
 // For each scene: the right choice, and what the nodes have learned at its end.
 const SCENES = [
-  [1, 'blue blue blue'], [2, 'red blue'], [0, 'red red red'], [1, 'blue'],
+  [1, 'red red red'], [1, 'blue blue blue'], [2, 'red blue'], [0, 'red red red'], [0, 'blue'], [1, 'red blue'],
   [2, 'red red'], [0, 'red red'], [1, 'blue blue blue'], [0, ''],
 ];
 
@@ -23,13 +23,14 @@ async function playTour(page, inspect) {
     await inspect(`${at + 1}-question`);
     await follow(page, page.locator('.caption .button').nth(1));
     assert.match(await page.locator('.verdict').textContent(), right === 1 ? /^Right/ : /^Not quite/);
+    assert.equal(await page.locator('.verdict.bad').count(), 0);
     await page.locator('.beats button').last().click();
     assert.equal((await page.locator('.picture:visible .knows .value').allTextContents()).join(' '), learned);
     await inspect(`${at + 1}-result`);
     await visit(page, 'Next:');
   }
   await page.getByRole('heading', { name: 'What to try next' }).waitFor();
-  await inspect('9-end');
+  await inspect('end');
 }
 
 describe('the tour', () => {
@@ -51,12 +52,32 @@ describe('the tour', () => {
     }
   }
 
+  for (const [chapter, scenes, labels, view] of [
+    ['Bully', 3, 'Election,OK,I won', 'bully'],
+    ['Blackboards', 6, 'Forward,Accept,Accepted', 'board'],
+  ]) {
+    check(`tour: the chapter ${chapter} leads to its view`, () => withPage(0, { viewport: SIZES.phone }, async (page) => {
+      await visit(page, 'Tour');
+      await visit(page, chapter);
+      for (let scene = 1; scene <= scenes; scene += 1) {
+        await follow(page, page.locator('.caption .button').first());
+        if (scene === 1) {
+          assert.equal([...new Set(await page.locator('.wire text').allTextContents())].join(), labels);
+          await page.locator('.beats button').last().click();
+          await assertAccessible(page);
+        }
+        await visit(page, 'Next:');
+      }
+      assert.equal(await page.locator('.exhibits a').first().getAttribute('href'), `/stage?show=${view}`);
+    }));
+  }
+
   check('tour: without scripts', () =>
     withPage(0, { path: '/tour', javaScriptEnabled: false }, (page) => playTour(page, () => {})));
 
   check('tour: a result plays by itself, and its bug opens in the explorer of the same node', () => withPage(1, {}, async (page) => {
     await page.clock.install();
-    await page.goto(new URL('/tour?scene=2&answer=3', page.url()).href);
+    await page.goto(new URL('/tour?scene=3&answer=3', page.url()).href);
     await page.clock.runFor(10_000);
     await page.locator('.picture:visible').getByText('The nodes disagree').waitFor();
     await visit(page, 'Open this bug in the explorer');

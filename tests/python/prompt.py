@@ -171,13 +171,13 @@ try:
     shell.type("history\r")
     shell.until("  nonsense")
     shell.type("tutorial\r")
-    for scene, right in enumerate("23123121", 1):
-        shell.until(f"Scene {scene} of 8")
+    for scene, right in enumerate("2231123121", 1):
+        shell.until(f"Scene {scene} of 10")
         shell.until("Your answer (1 to 3)? ")
         shell.type("1\r")
         seen = shell.until("Press Enter to continue.")
         assert ("Right." if right == "1" else "Not quite.") in seen, seen
-        assert ("The nodes disagree" in seen) == (scene in (2, 4, 5)), seen
+        assert ("The nodes disagree" in seen) == (scene in (3, 6, 7)), seen
         shell.type("\r")
     shell.until(f"race {PORT} ")
     shell.until("\x1b[?2004h")

@@ -1,22 +1,40 @@
-//! The guided tour. The page and the shell's `tutorial` both play [`SCENES`] on the simulator, so every state that they
-//! show comes from the real protocol, or from a mutant of the museum.
+//! The guided tour. The page and the shell's `tutorial` both play [`CHAPTERS`] on the simulator, so every state that
+//! they show comes from the real protocol, or from a mutant of the museum.
 
+mod blackboard;
+mod bully;
 pub(super) mod page;
-mod scenes;
+mod paxos;
 
-pub(crate) use scenes::{NEXT, SCENES};
-use synod::sim::manual::{Choice, Session, Setup, View};
+use synod::sim::manual::{Choice, FlightView, Handling, Session, Setup, View};
 use synod::sim::{Protocol, museum};
+use synod_server::drawing::Wire;
+
+/// The first is the default.
+pub(crate) static CHAPTERS: [&Chapter; 3] = [&paxos::CHAPTER, &bully::CHAPTER, &blackboard::CHAPTER];
+
+/// The scenes about one topic, beginning with its normal run.
+#[derive(Debug)]
+pub(crate) struct Chapter {
+    /// Its name in commands and URLs.
+    pub(crate) name: &'static str,
+    title: &'static str,
+    pub(crate) scenes: &'static [Scene],
+    /// A sentence that introduces the rules.
+    summary: &'static str,
+    /// Each with its name.
+    rules: &'static [(&'static str, &'static str)],
+    remark: &'static str,
+    pub(crate) next: &'static [Suggestion],
+}
 
 /// One idea: a situation, a prediction, and what really happens.
 #[derive(Debug)]
 pub(crate) struct Scene {
     pub(crate) title: &'static str,
-    protocol: Protocol,
+    pub(crate) subject: Subject,
     /// The exhibit whose mistake the nodes make.
-    pub(crate) mistake: Option<&'static str>,
-    /// Whether ballots have been introduced by now.
-    pub(crate) shows_ballots: bool,
+    mistake: Option<&'static str>,
     pub(crate) text: &'static str,
     pub(crate) question: &'static str,
     pub(crate) choices: &'static [&'static str],
@@ -27,7 +45,20 @@ pub(crate) struct Scene {
     pub(crate) lesson: &'static str,
 }
 
-/// One picture of a scene. Its choices are those of the explorer, separated by `; `.
+/// The protocol that the nodes run, and the state that they show.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Subject {
+    /// Paxos, before ballots are introduced.
+    Votes,
+    Ballots,
+    Log,
+    Election,
+    StrongBoard,
+    EventualBoard,
+}
+
+/// One picture of a scene. Its choices are those of the explorer, separated by `; `. In addition, `all KIND` delivers
+/// the messages of that kind that are in flight, and `await KIND` lets time pass until there is one.
 #[derive(Debug)]
 struct Step {
     caption: &'static str,
@@ -38,66 +69,194 @@ struct Step {
     drawn: &'static str,
 }
 
-/// Something to try after the tour.
+/// Something to try after a chapter.
+#[derive(Debug)]
 pub(crate) struct Suggestion {
     pub(crate) text: &'static str,
     pub(crate) command: &'static str,
-    path: &'static str,
+    pub(crate) path: &'static str,
 }
 
 /// A step that has been played.
 pub(crate) struct Frame {
     pub(crate) caption: &'static str,
     pub(crate) view: View,
-    drawn: Vec<Choice>,
+    /// The messages between nodes, each with its label.
+    pub(crate) arrows: Vec<(Wire, String)>,
+}
+
+const fn step(caption: &'static str, undrawn: &'static [&'static str], drawn: &'static str) -> Step {
+    Step { caption, corrects: false, undrawn, drawn }
+}
+
+impl Chapter {
+    pub(crate) fn is_default(&self) -> bool {
+        self.name == CHAPTERS[0].name
+    }
 }
 
 impl Scene {
     /// The picture for the question, and those that answer it.
     pub(crate) fn play(&self) -> Result<(Frame, Vec<Frame>), String> {
         let mistake = self.mistake.map(museum::find).transpose()?;
-        let mut session = Session::new(Setup::new(self.protocol, 3)?.with_mistake(mistake)?);
-        let mut frames = self.steps.iter().map(|step| step.play(&mut session));
+        let mut session = Session::new(self.subject.setup()?.with_mistake(mistake)?);
+        let mut frames = self.steps.iter().map(|step| step.play(&mut session, self.subject));
         Ok((frames.next().ok_or("a scene has no steps")??, frames.collect::<Result<_, _>>()?))
     }
 }
 
+impl Subject {
+    fn setup(self) -> Result<Setup, String> {
+        match self {
+            Self::Votes | Self::Ballots => Setup::new(Protocol::Paxos, 3),
+            Self::Log | Self::StrongBoard => Setup::new(Protocol::Log, 3),
+            Self::Election => Setup::new(Protocol::Log, 3).map(Setup::with_textbook_election),
+            Self::EventualBoard => Setup::new(Protocol::Eventual, 3),
+        }
+    }
+
+    fn view(self, session: &Session) -> View {
+        let mut view = session.view();
+        for node in &mut view.nodes {
+            let mut posts = session.posts(node.id).into_iter().map(|(id, text)| format!("{text} {id}"));
+            let cells = match self {
+                Self::Votes | Self::Ballots | Self::Log => continue,
+                Self::Election => {
+                    // A coordinator without a majority does not lead the log, but still claims the role.
+                    let coordinator = session.coordinator(node.id);
+                    node.acceptor.leads = coordinator == Some(node.id);
+                    if !node.acceptor.down {
+                        node.status = if node.acceptor.leads { "leads" } else { "up" };
+                    }
+                    [("coordinator", coordinator.map(|it| it.to_string())), ("post", posts.next())]
+                }
+                Self::StrongBoard | Self::EventualBoard => {
+                    [("first post", posts.next()), ("second post", posts.next())]
+                }
+            };
+            node.cells = cells.map(|(name, text)| (name, text.unwrap_or_else(|| "none".to_owned()))).into();
+        }
+        view
+    }
+}
+
 impl Step {
-    fn play(&self, session: &mut Session) -> Result<Frame, String> {
+    fn play(&self, session: &mut Session, subject: Subject) -> Result<Frame, String> {
         if self.corrects {
             *session = session.with_mistake(None)?.0;
         }
-        let parse = |text: &str| text.split_terminator("; ").map(str::parse).collect::<Result<Vec<Choice>, _>>();
-        let (undrawn, drawn) = (parse(&self.undrawn.join("; "))?, parse(self.drawn)?);
-        undrawn.iter().chain(&drawn).try_for_each(|choice| session.choose(choice.clone()))?;
-        Ok(Frame { caption: self.caption, view: session.view(), drawn })
+        choose(session, &self.undrawn.join("; "))?;
+        let delivered = choose(session, self.drawn)?;
+        let view = subject.view(session);
+        let is_down = |id| view.nodes.iter().any(|node| node.id == id && node.acceptor.down);
+        let held = view.flights.iter().filter(|flight| flight.delayed).map(|flight| (flight, "held"));
+        let delivered = delivered.iter().map(|flight| (flight, if is_down(flight.to) { "lost" } else { "arrives" }));
+        let arrows = held.chain(delivered).filter(|(flight, _)| flight.from != flight.to);
+        let arrows =
+            arrows.map(|(it, fate)| (Wire { from: it.from, to: it.to, fate, tone: None }, label(it))).collect();
+        Ok(Frame { caption: self.caption, view, arrows })
     }
+}
+
+/// Makes choices, and returns the messages that they deliver by name or kind.
+fn choose(session: &mut Session, choices: &str) -> Result<Vec<FlightView>, String> {
+    let mut delivered = Vec::new();
+    for line in choices.split_terminator("; ") {
+        if let Some(wanted) = line.strip_prefix("await ") {
+            await_message(session, wanted)?;
+            continue;
+        }
+        let mut flights = session.view().flights;
+        if let Some(wanted) = line.strip_prefix("all ") {
+            flights.retain(|flight| kind(flight) == wanted);
+            flights.first().ok_or_else(|| format!("no {wanted} is in flight"))?;
+            for flight in &flights {
+                // Older messages of the same name are gone by now, so this one needs no number.
+                let name = flight.name.split(" #").next().unwrap_or_default();
+                session.choose(format!("deliver {name}").parse()?)?;
+            }
+        } else {
+            let choice = line.parse()?;
+            flights.retain(
+                |it| matches!(&choice, Choice::Message(Handling::Deliver, name) if name.to_string() == it.name),
+            );
+            session.choose(choice)?;
+        }
+        delivered.append(&mut flights);
+    }
+    Ok(delivered)
+}
+
+fn await_message(session: &mut Session, wanted: &str) -> Result<(), String> {
+    const MAX_WAITS: usize = 100;
+    for _ in 0..MAX_WAITS {
+        session.choose(Choice::Settle)?;
+        session.choose(Choice::Wait)?;
+        if session.view().flights.iter().any(|flight| kind(flight) == wanted) {
+            return Ok(());
+        }
+    }
+    Err(format!("no node sends {wanted}"))
+}
+
+fn kind(flight: &FlightView) -> &str {
+    flight.name.split(' ').nth(2).unwrap_or_default()
+}
+
+/// The name of a message in the captions.
+fn label(flight: &FlightView) -> String {
+    let name = match (kind(flight), flight.text.split('\'').nth(1)) {
+        (name @ ("Accept" | "Commit"), Some(value)) => return format!("{name} {value}"),
+        ("log.forward", _) => "Forward",
+        ("log.accept", _) => "Accept",
+        ("log.accepted", _) => "Accepted",
+        ("eventual.spread", _) => "Update",
+        ("textbook.election", _) => "Election",
+        ("textbook.ok", _) => "OK",
+        ("textbook.won", _) => "I won",
+        (name, _) => name,
+    };
+    name.to_owned()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// What each node has learned, or shows, at the end of a scene.
+    fn ending(scene: &Scene) -> String {
+        let (question, frames) = scene.play().unwrap();
+        assert!(question.view.conflict.is_none() && scene.right < scene.choices.len(), "{}", scene.title);
+        assert!(frames.iter().all(|it| it.view.violation.is_none() || it.view.mistake.is_some()), "{}", scene.title);
+        if scene.subject != Subject::Election {
+            assert_eq!(frames.iter().any(|frame| frame.view.conflict.is_some()), scene.mistake.is_some());
+        }
+        let nodes = frames.last().unwrap().view.nodes.iter().map(|node| match scene.subject {
+            Subject::Votes | Subject::Ballots | Subject::Log => node.acceptor.decided.clone().unwrap_or_default(),
+            _ => Vec::from_iter(node.cells.iter().map(|cell| &*cell.1).filter(|text| *text != "none")).join(" "),
+        });
+        Vec::from_iter(nodes).join("|")
+    }
+
     #[test]
     fn scenes_end_as_their_lessons_say_and_only_mistakes_break_agreement() {
-        let learned = [
-            "blue blue blue",
-            "red - blue",
-            "red red red",
-            "- - blue",
-            "red - red",
-            "- red red",
-            "blue blue blue",
-            "- - -",
-        ];
-        for (scene, expected) in SCENES.iter().zip(learned) {
-            let (question, frames) = scene.play().unwrap();
-            let nodes = &frames.last().unwrap().view.nodes;
-            let learned: Vec<_> = nodes.iter().map(|node| node.acceptor.decided.as_deref().unwrap_or("-")).collect();
-            assert_eq!(learned.join(" "), expected, "{}", scene.title);
-            assert!(question.view.conflict.is_none() && scene.right < scene.choices.len());
-            assert_eq!(frames.iter().any(|frame| frame.view.conflict.is_some()), scene.mistake.is_some());
-            assert!(frames.iter().all(|frame| frame.view.violation.is_none() || frame.view.mistake.is_some()));
-        }
+        let [paxos, bully, boards] = CHAPTERS.map(|chapter| Vec::from_iter(chapter.scenes.iter().map(ending)));
+        let (red, blue) = ("red|red|red", "blue|blue|blue");
+        assert_eq!(paxos, [red, blue, "red||blue", red, "||blue", "red||blue", "red||red", "|red|red", blue, "||"]);
+        assert_eq!(bully, ["8001|8001|", "8002|8002|8002", "8001 red #1|8001 red #1|8002"]);
+        let posts = ["red #1", "blue #1 red #2", "blue #1", "red (1, 8000)", "red (1, 8000) blue (1, 8002)", ""];
+        assert_eq!(boards, posts.map(|board| [board; 3].join("|")));
+    }
+
+    #[test]
+    fn each_chapter_begins_with_the_messages_of_a_normal_run() {
+        let labels = CHAPTERS.map(|chapter| {
+            let frames = chapter.scenes[0].play().unwrap().1;
+            let mut labels = Vec::from_iter(frames.into_iter().flat_map(|frame| frame.arrows).map(|(_, label)| label));
+            labels.dedup();
+            labels.join(", ")
+        });
+        let paxos = "Prepare, Promise, Accept red, Accepted, Commit red";
+        assert_eq!(labels, [paxos, "Election, OK, Election, I won", "Forward, Accept, Accepted"]);
     }
 }

@@ -31,7 +31,7 @@ impl Session {
     /// The choices up to the present step, as a file that [`Session::open`] reads.
     #[must_use]
     pub fn save(&self) -> String {
-        let Setup { protocol, nodes, mistake, seed } = self.setup();
+        let Setup { protocol, nodes, mistake, seed, .. } = self.setup();
         let mut lines = vec![FIRST_LINE.to_owned(), format!("cluster {protocol} {nodes}")];
         lines.extend(mistake.map(|mistake| format!("mistake {}", mistake.name)));
         lines.extend(seed.map(|(seed, options)| format!("seed {seed} {} {}", options.steps, options.faults)));

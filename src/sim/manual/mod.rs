@@ -59,6 +59,7 @@ pub struct Setup {
     mistake: Option<&'static Exhibit>,
     /// The run of `synod sim` that [`Choice::Replay`] follows.
     seed: Option<(u64, Options)>,
+    has_textbook_election: bool,
 }
 
 impl Setup {
@@ -70,7 +71,7 @@ impl Setup {
         if !(1..=MAX_NODES).contains(&nodes) {
             return Err(format!("a simulated cluster has 1 to {MAX_NODES} nodes, not {nodes}"));
         }
-        Ok(Self { protocol, nodes, mistake: None, seed: None })
+        Ok(Self { protocol, nodes, mistake: None, seed: None, has_textbook_election: false })
     }
 
     /// The same with nodes that all make this mistake, or none.
@@ -84,6 +85,13 @@ impl Setup {
             }
             None => Ok(Self { mistake, ..self }),
         }
+    }
+
+    /// The same with the textbook's Bully election, for the tour. A saved run does not record this.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn with_textbook_election(self) -> Self {
+        Self { has_textbook_election: true, ..self }
     }
 
     fn mutants(&self) -> &'static [Mutant] {

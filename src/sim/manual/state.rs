@@ -62,6 +62,11 @@ impl State {
     }
 
     fn warm_up(&mut self) {
+        if self.setup.has_textbook_election {
+            for node in self.world.ids().to_vec() {
+                self.world.call(node, Call::Textbook(true));
+            }
+        }
         match self.setup.protocol {
             Protocol::Paxos | Protocol::Bully | Protocol::Register => {}
             Protocol::Log | Protocol::Overlay | Protocol::Eventual => self.run(WARM_UP_TICKS),

@@ -6,6 +6,8 @@ use serde::Serialize;
 use synod_lab::diagram::{Picture, Scope};
 use synod_lab::steps::Cells;
 use synod_lab::trace::{Event, Header, Kind, Trace};
+use synod_protocol::eventual::Eventual;
+use synod_protocol::host::Host;
 use synod_protocol::types::{Instance, NodeId};
 use synod_protocol::values::shown;
 
@@ -163,6 +165,31 @@ impl Session {
         let header = Header::of(self.state.world.ids().iter().map(|node| node.number()).collect());
         let scope = if self.setup().protocol == Protocol::Paxos { Scope::Fitting } else { Scope::All };
         Picture::of(&Trace { header, events }, scope, MAX_ROWS)
+    }
+
+    /// The ID and text of each post on a node's board: the eventual one if that is the protocol, or else the strong one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn posts(&self, node: u32) -> Vec<(String, String)> {
+        let host = self.host(node);
+        if self.setup().protocol == Protocol::Eventual {
+            let posts = host.and_then(Host::protocol::<Eventual>).into_iter().flat_map(|it| it.board().posts(None));
+            return posts.map(|(id, _, text)| (format!("({}, {})", id.clock, id.server), text.to_string())).collect();
+        }
+        let posts =
+            host.and_then(Host::strong).into_iter().flat_map(|it| it.services().board_list(0, MAX_ROWS).entries);
+        posts.map(|(id, post)| (format!("#{id}"), post.text.to_string())).collect()
+    }
+
+    /// The node that this one takes for the coordinator.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn coordinator(&self, node: u32) -> Option<u32> {
+        self.host(node)?.strong()?.bully().elected().map(NodeId::number)
+    }
+
+    fn host(&self, node: u32) -> Option<&Host> {
+        self.state.world.hosts().find(|host| host.id().number() == node)
     }
 
     /// The newest first.

@@ -1,4 +1,4 @@
-//! The clients of an interactive run, which write and read one key.
+//! The clients of an interactive run, which write and read one key, and post on the strong board.
 
 use rand::{RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
@@ -30,6 +30,7 @@ impl Clients {
                 self.next_value += 1;
                 Op::Put { key: KEY.to_owned(), value: format!("v{}", self.next_value) }
             }
+            Request::Post(text) => Op::Post { text: text.clone() },
             _ => return None,
         };
         self.ticks += 1;
@@ -39,15 +40,21 @@ impl Clients {
         }
         let Client { name, state, .. } = &mut self.clients[at];
         state.sequence += 1;
-        let ask = if let Op::Put { key, value } = &op {
+        let action = match &op {
+            Op::Put { key, value } => Some(Action::KvPut { key, value, fence: None }),
+            Op::Post { text } => Some(Action::BoardPost { text }),
+            _ => None,
+        };
+        let ask = if let Some(action) = action {
             // Saved runs depend on this encoding.
             let keyed = Pcg64Mcg::seed_from_u64(0).random_range(0..100) < self.keyed;
             let request = keyed.then_some(RequestKey { client: name, sequence: state.sequence });
-            let action = Action::KvPut { key, value, fence: None };
             Ask::Command { command: Command { request, time_ms: 0, author: node.number(), action }.encode(), keyed }
         } else {
             Ask::Read
         };
-        Some(self.begin(at, workload::Request { op: Some(op), ..Default::default() }, ask, node, MANUAL_TICKS))
+        // The history's model needs unique texts, which a person need not choose.
+        let op = Some(op).filter(|op| !matches!(op, Op::Post { .. }));
+        Some(self.begin(at, workload::Request { op, ..Default::default() }, ask, node, MANUAL_TICKS))
     }
 }

@@ -1,8 +1,26 @@
-//! The text and the runs of the tour.
+//! The chapter on Paxos.
 
-use synod::sim::Protocol;
+use super::{Chapter, Scene, Step, Subject, Suggestion, step};
 
-use super::{Scene, Step, Suggestion};
+pub(super) static CHAPTER: Chapter = Chapter {
+    name: "paxos",
+    title: "Paxos",
+    scenes: &SCENES,
+    summary: "That is Paxos. A proposer takes three steps:",
+    rules: &[
+        ("Prepare", "Pick a new ballot, and get promises from a majority."),
+        ("Adopt", "Take the reported value with the highest ballot, or your own if there is none."),
+        ("Accept", "Once a majority accepts that ballot, its value is chosen and final."),
+    ],
+    remark: "Every acceptor keeps its promises, reports its last vote, and writes both to disk first.",
+    next: &[
+        Suggestion { text: "Race two proposers on real servers", command: "race 8000 8001 red blue", path: "/stage" },
+        Suggestion { text: "Deliver and lose messages yourself", command: "explore", path: "/explore" },
+        Suggestion { text: "See more ways to get it wrong", command: "museum", path: "/museum" },
+        Suggestion { text: "Read the whole protocol on one page", command: "help races", path: "/guide/races" },
+        Suggestion { text: "Next chapter: elect a leader", command: "tutorial bully", path: "/tour?chapter=bully" },
+    ],
+};
 
 const RED: &str = "propose 8000 red";
 const BLUE: &str = "propose 8002 blue";
@@ -13,23 +31,43 @@ const ACCEPT_RED: &str =
 const ACCEPT_BLUE: &str =
     "deliver 8002 8002 Accept 1.8002; deliver 8002 8001 Accept 1.8002; deliver 8001 8002 Accepted 1.8002";
 
-const fn step(caption: &'static str, undrawn: &'static [&'static str], drawn: &'static str) -> Step {
-    Step { caption, corrects: false, undrawn, drawn }
-}
+const LATE_ACCEPT: Step = step(
+    "8001 promises blue's ballot; red's Accept is late",
+    &[RED, PREPARE_RED, BLUE, "delay 8000 8001 Accept 1.8000"],
+    PREPARE_BLUE,
+);
 
 const fn corrected(caption: &'static str, undrawn: &'static [&'static str], drawn: &'static str) -> Step {
     Step { caption, corrects: true, undrawn, drawn }
 }
 
-pub(crate) static SCENES: [Scene; 8] = [
+static SCENES: [Scene; 10] = [
     Scene {
-        title: "The problem",
-        protocol: Protocol::Paxos,
+        title: "A normal round",
+        subject: Subject::Votes,
         mistake: None,
-        shows_ballots: false,
-        text: "Three servers, called nodes, must agree on one value. One client sends red to 8000. At the same \
-               moment, another sends blue to 8002. No node is in charge, any node may crash, and messages may be \
-               late or lost.",
+        text: "Three servers, called nodes, must agree on one value. A client sends red to 8000, which becomes the \
+               proposer. Every node, 8000 too, is an acceptor: it votes on proposals.",
+        question: "Any one node may crash. How many acceptors should have to accept red?",
+        choices: &["One", "Two, a majority", "All three"],
+        right: 1,
+        steps: &[
+            step("One proposer, three acceptors", &[RED], ""),
+            step("Prepare: the proposer announces its attempt", &[], "all Prepare"),
+            step("Promise: the acceptors will reject older attempts", &[], "all Promise"),
+            step("Accept: the proposer sends red, and the acceptors store it", &[], "all Accept"),
+            step("Accepted: a majority confirms, so red is chosen", &[], "all Accepted"),
+            step("Commit: the other nodes learn the result", &[], "all Commit"),
+        ],
+        lesson: "Paxos has two phases: Prepare and Promise, then Accept and Accepted. Each needs a majority of the \
+                 acceptors.",
+    },
+    Scene {
+        title: "Two proposers",
+        subject: Subject::Votes,
+        mistake: None,
+        text: "One client sends red to 8000. At the same moment, another sends blue to 8002. No node is in charge, \
+               any node may crash, and messages may be late or lost.",
         question: "Which results must the two clients get?",
         choices: &[
             "Each gets its own value",
@@ -40,22 +78,21 @@ pub(crate) static SCENES: [Scene; 8] = [
         steps: &[
             step("Two clients want different values", &[RED, BLUE], ""),
             step(
-                "The nodes exchange messages",
+                "Both proposers compete for the same acceptors",
                 &[],
                 "deliver 8000 8001 Prepare 1.8000; deliver 8002 8001 Prepare 1.8002",
             ),
             step("All three learn the same value", &["settle"], ""),
         ],
         lesson: "This is consensus: one of the proposed values is chosen, and it never changes. Without a shared \
-                 clock, no node can tell which came first. The next scenes build Paxos, one rule at a time.",
+                 clock, no node can tell which came first. The next scenes show why Paxos needs each rule.",
     },
     Scene {
         title: "First come, first served",
-        protocol: Protocol::Paxos,
+        subject: Subject::Votes,
         mistake: Some("majority-minus-one"),
-        shows_ballots: false,
-        text: "Try the simplest rule: a node accepts the first value that reaches it, and that settles the matter. \
-               Red has just reached 8000, and blue has reached 8002. The network between them is slow.",
+        text: "Would one vote do? We have planted a bug: a node accepts the first value that reaches it, and that \
+               settles the matter. Red has just reached 8000, and blue 8002. The network is slow.",
         question: "What will the two nodes return to their clients?",
         choices: &["Both return red", "Both return blue", "One returns red, the other blue"],
         right: 2,
@@ -69,15 +106,14 @@ pub(crate) static SCENES: [Scene; 8] = [
             step("For 8002, blue came first", &["deliver 8002 8002 Accept 1.8002"], ""),
         ],
         lesson: "Each node sees its own order of events, so each has a different first value. No node may decide \
-                 alone. Here the real code had a bug that takes one vote for enough.",
+                 alone.",
     },
     Scene {
         title: "Majorities",
-        protocol: Protocol::Paxos,
+        subject: Subject::Votes,
         mistake: None,
-        shows_ballots: false,
-        text: "New rule: accepting a value is only a vote, and a value is chosen when a majority has voted for it, \
-               here two nodes of three. The network has cut 8002 off, and again two clients want red and blue.",
+        text: "Without the bug, accepting a value is only a vote, and a value is chosen when a majority has voted \
+               for it. The network has cut 8002 off, and again two clients want red and blue.",
         question: "Which value can be chosen now?",
         choices: &["Only red", "Both, one on each side", "Neither, until all three are connected"],
         right: 0,
@@ -91,12 +127,26 @@ pub(crate) static SCENES: [Scene; 8] = [
     },
     Scene {
         title: "Ballots and promises",
-        protocol: Protocol::Paxos,
+        subject: Subject::Ballots,
+        mistake: None,
+        text: "A proposer numbers each attempt with a ballot: 1.8002 is round 1 of node 8002. The higher round wins, \
+               then the higher node. An acceptor's Promise names the ballot.",
+        question: "8001 has promised 1.8002. A late Accept for red arrives, with 1.8000. What does 8001 do?",
+        choices: &["It rejects red", "It accepts red, which came first", "It waits for blue"],
+        right: 0,
+        steps: &[
+            LATE_ACCEPT,
+            step("8001 rejects the lower ballot", &[], "deliver 8000 8001 Accept 1.8000; all Reject"),
+            step("It accepts the promised ballot: blue is chosen", &[], ACCEPT_BLUE),
+        ],
+        lesson: "An acceptor that has promised a ballot accepts no lower one. That shuts out older attempts, however \
+                 late their messages are.",
+    },
+    Scene {
+        title: "A broken promise",
+        subject: Subject::Ballots,
         mistake: Some("broken-promise"),
-        shows_ballots: true,
-        text: "A node that wants a value, a proposer, numbers each attempt with a ballot: 1.8002 is round 1 of node \
-               8002. The higher round wins, then the higher node. First it sends Prepare, and a majority promises to \
-               reject lower ballots. Then it sends Accept. But 8001 has a bug: it ignores its promises.",
+        text: "The same situation, but we have planted a bug: the acceptors ignore their promises.",
         question: "A late Accept for red arrives, with the lower ballot 1.8000. What follows?",
         choices: &[
             "No harm: blue simply replaces red",
@@ -105,23 +155,16 @@ pub(crate) static SCENES: [Scene; 8] = [
         ],
         right: 1,
         steps: &[
-            step(
-                "8001 promises blue's ballot; red's Accept is late",
-                &[RED, PREPARE_RED, BLUE],
-                "delay 8000 8001 Accept 1.8000; deliver 8002 8001 Prepare 1.8002; deliver 8001 8002 Promise 1.8002",
-            ),
+            LATE_ACCEPT,
             step("8001 breaks its promise: red is chosen", &[], ACCEPT_RED),
             step("8001 accepts blue, which is chosen too", &[], ACCEPT_BLUE),
-            corrected("Without the bug, 8001 rejects red", &[], "deliver 8001 8000 Reject 1.8000"),
         ],
-        lesson: "A node that has promised a ballot must accept no lower one. That shuts out older attempts, however \
-                 late their messages are.",
+        lesson: "8001 is the only acceptor in both majorities. Only its promise kept them from choosing two values.",
     },
     Scene {
         title: "Adopt the earlier value",
-        protocol: Protocol::Paxos,
+        subject: Subject::Ballots,
         mistake: Some("value-not-adopted"),
-        shows_ballots: true,
         text: "Red is chosen, but 8002 does not know. It starts a higher ballot for blue. The promise of 8001 \
                carries a report: it has already accepted red.",
         question: "Which value must 8002 send in its Accept?",
@@ -133,8 +176,8 @@ pub(crate) static SCENES: [Scene; 8] = [
         right: 2,
         steps: &[
             step("8001 promises, and reports red", &[RED, PREPARE_RED, ACCEPT_RED, BLUE], PREPARE_BLUE),
-            step("A faulty 8002 sends blue: two values are chosen", &[], ACCEPT_BLUE),
-            corrected("A correct 8002 sends red", &[], ""),
+            step("With a planted bug, 8002 sends blue: both are chosen", &[], ACCEPT_BLUE),
+            corrected("Without the bug, 8002 sends red", &[], ""),
         ],
         lesson: "One report may be the only trace of a chosen value. So a proposer adopts the reported value with \
                  the highest ballot, and uses its own only if there is none. Here 8002's ballot wins, with 8000's \
@@ -142,9 +185,8 @@ pub(crate) static SCENES: [Scene; 8] = [
     },
     Scene {
         title: "A crash",
-        protocol: Protocol::Paxos,
+        subject: Subject::Ballots,
         mistake: None,
-        shows_ballots: true,
         text: "Red is chosen, and only 8000 knows it. Then 8000 fails permanently, and 8001 loses power too. A client \
                sends blue to 8002.",
         question: "8001 restarts. Which value will 8002 learn?",
@@ -160,14 +202,13 @@ pub(crate) static SCENES: [Scene; 8] = [
             step("Its promise reports red", &[], PREPARE_BLUE),
             step("8002 adopts red, and finishes the job", &[ACCEPT_BLUE], "deliver 8002 8001 Commit 1.8002"),
         ],
-        lesson: "A node writes each promise and vote to disk before it responds. So any majority can carry on, and \
-                 it finds what was chosen.",
+        lesson: "An acceptor writes each promise and vote to disk before it responds. So any majority can carry on, \
+                 and it finds what was chosen.",
     },
     Scene {
         title: "Livelock and back-off",
-        protocol: Protocol::Paxos,
+        subject: Subject::Ballots,
         mistake: None,
-        shows_ballots: true,
         text: "8001 has promised the higher ballot of 8002, so it rejects the Accept from 8000. A rejected proposer \
                tries again in a higher round.",
         question: "What can happen if both always retry immediately?",
@@ -200,13 +241,12 @@ pub(crate) static SCENES: [Scene; 8] = [
     },
     Scene {
         title: "From one value to a log",
-        protocol: Protocol::Log,
+        subject: Subject::Log,
         mistake: None,
-        shows_ballots: true,
         text: "A real service must agree on a sequence of commands: a log, with one run of Paxos per entry. The \
                nodes have elected a leader, and promised its ballot for all future entries.",
         question: "How many round trips does the next entry need?",
-        choices: &["One: Accept", "Two: Prepare, then Accept", "None: the leader decides alone"],
+        choices: &["One, for Accept", "Two, for Prepare and Accept", "None: the leader decides alone"],
         right: 0,
         steps: &[
             step("Two entries are chosen; 8002 leads", &["write 8002; run 20"], ""),
@@ -221,11 +261,4 @@ pub(crate) static SCENES: [Scene; 8] = [
         lesson: "This is Multi-Paxos. Prepare runs once per leader, and a single proposer cannot livelock. Synod's \
                  keys, files and locks are built on this log.",
     },
-];
-
-pub(crate) static NEXT: [Suggestion; 4] = [
-    Suggestion { text: "Race two proposers on real servers", command: "race 8000 8001 red blue", path: "/stage" },
-    Suggestion { text: "Deliver and lose messages yourself", command: "explore", path: "/explore" },
-    Suggestion { text: "See more ways to get it wrong", command: "museum", path: "/museum" },
-    Suggestion { text: "Read the whole protocol on one page", command: "help races", path: "/guide/races" },
 ];
