@@ -10,5 +10,7 @@ pub mod names;
 pub mod parent;
 pub mod scenario;
 pub mod steps;
+#[doc(hidden)]
+pub mod topics;
 pub mod trace;
 pub mod xray;

@@ -82,6 +82,7 @@ pub(crate) fn arguments(method: &str, to: u16) -> Vec<Value> {
         "cluster.add" => vec![to, "127.0.0.1:7".into()],
         "tpc.resolve" => vec!["7.8000".into(), false.into()],
         "cluster.promote" | "cluster.remove" | "cluster.transfer" => vec![number(7)],
+        "bully.mode" => vec!["default".into()],
         "synod.outcome" => vec!["x/1".into()],
         "tpc.open" => vec!["x".into(), number(5)],
         "tpc.balance" => vec!["x".into()],
@@ -103,7 +104,7 @@ pub(crate) fn arguments(method: &str, to: u16) -> Vec<Value> {
 
 /// Whether a method is a message that nodes send each other.
 fn is_said(method: &str) -> bool {
-    let own = ["bully.status", "bully.elect", "register.read", "register.write", "register.quorum"];
+    let own = ["bully.status", "bully.elect", "bully.mode", "register.read", "register.write", "register.quorum"];
     let transfers = ["abort", "acknowledge", "commit", "inquire", "prepare", "vote"];
     if let Some(name) = method.strip_prefix("tpc.") {
         return transfers.contains(&name);
@@ -135,6 +136,7 @@ fn said_by(method: &str, node: &Value) -> Value {
             let beat = [&flags[..], &[("rank", rank), ("hears", Value::Array(vec![]))]].concat();
             vec![("heartbeat", record(&beat))]
         }
+        "bully.textbook" => vec![("kind", "alive".into()), ("switches", number(0))],
         "eventual.ask" => vec![("ask", record(&[have(), ("repair", number(0)), ("whole", no())]))],
         "eventual.have" => vec![have()],
         "eventual.spread" => {

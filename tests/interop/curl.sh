@@ -638,7 +638,7 @@ echo overlays
 # --- what nodes say to each other: a client that says it wrongly gets a fault, and changes nothing ---
 call status
 envelope=$(struct from "$(i "$second")" to "$(i "$first")" generation "$(member generation)")
-for method in answer coordinator election heartbeat resign; do
+for method in answer coordinator election heartbeat resign textbook; do
   fault -32602 'has a missing or invalid member' "bully.$method" "$(struct)" "$envelope"
 done
 for overlay in dht flood index; do
@@ -655,6 +655,7 @@ for method in eventual.ask eventual.have eventual.spread eventual.tell recovery.
   fault -32602 'has a missing or invalid member' "$method" "$(struct)" "$envelope"
 done
 fault 111 'the message is addressed to' recovery.blank "$(struct)" "$(struct from "$(i 1)" to "$(i "$second")" generation "$(i 1)")"
+call bully.mode "$(s default)"
 call bully.elect
 has "$result" "<name>votes</name><value>$(b 1)</value>" bully.elect
 led

@@ -556,13 +556,14 @@ async function overlays() {
 // What nodes say to each other: a client that says it wrongly gets a fault, and changes nothing.
 async function messages() {
   const envelope = { from: PORTS[1], to: PORTS[0], generation: (await call("status")).generation };
-  const own = ["bully.status", "bully.elect", "register.read", "register.write", "register.quorum"];
+  const own = ["bully.status", "bully.elect", "bully.mode", "register.read", "register.write", "register.quorum"];
   const all = (await call("system.listMethods")).filter((name) => /^(log|recovery|bully|eventual|register)\.|\.message$|^tpc\.(abort|acknowledge|commit|inquire|prepare|vote)$/.test(name));
   const names = all.filter((name) => !own.includes(name));
   for (const name of names) {
     await fault(-32602, "is missing", name);
     if (name !== "recovery.blank") await fault(-32602, "has a missing or invalid member", name, {}, envelope);
   }
+  same((await call("bully.mode", "default")).votes, true);
   same((await call("bully.elect")).votes, true);
   await led();
   return "the nodes' own messages";

@@ -639,12 +639,13 @@ sub overlays {
 sub messages {
     my @names = map { $_->value } @{ call('system.listMethods') };
     my $envelope = record(from => int_($ports[1]), to => int_($ports[0]), generation => call('status')->{generation});
-    for my $name (grep { /^(log|recovery|bully|eventual|register)\.|\.message$|^tpc\.(abort|acknowledge|commit|inquire|prepare|vote)$/ && !/^(bully\.(status|elect)|register\.(read|write|quorum))$/ }
+    for my $name (grep { /^(log|recovery|bully|eventual|register)\.|\.message$|^tpc\.(abort|acknowledge|commit|inquire|prepare|vote)$/ && !/^(bully\.(status|elect|mode)|register\.(read|write|quorum))$/ }
         @names) {
         fault(-32602, 'is missing', $name);
         fault(-32602, 'has a missing or invalid member', $name, record(), $envelope) if $name ne 'recovery.blank';
     }
     die "no status\n" unless call('bully.elect')->{votes}->value;
+    die "no status\n" unless call('bully.mode', 'default')->{votes}->value;
     led();
     return "the nodes' own messages";
 }

@@ -618,13 +618,14 @@ $parts[] = function () use ($ports): string {
 $parts[] = function () use ($ports, $led): string {
     $envelope = ['from' => $ports[1], 'to' => $ports[0], 'generation' => call('status')['generation']];
     foreach (array_diff(call('system.listMethods'), [
-        'bully.status', 'bully.elect', 'register.read', 'register.write', 'register.quorum',
+        'bully.status', 'bully.elect', 'bully.mode', 'register.read', 'register.write', 'register.quorum',
     ]) as $name) {
         if (preg_match('/^(log|recovery|bully|eventual|register)\.|\.message$|^tpc\.(abort|acknowledge|commit|inquire|prepare|vote)$/', $name)) {
             fault(-32602, 'is missing', $name);
             $name === 'recovery.blank' || fault(-32602, 'has a missing or invalid member', $name, ['none' => 0], $envelope);
         }
     }
+    same(call('bully.mode', 'default')['votes'], true);
     same(call('bully.elect')['votes'], true);
     $led();
     return "the nodes' own messages";

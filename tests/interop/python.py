@@ -921,9 +921,9 @@ def messages():
     families = ("log.", "recovery.", "bully.", "eventual.", "register.")
     transfer = [f"tpc.{name}" for name in ("abort", "acknowledge", "commit", "inquire", "prepare", "vote")]
     names = [name for name in call("system.listMethods") if name.startswith(families) or name.endswith(".message")]
-    own = ("bully.status", "bully.elect", "register.read", "register.write", "register.quorum")
+    own = ("bully.status", "bully.elect", "bully.mode", "register.read", "register.write", "register.quorum")
     names = [name for name in names if name not in own] + transfer
-    same(len(names), 52)
+    same(len(names), 53)
     envelope = {"from": PORTS[1], "to": PORTS[0], "generation": call("status")["generation"]}
     alice = ServerProxy(f"http://alice:{SECRET}@127.0.0.1:{GUARDED}")
 
@@ -948,6 +948,7 @@ def messages():
     # A stall may bring an election in one round. If these messages did, they would in each.
     before = until("the same leader and epoch after all of them", changes_nothing)
     fault(-32602, "", "bully.status", 1)
+    assert "textbook" not in call("bully.mode", "default")
     elected = call("bully.elect")
     assert elected.keys() - {"leader", "epoch"} == before.keys() - {"leader", "epoch"}, elected
     led()

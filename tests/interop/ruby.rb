@@ -563,11 +563,12 @@ end
 def messages
   envelope = { "from" => PORTS[1], "to" => PORTS[0], "generation" => call("status")["generation"] }
   names = call("system.listMethods").grep(/\A(log|recovery|bully|eventual|register)\.|\.message\z|\Atpc\.(abort|acknowledge|commit|inquire|prepare|vote)\z/)
-  names -= %w[bully.status bully.elect register.read register.write register.quorum]
+  names -= %w[bully.status bully.elect bully.mode register.read register.write register.quorum]
   names.each do |name|
     fault(-32_602, "is missing", name)
     fault(-32_602, "has a missing or invalid member", name, {}, envelope) unless name == "recovery.blank"
   end
+  same(call("bully.mode", "default")["votes"], true)
   same(call("bully.elect")["votes"], true)
   led
   "the nodes' own messages"

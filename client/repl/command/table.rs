@@ -17,6 +17,7 @@ pub(crate) const COMMANDS: &[&Definition] = &[
     &races::b_wins::COMMAND,
     &races::bb_wins::COMMAND,
     &races::livelock::COMMAND,
+    &traces::scenario::COMMAND,
     &lab::restart::COMMAND,
     &lab::status::COMMAND,
     &lab::decisions::COMMAND,
@@ -138,25 +139,10 @@ pub(crate) fn unknown_command(word: &str) -> UsageError {
     UsageError::new(format!("unknown command '{}'", shown(word)), hint)
 }
 
-/// What other programs call a command.
-const SYNONYMS: [(&str, &str); 11] = [
-    ("tour", "tutorial"),
-    ("reset", "restart"),
-    ("kill", "crash"),
-    ("stop", "crash"),
-    ("cat", "read"),
-    ("rm", "delete"),
-    ("touch", "create"),
-    ("propose", "set"),
-    ("draw", "diagram"),
-    ("why", "explain"),
-    ("man", "help"),
-];
-
 /// The command that has `word` as its synonym, else the only one that begins so, else the nearest.
 fn meant(word: &str) -> Option<&'static Definition> {
-    if let Some((_, name)) = SYNONYMS.iter().find(|(synonym, _)| synonym.eq_ignore_ascii_case(word)) {
-        return find(name);
+    if let Some(command) = super::synonyms::command(word) {
+        return Some(command);
     }
     let begins =
         |name: &str| word.len() > 1 && name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word));

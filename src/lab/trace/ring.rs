@@ -22,6 +22,7 @@ use synod_xmlrpc::flattened::flattened;
 pub use super::MessageId; // public for compatibility: see `compat`
 use super::buffer::{Entry, EventBuffer};
 use super::{Facts, Kind};
+use crate::topics::Recorder;
 
 /// How many events are kept; then the oldest are removed.
 pub const CAPACITY: usize = 1 << 16;
@@ -32,6 +33,7 @@ pub struct Ring {
     on: AtomicBool,
     started: Instant,
     inner: Mutex<Inner>,
+    topics: Recorder,
 }
 
 #[derive(Debug, Default)]
@@ -88,7 +90,14 @@ impl Ring {
     /// Creates an empty ring, switched on or off.
     #[must_use]
     pub fn new(on: bool) -> Self {
-        Self { on: AtomicBool::new(on), started: Instant::now(), inner: Mutex::default() }
+        Self { on: AtomicBool::new(on), started: Instant::now(), inner: Mutex::default(), topics: Recorder::default() }
+    }
+
+    /// The changes of the node's state, which refer to the numbers of these events.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn topics(&self) -> &Recorder {
+        &self.topics
     }
 
     /// Whether it records events.

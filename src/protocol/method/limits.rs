@@ -78,6 +78,7 @@ pub const LIMITS: &[Limit] = &[
     bytes(&["tpc."], &["account", "from", "to"], "an account name", NAME_BYTES).with_fault(BAD_OPTION),
     bytes(&["cluster.backup"], &["from"], "a cursor", 64 << 10),
     bytes(&["lab.trace.mark"], &["text"], "a mark", 200).with_fault(BAD_OPTION),
+    bytes(&["lab.replay"], &["trace"], "a trace", MAX_VALUE_BYTES),
     bytes(&["validator1."], &["text", "string", "bytes"], "a string", MAX_VALUE_BYTES),
     bytes(&[], &["lock"], "a lock name", NAME_BYTES),
     bytes(&[], &["request"], "a request ID", REQUEST_BYTES),

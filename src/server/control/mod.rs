@@ -4,6 +4,8 @@
 //! the caller's permissions, and behaves the same in the shell and on the page.
 
 pub mod race;
+#[doc(hidden)]
+pub mod scenario;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;

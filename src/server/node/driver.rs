@@ -310,7 +310,7 @@ impl Driver {
             self.host.on_tick(&mut self.out);
             self.host.supervise(&mut self.out);
             self.collect(None);
-            self.tracer.observe(&mut self.clocks, self.host.strong());
+            self.tracer.observe(&mut self.clocks, &self.host);
         }
         // Twice: the answer of this node's own acceptor to the first messages may release more.
         for _ in 0..2 {
@@ -356,7 +356,7 @@ impl Driver {
             Input::Act(act) => {
                 let then = act(Some((&mut self.host, &mut self.out)));
                 self.collect(None);
-                self.tracer.observe(&mut self.clocks, self.host.strong());
+                self.tracer.observe(&mut self.clocks, &self.host);
                 self.actions.push(Action::Then(then));
             }
             Input::Look(look) => self.actions.push(Action::Look(look)),
@@ -380,7 +380,7 @@ impl Driver {
             Input::Disconnected(peer) => {
                 self.host.disconnected(peer, &mut self.out);
                 self.collect(None);
-                self.tracer.observe(&mut self.clocks, self.host.strong());
+                self.tracer.observe(&mut self.clocks, &self.host);
             }
             Input::StateWritten(written) => self.finish_snapshot(written),
             Input::Status { from, limit, reply } => self.actions.push(Action::Status { from, limit, reply }),
@@ -441,7 +441,7 @@ impl Driver {
         handle(&mut self.host, sender, message, &mut self.out);
         self.collect(reply.map(|reply| (from, reply)));
         if concerns_leader {
-            self.tracer.observe(&mut self.clocks, self.host.strong());
+            self.tracer.observe(&mut self.clocks, &self.host);
         }
     }
 
@@ -522,6 +522,9 @@ impl Driver {
             let Some(outgoing) = own.pop_front() else { break };
             let sender = Sender { from: me, generation: Some(outgoing.generation), identity: None };
             self.host.on_message(sender, outgoing.message, &mut self.out);
+        }
+        if self.tracer.is_watched() {
+            self.tracer.observe(&mut self.clocks, &self.host);
         }
         if let Some((from, reply)) = caller.take() {
             self.actions.push(Action::React(from, reply, reaction));

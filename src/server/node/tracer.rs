@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use synod_lab::topics::{Change, NodeState};
 use synod_lab::trace::Kind;
 use synod_lab::trace::MessageId;
 use synod_lab::trace::ring::Ring;
@@ -9,6 +10,7 @@ use synod_protocol::ask::Done;
 use synod_protocol::bully::State;
 use synod_protocol::clock::{Clocks, Stamp};
 use synod_protocol::description::Description;
+use synod_protocol::host::Host;
 use synod_protocol::strong::Strong;
 use synod_protocol::types::{Ballot, NodeId};
 use synod_protocol::{Event, Message, Record};
@@ -19,11 +21,12 @@ pub(super) struct Tracer {
     ring: Arc<Ring>,
     /// The state and the epoch of the election when the tracer last looked.
     view: Option<(State, Option<Ballot>)>,
+    elected: Option<NodeId>,
 }
 
 impl Tracer {
     pub(super) const fn new(ring: Arc<Ring>) -> Self {
-        Self { ring, view: None }
+        Self { ring, view: None, elected: None }
     }
 
     /// Records an event that involves no other node.
@@ -62,9 +65,23 @@ impl Tracer {
         self.ring.message(Kind::Lose, stamp, Some(MessageId::of(me, stamp)), to, message);
     }
 
-    /// Records a change of the node's part in the election.
-    pub(super) fn observe(&mut self, clocks: &mut Clocks, strong: Option<&Strong>) {
-        let Some(strong) = strong.filter(|_| self.ring.is_on()) else { return };
+    /// Whether a scenario needs the node's state after every input.
+    pub(super) fn is_watched(&self) -> bool {
+        self.ring.topics().is_watched()
+    }
+
+    /// Records a change of the node's part in the election, and in a lab the state that results.
+    pub(super) fn observe(&mut self, clocks: &mut Clocks, host: &Host) {
+        let Some(strong) = host.strong().filter(|_| self.ring.is_on()) else { return };
+        let before = (self.view, self.elected);
+        self.observe_election(clocks, strong);
+        self.elected = strong.bully().elected();
+        if self.is_watched() || host.is_lab() && before != (self.view, self.elected) {
+            self.ring.topics().record(Change { seq: self.ring.next(), state: NodeState::of(host) });
+        }
+    }
+
+    fn observe_election(&mut self, clocks: &mut Clocks, strong: &Strong) {
         let status = strong.bully().status();
         let view = (status.state, status.epoch);
         let Some(before) = self.view.replace(view).filter(|before| *before != view) else { return };

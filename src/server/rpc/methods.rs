@@ -33,6 +33,7 @@ use super::backup::BackupMethods;
 use super::lab::LabMethods;
 use super::node::NodeMethods;
 use super::system::SystemMethods;
+use super::topics::TopicMethods;
 use super::validator1::ValidatorMethods;
 use super::wire::Envelope;
 pub use crate::compat::in_rpc_methods::*;
@@ -119,6 +120,7 @@ registry! {
     NodeMethods: true;
     BackupMethods: false;
     LabMethods: true;
+    TopicMethods: true;
     SystemMethods: false;
     IntrospectionMethods: false;
     ValidatorMethods: false;

@@ -27,6 +27,7 @@ mod run;
 pub(crate) mod service;
 mod size;
 pub mod system;
+pub(crate) mod topics;
 mod transport;
 mod validator1;
 pub mod wire;

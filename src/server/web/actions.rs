@@ -5,9 +5,11 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 
-use serde::de::IgnoredAny;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
+use synod_lab::topics::{Caption, Topic};
 use synod_protocol::types::{Instance, NodeId, Value};
 use synod_protocol::values::shown;
 use synod_xmlrpc::{self as xmlrpc, Fault};
@@ -15,9 +17,11 @@ use tiny_http::Method;
 
 use super::form::Form;
 use super::nodes::{Caller, Nodes};
+use super::stage::topic;
 use super::{Web, html, json, page, refusal, wants_html};
 use crate::api::{KeyAnswer, Proposed, Whose};
 use crate::control::race::{Case, Observer, Race};
+use crate::control::scenario::Scenario;
 use crate::control::{self, Scope};
 use crate::rpc::client::CallError;
 use crate::rpc::http::{Reply, Request};
@@ -68,11 +72,12 @@ impl Board {
         }
     }
 
-    /// The address of the board's section.
-    const fn section(self) -> &'static str {
-        match self {
-            Self::Strong => "/boards#strong",
-            Self::Eventual => "/boards#eventual",
+    /// The address of the page with this form.
+    fn section(self, form: &Form) -> String {
+        match (self, form.value("on")) {
+            (_, None) => format!("/boards#{}", self.name()),
+            (Self::Strong, Some(_)) => topic::path(Topic::Board),
+            (Self::Eventual, Some(_)) => topic::path(Topic::Eventual),
         }
     }
 
@@ -136,7 +141,7 @@ struct Success {
     /// The path of a new post.
     location: Option<String>,
     /// The address to which a browser without scripts returns.
-    back_to: &'static str,
+    back_to: String,
 }
 
 /// The result of a form that failed.
@@ -192,9 +197,9 @@ pub(super) fn answer(web: &Web, request: &Request<'_>, caller: &Caller) -> Reply
     match dispatch(web, request, caller) {
         // No page shows the result of a lookup.
         Ok(success) if wants_html(request) && Route::of(request.path) == Some(Route::Overlay) => {
-            html::reply(200, page::notice("Overlays", &success.message, success.back_to))
+            html::reply(200, page::notice("Overlays", &success.message, &success.back_to))
         }
-        Ok(success) if wants_html(request) => Reply::new(303_u16, "", "").with_header("Location", success.back_to),
+        Ok(success) if wants_html(request) => Reply::new(303_u16, "", "").with_header("Location", &success.back_to),
         Ok(Success { status, message, notice, location, .. }) => {
             let mut body = serde_json::json!({ "ok": true, "message": message });
             if let Some(notice) = notice {
@@ -231,21 +236,38 @@ fn entry(form: &Form) -> Result<&str, Failure> {
 }
 
 fn post(web: &Web, caller: &Caller, board: Board, form: &Form) -> Result<Success, Failure> {
-    let Posted { id, counter } = web.nodes.call_local(caller, &board.method("post"), &(entry(form)?,))?;
-    await_applied(web, caller, counter);
+    let Posted { id, counter } = call_board(web, caller, form, &board.method("post"), &(entry(form)?,))?;
+    await_applied(web, caller, form, counter);
     Ok(Success {
         status: 201,
         message: format!("Posted with ID {id}."),
         notice: None,
         location: Some(format!("{}/{id}/", board.path())),
-        back_to: board.section(),
+        back_to: board.section(form),
     })
+}
+
+/// Calls the node in the field `on`, or else this one.
+fn call_board<T: DeserializeOwned>(
+    web: &Web,
+    caller: &Caller,
+    form: &Form,
+    method: &str,
+    params: &impl Serialize,
+) -> Result<T, Failure> {
+    if form.value("on").is_none() {
+        return Ok(web.nodes.call_local(caller, method, params)?);
+    }
+    let node = node(&web.nodes, form, "on")?;
+    Ok(web
+        .expiring(web.nodes.call_long(node, caller, method, params))
+        .map_err(|error| control::Error::Call(node, error))?)
 }
 
 /// Waits until this node has applied the leader's entry, so that the next page shows it. A post on the eventual board
 /// has no `counter`, and needs no wait.
-fn await_applied(web: &Web, caller: &Caller, counter: Option<u64>) {
-    let Some(counter) = counter else { return };
+fn await_applied(web: &Web, caller: &Caller, form: &Form, counter: Option<u64>) {
+    let Some(counter) = counter.filter(|_| form.value("on").is_none()) else { return };
     // An error is ignored: the entry is committed, even if this node applies it much later.
     let _: Result<IgnoredAny, Fault> =
         web.nodes.call_local(caller, "board.strong.watch", &(counter.saturating_sub(1), CATCH_UP_MS));
@@ -255,20 +277,20 @@ fn change(web: &Web, caller: &Caller, (board, id): (Board, &str), form: &Form) -
     let id = PostId::read(board, id)?;
     let message = match form.value("delete").unwrap_or("0") {
         "0" => {
-            let Changed { counter } = web.nodes.call_local(caller, &board.method("modify"), &(&id, entry(form)?))?;
-            await_applied(web, caller, counter);
+            let Changed { counter } = call_board(web, caller, form, &board.method("modify"), &(&id, entry(form)?))?;
+            await_applied(web, caller, form, counter);
             format!("Post {id} was updated.")
         }
         "1" => {
-            let Changed { counter } = web.nodes.call_local(caller, &board.method("delete"), &(&id,))?;
-            await_applied(web, caller, counter);
+            let Changed { counter } = call_board(web, caller, form, &board.method("delete"), &(&id,))?;
+            await_applied(web, caller, form, counter);
             format!("Post {id} was deleted.")
         }
         _ => {
             return Err(bad_request("The field delete must be 0 (modify) or 1 (delete); nothing was done."));
         }
     };
-    Ok(Success { status: 200, message, notice: None, location: None, back_to: board.section() })
+    Ok(Success { status: 200, message, notice: None, location: None, back_to: board.section(form) })
 }
 
 fn propose(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
@@ -313,7 +335,7 @@ fn overlay(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> 
     let route: Vec<String> = answer.hops.iter().map(ToString::to_string).collect();
     let count = answer.messages.map(|count| format!(" Messages: {count}.")).unwrap_or_default();
     let message = format!("'{key}' is {result}. Route: {}.{count}", route.join(" → "));
-    Ok(Success { status: 200, message, notice: None, location: None, back_to: "/overlays" })
+    Ok(Success { status: 200, message, notice: None, location: None, back_to: "/overlays".to_owned() })
 }
 
 /// The value in a field.
@@ -348,6 +370,11 @@ impl Call {
 fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
     let nodes = &*web.nodes;
     require_lab_admin(nodes, caller)?;
+    let busy = || Failure { status: 409, why: "Another race is running; try again in a moment.".to_owned() };
+    let _alone = web.race_lock.try_lock().ok_or_else(busy)?;
+    if let Some(name) = form.value("scenario") {
+        return scenario(nodes, caller, name);
+    }
     let case = form.value("case").and_then(Case::named).ok_or_else(|| {
         bad_request(&format!(
             "The field case must be one of {}; nothing was done.",
@@ -355,8 +382,7 @@ fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
         ))
     })?;
     let (first, wanted) = (node(nodes, form, "p1")?, value(form, "v1")?);
-    let busy = || Failure { status: 409, why: "Another race is running; try again in a moment.".to_owned() };
-    let _alone = web.race_lock.try_lock().ok_or_else(busy)?;
+
     let mut notice = ResetNotice(None);
     let message = if matches!(case, Case::Single) {
         let proposed = nodes.call_long(first, caller, "propose", &(&wanted,));
@@ -368,7 +394,15 @@ fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
         control::end_faults(&(nodes, caller))?;
         format!("The race chose '{}'.", race.play(&(nodes, caller), &mut notice)?.value)
     };
-    Ok(Success { back_to: "/stage?step=1", notice: notice.0, ..on_stage(message) })
+    Ok(Success { back_to: "/stage?step=1".to_owned(), notice: notice.0, ..on_stage(message) })
+}
+
+fn scenario(nodes: &Nodes, caller: &Caller, name: &str) -> Result<Success, Failure> {
+    let scenario = Scenario::named(name).ok_or_else(|| bad_request("Unknown scenario; nothing was done."))?;
+    let played = scenario.play(&(nodes, caller), Some(nodes.handle.node_info.id), &AtomicBool::new(false))?;
+    let ending = played.trace.events.iter().rev().find_map(Caption::of).map(|caption| caption.what);
+    let back_to = format!("{}&step=1", topic::path(scenario.topic));
+    Ok(Success { back_to, notice: Some(played.notices.join(" ")), ..on_stage(ending.unwrap_or_default()) })
 }
 
 /// Keeps the line in which a race reports a reset.
@@ -409,7 +443,7 @@ fn require_lab_admin(nodes: &Nodes, caller: &Caller) -> Result<IgnoredAny, Failu
 }
 
 fn on_stage(message: String) -> Success {
-    Success { status: 200, message, notice: None, location: None, back_to: page::STAGE }
+    Success { status: 200, message, notice: None, location: None, back_to: page::STAGE.to_owned() }
 }
 
 /// The node in a field.
@@ -444,6 +478,14 @@ fn plan(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
             let heal = |&node: &NodeId| Call::new(node, "lab.link.heal", []);
             (members.iter().map(heal).collect(), "All links are healed.".to_owned())
         }
+        Some(mode @ ("textbook" | "default")) => {
+            let switch = |&node: &NodeId| Call {
+                node,
+                method: "bully.mode",
+                params: vec![xmlrpc::Value::String(mode.to_owned())],
+            };
+            (members.iter().map(switch).collect(), format!("The lab runs the {mode} election."))
+        }
         Some("elect") => {
             (vec![Call::new(nodes.handle.node_info.id, "bully.elect", [])], "Election requested.".to_owned())
         }
@@ -464,7 +506,7 @@ fn plan(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
         _ => {
             return Err(bad_request(
                 "The field do must be partition, isolate, rejoin, sever, cut, delay, drop, 'mend', heal, elect, crash, \
-                 start or restart; nothing was done.",
+                 start, restart, textbook or default; nothing was done.",
             ));
         }
     })

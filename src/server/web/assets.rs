@@ -22,7 +22,11 @@ static ASSETS: LazyLock<[Asset; 11]> = LazyLock::new(|| {
     [
         Asset { path: "/assets/diagram.css", content_type: CSS, body: &DIAGRAM_STYLE },
         Asset { path: "/assets/style.css", content_type: CSS, body: include_str!("assets/style.css") },
-        Asset { path: "/assets/stage.css", content_type: CSS, body: include_str!("assets/stage.css") },
+        Asset {
+            path: "/assets/stage.css",
+            content_type: CSS,
+            body: concat!(include_str!("assets/stage.css"), include_str!("assets/topics.css")),
+        },
         Asset { path: "/assets/page.js", content_type: SCRIPT, body: include_str!("assets/page.js") },
         Asset { path: "/assets/live.js", content_type: SCRIPT, body: include_str!("assets/live.js") },
         Asset { path: "/assets/stage.js", content_type: SCRIPT, body: include_str!("assets/stage.js") },

@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use serde::Serialize;
+use synod_lab::topics::NodeState;
 use synod_protocol::method::Role;
 use synod_protocol::types::{Instance, NodeId};
 use synod_xmlrpc::Fault;
@@ -28,6 +29,7 @@ use super::view::{BoardStatus, Eventual, Services, View};
 use crate::api::LinkRow;
 use crate::api::{InstanceRow, RingAnswer, Status};
 use crate::rpc::http::Stream;
+use crate::rpc::topics::States;
 
 /// The maximum age of the view of this node.
 const MAX_AGE: Duration = Duration::from_millis(100);
@@ -87,6 +89,8 @@ struct Peers {
     rings: BTreeMap<NodeId, RingAnswer>,
     /// The failing links; only administrators see them.
     links: BTreeMap<NodeId, Vec<LinkRow>>,
+    /// Fetched with the links.
+    states: BTreeMap<NodeId, NodeState>,
     links_at: Option<Instant>,
 }
 
@@ -252,9 +256,15 @@ impl LiveView {
             _ => Arc::new(Services::read(&self.nodes, caller)?),
         };
         state.services = Some((key, Arc::clone(&services)));
-        let (others, boards, links, rings) = {
+        let (others, boards, links, rings, states) = {
             let others = self.peers.lock();
-            (others.statuses.clone(), others.boards.clone(), others.links.clone(), others.rings.clone())
+            (
+                others.statuses.clone(),
+                others.boards.clone(),
+                others.links.clone(),
+                others.rings.clone(),
+                others.states.clone(),
+            )
         };
         state.eventual = Eventual::read(&self.nodes, caller, &boards, state.eventual.as_ref()).ok();
         let eventual = state.eventual.clone();
@@ -263,7 +273,7 @@ impl LiveView {
         state.current = current(state.rows.as_ref(), &rows, &state.current);
         state.rows = Some(rows);
         let current = instance.unwrap_or_else(|| state.current.clone());
-        let mut view = View { here, others, services, eventual, links, rings, current };
+        let mut view = View { here, others, services, eventual, links, states, rings, current };
         view.complete(&self.nodes, caller);
         Ok(view)
     }
@@ -293,10 +303,16 @@ impl LiveView {
         let up: Vec<NodeId> = up.chain([self.nodes.handle.node_info.id]).collect();
         let boards = self.nodes.call_each(&up, caller, "board.eventual.status");
         let rings = self.nodes.call_each(&up, caller, "dht.ring");
-        let links = self.shows_links(caller).then(|| self.nodes.call_each(&up, caller, "lab.link.list"));
+        let links = self.shows_links(caller).then(|| {
+            (
+                self.nodes.call_each(&up, caller, "lab.link.list"),
+                self.nodes.call_each::<States>(&up, caller, "lab.state"),
+            )
+        });
         let mut others = self.peers.lock();
         (others.at, others.statuses, others.boards, others.rings) = (Some(Instant::now()), statuses, boards, rings);
-        if let Some(links) = links {
+        if let Some((links, states)) = links {
+            others.states = states.into_iter().map(|(node, states)| (node, states.now)).collect();
             (others.links_at, others.links) = (others.at, links);
         }
     }

@@ -5,16 +5,16 @@
 //! | `POST /`, `POST /RPC2` | XML-RPC, see [`crate::rpc`]; also `/RPC2/` and `//RPC2`, which some clients send |
 //! | `POST /v1/<method>`, `GET /v1/openapi.json` | the same calls with JSON, and their description |
 //! | `GET /` | the stage for the administrator of a lab, the dashboard otherwise |
-//! | `GET /stage` | the [`stage`]; `instance=NAME` or `show=replication` chooses the run, `step=N` a step of it |
+//! | `GET /stage` | the [`stage`]; `instance=NAME` or `show=TOPIC` chooses the run, `step=N` a step of it |
 //! | `GET /run` | that run alone; 204 if its version is `after` |
 //! | `GET /dashboard`, `/boards`, `/keys`, `/files`, `/locks`, `/services`, `/overlays` | the store's pages |
 //! | `GET /tour`, `/explore`, `/museum` | the [`Lessons`], for the administrators of a lab |
 //! | `GET /board` | the replicated board, as a page or as JSON |
-//! | `POST /board` | a new post: `entry` |
+//! | `POST /board` | a new post: `entry`, and optionally the node `on` which to post |
 //! | `POST /board/<id>/` | changes a post (`entry`, `delete` is 0) or deletes it (`delete` is 1) |
 //! | `GET /eventual`, `POST /eventual`, `POST /eventual/<id>/` | the same for the eventual board |
 //! | `POST /propose` | proposes `value` in `instance` on this node; 409 if another value is chosen |
-//! | `POST /race` | plays a race in a lab: `case`, `p1`, `p2`, `v1`, `v2` |
+//! | `POST /race` | plays a race in a lab: `case`, `p1`, `p2`, `v1`, `v2`; or a `scenario` |
 //! | `POST /lab` | injects or heals faults: `do`, and `node`, or `from` and `to`, or `side-<node>` for each node on one side |
 //! | `POST /overlays` | gets or sets (`do`) the `value` of a `key` in an `overlay` |
 //! | `GET /live` | the panels that have changed since `after` or `Last-Event-ID`; as a stream or as JSON |
@@ -221,6 +221,10 @@ impl Web {
         self.lessons.as_deref().filter(|_| caller.known.grant.includes(Role::Admin))
     }
 
+    fn site(&self, caller: &Caller) -> Site {
+        if self.lessons_for(caller).is_some() { Site::Lab } else { Site::Node }
+    }
+
     fn show(&self, request: &Request<'_>, caller: &Caller) -> Reply {
         let Ok(query) = Form::read(request.query.as_bytes()) else {
             return refusal(request, 400, "Invalid query string.");
@@ -247,7 +251,7 @@ impl Web {
             path if is_rpc2(path) => html::reply(200, methods::page(&self.nodes.handle)),
             path => self
                 .panel(path, caller, &query)
-                .or_else(|| site::static_content(request))
+                .or_else(|| self.site(caller).static_content(request))
                 .unwrap_or_else(|| refusal(request, 404, NOT_FOUND)),
         }
     }
@@ -263,7 +267,7 @@ impl Web {
         let Ok(instance) = query.value("instance").map(str::parse::<Instance>).transpose() else {
             return refusal(request, 400, "Invalid instance name.");
         };
-        let topic = topic(query);
+        let topic = topic(query, self.nodes.handle.node_info.lab);
         let has_stage = page.path == page::STAGE && caller.known.grant.includes(Panel::Stage.role());
         let run = has_stage.then(|| self.runs.lock().last(&self.nodes, caller, topic, instance.as_ref()));
         let step = query.value("step").and_then(|step| step.parse::<usize>().ok()?.checked_sub(1));
@@ -272,7 +276,7 @@ impl Web {
         match self.live_view.snapshot(caller, instance.clone()) {
             Ok(view) => {
                 let token = self.token.as_str();
-                let site = if self.lessons_for(caller).is_some() { Site::Lab } else { Site::Node };
+                let site = self.site(caller);
                 let context =
                     page::Context { after: &after, pinned: instance.as_ref(), token, grant: caller.known.grant, site };
                 html::reply(200, page::live(page, selection.as_ref(), &view, &context))
@@ -287,7 +291,12 @@ impl Web {
             return refusal(request, 403, "Only administrators can see the nodes' messages.");
         }
         let instance = query.value("instance").and_then(|name| name.parse().ok());
-        let run = self.runs.lock().last(&self.nodes, caller, topic(query), instance.as_ref());
+        let run = self.runs.lock().last(
+            &self.nodes,
+            caller,
+            topic(query, self.nodes.handle.node_info.lab),
+            instance.as_ref(),
+        );
         match query.value("after") == Some(&run.version) {
             true => Reply::new(204_u16, "", ""),
             false => html::reply(200, run.draw(None)),
@@ -343,9 +352,15 @@ impl Web {
     }
 }
 
-/// The kind of operation that a query asks the stage to show.
-fn topic(query: &Form) -> Topic {
-    if query.value("show") == Some("replication") { Topic::Replication } else { Topic::Paxos }
+/// The kind of operation that a query asks the stage to show. Only a lab has the views of the other topics.
+fn topic(query: &Form, is_lab: bool) -> Topic {
+    match query.value("show") {
+        Some("replication") => Topic::Replication,
+        name => synod_lab::topics::Topic::ALL
+            .into_iter()
+            .find(|topic| is_lab && Some(topic.name()) == name)
+            .map_or(Topic::Paxos, Topic::View),
+    }
 }
 
 /// The answer to a caller with a good certificate for a name that the credentials file does not have.

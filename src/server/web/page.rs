@@ -76,7 +76,7 @@ pub(super) fn live(page: &Page, selection: Option<&Selection<'_>>, view: &View, 
                 } @else if page.path == STAGE {
                     p class="note" { "Only administrators can see the nodes' messages." }
                 }
-                @for row in page.rows {
+                @for row in page.rows.iter().filter(|_| selection.is_none_or(|it| it.topic.view().is_none())) {
                     div class="row" {
                         @for panel in *row { (panels::section(*panel, view, context, selection)) }
                     }

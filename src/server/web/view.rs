@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use synod_lab::topics::NodeState;
 use synod_lab::xray::Cluster;
 use synod_protocol::strong::status::StrongStatus;
 use synod_protocol::types::{Instance, NodeId};
@@ -33,6 +34,8 @@ pub(super) struct View {
     pub(super) eventual: Option<Eventual>,
     /// The failing links of each node that answered. Empty unless this is a lab.
     pub(super) links: BTreeMap<NodeId, Vec<LinkRow>>,
+    /// What each node shows in the views of the stage. Empty unless this is a lab.
+    pub(super) states: BTreeMap<NodeId, NodeState>,
     /// Each node's part of the distributed hash table.
     pub(super) rings: BTreeMap<NodeId, RingAnswer>,
     /// The instance whose acceptors are shown.

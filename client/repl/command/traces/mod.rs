@@ -5,6 +5,7 @@ pub(super) mod explain;
 pub(super) mod explore;
 pub(super) mod happened_before;
 pub(crate) mod museum;
+pub(super) mod scenario;
 pub(super) mod trace;
 pub(super) mod tutorial;
 pub(super) mod xray;

@@ -8,7 +8,7 @@ const LEAST_PX = 40;
 export function cutByDragging(stage, cut) {
   stage.addEventListener('pointerdown', (start) => {
     const scene = start.target.closest('.scene');
-    if (!scene || start.button !== 0) return;
+    if (!scene || start.button !== 0 || start.target.closest('form')) return;
     const nodes = [...scene.querySelectorAll('.node')].map((node) => ({ id: node.dataset.key, box: node.getBoundingClientRect() }));
     const line = stage.appendChild(Object.assign(document.createElement('div'), { className: 'cutting' }));
     const drag = new AbortController();

@@ -146,7 +146,8 @@ export class Stage {
       row.classList.toggle('now', Number(row.dataset.step) === position);
       row.classList.toggle('ahead', Number(row.dataset.step) > position);
     }
-    const [canvas, row] = ['.canvas', '.now'].map((selector) => this.run.querySelector(selector));
+    const canvas = this.run.querySelector('.canvas');
+    const row = [...this.run.querySelectorAll('.now')].find((it) => it.getBoundingClientRect().height);
     // Only the diagram scrolls. scrollIntoView would move the stage out of sight.
     if (row) canvas.scrollTop += row.getBoundingClientRect().top - canvas.getBoundingClientRect().top - canvas.clientHeight / 3;
   }
@@ -166,7 +167,7 @@ export class Stage {
     document.body.classList.toggle('predicting', this.quiz.isOn);
     byId('stage').ariaBusy = 'true';
     const done = await answer;
-    if (done.ok && (this.query.has('show') || this.query.has('instance'))) location.assign('/stage?step=1');
+    if (done.ok && (this.query.get('show') === 'replication' || this.query.has('instance'))) location.assign('/stage?step=1');
     this.showNow();
     await this.renew();
     byId('stage').ariaBusy = 'false';
@@ -176,7 +177,7 @@ export class Stage {
 
   async poll() {
     // Writes may follow each other without end; they must not take away a step that the user has stopped at.
-    const isKept = this.query.has('show') && !this.isPlaying && !this.isNow;
+    const isKept = ['replication', 'bully'].includes(this.query.get('show')) && !this.isPlaying && !this.isNow;
     if (!document.hidden && !this.isRacing && !isKept) await this.renew();
     setTimeout(() => this.poll(), POLL_MS);
   }

@@ -27,6 +27,7 @@ pub(super) fn strong(view: &View, token: &str) -> Markup {
         replication: view.strong_replication(row),
     });
     html! {
+        (super::tables::staleness(view))
         (new_post_form("strong", "/board", token))
         (list("strong", "/board", &Vec::from_iter(posts), token))
     }

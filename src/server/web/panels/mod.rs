@@ -9,6 +9,7 @@ mod tables;
 mod xray;
 
 use maud::{Markup, html};
+use synod_lab::topics::Topic;
 use synod_protocol::method::Role;
 
 use super::page::Context;
@@ -19,6 +20,8 @@ use super::view::View;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Panel {
     Stage,
+    /// The stage in the view of another topic than Paxos.
+    View(Topic),
     Controls,
     Xray,
     Cluster,
@@ -40,7 +43,7 @@ pub(super) enum Panel {
 }
 
 impl Panel {
-    pub(super) const ALL: [Self; 19] = [
+    pub(super) const ALL: [Self; 25] = [
         Self::Stage,
         Self::Controls,
         Self::Xray,
@@ -60,6 +63,12 @@ impl Panel {
         Self::Changes,
         Self::Lookup,
         Self::Ring,
+        Self::View(Topic::Bully),
+        Self::View(Topic::Board),
+        Self::View(Topic::Eventual),
+        Self::View(Topic::Log),
+        Self::View(Topic::Quorum),
+        Self::View(Topic::Mutex),
     ];
 
     /// The name of the panel in its HTML element and in its events.
@@ -71,6 +80,12 @@ impl Panel {
     pub(super) const fn labels(self) -> (&'static str, &'static str, &'static str) {
         match self {
             Self::Stage => ("stage", "Stage", ""),
+            Self::View(Topic::Bully) => ("stage-bully", "Stage", ""),
+            Self::View(Topic::Board) => ("stage-board", "Stage", ""),
+            Self::View(Topic::Eventual) => ("stage-eventual", "Stage", ""),
+            Self::View(Topic::Log) => ("stage-log", "Stage", ""),
+            Self::View(Topic::Quorum) => ("stage-quorum", "Stage", ""),
+            Self::View(Topic::Mutex) => ("stage-mutex", "Stage", ""),
             Self::Controls => ("controls", "Controls", ""),
             Self::Xray => {
                 ("xray", "Quorum x-ray", "Which nodes can reach a quorum, and which single crash would stop them.")
@@ -115,7 +130,7 @@ impl Panel {
     /// The role that a user needs to see the panel, which is the role for the methods behind it.
     pub(super) const fn role(self) -> Role {
         match self {
-            Self::Stage | Self::Controls | Self::Xray | Self::Faults => Role::Admin,
+            Self::Stage | Self::Controls | Self::View(_) | Self::Xray | Self::Faults => Role::Admin,
             _ => Role::Reader,
         }
     }
@@ -151,6 +166,7 @@ pub(super) fn container(panel: Panel, view: &View, token: &str) -> Markup {
 pub(super) fn draw(panel: Panel, view: &View, token: &str) -> Markup {
     match panel {
         Panel::Stage => stage::frame::now(view),
+        Panel::View(topic) => html! { @if view.is_lab() { (stage::frame::topic_now(view, topic, token)) } },
         Panel::Controls => stage::controls(view, token),
         Panel::Xray => xray::draw(view),
         Panel::Cluster => cluster::draw(view),

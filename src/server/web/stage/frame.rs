@@ -8,27 +8,70 @@ use maud::{Markup, html};
 use synod_lab::diagram::{Delivery, Mark, Row, Shape};
 use synod_lab::explain::list;
 use synod_lab::steps::{Cells, LECTURE, Message, Question, Step};
+use synod_lab::topics::{self, Moment};
 use synod_protocol::types::NodeId;
 use synod_protocol::values::shown;
 
 use super::super::drawing::{Card, Scene, Wire, acceptor_fields, prose, value};
 use super::super::panels::short;
 use super::super::view::View;
+use super::topic;
 use super::tracer::Topic;
 
 /// Between more nodes than this, the links that work are too many to be drawn.
 const MAX_MESH: usize = 9;
 
-/// The cluster as it is now.
+/// The acceptors as they are now.
 pub(in crate::web) fn now(view: &View) -> Markup {
+    let xray = view.observed().xray();
+    let facts = html! {
+        @for side in &xray.sides {
+            @if let Some(paxos) = side.findings.first().filter(|_| side.nodes.len() > 1) {
+                li { strong { (xray.heading(side)) "." } " " (paxos.text) }
+            }
+        }
+    };
+    let title = format!("Now · instance {}", view.current);
+    let invitation = (view.is_lab() && view.instances().is_empty()).then_some("Choose a race to begin");
+    present(
+        view,
+        invitation,
+        |_| {},
+        |nodes| caption(nodes, &title, &short(&xray.instance.what), &xray.instance.why, facts),
+    )
+}
+
+/// The nodes as they are now in another topic, with its forms.
+pub(in crate::web) fn topic_now(view: &View, shown: topics::Topic, token: &str) -> Markup {
+    let now = topic::present(view);
+    let fill = |card: &mut Card<'_>| {
+        topic::fill(card, shown, &now, &now);
+        let state = now
+            .states
+            .get(&card.cells.node)
+            .filter(|_| matches!(shown, topics::Topic::Board | topics::Topic::Eventual));
+        card.fields.extend(state.map(|state| topic::board_forms(shown, card.cells.node, state, token)));
+    };
+    let (what, hint) = topic::summary(shown, &now);
+    let facts = html! { @if shown == topics::Topic::Bully { (topic::election_form(&now, token)) } };
+    present(view, None, fill, |nodes| caption(nodes, "Now", &what, &hint, facts))
+}
+
+/// The nodes and links as they are now. `invitation` is the headline of a cluster without faults.
+fn present(
+    view: &View,
+    invitation: Option<&str>,
+    fill: impl Fn(&mut Card<'_>),
+    caption: impl FnOnce(&[u32]) -> Markup,
+) -> Markup {
     let cluster = view.observed();
     let xray = cluster.xray();
     let nodes: Vec<u32> = cluster.nodes().collect();
     let side_of = |node: u32| xray.sides.iter().position(|side| side.nodes.contains(&node));
-    let headline = match (xray.sides.len(), xray.down.len()) {
-        (sides @ 2.., _) => format!("The cluster is partitioned into {sides} sides"),
-        (_, 0) if view.is_lab() && view.instances().is_empty() => "Choose a race to begin".to_owned(),
-        (_, down) => format!("{} of {} nodes are up", nodes.len() - down, nodes.len()),
+    let headline = match (xray.sides.len(), xray.down.len(), invitation) {
+        (sides @ 2.., ..) => format!("The cluster is partitioned into {sides} sides"),
+        (_, 0, Some(invitation)) => invitation.to_owned(),
+        (_, down, _) => format!("{} of {} nodes are up", nodes.len() - down, nodes.len()),
     };
     // A line between two sides stands for all links between them.
     let mut wires = Vec::new();
@@ -54,20 +97,14 @@ pub(in crate::web) fn now(view: &View) -> Markup {
         };
         let (cells, is_acceptor) = (cells_now(view, node), view.acceptor_ids().contains(&node));
         let fields = if is_acceptor { acceptor_fields(&cells, &cells) } else { Vec::new() };
-        Card { cells, class, note, fields, is_acceptor, ..Card::default() }
+        let mut card = Card { cells, class, note, fields, is_acceptor, ..Card::default() };
+        fill(&mut card);
+        card
     });
-    let facts = html! {
-        @for side in &xray.sides {
-            @if let Some(paxos) = side.findings.first().filter(|_| side.nodes.len() > 1) {
-                li { strong { (xray.heading(side)) "." } " " (paxos.text) }
-            }
-        }
-    };
-    let title = format!("Now · instance {}", view.current);
     html! {
         div class="frame " {
             (Scene { tone: "now", label: &headline, wires, cards: cards.collect(), inboxes: None })
-            (caption(&nodes, &title, &short(&xray.instance.what), &xray.instance.why, facts))
+            (caption(&nodes))
         }
     }
 }
@@ -88,10 +125,20 @@ pub(in crate::web) fn cells_now(view: &View, node: NodeId) -> Cells {
 
 /// The cluster after one of the steps, and the question to ask before it. `row` is the same step in the diagram, and
 /// `wanted` has the value that each proposer has been asked for by then.
-pub(super) fn of_step(steps: &[Step], at: usize, row: &Row, wanted: &BTreeMap<u32, &str>, topic: Topic) -> Markup {
+pub(super) fn of_step(
+    steps: &[Step],
+    moments: &[Moment],
+    at: usize,
+    row: &Row,
+    wanted: &BTreeMap<u32, &str>,
+    topic: Topic,
+) -> Markup {
     let (step, before) = (&steps[at], &steps[at.saturating_sub(1)]);
     let nodes: Vec<u32> = step.nodes.iter().map(|cells| cells.node).collect();
+    let moment = moments.get(at);
+    let is_caption = moment.is_some_and(|moment| moment.caption.is_some());
     let actor = match (&step.at[..], step.messages.is_empty()) {
+        ([node], _) if is_caption && matches!(row.shape, Shape::Marks(Mark::Other, _)) => format!("{node}: "),
         ([], _) | (_, false) => String::new(),
         ([node], true) => format!("{node} "),
         (nodes, true) => format!("Each of {} nodes ", nodes.len()),
@@ -104,7 +151,7 @@ pub(super) fn of_step(steps: &[Step], at: usize, row: &Row, wanted: &BTreeMap<u3
     };
     let class = match row.shape {
         Shape::Marks(Mark::Asked, _) => "turning-point request",
-        _ if row.is_key || row.quorum.is_some() || step.question.is_some() => "turning-point",
+        _ if row.is_key || is_caption || row.quorum.is_some() || step.question.is_some() => "turning-point",
         _ => "",
     };
     let wires = step.messages.iter().map(|&Message { from, to, fate, .. }| {
@@ -115,19 +162,32 @@ pub(super) fn of_step(steps: &[Step], at: usize, row: &Row, wanted: &BTreeMap<u3
         };
         Wire { from, to, fate, tone: None }
     });
+    let mut was_cut_off = None;
     let cards = step.nodes.iter().zip(&before.nodes).map(|(cells, before)| {
         let acts = step.at.contains(&cells.node) || step.messages.iter().any(|message| message.from == cells.node);
         let wants = wanted.get(&cells.node).copied();
         let class = if acts { "acts" } else { "" };
         let is_acceptor = topic == Topic::Paxos;
         let fields = if is_acceptor { acceptor_fields(cells, before) } else { Vec::new() };
-        Card { cells: cells.clone(), class, wants, fields, is_acceptor, ..Card::default() }
+        let mut card = Card { cells: cells.clone(), class, wants, fields, is_acceptor, ..Card::default() };
+        if let Some((shown, now)) =
+            topic.fields().zip(moment).filter(|_| moments.iter().any(|it| !it.states.is_empty()))
+        {
+            topic::fill(&mut card, shown, now, &moments[at.saturating_sub(1)]);
+            let is_cut_off = now.setting.cut_off.contains(&cells.node);
+            card.note = if is_cut_off { "cut off" } else { "" };
+            if was_cut_off.replace(is_cut_off) == Some(!is_cut_off) {
+                card.class = if acts { "acts beyond" } else { "beyond" };
+            }
+        }
+        card
     });
     let lecture = step.lecture.last().and_then(|&number| LECTURE.get(usize::from(number).checked_sub(1)?));
     let title =
         format!("Step {} of {}{}", at + 1, steps.len(), lecture.map(|part| format!(" · {part}")).unwrap_or_default());
     let facts = html! {
         (held(&step.held, &nodes))
+        @if let Some(moment) = moment { (topic::facts(&moment.setting)) }
         @if let Some(chosen) = &step.chosen {
             @let is_known = step.nodes.iter().any(|cells| cells.decided.is_some());
             li class="chosen" { (value(chosen)) " is chosen" @if !is_known { ", but no node has learned it yet" } "." }

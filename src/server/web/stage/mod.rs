@@ -7,10 +7,12 @@
 pub(super) mod frame;
 mod moment;
 pub(super) mod run;
+pub(super) mod topic;
 pub(super) mod tracer;
 
 use maud::{Markup, PreEscaped, html};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use synod_lab::topics;
 
 use self::run::Run;
 use self::tracer::Topic;
@@ -20,6 +22,8 @@ use super::panels::{self, Panel};
 use super::site::{Site, TOUR};
 use super::view::View;
 use crate::control::race::Case;
+
+const PURPOSE: &str = "Paxos makes these servers agree on one value, even if some crash and messages get lost.";
 
 /// What a user has asked the stage to show.
 pub(super) struct Selection<'a> {
@@ -32,33 +36,46 @@ pub(super) struct Selection<'a> {
 impl Selection<'_> {
     /// A panel at the selected step; empty for the present.
     pub(super) fn moment(&self, panel: Panel) -> Markup {
-        let draw = |at: usize| Some(moment::draw(panel, self.run.steps.get(at)?, at, self.topic));
-        self.step.and_then(draw).unwrap_or_default()
+        self.step.map(|at| moment::draw(panel, self.run, at)).unwrap_or_default()
     }
 }
 
 /// The stage, and the diagram and the x-ray under it.
 pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>) -> Markup {
     let step = selection.step.filter(|&step| step < selection.run.frames.len());
-    let topics = [
+    let shown = selection.topic.view();
+    let class = if selection.topic == Topic::Paxos {
+        "leaderless"
+    } else if view.is_lab() {
+        "topic"
+    } else {
+        ""
+    };
+    let operations = [
         (Topic::Paxos, "/stage", "Last proposal"),
         (Topic::Replication, "/stage?show=replication", "Last election or write"),
     ];
     html! {
-        @if context.site == Site::Lab {
+        @if context.site == Site::Lab && shown.is_none() {
             aside id="welcome" aria-label="Guided tour" hidden {
-                p { b { "New to Paxos? " } "Eight short scenes show what it is for, and why it works." }
+                p { b { "New to Paxos? " } "A few short scenes show what it is for, and why it works." }
                 a class="button" href=(TOUR) { "Take the five-minute tour" }
                 button class="plain" { "Not now" }
             }
         }
-        section id="stage" class=[(selection.topic == Topic::Paxos).then_some("leaderless")] aria-labelledby="stage-title" {
+        section id="stage" class=(class) aria-labelledby="stage-title" {
             h2 id="stage-title" class="sr" { "Stage" }
-            @if view.is_lab() { (race_form(view, context.token)) }
+            @if view.is_lab() {
+                nav aria-label="Topics" {
+                    a href="/stage" aria-current=(shown.is_none()) { "Paxos" }
+                    @for it in topics::Topic::ALL { a href=(topic::path(it)) aria-current=(shown == Some(it)) { (it.title()) } }
+                }
+                (shown.map_or_else(|| race_form(view, context.token), |it| topic::scenario_form(it, context.token)))
+            }
             p id="ending" { @if step.is_none_or(|step| step + 1 == selection.run.frames.len()) { (selection.run.ending) } }
-            p class="purpose" { "Paxos makes these servers agree on one value, even if some crash and messages get lost." }
+            p class="purpose" { (shown.map_or(PURPOSE, topics::Topic::purpose)) }
             div id="past" { @if let Some(step) = step { (selection.run.frames[step]) } }
-            (panels::container(Panel::Stage, view, context.token))
+            (panels::container(selection.topic.fields().filter(|_| view.is_lab()).map_or(Panel::Stage, Panel::View), view, context.token))
             @if view.is_lab() { (panels::container(Panel::Controls, view, context.token)) }
             (PreEscaped(include_str!("player.html")))
             (step_links(selection, step, context))
@@ -67,15 +84,17 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
             section id="diagram" aria-labelledby="diagram-title" {
                 div class="heading" {
                     h2 id="diagram-title" { "Space-time diagram" }
-                    nav aria-label="Kind of operation" {
-                        @for (topic, path, title) in topics {
-                            a href=(path) aria-current=(topic == selection.topic) { (title) }
+                    @if shown.is_none() {
+                        nav aria-label="Kind of operation" {
+                            @for (topic, path, title) in operations {
+                                a href=(path) aria-current=(topic == selection.topic) { (title) }
+                            }
                         }
                     }
                 }
                 (selection.run.draw(step))
             }
-            (panels::section(Panel::Xray, view, context, Some(selection)))
+            (panels::section(if shown.is_some() { Panel::Faults } else { Panel::Xray }, view, context, Some(selection)))
         }
     }
 }
@@ -160,6 +179,7 @@ fn step_links(selection: &Selection<'_>, step: Option<usize>, context: &Context<
     let count = selection.run.frames.len();
     let at = step.unwrap_or(count);
     let rest = match (selection.topic, context.pinned) {
+        (Topic::View(topic), _) => format!("&show={}", topic.name()),
         (Topic::Replication, _) => "&show=replication".to_owned(),
         (Topic::Paxos, Some(name)) => format!("&instance={}", utf8_percent_encode(name.as_str(), NON_ALPHANUMERIC)),
         (Topic::Paxos, None) => String::new(),

@@ -10,13 +10,16 @@ use synod_lab::steps::{Cells, Step};
 use super::super::drawing::ballot;
 use super::super::panels::{Panel, acceptors, short};
 use super::frame::held;
+use super::run::Run;
 use super::tracer::Topic;
 
 /// The panels that follow a replay.
 pub(super) const PANELS: [Panel; 3] = [Panel::Xray, Panel::Acceptors, Panel::Faults];
 
 /// A panel after the step with this index.
-pub(super) fn draw(panel: Panel, step: &Step, at: usize, topic: Topic) -> Markup {
+pub(super) fn draw(panel: Panel, run: &Run, at: usize) -> Markup {
+    let (Some(step), topic) = (run.steps.get(at), run.topic) else { return Markup::default() };
+    let cut_off = run.moments.get(at).map_or(&[][..], |moment| &moment.setting.cut_off);
     let (all, down) = (nodes(step, |_| true), nodes(step, |cells| cells.down));
     html! {
         h3 { "At step " (at + 1) }
@@ -28,10 +31,11 @@ pub(super) fn draw(panel: Panel, step: &Step, at: usize, topic: Topic) -> Markup
                 @if topic == Topic::Paxos { (votes(step)) (verdict(step)) }
             },
             (Panel::Acceptors, Topic::Paxos) => { (verdict(step)) (acceptors::table(rows(step))) },
-            (Panel::Acceptors, Topic::Replication) => p class="about" { "This replay shows no Paxos instance." },
+            (Panel::Acceptors, _) => p class="about" { "This replay shows no Paxos instance." },
             _ => {
                 ul class="about" {
                     @if !down.is_empty() { li { "Down: " (list(&down)) } }
+                    @if !cut_off.is_empty() { li { "Cut off: " (list(cut_off)) } }
                     @for lost in step.messages.iter().filter(|message| message.fate == Delivery::Lost) {
                         li { "A message from " (lost.from) " to " (lost.to) " is lost." }
                     }

@@ -5,14 +5,15 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use maud::{Markup, PreEscaped, html};
-use synod_lab::diagram::{Picture, Scope, svg};
+use maud::{Markup, html};
+use synod_lab::diagram::{Picture, Scope};
 use synod_lab::explain::outcome::Outcome;
 use synod_lab::steps::{self, Step};
+use synod_lab::topics::{self, Caption, Moment, NodeState};
 use synod_lab::trace::{Event, Kind, Trace};
 use synod_protocol::types::Instance;
 
-use super::super::drawing::{ballot, divide_ballots, prose, value};
+use super::super::drawing::{ballot, diagram, divide_ballots, prose, value};
 use super::super::nodes::{Caller, Nodes};
 use super::tracer::{Topic, Tracer};
 use super::{frame, moment};
@@ -45,7 +46,9 @@ pub(in crate::web) struct Run {
     picture: Picture,
     pub(super) frames: Vec<Markup>,
     pub(super) steps: Vec<Step>,
-    topic: Topic,
+    /// One for each step; none for Paxos.
+    pub(super) moments: Vec<Moment>,
+    pub(super) topic: Topic,
     /// Whose ballot and whose value won.
     pub(super) ending: Markup,
 }
@@ -73,7 +76,10 @@ impl Runs {
             self.acceptors = nodes.acceptors(caller);
             self.refreshed_at = Some(Instant::now());
         }
-        let mut trace = self.tracer.trace(topic);
+        let replay = topic.view().and_then(|topic| nodes.handle.ring.topics().replay(topic));
+        let ended_us = replay.as_ref().map_or(0, |(ended, _)| self.tracer.time_us(*ended));
+        let is_election = topic == Topic::View(topics::Topic::Bully);
+        let mut trace = self.tracer.trace(if is_election { Topic::Replication } else { topic });
         let start = match topic {
             Topic::Paxos => {
                 keep_instance(&mut trace.events, instance);
@@ -81,7 +87,20 @@ impl Runs {
                 trace.events.iter().position(|event| is_proposal(event) || is_race_mark(event))
             }
             Topic::Replication => last_burst(&trace.events),
+            Topic::View(topic) => {
+                topics::focus(&mut trace.events, topic);
+                // Only a new fault, or an election after a silence, displaces a scenario.
+                let fault = trace
+                    .events
+                    .iter()
+                    .position(|event| event.time_us() > ended_us && matches!(event.kind, Kind::Crash | Kind::Start));
+                last_burst(&trace.events).filter(|&at| trace.events[at].time_us() > ended_us + SILENCE_US).max(fault)
+            }
         };
+        if let (None, Some((_, scenario))) = (start, replay) {
+            let id = fingerprint(ended_us);
+            return self.cached(&scenario, topic, id.clone(), id, false);
+        }
         trace.events = start.map(|at| since(&trace.events, at)).unwrap_or_default();
         let first = trace.events.iter().find(|event| !event.clock.is_empty());
         // Which of two proposers seems to be the first may change, but the name of their race does not.
@@ -94,8 +113,12 @@ impl Runs {
         // Without the times, which are estimates.
         let events = Vec::from_iter(trace.events.iter().map(|event| (event.node, event.kind, &event.clock)));
         let version = fingerprint((&id, &trace.header.nodes, events));
+        self.cached(&trace, topic, id, version, is_race)
+    }
+
+    fn cached(&mut self, trace: &Trace, topic: Topic, id: String, version: String, is_race: bool) -> Arc<Run> {
         let known = self.cache.remove(&topic).filter(|run| run.version == version);
-        let run = known.unwrap_or_else(|| Arc::new(Run::of(&trace, topic, id, version, is_race)));
+        let run = known.unwrap_or_else(|| Arc::new(Run::of(trace, topic, id, version, is_race)));
         self.cache.insert(topic, Arc::clone(&run));
         run
     }
@@ -107,17 +130,25 @@ impl Run {
         trace.events.iter().for_each(|event| _ = pending.follow(event));
         let is_open = !pending.0.is_empty();
         let mut picture = Picture::of(trace, Scope::Fitting, MAX_STEPS).until_answered();
-        let steps = steps::of(trace, &picture);
+        let mut steps = steps::of(trace, &picture);
+        let moments = topic.fields().map(|topic| topics::moments(trace, &picture, topic)).unwrap_or_default();
+        for (step, moment) in steps.iter_mut().zip(&moments) {
+            if let Some(Caption { what, why, .. }) = moment.caption.clone() {
+                (step.what, step.why) = (what, why);
+            }
+        }
         let (mut frames, mut wanted) = (Vec::new(), BTreeMap::new());
         for (at, (step, row)) in steps.iter().zip(&picture.rows).enumerate() {
             let proposals =
                 step.events.iter().filter_map(|&at| trace.events.get(at)).filter(|event| is_proposal(event));
             wanted.extend(proposals.filter_map(|event| event.node.zip(event.about.value.as_deref())));
-            frames.push(frame::of_step(&steps, at, row, &wanted, topic));
+            frames.push(frame::of_step(&steps, &moments, at, row, &wanted, topic));
         }
         divide_ballots(&mut picture);
-        let ending = Outcome::of(trace).map(|outcome| ending(&outcome, is_race)).unwrap_or_default();
-        Self { id, version, is_open, picture, frames, steps, topic, ending }
+        let conclusion = || moments.last()?.caption.as_ref().map(|caption| html! { (caption.what) });
+        let ending =
+            Outcome::of(trace).map(|outcome| ending(&outcome, is_race)).or_else(conclusion).unwrap_or_default();
+        Self { id, version, is_open, picture, frames, steps, moments, topic, ending }
     }
 
     /// The diagram with one step marked, the same as text, and the frames as templates for the script.
@@ -126,14 +157,14 @@ impl Run {
             div id="run" data-id=(self.id) data-version=(self.version) data-open=(self.is_open) {
                 @if self.frames.is_empty() {
                     p class="empty" {
-                        "Nothing has happened yet. The next operation appears here, even if a shell starts it."
+                        @if self.topic.view().is_some() {
+                            "Choose a scenario above. Its messages appear here, even if a shell plays it."
+                        } @else {
+                            "Nothing has happened yet. The next operation appears here, even if a shell starts it."
+                        }
                     }
                 } @else {
-                    div class="canvas" tabindex="0" role="region" aria-label="Lanes and messages" {
-                        // This copy of the lane names does not scroll.
-                        div class="lanes" aria-hidden="true" { (PreEscaped(svg::lane_names(&self.picture))) }
-                        (PreEscaped(self.svg(marked)))
-                    }
+                    (diagram(&self.picture, marked))
                     details class="events spoiler" {
                         summary { "Text version" }
                         ol {
@@ -143,23 +174,17 @@ impl Run {
                         }
                     }
                     p data-ending hidden { (self.ending) }
-                    @for (at, (frame, step)) in self.frames.iter().zip(&self.steps).enumerate() {
+                    @for (at, frame) in self.frames.iter().enumerate() {
                         template {
                             (frame)
                             @for panel in moment::PANELS {
-                                div data-for=(panel.name()) { (moment::draw(panel, step, at, self.topic)) }
+                                div data-for=(panel.name()) { (moment::draw(panel, self, at)) }
                             }
                         }
                     }
                 }
             }
         }
-    }
-
-    fn svg(&self, marked: Option<usize>) -> String {
-        let svg = svg::embedded(&self.picture);
-        let Some(row) = marked else { return svg };
-        svg.replace(&format!("class=\"r\" data-step=\"{row}\""), &format!("class=\"r now\" data-step=\"{row}\""))
     }
 }
 
@@ -267,9 +292,19 @@ fn last_burst(events: &[Event]) -> Option<usize> {
     Some(events[..=last].windows(2).rposition(is_silence).map_or(0, |before| before + 1))
 }
 
-/// The events from an index on, after the crashes of the nodes that are down by then.
+/// The events from an index on, after the last state of each node and the crashes of those that are down by then.
 fn since(events: &[Event], start: usize) -> Vec<Event> {
     let (before, after) = events.split_at(start);
     let last_of_each: BTreeMap<_, _> = before.iter().map(|event| (event.node, event)).collect();
-    last_of_each.into_values().filter(|event| event.kind == Kind::Crash).chain(after).cloned().collect()
+    let states: BTreeMap<_, _> = before
+        .iter()
+        .filter(|event| event.is(Kind::Tell, NodeState::EVENT_NAME))
+        .map(|event| (event.node, event))
+        .collect();
+    states
+        .into_values()
+        .chain(last_of_each.into_values().filter(|event| event.kind == Kind::Crash))
+        .chain(after)
+        .cloned()
+        .collect()
 }

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Instant;
 
+use synod_lab::topics::{self, interleave};
 use synod_lab::trace::merge::{Part, merge};
 use synod_lab::trace::ring::Row;
 use synod_lab::trace::{Facts, Kind, Trace};
@@ -15,6 +16,7 @@ use synod_protocol::types::{Instance, NodeId};
 use super::super::nodes::{Caller, Nodes};
 use crate::api::{MAX_EVENTS, Status, TracePage};
 use crate::rpc::client::CallError;
+use crate::rpc::topics::States;
 
 /// The most events that are fetched from a node at once, and that are kept of one node and topic.
 const CAPACITY: usize = 2000;
@@ -28,9 +30,20 @@ pub(in crate::web) enum Topic {
     Paxos,
     /// Elections, the log, the eventual board and the registers.
     Replication,
+    /// The last scenario of another topic; for Bully also a later election.
+    View(topics::Topic),
 }
 
 impl Topic {
+    pub(in crate::web) const fn view(self) -> Option<topics::Topic> {
+        if let Self::View(topic) = self { Some(topic) } else { None }
+    }
+
+    /// The topic whose state the nodes show; `None` for that of acceptors.
+    pub(super) const fn fields(self) -> Option<topics::Topic> {
+        if matches!(self, Self::Replication) { Some(topics::Topic::Bully) } else { self.view() }
+    }
+
     fn includes(self, row: &Row) -> bool {
         let name = row.name.as_deref().unwrap_or_default();
         // Nodes send these by themselves, all the time.
@@ -112,10 +125,15 @@ impl Tracer {
         merge(self.traces.keys().map(|node| node.number()).collect(), self.traces.iter().filter_map(part).collect())
     }
 
+    /// An instant in the time of the events.
+    pub(super) fn time_us(&self, instant: Instant) -> u64 {
+        START_US.saturating_add(u64::try_from(instant.duration_since(self.started).as_micros()).unwrap_or(0))
+    }
+
     fn fetch(&self, nodes: &Nodes, caller: &Caller, node: NodeId, log: &NodeTrace) -> Result<Fetched, CallError> {
         // An answer without events is quick, so it compares the clocks best.
         let TracePage { last, now_us: uptime_us, .. } = nodes.call(node, caller, "lab.trace", &(0, 0))?;
-        let now_us = START_US.saturating_add(u64::try_from(self.started.elapsed().as_micros()).unwrap_or(0));
+        let now_us = self.time_us(Instant::now());
         let origin_us = now_us.saturating_sub(uptime_us);
         if last == log.next && !log.is_down && uptime_us >= log.uptime_us {
             return Ok(Fetched {
@@ -137,6 +155,12 @@ impl Tracer {
             let page: TracePage = nodes.call_long(node, caller, "lab.trace", &(next, MAX_EVENTS))?;
             next = if page.events.is_empty() { last } else { page.next };
             rows.extend(page.events);
+        }
+        // Production nodes refuse this call.
+        if let Some(first) = rows.first().filter(|_| nodes.handle.node_info.lab)
+            && let Ok(States { changes, .. }) = nodes.call(node, caller, "lab.state", &(first.seq,))
+        {
+            interleave(&mut rows, &changes, next, uptime_us);
         }
         // Asked after the events, so that no event is of a later generation.
         let generation = status().map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)))?;

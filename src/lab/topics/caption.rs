@@ -1,0 +1,55 @@
+//! The sentences of a scenario, as events of its trace.
+
+use serde::{Deserialize, Serialize};
+
+use super::Topic;
+use crate::trace::{Event, Facts, Kind};
+
+const EVENT_NAME: &str = "Caption";
+
+/// What a scenario does next, or what it has observed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Caption {
+    pub topic: Topic,
+    pub what: String,
+    pub why: String,
+    /// In force from this caption on.
+    pub setting: Setting,
+}
+
+/// The facts of a scenario that are not part of any node's state.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Setting {
+    /// The nodes that a partition separates from the others.
+    pub cut_off: Vec<u32>,
+    /// The nodes that have acknowledged the last write.
+    pub write_set: Vec<u32>,
+    /// The nodes that have responded to the last read.
+    pub read_set: Vec<u32>,
+}
+
+impl Caption {
+    /// The event, at a node or for the whole cluster. A diagram shows only `label`.
+    #[must_use]
+    pub fn event(&self, node: Option<u32>, label: &str) -> Event {
+        Event {
+            step: None,
+            tick: None,
+            us: None,
+            node,
+            clock: Vec::new(),
+            kind: Kind::Phase,
+            message: None,
+            peer: None,
+            name: Some(EVENT_NAME.to_owned()),
+            about: Facts { note: serde_json::to_string(self).ok(), ..Facts::default() },
+            text: label.to_owned(),
+        }
+    }
+
+    /// The caption in an event. A crash or a start can have one too.
+    #[must_use]
+    pub fn of(event: &Event) -> Option<Self> {
+        serde_json::from_str(event.about.note.as_ref().filter(|_| event.name.as_deref() == Some(EVENT_NAME))?).ok()
+    }
+}

@@ -1,0 +1,102 @@
+//! What a lab node keeps for the topics: the changes of its state, and the last scenarios.
+//!
+//! Comparing the state after every input is too slow for normal operation. So a node does that only while a scenario asks for
+//! it, and otherwise only when its part in the election changes.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::{NodeState, Topic};
+use crate::trace::ring::Row;
+use crate::trace::{Facts, Kind, Trace};
+
+const MAX_CHANGES: usize = 128;
+
+#[derive(Debug, Default)]
+pub struct Recorder {
+    /// Whether `watched_until` may be in the future. It spares the driver the lock.
+    is_watched: AtomicBool,
+    inner: Mutex<Inner>,
+}
+
+#[derive(Debug, Default)]
+struct Inner {
+    watched_until: Option<Instant>,
+    changes: VecDeque<Change>,
+    replays: BTreeMap<Topic, (Instant, Arc<Trace>)>,
+}
+
+/// A node's new state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Change {
+    /// The number of the next event in the node's trace.
+    pub seq: u64,
+    pub state: NodeState,
+}
+
+impl Recorder {
+    /// Asks for every change during this time.
+    pub fn watch(&self, duration: Duration) {
+        let mut inner = self.inner.lock();
+        inner.watched_until = Some(Instant::now() + duration);
+        self.is_watched.store(true, Ordering::Relaxed);
+    }
+
+    #[must_use]
+    pub fn is_watched(&self) -> bool {
+        self.is_watched.load(Ordering::Relaxed)
+    }
+
+    /// Records a state, unless it equals the last one.
+    pub fn record(&self, change: Change) {
+        let mut inner = self.inner.lock();
+        self.is_watched.store(inner.watched_until > Some(Instant::now()), Ordering::Relaxed);
+        if inner.changes.back().is_none_or(|last| last.state != change.state) {
+            if inner.changes.len() == MAX_CHANGES {
+                inner.changes.pop_front();
+            }
+            inner.changes.push_back(change);
+        }
+    }
+
+    /// The state before the event with this number, and its later changes.
+    #[must_use]
+    pub fn since(&self, seq: u64) -> Vec<Change> {
+        let changes = &self.inner.lock().changes;
+        changes.range(changes.partition_point(|change| change.seq <= seq).saturating_sub(1)..).cloned().collect()
+    }
+
+    pub fn keep_replay(&self, topic: Topic, trace: Trace) {
+        self.inner.lock().replays.insert(topic, (Instant::now(), Arc::new(trace)));
+    }
+
+    /// The trace of a topic's last scenario, and when that ended.
+    #[must_use]
+    pub fn replay(&self, topic: Topic) -> Option<(Instant, Arc<Trace>)> {
+        self.inner.lock().replays.get(&topic).cloned()
+    }
+}
+
+/// Inserts changes into the events of a node that end before the number `next`. `now_us` is the node's time.
+pub fn interleave(rows: &mut Vec<Row>, changes: &[Change], next: u64, now_us: u64) {
+    for &Change { seq, ref state } in changes.iter().rev().filter(|change| change.seq <= next) {
+        let at = rows.partition_point(|row| row.seq < seq);
+        let row = Row {
+            seq,
+            us: rows.get(at.saturating_sub(1)).map_or(now_us, |row| row.us),
+            clock: String::new(),
+            kind: Kind::Tell,
+            message: None,
+            peer: None,
+            name: Some(NodeState::EVENT_NAME.to_owned()),
+            about: Facts { note: serde_json::to_string(state).ok(), ..Facts::default() },
+            text: "its state changes".to_owned(),
+        };
+        rows.insert(at, row);
+    }
+}

@@ -1,0 +1,169 @@
+//! Reads the trace of a topic: its relevant events, the nodes' states at each row of its diagram, and its story.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Caption, Line, NodeState, Role, Setting, Topic};
+use crate::diagram::Picture;
+use crate::explain::list;
+use crate::trace::{Event, Kind, Trace};
+
+/// The cluster after one row of a diagram.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Moment {
+    /// The nodes that are up, as far as the trace has their state.
+    pub states: BTreeMap<u32, NodeState>,
+    pub setting: Setting,
+    /// The row's caption, if it is one.
+    pub caption: Option<Caption>,
+}
+
+/// Keeps the events that belong to a topic, and adds a caption for each victory by timeout, which no message shows.
+pub fn focus(events: &mut Vec<Event>, topic: Topic) {
+    let (mut states, mut setting, mut held) = (BTreeMap::new(), Setting::default(), BTreeSet::new());
+    let mut repeated = BTreeSet::new();
+    // A message is resent while a gate holds it.
+    for event in events.iter().filter(|event| event.kind == Kind::Hold) {
+        if !held.insert((event.node, event.peer, event.text.clone())) {
+            repeated.insert(event.message.clone());
+        }
+    }
+    for event in std::mem::take(events) {
+        if event.kind == Kind::Crash {
+            states.retain(|node, _| Some(*node) != event.node);
+        } else if let Some(caption) = Caption::of(&event) {
+            setting = caption.setting;
+        } else if let Some((node, state)) = NodeState::in_event(&event) {
+            let shown = |state: &NodeState| (state.fields(topic), state.leads(), state.textbook);
+            let before = states.insert(node, state.clone());
+            if before.as_ref().map(shown) == Some(shown(&state)) {
+                continue;
+            }
+            let wins = state.role == Role::Coordinator && before.is_some_and(|before| before.role != state.role);
+            if topic == Topic::Bully && state.textbook && wins {
+                let (what, why) = (format!("{node} gets no OK, and wins."), "It reaches no higher node.".to_owned());
+                let caption = Caption { topic, what, why, setting: setting.clone() };
+                events.push(Event { us: event.us, ..caption.event(Some(node), "wins") });
+            }
+        } else if !is_relevant(&event, topic) || event.message.is_some() && repeated.contains(&event.message) {
+            continue;
+        }
+        events.push(event);
+    }
+}
+
+fn is_relevant(event: &Event, topic: Topic) -> bool {
+    let name = event.name.as_deref().unwrap_or_default();
+    let is_named = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+    event.kind == Kind::Start
+        || match topic {
+            Topic::Bully if name == "Follows" => event.about.ballot.is_some(),
+            Topic::Bully => is_named(&["bully.", "textbook.", "Stands", "Coordinates"]),
+            Topic::Board => is_named(&["log.forward", "log.accept", "log.fetch"]),
+            Topic::Eventual => is_named(&["eventual.spread", "eventual.tell"]),
+            Topic::Log => is_named(&["log.", "Coordinates"]),
+            Topic::Quorum => is_named(&["register."]),
+            Topic::Mutex => is_named(&["log.forward", "log.answer"]),
+        }
+}
+
+/// One moment for each row of a trace's picture.
+#[must_use]
+pub fn moments(trace: &Trace, picture: &Picture, topic: Topic) -> Vec<Moment> {
+    let rows = || picture.rows.iter().enumerate();
+    let row_of: BTreeMap<usize, usize> =
+        rows().flat_map(|(index, row)| row.events.iter().map(move |&event| (event, index))).collect();
+    let captions: BTreeMap<usize, usize> = rows()
+        .filter(|(_, row)| trace.events[row.first].kind == Kind::Phase)
+        .map(|(at, row)| (row.first, at))
+        .collect();
+    let mut changes: BTreeMap<usize, Vec<(u32, NodeState)>> = BTreeMap::new();
+    for (at, event) in trace.events.iter().enumerate() {
+        let Some(change) = NodeState::in_event(event) else { continue };
+        let row = if topic == Topic::Mutex {
+            // Replication is not drawn, so a change appears with the caption that reports it.
+            captions.range(at..).next().map(|(_, row)| row)
+        } else {
+            // The cause of a change may not be drawn, but it never precedes the last fault.
+            let fault = captions.range(..at).rfind(|(first, _)| trace.events[**first].node.is_none());
+            row_of.get(&at).max(fault.map(|(_, row)| row)).or(Some(&0))
+        };
+        changes.entry(row.copied().unwrap_or(usize::MAX)).or_default().push(change);
+    }
+    let mut moment = Moment::default();
+    let moments = rows().map(|(index, row)| {
+        moment.states.extend(changes.remove(&index).unwrap_or_default());
+        row.down.iter().for_each(|&lane| _ = moment.states.remove(&picture.nodes[lane]));
+        moment.caption = Caption::of(&trace.events[row.first]);
+        if let Some(caption) = &moment.caption {
+            moment.setting = caption.setting.clone();
+        }
+        moment.clone()
+    });
+    moments.collect()
+}
+
+/// Counts the messages of the textbook's election, lost ones included: `2 Election, 1 OK and 3 I won`.
+#[must_use]
+pub fn election_messages(events: &[Event]) -> String {
+    let [elections, oks, victories] = ["textbook.election", "textbook.ok", "textbook.won"]
+        .map(|name| events.iter().filter(|event| event.is(Kind::Send, name)).count());
+    format!("{elections} Election, {oks} OK and {victories} I won")
+}
+
+/// The captions of a scenario with their reasons; `None` for another trace.
+#[must_use]
+pub fn explain(trace: &Trace) -> Option<Vec<String>> {
+    let captions: Vec<Caption> = trace.events.iter().filter_map(Caption::of).collect();
+    let paragraphs = captions.iter().map(|Caption { what, why, .. }| printable(format!("{what} {why}").trim_end()));
+    Some([captions.first()?.topic.purpose().to_owned()].into_iter().chain(paragraphs).collect())
+}
+
+/// The captions of a scenario. One for the whole cluster is followed by the nodes' states, if they have changed.
+#[must_use]
+pub fn narrate(trace: &Trace) -> Vec<String> {
+    let (mut lines, mut states, mut printed) = (Vec::new(), BTreeMap::new(), Vec::new());
+    for event in &trace.events {
+        states.extend(NodeState::in_event(event));
+        if event.kind == Kind::Crash {
+            states.retain(|node, _| Some(*node) != event.node);
+        }
+        let Some(caption) = Caption::of(event) else { continue };
+        lines.push(caption.what);
+        let table = table(&trace.header.nodes, &states, caption.topic);
+        if event.node.is_none() && table != printed {
+            lines.extend_from_slice(&table);
+            printed = table;
+        }
+    }
+    lines
+}
+
+/// A line for each group of nodes with the same state.
+fn table(nodes: &[u32], states: &BTreeMap<u32, NodeState>, topic: Topic) -> Vec<String> {
+    let field = |(name, lines): (&str, Vec<Line>)| {
+        // The last entry tells logs apart, and fits into a line.
+        let lines = lines.iter().skip(if name == "log" { lines.len().saturating_sub(1) } else { 0 });
+        let texts = lines.map(|Line { key, text, status }| match *status {
+            "" => format!("{key} {text}").trim_start().to_owned(),
+            _ => format!("… {key} {text}, {status}"),
+        });
+        let text = Vec::from_iter(texts).join(", ");
+        format!("{name} {}", if text.is_empty() { "none" } else { &text })
+    };
+    let mut groups: Vec<(String, Vec<u32>)> = Vec::new();
+    for node in nodes {
+        let fields = states.get(node).map(|state| Vec::from_iter(state.fields(topic).into_iter().map(field)));
+        let text = fields.map_or_else(|| "down".to_owned(), |fields| fields.join("; "));
+        match groups.iter_mut().find(|(known, _)| *known == text) {
+            Some((_, group)) => group.push(*node),
+            None => groups.push((text, vec![*node])),
+        }
+    }
+    let name = |group: &[u32]| if group == nodes { "all nodes".to_owned() } else { list(group) };
+    groups.iter().map(|(text, group)| format!("    {}: {text}", name(group))).collect()
+}
+
+/// A trace from a file may contain characters that would steer a terminal.
+fn printable(text: &str) -> String {
+    text.replace(char::is_control, "·")
+}

@@ -1,0 +1,251 @@
+//! A small summary of one node's state in all topics.
+
+use serde::{Deserialize, Serialize};
+use synod_protocol::bully::State;
+use synod_protocol::eventual::Eventual;
+use synod_protocol::host::Host;
+use synod_protocol::log::entries::Command;
+use synod_protocol::register::Register;
+use synod_protocol::service::command::{Action, Command as ServiceCommand};
+use synod_protocol::strong::Strong;
+use synod_protocol::types::NodeId;
+use synod_protocol::values::shown;
+
+use super::{NAME, Topic};
+use crate::trace::{Event, Kind};
+
+/// The most items of a board, a file or a queue.
+const MAX_ITEMS: usize = 5;
+const MAX_ENTRIES: u64 = 3;
+const MAX_CHARS: usize = 60;
+
+/// A node's local state, which may be behind that of the others.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct NodeState {
+    pub role: Role,
+    /// Whether it runs the textbook's election.
+    pub textbook: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coordinator: Option<u32>,
+    /// Absent until a majority has promised one to the coordinator.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<String>,
+    /// The last posts of the strong board.
+    pub board: Vec<Post>,
+    /// The last posts of the eventual board.
+    pub eventual: Vec<Post>,
+    /// The last entries of the log.
+    pub entries: Vec<Entry>,
+    /// The last lines of the file.
+    pub file: Vec<String>,
+    /// The value and the timestamp of the register.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub register: Option<(String, String)>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lock: Option<Lock>,
+}
+
+/// A node's part in the election.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    #[default]
+    Searching,
+    Candidate,
+    /// A higher node has taken over its election.
+    Waiting,
+    Follower,
+    Coordinator,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Post {
+    /// The leader's number, or `clock.node`. A board is ordered by it.
+    pub id: String,
+    pub text: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Entry {
+    /// `(epoch, counter)`.
+    pub position: String,
+    pub command: String,
+    pub progress: Progress,
+}
+
+/// How far a node has processed an entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Progress {
+    Accepted,
+    Committed,
+    Applied,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lock {
+    pub holder: String,
+    pub token: u64,
+    pub queue: Vec<String>,
+}
+
+/// One item of a field.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Line {
+    /// Its place in the order; may be empty.
+    pub key: String,
+    pub text: String,
+    /// May be empty.
+    pub status: &'static str,
+}
+
+impl NodeState {
+    /// The name of the trace events that hold a state.
+    pub const EVENT_NAME: &str = "State";
+
+    #[must_use]
+    pub fn of(host: &Host) -> Self {
+        let mut state = host.strong().map(Self::replicated).unwrap_or_default();
+        if let Some(eventual) = host.protocol::<Eventual>() {
+            let newest = eventual.board().posts(None).rev().take(MAX_ITEMS);
+            state.eventual = newest.map(|(id, _, text)| Post { id: id.to_string(), text: short(text) }).collect();
+            state.eventual.reverse();
+        }
+        let held = host.protocol::<Register>().and_then(|register| register.memory().registers.get(NAME));
+        state.register = held.map(|held| (short(&shown(&held.value)), held.timestamp.to_string()));
+        state
+    }
+
+    fn replicated(strong: &Strong) -> Self {
+        let (bully, services) = (strong.bully(), strong.services());
+        let status = bully.status();
+        let posts = services.board_newest(MAX_ITEMS).into_iter();
+        let lines = services.file_read(NAME).map(|file| file.lines).unwrap_or_default();
+        let length = strong.log().memory().length();
+        Self {
+            role: match status.state {
+                State::Looking => Role::Searching,
+                State::Won if bully.is_textbook() => Role::Coordinator,
+                State::Electing | State::Won => Role::Candidate,
+                State::Yielding => Role::Waiting,
+                State::Following => Role::Follower,
+                State::Coordinating => Role::Coordinator,
+            },
+            textbook: bully.is_textbook(),
+            coordinator: bully.elected().map(NodeId::number),
+            epoch: status.epoch.map(|epoch| epoch.to_string()),
+            board: posts.map(|(id, post)| Post { id: id.to_string(), text: short(&post.text) }).collect(),
+            entries: (length.saturating_sub(MAX_ENTRIES - 1)..=length).filter_map(|at| Entry::of(strong, at)).collect(),
+            file: lines.iter().rev().take(MAX_ITEMS).rev().map(|line| short(line)).collect(),
+            lock: services.lock(NAME).first().map(|lock| Lock {
+                holder: short(&lock.owner),
+                token: lock.token,
+                queue: lock.queue.iter().take(MAX_ITEMS).map(|owner| short(owner)).collect(),
+            }),
+            ..Self::default()
+        }
+    }
+
+    /// The node and its new state, if the event is such a change.
+    #[must_use]
+    pub fn in_event(event: &Event) -> Option<(u32, Self)> {
+        let note = event.about.note.as_ref().filter(|_| event.is(Kind::Tell, Self::EVENT_NAME))?;
+        event.node.zip(serde_json::from_str(note).ok())
+    }
+
+    /// Whether it leads the log.
+    #[must_use]
+    pub fn leads(&self) -> bool {
+        self.role == Role::Coordinator && self.epoch.is_some()
+    }
+
+    /// The posts of the topic's board; none for the other topics.
+    #[must_use]
+    pub fn posts(&self, topic: Topic) -> &[Post] {
+        match topic {
+            Topic::Board => &self.board,
+            Topic::Eventual => &self.eventual,
+            _ => &[],
+        }
+    }
+
+    /// What the node shows of a topic, by the name of each field.
+    #[must_use]
+    pub fn fields(&self, topic: Topic) -> Vec<(&'static str, Vec<Line>)> {
+        let posts = |key: fn(&str) -> String| {
+            let line = |post: &Post| Line { key: key(&post.id), text: post.text.clone(), status: "" };
+            self.posts(topic).iter().map(line).collect()
+        };
+        let (register, lock) = (self.register.as_ref(), self.lock.as_ref());
+        match topic {
+            Topic::Bully => vec![
+                ("role", lines([format!("{:?}", self.role).to_lowercase()])),
+                ("coordinator", lines(self.coordinator)),
+                ("epoch", lines(&self.epoch)),
+            ],
+            Topic::Board => vec![("posts", posts(|id| format!("#{id}")))],
+            Topic::Eventual => vec![("posts", posts(pair))],
+            Topic::Log => vec![("log", self.entries.iter().map(Entry::line).collect()), ("file", lines(&self.file))],
+            Topic::Quorum => vec![
+                ("value", lines(register.map(|(value, _)| value))),
+                ("timestamp", lines(register.map(|(_, timestamp)| pair(timestamp)))),
+            ],
+            Topic::Mutex => vec![
+                ("holder", lines(lock.map(|lock| &lock.holder))),
+                ("token", lines(lock.map(|lock| lock.token))),
+                ("queue", lines(lock.iter().flat_map(|lock| &lock.queue))),
+            ],
+        }
+    }
+}
+
+impl Entry {
+    fn of(strong: &Strong, index: u64) -> Option<Self> {
+        let log = strong.log().memory();
+        let entry = log.entries.get(index)?;
+        let command = match &entry.command {
+            Command::Noop | Command::Identify(_) => "new epoch".to_owned(),
+            Command::Members(_) => "new members".to_owned(),
+            Command::Service(bytes) => match ServiceCommand::decode(bytes).map(|command| command.action) {
+                Ok(Action::FileAppend { text, .. }) => format!("append {}", short(text)),
+                Ok(Action::FileCreate { name, .. }) => format!("create {}", short(name)),
+                Ok(Action::FileDelete { name, .. }) => format!("delete {}", short(name)),
+                Ok(Action::KvPut { key, .. }) => format!("put {}", short(key)),
+                Ok(Action::BoardPost { text }) => format!("post {}", short(text)),
+                _ => "other write".to_owned(),
+            },
+        };
+        let progress = match index {
+            _ if index <= strong.applied() => Progress::Applied,
+            _ if index <= log.committed => Progress::Committed,
+            _ => Progress::Accepted,
+        };
+        Some(Self { position: format!("({}, {index})", entry.epoch.round), command, progress })
+    }
+
+    fn line(&self) -> Line {
+        let status = match self.progress {
+            Progress::Accepted => "accepted",
+            Progress::Committed => "committed",
+            Progress::Applied => "applied",
+        };
+        Line { key: self.position.clone(), text: self.command.clone(), status }
+    }
+}
+
+fn lines(texts: impl IntoIterator<Item = impl ToString>) -> Vec<Line> {
+    texts.into_iter().map(|text| Line { text: text.to_string(), ..Line::default() }).collect()
+}
+
+/// `7.8000` as `(7, 8000)`.
+fn pair(stamp: &str) -> String {
+    format!("({})", stamp.replace('.', ", "))
+}
+
+fn short(text: &str) -> String {
+    let mut chars = text.chars().map(|char| if char.is_control() { '·' } else { char });
+    let mut start: String = chars.by_ref().take(MAX_CHARS).collect();
+    start.extend(chars.next().map(|_| '…'));
+    start
+}

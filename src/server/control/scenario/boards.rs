@@ -1,0 +1,232 @@
+//! Scenarios of the two blackboards. Each story is told on both, so that their endings can be compared.
+
+use std::thread;
+
+use serde_json::{Value, json};
+use synod_lab::topics::Topic;
+use synod_protocol::types::NodeId;
+
+use super::lab::{SHORT_MS, Write, is_indefinite, is_unavailable};
+use super::run::Run;
+use crate::control::{Error, MOMENT};
+
+const PIZZA: &str = "Ann: pizza?";
+const PASTA: &str = "Ann: pasta?";
+const SUSHI: &str = "Bob: sushi?";
+
+const FORWARDS: &str = "A follower forwards each write to the leader.";
+const AT_ONCE: &str = "The node applies it at once, and then tells the others.";
+
+/// Deletes the visible posts of earlier scenarios, and no others.
+pub(super) fn clear(run: &Run<'_>) -> Result<(), Error> {
+    let settled = run.settle()?;
+    let board = if run.topic == Topic::Eventual { Topic::Eventual } else { Topic::Board };
+    for post in settled.state.posts(board).iter().filter(|post| [PIZZA, PASTA, SUSHI].contains(&&*post.text)) {
+        match post.id.parse::<u64>() {
+            Ok(id) => run.lab.write(settled.leader, &Write::new("board.strong.delete", json!([id])))?,
+            Err(_) => run.lab.ask(settled.leader, "board.eventual.delete", json!([post.id]))?,
+        };
+    }
+    run.settle().map(drop)
+}
+
+/// Returns the leader and the other nodes, at a board without posts of earlier scenarios.
+fn prepare(run: &mut Run<'_>) -> Result<(NodeId, Vec<NodeId>), Error> {
+    run.prepare().and_then(|nodes| clear(run).map(|()| nodes))
+}
+
+fn begin(run: &mut Run<'_>) -> Result<(), Error> {
+    let why = match (run.topic, run.settle()?.leader) {
+        (Topic::Eventual, _) => "There is no leader. Posts are ordered by (clock, node).".to_owned(),
+        (_, leader) => format!("The leader {leader} numbers the posts."),
+    };
+    run.begin("Every node has its own copy of the board.", &why)
+}
+
+/// Reports the scenario's posts, once all boards are equal.
+fn conclude(run: &mut Run<'_>, why: &str) -> Result<(), Error> {
+    let state = run.settle()?.state;
+    let own = state.posts(run.topic).iter().filter(|post| [PIZZA, PASTA, SUSHI].contains(&&*post.text));
+    let what = match &Vec::from_iter(own.map(|post| format!("'{}'", post.text)))[..] {
+        [] => "The post is deleted on all boards.".to_owned(),
+        texts => format!("All boards show {}.", texts.join(", then ")),
+    };
+    run.say("all boards agree", &what, why)
+}
+
+/// A client's write to either board.
+struct Edit {
+    node: NodeId,
+    /// The label and the sentence.
+    caption: (&'static str, String),
+    /// The method of the strong board, and that of the eventual one.
+    methods: [&'static str; 2],
+    arguments: Value,
+}
+
+impl Edit {
+    fn posts([ann, bob]: [NodeId; 2]) -> [Self; 2] {
+        [(ann, "Ann posts", PIZZA), (bob, "Bob posts", SUSHI)].map(|(node, label, text)| Self {
+            node,
+            caption: (label, format!("{label} at {node}.")),
+            methods: ["board.strong.post", "board.eventual.post"],
+            arguments: json!([text]),
+        })
+    }
+
+    fn conflict([ann, bob]: [NodeId; 2], id: &Value) -> [Self; 2] {
+        let modify = Self {
+            node: ann,
+            caption: ("Ann modifies", format!("Ann changes her post at {ann}.")),
+            methods: ["board.strong.modify", "board.eventual.modify"],
+            arguments: json!([id, PASTA]),
+        };
+        let delete = Self {
+            node: bob,
+            caption: ("Bob deletes", format!("Meanwhile, Bob deletes it at {bob}.")),
+            methods: ["board.strong.delete", "board.eventual.delete"],
+            arguments: json!([id]),
+        };
+        [modify, delete]
+    }
+
+    /// Adds the caption, and returns the write for the strong board.
+    fn announce(&self, run: &mut Run<'_>, why: &str) -> Result<Write, Error> {
+        run.say_at(self.node, self.caption.0, &self.caption.1, why)?;
+        Ok(Write::new(self.methods[0], self.arguments.clone()))
+    }
+
+    fn apply_eventually(&self, run: &mut Run<'_>) -> Result<(), Error> {
+        self.announce(run, AT_ONCE)?;
+        run.lab.ask(self.node, self.methods[1], self.arguments.clone()).map(drop)
+    }
+}
+
+// The strong board.
+
+pub(super) fn strong_concurrent(run: &mut Run<'_>) -> Result<(), Error> {
+    let (leader, followers) = prepare(run)?;
+    begin(run)?;
+    overtake(run, leader, Edit::posts([followers[0], followers[1]]))?;
+    conclude(run, "The order of arrival at the leader counts. No board ever showed another order.")
+}
+
+pub(super) fn strong_conflict(run: &mut Run<'_>) -> Result<(), Error> {
+    let (leader, followers) = prepare(run)?;
+    let posted = run.lab.write(followers[0], &Write::new("board.strong.post", json!([PIZZA])))?;
+    begin(run)?;
+    if !overtake(run, leader, Edit::conflict([followers[0], followers[1]], &posted["id"]))? {
+        let why = "In the leader's order, the post was already deleted.";
+        run.say_at(followers[0], "Ann gets an error", "Ann's change is refused.", why)?;
+    }
+    conclude(run, "All nodes apply both writes in the same order.")
+}
+
+/// Delays Ann's write on its way to the leader until Bob's is applied. Returns whether hers succeeds.
+fn overtake(run: &mut Run<'_>, leader: NodeId, [ann, bob]: [Edit; 2]) -> Result<bool, Error> {
+    let lab = run.lab.clone();
+    lab.hold("log.forward", ann.node, &lab.members)?;
+    let first = ann.announce(run, "A follower forwards each write to the leader. This one is slow.")?;
+    let no_thread = || Error::Unknown("cannot run a second client; play the scenario again".to_owned());
+    let response = thread::scope(|scope| {
+        let client = thread::Builder::new().spawn_scoped(scope, || lab.try_write(ann.node, &first));
+        let mut second = || {
+            lab.ask(ann.node, "lab.gate.wait", json!(["log.forward", leader, 1, MOMENT.as_millis() as u32]))?;
+            lab.write(bob.node, &bob.announce(run, FORWARDS)?)?;
+            run.settle()?;
+            run.say("Bob's write is applied", "Bob's write is on all boards.", "Ann's is no longer held back.")
+        };
+        second().and(lab.release(ann.node))?;
+        client.ok().and_then(|client| client.join().ok()).ok_or_else(no_thread)?
+    })?;
+    run.settle().map(|_| response.is_some())
+}
+
+pub(super) fn strong_partition(run: &mut Run<'_>) -> Result<(), Error> {
+    let (leader, followers) = prepare(run)?;
+    begin(run)?;
+    run.partition(&followers[..run.lab.minority()], "Only the other side has a majority.")?;
+    post_on_both_sides(run, followers[0], leader)?;
+    run.heal("The minority receives the entries that it has missed.")?;
+    conclude(run, "The strong board gives up availability to keep one order.")
+}
+
+/// Ann posts on the minority's side of a partition, and Bob on the majority's.
+pub(super) fn post_on_both_sides(run: &mut Run<'_>, minority: NodeId, majority: NodeId) -> Result<(), Error> {
+    let [ann, bob] = Edit::posts([minority, majority]);
+    run.lab.wait("the minority to lose its leader", |cluster| {
+        cluster.get(&minority).is_some_and(|state| state.epoch.is_none())
+    })?;
+    let write = ann.announce(run, "That is the minority's side.")?.with("deadline_ms", SHORT_MS);
+    let what = match run.lab.send_once(minority, &write) {
+        Err(error) if is_unavailable(&error) => "Ann's post is refused.",
+        Err(error) if is_indefinite(&error) => "Ann's post is not confirmed.",
+        Err(error) => return Err(error),
+        Ok(_) => return Err(Error::Unknown("the partition has ended early; play the scenario again".to_owned())),
+    };
+    run.say_at(minority, "Ann gets an error", what, "A post needs a majority of all nodes.")?;
+    let write = bob.announce(run, "That is the majority's side.")?;
+    run.lab.write(majority, &write)?;
+    run.settle()?;
+    run.say("Bob's post is committed", "Bob's post is committed.", "Only the majority's side can post.")
+}
+
+// The eventual board.
+
+pub(super) fn eventual_concurrent(run: &mut Run<'_>) -> Result<(), Error> {
+    let (highest, others) = prepare(run)?;
+    begin(run)?;
+    cross(run, Edit::posts([highest, others[0]]))?;
+    conclude(run, "Every node sorts by (clock, node), not by the time of posting or arrival.")
+}
+
+pub(super) fn eventual_conflict(run: &mut Run<'_>) -> Result<(), Error> {
+    let (highest, others) = prepare(run)?;
+    let posted = run.lab.ask(highest, "board.eventual.post", json!([PIZZA]))?;
+    begin(run)?;
+    cross(run, Edit::conflict([highest, others[0]], &posted["id"]))?;
+    conclude(run, "A delete beats every change. Ann's change was confirmed, and is lost.")
+}
+
+/// Makes two edits before either node knows of the other's, and then lets them spread.
+fn cross(run: &mut Run<'_>, edits: [Edit; 2]) -> Result<(), Error> {
+    let (lab, authors) = (run.lab.clone(), edits.each_ref().map(|edit| edit.node));
+    // Anti-entropy would fetch the edits.
+    lab.members.iter().try_for_each(|&node| lab.hold("eventual.ask", node, &authors))?;
+    for edit in &edits {
+        lab.hold("eventual.spread", edit.node, &lab.members)?;
+        edit.apply_eventually(run)?;
+    }
+    run.say(
+        "the boards differ",
+        "Both writes are confirmed, and the boards differ.",
+        "The messages are still on their way.",
+    )?;
+    for author in authors {
+        for node in lab.others(&[author]) {
+            lab.ask(author, "lab.gate.release", json!(["eventual.spread", node]))?;
+        }
+    }
+    lab.wait_briefly(|cluster| cluster.values().is_sorted_by(|one, next| one.eventual == next.eventual))?;
+    lab.members.iter().try_for_each(|&node| lab.release(node))
+}
+
+pub(super) fn eventual_partition(run: &mut Run<'_>) -> Result<(), Error> {
+    let (highest, others) = prepare(run)?;
+    let minority = &others[..run.lab.minority()];
+    begin(run)?;
+    run.partition(minority, "The eventual board needs no majority.")?;
+    for (edit, side) in Edit::posts([others[0], highest]).iter().zip([minority, &run.lab.others(minority)]) {
+        edit.apply_eventually(run)?;
+        run.lab.wait("the post to spread", |cluster| {
+            side.iter().filter_map(|node| cluster.get(node)).is_sorted_by(|one, next| one.eventual == next.eventual)
+        })?;
+    }
+    run.say(
+        "the boards differ",
+        "Both posts are confirmed, and the two sides differ.",
+        "Neither knows the other's post.",
+    )?;
+    run.heal("Each node asks its peers for what it has missed: anti-entropy.")?;
+    conclude(run, "The eventual board stays available, and its copies differ for a while.")
+}

@@ -1,0 +1,92 @@
+//! Scenarios: short stories about the topics beside Basic Paxos, played on the real nodes of a lab.
+//!
+//! A scenario acts as the clients and as the network. It waits for the nodes after each action, and its captions report what it
+//! then observes. The result is a trace; see [`synod_lab::topics`].
+
+mod boards;
+mod bully;
+mod lab;
+mod log;
+mod mutex;
+mod quorum;
+mod run;
+
+use std::sync::atomic::AtomicBool;
+
+use synod_lab::topics::Topic;
+use synod_lab::trace::Trace;
+use synod_protocol::types::NodeId;
+
+use self::run::Run;
+use super::{Error, Nodes};
+
+type Script = fn(&mut Run<'_>) -> Result<(), Error>;
+
+#[derive(Debug)]
+pub struct Scenario {
+    pub topic: Topic,
+    pub name: &'static str,
+    pub title: &'static str,
+    script: Script,
+}
+
+impl PartialEq for Scenario {
+    fn eq(&self, other: &Self) -> bool {
+        self.name == other.name
+    }
+}
+
+const fn scenario(topic: Topic, name: &'static str, title: &'static str, script: Script) -> Scenario {
+    Scenario { topic, name, title, script }
+}
+
+pub static SCENARIOS: [Scenario; 16] = [
+    scenario(Topic::Bully, "bully-crash", "The coordinator crashes", bully::crash),
+    scenario(Topic::Bully, "bully-return", "The coordinator returns", bully::comeback),
+    scenario(Topic::Bully, "bully-partition", "A partition", bully::partition),
+    scenario(Topic::Board, "board-concurrent", "Concurrent posts", boards::strong_concurrent),
+    scenario(Topic::Board, "board-conflict", "Modify against delete", boards::strong_conflict),
+    scenario(Topic::Board, "board-partition", "Partition and heal", boards::strong_partition),
+    scenario(Topic::Eventual, "eventual-concurrent", "Concurrent posts", boards::eventual_concurrent),
+    scenario(Topic::Eventual, "eventual-conflict", "Modify against delete", boards::eventual_conflict),
+    scenario(Topic::Eventual, "eventual-partition", "Partition and heal", boards::eventual_partition),
+    scenario(Topic::Log, "log-append", "Append through a follower", log::append),
+    scenario(Topic::Log, "log-failover", "The leader fails mid-write", log::failover),
+    scenario(Topic::Log, "log-catch-up", "A follower catches up", log::catch_up),
+    scenario(Topic::Quorum, "quorum-overlap", "R + W > N: a fresh read", quorum::overlap),
+    scenario(Topic::Quorum, "quorum-stale", "R + W ≤ N: a stale read", quorum::stale),
+    scenario(Topic::Mutex, "mutex-queue", "Request, grant, release", mutex::queue),
+    scenario(Topic::Mutex, "mutex-crash", "The holder crashes", mutex::crash),
+];
+
+/// A finished scenario.
+#[derive(Debug)]
+pub struct Played {
+    pub trace: Trace,
+    /// The lasting changes to the lab, one sentence each.
+    pub notices: Vec<String>,
+}
+
+impl Scenario {
+    #[must_use]
+    pub fn named(name: &str) -> Option<&'static Self> {
+        SCENARIOS.iter().find(|scenario| scenario.name.eq_ignore_ascii_case(name))
+    }
+
+    /// Plays it, and shows it on the stage of every node. It first ends all faults, and starts the nodes that are down. It never
+    /// crashes `page_node`.
+    ///
+    /// # Errors
+    /// The nodes are not a lab of at least three, they do not reach an expected state, or `interrupted` is set.
+    pub fn play(
+        &self,
+        nodes: &impl Nodes,
+        page_node: Option<NodeId>,
+        interrupted: &AtomicBool,
+    ) -> Result<Played, Error> {
+        let mut run = Run::new(nodes, self.topic, page_node, interrupted)?;
+        let result = (self.script)(&mut run);
+        result.and(run.clean_up())?;
+        Ok(run.publish())
+    }
+}

@@ -1,0 +1,141 @@
+//! The views of the topics beside Basic Paxos: their scenarios, and what each node shows in them.
+
+use std::collections::BTreeSet;
+
+use maud::{Markup, html};
+use synod_lab::explain::list;
+use synod_lab::topics::{Line, Moment, NAME, NodeState, Role, Setting, Topic};
+
+use super::super::drawing::{Card, Field, ballot};
+use super::super::html::post_form;
+use super::super::view::View;
+use crate::control::scenario::SCENARIOS;
+
+pub(in crate::web) fn path(topic: Topic) -> String {
+    format!("/stage?show={}", topic.name())
+}
+
+pub(super) fn scenario_form(topic: Topic, token: &str) -> Markup {
+    let buttons = html! {
+        @for scenario in SCENARIOS.iter().filter(|scenario| scenario.topic == topic) {
+            button name="scenario" value=(scenario.name) title={ "In the shell: scenario " (scenario.name) }
+                { (scenario.title) }
+        }
+    };
+    post_form("scenarios", "/race", token, buttons)
+}
+
+/// Puts a node's state on its card, and marks what has changed since `before`.
+pub(super) fn fill(card: &mut Card<'_>, topic: Topic, now: &Moment, before: &Moment) {
+    let node = card.cells.node;
+    let (state, earlier) = (now.states.get(&node), before.states.get(&node).map(|state| state.fields(topic)));
+    card.is_acceptor = false;
+    card.cells.leads = !matches!(topic, Topic::Eventual | Topic::Quorum) && state.is_some_and(NodeState::leads);
+    // On a narrow screen the fields are listed apart from the node's name.
+    card.fields = vec![Field { name: "node", content: Some(html! { (node) }), is_changed: false }];
+    for (at, (name, lines)) in state.cloned().unwrap_or_default().fields(topic).into_iter().enumerate() {
+        let is_changed = state.is_some() && earlier.as_ref().is_some_and(|earlier| earlier[at].1 != lines);
+        let content = (state.is_some() && !lines.is_empty()).then(|| html! { @for it in &lines { (line(name, it)) } });
+        card.fields.push(Field { name, content, is_changed });
+    }
+    if topic == Topic::Quorum && now.setting != Setting::default() {
+        let content = quorum_sets(node, &now.setting);
+        card.fields.push(Field { name: "quorum", content, is_changed: false });
+    }
+}
+
+fn line(field: &str, Line { key, text, status }: &Line) -> Markup {
+    html! {
+        span class={ "line " (field) " " (status) } {
+            @if !key.is_empty() { small { (key) @if !status.is_empty() { " " i { (status) } } } " " }
+            @if field == "epoch" { (ballot(text)) } @else { bdi { (text) } }
+        }
+    }
+}
+
+fn quorum_sets(node: u32, setting: &Setting) -> Option<Markup> {
+    let (class, text) = match (setting.write_set.contains(&node), setting.read_set.contains(&node)) {
+        (true, true) => ("purple", "overlap"),
+        (true, false) => ("red", "write set"),
+        (false, true) => ("blue", "read set"),
+        (false, false) => return None,
+    };
+    Some(html! { span class={ "value " (class) } { (text) } })
+}
+
+/// The facts under a caption.
+pub(super) fn facts(setting: &Setting) -> Markup {
+    let sets = [("Cut off", &setting.cut_off), ("Write set", &setting.write_set), ("Read set", &setting.read_set)];
+    html! { @for (name, nodes) in sets { @if !nodes.is_empty() { li { (name) ": " (list(nodes)) "." } } } }
+}
+
+/// The nodes as they are now.
+pub(super) fn present(view: &View) -> Moment {
+    let up = view.states.iter().filter(|(node, _)| view.up().contains(node));
+    Moment { states: up.map(|(node, state)| (node.number(), state.clone())).collect(), ..Moment::default() }
+}
+
+/// The caption of the present: whether the nodes agree, and what a user can try.
+pub(super) fn summary(topic: Topic, now: &Moment) -> (String, String) {
+    let agrees = now.states.values().map(|state| state.fields(topic)).is_sorted_by(|one, next| one == next);
+    let coordinators = now.states.iter().filter(|(_, state)| state.role == Role::Coordinator).map(|(node, _)| *node);
+    let what = match (topic, &Vec::from_iter(coordinators)[..]) {
+        (Topic::Bully, []) => "There is no coordinator.".to_owned(),
+        (Topic::Bully, [node]) => format!("{node} is the coordinator."),
+        (Topic::Bully, nodes) => format!("There are {} coordinators: {}.", nodes.len(), list(nodes)),
+        _ if agrees => "All running nodes agree.".to_owned(),
+        _ => "The nodes differ.".to_owned(),
+    };
+    let hint = match topic {
+        Topic::Bully if now.states.values().any(|state| state.textbook) => {
+            "The textbook's election: the highest running ID wins. Crash the coordinator, and start it again."
+                .to_owned()
+        }
+        Topic::Bully => "The default election: the newest log wins, and a working coordinator stays.".to_owned(),
+        Topic::Board => "The last posts, in the leader's order. Cut off a node, and post on both sides.".to_owned(),
+        Topic::Eventual => "The last posts, by (clock, node). Cut off a node, and post on both sides.".to_owned(),
+        Topic::Log => {
+            format!("The last entries as (epoch, counter), and the file '{NAME}'. In the shell: append {NAME} tea")
+        }
+        Topic::Quorum => format!("The register '{NAME}'. In the shell: register write {NAME} 5"),
+        Topic::Mutex => format!("The lock '{NAME}'. In the shell: lock {NAME}"),
+    };
+    (what, hint)
+}
+
+/// The buttons that select the election.
+pub(super) fn election_form(now: &Moment, token: &str) -> Markup {
+    let modes: BTreeSet<bool> = now.states.values().map(|state| state.textbook).collect();
+    let buttons = html! {
+        @for (is_textbook, mode, label) in [(true, "textbook", "Textbook election"), (false, "default", "Default election")] {
+            button class="plain" name="do" value=(mode) aria-pressed=(modes.iter().eq([&is_textbook])) { (label) }
+        }
+    };
+    html! { li { (post_form("modes", "/lab", token, buttons)) } }
+}
+
+/// The forms that post at one node, and modify or delete its last post.
+pub(super) fn board_forms(topic: Topic, node: u32, state: &NodeState, token: &str) -> Field {
+    let path = format!("/{}", topic.name());
+    let fields = |label: &str, buttons: Markup| {
+        html! {
+            input type="hidden" name="on" value=(node);
+            input name="entry" aria-label={ (label) " at " (node) } autocomplete="off" maxlength="200";
+            (buttons)
+        }
+    };
+    let change = html! {
+        button class="plain" name="delete" value="0" { "Modify" }
+        button class="plain" name="delete" value="1" { "Delete" }
+    };
+    let content = html! {
+        (post_form("own", &path, token, fields("New post", html! { button aria-label={ "Post at " (node) } { "Post" } })))
+        @if let Some(last) = state.posts(topic).last() {
+            details data-key=(last.id) {
+                summary { "Edit last" }
+                (post_form("own", &format!("{path}/{}/", last.id), token, fields("New text", change)))
+            }
+        }
+    };
+    Field { name: "post here", content: Some(content), is_changed: false }
+}
