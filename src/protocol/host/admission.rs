@@ -120,14 +120,21 @@ impl Host {
 
     /// Handles a message of this protocol, and returns whether it was one. Nothing of its sender's identity is saved.
     pub(super) fn on_admission(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> bool {
-        let (from, Some(theirs), Message::Recovery(message)) = (sender.from, &sender.identity, message) else {
+        let (from, Some(theirs), Message::Recovery(admission)) = (sender.from, &sender.identity, message) else {
             return false;
         };
-        if matches!(message, Recovery::Present { .. }) && !self.is_foreign(&theirs.cluster) {
+        if matches!(admission, Recovery::Present { .. }) && !self.is_foreign(&theirs.cluster) {
             self.admission.probed_ticks.remove(&from);
         }
-        match *message {
+        match *admission {
             Recovery::Probe { life, is_listed } => {
+                // A probe may be the only sign of its former cluster that an empty node gets before it would bootstrap.
+                if self.recovery.is_blank()
+                    && sender.generation == Some(self.generation)
+                    && self.is_former_peer(from, &theirs.cluster, message)
+                {
+                    self.begin_recovery(from, out);
+                }
                 out.send(from, Recovery::Present { life, serves: self.has_quorum(), is_listed })
             }
             // It comes from the member's other address.

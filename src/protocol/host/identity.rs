@@ -186,7 +186,7 @@ impl Host {
 
     /// Whether a message to an empty node shows that its contacts are not the whole story. Nodes of earlier releases name no
     /// cluster, but only a member sends anything other than questions.
-    fn is_former_peer(&self, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
+    pub(super) fn is_former_peer(&self, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
         let listed = self.contacts.members();
         let is_former = match &theirs.initial {
             Some(initial) => initial != listed || !listed.contains(from),

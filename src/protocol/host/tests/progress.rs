@@ -33,6 +33,23 @@ fn a_proposal_during_the_bootstrap_does_not_block_it() {
 }
 
 #[test]
+fn a_probe_from_a_former_peer_prevents_a_second_bootstrap() {
+    let mut cluster = HostCluster::of(&[1, 2], 1);
+    assert!(cluster.put(1, "old"));
+    let identity = cluster.host(2).identity().clone();
+    cluster.stop(&[1, 2]);
+    cluster.wipe(1);
+    cluster.boot(1, &[1]);
+    let (mut host, mut out) = (cluster.host(1).clone(), Out::default());
+    assert!(host.recovery().is_blank());
+    let probe = crate::recovery::Message::Probe { life: identity.life, is_listed: false };
+    let sender = Sender { from: node(2), generation: Some(host.generation()), identity: Some(identity) };
+    host.on_call(sender, Message::Recovery(probe), &mut out);
+    (0..500).for_each(|_| host.on_tick(&mut out));
+    assert!(!host.strong().unwrap().log().votes());
+}
+
+#[test]
 fn an_empty_member_joins_a_bootstrap_although_another_is_down() {
     let (mut cluster, all) = (HostCluster::empty(1), [1, 2, 3, 4]);
     cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(_)));
