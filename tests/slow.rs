@@ -43,6 +43,7 @@
 //! - [`fuzz`]: the codec against whatever comes; replays a corpus, then bends it at random.
 //! - [`backup`]: does a backup under load hold one moment, what does a new cluster make of it, and who may join that?
 //! - [`bench`]: is what the benchmark counts really there, and does it find what a lost leader loses?
+//! - [`scenarios`]: does each story about Bully, the boards, the log, quorums and locks end as it must?
 //! - [`xray`]: which nodes could decide, and which crash would end that?
 //! - [`web`]: the page without scripts: its forms, its live events, who may not use them; health and metrics.
 //! - [`leaderless`]: the eventual board on both sides of a cut, quorum registers, logical clocks, and the shell about them.
@@ -107,6 +108,7 @@ mod recipes;
 mod recovery;
 mod replicated_log;
 mod restarts;
+mod scenarios;
 mod shell_sessions;
 mod shell_startup;
 mod simulate;

@@ -688,6 +688,8 @@ echo JSON
 # --- restart ---
 fault 125 'not a member' lab.node.crash "$(i 1)"
 fault 125 'not a member' lab.node.start "$(i 1)"
+call lab.state
+fault 114 'of the trace' lab.replay "$(s x)"
 gives "$(b 1)" lab.trace.mark "$(s here)"
 gives "$(b 1)" lab.propose "$(i 1)"
 gives "$(i 1)" lab.reset

@@ -593,6 +593,8 @@ async function json() {
 async function restarting() {
   await fault(125, "not a member", "lab.node.crash", 1);
   await fault(125, "not a member", "lab.node.start", 1);
+  same((await call("lab.state")).now.textbook, false);
+  await fault(114, "of the trace", "lab.replay", "x");
   same(await call("lab.trace.mark", "here"), true);
   same(await call("lab.propose", 1), true);
   same(await call("lab.reset") > 0, true);

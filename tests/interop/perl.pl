@@ -653,6 +653,8 @@ sub messages {
 sub restarting {
     fault(125, 'not a member', 'lab.node.crash', int_(1));
     fault(125, 'not a member', 'lab.node.start', int_(1));
+    same(call('lab.state')->{now}{textbook}, boolean(0));
+    fault(114, 'of the trace', 'lab.replay', text('x'));
     same(call('lab.trace.mark', text('here')), boolean(1));
     same(call('lab.propose', int_(1)), boolean(1));
     call('lab.reset')->value > 0 or die 'lab.reset counts no reset';

@@ -645,6 +645,8 @@ $parts[] = function () use ($guarded, $secret): string {
 $parts[] = function () use ($ports): string {
     fault(125, 'not a member', 'lab.node.crash', 1);
     fault(125, 'not a member', 'lab.node.start', 1);
+    same(call('lab.state')['now']['textbook'], false);
+    fault(114, 'of the trace', 'lab.replay', 'x');
     same(call('lab.trace.mark', 'here'), true);
     same(call('lab.propose', 1), true);
     same(call('lab.reset') > 0, true);

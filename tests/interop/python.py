@@ -959,6 +959,8 @@ def messages():
 def restarting():
     fault(125, "not a member", "lab.node.crash", 1)
     fault(125, "not a member", "lab.node.start", 1)
+    same(call("lab.state")["now"]["textbook"], False)
+    fault(114, "of the trace", "lab.replay", "x")
     same(call("lab.trace.mark", "here"), True)
     same(call("lab.propose", 1), True)
     assert call("lab.reset") > 0

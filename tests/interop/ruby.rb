@@ -577,6 +577,8 @@ end
 def restarting
   fault(125, "not a member", "lab.node.crash", 1)
   fault(125, "not a member", "lab.node.start", 1)
+  same(call("lab.state")["now"]["textbook"], false)
+  fault(114, "of the trace", "lab.replay", "x")
   same(call("lab.trace.mark", "here"), true)
   same(call("lab.propose", 1), true)
   same(call("lab.reset").positive?, true)

@@ -225,7 +225,11 @@ fn check_completion(line: &str, start: usize, candidates: &[&str]) {
 fn completion() {
     check_completion("a|", 0, &["A_wins ", "append ", "accounts "]);
     check_completion("  B|", 2, &["B_wins ", "BB_wins ", "board "]);
-    check_completion("s|", 0, &["set ", "status", "show", "start ", "step", "service ", "session ", "sleep "]);
+    check_completion(
+        "s|",
+        0,
+        &["set ", "scenario ", "status", "show", "start ", "step", "service ", "session ", "sleep "],
+    );
     check_completion("Q|", 0, &["queue ", "quit"]);
     check_completion("zzz|", 0, &[]);
     check_completion("se| value", 0, &["set ", "service ", "session "]);

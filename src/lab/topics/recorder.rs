@@ -1,6 +1,6 @@
 //! What a lab node keeps for the topics: the changes of its state, and the last scenarios.
 //!
-//! Comparing the state after every input is too slow for normal operation. So a node does that only while a scenario asks for
+//! Comparing the state after every input is too slow for normal operation. So a node does that only while a scenario requests
 //! it, and otherwise only when its part in the election changes.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -40,7 +40,7 @@ pub struct Change {
 }
 
 impl Recorder {
-    /// Asks for every change during this time.
+    /// Requests every change during this time.
     pub fn watch(&self, duration: Duration) {
         let mut inner = self.inner.lock();
         inner.watched_until = Some(Instant::now() + duration);

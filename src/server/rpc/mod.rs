@@ -27,7 +27,8 @@ mod run;
 pub(crate) mod service;
 mod size;
 pub mod system;
-pub(crate) mod topics;
+#[doc(hidden)]
+pub mod topics;
 mod transport;
 mod validator1;
 pub mod wire;

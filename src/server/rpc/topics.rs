@@ -28,7 +28,6 @@ method! {
 
 /// The result of `lab.state`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-#[doc(hidden)]
 pub struct States {
     pub(crate) now: NodeState,
     pub(crate) changes: Vec<Change>,

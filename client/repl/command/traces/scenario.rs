@@ -8,7 +8,7 @@ use crate::repl::command::{Arguments, Command, Definition, Ended, Lab, Status, U
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "scenario [name]",
-    summary: "play Bully, the blackboards, the log, quorums or locks",
+    summary: "show Bully, boards, log or locks",
     help: "\
 Without a name, lists the scenarios. Each runs on the real nodes of a lab of at
 least three. Afterwards 'explain' gives the reasons, 'diagram' draws the

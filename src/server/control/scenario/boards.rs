@@ -1,4 +1,4 @@
-//! Scenarios of the two blackboards. Each story is told on both, so that their endings can be compared.
+//! Scenarios of the two blackboards. Each story runs on both, so that their endings can be compared.
 
 use std::thread;
 
@@ -15,7 +15,7 @@ const PASTA: &str = "Ann: pasta?";
 const SUSHI: &str = "Bob: sushi?";
 
 const FORWARDS: &str = "A follower forwards each write to the leader.";
-const AT_ONCE: &str = "The node applies it at once, and then tells the others.";
+const AT_ONCE: &str = "The node applies it at once, and then sends it to the others.";
 
 /// Deletes the visible posts of earlier scenarios, and no others.
 pub(super) fn clear(run: &Run<'_>) -> Result<(), Error> {
@@ -227,6 +227,6 @@ pub(super) fn eventual_partition(run: &mut Run<'_>) -> Result<(), Error> {
         "Both posts are confirmed, and the two sides differ.",
         "Neither knows the other's post.",
     )?;
-    run.heal("Each node asks its peers for what it has missed: anti-entropy.")?;
+    run.heal("Each node fetches what it has missed: anti-entropy.")?;
     conclude(run, "The eventual board stays available, and its copies differ for a while.")
 }

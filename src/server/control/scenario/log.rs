@@ -72,7 +72,7 @@ fn begin(run: &mut Run<'_>) -> Result<(NodeId, Vec<NodeId>), Error> {
     run.lab.try_write(leader, &Write::new("files.delete", json!([NAME])))?;
     run.lab.write(leader, &Write::new("files.create", json!([NAME])))?;
     run.settle()?;
-    let why = "Each node has a log. An entry's position is (epoch, counter).";
+    let why = "Each node has a log. An entry's position is (epoch, log index).";
     run.begin(&format!("{leader} leads, and the file '{NAME}' is empty."), why)?;
     Ok((leader, followers))
 }

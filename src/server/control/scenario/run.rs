@@ -122,6 +122,8 @@ impl<'a> Run<'a> {
 
     /// Starts the recording, with a first caption.
     pub(super) fn begin(&mut self, what: &str, why: &str) -> Result<(), Error> {
+        // Before the cursors, so that each node's first state is current.
+        control::call_all::<IgnoredAny>(&self.lab, "lab.state", &(i32::MAX, TTL_MS))?;
         let pages: BTreeMap<NodeId, TracePage> = control::call_all(&self.lab, "lab.trace", &(0, 0))?;
         self.cursors = pages.into_iter().map(|(node, page)| (node, page.last)).collect();
         for node in self.lab.others(&Vec::from_iter(self.cursors.keys().copied())) {

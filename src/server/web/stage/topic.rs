@@ -46,7 +46,7 @@ pub(super) fn fill(card: &mut Card<'_>, topic: Topic, now: &Moment, before: &Mom
 
 fn line(field: &str, Line { key, text, status }: &Line) -> Markup {
     html! {
-        span class={ "line " (field) " " (status) } {
+        span class={ "line " @if !key.is_empty() { (field) " " (status) } } {
             @if !key.is_empty() { small { (key) @if !status.is_empty() { " " i { (status) } } } " " }
             @if field == "epoch" { (ballot(text)) } @else { bdi { (text) } }
         }
@@ -95,7 +95,7 @@ pub(super) fn summary(topic: Topic, now: &Moment) -> (String, String) {
         Topic::Board => "The last posts, in the leader's order. Cut off a node, and post on both sides.".to_owned(),
         Topic::Eventual => "The last posts, by (clock, node). Cut off a node, and post on both sides.".to_owned(),
         Topic::Log => {
-            format!("The last entries as (epoch, counter), and the file '{NAME}'. In the shell: append {NAME} tea")
+            format!("The last entries as (epoch, log index), and the file '{NAME}'. In the shell: append {NAME} tea")
         }
         Topic::Quorum => format!("The register '{NAME}'. In the shell: register write {NAME} 5"),
         Topic::Mutex => format!("The lock '{NAME}'. In the shell: lock {NAME}"),

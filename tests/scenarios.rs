@@ -1,0 +1,53 @@
+//! The scenarios on real nodes, from the shell.
+
+use synod::control::scenario::SCENARIOS;
+use synod::lab::topics::{Caption, Setting, Topic};
+use synod::lab::trace::{Header, Trace};
+
+use crate::support::shell::Sandbox;
+
+/// What each scenario must report, in the order of `SCENARIOS`. An unplanned election changes none of it.
+const OUTCOMES: [&str; 16] = [
+    "takes over, after",
+    "takes over again",
+    "There are two coordinators",
+    "All boards show 'Bob: sushi?', then 'Ann: pizza?'.",
+    "Ann's change is refused.",
+    "All boards show 'Bob: sushi?'.",
+    "All boards show 'Bob: sushi?', then 'Ann: pizza?'.",
+    "The post is deleted on all boards.",
+    "All boards show 'Ann: pizza?', then 'Bob: sushi?'.",
+    "the file is 'milk'.",
+    "the file is 'milk'.",
+    "the file is 'milk', 'eggs'.",
+    "The read returns 'new': the two sets overlap",
+    "The read returns 'old': the two sets do not overlap.",
+    "Cy is granted the lock",
+    "Ann's write is refused: Bob holds the lock",
+];
+
+/// A trace that `lab.replay` accepts.
+pub(crate) fn smallest_trace() -> String {
+    let caption = Caption { topic: Topic::Log, what: "x".to_owned(), why: String::new(), setting: Setting::default() };
+    let mut text = Vec::new();
+    Trace { header: Header::of(vec![1]), events: vec![caption.event(None, "x")] }.write(&mut text).unwrap();
+    String::from_utf8(text).unwrap()
+}
+
+#[test]
+fn each_scenario_has_its_outcome_an_explanation_and_a_diagram() {
+    let sandbox = Sandbox::new();
+    let cases: Vec<_> = SCENARIOS.iter().zip(OUTCOMES).collect();
+    for cases in cases.chunk_by(|one, next| one.0.topic == next.0.topic) {
+        let commands = cases
+            .iter()
+            .flat_map(|(it, _)| [&format!("scenario {}", it.name), "explain", "diagram"].map(str::to_owned));
+        let ran = sandbox.shell().with(["--output", "json"]).commands(commands);
+        let lines: Vec<&str> = ran.stdout.lines().collect();
+        assert_eq!((ran.code, lines.len()), (Some(0), 3 * cases.len()), "{ran:?}");
+        for ((scenario, outcome), output) in cases.iter().zip(lines.chunks(3)) {
+            let expected = [outcome, scenario.topic.purpose(), "the scenario begins"];
+            output.iter().zip(expected).for_each(|(line, text)| assert!(line.contains(text), "{text}: {line}"));
+        }
+    }
+}
