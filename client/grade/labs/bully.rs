@@ -70,7 +70,15 @@ impl Scripts for Bully {
             run.kill(run.count())?;
             self.trigger(run, 1)?;
         }
-        run.eventually(probe_messages)
+        let outcome = run.eventually(probe_messages);
+        if outcome.is_ok() || run.count() < 3 || self.coordinator.sent(run).next().is_none() {
+            return outcome;
+        }
+        // If the next highest server noticed first, its only election message went to a closed port.
+        run.observes_lost_calls = true;
+        run.kill(run.count() - 1)?;
+        self.trigger(run, 1)?;
+        run.eventually(probe_messages).or(outcome)
     }
 }
 
