@@ -279,6 +279,7 @@ fn completion() {
     check_completion("loc|", 0, &["lock ", "locks"]);
     let topics = [
         "set",
+        "scenario",
         "status",
         "show",
         "start",

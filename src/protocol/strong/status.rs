@@ -86,7 +86,7 @@ impl StrongStatus {
             instance_limit: Some(strong.services().instance_limit_or_default()),
             has_data: Some(strong.services().has_data()),
             textbook,
-            coordinator: textbook.and(strong.bully().elected()),
+            coordinator: textbook.and_then(|_| strong.bully().elected()),
             messages: strong.bully().textbook_messages(),
         }
     }

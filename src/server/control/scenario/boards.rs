@@ -136,7 +136,8 @@ fn overtake(run: &mut Run<'_>, leader: NodeId, [ann, bob]: [Edit; 2]) -> Result<
             run.settle()?;
             run.say("Bob's write is applied", "Bob's write is on all boards.", "Ann's is no longer held back.")
         };
-        second().and(lab.release(ann.node))?;
+        let (result, released) = (second(), lab.release(ann.node));
+        result.and(released)?;
         client.ok().and_then(|client| client.join().ok()).ok_or_else(no_thread)?
     })?;
     run.settle().map(|_| response.is_some())

@@ -86,7 +86,8 @@ impl Scenario {
     ) -> Result<Played, Error> {
         let mut run = Run::new(nodes, self.topic, page_node, interrupted)?;
         let result = (self.script)(&mut run);
-        result.and(run.clean_up())?;
+        let cleaned = run.clean_up();
+        result.and(cleaned)?;
         Ok(run.publish())
     }
 }

@@ -27,9 +27,10 @@ fn restoring_sizes(run: &mut Run<'_>, read: usize, write: usize) -> Result<(), E
     let before: Result<Vec<_>, _> = clients.iter().map(|&node| lab.ask(node, "register.quorum", json!([]))).collect();
     let mut before = clients.into_iter().zip(before?);
     let result = write_and_read(run, clients, read, write);
-    result.and(before.try_for_each(|(node, sizes)| {
+    let restored = before.try_for_each(|(node, sizes)| {
         lab.ask(node, "register.quorum", json!([sizes["read"], sizes["write"]])).map(drop)
-    }))
+    });
+    result.and(restored)
 }
 
 fn write_and_read(run: &mut Run<'_>, [writer, reader]: [NodeId; 2], read: usize, write: usize) -> Result<(), Error> {

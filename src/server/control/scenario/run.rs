@@ -190,7 +190,7 @@ impl<'a> Run<'a> {
         self.setting.cut_off = numbers(side);
         self.say("partition", &format!("A partition cuts off {}.", list(&numbers(side))), why)?;
         for other in self.lab.others(side) {
-            side.iter().try_for_each(|&node| self.lab.cut(node, other).and(self.lab.cut(other, node)))?;
+            side.iter().try_for_each(|&node| self.lab.cut(node, other).and_then(|()| self.lab.cut(other, node)))?;
         }
         Ok(())
     }
