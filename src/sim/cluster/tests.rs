@@ -55,30 +55,45 @@ fn case(options: &str) -> Option<Case> {
 #[cfg(feature = "testing")]
 mod rare_states {
     use super::*;
+    use crate::cluster::nemesis::Action;
+
     use crate::tests::recorded::{self, Target};
 
-    /// A name, the number of initial members, and whether a run's events show the state.
-    struct RareState(&'static str, u32, fn(&str) -> bool);
+    /// A name, the number of initial members, the faults that lead to the state, and whether a run's events show it.
+    struct RareState(&'static str, u32, &'static [Action], fn(&str) -> bool);
 
     const STATES: [RareState; 5] = [
-        RareState("FullDiskDuringChange", 2, |events| {
+        RareState("FullDiskDuringChange", 2, &[Action::FullDisk, Action::Add], |events| {
             events.match_indices("fault: full disk, at ").any(|(at, fault)| {
                 let view = events[..at].rsplit_once(&format!(" {}: ", &events[at + fault.len()..][.."node 1".len()]));
                 view.and_then(|(_, view)| view.lines().next())
                     .is_some_and(|view| view.contains("leader, changing members"))
             })
         }),
-        RareState("SoleMemberBootstrapsAgain", 1, |events| events.contains(Sometimes::SecondBootstrap.name())),
-        RareState("ItemIsDeliveredAgain", 1, |events| events.contains(r#""deliveries":2"#)),
-        RareState("BothMembersWipedBesideJoiner", 2, |events| {
+        RareState("SoleMemberBootstrapsAgain", 1, &[Action::Wipe], |events| {
+            events.contains(Sometimes::SecondBootstrap.name())
+        }),
+        RareState("ItemIsDeliveredAgain", 1, &[], |events| events.contains(r#""deliveries":2"#)),
+        RareState("BothMembersWipedBesideJoiner", 2, &[Action::Wipe, Action::Add], |events| {
             events
                 .split_once("not a member")
                 .is_some_and(|(_, later)| later.contains("node 1: wiped") && later.contains("node 2: wiped"))
         }),
-        RareState("StaleDatabaseAheadOfSeal", 2, |events| events.contains("is ahead of its seal")),
+        RareState("StaleDatabaseAheadOfSeal", 3, &[Action::Rollback, Action::Stale], |events| {
+            events.contains("is ahead of its seal")
+        }),
     ];
 
     impl RareState {
+        /// Whether a seed injects each of the faults often.
+        fn is_favoured_by(&self, seed: u64) -> bool {
+            let World { faults, setup, .. } = &World::new(&Case::from(seed), &self.options()).unwrap();
+            let count = (setup.fault_phase / faults.interval) as usize;
+            let expected =
+                |fault| count * faults.actions.iter().filter(|it| *it == fault).count() / faults.actions.len();
+            self.2.iter().all(|fault| expected(fault) >= 10)
+        }
+
         fn options(&self) -> Options {
             Options { nodes: Some(self.1), logs_events: true, ..Options::default() }
         }
@@ -90,11 +105,12 @@ mod rare_states {
         }
 
         fn replay(&self, options: &str) -> Option<String> {
-            self.2(&held(&case(options.strip_prefix("--seed ")?)?, &self.options()).events).then(|| "none".to_owned())
+            self.3(&held(&case(options.strip_prefix("--seed ")?)?, &self.options()).events).then(|| "none".to_owned())
         }
 
         fn search(&self) -> Option<String> {
-            (0..1000).map(|seed| Case::from(seed).to_string()).find(|case| self.replay(case).is_some())
+            let seeds = (0..1_000_000).filter(|seed| self.is_favoured_by(*seed)).take(1000);
+            seeds.map(|seed| Case::from(seed).to_string()).find(|case| self.replay(case).is_some())
         }
     }
 
