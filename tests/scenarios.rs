@@ -4,7 +4,7 @@ use synod::control::scenario::SCENARIOS;
 use synod::lab::topics::{Caption, Setting, Topic};
 use synod::lab::trace::{Header, Trace};
 
-use crate::support::shell::Sandbox;
+use crate::support::shell::{Sandbox, Shell};
 
 /// What each scenario must report, in the order of `SCENARIOS`. An unplanned election changes none of it.
 const OUTCOMES: [&str; 16] = [
@@ -47,7 +47,34 @@ fn each_scenario_has_its_outcome_an_explanation_and_a_diagram() {
         assert_eq!((ran.code, lines.len()), (Some(0), 3 * cases.len()), "{ran:?}");
         for ((scenario, outcome), output) in cases.iter().zip(lines.chunks(3)) {
             let expected = [outcome, scenario.topic.purpose(), "the scenario begins"];
+            if scenario.name == "bully-return" {
+                assert!(!output[2].contains(&format!("follows {}", sandbox.port(3))), "{}", output[2]);
+            }
             output.iter().zip(expected).for_each(|(line, text)| assert!(line.contains(text), "{text}: {line}"));
         }
     }
+}
+
+#[test]
+fn a_scenario_leaves_nothing_that_disturbs_the_next_command() {
+    let sandbox = Sandbox::new();
+    let posts = ["'Bob: sushi?'", "'Ann: pizza?'", "a", "b", "c", "d"].map(|text| format!("board post {text}"));
+    let rest = ["scenario board-conflict", "scenario mutex-queue", "lock stage"].map(str::to_owned);
+    let ran = sandbox.shell().commands(posts.into_iter().chain(rest));
+    assert_eq!(ran.code, Some(0), "{ran:?}");
+    assert!(ran.stdout.contains("The post is deleted on all boards."), "{ran:?}");
+}
+
+#[test]
+fn another_shell_explains_a_scenario_until_the_next_operation() {
+    let sandbox = Sandbox::new();
+    let mut session = sandbox.shell().session();
+    session.tell("scenario quorum-stale", "See 'explain'");
+    let other = |command: &str| Shell::connect(sandbox.port(0)).commands([command]).stdout;
+    let explanation = other("explain");
+    assert!(explanation.contains("The read returns 'old'"), "{explanation}");
+    other("register write x 1");
+    let explanation = other("explain");
+    assert!(!explanation.contains("'old'"), "{explanation}");
+    session.leave();
 }

@@ -167,6 +167,17 @@ fn every_node_has_the_guide() {
 }
 
 #[test]
+fn without_scripts_a_fault_control_returns_to_its_view() {
+    let nodes = lab(1);
+    let port = nodes.ports.at(0);
+    let form = format!("do=heal&token={}", token(&get(port, "/", &[HTML])));
+    for (query, expected) in [("step=2&show=bully", "/stage?show=bully"), ("show=nothing", "/stage")] {
+        let answer = post(port, "/lab", &form, &[HTML, &format!("Referer: http://127.0.0.1:{port}/stage?{query}")]);
+        assert_eq!(answer.header("Location"), Some(expected), "{answer:?}");
+    }
+}
+
+#[test]
 fn other_sites_cannot_post_here() {
     let nodes = lab(1);
     let port = nodes.ports.at(0);

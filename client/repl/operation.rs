@@ -87,6 +87,9 @@ impl Lab {
             if let Some(origin) = origin.filter(|origin| !origin.is_marked) {
                 return Ok(Operation { name: origin.name.clone(), trace: self.empty_trace(), explanation: None });
             }
+            if let Some(trace) = self.foreign_scenario() {
+                return Ok(Operation { name: name(None), explanation: explain::paragraphs(&trace), trace });
+            }
             let requested = Subject::last_requested(&run);
             if let (Some(trace), None) = (&cache.race, requested) {
                 return Ok(Operation {

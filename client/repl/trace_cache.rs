@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use synod::api::{MAX_EVENTS, TracePage};
 use synod::control::race;
+use synod::control::scenario::LastScenario;
 use synod::lab::explain::operation::Subject;
 use synod::lab::trace::merge::{Part, merge};
 use synod::lab::trace::ring::Row;
@@ -151,6 +152,9 @@ impl Lab {
 
     /// The race alone, with its own names of events, if the last run was one; else what `fetch` gives.
     pub(super) fn race_or(&self, fetch: impl FnOnce(&Self) -> Result<Trace, Failed>) -> Result<Trace, Failed> {
+        if let Some(scenario) = self.foreign_scenario() {
+            return Ok(scenario);
+        }
         let is_superseded = || self.trace_cache.has_race_ended && Subject::last_requested(&self.run_trace()).is_some();
         if let Some(race) = self.trace_cache.race.as_ref().filter(|_| !is_superseded()) {
             return Ok(race.clone());
@@ -160,6 +164,27 @@ impl Lab {
         let last = trace.events.iter().rfind(|event| matches!(event.kind, Kind::Save | Kind::Crash | Kind::Start));
         let race = last.filter(|event| event.about.instance.is_some()).and_then(|_| race::trace_in(&trace));
         Ok(race.unwrap_or(trace))
+    }
+
+    /// The scenario that a page or another shell has played since the marks, unless an operation has followed it.
+    pub(super) fn foreign_scenario(&self) -> Option<Trace> {
+        let responses = self.ask_all(|member| {
+            let last = || member.quick.call::<_, LastScenario>("lab.replay", &()).ok();
+            if member.is_paused() { None } else { last() }
+        });
+        let last: BTreeMap<Port, LastScenario> =
+            responses.into_iter().filter_map(|(port, last)| Some((port, last?))).collect();
+        if !last.iter().all(|(&port, last)| last.seq > self.mark(port)) {
+            return None;
+        }
+        let later = self.fetch_all(Vec::new(), |_, port| last.get(&port).map_or(0, |last| last.seq));
+        // Nodes also hold elections by themselves; after a crash, one has not responded.
+        let is_anyone_down = last.len() < self.cluster.all_ports().len();
+        let subject = later.ok().and_then(|later| Subject::last_requested(&later).or_else(|| Subject::last(&later)));
+        if subject.is_some_and(|subject| subject != Subject::Election || is_anyone_down) {
+            return None;
+        }
+        Trace::read(last.values().next()?.trace.as_ref()?).ok()
     }
 
     pub(super) fn whole_trace(&self) -> Result<Trace, Failed> {

@@ -184,7 +184,7 @@ fn unchanged(events: &[Event]) -> String {
     for (kind, wanted, what) in [
         (Kind::Crash, "", "crashed"),
         (Kind::Start, "", "started"),
-        (Kind::Tell, "Looks", "lost contact with the leader"),
+        (Kind::Tell, "Looks", "stopped following the leader"),
         (Kind::Tell, "Stands", "started an election"),
     ] {
         let nodes = events.iter().filter(|event| event.kind == kind && name(event) == wanted);

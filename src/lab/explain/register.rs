@@ -44,7 +44,8 @@ pub(super) fn tell(events: &[Event]) -> Option<Vec<String>> {
         let reports = copies.iter().map(|(copy, nodes)| format!("{} reported {copy}", list(nodes)));
         let reports = if copies.is_empty() { "None responded".to_owned() } else { Vec::from_iter(reports).join("; ") };
         paragraphs.push(format!(
-            "Phase 1: {node} read its own copy of register {}, and queried {}. {reports}.",
+            "Phase 1: {node} read its own copy of register {}, and queried {}. {reports}. Only the first R copies count, \
+             including its own.",
             first.about.note.as_ref()?.replace(char::is_control, "·"),
             peers(Kind::Send, "register.query")
         ));
@@ -65,9 +66,11 @@ pub(super) fn tell(events: &[Event]) -> Option<Vec<String>> {
                 peers(Kind::Receive, "register.stored")
             )
         }
-        None => "Nothing was stored. A read returns the newest value in its read quorum, and skips phase 2 if a write \
-                 quorum has that value. Without a read quorum, a request fails."
-            .to_owned(),
+        None => {
+            "Phase 2 did not run, so nothing was stored. With fewer than R copies, a read or write fails. Otherwise a \
+                 read returns the newest of them, and skips phase 2 if a write quorum has that value."
+                .to_owned()
+        }
     });
     paragraphs
         .push("No leader is involved. If R + W > N, every read quorum overlaps the last write's quorum.".to_owned());

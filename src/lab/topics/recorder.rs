@@ -29,6 +29,7 @@ struct Inner {
     watched_until: Option<Instant>,
     changes: VecDeque<Change>,
     replays: BTreeMap<Topic, (Instant, Arc<Trace>)>,
+    last_replay: Option<(u64, Arc<Trace>)>,
 }
 
 /// A node's new state.
@@ -71,8 +72,22 @@ impl Recorder {
         changes.range(changes.partition_point(|change| change.seq <= seq).saturating_sub(1)..).cloned().collect()
     }
 
-    pub fn keep_replay(&self, topic: Topic, trace: Trace) {
-        self.inner.lock().replays.insert(topic, (Instant::now(), Arc::new(trace)));
+    /// `seq` is the number of the next event in the node's own trace.
+    pub fn keep_replay(&self, topic: Topic, trace: Trace, seq: u64) {
+        let (mut inner, trace) = (self.inner.lock(), Arc::new(trace));
+        inner.replays.insert(topic, (Instant::now(), Arc::clone(&trace)));
+        inner.last_replay = Some((seq, trace));
+    }
+
+    pub fn clear_replays(&self) {
+        let mut inner = self.inner.lock();
+        (inner.replays, inner.last_replay) = Default::default();
+    }
+
+    /// The number of the node's first event after the last scenario of any topic, and that scenario's trace.
+    #[must_use]
+    pub fn last_replay(&self) -> Option<(u64, Arc<Trace>)> {
+        self.inner.lock().last_replay.clone()
     }
 
     /// The trace of a topic's last scenario, and when that ended.

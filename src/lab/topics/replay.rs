@@ -19,8 +19,8 @@ pub struct Moment {
 
 /// Keeps the events that belong to a topic, and adds a caption for each victory by timeout, which no message shows.
 pub fn focus(events: &mut Vec<Event>, topic: Topic) {
-    let (mut states, mut setting, mut held) = (BTreeMap::new(), Setting::default(), BTreeSet::new());
-    let mut repeated = BTreeSet::new();
+    let (mut states, mut setting, mut held) = (BTreeMap::<u32, NodeState>::new(), Setting::default(), BTreeSet::new());
+    let (mut repeated, mut restarted) = (BTreeSet::new(), BTreeSet::new());
     // A message is resent while a gate holds it.
     for event in events.iter().filter(|event| event.kind == Kind::Hold) {
         if !held.insert((event.node, event.peer, event.text.clone())) {
@@ -28,6 +28,19 @@ pub fn focus(events: &mut Vec<Event>, topic: Topic) {
         }
     }
     for event in std::mem::take(events) {
+        // A restarted node learns the textbook mode from its peers. Until then it runs the default election, which is left out.
+        if topic != Topic::Bully || !states.values().any(|state| state.textbook) {
+            restarted.clear();
+        } else if event.kind == Kind::Start {
+            restarted.insert(event.node);
+        } else if restarted.contains(&event.node) {
+            match NodeState::in_event(&event) {
+                Some((_, state)) if state.textbook => _ = restarted.remove(&event.node),
+                Some((_, state)) if state.role == Role::Follower => continue,
+                None if event.is(Kind::Tell, "Follows") => continue,
+                _ => {}
+            }
+        }
         if event.kind == Kind::Crash {
             states.retain(|node, _| Some(*node) != event.node);
         } else if let Some(caption) = Caption::of(&event) {

@@ -130,6 +130,8 @@ impl NodeState {
                 State::Electing | State::Won => Role::Candidate,
                 State::Yielding => Role::Waiting,
                 State::Following => Role::Follower,
+                // In the textbook's election, a coordinator keeps its epoch while it stands again.
+                State::Coordinating if bully.elected().is_none() => Role::Candidate,
                 State::Coordinating => Role::Coordinator,
             },
             textbook: bully.is_textbook(),

@@ -113,6 +113,7 @@ impl Ring {
 
     /// Deletes all events; their numbers are not reused.
     pub fn clear(&self) {
+        self.topics().clear_replays();
         let mut inner = self.inner.lock();
         inner.entries.clear();
         inner.said.clear();

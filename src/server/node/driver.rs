@@ -364,7 +364,7 @@ impl Driver {
             Input::Restart { all, reply } => {
                 // Held and delayed messages belong to the experiment that ends here.
                 self.peers.end_faults();
-                self.tracer.record(&mut self.clocks, Kind::Restart, || Description::text("restart requested"));
+                self.tracer.restarted(&mut self.clocks, all);
                 let restart = if all { Host::restart } else { Host::restart_agreement };
                 restart(&mut self.host, &mut self.out);
                 self.collect(None);

@@ -65,6 +65,14 @@ impl Tracer {
         self.ring.message(Kind::Lose, stamp, Some(MessageId::of(me, stamp)), to, message);
     }
 
+    /// Records a `restart`. If that clears `all` data, the scenarios' replays go too.
+    pub(super) fn restarted(&self, clocks: &mut Clocks, all: bool) {
+        self.record(clocks, Kind::Restart, || Description::text("restart requested"));
+        if all {
+            self.ring.topics().clear_replays();
+        }
+    }
+
     /// Whether a scenario needs the node's state after every input.
     pub(super) fn is_watched(&self) -> bool {
         self.ring.topics().is_watched()

@@ -19,10 +19,10 @@ methods! {
 }
 
 method! {
-    /// Returns now: a struct with what the stage shows of this node (its role in the election, its last posts and log
-    /// entries, and the file, register and lock named stage). With since, the number of a trace event, also returns
-    /// changes: an array of structs of seq and state. A node records the changes of its role, and for record_ms (at most
-    /// 60000) all others too.
+    /// Returns what the stage shows of this node. The member now has its role in the election, its last posts and log
+    /// entries, and the file, register and lock named stage. With since, the number of a trace event, the member changes is
+    /// an array of structs of seq and state. A node records the changes of its role, and for record_ms (at most 60000) all
+    /// others too.
     lab admin reads "lab.state" as State(since: Option<u64>, record_ms: Option<u32>) -> States
 }
 
@@ -53,19 +53,42 @@ impl Method for State {
 }
 
 method! {
-    /// Shows the trace of a scenario, as the shell saves it, on this node's stage. Returns true.
-    lab admin "lab.replay" as Replay(trace: String) -> bool as "boolean"
+    /// Shows the trace of a scenario, as the shell saves it, on this node's stage. Without trace, returns the
+    /// last one, if any: a struct of trace, and seq, the number of this node's first event after it.
+    lab admin "lab.replay" as Replay(trace: Option<String>) -> LastScenario
+}
+
+/// The result of `lab.replay`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LastScenario {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace: Option<String>,
+    pub seq: u64,
 }
 
 impl Method for Replay {
     type Node = Arc<Handle>;
 
-    fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<bool>, Fault> {
+    fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<LastScenario>, Fault> {
+        let Some(text) = self.trace else {
+            let last = handle.ring.topics().last_replay();
+            let last = last.map(|(seq, trace)| LastScenario { trace: Some(text_of(&trace)), seq });
+            return Ok(Plan::Answer(Ok(last.unwrap_or_default())));
+        };
         let invalid = |why: &str| BAD_OPTION.fault(format!("{why}; nothing was done"));
-        let trace = Trace::read(&self.trace).map_err(|why| invalid(&why))?;
+        let trace = Trace::read(&text).map_err(|why| invalid(&why))?;
         let caption = trace.events.iter().find_map(Caption::of).filter(|_| trace.header.nodes.len() <= MAX_MEMBERS);
         let topic = caption.ok_or_else(|| invalid("this is not the trace of a scenario"))?.topic;
-        handle.ring.topics().keep_replay(topic, trace);
-        Ok(Plan::Answer(Ok(true)))
+        let seq = handle.ring.next();
+        handle.ring.topics().keep_replay(topic, trace, seq);
+        Ok(Plan::Answer(Ok(LastScenario { trace: None, seq })))
     }
+}
+
+pub(crate) fn text_of(trace: &Trace) -> String {
+    let mut text = Vec::new();
+    // Writing to a vector cannot fail.
+    _ = trace.write(&mut text);
+    String::from_utf8_lossy(&text).into_owned()
 }

@@ -199,7 +199,10 @@ pub(super) fn answer(web: &Web, request: &Request<'_>, caller: &Caller) -> Reply
         Ok(success) if wants_html(request) && Route::of(request.path) == Some(Route::Overlay) => {
             html::reply(200, page::notice("Overlays", &success.message, &success.back_to))
         }
-        Ok(success) if wants_html(request) => Reply::new(303_u16, "", "").with_header("Location", &success.back_to),
+        Ok(success) if wants_html(request) => {
+            let view = referring_view(request).filter(|_| success.back_to == page::STAGE);
+            Reply::new(303_u16, "", "").with_header("Location", &view.map_or(success.back_to, topic::path))
+        }
         Ok(Success { status, message, notice, location, .. }) => {
             let mut body = serde_json::json!({ "ok": true, "message": message });
             if let Some(notice) = notice {
@@ -210,6 +213,12 @@ pub(super) fn answer(web: &Web, request: &Request<'_>, caller: &Caller) -> Reply
         }
         Err(Failure { status, why }) => refusal(request, status, &why),
     }
+}
+
+/// The view of the stage from which a form was sent. All views share the fault controls.
+fn referring_view(request: &Request<'_>) -> Option<Topic> {
+    let name = request.headers.value("Referer")?.split(['?', '&']).find_map(|pair| pair.strip_prefix("show="))?;
+    Topic::ALL.into_iter().find(|topic| topic.name() == name)
 }
 
 fn dispatch(web: &Web, request: &Request<'_>, caller: &Caller) -> Result<Success, Failure> {
@@ -259,9 +268,10 @@ fn call_board<T: DeserializeOwned>(
         return Ok(web.nodes.call_local(caller, method, params)?);
     }
     let node = node(&web.nodes, form, "on")?;
-    Ok(web
-        .expiring(web.nodes.call_long(node, caller, method, params))
-        .map_err(|error| control::Error::Call(node, error))?)
+    web.expiring(web.nodes.call_long(node, caller, method, params)).map_err(|error| match error {
+        CallError::Fault(fault) => Failure::from(fault),
+        error => control::Error::Call(node, error).into(),
+    })
 }
 
 /// Waits until this node has applied the leader's entry, so that the next page shows it. A post on the eventual board

@@ -17,17 +17,19 @@ const SUSHI: &str = "Bob: sushi?";
 const FORWARDS: &str = "A follower forwards each write to the leader.";
 const AT_ONCE: &str = "The node applies it at once, and then sends it to the others.";
 
-/// Deletes the visible posts of earlier scenarios, and no others.
+/// Deletes the visible posts of earlier scenarios, and no others. A deletion may bring an older one into view.
 pub(super) fn clear(run: &Run<'_>) -> Result<(), Error> {
-    let settled = run.settle()?;
     let board = if run.topic == Topic::Eventual { Topic::Eventual } else { Topic::Board };
-    for post in settled.state.posts(board).iter().filter(|post| [PIZZA, PASTA, SUSHI].contains(&&*post.text)) {
+    run.lab.until("earlier posts to be deleted", || {
+        let settled = run.settle()?;
+        let earlier = settled.state.posts(board).iter().find(|post| [PIZZA, PASTA, SUSHI].contains(&&*post.text));
+        let Some(post) = earlier else { return Ok(Some(())) };
         match post.id.parse::<u64>() {
             Ok(id) => run.lab.write(settled.leader, &Write::new("board.strong.delete", json!([id])))?,
             Err(_) => run.lab.ask(settled.leader, "board.eventual.delete", json!([post.id]))?,
         };
-    }
-    run.settle().map(drop)
+        Ok(None)
+    })
 }
 
 /// Returns the leader and the other nodes, at a board without posts of earlier scenarios.

@@ -19,6 +19,7 @@ use synod_protocol::types::NodeId;
 
 use self::run::Run;
 use super::{Error, Nodes};
+pub use crate::rpc::topics::LastScenario;
 
 type Script = fn(&mut Run<'_>) -> Result<(), Error>;
 

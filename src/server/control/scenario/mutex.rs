@@ -21,7 +21,7 @@ pub(super) fn queue(run: &mut Run<'_>) -> Result<(), Error> {
         run.lab.write(node, &Write::new("lock.release", json!([NAME, client, lock(run)?.token])))?;
         report_holder(run, "Requests are granted in their order, each with a higher token.")?;
     }
-    Ok(())
+    free_lock(run)
 }
 
 pub(super) fn crash(run: &mut Run<'_>) -> Result<(), Error> {
@@ -50,19 +50,26 @@ pub(super) fn crash(run: &mut Run<'_>) -> Result<(), Error> {
     let outcome = if run.lab.try_write(ann, &write)?.is_some() { "applied" } else { "refused" };
     let Lock { holder, token, .. } = lock(run)?;
     let what = format!("Ann's write is {outcome}: {holder} holds the lock, with token {token}.");
-    run.say(&format!("the write is {outcome}"), &what, "A fencing token keeps a former holder out.")
+    run.say(&format!("the write is {outcome}"), &what, "A fencing token keeps a former holder out.")?;
+    free_lock(run)
 }
 
 /// Starts with a free lock. Returns the followers.
 fn begin(run: &mut Run<'_>) -> Result<Vec<NodeId>, Error> {
     let (leader, followers) = run.prepare()?;
-    run.lab.until(&format!("the lock '{NAME}' to be free"), || {
-        let Some(Lock { holder, token, .. }) = run.settle()?.state.lock else { return Ok(Some(())) };
-        run.lab.try_write(leader, &Write::new("lock.release", json!([NAME, holder, token]))).map(|_| None)
-    })?;
+    free_lock(run)?;
     let why = format!("The leader {leader} grants it, and the log copies its queue to all nodes.");
     run.begin(&format!("The lock '{NAME}' is free."), &why)?;
     Ok(followers)
+}
+
+/// Releases the lock for all its clients, outside the recording.
+fn free_lock(run: &Run<'_>) -> Result<(), Error> {
+    run.lab.until(&format!("the lock '{NAME}' to be free"), || {
+        let settled = run.settle()?;
+        let Some(Lock { holder, token, .. }) = settled.state.lock else { return Ok(Some(())) };
+        run.lab.try_write(settled.leader, &Write::new("lock.release", json!([NAME, holder, token]))).map(|_| None)
+    })
 }
 
 fn request(run: &mut Run<'_>, client: &str, node: NodeId) -> Result<Lock, Error> {

@@ -16,7 +16,7 @@ use super::Played;
 use super::lab::{Lab, TTL_MS, numbers};
 use crate::api::{MAX_EVENTS, TracePage};
 use crate::control::{self, Error, Nodes};
-use crate::rpc::topics::States;
+use crate::rpc::topics::{States, text_of};
 
 /// The nodes after they have converged.
 pub(super) struct Settled {
@@ -67,7 +67,8 @@ impl<'a> Run<'a> {
         control::end_faults(&self.lab)?;
         let before = self.lab.states()?;
         for node in self.lab.others(&Vec::from_iter(before.keys().copied())) {
-            self.notices.push(control::start(&self.lab, node)?);
+            control::start(&self.lab, node)?;
+            self.notices.push(format!("{node} was down, and was started before the scenario."));
         }
         let is_textbook = self.topic == Topic::Bully;
         if self.has_leader() && before.values().any(|state| state.textbook != is_textbook) {
@@ -213,12 +214,8 @@ impl<'a> Run<'a> {
 
     pub(super) fn publish(mut self) -> Played {
         focus(&mut self.events, self.topic);
-        let (trace, mut text) =
-            (Trace { header: Header::of(numbers(&self.lab.members)), events: self.events }, Vec::new());
-        // Writing to a vector cannot fail.
-        _ = trace.write(&mut text);
-        if let Err(error) = control::call_all::<IgnoredAny>(&self.lab, "lab.replay", &(String::from_utf8_lossy(&text),))
-        {
+        let trace = Trace { header: Header::of(numbers(&self.lab.members)), events: self.events };
+        if let Err(error) = control::call_all::<IgnoredAny>(&self.lab, "lab.replay", &(text_of(&trace),)) {
             self.notices.push(format!("The stage cannot replay this run: {error}"));
         }
         Played { trace, notices: self.notices }

@@ -95,7 +95,7 @@ impl Panel {
             Self::Strong => (
                 "strong",
                 "Replicated board",
-                "All nodes show the same order. A post appears once it is durable on a majority.",
+                "Strongly consistent: all nodes show the same order. A post appears once it is durable on a majority.",
             ),
             Self::Eventual => (
                 "eventual",

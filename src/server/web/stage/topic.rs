@@ -95,7 +95,9 @@ pub(super) fn summary(topic: Topic, now: &Moment) -> (String, String) {
         Topic::Board => "The last posts, in the leader's order. Cut off a node, and post on both sides.".to_owned(),
         Topic::Eventual => "The last posts, by (clock, node). Cut off a node, and post on both sides.".to_owned(),
         Topic::Log => {
-            format!("The last entries as (epoch, log index), and the file '{NAME}'. In the shell: append {NAME} tea")
+            format!(
+                "The last entries as (epoch, log index), and the file '{NAME}'. In the shell: create {NAME}, then append {NAME} tea"
+            )
         }
         Topic::Quorum => format!("The register '{NAME}'. In the shell: register write {NAME} 5"),
         Topic::Mutex => format!("The lock '{NAME}'. In the shell: lock {NAME}"),

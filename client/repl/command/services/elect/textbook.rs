@@ -81,8 +81,9 @@ impl Election {
         })?;
         if let Some(epoch) = self.epoch_of(winner) {
             let count = self.side_of(winner).count();
+            let noun = if count == 1 { "node" } else { "nodes" };
             console.put_all(json!({ "leader": winner, "epoch": epoch }));
-            console.say_good(format!("{winner} won and is the leader in epoch {epoch}, according to {count} nodes."));
+            console.say_good(format!("{winner} won and is the leader in epoch {epoch}, according to {count} {noun}."));
         }
         self.report_coordinators(console);
         self.report_messages(winner, console);
@@ -114,13 +115,13 @@ impl Election {
                 challengers += u64::from(sent.election > 0);
             }
         }
-        let Some(challenges) = challenges else { return };
-        // A challenger that has left since is missing from the sum.
-        let bound = if challengers < challenges { "at least " } else { "" };
+        // The sum would lack the challengers that have left since.
+        if challenges.is_none_or(|challenges| challengers < challenges) {
+            return;
+        }
         let total = election.saturating_add(ok).saturating_add(won);
         let noun = if total == 1 { "message" } else { "messages" };
         console.put("messages", json!({ "election": election, "ok": ok, "won": won }));
-        console
-            .say(format!("Electing {winner} took {bound}{total} {noun}: {election} election, {ok} ok, {won} I won."));
+        console.say(format!("Electing {winner} took {total} {noun}: {election} election, {ok} ok, {won} I won."));
     }
 }
