@@ -258,6 +258,9 @@ impl World {
             applied: strong(host).applied(),
             ticks: strong(host).now_ticks(),
         });
+        if pending.request.method == "register.write" {
+            self.oracle.add_writer(pending.request.params[0].to_string(), at);
+        }
         let body = pending.request.body.clone();
         self.accept(at, Caller::Client { client, attempt }, &body);
         Ok(())

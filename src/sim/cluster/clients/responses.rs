@@ -130,7 +130,7 @@ impl World {
             }
             "register.write" => {
                 let counter: Option<u64> = text(&result["timestamp"]).split('.').next().and_then(|it| it.parse().ok());
-                let most = self.clients.calls + self.oracle.renewals * TIMESTAMP_GAP;
+                let most = self.clients.calls + self.oracle.allowed_gaps(&params[0].to_string()) * TIMESTAMP_GAP;
                 ensure(counter.is_some_and(|it| it <= most), rule::TIMESTAMPS, || format!("{result} exceeds {most}"))?;
             }
             _ if pending.task == Task::EventualWrite => self.on_board_write(pending.at, result),

@@ -49,8 +49,8 @@ pub(super) struct Oracle {
     /// The epochs since the first client data. These are unique even without `replicas`.
     epochs: BTreeSet<Ballot>,
     chosen: BTreeMap<Instance, Value>,
-    /// How often a node that has lost state has started, or has lost state again.
-    pub(super) renewals: u64,
+    /// For each register, the nodes that were asked to write it, each with its renewals before the one in which that first happened.
+    writers: BTreeMap<String, BTreeMap<usize, u64>>,
 }
 
 /// What is known of one node, across its restarts.
@@ -69,6 +69,8 @@ pub(super) struct Observed {
     misled_by: BTreeSet<usize>,
     /// How often it has loaded its state from its disk or from a peer's snapshot.
     pub(super) loads: u64,
+    /// How often it has started after a state loss, or has lost state again.
+    renewals: u64,
     pub(super) last_heard: Option<usize>,
     /// The hashes of the entries that it has written, by log index.
     pub(super) hashes: BTreeMap<u64, u64>,
@@ -103,8 +105,18 @@ impl Oracle {
             witnesses: Witnesses::default(),
             epochs: BTreeSet::new(),
             chosen: BTreeMap::new(),
-            renewals: 0,
+            writers: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn add_writer(&mut self, register: String, at: usize) {
+        let earlier = self.nodes[at].renewals.saturating_sub(1);
+        self.writers.entry(register).or_default().entry(at).or_insert(earlier);
+    }
+
+    /// How many gaps a register's timestamps may have.
+    pub(super) fn allowed_gaps(&self, register: &str) -> u64 {
+        self.writers.get(register).into_iter().flatten().map(|(&at, earlier)| self.nodes[at].renewals - earlier).sum()
     }
 
     pub(super) fn harm(&mut self, at: usize, fault: Action) {
@@ -243,7 +255,7 @@ impl World {
             node.is_rolled_back || self.oracle.witnesses.was_wiped(host.id()) && view.health == Health::Empty;
         (node.is_harmed, node.started, node.votes, node.loads) = (false, self.now, Votes::default(), node.loads + 1);
         (node.view.incarnation, node.owed_log, node.owed_values) = (view.incarnation, None, None);
-        self.oracle.renewals += u64::from(view.incarnation > 0);
+        node.renewals += u64::from(view.incarnation > 0);
         if is_unaware {
             self.enter_state(at, Sometimes::Unaware);
         }
@@ -299,7 +311,7 @@ impl World {
         if has_reloaded {
             self.oracle.witnesses.save_failed(host);
         }
-        self.oracle.renewals += u64::from(has_reloaded || view.incarnation != node.view.incarnation);
+        node.renewals += u64::from(has_reloaded || view.incarnation != node.view.incarnation);
         if matches!(received, [(_, Message::Log(log::Message::Prepare { .. }))])
             && node.view.is_fetching
             && !has_reloaded
