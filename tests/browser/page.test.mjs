@@ -29,7 +29,8 @@ describe('the members', () => {
       await change(`members remove ${leaver}`);
       await rows(4);
       await page.locator('[data-panel="cluster"] .count').getByText('4 of 4 up').waitFor();
-      assert.equal(await page.locator(`[name="side-${leaver}"]`).count(), 0);
+      // Each panel arrives in an event of its own.
+      await page.locator(`[name="side-${leaver}"]`).waitFor({ state: 'detached' });
       await change(`members add ${leaver}`);
       await rows(5);
       await page.locator('[data-panel="cluster"] .count').getByText('5 of 5 up').waitFor();
