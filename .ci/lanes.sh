@@ -76,6 +76,10 @@ run_lane() {
 finish() {
   wait
   local name result wall user system failed=0
+  # Repeated here, because a CI service may keep only the end of the output.
+  for name in "${selected[@]}"; do
+    ! grep -qs ^FAILED "$logs/$name.result" || tail --verbose --lines 90 "$logs/$name.log"
+  done
   printf '\n%-12s %-8s %8s %8s\n' lane result 'wall s' 'CPU s'
   for name in "${all[@]}"; do
     wants "$name" || continue
