@@ -179,19 +179,21 @@ describe('the live page', () => {
   check('where no stream is to be had it polls', async () => {
     const context = await browser.newContext({ viewport: DESKTOP });
     const page = await context.newPage();
-    const enough = new AbortController();
+    // Node closes the stream of a response that is no longer referenced.
+    const held = [];
     try {
+      await until('the streams of earlier pages to end', async () => (await streams(0)) === 0);
       // Others have all of them.
-      for (let status = 200; status === 200;) {
+      while (held.every(({ ok }) => ok)) {
         const headers = { Accept: 'text/event-stream' };
-        ({ status } = await fetch(cluster.url(0, '/live?after='), { headers, signal: enough.signal }));
+        held.push(await fetch(cluster.url(0, '/live?after='), { headers }));
       }
       await page.goto(cluster.url(0, '/boards'));
       await page.getByText('polling every second').waitFor();
       await cluster.post(2, '/board', { entry: 'seen by polling' });
       await post(page, 'seen by polling').waitFor();
     } finally {
-      enough.abort();
+      await Promise.all(held.map(({ body }) => body.cancel()));
       await context.close();
     }
   });
