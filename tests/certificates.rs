@@ -24,20 +24,20 @@ use crate::support::process::{Process, Ran};
 use crate::support::until_so;
 
 /// A directory for all that an operator makes.
-struct OperatorDir(TempDir);
+pub(crate) struct OperatorDir(TempDir);
 
 impl OperatorDir {
-    fn new() -> Self {
+    pub(crate) fn new() -> Self {
         Self(TempDir::new().unwrap())
     }
 
-    fn path(&self, name: &str) -> PathBuf {
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
         self.0.path().join(name)
     }
 
     /// Runs the program in this directory.
     #[track_caller]
-    fn run(&self, line: &str) -> Ran {
+    pub(crate) fn run(&self, line: &str) -> Ran {
         let mut command = Command::new(SYNOD);
         command.current_dir(self.0.path()).env_remove("RUST_LOG").args(line.split_whitespace());
         Ran::of(&mut command, "")
@@ -45,7 +45,7 @@ impl OperatorDir {
 
     /// The options for `synod serve` that the program says when it has made a node's certificate.
     #[track_caller]
-    fn options(&self, line: &str) -> Vec<OsString> {
+    pub(crate) fn options(&self, line: &str) -> Vec<OsString> {
         let ran = self.run(line);
         let last = *ran.good().last().unwrap();
         let options = last.trim().strip_prefix("synod serve ... ").unwrap_or_else(|| panic!("{}", ran.stdout));
@@ -54,7 +54,7 @@ impl OperatorDir {
     }
 
     /// How to call nodes whose certificates this desk's present authority has signed.
-    fn calling(&self, authorization: Option<String>) -> Calling {
+    pub(crate) fn calling(&self, authorization: Option<String>) -> Calling {
         let authorities = Some(Authorities::read(&self.path("certs/ca.pem")).unwrap());
         Calling { authorization, authorities, ..Calling::plain(TIMEOUT) }
     }

@@ -28,6 +28,7 @@
 //! - [`access`]: who may call what; credentials, the cluster's secret, and a cluster that decides over TLS.
 //! - [`addresses`]: which cluster is meant, by options, variables and the context file; is one living address enough?
 //! - [`certificates`]: does what `synod certs` makes work, and does a node read it again without losing a connection?
+//! - [`deployment`]: with and without TLS: SIGTERM under load, slow links, large values, and new secrets and CAs.
 //! - [`directories`]: where do nodes keep their state by default, who can read it, and what if none can be kept there?
 //! - [`doctor`]: does the doctor find what was broken, and is nothing that users wrote in a report?
 //! - [`diagnostic_log`]: does a node in production say who leads, who is lost and what is slow, and is a shell's node quiet?
@@ -74,6 +75,7 @@ mod call_costs;
 mod certificates;
 mod clients;
 mod decisions;
+mod deployment;
 mod diagnostic_log;
 mod directories;
 mod doctor;

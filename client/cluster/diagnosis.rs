@@ -44,9 +44,9 @@ pub(crate) fn is_closed(error: &CallError) -> bool {
     }
 }
 
-/// Whether no node of this cluster is at the address, so that the call had no effect and another node may be asked.
+/// Whether no node of this cluster serves the address, so that the call had no effect and another node may be asked.
 pub(crate) fn is_absent(error: &CallError) -> bool {
-    matches!(error, CallError::Unreachable(_)) || error.is_other_cluster()
+    matches!(error, CallError::Unreachable(_)) || error.is_other_cluster() || error.is_stopping()
 }
 
 /// Whether the node neither responded nor refused the connection.

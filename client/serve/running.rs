@@ -86,6 +86,7 @@ pub(super) fn run(
             Ok(Request::ReopenLog) => logging::reopen(),
             Ok(Request::Terminate) => {
                 info!("node {id} is stopping: SIGTERM");
+                node.drain();
                 node.retire();
                 break;
             }
@@ -119,7 +120,7 @@ fn greeting(args: &ServeArgs, node: &Node) -> String {
 
 /// Says that the certificate expires soon, or has expired.
 fn warn_of_expiry(when: &str, has_expired: bool) {
-    const ADVICE: &str = "replace it and send this process SIGHUP";
+    const ADVICE: &str = "replace it and send this process SIGHUP; if its CA is the cause, see 'synod help tls'";
     if has_expired {
         error!("the certificate of this node {when}, so clients and peers cannot connect with TLS: {ADVICE}");
     } else {

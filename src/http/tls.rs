@@ -149,6 +149,10 @@ struct Loaded {
     intermediates: Vec<CertificateDer<'static>>,
     /// When the certificate becomes valid, and when it expires.
     validity: [ASN1Time; 2],
+    /// The CA certificates that peers trust.
+    authorities: Vec<CertificateDer<'static>>,
+    /// When the first certificate of the chain expires, in seconds since 1970.
+    chain_expiry: i64,
 }
 
 impl ServerCertificate {
@@ -196,22 +200,27 @@ impl ServerCertificate {
     pub fn reload_for_peers(&self, authorities: &[&[u8]], host: Option<&str>) -> Result<(), TlsError> {
         // If the current certificate lacks the name too, the peers use another one.
         let name = host.filter(|host| self.names(host)).and_then(|host| ServerName::try_from(host).ok());
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(authorities.iter().map(|der| CertificateDer::from(*der)));
-        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
         self.reload_if(|new| {
             let own = ParsedCertificate::try_from(&new.certificate)?;
-            verify_server_cert_signed_by_trust_anchor(&own, &roots, &new.intermediates, UnixTime::now(), algorithms)?;
+            new.verify(authorities)?;
             name.map_or(Ok(()), |name| verify_server_name(&own, &name))
         })
     }
 
     fn reload_if(&self, verify: impl FnOnce(&Loaded) -> Result<(), rustls::Error>) -> Result<(), TlsError> {
-        let (new, path) = (Loaded::read(&self.0.files)?, &self.0.files.certificates);
+        let (mut new, path) = (Loaded::read(&self.0.files)?, &self.0.files.certificates);
         new.check(path)?;
         verify(&new).map_err(|source| TlsError::Untrusted { path: path.clone(), source })?;
-        *self.0.loaded.write() = new;
+        let mut loaded = self.0.loaded.write();
+        new.set_authorities(loaded.authorities.clone());
+        *loaded = new;
         Ok(())
+    }
+
+    /// Sets the CA certificates (DER) that peers trust, for [`ServerCertificate::expires_in`].
+    #[doc(hidden)]
+    pub fn set_authorities(&self, authorities: &[&[u8]]) {
+        self.0.loaded.write().set_authorities(authorities.iter().map(|der| der.to_vec().into()).collect());
     }
 
     /// Checks whether the certificate is valid now. The server shows it in any case, and clients decide.
@@ -235,10 +244,10 @@ impl ServerCertificate {
         verify_server_name(&certificate, &name).is_ok()
     }
 
-    /// The seconds until the certificate expires; negative if it has.
+    /// The seconds until the certificate, an intermediate or their CA expires; negative if one has.
     #[must_use]
     pub fn expires_in(&self) -> i64 {
-        self.0.loaded.read().validity[1].timestamp().saturating_sub(now())
+        self.0.loaded.read().chain_expiry.saturating_sub(now())
     }
 
     /// The configuration for a new connection.
@@ -271,7 +280,24 @@ impl Loaded {
         }
         let validity = [parsed.validity().not_before, parsed.validity().not_after];
         let config = configure(files, chain, key)?;
-        Ok(Self { config, certificate, intermediates, validity })
+        let chain_expiry = intermediates.iter().filter_map(expiry).fold(validity[1].timestamp(), i64::min);
+        Ok(Self { config, certificate, intermediates, validity, authorities: Vec::new(), chain_expiry })
+    }
+
+    /// Checks that one of these CAs has signed the chain.
+    fn verify(&self, authorities: &[&[u8]]) -> Result<(), rustls::Error> {
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(authorities.iter().map(|der| CertificateDer::from(*der)));
+        let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+        let own = ParsedCertificate::try_from(&self.certificate)?;
+        verify_server_cert_signed_by_trust_anchor(&own, &roots, &self.intermediates, UnixTime::now(), algorithms)
+    }
+
+    fn set_authorities(&mut self, authorities: Vec<CertificateDer<'static>>) {
+        // During a rotation there are CAs that have not signed this chain, perhaps under the same name.
+        let issuers = authorities.iter().filter(|authority| self.verify(&[authority]).is_ok());
+        self.chain_expiry = self.chain_expiry.min(issuers.filter_map(expiry).max().unwrap_or(i64::MAX));
+        self.authorities = authorities;
     }
 
     fn check(&self, path: &Path) -> Result<(), TlsError> {
@@ -285,6 +311,10 @@ impl Loaded {
         }
         Ok(())
     }
+}
+
+fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
+    Some(parse_x509_certificate(certificate).ok()?.1.validity().not_after.timestamp())
 }
 
 /// The advice for a certificate of a version that TLS libraries refuse; `None` if it is not.

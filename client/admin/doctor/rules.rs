@@ -274,7 +274,7 @@ pub(crate) const RULES: [Rule; 29] = [
         severity: Severity::Warning,
         meaning: "a certificate expires in less than 30 days",
         check: |observation| each(observation, certificate),
-        advice: "replace it and send the node SIGHUP (see 'synod certs node --help')",
+        advice: "replace it and send the node SIGHUP (see 'synod certs node --help'), or rotate an expiring CA",
     },
     Rule {
         name: "refused_calls",

@@ -288,3 +288,33 @@ fn new_connections_get_a_certificate_that_was_read_again() {
     old.write_all(post("again").as_bytes()).unwrap();
     assert_eq!(answer(&mut old), (200, "again".to_owned()));
 }
+
+#[test]
+fn the_expiry_is_that_of_the_whole_chain() {
+    let params = |name: &str, year, is_ca| {
+        let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
+        params.distinguished_name.push(rcgen::DnType::CommonName, name);
+        params.not_after = date_time_ymd(year, 1, 1);
+        params.is_ca = if is_ca { IsCa::Ca(BasicConstraints::Unconstrained) } else { IsCa::NoCa };
+        params
+    };
+    let (files, key) = (Files::make(), || KeyPair::generate().unwrap());
+    let expiry_s = |certificate: &ServerCertificate| {
+        std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() as i64 + certificate.expires_in()
+    };
+    for [root, middle, leaf] in [[2200, 2300, 2300], [2300, 2200, 2300], [2300, 2300, 2200]] {
+        let [root, unrelated] =
+            [root, 2100].map(|year| CertifiedIssuer::self_signed(params("root", year, true), key()).unwrap());
+        let middle = CertifiedIssuer::signed_by(params("middle", middle, true), key(), &root).unwrap();
+        let own = key();
+        let leaf = params("localhost", leaf, false).signed_by(&own, &middle).unwrap();
+        fs::write(files.path("server.pem"), leaf.pem() + &middle.pem()).unwrap();
+        fs::write(files.path("server.key"), own.serialize_pem()).unwrap();
+        let certificate = files.certified();
+        certificate.set_authorities(&[unrelated.der(), root.der()]);
+        for _ in 0..2 {
+            assert!(expiry_s(&certificate).abs_diff(date_time_ymd(2200, 1, 1).unix_timestamp()) < 86_400);
+            certificate.reload().unwrap();
+        }
+    }
+}

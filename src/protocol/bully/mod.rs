@@ -554,6 +554,11 @@ impl Bully {
         self.peers.iter().filter(move |(_, peer)| peer.is_linked(self.now, silence)).map(|(&id, _)| id)
     }
 
+    /// Whether all connected peers report this epoch or a later one.
+    pub(crate) fn all_follow(&self, epoch: Ballot) -> bool {
+        self.linked().all(|node| node == epoch.node || self.peers[&node].follows(epoch))
+    }
+
     /// Whether these nodes and this one are a majority of the members.
     fn are_majority(&self, others: impl Iterator<Item = NodeId>) -> bool {
         let own = usize::from(self.members.contains(self.id)) + usize::from(mutant!(CountsItselfTwice));

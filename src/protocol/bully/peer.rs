@@ -92,6 +92,11 @@ impl Peer {
         self.vouches = None;
     }
 
+    /// Whether its last heartbeat vouches for this epoch or a later one.
+    pub(super) fn follows(&self, epoch: Ballot) -> bool {
+        self.vouches >= Some(epoch)
+    }
+
     /// Whether this node hears the peer.
     pub(super) fn is_heard(&self, now: u64, silence: u64) -> bool {
         self.heard.is_some_and(|heard| now - heard < silence)

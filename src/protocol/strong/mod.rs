@@ -698,6 +698,15 @@ impl Strong {
         self.log.hand_over(None)
     }
 
+    /// Whether all connected nodes follow another leader, and no forwarded call waits here.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_relieved(&self) -> bool {
+        let is_replaced =
+            self.leader().is_some_and(|(leader, epoch)| leader != self.id && self.bully.all_follow(epoch));
+        is_replaced && self.slots.is_empty() && self.log_reads.is_empty()
+    }
+
     /// Whether a node leads, and this one has promised no later epoch, whose leader it would hear of in a moment.
     fn is_led_by(&self, node: NodeId) -> bool {
         self.leader().is_some_and(|(leader, epoch)| leader == node && Some(epoch) >= self.log.memory().promised)

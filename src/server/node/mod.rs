@@ -13,6 +13,7 @@
 //! | `checkpointer` | 1 | runs the store's WAL checkpoints |
 //! | `ID to PEER` | 2 per peer | reads responses and reconnects; one is for elections only; see [`crate::rpc::peers`] |
 //! | `peer-send` | 1 per blocked send | finishes a request that did not fit into the socket's buffer |
+//! | `lookup` | 1 per running lookup | resolves a host name, while callers use its last good addresses |
 //! | `http-accept` | 1 per listener | accepts connections on the TCP port or the Unix socket |
 //! | `http-poller` | 1 per listener | watches all idle, slow and waiting connections; see [`crate::rpc::http`] |
 //! | `http-N` | a pool per listener | parses requests and starts calls; grows by one per blocking call or event stream |

@@ -1,8 +1,7 @@
-//! An XML-RPC client for a node, used by the shell, the tests, the benchmarks, and peer connections over TLS.
+//! An XML-RPC client for a node, used by the shell, the tests, the benchmarks and the web pages.
 
 use std::fmt;
 use std::io;
-use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,10 +10,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ClientConfig, RootCertStore};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_base::text;
-use synod_protocol::faults::OTHER_CLUSTER;
+use synod_protocol::faults::{OTHER_CLUSTER, UNAVAILABLE};
 use synod_xmlrpc::{EncodeError, Fault, Limits, from_response, to_call};
 use ureq::config::Config;
 use ureq::http::{Response, Uri};
@@ -25,6 +26,8 @@ use ureq::{Agent, Body, Error};
 
 use super::cluster_id::{self, ExpectedCluster};
 use super::http::{check_identity, not_a_certificate};
+use super::in_flight::IS_STOPPING;
+use super::resolver::AddressCache;
 pub use super::transport::open_socket;
 use super::transport::{PlainConnector, SocketConnector};
 use crate::node::measure::Histogram;
@@ -32,6 +35,8 @@ use crate::node::measure::Histogram;
 /// How long a node waits for a peer's answer. Normally a peer answers as soon as its disk has written.
 pub const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// ureq includes the handshake, which makes up to three round trips of 500 ms.
+const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Shorter than the server's idle timeout, so that the server seldom closes a pooled connection that is about to be
 /// used.
 const MAX_IDLE: Duration = Duration::from_secs(30);
@@ -39,15 +44,13 @@ const MAX_IDLE: Duration = Duration::from_secs(30);
 const RPC2: &str = "/RPC2";
 /// How the address of a Unix socket begins; its path follows.
 pub const UNIX: &str = "unix:";
-/// How long the address of a host name is cached, unless a call fails.
-const RESOLVE_AGAIN: Duration = Duration::from_secs(30);
 
 /// A client of one node. Threads may share it; each uses its own connection.
 #[derive(Debug, Clone)]
 pub struct Client {
     agent: Agent,
     url: String,
-    resolver: KnownAddress,
+    resolver: AddressCache,
     authorization: Option<String>,
     traffic: Arc<Traffic>,
     /// The node's address and the cluster that it must belong to; `None` for a client that calls any cluster.
@@ -85,6 +88,25 @@ impl Calling {
     #[must_use]
     pub const fn plain(timeout: Duration) -> Self {
         Self { timeout, authorization: None, authorities: None, identity: None }
+    }
+
+    /// The same TLS settings for peer connections; `None` without TLS.
+    pub(super) fn tls_config(&self) -> io::Result<Option<Arc<ClientConfig>>> {
+        let Some(authorities) = &self.authorities else { return Ok(None) };
+        let mut roots = RootCertStore::empty();
+        roots.add_parsable_certificates(authorities.certificates().into_iter().map(CertificateDer::from));
+        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let builder =
+            builder.with_safe_default_protocol_versions().map_err(io::Error::other)?.with_root_certificates(roots);
+        let config = match &self.identity {
+            None => builder.with_no_client_auth(),
+            Some(Identity(own)) => {
+                let chain = own.certs().iter().map(|certificate| certificate.der().to_vec().into()).collect();
+                let key = PrivateKeyDer::try_from(own.private_key().der().to_vec()).map_err(io::Error::other)?;
+                builder.with_client_auth_cert(chain, key).map_err(io::Error::other)?
+            }
+        };
+        Ok(Some(Arc::new(config)))
     }
 }
 
@@ -194,6 +216,13 @@ impl CallError {
         matches!(self, Self::Fault(fault) if fault.code == OTHER_CLUSTER.code)
     }
 
+    /// Whether the node refused the call because it is stopping.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_stopping(&self) -> bool {
+        matches!(self, Self::Fault(fault) if fault.code == UNAVAILABLE.code && fault.string.ends_with(IS_STOPPING))
+    }
+
     /// Whether the address refused the connection, because no process listens there.
     #[must_use]
     pub fn is_refused(&self) -> bool {
@@ -212,13 +241,17 @@ impl Client {
     /// A client of `HOST:PORT` or `unix:PATH` with these options. No node speaks TLS on its Unix socket.
     #[must_use]
     pub fn calling(address: &str, calling: &Calling) -> Self {
+        Self::with_resolver(AddressCache::new(address), calling)
+    }
+
+    fn with_resolver(resolver: AddressCache, calling: &Calling) -> Self {
         let Calling { timeout, authorization, authorities, identity } = calling.clone();
         let config = Agent::config_builder()
             .http_status_as_error(false)
             .max_redirects(0)
             .proxy(None)
             .no_delay(true)
-            .timeout_connect(Some(CONNECT_TIMEOUT))
+            .timeout_connect(Some(if authorities.is_some() { TLS_CONNECT_TIMEOUT } else { CONNECT_TIMEOUT }))
             .timeout_send_request(Some(timeout))
             .timeout_send_body(Some(timeout))
             .timeout_recv_response(Some(timeout))
@@ -226,7 +259,7 @@ impl Client {
             .max_idle_connections(64)
             .max_idle_connections_per_host(64)
             .max_idle_age(MAX_IDLE);
-        let resolver = KnownAddress::new(address);
+        let address = resolver.name();
         let (agent, origin) = match (address.strip_prefix(UNIX), authorities) {
             (Some(path), _) => {
                 let connector = SocketConnector(PathBuf::from(path));
@@ -271,7 +304,7 @@ impl Client {
     pub fn call<P: Serialize + ?Sized, T: DeserializeOwned>(&self, method: &str, params: &P) -> Result<T, CallError> {
         let mut body = Vec::with_capacity(512);
         to_call(method, params, &mut body)?;
-        Ok(decode(&self.post(&body, false)?)??)
+        Ok(decode(&self.post(&body)?)??)
     }
 
     /// Like [`Client::call`], but asks `goes_on` every 50 ms whether to wait any longer.
@@ -291,7 +324,7 @@ impl Client {
 
     fn post_while(&self, body: Vec<u8>, goes_on: &mut dyn FnMut() -> bool) -> Result<Vec<u8>, CallError> {
         let (client, (tell, answer)) = (self.clone(), channel());
-        let sending = thread::Builder::new().spawn(move || _ = tell.send(client.post(&body, false)));
+        let sending = thread::Builder::new().spawn(move || _ = tell.send(client.post(&body)));
         sending.map_err(|error| CallError::Unreachable(Error::Io(error)))?;
         loop {
             match answer.recv_timeout(Duration::from_millis(50)) {
@@ -302,21 +335,12 @@ impl Client {
         }
     }
 
-    /// Sends an encoded call, and returns the body of the response. If `again` is set, it repeats the call once when a
-    /// pooled connection breaks before any byte of the answer: then the server has probably closed an idle connection.
+    /// Sends an encoded call, and returns the body of the response.
     ///
     /// # Errors
     /// The same as for [`Client::call`], except that a fault is returned as a body.
-    pub(super) fn post(&self, body: &[u8], again: bool) -> Result<Vec<u8>, CallError> {
-        let mut sent_before = false;
-        let answer = match self.exchange(body) {
-            Err(Error::Io(error)) if again && broke_before_an_answer(&error) => {
-                sent_before = true;
-                self.exchange(body)
-            }
-            answer => answer,
-        };
-        answer.map_err(|error| without_answer(error, sent_before))?.map_err(CallError::Status)
+    fn post(&self, body: &[u8]) -> Result<Vec<u8>, CallError> {
+        self.exchange(body).map_err(without_answer)?.map_err(CallError::Status)
     }
 
     /// Reads a page for programs, such as `/metrics`.
@@ -329,7 +353,7 @@ impl Client {
             Some(authorization) => request.header("Authorization", authorization),
             None => request,
         };
-        let answer = request.call().and_then(read).map_err(|error| without_answer(error, false))?;
+        let answer = request.call().and_then(read).map_err(without_answer)?;
         String::from_utf8(answer.map_err(CallError::Status)?).map_err(|error| CallError::Garbled(error.to_string()))
     }
 
@@ -340,13 +364,13 @@ impl Client {
         let answer = self.try_exchange(body);
         match &answer {
             Ok(answer) => {
+                self.resolver.confirm();
                 self.traffic.received.fetch_add(answer.as_ref().map_or(0, Vec::len) as u64, Ordering::Relaxed);
                 self.traffic.round_trips.lock().observe(began.elapsed());
             }
             Err(_) => {
                 self.traffic.failures.fetch_add(1, Ordering::Relaxed);
-                // The node may have moved to another address.
-                *self.resolver.found.lock() = None;
+                self.resolver.invalidate();
             }
         }
         answer
@@ -377,9 +401,8 @@ fn read(mut response: Response<Body>) -> Result<Result<Vec<u8>, u16>, Error> {
 }
 
 /// Says whether a request that failed was ever sent.
-fn without_answer(error: Error, sent_before: bool) -> CallError {
+fn without_answer(error: Error) -> CallError {
     let never_sent = match &error {
-        _ if sent_before => false,
         // The last two are about the file of a Unix socket.
         Error::Io(error) => {
             use io::ErrorKind::{ConnectionRefused, NotFound, PermissionDenied};
@@ -409,11 +432,6 @@ pub(super) fn status_hint(status: u16) -> String {
     format!("HTTP status {status}{hint}")
 }
 
-fn broke_before_an_answer(error: &io::Error) -> bool {
-    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
-    matches!(error.kind(), BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof)
-}
-
 /// The most addresses of a name that ureq accepts.
 const MAX_ADDRESSES: usize = 16;
 
@@ -427,43 +445,15 @@ impl Resolver for NoAddress {
     }
 }
 
-/// A resolver for the single host name of a client. ureq's own resolver would start a thread for every call.
-#[derive(Debug, Clone)]
-struct KnownAddress {
-    name: Arc<str>,
-    found: Arc<Mutex<Option<Resolved>>>,
-}
-
-/// The addresses of a name, and when they were looked up.
-type Resolved = (Vec<SocketAddr>, Instant);
-
-impl KnownAddress {
-    fn new(name: &str) -> Self {
-        Self { name: name.into(), found: Arc::default() }
-    }
-}
-
-impl Resolver for KnownAddress {
+/// ureq resolves the name before every call, even on an open connection.
+impl Resolver for AddressCache {
     fn resolve(&self, _: &Uri, _: &Config, _: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
-        let mut found = self.found.lock();
-        let known = match &*found {
-            Some((known, at)) if at.elapsed() < RESOLVE_AGAIN => known.clone(),
-            _ => {
-                // All addresses: `localhost` may be IPv6 first, while the node listens on IPv4.
-                let known = self.name.to_socket_addrs().map_err(|error| {
-                    synod_base::debug!("{}: {error}", self.name);
-                    Error::HostNotFound
-                })?;
-                let known: Vec<SocketAddr> = known.take(MAX_ADDRESSES).collect();
-                if known.is_empty() {
-                    return Err(Error::HostNotFound);
-                }
-                *found = Some((known.clone(), Instant::now()));
-                known
-            }
-        };
+        let known = self.addresses().map_err(|error| {
+            synod_base::debug!("{}: {error}", self.name());
+            Error::HostNotFound
+        })?;
         let mut addresses = self.empty();
-        known.into_iter().for_each(|address| addresses.push(address));
+        known.into_iter().take(MAX_ADDRESSES).for_each(|address| addresses.push(address));
         Ok(addresses)
     }
 }
@@ -472,7 +462,7 @@ impl Resolver for KnownAddress {
 mod tests {
     use std::fs;
 
-    use super::{Client, Duration, Identity, Instant};
+    use super::*;
 
     /// A client with such an identity would panic at its first call.
     #[test]
@@ -493,13 +483,15 @@ mod tests {
 
     #[test]
     fn a_failed_call_resolves_the_name_again() {
-        let [old, new] = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
-        let client = Client::new(&new.local_addr().unwrap().to_string(), Duration::from_millis(20));
-        *client.resolver.found.lock() = Some((vec![old.local_addr().unwrap()], Instant::now()));
-        for listener in [old, new] {
-            client.call::<_, bool>("status", &()).unwrap_err();
+        static CURRENT: Mutex<Vec<std::net::SocketAddr>> = Mutex::new(Vec::new());
+        let resolver = AddressCache::with_lookup("node:1", |_| Ok(CURRENT.lock().clone()));
+        let client = Client::with_resolver(resolver, &Calling::plain(Duration::from_millis(20)));
+        for listener in &[(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap()) {
+            *CURRENT.lock() = vec![listener.local_addr().unwrap()];
             listener.set_nonblocking(true).unwrap();
-            listener.accept().expect("the call connects to this address");
+            let mut calls = (0..60).map(|_| client.call::<_, bool>("status", &()));
+            assert!(calls.any(|_| listener.accept().is_ok()), "no call connects to the current address");
+            client.resolver.confirm();
         }
     }
 }

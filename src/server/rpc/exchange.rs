@@ -57,13 +57,14 @@ fn outgoing(message: &Message) -> Outgoing {
 /// The connection of 8000 to 8001. It has no thread, so it never connects.
 fn connection() -> PeerConnection {
     let shared = Shared {
+        tls: None,
         me: id(8000),
         calling: Calling::plain(Duration::ZERO),
         links: Arc::new(Links::new(1)),
         ring: Arc::new(Ring::new(false)),
         inputs: Arc::default(),
     };
-    PeerConnection::new(shared, Reachability::new(id(8001), String::new()).into())
+    PeerConnection::new(shared, Reachability::new(id(8001), "").into())
 }
 
 fn string(body: Vec<u8>) -> String {

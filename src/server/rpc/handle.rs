@@ -19,6 +19,7 @@ use synod_protocol::types::Instance;
 use super::access::Access;
 use super::audit::Refusals;
 use super::http::ServerCertificate;
+use super::in_flight::InFlight;
 use super::peers::Peers;
 use crate::node::batch_queue::BatchQueues;
 use crate::node::combining_queue::CombiningQueue;
@@ -45,6 +46,7 @@ pub struct Handle {
     pub(crate) ring: Arc<Ring>,
     pub(crate) inputs: Arc<CombiningQueue>,
     pub(crate) batch_queues: Arc<BatchQueues>,
+    pub(crate) in_flight: Arc<InFlight>,
     /// The certificate that the node shows, if it listens with TLS.
     pub(crate) tls: Option<ServerCertificate>,
     /// The audit log of refused calls.

@@ -12,6 +12,7 @@ mod encoders;
 #[cfg(test)]
 pub(crate) mod exchange;
 pub(crate) mod handle;
+pub(crate) mod in_flight;
 pub(crate) mod json;
 pub mod lab;
 pub mod methods;
@@ -23,6 +24,7 @@ pub(crate) mod problem;
 #[doc(hidden)]
 pub mod raw_connection;
 pub mod reply_head;
+mod resolver;
 mod run;
 pub(crate) mod service;
 mod size;

@@ -76,7 +76,7 @@ impl Peers {
             addresses.iter().filter(|(peer, _)| **peer != me).map(|(peer, address)| (*peer, address.clone())).collect();
         let (links, calling) = (Arc::new(Links::new(seed)), calling.clone());
         let peers = Self {
-            shared: Shared { me, calling, links, ring, inputs },
+            shared: Shared { me, tls: calling.tls_config()?, calling, links, ring, inputs },
             gates: Gates::default(),
             contacts: contacts.clone(),
             own: RwLock::default(),
@@ -85,13 +85,13 @@ impl Peers {
             has_sockets,
         };
         for (peer, address) in contacts {
-            let connections = peers.open(peer, address)?;
+            let connections = peers.open(peer, &address)?;
             peers.connections.write().insert(peer, connections);
         }
         Ok(peers)
     }
 
-    fn open(&self, peer: NodeId, address: String) -> io::Result<Connections> {
+    fn open(&self, peer: NodeId, address: &str) -> io::Result<Connections> {
         let peer = Arc::new(Reachability::new(peer, address));
         let elections = self.connect(&peer)?;
         // Its thread must end if the other one cannot start.
@@ -143,6 +143,16 @@ impl Peers {
     /// The counters of the connections to each peer.
     pub(crate) fn traffic(&self) -> BTreeMap<NodeId, Arc<Traffic>> {
         self.connections.read().iter().map(|(&peer, connection)| (peer, connection.peer.traffic().clone())).collect()
+    }
+
+    /// A timeout that also leaves room for this many round trips to the slowest peer.
+    pub(crate) fn after_round_trips(&self, count: u32, timeout: Duration) -> Duration {
+        timeout + count * self.round_trip()
+    }
+
+    /// Whether a peer may still lack the result of a call that it has forwarded.
+    pub(crate) fn has_unsent_results(&self) -> bool {
+        self.connections.read().values().any(|connections| connections.others.has_unsent_results())
     }
 
     /// The gates, for the lab. The caller must pass the messages that a gate releases to [`Peers::release`].
@@ -275,7 +285,7 @@ impl Transport for Peers {
             if connections.contains_key(&peer) {
                 continue;
             }
-            match self.open(peer, address) {
+            match self.open(peer, &address) {
                 Ok(opened) => _ = connections.insert(peer, opened),
                 // The node treats the peer as unreachable. It tries again at the next change of the members, and after
                 // a restart.

@@ -25,6 +25,7 @@ use super::access::Permit;
 use super::audit::AuditedCall;
 use super::budget::{Budget, not_started};
 use super::http::{DeferredReply, Reply, caller_is_gone, while_blocked};
+use super::in_flight::Admitted;
 use super::{cluster_id, encoders, size};
 use crate::rpc::handle::Handle;
 
@@ -121,6 +122,7 @@ impl Share {
 struct Timed {
     method: &'static str,
     since: Instant,
+    _admitted: Admitted,
 }
 
 impl Timed {
@@ -162,11 +164,12 @@ impl Recipient {
     fn of(
         mut self,
         method: &'static str,
+        admitted: Admitted,
         act: Option<AuditedCall>,
         permit: Option<Box<Permit>>,
         share: Option<Share>,
     ) -> Self {
-        self.call = Some(Timed { method, since: Instant::now() });
+        self.call = Some(Timed { method, since: Instant::now(), _admitted: admitted });
         self.act = act.map(Box::new);
         self.permit = permit;
         self.share = share;
@@ -248,6 +251,7 @@ pub(crate) type Defer<'a> = &'a dyn Fn() -> Option<(DeferredReply, Reply)>;
 pub(super) struct Start<'a> {
     pub(super) handle: &'a Arc<Handle>,
     pub(super) method: &'static str,
+    pub(super) admitted: Admitted,
     pub(super) i8: I8,
     /// Whether the call ends when its caller has gone.
     pub(super) is_given_up: bool,
@@ -268,7 +272,7 @@ impl Start<'_> {
                 (recipient, Started::Waits(waiter))
             }
         };
-        (recipient.of(self.method, self.act, self.permit, self.share), started)
+        (recipient.of(self.method, self.admitted, self.act, self.permit, self.share), started)
     }
 }
 

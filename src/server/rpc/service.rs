@@ -11,7 +11,7 @@ use synod_protocol::Message;
 use synod_protocol::acl;
 use synod_protocol::answer::{self, Answer, Refusal};
 use synod_protocol::delivery::Arrival;
-use synod_protocol::faults::{FORBIDDEN, IGNORED, NOT_A_LAB};
+use synod_protocol::faults::{FORBIDDEN, IGNORED, NOT_A_LAB, UNAVAILABLE};
 use synod_protocol::host::Sender;
 use synod_protocol::method::{MAX_DEADLINE, Role};
 use synod_protocol::values::check_size;
@@ -22,6 +22,7 @@ use super::audit::AuditedCall;
 use super::budget::{Budget, not_started};
 use super::cluster_id;
 use super::http::{self, Reply, caller_is_a_node};
+use super::in_flight::IS_STOPPING;
 use super::json;
 use super::methods::{Method, Request};
 use super::multicall::{self, OneCall};
@@ -279,12 +280,16 @@ impl Service {
         let i8 = request.i8();
         match request {
             Request::Call(call) => {
+                let admitted = self.handle.in_flight.admit(method.name).ok_or_else(|| {
+                    let id = self.handle.node_info.id;
+                    UNAVAILABLE.fault(format!("unavailable: {id} {IS_STOPPING}"))
+                })?;
                 cluster_id::check_agreement(&self.handle, method.name)?;
                 let act = method.is_audited.then(|| AuditedCall::new(known, method.name, call.objects()));
                 let is_given_up = call.is_given_up();
                 let permit = Permit::new(known, method.role, || call.objects());
-                let start =
-                    Start { handle: &self.handle, method: method.name, i8, is_given_up, act, permit, share, defer };
+                let (handle, method) = (&self.handle, method.name);
+                let start = Start { handle, method, admitted, i8, is_given_up, act, permit, share, defer };
                 Ok(call.start(&self.handle, &known.caller(), start))
             }
             Request::Message { message, envelope } => {

@@ -117,6 +117,7 @@ pub(super) fn assemble(
         batch_queues,
         tls,
         refusals: Refusals::default(),
+        in_flight: Arc::default(),
         slow_calls: Mutex::default(),
         slots: Arc::default(),
     });

@@ -3,6 +3,7 @@
 mod assembly;
 mod identity;
 mod local;
+mod shutdown;
 #[doc(hidden)]
 pub mod stepped;
 
@@ -11,18 +12,14 @@ use std::io;
 use std::net::{SocketAddr, TcpListener};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod_base::error;
 use synod_lab::parent::Parent;
-use synod_protocol::host::Host;
-use synod_protocol::method::Topic;
-use synod_protocol::paxos;
-use synod_protocol::strong::{self, Strong};
 use synod_protocol::types::NodeId;
+use synod_protocol::{paxos, strong};
 
 use self::assembly::{Platform, assemble};
 pub use self::local::LocalSocket;
@@ -40,10 +37,6 @@ use crate::web::{LocalWeb, Web};
 /// so the clients of unfinished calls learn that the node stopped.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// How long a former leader keeps running, to complete or return the writes that its peers have forwarded to it.
-const DRAIN: Duration = Duration::from_millis(400);
-/// How long a stopping leader waits for the next one, in ticks.
-const RETIRE_TICKS: u64 = 100;
 /// The most connections of the Unix socket: local programs are few.
 const MAX_LOCAL: usize = 256;
 
@@ -152,6 +145,9 @@ impl Node {
         let address = listener.local_addr().map_err(io("reading the bound address"))?;
         let Settings { id, open_metrics, .. } = settings;
         let (calling, local) = (settings.calling.clone(), settings.local.take());
+        if let (Some(certificate), Some(authorities)) = (&settings.tls, &calling.authorities) {
+            certificate.set_authorities(&authorities.certificates());
+        }
         // Clients and members call a joining node by its listen name before it is a member.
         let known_hosts = settings.members.values().chain(&settings.listen).filter_map(|address| host_of(address));
         let (known_hosts, proxy_hosts) = (known_hosts.collect(), settings.hosts.clone());
@@ -216,12 +212,16 @@ impl Node {
         self.driver.lock().as_ref().is_none_or(JoinHandle::is_finished)
     }
 
-    /// If this node leads, it transfers leadership, so that the others need no election when it stops. Returns shortly
-    /// after another node leads, or after a timeout.
+    /// Fails `/readyz`, refuses new client calls, and waits for those in flight. A planned stop calls this, [`Node::retire`]
+    /// and [`Node::stop`], in that order.
+    pub fn drain(&self) {
+        shutdown::drain(&self.handle);
+    }
+
+    /// If this node leads, it transfers leadership, so that the others need no election when it stops. Returns when they
+    /// follow another node and have the results of their forwarded calls, or after a timeout.
     pub fn retire(&self) {
-        if retire(&self.handle).recv_timeout(GRACE).is_ok() {
-            thread::sleep(DRAIN);
-        }
+        shutdown::retire(&self.handle);
     }
 
     /// Stops the node: it takes no new calls, answers those in flight, and writes what was decided. A second call does
@@ -245,31 +245,6 @@ impl Node {
             Err(_) => Err(NodeError::Panicked),
         }
     }
-}
-
-/// Starts a leadership transfer if the node leads. The receiver wakes when it is over.
-fn retire(own: &Arc<Handle>) -> Receiver<()> {
-    let (sender, over) = sync_channel(1);
-    let handle = Arc::clone(own);
-    let wait = move |begun: Option<bool>| {
-        let me = handle.node_info.id;
-        let is_over = move |host: &Host, _: bool| {
-            let leader = host.strong().and_then(Strong::leader);
-            leader.filter(|(leader, _)| *leader != me).map(|_| ())
-        };
-        // Without a watch the sender is dropped, which ends the wait.
-        if begun == Some(true) {
-            handle.watch(
-                &Arc::default(),
-                Topic::Leader,
-                RETIRE_TICKS,
-                is_over,
-                Box::new(move |()| _ = sender.send(())),
-            );
-        }
-    };
-    own.act(|host, _| host.strong_mut().is_some_and(|strong| strong.retire()), Box::new(wait));
-    over
 }
 
 fn host_of(address: &str) -> Option<String> {

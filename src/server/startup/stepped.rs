@@ -154,7 +154,7 @@ impl SteppedNode {
 
     /// Transfers leadership, as before a planned stop.
     pub fn retire(&self) {
-        super::retire(&self.handle);
+        super::shutdown::start_transfer(&self.handle);
     }
 }
 

@@ -15,6 +15,8 @@ use crate::rpc::http::{Reply, Request};
 
 /// The node counts as not serving if its driver does not report its state within this time.
 const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
+/// A read at a follower takes four messages, each of which may wait for an earlier request on its connection.
+const READ_ROUND_TRIPS: u32 = 6;
 /// No node is ready once the leader has had pending entries for this long without committing one.
 const MAX_COMMIT_STALL: Duration = Duration::from_secs(3);
 /// The query with which a follower asks the leader for [`Snapshot::commit_stall`], in milliseconds.
@@ -43,6 +45,9 @@ pub(super) fn answer(nodes: &Nodes, request: &Request<'_>) -> Option<Reply> {
 /// of, it can confirm a linearizable read, and the leader can commit.
 fn is_ready(nodes: &Nodes) -> Result<(), String> {
     let handle = &nodes.handle;
+    if handle.in_flight.is_draining() {
+        return Err("this node is stopping".to_owned());
+    }
     let Snapshot { strong, members, commit_stall, problems, .. } = status(handle)?;
     if let Some(problem) = problems.iter().find(|problem| problem.refuses) {
         return Err(format!("this node disagrees with its peers ({})", problem.name));
@@ -60,14 +65,13 @@ fn is_ready(nodes: &Nodes) -> Result<(), String> {
     }
     // Knowing the leader is not enough, because the connection to it may be broken. A linearizable read needs an answer
     // from the leader.
-    let ticks = (DRIVER_TIMEOUT.as_millis() / TICK.as_millis()) as u64;
+    let timeout = handle.peers.after_round_trips(READ_ROUND_TRIPS, DRIVER_TIMEOUT);
+    let ticks = (timeout.as_millis() / TICK.as_millis()) as u64;
     let (sender, answer) = sync_channel(1);
     handle.ask(Ask::Read, ticks, Box::new(move |_, done| _ = sender.send(done.readable())));
-    match answer.recv_timeout(2 * DRIVER_TIMEOUT) {
+    match answer.recv_timeout(timeout + DRIVER_TIMEOUT) {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(_)) => {
-            Err(format!("the leader {leader} did not confirm its leadership within {} s", DRIVER_TIMEOUT.as_secs()))
-        }
+        Ok(Err(_)) => Err(format!("the leader {leader} did not confirm its leadership within {} s", timeout.as_secs())),
         Err(_) => Err("the node is stopping, or its driver is stuck".to_owned()),
     }?;
     // Reads need no new entry, so they succeed while writes are stuck. Only the leader knows of entries that reach no

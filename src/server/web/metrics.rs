@@ -48,7 +48,7 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
     network(&mut out, handle, &snapshot);
     access(&mut out, handle.access.counts());
     if let Some(certified) = &handle.tls {
-        let help = "Seconds until the certificate of this node expires.";
+        let help = "Seconds until the first certificate in the chain of this node expires.";
         out.one("synod_certificate_expiry_seconds", GAUGE, help, &[], certified.expires_in());
     }
     paxos(&mut out, &snapshot);

@@ -177,21 +177,33 @@ impl fmt::Debug for Secret {
 }
 
 impl Secret {
-    /// Reads a cluster's secret from its file.
+    /// Reads a cluster's secret from its file. During a rotation it has several, one per line: a node sends the first,
+    /// and accepts all.
     ///
     /// # Errors
     /// The file cannot be read, or the secret in it is too short.
     pub fn read(path: &Path) -> Result<Self, AccessError> {
         let text = synod_base::text::read(path).map_err(|source| AccessError::Io { path: path.to_owned(), source })?;
-        let secret = text.trim();
-        if secret.len() < MIN_CLUSTER_SECRET_BYTES || secret.chars().any(|c| c.is_control() || c.is_whitespace()) {
+        let secrets = Vec::from_iter(text.lines().map(str::trim).filter(|line| !line.is_empty()));
+        let is_invalid = |secret: &&str| {
+            secret.len() < MIN_CLUSTER_SECRET_BYTES || secret.chars().any(|c| c.is_control() || c.is_whitespace())
+        };
+        if secrets.is_empty() || secrets.iter().any(is_invalid) {
             let what = format!(
                 "a cluster secret must be one word of at least {MIN_CLUSTER_SECRET_BYTES} characters; create one with \
                  'synod credentials cluster FILE'"
             );
             return Err(AccessError::Malformed { path: path.to_owned(), what });
         }
-        Ok(Self(secret.to_owned()))
+        Ok(Self(secrets.join("\n")))
+    }
+
+    fn first(&self) -> &str {
+        self.0.lines().next().unwrap_or_default()
+    }
+
+    fn includes(&self, other: &str) -> bool {
+        self.0.lines().any(|secret| secret.as_bytes().ct_eq(other.as_bytes()).into())
     }
 
     fn equals(&self, other: &str) -> bool {
@@ -201,7 +213,7 @@ impl Secret {
     /// The `Authorization` header that a node sends.
     #[must_use]
     pub fn header(&self) -> String {
-        basic(NODE_NAME, &self.0)
+        basic(NODE_NAME, self.first())
     }
 }
 
@@ -355,7 +367,7 @@ impl Access {
     /// The `Authorization` header with which this node calls another one for a user who has shown a certificate.
     #[must_use]
     pub fn header_for(&self, user: &str) -> Option<String> {
-        self.cluster.as_ref().map(|Secret(secret)| basic(&format!("{FOR_USER}{user}"), secret))
+        self.cluster.as_ref().map(|secret| basic(&format!("{FOR_USER}{user}"), secret.first()))
     }
 
     /// The caller behind the node's Unix socket: the mode of the file has decided who may call.
@@ -374,7 +386,7 @@ impl Access {
     }
 
     fn node(&self, secret: &str) -> Result<Role, Denied> {
-        if self.cluster.as_ref().is_some_and(|cluster| cluster.equals(secret)) {
+        if self.cluster.as_ref().is_some_and(|cluster| cluster.includes(secret)) {
             return Ok(Role::Peer);
         }
         self.hashing.count_wrong();

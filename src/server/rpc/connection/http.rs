@@ -1,51 +1,12 @@
 //! HTTP/1.1 between nodes: one request at a time, one write per request, and responses with a `Content-Length`.
 
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::{Shutdown, TcpStream, ToSocketAddrs};
-use std::sync::Arc;
-use std::thread;
-use std::time::Duration;
 
-use crate::rpc::client::{CONNECT_TIMEOUT, PEER_TIMEOUT, status_hint};
-use crate::rpc::http::{configure_socket, receive_within, send_now, send_within};
+use crate::rpc::client::status_hint;
 use crate::rpc::reply_head::ReplyHead;
-use crate::rpc::transport::open;
 
 /// The size of a read, in bytes.
 const CHUNK_BYTES: usize = 64 << 10;
-/// How often a thread that waits for an answer checks the timeout.
-const READ_TIMEOUT: Duration = Duration::from_millis(500);
-
-/// Connects to `HOST:PORT`. The socket is non-blocking, because the driver writes to it.
-pub(super) fn connect(address: &str) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(ErrorKind::NotFound, "the host name resolves to no address");
-    for address in address.to_socket_addrs()? {
-        match open(&address, CONNECT_TIMEOUT) {
-            Ok(stream) => return configure_socket(&stream).map(|()| stream),
-            Err(error) => last = error,
-        }
-    }
-    Err(last)
-}
-
-/// Blocking I/O on a non-blocking socket. A read times out after [`READ_TIMEOUT`], a write after [`PEER_TIMEOUT`].
-pub(super) struct Blocking<'a>(pub(super) &'a TcpStream);
-
-impl Read for Blocking<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        receive_within(self.0, buffer, READ_TIMEOUT)
-    }
-}
-
-impl Write for Blocking<'_> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        send_within(self.0, bytes, PEER_TIMEOUT)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
 
 /// The start of all requests on a connection, up to the value of `Content-Length`.
 pub(super) fn request_head(address: &str, authorization: Option<&str>) -> String {
@@ -60,24 +21,6 @@ pub(super) fn request(head: &str, body: &[u8]) -> Vec<u8> {
     write!(bytes, "{}\r\n\r\n", body.len()).expect("writing to a Vec cannot fail");
     bytes.extend_from_slice(body);
     bytes
-}
-
-/// Sends without blocking: a new thread sends the bytes that the socket does not take at once. If that fails, it shuts
-/// down the connection, so that the thread that reads from it notices.
-pub(super) fn send(stream: &Arc<TcpStream>, mut bytes: Vec<u8>) {
-    let rest = match send_now(stream, &bytes) {
-        Ok(sent) if sent == bytes.len() => return,
-        Ok(sent) => {
-            bytes.drain(..sent);
-            let stream = stream.clone();
-            let rest = move || Blocking(&stream).write_all(&bytes).or_else(|_| stream.shutdown(Shutdown::Both));
-            thread::Builder::new().name("peer-send".to_owned()).spawn(rest).map(drop)
-        }
-        Err(error) => Err(error),
-    };
-    if rest.is_err() {
-        _ = stream.shutdown(Shutdown::Both);
-    }
 }
 
 /// Why there is no answer.
@@ -156,21 +99,8 @@ impl Answers {
 
 #[cfg(test)]
 mod tests {
-    use std::net::TcpListener;
 
     use super::*;
-
-    #[test]
-    fn a_send_to_a_peer_that_does_not_read_returns_and_completes_later() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let stream = Arc::new(connect(&listener.local_addr().unwrap().to_string()).unwrap());
-        // More than the buffers of both ends hold.
-        const BYTES: usize = 64 << 20;
-        send(&stream, vec![0; BYTES]);
-        drop(stream);
-        let (mut peer, _) = listener.accept().unwrap();
-        assert_eq!(io::copy(&mut peer, &mut io::sink()).unwrap(), BYTES as u64);
-    }
 
     fn answers(mut bytes: &[u8]) -> Vec<Result<(Vec<u8>, bool), NoAnswer>> {
         let mut answers = Answers::new();

@@ -1,4 +1,4 @@
-//! A connection to a peer: a message queue, a TCP connection, and a thread.
+//! A connection to a peer: a message queue, a stream with or without TLS, and a thread.
 //!
 //! At most one request is in flight. If there is none, the thread that has a message for the peer, usually the one
 //! running the driver, writes the request itself without waiting for the response: waking another thread would cost
@@ -6,23 +6,22 @@
 //! `system.multicall`. The connection's thread reads the responses, passes them to the driver as messages, and
 //! reconnects when the connection breaks. A slow or unreachable peer affects only its own queue, which drops its oldest
 //! messages when full.
-//!
-//! With TLS the connection's thread also sends the requests, using ureq, because threads cannot share a TLS session.
 
 mod http;
+mod queue;
 mod reachability;
 pub(crate) mod stepped;
+mod stream;
 #[cfg(test)]
 mod tests;
 
-use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
-use std::net::{Shutdown, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use rustls::ClientConfig;
 use serde::Serialize;
 use synod_base::{clock, debug, warn};
 use synod_lab::links::{Late, Links};
@@ -32,32 +31,32 @@ use synod_lab::trace::ring::Ring;
 use synod_protocol::Message;
 use synod_protocol::answer::Answer;
 use synod_protocol::delivery::{Arrival, Kind, Outgoing};
+use synod_protocol::faults::IGNORED;
 use synod_protocol::host::Sender;
 use synod_protocol::recovery::{Identity, Message as Recovery};
 use synod_protocol::restart_count::RestartCount;
 use synod_protocol::types::NodeId;
 use synod_xmlrpc::{EncodeError, Fault, to_call};
 
-use self::http::{Answers, Blocking, NoAnswer};
+use self::http::{Answers, NoAnswer};
+use self::queue::SendQueue;
 pub(super) use self::reachability::Reachability;
-use super::client::{CallError, Calling, Client, PEER_TIMEOUT, decode};
+use self::stream::Stream;
+use super::client::{CallError, Calling, PEER_TIMEOUT, decode};
 use super::wire::{self, Envelope, Item};
 use crate::node::combining_queue::{CombiningQueue, Ended};
 use crate::node::input::Input;
 
-const MAX_QUEUED: usize = 4096;
 /// After how long a refused message is sent again, and how many are in a row.
 const REPEAT_DELAY: Duration = Duration::from_millis(20);
 const MAX_REPEATS: u32 = 256;
-/// The most messages in one `system.multicall`, and the most bytes of values in it.
-const MAX_TOGETHER: usize = 256;
-const MAX_TOGETHER_BYTES: usize = 1 << 20;
 
 /// What all connections of a node share.
 #[derive(Clone)]
 pub(super) struct Shared {
     pub(super) me: NodeId,
     pub(super) calling: Calling,
+    pub(super) tls: Option<Arc<ClientConfig>>,
     pub(super) links: Arc<Links>,
     pub(super) ring: Arc<Ring>,
     pub(super) inputs: Arc<CombiningQueue>,
@@ -67,27 +66,25 @@ pub(super) struct Shared {
 pub(super) struct PeerConnection {
     shared: Shared,
     peer: Arc<Reachability>,
-    /// Makes the calls to a peer with TLS; `None` without TLS.
-    client: Option<Client>,
     state: Mutex<State>,
-    /// Notified when the connection's thread must connect, make a call, or end.
+    /// Notified when the connection's thread must connect or end.
     filled: Condvar,
     /// How many refused messages were repeated since the peer last took one.
     repeats: AtomicU32,
+    /// Whether another node has responded on this stream, for example because it has inherited the peer's IP address.
+    is_misdirected: AtomicBool,
 }
 
 #[derive(Default)]
 struct State {
-    messages: VecDeque<Outgoing>,
+    messages: SendQueue,
     /// Whether the queued messages must be sent now, although they are only Commits.
     due: bool,
     /// Whether the first call from the queue repeats one that had no answer.
     again: bool,
     closed: bool,
-    /// The open TCP connection.
-    stream: Option<Arc<TcpStream>>,
-    /// The start of every request on the TCP connection. It names the address that the node has connected to: a node
-    /// that is being added does not know yet by which name the members will call it.
+    stream: Option<Arc<Stream>>,
+    /// The start of every request on the stream.
     head: String,
     /// The call that is under way.
     asked: Option<Asked>,
@@ -113,18 +110,9 @@ impl State {
 
     /// Takes the messages of the next call out of the queue.
     fn take(&mut self) -> Asked {
-        let mut bytes = 0;
-        let mut count = 0;
-        for outgoing in self.messages.iter().take(MAX_TOGETHER) {
-            bytes += outgoing.message.weight();
-            if count > 0 && bytes > MAX_TOGETHER_BYTES {
-                break;
-            }
-            count += 1;
-        }
         self.due = false;
         let again = std::mem::take(&mut self.again);
-        Asked { messages: self.messages.drain(..count).collect(), since: clock::now(), again }
+        Asked { messages: self.messages.take_batch(), since: clock::now(), again }
     }
 }
 
@@ -138,9 +126,8 @@ struct MultiItem<'a> {
 
 impl PeerConnection {
     pub(super) fn new(shared: Shared, peer: Arc<Reachability>) -> Self {
-        let client = || Client::calling(peer.address(), &shared.calling).counting(peer.traffic().clone());
-        let client = shared.calling.authorities.is_some().then(client);
-        Self { shared, peer, client, state: Mutex::default(), filled: Condvar::new(), repeats: AtomicU32::new(0) }
+        let (state, filled, repeats, is_misdirected) = Default::default();
+        Self { shared, peer, state, filled, repeats, is_misdirected }
     }
 
     /// Sends a message, or queues it. It never blocks.
@@ -149,10 +136,7 @@ impl PeerConnection {
         if state.closed {
             return;
         }
-        if state.messages.len() >= MAX_QUEUED {
-            state.messages.pop_front();
-        }
-        state.messages.push_back(outgoing);
+        state.messages.push(outgoing);
         self.proceed(state);
     }
 
@@ -170,7 +154,7 @@ impl PeerConnection {
         let mut state = self.state.lock();
         state.closed = true;
         if let Some(stream) = &state.stream {
-            _ = stream.shutdown(Shutdown::Both);
+            stream.shut_down();
         }
         self.filled.notify_one();
     }
@@ -185,7 +169,7 @@ impl PeerConnection {
             return;
         };
         if let Some(body) = self.begin_call(&mut state) {
-            http::send(&stream, http::request(&state.head, &body));
+            stream.send(http::request(&state.head, &body));
         }
     }
 
@@ -206,17 +190,29 @@ impl PeerConnection {
     pub(super) fn run(&self) {
         let mut thread = Thread { connection: self, doubtful: false };
         while thread.waits() {
-            let goes_on = match &self.client {
-                Some(client) => thread.call_by(client),
-                None => match http::connect(self.peer.address()) {
-                    Ok(stream) => thread.serve(&Arc::new(stream)),
-                    Err(error) => thread.cannot_connect(error),
-                },
+            let goes_on = match self.connect() {
+                Ok(stream) => thread.serve(&Arc::new(stream)),
+                Err(error) => thread.cannot_connect(error),
             };
             if goes_on.is_err() {
                 return;
             }
         }
+    }
+
+    fn connect(&self) -> io::Result<Stream> {
+        let stream = Stream::connect(&self.peer.resolve()?)?;
+        match &self.shared.tls {
+            Some(config) => stream.start_tls(config, self.peer.address(), || self.state.lock().closed),
+            None => Ok(stream),
+        }
+    }
+
+    /// Whether a message about a forwarded call is queued, or not yet acknowledged.
+    pub(super) fn has_unsent_results(&self) -> bool {
+        let state = self.state.lock();
+        let pending = state.asked.iter().flat_map(|asked| &asked.messages);
+        state.messages.iter().chain(pending).any(|outgoing| matches!(outgoing.message, Message::Strong(_)))
     }
 
     pub(super) fn encode(&self, messages: &[Outgoing], body: &mut Vec<u8>) -> Result<(), EncodeError> {
@@ -261,7 +257,10 @@ impl PeerConnection {
         for (asked, answer) in asked.iter().zip(answers) {
             match answer {
                 Ok(answer) => arrived.extend(self.understand(asked, answer)),
-                Err(fault) => debug!("{} refused a message: {fault}", self.peer.peer()),
+                Err(fault) => {
+                    debug!("{} refused a message: {fault}", self.peer.peer());
+                    self.is_misdirected.fetch_or(fault.code == IGNORED.code, Ordering::Relaxed);
+                }
             }
         }
         Ok(arrived)
@@ -335,7 +334,7 @@ struct Thread<'a> {
 }
 
 impl Thread<'_> {
-    /// Waits until the thread must connect or make a call. Returns `false` once the connection is closed.
+    /// Waits until the thread must connect. Returns `false` once the connection is closed.
     fn waits(&self) -> bool {
         let mut state = self.connection.state.lock();
         self.connection.filled.wait_while(&mut state, |state| !state.is_ready() && !state.closed && !self.doubtful);
@@ -343,22 +342,20 @@ impl Thread<'_> {
     }
 
     /// Reads the answers on a TCP connection until it ends.
-    fn serve(&mut self, stream: &Arc<TcpStream>) -> Result<(), Ended> {
+    fn serve(&mut self, stream: &Arc<Stream>) -> Result<(), Ended> {
         let connection = self.connection;
         {
             let mut state = connection.state.lock();
             if state.closed {
                 return Ok(());
             }
-            let address =
-                stream.peer_addr().map_or_else(|_| connection.peer.address().to_owned(), |address| address.to_string());
-            state.head = http::request_head(&address, connection.shared.calling.authorization.as_deref());
+            state.head = http::request_head(&stream.host, connection.shared.calling.authorization.as_deref());
             state.stream = Some(stream.clone());
             connection.proceed(state);
         }
-        let (mut answers, mut is_used) = (Answers::new(), false);
+        let (mut reader, mut answers, mut is_used) = (stream.reader(), Answers::new(), false);
         let no_answer = loop {
-            let answer = match answers.next(Blocking(stream), || connection.may_wait()) {
+            let answer = match answers.next(&mut reader, || connection.may_wait()) {
                 Ok(answer) => answer,
                 Err(no_answer) => break no_answer,
             };
@@ -371,11 +368,14 @@ impl Thread<'_> {
             connection.proceed(state);
             is_used = true;
             self.on_response(&asked, &answer.body)?;
+            if connection.is_misdirected.swap(false, Ordering::Relaxed) {
+                break NoAnswer::Broken(io::Error::other("a node with another ID listens at this address"));
+            }
             if answer.is_last {
                 break NoAnswer::Closed(io::Error::other("the peer closed the connection"));
             }
         };
-        _ = stream.shutdown(Shutdown::Both);
+        stream.shut_down();
         self.has_ended(no_answer, is_used)
     }
 
@@ -398,7 +398,7 @@ impl Thread<'_> {
                 // The peer's server may have closed an idle connection. The call is repeated once, unless one of its
                 // messages must not be sent twice.
                 Some(asked) if matches!(no_answer, NoAnswer::Closed(_)) && !asked.again && !once(&asked.messages) => {
-                    asked.messages.into_iter().rev().for_each(|message| state.messages.push_front(message));
+                    state.messages.put_back(asked.messages);
                     (state.again, state.due) = (true, true);
                     return Ok(());
                 }
@@ -424,33 +424,17 @@ impl Thread<'_> {
         self.fails(&asked.messages, &CallError::Unreachable(error.into()))
     }
 
-    /// Makes one call with ureq, and handles the answer.
-    fn call_by(&mut self, client: &Client) -> Result<(), Ended> {
-        let asked = self.connection.state.lock().take();
-        let mut body = Vec::with_capacity(512 * asked.messages.len());
-        let arrived = self.connection.encode(&asked.messages, &mut body).map_err(CallError::from).and_then(|()| {
-            let answer = client.post(&body, !once(&asked.messages))?;
-            self.connection.peer.note_round_trip(clock::since(asked.since));
-            self.connection.decode(&asked.messages, &answer)
-        });
-        match arrived {
-            Ok(arrived) => self.deliver(arrived),
-            Err(error) => self.fails(&asked.messages, &error),
-        }
-    }
-
     fn deliver(&mut self, arrived: Vec<Arrival>) -> Result<(), Ended> {
         let PeerConnection { shared, peer, .. } = self.connection;
-        peer.answers();
+        if !self.connection.is_misdirected.load(Ordering::Relaxed) {
+            peer.answers();
+        }
         if arrived.is_empty() { Ok(()) } else { shared.inputs.send(Input::Arrived(arrived)) }
     }
 
     fn fails(&mut self, messages: &[Outgoing], error: &CallError) -> Result<(), Ended> {
-        let PeerConnection { shared, peer, client, .. } = self.connection;
-        if client.is_none() {
-            // A [`Client`] counts its own failures.
-            peer.traffic().failures.fetch_add(1, Ordering::Relaxed);
-        }
+        let PeerConnection { shared, peer, .. } = self.connection;
+        peer.traffic().failures.fetch_add(1, Ordering::Relaxed);
         // A connection that this node has closed fails, too.
         if !self.connection.state.lock().closed {
             peer.fails(error);

@@ -1,6 +1,8 @@
-//! State shared by the connections to one peer: traffic statistics, round-trip time, and the last logged reachability.
+//! State shared by the connections to one peer: addresses, traffic, round-trip time, and the last logged reachability.
 
 use std::fmt::Display;
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,12 +13,13 @@ use synod_protocol::types::NodeId;
 use crate::node::latency::LatencyEstimator;
 use crate::node::rate_limiter::RateLimiter;
 use crate::rpc::client::Traffic;
+use crate::rpc::resolver::AddressCache;
 
 /// A peer as its connections find it.
 #[derive(Debug)]
 pub(in crate::rpc) struct Reachability {
     peer: NodeId,
-    address: String,
+    address: AddressCache,
     traffic: Arc<Traffic>,
     told: Mutex<LastLogged>,
     timing: Mutex<Timing>,
@@ -43,7 +46,8 @@ struct LastLogged {
 }
 
 impl Reachability {
-    pub(in crate::rpc) fn new(peer: NodeId, address: String) -> Self {
+    pub(in crate::rpc) fn new(peer: NodeId, address: &str) -> Self {
+        let address = AddressCache::new(address);
         Self { peer, address, traffic: Arc::default(), told: Mutex::default(), timing: Mutex::default() }
     }
 
@@ -52,7 +56,13 @@ impl Reachability {
     }
 
     pub(in crate::rpc) fn address(&self) -> &str {
-        &self.address
+        self.address.name()
+    }
+
+    /// The addresses for a new connection.
+    pub(super) fn resolve(&self) -> io::Result<Vec<SocketAddr>> {
+        self.address.invalidate();
+        self.address.addresses()
     }
 
     pub(in crate::rpc) const fn traffic(&self) -> &Arc<Traffic> {
@@ -76,10 +86,11 @@ impl Reachability {
     }
 
     pub(super) fn answers(&self) {
+        self.address.confirm();
         let mut told = self.told.lock();
         if told.is_down && told.back.allows(clock::now()) {
             told.is_down = false;
-            info!("node {} at {} is reachable again", self.peer, self.address);
+            info!("node {} at {} is reachable again", self.peer, self.address());
         }
     }
 
@@ -87,7 +98,7 @@ impl Reachability {
         let mut told = self.told.lock();
         if !told.is_down && told.lost.allows(clock::now()) {
             told.is_down = true;
-            info!("node {} at {} is unreachable: {error}", self.peer, self.address);
+            info!("node {} at {} is unreachable: {error}", self.peer, self.address());
         }
     }
 }

@@ -28,11 +28,12 @@ impl Setting {
         let shared = Shared {
             me: node(8000),
             calling: Calling::plain(PATIENCE),
+            tls: None,
             links: Arc::new(Links::new(1)),
             ring: Arc::new(Ring::new(false)),
             inputs: inputs.clone(),
         };
-        let connection = Arc::new(PeerConnection::new(shared, Reachability::new(node(8001), address).into()));
+        let connection = Arc::new(PeerConnection::new(shared, Reachability::new(node(8001), &address).into()));
         let running = connection.clone();
         Self { connection, thread: Some(thread::spawn(move || running.run())), inputs }
     }
@@ -229,4 +230,33 @@ fn an_answer_that_is_none_costs_the_call_and_no_more() {
     assert_eq!(peer.hears(), ["prepare"]);
     peer.answers(&promise());
     setting.brings(1);
+}
+
+#[test]
+fn the_queue_for_a_hung_peer_is_bounded_in_bytes() {
+    let (mut queue, value) = (SendQueue::default(), Value::new(&"x".repeat(1 << 20)));
+    for generation in 0..100 {
+        let (instance, ballot) = (Instance::default(), Ballot { round: 1, node: node(8000) });
+        let message = Message::Paxos(paxos::Message::Accept { instance, ballot, value: value.clone() });
+        queue.push(Outgoing { to: node(8001), generation, identity: Arc::default(), clock: Stamp::default(), message });
+        let batch = queue.take_batch();
+        queue.put_back(batch);
+    }
+    assert_eq!(Vec::from_iter(queue.iter().map(|outgoing| outgoing.generation)), Vec::from_iter(36..100));
+}
+
+#[test]
+fn a_stream_to_another_node_is_replaced() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let setting = Setting::new(listener.local_addr().unwrap().to_string());
+    setting.send(prepare(1));
+    let (mut other, mut body) = (Peer::accept(&listener), Vec::new());
+    other.hears();
+    synod_xmlrpc::to_fault(&IGNORED.fault("this node is 8002"), &mut body);
+    write!(other.0, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len()).unwrap();
+    other.0.write_all(&body).unwrap();
+    assert!(other.hears().is_empty());
+    let mut peer = Peer::accept(&listener);
+    setting.send(prepare(2));
+    assert_eq!(peer.hears().len(), 1);
 }

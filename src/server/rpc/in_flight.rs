@@ -1,0 +1,47 @@
+//! Counts the client calls in flight, so that a stopping node can refuse new ones and finish the others.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+
+/// The end of the fault with which a stopping node refuses a call.
+pub(super) const IS_STOPPING: &str = "is stopping; nothing was done; call another node";
+/// Clients find the other nodes with these methods, so a stopping node still serves them.
+const DISCOVERY: [&str; 2] = ["status", "synod.version"];
+
+#[derive(Default)]
+pub(crate) struct InFlight {
+    calls: AtomicUsize,
+    is_draining: AtomicBool,
+}
+
+/// A call is in flight until this is dropped.
+pub(super) struct Admitted(Arc<InFlight>);
+
+impl InFlight {
+    /// Returns `None` once the node drains.
+    pub(super) fn admit(self: &Arc<Self>, method: &str) -> Option<Admitted> {
+        // It is counted first, so that either it sees the flag, or the draining thread sees the call.
+        self.calls.fetch_add(1, SeqCst);
+        let admitted = Admitted(Arc::clone(self));
+        (!self.is_draining() || DISCOVERY.contains(&method)).then_some(admitted)
+    }
+
+    pub(crate) fn start_draining(&self) {
+        self.is_draining.store(true, SeqCst);
+    }
+
+    pub(crate) fn is_draining(&self) -> bool {
+        self.is_draining.load(SeqCst)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.calls.load(SeqCst) == 0
+    }
+}
+
+impl Drop for Admitted {
+    fn drop(&mut self) {
+        self.0.calls.fetch_sub(1, SeqCst);
+    }
+}

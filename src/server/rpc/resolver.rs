@@ -1,0 +1,151 @@
+//! Resolves the name of one node, and keeps its last good addresses through a DNS outage.
+
+use std::io::{self, ErrorKind};
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::Arc;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use parking_lot::{Condvar, Mutex};
+
+/// How long addresses that work are used without a lookup.
+const TTL: Duration = Duration::from_secs(30);
+/// The pause between lookups for a node that does not respond doubles from the first of these to the second.
+const MIN_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
+/// How long a caller waits for a lookup before it uses the last good addresses.
+const LOOKUP_WAIT: Duration = Duration::from_millis(50);
+
+type Lookup = fn(&str) -> io::Result<Vec<SocketAddr>>;
+
+/// The addresses of one `HOST:PORT`. Clones share them.
+#[derive(Debug, Clone)]
+pub(super) struct AddressCache(Arc<Inner>);
+
+#[derive(Debug)]
+struct Inner {
+    name: String,
+    lookup: Lookup,
+    state: Mutex<State>,
+    lookup_ended: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    addresses: Vec<SocketAddr>,
+    /// Why the last lookup failed.
+    error: String,
+    last_lookup: Option<Instant>,
+    is_looking_up: bool,
+    /// Whether the node has responded at these addresses since the last failure.
+    is_confirmed: bool,
+    backoff: Duration,
+}
+
+impl State {
+    fn is_due(&self, now: Instant) -> bool {
+        let pause = if self.is_confirmed { TTL } else { self.backoff };
+        !self.is_looking_up && self.last_lookup.is_none_or(|last| now >= last + pause)
+    }
+
+    fn end_lookup(&mut self, result: io::Result<Vec<SocketAddr>>, now: Instant) {
+        match result {
+            Ok(addresses) if addresses.is_empty() => self.error = "the host name resolves to no address".to_owned(),
+            Ok(addresses) => self.addresses = addresses,
+            Err(error) => self.error = error.to_string(),
+        }
+        (self.last_lookup, self.is_looking_up) = (Some(now), false);
+        self.backoff = (2 * self.backoff).clamp(MIN_BACKOFF, MAX_BACKOFF);
+    }
+}
+
+impl AddressCache {
+    pub(super) fn new(name: &str) -> Self {
+        Self::with_lookup(name, |name| name.to_socket_addrs().map(Vec::from_iter))
+    }
+
+    pub(super) fn with_lookup(name: &str, lookup: Lookup) -> Self {
+        Self(Arc::new(Inner { name: name.to_owned(), lookup, state: Mutex::default(), lookup_ended: Condvar::new() }))
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.0.name
+    }
+
+    /// All addresses: `localhost` may be IPv6 first, while the node listens on IPv4. Fails only if no lookup has ever succeeded.
+    pub(super) fn addresses(&self) -> io::Result<Vec<SocketAddr>> {
+        if let Ok(address) = self.0.name.parse() {
+            return Ok(vec![address]);
+        }
+        let mut state = self.0.state.lock();
+        if state.is_due(Instant::now()) {
+            // The system's resolver blocks for many seconds if the name servers are silent.
+            let inner = Arc::clone(&self.0);
+            let spawned = thread::Builder::new().name("lookup".to_owned()).spawn(move || {
+                let result = (inner.lookup)(&inner.name);
+                inner.state.lock().end_lookup(result, Instant::now());
+                inner.lookup_ended.notify_all();
+            });
+            match spawned {
+                Ok(_) => state.is_looking_up = true,
+                Err(error) => state.end_lookup(Err(error), Instant::now()),
+            }
+            let may_have_moved = |state: &mut State| state.is_looking_up && !state.is_confirmed;
+            self.0.lookup_ended.wait_while_for(&mut state, may_have_moved, LOOKUP_WAIT);
+        }
+        self.0.lookup_ended.wait_while(&mut state, |state| state.is_looking_up && state.addresses.is_empty());
+        if state.addresses.is_empty() {
+            return Err(io::Error::new(ErrorKind::NotFound, state.error.clone()));
+        }
+        Ok(state.addresses.clone())
+    }
+
+    /// The node has responded.
+    pub(super) fn confirm(&self) {
+        let mut state = self.0.state.lock();
+        (state.is_confirmed, state.backoff) = (true, Duration::ZERO);
+    }
+
+    /// A connection has failed or ended, so the node may have moved.
+    pub(super) fn invalidate(&self) {
+        self.0.state.lock().is_confirmed = false;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn found() -> Vec<SocketAddr> {
+        vec![SocketAddr::from(([127, 0, 0, 1], 1))]
+    }
+
+    #[test]
+    fn the_last_good_addresses_outlast_failing_and_hanging_lookups() {
+        static SILENCE: Mutex<()> = Mutex::new(());
+        let cache = AddressCache::with_lookup("node:1", |_| {
+            drop(SILENCE.lock());
+            Err(io::Error::other("SERVFAIL"))
+        });
+        assert_eq!(cache.addresses().unwrap_err().to_string(), "SERVFAIL");
+        *cache.0.state.lock() = State { addresses: found(), ..State::default() };
+        let silence = SILENCE.lock();
+        assert_eq!(cache.addresses().unwrap(), found());
+        drop(silence);
+        cache.0.lookup_ended.wait_while(&mut cache.0.state.lock(), |state| state.is_looking_up);
+        assert_eq!(cache.addresses().unwrap(), found());
+    }
+
+    #[test]
+    fn lookups_for_an_absent_node_back_off() {
+        let (mut state, start, mut lookups) = (State::default(), Instant::now(), Vec::new());
+        for ms in (0..8000).step_by(10) {
+            let now = start + Duration::from_millis(ms);
+            if state.is_due(now) {
+                state.end_lookup(Ok(found()), now);
+                lookups.push(ms);
+            }
+        }
+        assert_eq!(lookups, [0, 50, 150, 350, 750, 1550, 3150, 5150, 7150]);
+    }
+}

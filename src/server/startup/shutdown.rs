@@ -1,0 +1,53 @@
+//! What a node completes before a planned stop, while its peers can still reach it.
+
+use std::sync::mpsc::{Receiver, sync_channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use synod_protocol::method::DEFAULT_DEADLINE;
+use synod_protocol::strong::Strong;
+
+use super::GRACE;
+use crate::node::driver::TICK;
+use crate::rpc::handle::Handle;
+
+const POLL: Duration = Duration::from_millis(2);
+
+/// Fails `/readyz`, refuses new client calls, and waits for those in flight, except long polls.
+pub(super) fn drain(handle: &Handle) {
+    handle.in_flight.start_draining();
+    wait_until(handle, DEFAULT_DEADLINE, || handle.in_flight.is_empty());
+}
+
+/// Starts a leadership transfer if the node leads. The receiver learns whether it does.
+pub(super) fn start_transfer(handle: &Handle) -> Receiver<bool> {
+    let (sender, has_started) = sync_channel(1);
+    let report = move |started: Option<bool>| _ = sender.send(started == Some(true));
+    handle.act(|host, _| host.strong_mut().is_some_and(Strong::retire), Box::new(report));
+    has_started
+}
+
+/// Transfers leadership, and completes or returns the calls that peers have forwarded to this node.
+pub(super) fn retire(handle: &Handle) {
+    if start_transfer(handle).recv_timeout(GRACE) != Ok(true) {
+        return;
+    }
+    let mut busy_at = Instant::now();
+    wait_until(handle, GRACE, || {
+        let (sender, is_relieved) = sync_channel(1);
+        handle.look(Box::new(move |host| _ = sender.send(host.strong().is_none_or(Strong::is_relieved))));
+        if is_relieved.recv_timeout(GRACE) != Ok(true) || handle.peers.has_unsent_results() {
+            busy_at = Instant::now();
+            return false;
+        }
+        // A peer's heartbeat may overtake its last forwarded call, which waits for the previous request on another connection.
+        busy_at.elapsed() >= handle.peers.after_round_trips(4, 3 * TICK)
+    });
+}
+
+fn wait_until(handle: &Handle, timeout: Duration, mut is_done: impl FnMut() -> bool) {
+    let deadline = Instant::now() + handle.peers.after_round_trips(12, timeout);
+    while !is_done() && Instant::now() < deadline {
+        thread::sleep(POLL);
+    }
+}
