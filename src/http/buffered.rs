@@ -1,15 +1,15 @@
-//! A socket with read and write buffers, independent of HTTP. A single read or write blocks for at most
-//! [`INLINE_WAIT`].
+//! A socket with read and write buffers, independent of HTTP. Each read or write has a timeout, which may be zero.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, ErrorKind, Read};
 use std::mem;
 use std::net::{Shutdown, TcpStream};
 use std::os::fd::{AsRawFd, RawFd};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::socket::{INLINE_WAIT, is_readable, receive_within, send_within};
-use super::tls::Session;
+use super::session::Session;
+use super::socket::{INLINE_WAIT, is_readable, receive_within, send_now, send_within};
+use super::tls::client_name;
 
 /// The size of a read buffer, in bytes. Most calls fit into it.
 const BUFFER_BYTES: usize = 4 << 10;
@@ -54,43 +54,39 @@ impl From<io::Error> for SocketError {
 /// A socket, with or without TLS; the bytes that were read from it and not yet used; and the bytes to send.
 pub(super) struct BufferedSocket {
     socket: Socket,
-    /// Boxed, so that a connection without TLS does not need its memory.
-    session: Option<Box<Session>>,
+    session: Option<Arc<Session>>,
     /// All bytes are initialised; the unused ones are `buffer[start..end]`. Empty while an idle connection waits.
     buffer: Vec<u8>,
     start: usize,
     end: usize,
-    /// The bytes to send, of which the first `sent` are sent.
+    /// The bytes to send, already encrypted, of which the first `sent` are sent.
     out: Vec<u8>,
     sent: usize,
 }
 
 impl BufferedSocket {
     /// Takes over a new, non-blocking socket.
-    pub(super) const fn new(stream: Arc<TcpStream>) -> Self {
-        let socket = Socket { stream, waits: false, is_drained: false };
-        Self { socket, session: None, buffer: Vec::new(), start: 0, end: 0, out: Vec::new(), sent: 0 }
+    pub(super) const fn new(stream: Arc<TcpStream>, session: Option<Arc<Session>>) -> Self {
+        let socket = Socket { stream, is_drained: false };
+        Self { socket, session, buffer: Vec::new(), start: 0, end: 0, out: Vec::new(), sent: 0 }
     }
 
-    /// From now on all bytes go through `session`.
-    pub(super) fn secure(&mut self, session: Session) {
-        self.session = Some(Box::new(session));
-    }
-
-    /// Continues the TLS handshake; `Ok` when it is complete.
-    pub(super) fn handshake(&mut self) -> Result<(), SocketError> {
-        self.socket.waits = false;
-        self.session.as_mut().map_or(Ok(()), |session| session.handshake(&mut self.socket))
-    }
-
-    /// See [`Session::client_name`].
-    pub(super) fn client_name(&self) -> Option<Arc<str>> {
-        self.session.as_ref()?.client_name()
-    }
-
-    /// Whether the bytes go through a TLS session.
-    pub(super) const fn is_secure(&self) -> bool {
-        self.session.is_some()
+    /// Continues the TLS handshake. Once it is complete, returns the name in the client's certificate.
+    pub(super) fn handshake(&mut self) -> Result<Option<Arc<str>>, SocketError> {
+        let Some(session) = self.session.clone() else { return Ok(None) };
+        loop {
+            self.queue_raw(session.encrypt(&[]));
+            while self.has_unsent() {
+                self.flush(Duration::ZERO)?;
+            }
+            if !session.is_handshaking() {
+                return Ok(session.peer_certificate().and_then(|certificate| client_name(&certificate)));
+            }
+            if session.is_readable() {
+                return Err(SocketError::Closed);
+            }
+            session.receive(|records| self.socket.read(records, Duration::ZERO), &mut [])?;
+        }
     }
 
     pub(super) const fn stream(&self) -> &Arc<TcpStream> {
@@ -107,15 +103,18 @@ impl BufferedSocket {
     }
 
     /// Whether a read would return at once, be it with the end of the connection.
-    pub(super) fn has_more(&mut self) -> bool {
-        !self.arrived().is_empty()
-            || self.session.as_mut().is_some_and(|session| session.holds_more())
-            || is_readable(&self.socket.stream)
+    pub(super) fn has_more(&self) -> bool {
+        self.has_buffered_input() || is_readable(&self.socket.stream)
+    }
+
+    /// Whether there is input that the socket no longer reports.
+    pub(super) fn has_buffered_input(&self) -> bool {
+        !self.arrived().is_empty() || self.session.as_ref().is_some_and(|session| session.is_readable())
     }
 
     /// Whether all bytes that have come are used. What comes later is an event for the poller.
     pub(super) fn is_drained(&self) -> bool {
-        self.socket.is_drained && self.session.is_none() && self.arrived().is_empty()
+        self.socket.is_drained && !self.has_buffered_input()
     }
 
     /// Marks the first `count` bytes of [`BufferedSocket::arrived`] as used.
@@ -147,11 +146,10 @@ impl BufferedSocket {
         }
     }
 
-    /// Reads at least one more byte, and returns the number of bytes. If nothing has arrived, this waits for [`INLINE_WAIT`]
-    /// or not at all. If the buffer is full of unused bytes, its size doubles; a caller that uses none of them must
+    /// Reads at least one more byte, and returns the number of bytes. If nothing has arrived, this waits for up to
+    /// `timeout`. If the buffer is full of unused bytes, its size doubles; a caller that uses none of them must
     /// bound that.
-    pub(super) fn fill(&mut self, waits: bool) -> Result<usize, SocketError> {
-        self.socket.waits = waits;
+    pub(super) fn fill(&mut self, mut timeout: Duration) -> Result<usize, SocketError> {
         if self.end == self.buffer.len() {
             self.buffer.copy_within(self.start..self.end, 0);
             (self.start, self.end) = (0, self.end - self.start);
@@ -160,9 +158,11 @@ impl BufferedSocket {
             self.buffer.resize((self.buffer.len() * 2).max(BUFFER_BYTES), 0);
         }
         let spare = &mut self.buffer[self.end..];
-        let count = match &mut self.session {
-            None => self.socket.read(spare)?,
-            Some(session) => session.read(&mut self.socket, spare)?,
+        // Only the first read waits, or else a client that sends a record byte by byte would hold the thread.
+        let mut read = |buffer: &mut [u8]| self.socket.read(buffer, mem::take(&mut timeout));
+        let count = match &self.session {
+            None => read(spare)?,
+            Some(session) => session.read(read, spare)?,
         };
         if count == 0 {
             return Err(SocketError::Closed);
@@ -171,31 +171,34 @@ impl BufferedSocket {
         Ok(count)
     }
 
-    /// The buffer to which the bytes to send are appended.
-    pub(super) fn out(&mut self) -> &mut Vec<u8> {
-        if self.sent == self.out.len() {
-            self.out.clear();
-            self.sent = 0;
-        }
-        &mut self.out
+    /// Queues the plaintext that `print` appends.
+    pub(super) fn queue(&mut self, print: impl FnOnce(&mut Vec<u8>)) {
+        let Some(session) = &self.session else { return print(&mut self.out) };
+        let mut plaintext = Vec::new();
+        print(&mut plaintext);
+        self.queue_raw(session.encrypt(&plaintext));
+    }
+
+    /// Queues bytes that need no further encryption.
+    pub(super) fn queue_raw(&mut self, bytes: Vec<u8>) {
+        if self.out.is_empty() { self.out = bytes } else { self.out.extend(bytes) }
     }
 
     /// Whether bytes remain to be sent.
-    pub(super) fn has_unsent(&self) -> bool {
-        self.sent < self.out.len() || self.session.as_ref().is_some_and(|session| session.has_unsent())
+    pub(super) const fn has_unsent(&self) -> bool {
+        !self.out.is_empty()
     }
 
-    /// Sends what it can of the bytes to send, and returns their number. If the client takes none, this waits for
-    /// [`INLINE_WAIT`] or not at all.
-    pub(super) fn flush(&mut self, waits: bool) -> Result<usize, SocketError> {
-        self.socket.waits = waits;
-        let unsent = &self.out[self.sent..];
-        let count = match &mut self.session {
-            None if unsent.is_empty() => 0,
-            None => self.socket.write(unsent)?,
-            Some(session) => session.send(&mut self.socket, unsent)?,
-        };
+    /// Sends at least one of the queued bytes within `timeout`, and returns their number.
+    pub(super) fn flush(&mut self, timeout: Duration) -> Result<usize, SocketError> {
+        let count = send_within(&self.socket.stream, &self.out[self.sent..], timeout)?;
         self.sent += count;
+        if self.sent == self.out.len() {
+            self.out.clear();
+            self.sent = 0;
+        } else if count == 0 {
+            return Err(SocketError::WouldBlock);
+        }
         Ok(count)
     }
 
@@ -203,7 +206,7 @@ impl BufferedSocket {
     pub(super) fn flush_within(&mut self, timeout: Duration) -> Result<(), SocketError> {
         let end = deadline(timeout);
         while self.has_unsent() {
-            match self.flush(true) {
+            match self.flush(INLINE_WAIT) {
                 Ok(_) | Err(SocketError::WouldBlock) if Instant::now() < end || !self.has_unsent() => {}
                 Ok(_) => return Err(SocketError::WouldBlock),
                 Err(error) => return Err(error),
@@ -230,9 +233,11 @@ impl BufferedSocket {
 
     /// Sends a `close_notify`, if there is a TLS session, so that the client knows that the session was not cut off.
     fn close_session(&mut self) {
-        if let Some(mut session) = self.session.take() {
-            self.socket.waits = false;
-            session.end(&mut self.socket);
+        if let Some(session) = self.session.take()
+            && !self.has_unsent()
+            && let Err(error) = send_now(&self.socket.stream, &session.close())
+        {
+            synod_base::debug!("http: cannot send the TLS close_notify: {error}");
         }
     }
 }
@@ -243,43 +248,26 @@ impl Drop for BufferedSocket {
     }
 }
 
-/// A socket that waits for [`INLINE_WAIT`] or not at all, as its owner says before each operation.
-pub(super) struct Socket {
+/// The reading side of a non-blocking socket.
+struct Socket {
     stream: Arc<TcpStream>,
-    waits: bool,
     /// Whether the last read has taken all bytes that had come.
     is_drained: bool,
 }
 
-impl Read for Socket {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        // Only the first read of an operation waits, or else a client that sends byte by byte would hold the thread.
-        let waits = mem::take(&mut self.waits);
+impl Socket {
+    fn read(&mut self, buffer: &mut [u8], timeout: Duration) -> io::Result<usize> {
+        let waits = !timeout.is_zero();
         // A drained socket is most likely still empty, so a read before the wait would be a wasted system call.
         let read =
             if waits && self.is_drained { Err(ErrorKind::WouldBlock.into()) } else { (&*self.stream).read(buffer) };
         let count = match read {
             Err(error) if waits && error.kind() == ErrorKind::WouldBlock => {
-                receive_within(&self.stream, buffer, INLINE_WAIT)?
+                receive_within(&self.stream, buffer, timeout)?
             }
             read => read?,
         };
         self.is_drained = 0 < count && count < buffer.len();
         Ok(count)
-    }
-}
-
-impl Write for Socket {
-    /// Sends at least one byte, or returns [`ErrorKind::WouldBlock`].
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let timeout = if mem::take(&mut self.waits) { INLINE_WAIT } else { Duration::ZERO };
-        match send_within(&self.stream, bytes, timeout)? {
-            0 if !bytes.is_empty() => Err(ErrorKind::WouldBlock.into()),
-            count => Ok(count),
-        }
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }

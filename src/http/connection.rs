@@ -22,9 +22,9 @@ use super::head::{Head, Plan};
 use super::parked::{EvictionRank, ParkInfo};
 use super::poller::Poller;
 use super::reply::{ALLOW, REFUSAL, Refusal, Reply, ReplyOptions};
+use super::session::Session;
 use super::shutdown::Wait;
 use super::socket::INLINE_WAIT;
-use super::tls::Session;
 use super::{Options, RefusalForm, Request, STREAM_POLL_INTERVAL, Service, Stream};
 
 /// A connection frees a body buffer above this size between calls, in bytes.
@@ -34,6 +34,8 @@ const FAST_BYTES: u64 = 16 << 10;
 /// At most so many connections have a thread of their own. With more, it costs less to hand the calls of many to a few
 /// threads.
 const MAX_DEDICATED_THREADS: usize = 32;
+/// How long a thread waits for a peer's next request. It spans two heartbeats, so that each wakes only one thread.
+const PEER_WAIT: Duration = Duration::from_millis(110);
 /// How long the server keeps reading from a client after its last reply.
 const LINGER: Duration = Duration::from_secs(1);
 /// The same during a shutdown: long enough for a call that crosses the server's last reply on the way.
@@ -135,14 +137,11 @@ impl Connection {
         poller: Arc<Poller>,
         slot: ConnectionSlot,
     ) -> io::Result<Box<Self>> {
-        let mut socket = BufferedSocket::new(Arc::clone(&stream));
-        let mut phase = Phase::Idle;
-        if let Some(certified) = &options.tls {
-            socket.secure(Session::new(certified.config()).map_err(io::Error::other)?);
-            phase = Phase::Handshake;
-        }
+        let session = options.tls.as_ref().map(|tls| Session::accept(tls.config()).map(Arc::new)).transpose()?;
+        let phase = if session.is_some() { Phase::Handshake } else { Phase::Idle };
+        let socket = BufferedSocket::new(Arc::clone(&stream), session.clone());
         let now = Instant::now();
-        let reply_sender = Arc::new(ReplySender::new(slot.id(), stream, poller));
+        let reply_sender = Arc::new(ReplySender::new(slot.id(), stream, session, poller));
         Ok(Box::new(Self {
             socket,
             peer,
@@ -207,7 +206,7 @@ impl Connection {
     /// and few others have such a thread. Each of these has a clone of `dedicated_threads`.
     pub(super) fn resume(&mut self, dedicated_threads: &Arc<()>) -> bool {
         let began = if self.phase == Phase::Idle { self.began } else { self.parked };
-        let is_quick = self.calls > 0 && began.elapsed() < INLINE_WAIT;
+        let is_quick = self.calls > 0 && began.elapsed() < self.inline_wait();
         let has_one = is_quick && Arc::strong_count(dedicated_threads) <= MAX_DEDICATED_THREADS;
         self.dedicated_thread = has_one.then(|| Arc::clone(dedicated_threads));
         has_one
@@ -331,10 +330,17 @@ impl Connection {
         }
     }
 
-    /// Whether a thread waits for the client for a moment. It does so once for a client that was quick until now, and
-    /// goes on while many bytes come or go.
-    fn waits(&self) -> bool {
-        self.dedicated_thread.is_some() && (self.moved == 0 || self.moved >= FAST_BYTES)
+    /// How long a dedicated thread waits for the client.
+    fn inline_wait(&self) -> Duration {
+        let awaits_peer = self.is_node && self.phase == Phase::Idle && !self.slot.shutdown_signal().is_raised();
+        if awaits_peer { PEER_WAIT } else { INLINE_WAIT }
+    }
+
+    /// The timeout of a read or write. A thread waits once for a client that was quick until now, and goes on while
+    /// many bytes come or go.
+    fn timeout(&self) -> Duration {
+        let waits = self.dedicated_thread.is_some() && (self.moved == 0 || self.moved >= FAST_BYTES);
+        if waits { self.inline_wait() } else { Duration::ZERO }
     }
 
     /// Reads at least one more byte.
@@ -344,7 +350,7 @@ impl Connection {
         if self.moved > 0 && self.is_late() {
             return Err(self.late());
         }
-        match self.socket.fill(self.waits()) {
+        match self.socket.fill(self.timeout()) {
             Ok(count) => {
                 self.moved += count as u64;
                 Ok(())
@@ -363,7 +369,7 @@ impl Connection {
             if self.moved > 0 && self.is_late() {
                 return Err(self.late());
             }
-            match self.socket.flush(self.waits()) {
+            match self.socket.flush(self.timeout()) {
                 Ok(count) => self.moved += count as u64,
                 Err(SocketError::WouldBlock) => return Err(self.wait()),
                 Err(error) => {
@@ -388,14 +394,14 @@ impl Connection {
             self.moved = 1;
         }
         match self.socket.handshake() {
-            Ok(()) => {
-                self.certified = self.socket.client_name();
+            Ok(name) => {
+                self.certified = name;
                 self.enter(Phase::Idle);
                 Ok(())
             }
             Err(SocketError::WouldBlock) => Err(self.wait()),
             Err(error) => {
-                // Often the client does not speak TLS at all. The session has sent it a TLS alert; only a client that
+                // Often the client does not speak TLS at all. The session sends it a TLS alert; only a client that
                 // speaks TLS understands more than that.
                 synod_base::debug!("http: TLS handshake with {} failed: {error}", self.peer);
                 Err(Halt::Close)
@@ -413,7 +419,7 @@ impl Connection {
         let decoder = BodyDecoder::new(plan.framing, self.options.max_body_bytes);
         self.body.clear();
         if plan.expects_continue && !decoder.done() && self.socket.arrived().is_empty() {
-            self.socket.out().extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
+            self.socket.queue(|out| out.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n"));
         }
         self.incoming = Some(Incoming { head, plan, decoder });
         self.enter(Phase::Body);
@@ -445,8 +451,7 @@ impl Connection {
         let is_direct = plan.keep_alive
             && !is_old
             && !self.reply_options.head_only
-            && !self.socket.is_secure()
-            && self.socket.arrived().is_empty()
+            && !self.socket.has_buffered_input()
             && (!is_reserved || self.is_node);
         let (mut reply, survived) = self.ask(head, is_direct);
         self.reply_options.keep_alive &= survived && (!is_reserved || self.is_node);
@@ -502,12 +507,12 @@ impl Connection {
     fn wait_for_reply(&mut self) -> Result<(), Halt> {
         if self.dedicated_thread.is_some()
             && self.reply_options.is_simple()
-            && !self.socket.is_secure()
-            && self.socket.arrived().is_empty()
+            && self.reply_sender.is_pending()
+            && !self.socket.has_buffered_input()
         {
             // The next call comes only after the reply, so this thread wakes once a call instead of twice. If the client
             // is gone, the next read finds the same.
-            if self.socket.fill(true).is_err() {
+            if self.socket.fill(INLINE_WAIT).is_err() {
                 self.dedicated_thread = None;
             }
         }
@@ -523,7 +528,7 @@ impl Connection {
                 Ok(())
             }
             Some(ReplyState::Rest(bytes)) => {
-                self.socket.out().extend_from_slice(&bytes);
+                self.socket.queue_raw(bytes);
                 self.enter(Phase::Reply);
                 Ok(())
             }
@@ -538,7 +543,8 @@ impl Connection {
         // A server that shuts down still answers the requests that have arrived.
         self.reply_options.keep_alive &= !self.slot.shutdown_signal().is_raised() || self.socket.has_more();
         let ReplyOptions { is_old, head_only, .. } = self.reply_options;
-        reply.print(HTTPVersion(1, (!is_old).into()), self.reply_options.connection(), !head_only, self.socket.out());
+        let (version, connection) = (HTTPVersion(1, (!is_old).into()), self.reply_options.connection());
+        self.socket.queue(|out| reply.print(version, connection, !head_only, out));
         self.enter(Phase::Reply);
     }
 
@@ -554,7 +560,7 @@ impl Connection {
 
     /// Sends a reply without a length, which ends with the connection. The thread stays with it.
     fn send_streaming(&mut self, reply: Reply, version: HTTPVersion, mut stream: Box<dyn Stream>) -> Halt {
-        reply.print_endless(version, self.socket.out());
+        self.socket.queue(|out| reply.print_endless(version, out));
         let timeout = self.options.write_deadline;
         if self.socket.flush_within(timeout).is_err() {
             return Halt::Gone;
@@ -566,7 +572,7 @@ impl Connection {
                 break;
             };
             let Some(piece) = piece else { break };
-            self.socket.out().extend_from_slice(&piece);
+            self.socket.queue(|out| out.extend_from_slice(&piece));
             if let Err(error) = self.socket.flush_within(timeout) {
                 synod_base::debug!("http: cannot write to the stream to {}: {error}", self.peer);
                 return Halt::Gone;

@@ -46,6 +46,12 @@ pub fn caller_is_a_node() {
     CURRENT_CALL.with_borrow_mut(|served| served.iter_mut().for_each(|served| served.is_node = true));
 }
 
+/// Whether [`caller_is_a_node`] has been called for the connection that this thread serves.
+#[doc(hidden)]
+pub fn is_peer_connection() -> bool {
+    CURRENT_CALL.with_borrow(|served| served.as_ref().is_some_and(|served| served.is_node))
+}
+
 /// Runs something that blocks this thread. If the thread serves a call, another one serves further calls meanwhile.
 #[doc(hidden)]
 pub fn while_blocked<T>(run: impl FnOnce() -> T) -> T {

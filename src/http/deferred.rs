@@ -22,6 +22,7 @@ use tiny_http::HTTPVersion;
 use super::gzip;
 use super::poller::Poller;
 use super::reply::Reply;
+use super::session::Session;
 use super::socket::{send_now, send_without_pause};
 use crate::sync::{AtomicBool, Condvar, Mutex, MutexGuard, TcpStream};
 
@@ -29,6 +30,7 @@ use crate::sync::{AtomicBool, Condvar, Mutex, MutexGuard, TcpStream};
 pub(super) struct ReplySender {
     id: u64,
     stream: Arc<TcpStream>,
+    session: Option<Arc<Session>>,
     poller: Arc<Poller>,
     state: Mutex<ReplyState>,
     /// Whether the deferred reply can come early.
@@ -45,7 +47,7 @@ pub(super) enum ReplyState {
     Deferred(Deferral),
     /// The connection must send this reply itself.
     Ready(Reply),
-    /// The connection must send these bytes, the rest of the reply.
+    /// The connection must send these bytes, the rest of the reply as it goes over the wire.
     Rest(Vec<u8>),
     /// The reply was sent.
     Sent,
@@ -57,7 +59,7 @@ pub(super) enum ReplyState {
 pub(super) struct Deferral {
     /// Whether the client accepts compression.
     gzip: bool,
-    /// Whether any thread may send the reply: without TLS, with HTTP/1.1, and on a connection that stays open.
+    /// Whether any thread may send the reply: with HTTP/1.1, on a connection that stays open.
     is_direct: bool,
     /// Whether the connection waits in the poller.
     is_parked: bool,
@@ -88,9 +90,9 @@ pub struct DeferredReply {
 }
 
 impl ReplySender {
-    pub(super) fn new(id: u64, stream: Arc<TcpStream>, poller: Arc<Poller>) -> Self {
+    pub(super) fn new(id: u64, stream: Arc<TcpStream>, session: Option<Arc<Session>>, poller: Arc<Poller>) -> Self {
         let state = Mutex::new(ReplyState::NotDeferred);
-        Self { id, stream, poller, state, can_hurry: AtomicBool::new(false), finished: Condvar::new() }
+        Self { id, stream, session, poller, state, can_hurry: AtomicBool::new(false), finished: Condvar::new() }
     }
 
     pub(super) const fn socket(&self) -> &Arc<TcpStream> {
@@ -112,6 +114,11 @@ impl ReplySender {
     /// Whether the reply to the current request was deferred.
     pub(super) fn has_deferred(&self) -> bool {
         !matches!(*self.state.lock(), ReplyState::NotDeferred)
+    }
+
+    /// Whether another thread has yet to reply.
+    pub(super) fn is_pending(&self) -> bool {
+        matches!(*self.state.lock(), ReplyState::Deferred(_))
     }
 
     /// Waits up to `timeout` for the reply, and returns its state; `None` if the connection has to wait longer.
@@ -205,18 +212,18 @@ impl ReplySender {
         }
         let compresses = gzip && reply.body.len() > gzip::WORTHWHILE_BYTES;
         if compresses && !is_worker {
-            return self.send_from_pool(move || {
+            return self.send_from_pool(move |sender| {
                 reply.negotiate_encoding(|| true);
-                printed(reply)
+                sender.encode(reply)
             });
         }
         reply.negotiate_encoding(|| compresses);
-        let mut bytes = printed(reply);
+        let mut bytes = self.encode(reply);
         match send_now(&self.stream, &bytes) {
             Ok(sent) if sent == bytes.len() => self.finish(ReplyState::Sent),
             Ok(sent) => {
                 bytes.drain(..sent);
-                if is_worker { self.finish(ReplyState::Rest(bytes)) } else { self.send_from_pool(move || bytes) }
+                if is_worker { self.finish(ReplyState::Rest(bytes)) } else { self.send_from_pool(move |_| bytes) }
             }
             Err(error) => self.fail(&error),
         }
@@ -224,10 +231,10 @@ impl ReplySender {
 
     /// Makes the bytes and sends them in a thread of the pool, as long as the client takes them without a pause. The
     /// connection sends the rest.
-    fn send_from_pool(self: Arc<Self>, bytes: impl FnOnce() -> Vec<u8> + Send + 'static) {
+    fn send_from_pool(self: Arc<Self>, bytes: impl FnOnce(&Self) -> Vec<u8> + Send + 'static) {
         let poller = Arc::clone(&self.poller);
         poller.spawn_blocking(move || {
-            let mut bytes = bytes();
+            let mut bytes = bytes(&self);
             match send_without_pause(&self.stream, &bytes) {
                 Ok(sent) if sent == bytes.len() => self.finish(ReplyState::Sent),
                 Ok(sent) => {
@@ -237,6 +244,17 @@ impl ReplySender {
                 Err(error) => self.fail(&error),
             }
         });
+    }
+
+    /// The reply as it goes over the wire.
+    fn encode(&self, reply: Reply) -> Vec<u8> {
+        const HEAD_BYTES: usize = 256;
+        let mut bytes = Vec::with_capacity(HEAD_BYTES + reply.body.len());
+        reply.print(HTTPVersion(1, 1), None, true, &mut bytes);
+        match &self.session {
+            Some(session) => session.encrypt(&bytes),
+            None => bytes,
+        }
     }
 
     fn fail(&self, error: &io::Error) {
@@ -310,11 +328,4 @@ impl Drop for DeferredReply {
             reply_sender.reply(Reply::text(500_u16, "internal error: no response was produced\n"));
         }
     }
-}
-
-fn printed(reply: Reply) -> Vec<u8> {
-    const HEAD_BYTES: usize = 256;
-    let mut bytes = Vec::with_capacity(HEAD_BYTES + reply.body.len());
-    reply.print(HTTPVersion(1, 1), None, true, &mut bytes);
-    bytes
 }

@@ -4,7 +4,8 @@
 //! reads a response, and while a deferred response is pending. When the connection is ready, a pool thread reads the
 //! request head, derives the body's framing from the head alone, reads the body, calls the [`Service`] and writes the
 //! [`Reply`]. The thread stays with a busy client for a few milliseconds, then returns the connection to the poller.
-//! This crate does not parse XML-RPC, and the service never sees a socket.
+//! It stays with a peer from one heartbeat to the next. This crate does not parse XML-RPC, and the service never sees
+//! a socket.
 //!
 //! | Module | Contents |
 //! |---|---|
@@ -17,7 +18,7 @@
 //! | `deferred` | responses that another thread sends after the service has returned |
 //! | `reply` | responses, rejections and their serialisation |
 //! | `socket`, `buffered` | non-blocking socket I/O; a buffered socket |
-//! | `tls` | TLS sessions, and certificate and key files |
+//! | `session`, `tls` | TLS sessions; certificate and key files |
 //! | `current_call` | thread-local access to the client of the current request |
 //! | `connection_table`, `shutdown` | the connection table with its limits, and the shutdown signal |
 //! | `listener` | a TCP port or a Unix socket, behind one interface |
@@ -107,6 +108,7 @@ mod parked;
 mod poller;
 mod pool;
 mod reply;
+mod session;
 mod shutdown;
 mod socket;
 mod tls;
@@ -131,7 +133,7 @@ use tiny_http::{HTTPVersion, Method};
 use self::connection::Connection;
 use self::connection_table::{ConnectionSlot, ConnectionTable, Full, SlotKind};
 #[doc(hidden)]
-pub use self::current_call::{caller_is_a_node, caller_is_gone, while_blocked};
+pub use self::current_call::{caller_is_a_node, caller_is_gone, is_peer_connection, while_blocked};
 pub use self::deferred::DeferredReply;
 use self::deferred::{Deferral, ReplySender};
 pub use self::descriptors::raise_limit;
@@ -140,6 +142,8 @@ pub use self::listener::Listener;
 use self::poller::Poller;
 use self::reply::Refusal;
 pub use self::reply::Reply;
+#[doc(hidden)]
+pub use self::session::Session;
 #[doc(hidden)]
 pub use self::socket::{configure as configure_socket, receive_within, send_now, send_within};
 pub use self::tls::{OF_SERVER, ServerCertificate, TlsError};

@@ -1,8 +1,7 @@
-//! TLS: the session layer of a [`BufferedSocket`](super::buffered::BufferedSocket), and the loading of certificate and
-//! key files.
+//! Loads and checks a server's certificate and key files.
 
 use std::fmt;
-use std::io::{self, ErrorKind, Read, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -13,13 +12,11 @@ use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
-use rustls::{RootCertStore, ServerConfig, ServerConnection};
+use rustls::{RootCertStore, ServerConfig};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::X509Version;
-
-use super::buffered::{Socket, SocketError};
 
 /// What stands before the name of a client whose certificate is also one for a server, as those of nodes are. So a node
 /// cannot call as a user who has the same name. No user of HTTP Basic has a colon in the name.
@@ -491,103 +488,13 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
         .map_err(|source| TlsError::Unreadable { path: path.to_owned(), source })
 }
 
-/// The server's side of one TLS session. It owns no socket: each operation borrows one. Each can be repeated after a
-/// [`SocketError::WouldBlock`], and then continues.
-pub(super) struct Session {
-    connection: ServerConnection,
-}
-
-impl Session {
-    pub(super) fn new(config: Arc<ServerConfig>) -> Result<Self, rustls::Error> {
-        ServerConnection::new(config).map(|connection| Self { connection })
-    }
-
-    /// The common name in the certificate that the client has shown. A certificate with several has none that counts.
-    /// The name in the certificate of a server follows [`OF_SERVER`].
-    pub(super) fn client_name(&self) -> Option<Arc<str>> {
-        let (_, certificate) = parse_x509_certificate(self.connection.peer_certificates()?.first()?).ok()?;
-        let mut names = certificate.subject().iter_common_name();
-        let name = names.next().filter(|_| names.next().is_none())?.as_str().ok()?;
-        let usage = certificate.extended_key_usage().ok()?;
-        let is_server = usage.is_some_and(|usage| usage.value.server_auth);
-        Some(if is_server { format!("{OF_SERVER}{name}").into() } else { name.into() })
-    }
-
-    /// Completes the handshake.
-    pub(super) fn handshake(&mut self, socket: &mut Socket) -> Result<(), SocketError> {
-        self.flush(socket)?;
-        while self.connection.is_handshaking() {
-            self.receive(socket)?;
-        }
-        Ok(())
-    }
-
-    /// Reads at least one byte of plain text; returns 0 at the end of the session.
-    pub(super) fn read(&mut self, socket: &mut Socket, buffer: &mut [u8]) -> Result<usize, SocketError> {
-        loop {
-            match self.connection.reader().read(buffer) {
-                Ok(count) => return Ok(count),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => self.receive(socket)?,
-                Err(error) => return Err(error.into()),
-            }
-        }
-    }
-
-    /// Whether the session can supply plain text without reading from the socket.
-    pub(super) fn holds_more(&mut self) -> bool {
-        self.connection.process_new_packets().is_ok_and(|state| state.plaintext_bytes_to_read() > 0)
-    }
-
-    /// Whether the session holds bytes for the client.
-    pub(super) fn has_unsent(&self) -> bool {
-        self.connection.wants_write()
-    }
-
-    /// Takes some of `bytes`, and returns their number; the session sends them now or when this is called again.
-    pub(super) fn send(&mut self, socket: &mut Socket, bytes: &[u8]) -> Result<usize, SocketError> {
-        self.flush(socket)?;
-        let mut taken = 0;
-        while taken < bytes.len() {
-            // The session buffers only a part of the bytes at a time.
-            taken += self.connection.writer().write(&bytes[taken..])?;
-            match self.flush(socket) {
-                Ok(()) => {}
-                Err(SocketError::WouldBlock) => break,
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(taken)
-    }
-
-    /// Sends a `close_notify` if the handshake was complete, and ignores errors.
-    pub(super) fn end(&mut self, socket: &mut Socket) {
-        if !self.connection.is_handshaking() {
-            self.connection.send_close_notify();
-        }
-        if let Err(error) = self.flush(socket) {
-            synod_base::debug!("http: cannot send the TLS close_notify: {error}");
-        }
-    }
-
-    /// Reads from the socket once, and sends what the session has to answer.
-    fn receive(&mut self, socket: &mut Socket) -> Result<(), SocketError> {
-        // An end without a `close_notify` is a normal end: HTTP detects a truncated message by its length.
-        if self.connection.read_tls(socket)? == 0 {
-            return Err(SocketError::Closed);
-        }
-        let processed = self.connection.process_new_packets();
-        // Also after an error: the session sends the client an alert.
-        let flushed = self.flush(socket);
-        processed.map_err(|error| SocketError::Broken(io::Error::new(ErrorKind::InvalidData, error)))?;
-        flushed
-    }
-
-    fn flush(&mut self, socket: &mut Socket) -> Result<(), SocketError> {
-        while self.connection.wants_write() {
-            if self.connection.write_tls(socket)? == 0 {
-                return Err(SocketError::Broken(ErrorKind::WriteZero.into()));
-            }
-        }
-        Ok(())
-    }
+/// The common name in a client's certificate. A certificate with several has none that counts. The name in the
+/// certificate of a server follows [`OF_SERVER`].
+pub(super) fn client_name(certificate: &[u8]) -> Option<Arc<str>> {
+    let (_, certificate) = parse_x509_certificate(certificate).ok()?;
+    let mut names = certificate.subject().iter_common_name();
+    let name = names.next().filter(|_| names.next().is_none())?.as_str().ok()?;
+    let usage = certificate.extended_key_usage().ok()?;
+    let is_server = usage.is_some_and(|usage| usage.value.server_auth);
+    Some(if is_server { format!("{OF_SERVER}{name}").into() } else { name.into() })
 }

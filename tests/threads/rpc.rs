@@ -34,7 +34,7 @@ use self::connection::Connection;
 use self::connection_table::{ConnectionTable, Full, SlotKind};
 use self::deferred::DeferredReply;
 use self::fakes::{Client, connect};
-use self::fakes::{buffered, gzip, reply, socket, watcher};
+use self::fakes::{buffered, gzip, reply, session, socket, watcher};
 use self::poller::Poller;
 use self::reply::Reply;
 use crate::sync::{Instant, Race};

@@ -117,6 +117,22 @@ fn calls_come_and_go_as_in_the_clear() {
 }
 
 #[test]
+fn deferred_replies_of_any_size_stay_in_order_across_key_updates() {
+    let files = Files::make();
+    let fixture = open(files.options());
+    let mut stream = connect(fixture.server.local_addr(), files.client(&rustls::version::TLS13, false));
+    for bytes in [1, 20_000_000, 1, 16 << 10, 1] {
+        stream.write_all(post("later").as_bytes()).unwrap();
+        let deferred = fixture.deferred.recv_timeout(PATIENCE).unwrap();
+        stream.conn.refresh_traffic_keys().unwrap();
+        stream.write_all(post("next").as_bytes()).unwrap();
+        deferred.send(Reply::xml("x".repeat(bytes)));
+        assert!(answer(&mut stream) == (200, "x".repeat(bytes)));
+        assert_eq!(answer(&mut stream), (200, "next".to_owned()));
+    }
+}
+
+#[test]
 fn closing_says_farewell() {
     let files = Files::make();
     let fixture = open(files.options());

@@ -1,14 +1,17 @@
 //! A minimal HTTP client that sends requests byte for byte as they are given, for benchmarks and tests.
 //!
 //! A benchmark's client shares the cores with the nodes that it measures. So a call takes one write, as few reads as the
-//! kernel allows and no allocation, and only the head of the reply is parsed. There is no pool, and nothing is sent twice.
+//! kernel allows and, without TLS, no allocation. Only the head of the reply is parsed. There is no pool, and
+//! nothing is sent twice.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::time::Duration;
 
-use crate::rpc::client::open_socket;
+use crate::rpc::client::{Calling, open_socket};
+use crate::rpc::http::Session;
 use crate::rpc::reply_head::{MAX_REPLY_BYTES, ReplyHead};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -36,6 +39,8 @@ pub struct RawReply<'a> {
 #[derive(Debug)]
 pub struct RawConnection {
     stream: TcpStream,
+    /// Wrapped, because this public type is unwind safe.
+    session: Option<AssertUnwindSafe<Box<Session>>>,
     buffer: Vec<u8>,
     /// Whether the node said that it closes the connection.
     closing: bool,
@@ -57,7 +62,16 @@ impl RawConnection {
     fn of(stream: TcpStream, timeout: Duration) -> io::Result<Self> {
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
-        Ok(Self { stream, buffer: vec![0; BUFFER], closing: false })
+        Ok(Self { stream, session: None, buffer: vec![0; BUFFER], closing: false })
+    }
+
+    /// Makes the TLS handshake with `HOST:PORT`, if these options use TLS.
+    #[doc(hidden)]
+    pub fn secured(mut self, address: &str, calling: &Calling) -> io::Result<Self> {
+        if let Some(config) = calling.tls_config()? {
+            self.session = Some(AssertUnwindSafe(Session::connect(&config, address, &self.stream)?.into()));
+        }
+        Ok(self)
     }
 
     /// Whether there will be no answer to a further call.
@@ -70,7 +84,10 @@ impl RawConnection {
     /// After an error, of this or of [`Self::receive`], the connection is of no use: an answer may still come, to the
     /// wrong call.
     pub fn send(&mut self, request: &[u8]) -> io::Result<()> {
-        self.stream.write_all(request)
+        match &self.session {
+            Some(session) => self.stream.write_all(&session.encrypt(request)),
+            None => self.stream.write_all(request),
+        }
     }
 
     /// Waits for the whole reply, and returns its body. Any status but 200 is an error.
@@ -120,7 +137,12 @@ impl RawConnection {
             self.buffer.resize(filled * 2, 0);
         }
         loop {
-            match self.stream.read(&mut self.buffer[filled..]) {
+            let spare = &mut self.buffer[filled..];
+            let read = match &self.session {
+                Some(session) => session.read(|records| self.stream.read(records), spare),
+                None => self.stream.read(spare),
+            };
+            match read {
                 Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 read => return read,

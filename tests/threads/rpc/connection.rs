@@ -34,7 +34,7 @@ impl Connection {
         service: Sender<Deferred>,
         slot: ConnectionSlot,
     ) -> Box<Self> {
-        let reply_sender = Arc::new(ReplySender::new(slot.id(), Arc::clone(&stream), poller));
+        let reply_sender = Arc::new(ReplySender::new(slot.id(), Arc::clone(&stream), None, poller));
         let began = Instant::now();
         Box::new(Self {
             stream,

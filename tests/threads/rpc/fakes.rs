@@ -198,6 +198,17 @@ pub(super) mod socket {
     pub(in crate::rpc) use send_now as send_without_pause;
 }
 
+pub(super) mod session {
+    /// These connections have no TLS.
+    pub(in crate::rpc) enum Session {}
+
+    impl Session {
+        pub(in crate::rpc) fn encrypt(&self, _: &[u8]) -> Vec<u8> {
+            match *self {}
+        }
+    }
+}
+
 pub(super) mod gzip {
     /// Every reply is compressed if the client accepts that.
     pub(in crate::rpc) const WORTHWHILE_BYTES: usize = 1;

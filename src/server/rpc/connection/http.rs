@@ -71,6 +71,7 @@ impl Answers {
                 if self.bytes.len() >= bytes + body_bytes {
                     let body = self.bytes[bytes..bytes + body_bytes].to_vec();
                     self.bytes.drain(..bytes + body_bytes);
+                    self.bytes.shrink_to(2 * CHUNK_BYTES);
                     return Ok(Answer { body, is_last: closes });
                 }
             }

@@ -200,12 +200,22 @@ impl PeerConnection {
         }
     }
 
+    /// Connects to the first of the peer's addresses that accepts and, with TLS, shows the right certificate.
     fn connect(&self) -> io::Result<Stream> {
-        let stream = Stream::connect(&self.peer.resolve()?)?;
-        match &self.shared.tls {
-            Some(config) => stream.start_tls(config, self.peer.address(), || self.state.lock().closed),
-            None => Ok(stream),
+        let mut errors = Vec::new();
+        for address in self.peer.resolve()?.iter() {
+            let connected = Stream::connect(address).and_then(|stream| match &self.shared.tls {
+                Some(config) => stream.start_tls(config, self.peer.address(), || self.state.lock().closed),
+                None => Ok(stream),
+            });
+            match connected {
+                Ok(stream) => return Ok(stream),
+                Err(error) => errors.push(error),
+            }
         }
+        // A rejected certificate says more than an address on which the peer does not listen.
+        let error = errors.into_iter().max_by_key(|error| error.kind() == ErrorKind::InvalidData);
+        Err(error.unwrap_or_else(|| ErrorKind::NotFound.into()))
     }
 
     /// Whether a message about a forwarded call is queued, or not yet acknowledged.
@@ -353,9 +363,9 @@ impl Thread<'_> {
             state.stream = Some(stream.clone());
             connection.proceed(state);
         }
-        let (mut reader, mut answers, mut is_used) = (stream.reader(), Answers::new(), false);
+        let (mut answers, mut is_used) = (Answers::new(), false);
         let no_answer = loop {
-            let answer = match answers.next(&mut reader, || connection.may_wait()) {
+            let answer = match answers.next(&**stream, || connection.may_wait()) {
                 Ok(answer) => answer,
                 Err(no_answer) => break no_answer,
             };

@@ -1,20 +1,15 @@
 //! The byte stream to a peer, with or without TLS. Any thread sends without blocking, while the connection's thread reads.
-//!
-//! A TLS session is locked only to encrypt or decrypt in memory, never while a thread waits for the socket.
 
-use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{mem, thread};
 
-use parking_lot::Mutex;
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection};
+use rustls::ClientConfig;
 
 use crate::rpc::client::{CONNECT_TIMEOUT, PEER_TIMEOUT};
-use crate::rpc::http::{configure_socket, receive_within, send_now, send_within};
+use crate::rpc::http::{Session, configure_socket, receive_within, send_now, send_within};
 use crate::rpc::transport::open;
 
 /// How long a read blocks, so that its caller can check a timeout.
@@ -22,29 +17,17 @@ const READ_TIMEOUT: Duration = Duration::from_millis(500);
 
 pub(super) struct Stream {
     socket: TcpStream,
-    session: Option<Mutex<ClientConnection>>,
+    session: Option<Session>,
     /// The `Host` of requests. Without TLS it is the IP address, because a node that is being added does not know yet by which
     /// name the members call it. With TLS, its certificate has that name.
     pub(super) host: String,
 }
 
 impl Stream {
-    /// Connects to the first address that accepts.
-    pub(super) fn connect(addresses: &[SocketAddr]) -> io::Result<Self> {
-        let mut last = ErrorKind::NotFound.into();
-        for address in addresses {
-            match open(address, CONNECT_TIMEOUT) {
-                Ok(socket) => {
-                    return configure_socket(&socket).map(|()| Self {
-                        socket,
-                        session: None,
-                        host: address.to_string(),
-                    });
-                }
-                Err(error) => last = error,
-            }
-        }
-        Err(last)
+    pub(super) fn connect(address: &SocketAddr) -> io::Result<Self> {
+        let socket = open(address, CONNECT_TIMEOUT)?;
+        configure_socket(&socket)?;
+        Ok(Self { socket, session: None, host: address.to_string() })
     }
 
     /// Makes the TLS handshake with the peer whose member address is `address`.
@@ -54,27 +37,9 @@ impl Stream {
         address: &str,
         is_cancelled: impl Fn() -> bool,
     ) -> io::Result<Self> {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
-        let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;
-        let mut session = ClientConnection::new(Arc::clone(config), name).map_err(io::Error::other)?;
-        // One request is encrypted at a time, as a whole.
-        session.set_buffer_limit(None);
-        let (mut socket, began) = (Blocking(&self.socket), Instant::now());
-        loop {
-            socket.write_all(&encrypt(&mut session, &[])?)?;
-            if !session.is_handshaking() {
-                return Ok(Self { session: Some(Mutex::new(session)), host: address.to_owned(), ..self });
-            }
-            if began.elapsed() > PEER_TIMEOUT || is_cancelled() {
-                return Err(io::Error::new(ErrorKind::TimedOut, "the TLS handshake timed out"));
-            }
-            match session.read_tls(&mut socket) {
-                Ok(0) => return Err(io::Error::other("the connection was closed during the TLS handshake")),
-                Ok(_) => _ = session.process_new_packets().map_err(io::Error::other)?,
-                Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::Interrupted) => {}
-                Err(error) => return Err(error),
-            }
-        }
+        let deadline = Instant::now() + PEER_TIMEOUT;
+        let socket = Blocking { socket: &self.socket, gives_up: &|| Instant::now() > deadline || is_cancelled() };
+        Ok(Self { session: Some(Session::connect(config, address, socket)?), host: address.to_owned(), ..self })
     }
 
     /// Sends a request. A failure shuts the stream down, so that the reader notices it.
@@ -87,19 +52,18 @@ impl Stream {
     /// A new thread sends what the socket does not take at once.
     fn try_send(self: &Arc<Self>, mut bytes: Vec<u8>) -> io::Result<()> {
         if let Some(session) = &self.session {
-            bytes = encrypt(&mut session.lock(), &bytes)?;
+            bytes = session.encrypt(&bytes);
         }
         let sent = send_now(&self.socket, &bytes)?;
         if sent < bytes.len() {
             let stream = Arc::clone(self);
-            let rest = move || Blocking(&stream.socket).write_all(&bytes[sent..]).map_err(|_| stream.shut_down());
+            let rest = move || {
+                let mut socket = Blocking { socket: &stream.socket, gives_up: &|| false };
+                socket.write_all(&bytes[sent..]).map_err(|_| stream.shut_down())
+            };
             thread::Builder::new().name("peer-send".to_owned()).spawn(rest)?;
         }
         Ok(())
-    }
-
-    pub(super) const fn reader(&self) -> Reader<'_> {
-        Reader { stream: self, plaintext: VecDeque::new(), has_ended: false }
     }
 
     pub(super) fn shut_down(&self) {
@@ -107,62 +71,39 @@ impl Stream {
     }
 }
 
-/// The records for `plaintext`, after those that the session itself has to send.
-fn encrypt(session: &mut ClientConnection, plaintext: &[u8]) -> io::Result<Vec<u8>> {
-    session.writer().write_all(plaintext)?;
-    let mut records = Vec::new();
-    while session.wants_write() {
-        session.write_tls(&mut records)?;
-    }
-    Ok(records)
-}
-
-/// Reads plaintext. It returns [`ErrorKind::WouldBlock`] after [`READ_TIMEOUT`], and after an incomplete TLS record.
-pub(super) struct Reader<'a> {
-    stream: &'a Stream,
-    plaintext: VecDeque<u8>,
-    has_ended: bool,
-}
-
-impl Reader<'_> {
-    fn decrypt(&mut self, session: &mut ClientConnection, mut records: &[u8]) -> io::Result<()> {
-        self.has_ended = records.is_empty();
-        while !records.is_empty() && !self.has_ended {
-            session.read_tls(&mut records)?;
-            let state = session.process_new_packets().map_err(io::Error::other)?;
-            io::copy(&mut session.reader().take(state.plaintext_bytes_to_read() as u64), &mut self.plaintext)?;
-            self.has_ended = state.peer_has_closed();
-        }
-        Ok(())
-    }
-}
-
-impl Read for Reader<'_> {
+impl Read for &Stream {
+    /// Reads plaintext. Returns [`ErrorKind::WouldBlock`] after [`READ_TIMEOUT`], and after an incomplete TLS record.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.plaintext.is_empty() && !self.has_ended {
-            let count = Blocking(&self.stream.socket).read(buffer)?;
-            let Some(session) = &self.stream.session else { return Ok(count) };
-            self.decrypt(&mut session.lock(), &buffer[..count])?;
-        }
-        match self.plaintext.read(buffer)? {
-            0 if !self.has_ended => Err(ErrorKind::WouldBlock.into()),
-            count => Ok(count),
+        let mut timeout = READ_TIMEOUT;
+        let mut read = |buffer: &mut [u8]| receive_within(&self.socket, buffer, mem::take(&mut timeout));
+        match &self.session {
+            Some(session) => session.read(read, buffer),
+            None => read(buffer),
         }
     }
 }
 
-/// Blocking I/O on a non-blocking socket. A read times out after [`READ_TIMEOUT`], a write after [`PEER_TIMEOUT`].
-struct Blocking<'a>(&'a TcpStream);
+/// Blocking I/O on a non-blocking socket. A read ends once `gives_up` holds, a write after [`PEER_TIMEOUT`].
+struct Blocking<'a> {
+    socket: &'a TcpStream,
+    gives_up: &'a dyn Fn() -> bool,
+}
 
 impl Read for Blocking<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        receive_within(self.0, buffer, READ_TIMEOUT)
+        while !(self.gives_up)() {
+            match receive_within(self.socket, buffer, READ_TIMEOUT) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+                read => return read,
+            }
+        }
+        Err(ErrorKind::TimedOut.into())
     }
 }
 
 impl Write for Blocking<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        send_within(self.0, bytes, PEER_TIMEOUT)
+        send_within(self.socket, bytes, PEER_TIMEOUT)
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -179,7 +120,7 @@ mod tests {
     #[test]
     fn a_send_to_a_peer_that_does_not_read_returns_and_completes_later() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let stream = Arc::new(Stream::connect(&[listener.local_addr().unwrap()]).unwrap());
+        let stream = Arc::new(Stream::connect(&listener.local_addr().unwrap()).unwrap());
         // More than the buffers of both ends hold.
         const BYTES: usize = 64 << 20;
         stream.send(vec![0; BYTES]);
