@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
 """Compare Synod's throughput and latency with etcd's and ZooKeeper's on this machine.
 
-Needs cargo and Debian's etcd-server, zookeeper, protobuf-compiler and libprotobuf-dev.
+Needs cargo and Debian's etcd-server, etcd-client, zookeeper, protobuf-compiler and libprotobuf-dev.
 
 Each round runs the systems one after another, so that a change in the machine's speed affects all of them. Each has a new
-cluster on loopback with its default durability: a write is acknowledged once a majority has synced it. Clients call the
-leader. The table shows medians over the rounds; a ratio is the median of the rounds' ratios.
+cluster on loopback with its default durability: a write is acknowledged once a majority has synced it. The table shows medians
+over the rounds; a ratio is the median of the rounds' ratios, with their range.
 """
 
 import argparse
@@ -28,7 +28,7 @@ HERE = Path(__file__).resolve().parent
 ZOOKEEPER_JAR = Path("/usr/share/java/zookeeper.jar")
 ELECTION_TIMEOUT_SECONDS = 60
 # Lets the JVM compile ZooKeeper's hot paths before anything is measured.
-JIT_WARM_UP_SECONDS = 8
+JIT_WARM_UP_SECONDS = 12
 
 
 class Sample(NamedTuple):
@@ -40,10 +40,11 @@ class Sample(NamedTuple):
 class Server(NamedTuple):
     command: list[str]
     client_port: int
+    status_port: int  # Without TLS.
 
 
 class Peer(NamedTuple):
-    configure: Callable[[Path, int], list[Server]]
+    configure: Callable[[Path, int, Path | None], list[Server]]
     is_leader: Callable[[int], bool]
 
 
@@ -52,9 +53,9 @@ def free_ports(count: int) -> list[int]:
         return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
 
 
-def configure_etcd(directory: Path, nodes: int) -> list[Server]:
-    ports = free_ports(2 * nodes)
-    urls = [f"http://127.0.0.1:{port}" for port in ports]
+def configure_etcd(directory: Path, nodes: int, certs: Path | None) -> list[Server]:
+    ports = free_ports(3 * nodes)
+    urls = [f"{'https' if certs else 'http'}://127.0.0.1:{port}" for port in ports]
     cluster = ",".join(f"node{node}={urls[nodes + node]}" for node in range(nodes))
     servers = []
     for node in range(nodes):
@@ -66,9 +67,14 @@ def configure_etcd(directory: Path, nodes: int) -> list[Server]:
             "advertise-client-urls": urls[node],
             "listen-peer-urls": urls[nodes + node],
             "initial-advertise-peer-urls": urls[nodes + node],
+            "listen-metrics-urls": f"http://127.0.0.1:{ports[2 * nodes + node]}",
             "quota-backend-bytes": str(8 << 30),
         }
-        servers.append(Server(["etcd", *(f"--{name}={value}" for name, value in options.items())], ports[node]))
+        if certs:
+            files = {"cert": "node.pem", "key": "node.key", "peer-cert": "node.pem", "peer-key": "node.key", "peer-trusted-ca": "ca.pem"}
+            options |= {f"{name}-file": str(certs / file) for name, file in files.items()}
+        command = ["etcd", *(f"--{name}={value}" for name, value in options.items())]
+        servers.append(Server(command, ports[node], ports[2 * nodes + node]))
     return servers
 
 
@@ -78,8 +84,8 @@ def is_etcd_leader(port: int) -> bool:
         return b"\netcd_server_is_leader 1" in response.read()
 
 
-def configure_zookeeper(directory: Path, nodes: int) -> list[Server]:
-    ports = free_ports(3 * nodes)
+def configure_zookeeper(directory: Path, nodes: int, certs: Path | None) -> list[Server]:
+    ports = free_ports(4 * nodes)
     members = [f"server.{node + 1}=127.0.0.1:{ports[nodes + node]}:{ports[2 * nodes + node]}" for node in range(nodes)]
     servers = []
     for node in range(nodes):
@@ -88,10 +94,19 @@ def configure_zookeeper(directory: Path, nodes: int) -> list[Server]:
         (data / "myid").write_text(str(node + 1))
         settings = [f"dataDir={data}", f"clientPort={ports[node]}", "clientPortAddress=127.0.0.1", "tickTime=2000"]
         settings += ["initLimit=10", "syncLimit=5", "admin.enableServer=false", *members]
+        client_port = ports[3 * nodes + node if certs else node]
+        if certs:
+            (data / "own.pem").write_text((certs / "node.key").read_text() + (certs / "node.pem").read_text())
+            settings += [f"secureClientPort={client_port}", "secureClientPortAddress=127.0.0.1", "ssl.clientAuth=none"]
+            settings += ["sslQuorum=true", "serverCnxnFactory=org.apache.zookeeper.server.NettyServerCnxnFactory"]
+            for scope in ["ssl", "ssl.quorum"]:
+                settings += [f"{scope}.keyStore.location={data}/own.pem", f"{scope}.trustStore.location={certs}/ca.pem"]
         (data / "zoo.cfg").write_text("\n".join(settings))
         main_class = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
-        command = ["java", "-Xmx1g", "-cp", str(ZOOKEEPER_JAR), main_class, str(data / "zoo.cfg")]
-        servers.append(Server(command, ports[node]))
+        # Debian's manifest lacks some of the Netty archives that TLS needs.
+        class_path = ":".join(map(str, [ZOOKEEPER_JAR, *ZOOKEEPER_JAR.parent.glob("netty-*.jar")]))
+        command = ["java", "-Xmx1g", "-cp", class_path, main_class, str(data / "zoo.cfg")]
+        servers.append(Server(command, client_port, ports[node]))
     return servers
 
 
@@ -109,7 +124,7 @@ def wait_for_leader(name: str, servers: list[Server]) -> str:
     while time.monotonic() < deadline:
         for server in servers:
             try:
-                if PEERS[name].is_leader(server.client_port):
+                if PEERS[name].is_leader(server.status_port):
                     return f"127.0.0.1:{server.client_port}"
             except OSError:
                 pass  # Not listening yet.
@@ -118,20 +133,27 @@ def wait_for_leader(name: str, servers: list[Server]) -> str:
 
 
 @contextmanager
-def cluster(name: str, nodes: int) -> Iterator[str]:
-    """Run a cluster of etcd or ZooKeeper, and yield its leader's address."""
+def cluster(name: str, nodes: int, certs: Path | None, at: str) -> Iterator[str]:
+    """Run a cluster of etcd or ZooKeeper, and yield the comma-separated addresses that clients call."""
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
-        servers = PEERS[name].configure(Path(directory), nodes)
+        servers = PEERS[name].configure(Path(directory), nodes, certs)
         for server in servers:
             process = subprocess.Popen(server.command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             stack.enter_context(process)
             stack.callback(process.kill)
-        yield wait_for_leader(name, servers)
+        leader = wait_for_leader(name, servers)
+        if certs and name == "etcd":
+            for words in ["user add root:secret", "user grant-role root root", "auth enable"]:
+                run("etcdctl", f"--endpoints=https://{leader}", f"--cacert={certs}/ca.pem", *words.split())
+        yield leader if at == "leader" else ",".join(f"127.0.0.1:{server.client_port}" for server in servers)
+
+
+def run(*command: object) -> bytes:
+    return subprocess.run([str(word) for word in command], stdout=subprocess.PIPE, check=True).stdout
 
 
 def measure(*command: object) -> Sample:
-    output = subprocess.run([str(word) for word in command], stdout=subprocess.PIPE, check=True).stdout
-    result = json.loads(output)
+    result = json.loads(run(*command))
     if result.get("errors"):
         sys.exit(f"error: requests failed: {result}")
     return Sample(*(result[field] for field in Sample._fields))
@@ -155,7 +177,8 @@ def print_table(results: dict[tuple[str, int], dict[str, list[Sample]]]) -> None
         row = [workload, str(clients), *(cell(samples[system]) for system in ["synod", *PEERS])]
         for peer in PEERS:
             pairs = zip(samples["synod"], samples[peer])
-            row.append(f"{statistics.median(ours.ops_per_second / theirs.ops_per_second for ours, theirs in pairs):.2f}")
+            ratios = [ours.ops_per_second / theirs.ops_per_second for ours, theirs in pairs]
+            row.append(f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})")
         print(f"| {' | '.join(row)} |")
 
 
@@ -166,26 +189,38 @@ def main() -> None:
     parser.add_argument("--workloads", nargs="+", choices=workloads, default=workloads)
     parser.add_argument("--clients", nargs="+", type=int, default=[1, 16, 64])
     parser.add_argument("--nodes", type=int, default=3)
-    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--tls", action="store_true", help="use TLS and credentials, for clients and between the nodes")
+    parser.add_argument("--at", choices=["leader", "any"], default="leader", help="the nodes that clients call")
+    parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=3, help="the length of each measurement")
     args = parser.parse_args()
     if not ZOOKEEPER_JAR.exists():
-        parser.error("install etcd-server, zookeeper, protobuf-compiler and libprotobuf-dev first")
+        parser.error("install etcd-server, etcd-client, zookeeper, protobuf-compiler and libprotobuf-dev first")
 
+    with tempfile.TemporaryDirectory() as certs:
+        run(args.synod.resolve(), "certs", "init", "--dir", certs)
+        run(args.synod.resolve(), "certs", "node", "node", "--address", "127.0.0.1", "localhost", "--dir", certs)
+        compare(args, Path(certs) if args.tls else None)
+
+
+def compare(args: argparse.Namespace, certs: Path | None) -> None:
     load = build_load_generator()
+    ca = [certs / "ca.pem"] if certs else []
     results: dict[tuple[str, int], dict[str, list[Sample]]] = {
         (workload, clients): defaultdict(list) for workload in args.workloads for clients in args.clients
     }
     for number in range(1, args.rounds + 1):
         print(f"round {number} of {args.rounds}", file=sys.stderr)
         for name in PEERS:
-            with cluster(name, args.nodes) as leader:
+            with cluster(name, args.nodes, certs, args.at) as addresses:
                 if name == "zookeeper":
-                    measure(load, name, leader, "put", 64, JIT_WARM_UP_SECONDS)
+                    for workload in ["get", "put"]:
+                        measure(load, name, addresses, workload, 64, JIT_WARM_UP_SECONDS, *ca)
                 for (workload, clients), samples in results.items():
-                    samples[name].append(measure(load, name, leader, workload, clients, args.seconds))
+                    samples[name].append(measure(load, name, addresses, workload, clients, args.seconds, *ca))
         for (workload, clients), samples in results.items():
             options = ["--nodes", args.nodes, "--workload", workload, "--clients", clients, "--seconds", args.seconds]
+            options += ["--at", args.at, *(["--tls"] if certs else [])]
             samples["synod"].append(measure(args.synod.resolve(), "bench", "--json", *options))
     print_table(results)
 

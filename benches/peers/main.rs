@@ -1,23 +1,25 @@
 //! A closed-loop load generator for etcd and ZooKeeper, with the workloads and JSON output of `synod bench`.
 //!
 //! ```text
-//! peer-load etcd|zookeeper HOST:PORT put|get|propose CLIENTS SECONDS
+//! peer-load etcd|zookeeper HOST:PORT,... put|get|propose CLIENTS SECONDS [CA.pem]
 //! ```
+//!
+//! With a CA certificate, clients use TLS and authenticate as `root` with the password `secret`.
 //!
 //! Both systems multiplex requests, so the clients share a few connections, which is their fastest configuration.
 
-use std::env;
 use std::error::Error;
 use std::process::{self, ExitCode};
 use std::time::{Duration, Instant};
+use std::{env, fs};
 
-use etcd_client::{Compare, CompareOp, Txn, TxnOp};
+use etcd_client::{Certificate, Compare, CompareOp, ConnectOptions, TlsOptions, Txn, TxnOp};
 use tokio::task::JoinSet;
 use zookeeper_client::{Acls, CreateMode};
 
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
-const USAGE: &str = "usage: peer-load etcd|zookeeper HOST:PORT put|get|propose CLIENTS SECONDS";
+const USAGE: &str = "usage: peer-load etcd|zookeeper HOST:PORT,... put|get|propose CLIENTS SECONDS [CA.pem]";
 // The defaults of `synod bench`.
 const VALUE: &[u8] = &[b'v'; 256];
 const KEYS: usize = 10_000;
@@ -44,10 +46,21 @@ enum Connection {
 }
 
 impl Connection {
-    async fn open(system: &str, address: &str) -> Result<Self> {
+    async fn open(system: &str, address: &str, ca: Option<&str>) -> Result<Self> {
         match system {
-            "etcd" => Ok(Self::Etcd(Box::new(etcd_client::Client::connect([address], None).await?.kv_client()))),
-            "zookeeper" => Ok(Self::ZooKeeper(zookeeper_client::Client::connect(address).await?)),
+            "etcd" => {
+                let tls = ca.map(|ca| TlsOptions::new().ca_certificate(Certificate::from_pem(ca)));
+                let options = tls.map(|tls| ConnectOptions::new().with_tls(tls).with_user("root", "secret"));
+                Ok(Self::Etcd(Box::new(etcd_client::Client::connect([address], options).await?.kv_client())))
+            }
+            "zookeeper" => Ok(Self::ZooKeeper(match ca {
+                None => zookeeper_client::Client::connect(address).await?,
+                Some(ca) => {
+                    let tls = zookeeper_client::TlsOptions::new().with_pem_ca(ca)?;
+                    let connector = zookeeper_client::Client::connector().with_tls(tls);
+                    connector.with_auth("digest", b"root:secret").secure_connect(address).await?
+                }
+            })),
             _ => Err(USAGE.into()),
         }
     }
@@ -142,7 +155,10 @@ async fn run_client(
 
 async fn run() -> Result<()> {
     let arguments: Vec<String> = env::args().skip(1).collect();
-    let [system, address, workload, clients, seconds] = &arguments[..] else { return Err(USAGE.into()) };
+    let [system, addresses, workload, clients, seconds, ca @ ..] = &arguments[..] else { return Err(USAGE.into()) };
+    let addresses: Vec<&str> = addresses.split(',').collect();
+    let ca = ca.first().map(fs::read_to_string).transpose()?;
+
     let workload = match workload.as_str() {
         "put" => Workload::Put,
         "get" => Workload::Get,
@@ -152,10 +168,11 @@ async fn run() -> Result<()> {
     let (clients, duration) = (clients.parse::<usize>()?, Duration::try_from_secs_f64(seconds.parse()?)?);
 
     let mut connections = Vec::new();
-    for _ in 0..clients.clamp(1, CONNECTIONS) {
-        connections.push(Connection::open(system, address).await?);
+    for address in addresses.iter().cycle().take(clients.clamp(1, CONNECTIONS.next_multiple_of(addresses.len()))) {
+        connections.push(Connection::open(system, address, ca.as_deref()).await?);
     }
-    if !matches!(workload, Workload::Propose) {
+    // An earlier run on this cluster may have created them.
+    if !matches!(workload, Workload::Propose) && connections[0].create("/loaded").await? {
         create_keys(&connections[0]).await?;
     }
 

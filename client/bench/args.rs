@@ -62,11 +62,15 @@ pub(crate) struct TestbedArgs {
 
 /// Load from many clients.
 #[derive(Clone, Debug, PartialEq, clap::Args)]
-#[command(mut_arg("connect", |arg| arg.help(CONNECT)), mut_arg("tls_ca", |arg| arg.hide(true)))]
+#[command(mut_arg("connect", |arg| arg.help(CONNECT)))]
 pub(crate) struct LoadArgs {
     /// The cluster to start.
     #[command(flatten)]
     pub(crate) own: TestbedArgs,
+
+    /// Start the nodes with TLS and credentials, as in production.
+    #[arg(long)]
+    pub(crate) tls: bool,
 
     /// The running cluster to load instead.
     #[command(flatten)]
@@ -132,6 +136,10 @@ pub(crate) struct FailoverArgs {
     /// The cluster to start.
     #[command(flatten)]
     pub(crate) own: TestbedArgs,
+
+    /// Start the nodes with TLS and credentials, as in production.
+    #[arg(long)]
+    pub(crate) tls: bool,
 
     /// Number of failovers.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=1000))]
@@ -273,6 +281,7 @@ fn to_positive_seconds(text: &str) -> Result<f64, String> {
 pub(crate) const EXAMPLES: &str = "\
 Examples:
   synod bench                                        puts on three temporary nodes, 16 clients, 5 seconds
+  synod bench --tls                                  the same with TLS and credentials
   synod bench --workload get --clients 64 --nodes 5 --json
   synod bench --workload multicall --batch 100 --data /mnt/disk
   synod bench --workload propose --contenders 2      two proposers contend for each instance

@@ -1,6 +1,6 @@
 //! `synod bench`: throughput and latency, failover under load, and connection floods.
 //!
-//! Clients are threads of this process that use plain sockets ([`synod::rpc::raw_connection`]), because on a shared
+//! Clients are threads of this process that use a minimal client ([`synod::rpc::raw_connection`]), because on a shared
 //! machine their CPU time is taken from the nodes under test.
 
 pub(crate) mod args;
@@ -11,6 +11,7 @@ mod flood;
 mod load;
 mod measured;
 mod report;
+mod security;
 mod template;
 mod testbed;
 #[cfg(test)]
@@ -20,6 +21,7 @@ mod workload;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use args::{BenchAction, BenchArgs, LoadArgs};
 use failure::Failure;
@@ -75,6 +77,11 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     // What it writes stays, so the default context is not meant.
     let connection = Connection::find(&args.connection, false)?;
     let testbed = match connection.addresses()? {
+        Some(_) if args.tls => {
+            return Err(Failure::Usage(
+                "--tls is for nodes that the benchmark starts; for a running cluster, pass --tls-ca".to_owned(),
+            ));
+        }
         Some(addresses) => {
             if !args.connection.is_named_by_option() {
                 warn!(
@@ -84,7 +91,7 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
             }
             Testbed::connect(addresses, &connection.calling()?)?
         }
-        None => Testbed::start(&args.own)?,
+        None => Testbed::start(&args.own, args.tls, Duration::ZERO)?,
     };
     testbed.nodes.wait_for_leader(None, None, interrupted)?;
     let plan = Plan { args, run: run_name() };
@@ -95,7 +102,7 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     }
     load::fill(&testbed.nodes, &plan, interrupted)?;
     let measured = load::run(&testbed.nodes, &plan, interrupted)?;
-    report::load(args, &plan.run, testbed.nodes.count(), &measured);
+    report::load(args, &plan.run, &testbed.nodes, &measured);
     if let Some(why) = &measured.why {
         warn!("{} operations failed; first error: {why}", measured.errors);
     }

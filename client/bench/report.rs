@@ -9,12 +9,14 @@ use serde_json::json;
 use super::args::{Disruption, FailoverArgs, LoadArgs, Target, Workload};
 use super::failover::{Outcome, Round};
 use super::measured::Measurements;
+use super::testbed::Nodes;
 use super::trace::Cost;
 use crate::output;
 use crate::status::Status;
 
 /// What a load measured.
-pub(super) fn load(args: &LoadArgs, run: &str, nodes: usize, measured: &Measurements) {
+pub(super) fn load(args: &LoadArgs, run: &str, nodes: &Nodes, measured: &Measurements) {
+    let (nodes, has_tls) = (nodes.count(), nodes.has_tls());
     #[allow(clippy::cast_precision_loss, reason = "operation counts stay far below 2^53")]
     let per_second = measured.operations as f64 / args.seconds;
     let [p50, p90, p99, p999] = [50.0, 90.0, 99.0, 99.9].map(|percentile| measured.percentile_ms(percentile));
@@ -33,6 +35,7 @@ pub(super) fn load(args: &LoadArgs, run: &str, nodes: usize, measured: &Measurem
             "workload": name_of(args.workload),
             "clients": args.clients,
             "nodes": nodes,
+            "tls": has_tls,
             "seconds": args.seconds,
             "value_bytes": args.value_bytes,
             "batch": if args.workload == Workload::Multicall { args.batch } else { 1 },
@@ -44,10 +47,11 @@ pub(super) fn load(args: &LoadArgs, run: &str, nodes: usize, measured: &Measurem
         return line(object);
     }
     line(format_args!(
-        "{} from {} clients, {} bytes each, {nodes} nodes, {}, {} s",
+        "{} from {} clients, {} bytes each, {nodes} nodes{}, {}, {} s",
         described(args),
         args.clients,
         args.value_bytes,
+        if has_tls { " with TLS" } else { "" },
         if args.at == Target::Leader { "at the leader" } else { "at all nodes" },
         args.seconds
     ));
@@ -187,6 +191,7 @@ pub(super) fn failover(args: &FailoverArgs, outcomes: &[Outcome]) {
             "how": name_of(args.how),
             "clients": args.clients,
             "nodes": args.own.nodes,
+            "tls": args.tls,
             "value_bytes": args.value_bytes,
             "at": name_of(args.at),
         }));

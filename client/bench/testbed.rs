@@ -21,6 +21,7 @@ use tempfile::TempDir;
 
 use super::args::{Target, TestbedArgs};
 use super::failure::{Failure, Interrupted};
+use super::security::Security;
 use super::template::Template;
 use crate::cluster::{Cluster, Mode};
 use crate::port::Port;
@@ -49,7 +50,7 @@ pub(super) struct Testbed {
 /// What the client threads share: addresses, by index, and the index of the leader.
 pub(super) struct Nodes {
     nodes: Vec<Node>,
-    authorization: Option<String>,
+    calling: Calling,
     /// The Unix socket of the only node that is called: the others may not know the caller.
     socket: Option<PathBuf>,
     leader: AtomicUsize,
@@ -59,6 +60,8 @@ pub(super) struct Nodes {
 
 struct Node {
     port: Port,
+    /// The member address, whose host the node's certificate names.
+    name: String,
     address: SocketAddr,
     client: Client,
     patient_client: Client,
@@ -73,35 +76,26 @@ pub(super) fn directory(own: &TestbedArgs) -> Result<TempDir, Failure> {
 }
 
 impl Testbed {
-    /// Starts a cluster in service mode, in a directory that will be removed.
-    pub(super) fn start(own: &TestbedArgs) -> Result<Self, Failure> {
-        Self::start_in(directory(own)?, own, Mode::Production, None)
-    }
-
     /// Starts a cluster for this round trip, which [`Self::delay_links`] applies. Only lab nodes can delay messages.
-    pub(super) fn with_round_trip(own: &TestbedArgs, round_trip: Duration) -> Result<Self, Failure> {
+    pub(super) fn start(own: &TestbedArgs, has_tls: bool, round_trip: Duration) -> Result<Self, Failure> {
+        let data = directory(own)?;
+        let security = if has_tls { Security::with_tls(data.path())? } else { Security::default() };
         let mode = if round_trip.is_zero() { Mode::Production } else { Mode::Lab };
-        Ok(Self { round_trip, ..Self::start_in(directory(own)?, own, mode, None)? })
+        Ok(Self { round_trip, ..Self::start_in(data, own, mode, security)? })
     }
 
-    /// Starts a cluster that serves only those who are known by the files in this directory, as [`Mode::Authenticated`] says.
-    /// The directory will be removed.
-    pub(super) fn authenticated(own: &TestbedArgs, data: TempDir, authorization: String) -> Result<Self, Failure> {
-        Self::start_in(data, own, Mode::Authenticated, Some(authorization))
-    }
-
-    fn start_in(data: TempDir, own: &TestbedArgs, mode: Mode, authorization: Option<String>) -> Result<Self, Failure> {
+    /// Starts a cluster in a directory that will be removed.
+    pub(super) fn start_in(data: TempDir, own: &TestbedArgs, mode: Mode, security: Security) -> Result<Self, Failure> {
         let ports: Vec<Port> = (own.base_port..own.base_port + own.nodes).filter_map(Port::new).collect();
-        let cluster = Cluster::start(&ports, data.path(), mode, authorization.clone())?;
-        let nodes = Arc::new(Nodes::of(&cluster, &Calling { authorization, ..Calling::plain(STATUS_TIMEOUT) })?);
+        let Security { options, authorization, authorities } = security;
+        let calling = Calling { authorization, authorities, ..Calling::plain(STATUS_TIMEOUT) };
+        let cluster = Cluster::start(&ports, data.path(), mode, &calling, options)?;
+        let nodes = Arc::new(Nodes::of(&cluster, &calling)?);
         Ok(Self { nodes, round_trip: Duration::ZERO, cluster, _data: Some(data) })
     }
 
     /// Finds the nodes of a cluster that runs already.
     pub(super) fn connect(addresses: &[String], calling: &Calling) -> Result<Self, Failure> {
-        if calling.authorities.is_some() && !addresses.iter().all(|address| address.starts_with(UNIX)) {
-            return Err(Failure::Usage("this cluster uses TLS, which the benchmark does not support".to_owned()));
-        }
         let calling = Calling { timeout: STATUS_TIMEOUT, ..calling.clone() };
         let cluster = Cluster::connect(addresses, &Calling { timeout: PATIENT_TIMEOUT, ..calling.clone() })?;
         let nodes = Arc::new(Nodes::of(&cluster, &calling)?);
@@ -148,14 +142,24 @@ impl Nodes {
             let called = cluster.socket().unwrap_or(&member.address);
             let client = Client::calling(called, calling);
             let patient_client = Client::calling(called, &Calling { timeout: PATIENT_TIMEOUT, ..calling.clone() });
-            Ok(Node { port, address: found.next().ok_or_else(none)?, client, patient_client })
+            Ok(Node {
+                port,
+                name: member.address.clone(),
+                address: found.next().ok_or_else(none)?,
+                client,
+                patient_client,
+            })
         };
         let count = if cluster.socket().is_some() { 1 } else { usize::MAX };
         let nodes: Result<_, (String, io::Error)> = cluster.members().take(count).map(node).collect();
         let nodes = nodes.map_err(|(name, error)| Failure::Unavailable(format!("{name}: {error}")))?;
-        let authorization = calling.authorization.clone();
+        let calling = calling.clone();
         let socket = cluster.socket().and_then(|socket| socket.strip_prefix(UNIX)).map(PathBuf::from);
-        Ok(Self { nodes, authorization, socket, leader: AtomicUsize::new(NOBODY), epoch: Mutex::new(None) })
+        Ok(Self { nodes, calling, socket, leader: AtomicUsize::new(NOBODY), epoch: Mutex::new(None) })
+    }
+
+    pub(super) const fn has_tls(&self) -> bool {
+        self.calling.authorities.is_some() && self.socket.is_none()
     }
 
     pub(super) fn count(&self) -> usize {
@@ -283,7 +287,10 @@ impl<'a> Caller<'a> {
         self.connection = None;
         self.connection = Some(match &self.nodes.socket {
             Some(path) => RawConnection::open_socket(path, self.timeout)?,
-            None => RawConnection::open(self.nodes.nodes[self.node].address, self.timeout)?,
+            None => {
+                let Node { name, address, .. } = &self.nodes.nodes[self.node];
+                RawConnection::open(*address, self.timeout)?.secured(name, &self.nodes.calling)?
+            }
         });
         self.readdress(requests);
         Ok(())
@@ -292,7 +299,7 @@ impl<'a> Caller<'a> {
     /// Addresses requests to the node that it is connected to; without a connection, [`Self::connect`] will.
     pub(super) fn readdress(&self, requests: &mut [Template]) {
         let address = self.nodes.nodes[self.node].address;
-        requests.iter_mut().for_each(|request| request.address(address, self.nodes.authorization.as_deref()));
+        requests.iter_mut().for_each(|request| request.address(address, self.nodes.calling.authorization.as_deref()));
     }
 
     /// The node that it calls.

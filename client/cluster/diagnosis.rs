@@ -21,6 +21,9 @@ pub(crate) fn why(address: &str, error: &CallError, calling: &Calling) -> String
             let what = fault.string.trim_start_matches("this node ").split("; ").next().unwrap_or_default();
             (what.to_owned(), "check that node's --data and --member")
         }
+        CallError::Fault(_) if error.is_stopping() => {
+            ("is stopping".to_owned(), "retry, or list more nodes (--connect)")
+        }
         // Nodes have faults of their own, and every node tells its status.
         CallError::Fault(fault) if FaultKind::of_code(fault.code).is_none() => {
             ("speaks XML-RPC, but is not a Synod node".to_owned(), OTHER_ADDRESS)

@@ -55,12 +55,6 @@ const SERVICE_TIMEOUT: Duration = Duration::from_secs(6);
 /// A question that a healthy node answers at once.
 pub(crate) const QUICK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The file with the callers that nodes know, if they were started so.
-pub(crate) const CREDENTIALS: &str = "credentials.toml";
-
-/// The file with the secret by which these nodes know each other.
-pub(crate) const CLUSTER_SECRET: &str = "cluster.secret";
-
 /// One node, as the shell sees it.
 pub(crate) struct Member {
     pub(crate) address: String,
@@ -112,6 +106,8 @@ pub(crate) struct Cluster {
     pub(crate) processes: Processes,
     /// What its own nodes are started for.
     mode: Mode,
+    /// Further options for the nodes that it starts.
+    options: Vec<OsString>,
     /// Whether the nodes that are being started have no memory because the cluster is new.
     is_new: bool,
 }
@@ -123,8 +119,6 @@ pub(crate) enum Mode {
     Lab,
     /// For production use.
     Production,
-    /// For production use, with authentication: the files [`CREDENTIALS`] and [`CLUSTER_SECRET`] are in the nodes' directory.
-    Authenticated,
 }
 
 /// The result of [`Cluster::refresh_members`].
@@ -180,6 +174,7 @@ impl Cluster {
             processes: Processes::default(),
             mode,
             is_new: false,
+            options: Vec::new(),
         };
         cluster.nodes = ports.iter().map(|&port| (port, cluster.member_at(port, &address_of(port)))).collect();
         cluster.assume_all_are_members();
@@ -192,16 +187,18 @@ impl Cluster {
         (self.initial, self.acceptors) = (self.present.clone(), self.present.clone());
     }
 
-    /// Starts the nodes as child processes, and waits until all answer. They are called with this `Authorization`.
+    /// Starts the nodes as child processes, and waits until all answer. Each also gets these `options`.
     pub(crate) fn start(
         ports: &[Port],
         data: &Path,
         mode: Mode,
-        authorization: Option<String>,
+        calling: &Calling,
+        options: Vec<OsString>,
     ) -> Result<Self, ClusterError> {
-        let calling = Calling { authorization, ..Calling::plain(TIMEOUT) };
+        let calling = Calling { timeout: TIMEOUT, ..calling.clone() };
         let mut cluster = Self::local(ports, calling, mode);
         cluster.data = Some(data.to_owned());
+        cluster.options = options;
         // The shell makes the directories, so it knows when they are new.
         cluster.is_new = !ports.iter().any(|port| data.join(port.to_string()).join("node.db").exists());
         cluster.start_all()?;
@@ -349,14 +346,10 @@ impl Cluster {
         let dir = data.join(port.to_string());
         let own = ["--id", &port.to_string(), "--listen", &address_of(port)];
         let mut options: Vec<OsString> = own.map(Into::into).into();
-        match self.mode {
-            Mode::Lab => options.extend(["--lab".into(), "--parent-on-stdout".into()]),
-            Mode::Production => {}
-            Mode::Authenticated => {
-                options.extend(["--credentials".into(), data.join(CREDENTIALS).into()]);
-                options.extend(["--cluster-secret".into(), data.join(CLUSTER_SECRET).into()]);
-            }
+        if self.mode == Mode::Lab {
+            options.extend(["--lab".into(), "--parent-on-stdout".into()]);
         }
+        options.extend_from_slice(&self.options);
         // Initial members that have lost their state must not bootstrap again while later members hold the data.
         let rejoins = !self.present.is_subset(&self.initial) && !dir.join("node.db").exists();
         let others = if self.initial.contains(&port) && !rejoins {

@@ -27,7 +27,9 @@ impl Cluster {
     /// Starts the stored lab that these options name, or else a new one.
     pub(crate) fn start_lab(local: &LocalArgs) -> Result<Self, ClusterError> {
         let dirs = Directories::read(&local.data_dir().announce());
-        let Some(lab) = dirs.lab(local)? else { return Self::start(&local.ports(), &dirs.data, Mode::Lab, None) };
+        let Some(lab) = dirs.lab(local)? else {
+            return Self::start(&local.ports(), &dirs.data, Mode::Lab, &Calling::plain(TIMEOUT), Vec::new());
+        };
         let mut cluster = Self::local(&lab.initial, Calling::plain(TIMEOUT), Mode::Lab);
         (cluster.data, cluster.last_source) = (Some(dirs.data.clone()), Some(lab.source));
         for &port in lab.acceptors.iter().filter(|port| dirs.has_state(**port) && !is_listening(**port)) {

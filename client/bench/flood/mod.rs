@@ -25,13 +25,14 @@ use rows::Row;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use synod::api::Version;
 use synod::protocol::method::Role;
-use synod::rpc::access::{AccessError, add, basic, make_cluster_secret};
+use synod::rpc::access::AccessError;
 
 use super::failure::{Failure, Interrupted};
 use super::measured::Measurements;
+use super::security::{Security, add_user};
 use super::testbed::{self, Testbed};
 use crate::bench::args::FloodArgs;
-use crate::cluster::{CLUSTER_SECRET, CREDENTIALS};
+use crate::cluster::Mode;
 use crate::process::Source;
 use crate::status::Status;
 
@@ -65,9 +66,9 @@ pub(super) fn run(args: &FloodArgs, interrupted: &AtomicBool) -> Result<Status, 
 
     let data = testbed::directory(&args.own)?;
     let calls = args.newcomers as usize * (1 + kinds.len());
-    let mut credentials =
+    let (mut credentials, security) =
         Credentials::make(data.path(), calls).map_err(|error| Failure::Unavailable(error.to_string()))?;
-    let testbed = Testbed::authenticated(&args.own, data, credentials.known.clone())?;
+    let testbed = Testbed::start_in(data, &args.own, Mode::Production, security)?;
     // After the nodes were started: they are measured with the limit that they would have had.
     setrlimit(Resource::Nofile, limit).map_err(|error| {
         Failure::Unavailable(format!("cannot raise the file descriptor limit to {needed}: {error}"))
@@ -98,21 +99,12 @@ fn raised_limit(needed: u64, limit: Rlimit) -> Result<Rlimit, String> {
 
 impl Credentials {
     /// Writes the files by which the nodes know them.
-    fn make(data: &Path, new: usize) -> Result<Self, AccessError> {
-        let file = data.join(CREDENTIALS);
-        let person = |name: &str, role| {
-            let mut header = String::new();
-            let tell = |secret: &str| {
-                header = basic(name, secret);
-                Ok(())
-            };
-            add(&file, name, Some(role), None, false, tell)?;
-            Ok(header)
-        };
-        make_cluster_secret(&data.join(CLUSTER_SECRET), || Ok(()))?;
-        let known = person(KNOWN, Role::Admin)?;
-        let new = (0..new).map(|number| person(&format!("new-{number}"), Role::Client)).collect::<Result<_, _>>()?;
-        Ok(Self { known, new })
+    fn make(data: &Path, new: usize) -> Result<(Self, Security), AccessError> {
+        let known = add_user(data, KNOWN, Role::Admin)?;
+        let new =
+            (0..new).map(|number| add_user(data, &format!("new-{number}"), Role::Client)).collect::<Result<_, _>>()?;
+        let security = Security::with_credentials(data, known.clone())?;
+        Ok((Self { known, new }, security))
     }
 }
 

@@ -1,0 +1,49 @@
+#!/usr/bin/env python3
+"""Measure what TLS with credentials, and the packaged binary, cost against a plain release build.
+
+Each round runs all three, in rotating order. A cell is the median of the rounds' ratios, with their range.
+"""
+
+import argparse
+import json
+import statistics
+import subprocess
+import sys
+
+
+def rate(command: list[str]) -> float:
+    result = json.loads(subprocess.run([*command, "--json"], stdout=subprocess.PIPE, check=True).stdout)
+    if result["errors"]:
+        sys.exit(f"error: requests failed: {result}")
+    return float(result["ops_per_second"])
+
+
+def cell(rates: list[float], baseline: list[float]) -> str:
+    ratios = [one / other for one, other in zip(rates, baseline)]
+    return f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("release", help="a release build of synod")
+    parser.add_argument("packaged", help="the binary from packaging/build-static")
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--seconds", default="3", help="the length of each measurement")
+    args = parser.parse_args()
+    commands = [[args.release, "bench"], [args.release, "bench", "--tls"], [args.packaged, "bench"]]
+    print("| workload | clients | plain | with TLS | packaged |\n" + "|---" * 5 + "|")
+    for workload in ["put", "get"]:
+        for clients in ["1", "16", "64"]:
+            options = ["--workload", workload, "--clients", clients, "--seconds", args.seconds]
+            rates: list[list[float]] = [[] for _ in commands]
+            for number in range(args.rounds):
+                for turn in range(len(commands)):
+                    side = (number + turn) % len(commands)
+                    rates[side].append(rate(commands[side] + options))
+            plain, *others = rates
+            row = [workload, clients, f"{statistics.median(plain):,.0f}", *(cell(each, plain) for each in others)]
+            print(f"| {' | '.join(row)} |", flush=True)
+
+
+if __name__ == "__main__":
+    main()
