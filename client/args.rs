@@ -81,6 +81,9 @@ pub(crate) enum Action {
     /// Run one node in the foreground, until Ctrl-C or SIGTERM.
     #[command(after_help = serve::args::EXAMPLES)]
     Serve(ServeArgs),
+    /// Make a local node read its credentials and certificate again.
+    #[command(after_help = serve::reload::EXAMPLES)]
+    Reload(serve::reload::ReloadArgs),
     /// Show cluster status (--watch to refresh).
     #[command(after_help = status::EXAMPLES)]
     Status(StatusArgs),
@@ -231,6 +234,7 @@ impl Args {
                 | Action::Grade(_)
                 | Action::Lab { .. }
                 | Action::Recover(_)
+                | Action::Reload(_)
                 | Action::Status(_)
                 | Action::Doctor(_)
                 | Action::Report(_)

@@ -109,7 +109,11 @@ pub(crate) fn keep_private() {
 pub(crate) fn make(dir: &Path, option: &str) -> Result<(), String> {
     let made = synod::store::create_directory(dir);
     let made = made.and_then(|()| access(dir, Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from));
-    made.map_err(|error| format!("cannot use directory {}: {error}; choose another with {option}", dir.display()))?;
+    made.map_err(|error| {
+        let is_sandboxed = error.kind() == io::ErrorKind::ReadOnlyFilesystem && env::var_os("INVOCATION_ID").is_some();
+        let or = if is_sandboxed { ", or add it to the unit's ReadWritePaths= with 'systemctl edit'" } else { "" };
+        format!("cannot use directory {}: {error}; choose another with {option}{or}", dir.display())
+    })?;
     if dir.join("node.db").exists() {
         tighten(dir);
     }

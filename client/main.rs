@@ -64,6 +64,7 @@ fn main() -> ExitCode {
     let status = match &args.action {
         None => repl::run(&args.shell),
         Some(Action::Serve(args)) => serve::serve(args),
+        Some(Action::Reload(args)) => serve::reload::run(args),
         Some(Action::Status(args)) => admin::status::run(args),
         Some(Action::Config(args)) => admin::config::run(args),
         Some(Action::Up(args)) => serve::up(args),

@@ -84,7 +84,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
-          description: "Replace it and send the node SIGHUP. Once it expires, clients and peers cannot connect."
+          description: "Replace it or its CA; see 'synod help tls'. Once it expires, clients and peers cannot connect."
       - alert: SynodSlowSync
         expr: histogram_quantile(0.99, rate(synod_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.25
         for: 10m

@@ -3,7 +3,8 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::process::Stdio;
+use std::os::unix::fs::{MetadataExt, chown};
+use std::process::{Command, Stdio};
 use std::sync::mpsc::channel;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -14,9 +15,10 @@ use synod::rpc::client::{Authorities, CallError, Calling, Client};
 use synod::server::{Node, Settings};
 
 use crate::certificates::OperatorDir;
-use crate::support::nodes::{Nodes, TIMEOUT, address_of, once_available};
+use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, once_available};
 use crate::support::ports::Ports;
-use crate::support::process::Process;
+use crate::support::process::{Process, Ran};
+use crate::support::tools::runs;
 use crate::support::until_so;
 
 /// Three nodes with TLS and credentials. Their clients also trust a second CA, in `next`.
@@ -183,4 +185,118 @@ fn a_stopping_node_is_not_ready_refuses_new_calls_and_still_reports_its_status()
     assert!(matches!(client.get("/readyz"), Err(CallError::Status(503))));
     assert!(put(&client, "k", "x").unwrap_err().is_stopping());
     client.call::<_, Value>("status", &()).unwrap();
+}
+
+#[test]
+fn peers_reconnect_while_their_names_do_not_resolve() {
+    if !runs("unshare", &["--map-root-user", "--mount", "true"]) {
+        return;
+    }
+    for has_tls in [false, true] {
+        let (dir, ports) = (OperatorDir::new(), Ports::take(2));
+        dir.run("certs init").good();
+        let tls = dir.options("certs node n --address 127.0.0.1 peer.test");
+        fs::write(dir.path("nsswitch"), "hosts: files\n").unwrap();
+        let start = |id: u32| {
+            fs::write(dir.path(&format!("hosts{id}")), "127.0.0.1 peer.test\n").unwrap();
+            let script =
+                format!("mount --bind hosts{id} /etc/hosts; mount --bind nsswitch /etc/nsswitch.conf; exec \"$@\"");
+            let mut command = Command::new("unshare");
+            command.args([
+                "--map-root-user",
+                "--mount",
+                "sh",
+                "-ec",
+                &script,
+                "-",
+                SYNOD,
+                "serve",
+                "--until-stdin-closes",
+            ]);
+            command.args([format!("--id={id}"), format!("--data={id}")]).args(tls.iter().filter(|_| has_tls));
+            command.args([0, 1].map(|at| format!("--member={}=peer.test:{}", at + 1, ports.at(at))));
+            Process(command.current_dir(dir.path("")).stdin(Stdio::piped()).spawn().unwrap())
+        };
+        let calling = if has_tls { dir.calling(None) } else { Calling::plain(TIMEOUT) };
+        let client = Client::calling(&address_of(ports.first()), &calling);
+        let [_first, second] = [1, 2].map(start);
+        until_so("the cluster to be ready", || client.get("/readyz").is_ok());
+        fs::write(dir.path("hosts1"), "").unwrap();
+        once_available(|| put(&client, "open", "x")).unwrap();
+        drop(second);
+        let _second = start(2);
+        once_available(|| put(&client, "k", "x")).unwrap();
+    }
+}
+
+#[test]
+fn reload_reports_a_broken_file() {
+    let dir = OperatorDir::new();
+    dir.run("reload socket").complains(&["cannot connect to socket"]);
+    let mut nodes = secure(&dir);
+    nodes.run_under(0, ["env".to_owned(), format!("SYNOD_RELOAD_SOCKET={}", dir.path("socket").display())]);
+    // The second start finds the socket of the first.
+    for _ in 0..2 {
+        nodes.kill(0);
+        nodes.start(0);
+    }
+    let ann = nodes.client_as(0, Some(basic("ann", dir.run("credentials add ann").good()[0])));
+    assert!(dir.run("reload socket").good()[0].ends_with(": 2 users"));
+    fs::write(dir.path("credentials.toml"), "broken").unwrap();
+    let ran = dir.run("reload socket");
+    ran.ended_with(1);
+    ran.complains(&["credentials.toml", "the old credentials stay in use"]);
+    ann.call::<_, Value>("synod.version", &()).unwrap();
+}
+
+#[test]
+fn only_the_journal_gets_priorities() {
+    let dir = OperatorDir::new();
+    for (is_journal, start) in [(true, "<3>{"), (false, "{")] {
+        let log = fs::File::create(dir.path("log")).unwrap();
+        let stream = log.metadata().map(|file| format!("{}:{}", file.dev(), file.ino() + u64::from(!is_journal)));
+        let mut command = Command::new(SYNOD);
+        command.args(["serve", "--id=1", "--cluster=absent"]).env("JOURNAL_STREAM", stream.unwrap());
+        assert_eq!(command.stderr(log).status().unwrap().code(), Some(2));
+        let logged = fs::read_to_string(dir.path("log")).unwrap();
+        assert!(logged.starts_with(start), "{logged}");
+    }
+}
+
+#[test]
+fn commands_of_root_leave_the_files_to_their_owner() {
+    const OWNER: u32 = 10_001;
+    if !runs("sh", &["-c", "test $(id -u) = 0"]) {
+        return;
+    }
+    let (dir, nodes) = (OperatorDir::new(), Nodes::service(1));
+    wait_until_ready(&nodes);
+    dir.run(&format!("backup --connect {} backup", address_of(nodes.ports.first()))).good();
+    dir.run("certs init").good();
+    fs::create_dir(dir.path("1")).unwrap();
+    // The owner may not reach the build directory.
+    Ran::of(Command::new("cp").arg(SYNOD).arg(dir.path("synod")), "").good();
+    for name in ["", "1", "certs/ca.key"] {
+        chown(dir.path(name), Some(OWNER), Some(OWNER)).unwrap();
+    }
+    for line in ["restore backup --data 1 new/2", "verify 1", "recover 1 --new-cluster --yes", "certs init --replace"] {
+        let script = format!("./synod {line} >/dev/null && find 1 new certs/ca.key -user 0");
+        let ran = Ran::of(Command::new("sh").args(["-c", &script]).current_dir(dir.path("")), "");
+        assert!(ran.ended_with(0).is_empty(), "{line}: {ran:?}");
+    }
+}
+
+#[test]
+fn the_benchmark_runs_with_tls_and_credentials() {
+    let (dir, ports) = (OperatorDir::new(), Ports::take(1));
+    let ran = dir.run(&format!("bench --tls --nodes 1 --base-port {} --seconds 1 --clients 2 --json", ports.first()));
+    let report: Value = serde_json::from_str(ran.good()[0]).unwrap();
+    assert!(report["tls"] == true && report["errors"] == 0 && report["operations"].as_u64().unwrap() > 0, "{report}");
+
+    dir.run("certs init").good();
+    let nodes = Nodes::guarded(1, false, &dir.options("certs node n --address 127.0.0.1"), dir.calling(None));
+    let line = format!("bench --connect {} --seconds 1 --clients 2 --keys 1", address_of(nodes.ports.first()));
+    dir.run(&format!("{line} --tls")).ended_with(2);
+    dir.run(&format!("{line} --tls-ca certs/ca.pem")).good();
+    assert_eq!(nodes.call::<Value>(0, "kv.list", &("bench/",))["entries"].as_array().unwrap().len(), 1);
 }

@@ -315,6 +315,36 @@ fn method(name: &str, params: &[&str]) -> Vec<u8> {
 }
 
 #[test]
+fn memory_is_returned_after_a_burst_of_large_invalid_calls() {
+    let server = Server::start(&[]);
+    server.put("ready");
+    let before = server.memory_kib("RssAnon");
+    let structs = "<value><struct><member><name>a</name><value>b</value></member></struct></value>".repeat(30_000);
+    let burst = |name, value: &str| {
+        let request = &method(name, &[value]);
+        thread::scope(|scope| {
+            for mut client in (0..32).map(|_| server.connect()) {
+                scope.spawn(move || {
+                    client.stream.write_all(request).unwrap();
+                    client.answer().unwrap().unwrap();
+                    assert!(client.last.contains("<fault>"), "{}", client.last);
+                });
+            }
+        });
+    };
+    burst("propose", &"x".repeat(3 * MIB));
+    burst("propose", &format!("{}<", "x".repeat(3 * MIB)));
+    wait_until("the node to shrink", || server.memory_kib("RssAnon") < before + MAX_GROWTH_KIB);
+
+    for name in ["propose", "system.multicall"] {
+        burst(name, &format!("<array><data>{structs}</data></array>"));
+    }
+    // At worst, each of the allocator's two arenas has held all requests and a decoded one.
+    let peak = server.memory_kib("VmHWM") - before;
+    assert!(peak < (2 * (32 * 4 + 35)) << 10, "{peak} KiB");
+}
+
+#[test]
 fn waiting_costs_no_thread_and_a_change_wakes_whom_it_concerns() {
     let server = Server::start(&[]);
     server.put("other");

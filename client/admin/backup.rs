@@ -216,7 +216,7 @@ fn fetch(args: &BackupArgs, file: &Path) -> Result<Head, Failure> {
     let mut writer = Writer::create(file)?;
     let (addresses, calling) = (connection.addresses()?.unwrap_or_default(), connection.calling()?);
     let explain = |node: &str, error: &CallError| match error {
-        CallError::Fault(fault) if fault.code == UNAVAILABLE.code => format!(
+        CallError::Fault(fault) if fault.code == UNAVAILABLE.code && !error.is_stopping() => format!(
             "cannot fetch the state from {node}: {fault}; if the majority is lost, stop the node and use --data DIR"
         ),
         CallError::Fault(fault) => format!("cannot fetch the state from {node}: {fault}"),

@@ -3,7 +3,7 @@
 use std::fs::{self, Permissions};
 use std::io::{self, Write as _};
 use std::net::IpAddr;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
@@ -314,6 +314,12 @@ impl Files {
         let write = || -> io::Result<NamedTempFile> {
             let mut file = NamedTempFile::new_in(dir)?;
             file.write_all(text.as_bytes())?;
+            // A node must still be able to read a file that root replaces.
+            if let Ok(old) = fs::metadata(path)
+                && rustix::process::geteuid().is_root()
+            {
+                fchown(&file, Some(old.uid()), Some(old.gid()))?;
+            }
             file.as_file().set_permissions(Permissions::from_mode(mode))?;
             file.as_file().sync_all()?;
             Ok(file)

@@ -177,6 +177,12 @@ fn arguments_in_the_guide_and_the_readme_exist() {
     for text in CHAPTERS.iter().map(|chapter| chapter.markdown).chain([include_str!("../../README.md")]) {
         // A line that ends in a backslash goes on in the next one.
         for line in text.replace("\\\n", " ").lines().filter(|line| line.starts_with("$ ")) {
+            // For kubectl, `synod` is a name, except in the command of `exec`.
+            let line = if line.contains("kubectl ") {
+                line.split(';').next().unwrap().split(" -- ").nth(1).unwrap_or_default()
+            } else {
+                line
+            };
             let Some((_, words)) = line.split_once("synod ") else { continue };
             let first = words.split(' ').next().unwrap_or_default();
             if program.find_subcommand(first).is_none() && crate::repl::command::table::find(first).is_some() {

@@ -81,7 +81,12 @@ impl<L: Log> Log for Escaped<L> {
 /// The file cannot be written.
 pub(crate) fn start_node(verbose: u8, quiet: &str, file: Option<&Path>) -> Result<(), String> {
     let is_terminal = file.is_none() && io::stderr().is_terminal();
-    let tell = if is_terminal { lost_for_people } else { lost_for_programs };
+    let is_journal = file.is_none() && is_stderr_the_journal();
+    let tell = match (is_terminal, is_journal) {
+        (true, _) => lost_for_people,
+        (_, true) => lost_for_journal,
+        _ => lost_for_programs,
+    };
     let started = match file {
         Some(path) => open(path).and_then(|file| Queue::start(to_file(path.to_owned(), file), tell)),
         None => Queue::start(|line: &[u8], _| io::stderr().write_all(line), tell),
@@ -93,7 +98,10 @@ pub(crate) fn start_node(verbose: u8, quiet: &str, file: Option<&Path>) -> Resul
     _ = NODE.set(shared);
     let logger = |queue: Queue| {
         let mut builder = builder(verbose, quiet);
-        if !is_terminal {
+        if is_journal {
+            builder
+                .format(|out, record| write!(out, "<{}>", priority(record.level())).and_then(|()| line(out, record)));
+        } else if !is_terminal {
             builder.format(line);
         } else if has_colours_on(&io::stderr()) {
             builder.write_style(WriteStyle::Always);
@@ -175,6 +183,26 @@ fn lost_for_people(lost: Lost) -> String {
 
 fn lost_for_programs(lost: Lost) -> String {
     format!("{}\n", as_json(&format!("{:.3}", Timestamp::now()), "WARN", module_path!(), &text_of(lost)))
+}
+
+fn lost_for_journal(lost: Lost) -> String {
+    format!("<{}>{}", priority(Level::Warn), lost_for_programs(lost))
+}
+
+/// Whether systemd reads stderr. A process with redirected output may have inherited the variable.
+fn is_stderr_the_journal() -> bool {
+    let stderr = rustix::fs::fstat(io::stderr()).map(|file| format!("{}:{}", file.st_dev, file.st_ino));
+    stderr.is_ok_and(|stderr| env::var("JOURNAL_STREAM") == Ok(stderr))
+}
+
+/// The syslog priority, which the journal takes from the start of a line.
+const fn priority(level: Level) -> u8 {
+    match level {
+        Level::Error => 3,
+        Level::Warn => 4,
+        Level::Info => 6,
+        Level::Debug | Level::Trace => 7,
+    }
 }
 
 fn builder(verbose: u8, quiet: &str) -> Builder {

@@ -35,6 +35,11 @@ pub(crate) struct ServeArgs {
     #[arg(long)]
     pub(crate) join: bool,
 
+    /// Like --join, but only if the contacts do not include this node's ID. For nodes that all get the same options, such
+    /// as the pods of a StatefulSet.
+    #[arg(long, conflicts_with = "new")]
+    pub(crate) join_if_unlisted: bool,
+
     /// With an empty directory, bootstrap a new cluster at once, with the --member list as its initial members. Without
     /// this, an empty node votes only when all its contacts report that they are empty, too, or when the members have
     /// readmitted it. Give it at the first start only: on a member that lost its disk it starts a second cluster.
@@ -105,6 +110,10 @@ pub(crate) struct ServeArgs {
     /// in its certificate, with the role and access rules from the credentials file. Reloaded on SIGHUP.
     #[arg(long, value_name = "FILE", requires = "tls_cert", requires = "credentials")]
     pub(crate) tls_clients: Option<PathBuf>,
+
+    /// Create a Unix socket here for 'synod reload', which acts like SIGHUP and reports the result.
+    #[arg(long, value_name = "PATH")]
+    pub(crate) reload_socket: Option<PathBuf>,
 
     /// Serve /metrics without authentication.
     #[arg(long)]

@@ -1,25 +1,24 @@
 //! `synod serve` runs one node in the foreground; `synod up` runs a local cluster without a shell.
 
+mod allocator;
 pub(crate) mod args;
 mod cluster_file;
 mod notify;
+pub(crate) mod reload;
 mod running;
 
 use std::collections::BTreeMap;
-use std::env;
 use std::io::{self, IsTerminal, Read};
 use std::net::{TcpListener, ToSocketAddrs};
 use std::os::fd::AsFd;
-use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread;
 use std::time::Duration;
 
 use args::ServeArgs;
 pub(crate) use cluster_file::members_in;
-use log::{debug, error};
+use log::error;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGUSR1};
 use signal_hook::iterator::Signals;
 use synod::lab::parent::Parent;
@@ -35,19 +34,15 @@ use crate::cluster::args::LocalArgs;
 use crate::cluster::{Cluster, ClusterError};
 use crate::data_dir::{self, DataDir};
 use crate::output;
-use crate::process::this_program;
 use crate::status::Status;
 use crate::tls::authorities;
 
 /// How often a foreground process looks whether what it runs is still there.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Where glibc's allocator looks how many arenas it may have.
-const ARENAS: &str = "MALLOC_ARENA_MAX";
-
 /// Runs one node until it is told to stop.
 pub(crate) fn serve(args: &ServeArgs) -> Status {
-    begin_with_few_arenas();
+    allocator::configure();
     match try_serve(args) {
         Ok(()) => Status::Done,
         Err((status, text)) => {
@@ -55,18 +50,6 @@ pub(crate) fn serve(args: &ServeArgs) -> Status {
             status
         }
     }
-}
-
-/// A node has many threads, and what one takes of the memory another gives back. An arena for every few of them, as glibc
-/// has it, would keep a third more than is in use. It looks only when a process begins; so this one begins once more.
-fn begin_with_few_arenas() {
-    if !cfg!(target_os = "linux") || env::var_os(ARENAS).is_some() {
-        return;
-    }
-    let again = |program| Command::new(program).args(env::args_os().skip(1)).env(ARENAS, "2").exec();
-    let error = this_program().map_or_else(|error| error, again);
-    // It runs as well without.
-    debug!("{ARENAS} could not be set: {error}");
 }
 
 type Failure = (Status, String);
@@ -107,10 +90,12 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     let host = host.map(|(host, _)| host.trim_matches(['[', ']']).to_owned());
     let reloadable = tls.clone().zip(calling.authorities.clone());
     let reloadable = reloadable.map(|(certificate, authorities)| running::Tls { certificate, authorities, host });
-    let (lab, join, new, trace, generation) = (args.lab, args.join, args.new, !args.no_trace, args.generation);
+    let join = args.join || args.join_if_unlisted && !members.contains_key(&id);
+    let (lab, new, trace, generation) = (args.lab, args.new, !args.no_trace, args.generation);
     let (seal, hosts) = (args.seal.clone(), args.hosts.clone());
     let local = args.socket().map(|path| LocalSocket::bind(path, args.unix_mode.unwrap_or(0o600)));
     let local = local.transpose().map_err(|error| unavailable(error.to_string()))?;
+    let reloads = args.reload_socket.as_deref().map(reload::ReloadSocket::bind).transpose().map_err(unavailable)?;
     let settings = Settings {
         id,
         members,
@@ -139,7 +124,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     };
     let node = Node::start_with_lessons(settings, listener, lab.then(crate::lessons::Pages::for_lab))
         .map_err(|error| failure(&error))?;
-    running::run(args, &node, reloadable.as_ref(), &requests).map_err(|error| failure(&error))
+    running::run(args, &node, reloadable.as_ref(), &requests, reloads.as_ref()).map_err(|error| failure(&error))
 }
 
 /// Wrong settings have an exit code of their own, at which a service manager does not start the node again.
@@ -151,7 +136,7 @@ fn failure(error: &NodeError) -> Failure {
 /// Gives a lab node the defect that `SYNOD_MUTANT` names, so that tests can show that the grader finds it.
 #[cfg(debug_assertions)]
 fn switch_mutant_on(args: &ServeArgs) -> Result<(), String> {
-    let Some(name) = env::var("SYNOD_MUTANT").ok().filter(|name| !name.is_empty()) else { return Ok(()) };
+    let Some(name) = std::env::var("SYNOD_MUTANT").ok().filter(|name| !name.is_empty()) else { return Ok(()) };
     if !args.lab {
         return Err("SYNOD_MUTANT is for lab nodes only: add --lab, or unset it".to_owned());
     }

@@ -12,6 +12,7 @@ use synod::rpc::http::{ServerCertificate, TlsError};
 use synod::server::Node;
 
 use super::args::ServeArgs;
+use super::reload::{Outcome, ReloadSocket};
 use super::{POLL_INTERVAL, Request, notify};
 use crate::logging;
 use crate::tls::{DAY_SECONDS, expiry};
@@ -60,6 +61,7 @@ pub(super) fn run(
     node: &Node,
     tls: Option<&Tls>,
     requests: &Receiver<Request>,
+    reloads: Option<&ReloadSocket>,
 ) -> Result<(), NodeError> {
     let (id, certified) = (args.id, tls.map(|tls| &tls.certificate));
     info!("{}", greeting(args, node));
@@ -80,9 +82,12 @@ pub(super) fn run(
         if let Some(text) = disk.look(Instant::now(), || FreeSpace::on_disk_of(&data).ok()) {
             warn!("{text}");
         }
+        if let Some(socket) = reloads {
+            socket.poll(|| reload(args, node, tls));
+        }
         match requests.recv_timeout(POLL_INTERVAL) {
             Err(RecvTimeoutError::Timeout) => {}
-            Ok(Request::Reload) => reload(args, node, tls),
+            Ok(Request::Reload) => _ = reload(args, node, tls),
             Ok(Request::ReopenLog) => logging::reopen(),
             Ok(Request::Terminate) => {
                 info!("node {id} is stopping: SIGTERM");
@@ -129,26 +134,34 @@ fn warn_of_expiry(when: &str, has_expired: bool) {
 }
 
 /// Reads the credentials and the certificate again. What cannot be used changes nothing.
-fn reload(args: &ServeArgs, node: &Node, tls: Option<&Tls>) {
+fn reload(args: &ServeArgs, node: &Node, tls: Option<&Tls>) -> Outcome {
+    let mut outcome = Outcome::new();
     if let Some(file) = &args.credentials {
-        match node.access().reload() {
-            Ok(callers) => info!("reloaded {}: {} users", file.display(), callers.unwrap_or_default()),
-            Err(why) => error!("{why}; the old credentials stay in use"),
-        }
+        outcome.push(match node.access().reload() {
+            Ok(callers) => Ok(format!("reloaded {}: {} users", file.display(), callers.unwrap_or_default())),
+            Err(why) => Err(format!("{why}; the old credentials stay in use")),
+        });
     }
     if let (Some(Tls { certificate, authorities, host }), Some(file)) = (tls, &args.tls_cert) {
-        match certificate.reload_for_peers(&authorities.certificates(), host.as_deref()) {
-            Ok(()) => info!(
+        outcome.push(match certificate.reload_for_peers(&authorities.certificates(), host.as_deref()) {
+            Ok(()) => Ok(format!(
                 "reloaded {}: new connections use this certificate, which expires in {} days",
                 file.display(),
                 certificate.expires_in() / DAY_SECONDS
-            ),
-            Err(why) => error!("{why}; the old certificate stays in use"),
+            )),
+            Err(why) => Err(format!("{why}; the old certificate stays in use")),
+        });
+    }
+    if outcome.is_empty() {
+        outcome.push(Ok("nothing to reload: this node has neither credentials nor a certificate".to_owned()));
+    }
+    for file in &outcome {
+        match file {
+            Ok(text) => info!("{text}"),
+            Err(text) => error!("{text}"),
         }
     }
-    if args.credentials.is_none() && tls.is_none() {
-        info!("nothing to reload: this node has neither credentials nor a certificate");
-    }
+    outcome
 }
 
 #[cfg(test)]

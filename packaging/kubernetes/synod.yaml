@@ -1,9 +1,5 @@
-# Three nodes on Kubernetes 1.31 or newer. Make the image available to the cluster, and create the secrets first:
-#   synod credentials cluster cluster.secret
-#   synod credentials add alice --file credentials.toml
-#   kubectl create secret generic synod --from-file=cluster.secret --from-file=credentials.toml
-#   kubectl apply -f packaging/kubernetes/synod.yaml
-# Clients in the same namespace then connect to http://alice:SECRET@synod:7001, others to synod.NAMESPACE:7001.
+# Three nodes with TLS and credentials, on Kubernetes 1.31 or newer. 'synod help kubernetes' explains how to create the
+# Secret that they need, and how to scale, back up and restore the cluster.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -27,7 +23,7 @@ spec:
   publishNotReadyAddresses: true
   selector: {app: synod}
   ports:
-    - {name: http, port: 7001}
+    - {name: https, port: 7001}
 ---
 # For clients: routes to ready nodes.
 apiVersion: v1
@@ -38,7 +34,7 @@ metadata:
 spec:
   selector: {app: synod}
   ports:
-    - {name: http, port: 7001}
+    - {name: https, port: 7001}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -62,6 +58,8 @@ spec:
   ordinals: {start: 1}
   # No node of a new cluster is ready before the others have started.
   podManagementPolicy: Parallel
+  # A rollout must not stop the next pod while peers still have the last one's old address from a DNS cache.
+  minReadySeconds: 30
   selector:
     matchLabels: {app: synod}
   template:
@@ -92,6 +90,8 @@ spec:
             - name: ID
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}
+            # For 'kubectl exec POD -- synod ...'.
+            - {name: SYNOD_CONNECT, value: "unix:/tmp/synod.sock"}
             - name: NAMESPACE
               valueFrom:
                 fieldRef: {fieldPath: metadata.namespace}
@@ -99,28 +99,40 @@ spec:
             - serve
             - --id=$(ID)
             - --listen=0.0.0.0:7001
+            - --listen=unix:/tmp/synod.sock
+            - --reload-socket=/tmp/reload.sock
             - --cluster=/etc/synod/synod.toml
+            # A pod from 'kubectl scale' waits for 'members add'.
+            - --join-if-unlisted
             - --data=/var/lib/synod/node
             - --credentials=/etc/synod-secrets/credentials.toml
             - --cluster-secret=/etc/synod-secrets/cluster.secret
-            # The service's DNS names. Change the last one if the cluster has another domain.
+            - --tls-ca=/etc/synod-secrets/ca.pem
+            - --tls-cert=/etc/synod-secrets/node.pem
+            - --tls-key=/etc/synod-secrets/node.key
+            # The DNS names of the service and the pod. The node also accepts those in its certificate.
             - --host=synod
             - --host=synod.$(NAMESPACE)
             - --host=synod.$(NAMESPACE).svc
             - --host=synod.$(NAMESPACE).svc.cluster.local
+            - --host=synod-$(ID).synod-nodes.$(NAMESPACE).svc.cluster.local
           ports:
-            - {name: http, containerPort: 7001}
+            - {name: https, containerPort: 7001}
+          lifecycle:
+            # Keeps serving until the service has stopped routing to this pod.
+            preStop:
+              sleep: {seconds: 5}
           # At startup the node reads and verifies all its persistent state.
           startupProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: https, scheme: HTTPS}
             periodSeconds: 2
             failureThreshold: 300
           livenessProbe:
-            httpGet: {path: /livez, port: http}
+            httpGet: {path: /livez, port: https, scheme: HTTPS}
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            httpGet: {path: /readyz, port: https, scheme: HTTPS}
             periodSeconds: 5
             timeoutSeconds: 5
           resources:
@@ -132,9 +144,12 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/synod}
+            - {name: tmp, mountPath: /tmp}
             - {name: members, mountPath: /etc/synod, readOnly: true}
             - {name: secrets, mountPath: /etc/synod-secrets, readOnly: true}
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: members
           configMap: {name: synod}
         - name: secrets

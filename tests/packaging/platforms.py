@@ -183,9 +183,9 @@ class Kubernetes(unittest.TestCase):
         (container,) = self.pods["StatefulSet"]["containers"]
         hosts = [argument for argument in container["args"] if argument.startswith("--host=")]
         for variable in container["env"]:
-            if variable["valueFrom"]["fieldRef"]["fieldPath"] == "metadata.namespace":
-                hosts = [host.replace(f"$({variable['name']})", "prod") for host in hosts]
+            hosts = [host.replace(f"$({variable['name']})", "2" if variable["name"] == "ID" else "prod") for host in hosts]
         with node(*hosts) as port:
+            self.assertEqual(readiness(port, "synod-2.synod-nodes.prod.svc.cluster.local"), 200)
             for host in ["synod", "synod.prod", "synod.prod.svc", "synod.prod.svc.cluster.local"]:
                 self.assertEqual(readiness(port, host), 200, host)
 

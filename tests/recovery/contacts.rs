@@ -109,3 +109,12 @@ fn a_lost_cluster_file_does_not_make_the_contacts_the_members() {
     cluster.wait_until_voting(&[1]);
     assert_eq!(cluster.status(1)["initial_members"], json!(THREE));
 }
+
+#[test]
+fn nodes_with_the_same_options_bootstrap_if_listed_and_otherwise_wait_to_be_added() {
+    let mut cluster = Cluster::new(3);
+    cluster.start(&[1, 2, 3], &[1, 2], &["--join-if-unlisted"]);
+    cluster.put(1, "k", "kept");
+    cluster.add(1, 3);
+    assert_eq!(cluster.get(3, "k").as_deref(), Some("kept"));
+}

@@ -75,6 +75,7 @@ chapters! {
         python: "a client with failover and exactly-once writes",
         teaching: "run a lab course: kit, grading and reports",
         operating: "install Synod and run it in production",
+        kubernetes: "deploy, scale, back up and repair on Kubernetes",
         configuration: "addresses, contexts and environment variables",
         access: "credentials, roles, access rules and the audit log",
         tls: "encrypt connections and rotate certificates",

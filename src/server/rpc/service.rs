@@ -5,6 +5,7 @@ use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use parking_lot::{Mutex, MutexGuard};
 use synod_base::{clock, error};
 use synod_lab::links::FaultAction;
 use synod_protocol::Message;
@@ -17,11 +18,11 @@ use synod_protocol::method::{MAX_DEADLINE, Role};
 use synod_protocol::values::check_size;
 use synod_xmlrpc::{self as xmlrpc, Call, Fault, I8, Limits};
 
-use super::access::{Permit, Principal};
+use super::access::{Grant, Permit, Principal};
 use super::audit::AuditedCall;
 use super::budget::{Budget, not_started};
 use super::cluster_id;
-use super::http::{self, Reply, caller_is_a_node};
+use super::http::{self, Reply, caller_is_a_node, is_peer_connection, while_blocked};
 use super::in_flight::IS_STOPPING;
 use super::json;
 use super::methods::{Method, Request};
@@ -32,6 +33,12 @@ use super::wire;
 use crate::node::input::PeerResponse;
 use crate::rpc::handle::Handle;
 
+/// Clients' requests above this size are decoded one at a time.
+const LARGE_REQUEST_BYTES: usize = 64 << 10;
+
+/// Held while a large request is decoded and validated.
+type Turn<'a> = Option<MutexGuard<'a, ()>>;
+
 /// The XML-RPC service of a node.
 pub(crate) struct Service {
     handle: Arc<Handle>,
@@ -39,6 +46,8 @@ pub(crate) struct Service {
     multicall: multicall::Limits,
     /// The number of calls that have panicked.
     panics: AtomicU64,
+    /// The lock of a [`Turn`].
+    decoder: Mutex<()>,
 }
 
 /// A message that the driver may handle.
@@ -86,7 +95,7 @@ impl PendingCall {
 impl Service {
     pub(crate) fn new(handle: Arc<Handle>) -> Self {
         let limits = if synod_protocol::mutant!(NoDepthHeadroom) { Limits::default() } else { Limits::CALL };
-        Self { handle, limits, multicall: Default::default(), panics: AtomicU64::new(0) }
+        Self { handle, limits, multicall: Default::default(), panics: AtomicU64::new(0), decoder: Mutex::new(()) }
     }
 
     /// Answers the body of a POST with the body of the response. Errors are XML-RPC faults, too.
@@ -128,17 +137,19 @@ impl Service {
         let answered = guarded(&self.panics, || {
             let method = Method::known(method)?;
             cluster_id::check(&self.handle, method.name, request.headers.value(cluster_id::HEADER))?;
+            let turn = self.turn_to_decode(request.body, known);
             let params = json::parameters(method, request.body, &self.limits)?;
             if method.is_multicall() {
                 let calls = multicall::from_values(params, self.multicall.calls)?;
                 if calls.iter().flatten().any(|call| call.request.i8() == I8::Nowhere) {
                     i8 = I8::Nowhere;
                 }
-                return self.finish(self.many(calls, known), &mut out);
+                return self.finish(self.many(calls, known, turn), &mut out);
             }
             let arguments = method.read_values(params)?;
             i8 = arguments.i8();
-            let started = self.start(method, arguments, known, None, &|| Some(json::defer(request, i8)))?;
+            let started =
+                self.ending(turn, || self.start(method, arguments, known, None, &|| Some(json::defer(request, i8))))?;
             self.finish(Begun::One(i8, started), &mut out)
         });
         match answered {
@@ -146,6 +157,24 @@ impl Service {
             Ok(None) => self.with_cluster_id(json::rewriter(i8)(Reply::xml(out))),
             Err(fault) => self.with_cluster_id(problem(&fault)),
         }
+    }
+
+    /// A request of many small structs takes up to 35 MiB until it is rejected, in blocks that the allocator cannot return
+    /// to the system. A peer does not wait, once its secret or an earlier message has identified it.
+    fn turn_to_decode(&self, body: &[u8], known: &Principal) -> Turn<'_> {
+        let waits = body.len() > LARGE_REQUEST_BYTES && known.grant != Grant::Role(Role::Peer) && !is_peer_connection();
+        waits.then(|| self.decoder.try_lock().unwrap_or_else(|| while_blocked(|| self.decoder.lock())))
+    }
+
+    /// Starts a call, and ends its turn before this thread runs the driver, which may wait for the disk.
+    fn ending<T>(&self, turn: Turn<'_>, start: impl FnOnce() -> T) -> T {
+        if turn.is_none() {
+            return start();
+        }
+        self.handle.together(|| {
+            let _turn = turn;
+            start()
+        })
     }
 
     fn with_cluster_id(&self, reply: Reply) -> Reply {
@@ -169,12 +198,13 @@ impl Service {
             }
         };
         cluster_id::check(&self.handle, method.name, cluster)?;
+        let turn = self.turn_to_decode(body, known);
         if method.is_multicall() {
             let calls = multicall::read(call, &text, &self.limits, self.multicall.calls)?;
-            return Ok(self.many(calls, known));
+            return Ok(self.many(calls, known, turn));
         }
         let request = method.arguments(call, &text, &self.limits)?;
-        Ok(Begun::One(request.i8(), self.start(method, request, known, None, defer)?))
+        Ok(Begun::One(request.i8(), self.ending(turn, || self.start(method, request, known, None, defer))?))
     }
 
     /// Waits for the results and writes the response, or returns the placeholder of a deferred reply.
@@ -204,7 +234,7 @@ impl Service {
     /// Starts the calls of a multicall together, so that the driver takes them in one batch.
     ///
     /// Only calls that fetch values from other nodes are started in groups, each when the previous one is answered.
-    fn many(&self, calls: Vec<Result<OneCall, Fault>>, known: &Principal) -> Begun {
+    fn many(&self, calls: Vec<Result<OneCall, Fault>>, known: &Principal, mut turn: Turn<'_>) -> Begun {
         let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), clock::now());
         let start = |call: Result<OneCall, Fault>, fetches: bool| {
             let OneCall { method, request } = call?;
@@ -233,6 +263,7 @@ impl Service {
                         start(call, fetches).unwrap_or_else(|fault| Progress::Done(I8::InFragments, Err(fault))),
                     ));
                 }
+                turn = None;
             });
             if !calls.as_slice().is_empty() {
                 for index in group {

@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
 use jiff::Timestamp;
@@ -157,6 +158,7 @@ pub fn restore_with(
 fn fill(dir: &Path, id: NodeId, records: &[Record], created: &mut Vec<PathBuf>) -> Result<(), BackupError> {
     // Again, because two paths may name one directory.
     check_empty(dir)?;
+    let first_created = created.len();
     created.extend(missing_ancestors(dir).into_iter().rev().map(Path::to_owned));
     create_directory(dir).map_err(io_error(dir))?;
     let staged = tempfile::Builder::new().prefix(".synod-restore").tempdir_in(dir).map_err(io_error(dir))?;
@@ -168,6 +170,7 @@ fn fill(dir: &Path, id: NodeId, records: &[Record], created: &mut Vec<PathBuf>) 
         let mut entries = fs::read_dir(staged.path())?.collect::<io::Result<Vec<_>>>()?;
         // The database comes last, so that it never lacks a file that it refers to.
         entries.sort_by_key(|entry| entry.file_name() == DATABASE);
+
         for entry in entries {
             let target = dir.join(entry.file_name());
             fs::rename(entry.path(), &target)?;
@@ -176,7 +179,18 @@ fn fill(dir: &Path, id: NodeId, records: &[Record], created: &mut Vec<PathBuf>) 
         Ok(())
     };
     move_up().map_err(io_error(dir))?;
+    created[first_created..].iter().try_for_each(|path| give_to_parents_owner(path).map_err(io_error(path)))?;
     Ok(sync_directory(dir)?)
+}
+
+/// Root restores for the owner of the directory, as whom the node runs.
+fn give_to_parents_owner(path: &Path) -> io::Result<()> {
+    let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let owner = fs::metadata(parent.unwrap_or_else(|| Path::new(".")))?;
+    if fs::symlink_metadata(path)?.uid() == 0 && owner.uid() != 0 {
+        lchown(path, Some(owner.uid()), Some(owner.gid()))?;
+    }
+    Ok(())
 }
 
 /// Accepts a directory that is absent, empty, or the root of a new file system.
