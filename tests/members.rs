@@ -26,6 +26,7 @@ use crate::support::http::{get, post};
 use crate::support::nodes::{address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
+use crate::support::security;
 use crate::support::shell::Shell;
 use crate::support::{until, until_so};
 
@@ -67,7 +68,12 @@ impl Cluster {
         let (port, dir) = (self.ports.at(at), self.dir.path());
         let log = File::options().create(true).append(true).open(dir.join(format!("{port}.log"))).unwrap();
         let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
-        command.env_remove("RUST_LOG").args(["serve", "--until-stdin-closes", "--id", &port.to_string()]);
+        command.env_remove("RUST_LOG").envs(security::variables()).args([
+            "serve",
+            "--until-stdin-closes",
+            "--id",
+            &port.to_string(),
+        ]);
         command.args(["--listen", &format!("{host}:{port}"), "--data"]).arg(self.data(at));
         for founder in (0..self.founders).map(|founder| self.ports.at(founder)) {
             command.arg("--member").arg(format!("{founder}={}", address_of(founder)));
@@ -100,7 +106,7 @@ impl Cluster {
     }
 
     fn client(&self, at: usize) -> Client {
-        Client::new(&address_of(self.ports.at(at)), Duration::from_secs(70))
+        security::client(&address_of(self.ports.at(at)), Duration::from_secs(70))
     }
 
     fn call<P: Serialize, T: DeserializeOwned>(&self, at: usize, method: &str, params: &P) -> Result<T, CallError> {

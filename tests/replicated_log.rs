@@ -40,6 +40,7 @@ use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 
 use crate::support::nodes::{Nodes, address_of};
+use crate::support::security;
 use crate::support::{until, until_so};
 
 /// How long a client waits for an answer of a node that may be stopped.
@@ -75,7 +76,7 @@ fn try_status(nodes: &Nodes, node: usize) -> Option<StrongStatus> {
 
 /// A client that does not wait long.
 pub(crate) fn hurried(nodes: &Nodes, node: usize) -> Client {
-    Client::new(&address_of(nodes.ports.at(node)), CALL_TIMEOUT)
+    security::client(&address_of(nodes.ports.at(node)), CALL_TIMEOUT)
 }
 
 /// Waits until a node may vote and has applied all that any of these has committed by now.

@@ -21,6 +21,7 @@ use tempfile::TempDir;
 use crate::support::nodes::{SYNOD, TIMEOUT, address_of};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
+use crate::support::security;
 use crate::support::{until, until_so};
 
 pub(super) const THREE: [u32; 3] = [1, 2, 3];
@@ -86,7 +87,12 @@ impl Cluster {
             command.arg(format!("--member={}={address}", self.id_of(contact)));
         }
         let log = File::options().create(true).append(true).open(self.log_file(node)).unwrap();
-        command.env_remove("RUST_LOG").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
+        command
+            .env_remove("RUST_LOG")
+            .envs(security::variables())
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(log);
         assert!(self.processes.insert(node, Process(command.spawn().unwrap())).is_none(), "{node} is running");
     }
 
@@ -183,7 +189,7 @@ impl Cluster {
     }
 
     pub(super) fn client(&self, node: u32) -> Client {
-        Client::new(&self.address(node), TIMEOUT)
+        security::client(&self.address(node), TIMEOUT)
     }
 
     pub(super) fn call<T: DeserializeOwned>(

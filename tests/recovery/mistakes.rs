@@ -6,8 +6,8 @@ use serde_json::{Value as Json, json};
 use synod::protocol::faults::{MEMBER_COUNT, UNAVAILABLE};
 
 use super::cluster::{Cluster, THREE};
-use crate::support::http::get;
 use crate::support::nodes::fault;
+use crate::support::security;
 use crate::support::{until, until_so};
 
 fn incarnation(cluster: &Cluster, machine: u32) -> u64 {
@@ -195,7 +195,7 @@ fn assert_outvoted(cluster: &mut Cluster, name: &str, method: &str, params: &Jso
     wait_for_problem(cluster, 3, name, true);
     assert_eq!(wait_for_problem(cluster, 1, name, false)["peers"], json!([3]));
     assert_eq!(fault(cluster.call::<Json>(3, method, params)).code, UNAVAILABLE.code);
-    let page = |path| get(cluster.port(3), path, &[]).body;
+    let page = |path| security::page(cluster.port(3), path);
     assert!(page("/readyz").contains(name) && page("/metrics").contains("\nsynod_diverged 1\n"));
     let said = "node 3 disagrees with 1, 2";
     until_so("the page and the log", || page("/dashboard").contains(said) && cluster.logged(3).contains(said));

@@ -11,6 +11,7 @@ use serde_json::{Value as Json, json};
 use super::cluster::{Cluster, THREE};
 use crate::support::nodes::SYNOD;
 use crate::support::process::Ran;
+use crate::support::security;
 use crate::support::until_so;
 
 impl Cluster {
@@ -35,7 +36,14 @@ impl Cluster {
     /// Runs a line of `sh` in the directory that has the machines' directories.
     pub(super) fn sh(&self, line: &str) -> Ran {
         let path = format!("{}:{}", Path::new(SYNOD).parent().unwrap().display(), std::env::var("PATH").unwrap());
-        Ran::of(Command::new("sh").args(["-c", line]).env("PATH", path).current_dir(self.root()), "")
+        Ran::of(
+            Command::new("sh")
+                .args(["-c", line])
+                .env("PATH", path)
+                .envs(security::variables())
+                .current_dir(self.root()),
+            "",
+        )
     }
 
     /// The same for a line that must succeed. Returns its output.

@@ -11,6 +11,7 @@ use super::load::{Load, Over};
 use super::{all_but, leader, leader_among, states_become_equal, wait_until_caught_up};
 use crate::histories::is_valid;
 use crate::support::nodes::{Nodes, address_of};
+use crate::support::security;
 use crate::support::until_so;
 
 const CLIENTS: usize = 3;
@@ -77,7 +78,7 @@ impl Worker<'_> {
 pub(super) fn work<S: Default>(nodes: &mut Nodes, step: impl Fn(&mut Worker<'_>, &mut S) -> bool + Sync) -> History {
     let recorder = Recorder::new();
     let (done, over) = (AtomicUsize::new(0), AtomicBool::new(false));
-    let client = |node: usize| Client::new(&address_of(nodes.ports.at(node)), CALL_TIMEOUT);
+    let client = |node: usize| security::client(&address_of(nodes.ports.at(node)), CALL_TIMEOUT);
     let workers: Vec<Worker<'_>> = (0..CLIENTS)
         .map(|number| Worker {
             number,

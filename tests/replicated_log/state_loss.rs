@@ -15,6 +15,7 @@ use tempfile::TempDir;
 use super::{get, leader, put, states_become_equal, wait_until_caught_up};
 use crate::support::nodes::{Nodes, fault};
 use crate::support::process::Ran;
+use crate::support::security;
 use crate::support::until_so;
 
 /// Waits until a node remembers all it should.
@@ -109,7 +110,7 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 fn to_ask_what_would_be_given_up_changes_nothing() {
     let seals = TempDir::new().unwrap();
     let args = ["--seal".into(), seals.path().as_os_str().to_owned()];
-    let calling = synod::rpc::client::Calling::plain(crate::support::nodes::TIMEOUT);
+    let calling = security::calling(crate::support::nodes::TIMEOUT);
     let mut nodes = Nodes::guarded(1, false, &args, calling);
     for number in 1..=20 {
         put(&nodes, &[0], &format!("k{number}"), "v", &format!("client/{number}"));
@@ -282,7 +283,7 @@ fn a_directory_that_was_set_back_as_a_whole_is_told_so_by_the_others() {
 fn a_seal_on_another_disk_notices_a_directory_that_was_set_back() {
     let seals = TempDir::new().unwrap();
     let args = ["--seal".into(), seals.path().as_os_str().to_owned()];
-    let calling = synod::rpc::client::Calling::plain(crate::support::nodes::TIMEOUT);
+    let calling = security::calling(crate::support::nodes::TIMEOUT);
     let mut nodes = Nodes::guarded(1, false, &args, calling);
     let aside = TempDir::new().unwrap();
     put(&nodes, &[0], "k", "1", "client/1");

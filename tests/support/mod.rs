@@ -6,6 +6,7 @@ pub(crate) mod nodes;
 pub(crate) mod ports;
 pub(crate) mod process;
 pub(crate) mod releases;
+pub(crate) mod security;
 pub(crate) mod shell;
 pub(crate) mod tools;
 

@@ -20,7 +20,7 @@ use tempfile::TempDir;
 
 use super::ports::Ports;
 use super::process::Process;
-use super::{files, http, until, until_so};
+use super::{files, security, until, until_so};
 
 /// Longer than any deadline that a test asks a node for.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(80);
@@ -52,17 +52,17 @@ struct Node {
 impl Nodes {
     /// A lab of so many nodes.
     pub(crate) fn lab(count: u16) -> Self {
-        Self::guarded(count, true, &[], Calling::plain(TIMEOUT))
+        Self::guarded(count, true, &[], security::calling(TIMEOUT))
     }
 
     /// A cluster for service: without `--lab`.
     pub(crate) fn service(count: u16) -> Self {
-        Self::guarded(count, false, &[], Calling::plain(TIMEOUT))
+        Self::guarded(count, false, &[], security::calling(TIMEOUT))
     }
 
     /// A cluster for service whose nodes run another version of the program, until [`Self::update`].
     pub(crate) fn of_version(program: &Path, count: u16) -> Self {
-        Self::new(program, count, false, &[], Calling::plain(TIMEOUT))
+        Self::new(program, count, false, &[], security::calling(TIMEOUT))
     }
 
     /// A cluster whose nodes get further arguments, and are called like this.
@@ -124,6 +124,7 @@ impl Nodes {
         let log = File::options().create(true).append(true).open(self.log(node)).unwrap();
         let command = self.command(node, port, &self.data_of(node));
         let mut command = run_by(&self.nodes[node].under, command);
+        command.envs(security::variables());
         // The pipe ends with the test, however that ends, and the node with the pipe.
         command.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
         self.nodes[node].process = Some(Process(command.spawn().unwrap()));
@@ -387,7 +388,7 @@ fn run_by(under: &[OsString], command: Command) -> Command {
 #[track_caller]
 pub(crate) fn wait_until_settled(ports: &[u16]) {
     let view = |&port: &u16| {
-        let log: StrongStatus = Client::new(&address_of(port), TIMEOUT).call("bully.status", &()).ok()?;
+        let log: StrongStatus = security::client(&address_of(port), TIMEOUT).call("bully.status", &()).ok()?;
         let is_settled = ["following", "coordinating"].contains(&log.state.as_str())
             && log.hears.len() + 1 >= ports.len()
             && log.votes
@@ -401,7 +402,7 @@ pub(crate) fn wait_until_settled(ports: &[u16]) {
 }
 
 pub(crate) fn is_ready(port: u16) -> bool {
-    is_listening(port) && http::get(port, "/readyz", &[]).status == 200
+    security::client(&address_of(port), TIMEOUT).get("/readyz").is_ok()
 }
 
 /// Repeats a call while the cluster has no leader or no quorum. Returns the first other result.

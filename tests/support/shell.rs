@@ -34,7 +34,7 @@ impl Shell {
         // Nor which cluster the tester uses otherwise.
         let own = env::vars_os().map(|(name, _)| name);
         own.filter(|name| name.as_encoded_bytes().starts_with(b"SYNOD_")).for_each(|name| _ = command.env_remove(name));
-        command.env("XDG_CONFIG_HOME", "/nowhere");
+        command.env("XDG_CONFIG_HOME", "/nowhere").envs(super::security::variables());
         Self { command }
     }
 
