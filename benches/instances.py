@@ -2,7 +2,9 @@
 """Measure how `propose` scales with the number of instances, on three production nodes.
 
 Prints a line per size, and then how long one node takes to stop, to restart, and to vote again after losing its directory.
-A million instances need 13 GB of disk space and three million inodes, or 2 GB without decided files.
+A million instances need 13 GB of disk space and three million inodes, or 2 GB with the journal.
+
+With --retire-for it instead decides and retires without a pause, and prints one node's memory, disk and inode use per minute.
 """
 
 import argparse
@@ -73,6 +75,26 @@ def grow(synod: str, nodes: list[Node], sizes: list[int]) -> None:
         print(f"{total:,} instances: {rate:,.0f}/s, longest call {longest:.0f} ms, peak {peak} MiB, files {lag:.2f} s behind")
 
 
+def decide_and_retire(node: Node, data: Path, minutes: int) -> None:
+    """Decide 10,000 instances per prefix, and retire each prefix when the next is complete."""
+    proxy = xmlrpc.client.ServerProxy(f"http://127.0.0.1:{node.port}")
+    began, calls = time.monotonic(), 0
+    for minute in range(1, minutes + 1):
+        while time.monotonic() < began + 60 * minute:
+            prefix, call = divmod(calls, 100)
+            batch = xmlrpc.client.MultiCall(proxy)
+            for number in range(100):
+                batch.propose("x" * 256, f"job/{prefix}/{call}/{number}", {"deadline_ms": 60_000})
+            results = batch()
+            for number in range(100):
+                results[number]  # Raises a fault.
+            calls += 1
+            if call == 99:
+                proxy.retire(f"job/{prefix - 1}/", {"deadline_ms": 60_000})
+        mib, inodes = (subprocess.getoutput(f"du -s {unit} '{data}' 2>/dev/null").split()[0] for unit in ["-m", "--inodes"])
+        print(f"minute {minute}: {100 * calls:,} decided, peak {node.peak_mib()} MiB, disk {mib} MiB, {inodes} inodes", flush=True)
+
+
 def restart(node: Node, data: Path) -> None:
     began = time.monotonic()
     node.stop()
@@ -96,10 +118,13 @@ def main() -> None:
     parser.add_argument("synod", help="the binary")
     parser.add_argument("--instances", type=int, nargs="+", default=[10_000, 1_000_000])
     parser.add_argument("--no-decided-files", action="store_true")
+    parser.add_argument("--journal", action="store_true")
+    parser.add_argument("--retire-for", type=int, metavar="MINUTES")
     args = parser.parse_args()
     with ExitStack() as stack:
         ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
     options = [f"--member={port}=127.0.0.1:{port}" for port in ports] + ["--no-decided-files"] * args.no_decided_files
+    options += ["--decided-format=journal"] * args.journal
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
         nodes = []
         for port in ports:
@@ -108,6 +133,9 @@ def main() -> None:
             nodes[-1].start("--new")
             stack.callback(nodes[-1].stop)
         seconds_until(lambda: all(node.status()["log"].get("leader") for node in nodes))
+        if args.retire_for:
+            decide_and_retire(nodes[0], Path(directory) / str(ports[0]), args.retire_for)
+            return
         grow(args.synod, nodes, args.instances)
         restart(nodes[0], Path(directory) / str(ports[0]))
 

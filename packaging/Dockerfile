@@ -13,6 +13,7 @@ COPY --from=build /usr/local/bin/synod /usr/local/bin/
 RUN install -d -o 10001 -g 10001 -m 700 /var/lib/synod /etc/synod
 USER 10001:10001
 WORKDIR /var/lib/synod
+ENV SYNOD_DECIDED_FORMAT=auto
 EXPOSE 7001
 # Readiness check. Override it when using TLS or another port. Docker passes its proxy settings to containers.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=60s \

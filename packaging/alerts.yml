@@ -67,7 +67,7 @@ groups:
           summary: "{{ $labels.instance }} is more than a minute behind the replicated log."
           description: "Compare its disk, CPU and network with the other nodes'."
       - alert: SynodDiskLow
-        expr: synod_disk_free_bytes / synod_disk_size_bytes < 0.1 or synod_disk_free_bytes < 1e9
+        expr: synod_disk_free_bytes / synod_disk_size_bytes < 0.1 or synod_disk_free_bytes < 1e9 or synod_disk_free_inodes / synod_disk_inodes < 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -126,12 +126,19 @@ groups:
           summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its key or byte limit."
           description: "At 100 % writes are rejected. Delete keys or raise the limit; see 'synod help storage'."
       - alert: SynodInstancesNearLimit
-        expr: synod_paxos_instances / synod_paxos_instances_limit > 0.8
+        expr: synod_paxos_instances / synod_paxos_instances_limit > 0.8 or synod_paxos_bytes / synod_paxos_bytes_limit > 0.8
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit on Paxos instances."
-          description: "At 100 % proposals in new instances are rejected. Raise the limit; see 'synod help storage'."
+          description: "At 100 % proposals in new instances are rejected. Retire a prefix or raise the limit; see 'synod help storage'."
+      - alert: SynodDecidedFilesPaused
+        expr: synod_paxos_files_paused == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has stopped writing decided files."
+          description: "The values are in its database. Free disk space or inodes, or use the journal; see 'synod help storage'."
       - alert: SynodMemoryIncomplete
         expr: synod_memory_whole == 0
         for: 10m

@@ -1,4 +1,9 @@
-//! The listing of decided instances: on real nodes, by calls and from the shell.
+//! Paxos instances on production nodes. This file has their listing, by calls and from the shell.
+
+mod links;
+mod reads;
+mod resources;
+mod retirement;
 
 use serde_json::{Value as Json, json};
 use synod::api::{DecisionOptions, ListedDecisions, Proposed};
@@ -9,6 +14,22 @@ use crate::support::until_so;
 
 fn decide(nodes: &Nodes, instance: &str, value: &str) -> Proposed {
     once_available(|| nodes.client(0).call("propose", &(value, instance))).unwrap()
+}
+
+fn decide_many(nodes: &Nodes, prefix: &str, count: u32) {
+    let call =
+        |at| json!({ "methodName": "propose", "params": [at, format!("{prefix}{at}"), { "deadline_ms": 60_000 }] });
+    let results: Vec<Json> = nodes.call(0, "system.multicall", &((0..count).map(call).collect::<Json>(),));
+    assert_eq!(results.iter().find(|result| !result.is_array()), None);
+}
+
+/// Calls a method that goes through the log, once there is a leader.
+fn write(nodes: &Nodes, method: &str, params: &impl serde::Serialize) {
+    once_available(|| nodes.client(0).call::<_, Json>(method, params)).unwrap();
+}
+
+fn wait_for_decisions(nodes: &Nodes, node: usize, count: u64) {
+    until_so("the number of decisions", || nodes.status(node).counters["decided"] == count);
 }
 
 /// The names in a page, and whether more follow.

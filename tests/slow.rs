@@ -4,7 +4,7 @@
 //! - [`races`]: does each race send exactly the textbook's messages, reset only its instance, and match the guide?
 //! - [`shell_startup`]: does the shell start no more than it needs, refuse options that do not hold, and name a line that fails?
 //! - [`limits`]: do all nodes keep to the limits that the cluster sets, and say when they are nearly reached?
-//! - [`decisions`]: are decided instances listed by prefix and in bounded pages, by calls and from the shell?
+//! - [`decisions`]: are instances listed, read, limited and retired, and decided over slow links?
 //! - [`call_costs`]: is every parameter limited, and does a node survive any one call within a memory cap?
 //! - [`locks`]: who holds a lock, and for how long: equal names, signals, processes behind processes, waiters that die.
 //! - [`readback`]: can every accepted value, and state at its limits, be read through every interface?

@@ -133,18 +133,22 @@ def wait_for_leader(name: str, servers: list[Server]) -> str:
 
 
 @contextmanager
-def cluster(name: str, nodes: int, certs: Path | None, at: str) -> Iterator[str]:
+def cluster(name: str, nodes: int, certs: Path | None, at: str, node_down: bool) -> Iterator[str]:
     """Run a cluster of etcd or ZooKeeper, and yield the comma-separated addresses that clients call."""
     with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
         servers = PEERS[name].configure(Path(directory), nodes, certs)
+        processes = {}
         for server in servers:
             process = subprocess.Popen(server.command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             stack.enter_context(process)
             stack.callback(process.kill)
+            processes[f"127.0.0.1:{server.client_port}"] = process
         leader = wait_for_leader(name, servers)
         if certs and name == "etcd":
             for words in ["user add root:secret", "user grant-role root root", "auth enable"]:
                 run("etcdctl", f"--endpoints=https://{leader}", f"--cacert={certs}/ca.pem", *words.split())
+        if node_down:
+            next(process for address, process in processes.items() if address != leader).kill()
         yield leader if at == "leader" else ",".join(f"127.0.0.1:{server.client_port}" for server in servers)
 
 
@@ -185,15 +189,18 @@ def print_table(results: dict[tuple[str, int], dict[str, list[Sample]]]) -> None
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("synod", type=Path, help="a release build of synod")
-    workloads = ["put", "get", "propose"]
+    workloads = ["put", "get", "propose", "propose-journal"]
     parser.add_argument("--workloads", nargs="+", choices=workloads, default=workloads)
     parser.add_argument("--clients", nargs="+", type=int, default=[1, 16, 64])
     parser.add_argument("--nodes", type=int, default=3)
     parser.add_argument("--tls", action="store_true", help="use TLS and credentials, for clients and between the nodes")
     parser.add_argument("--at", choices=["leader", "any"], default="leader", help="the nodes that clients call")
+    parser.add_argument("--node-down", action="store_true", help="kill one follower; clients call the leader")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=3, help="the length of each measurement")
     args = parser.parse_args()
+    if args.node_down and args.at == "any":
+        parser.error("--node-down excludes --at any")
     if not ZOOKEEPER_JAR.exists():
         parser.error("install etcd-server, etcd-client, zookeeper, protobuf-compiler and libprotobuf-dev first")
 
@@ -212,15 +219,20 @@ def compare(args: argparse.Namespace, certs: Path | None) -> None:
     for number in range(1, args.rounds + 1):
         print(f"round {number} of {args.rounds}", file=sys.stderr)
         for name in PEERS:
-            with cluster(name, args.nodes, certs, args.at) as addresses:
+            with cluster(name, args.nodes, certs, args.at, args.node_down) as addresses:
                 if name == "zookeeper":
                     for workload in ["get", "put"]:
                         measure(load, name, addresses, workload, 64, JIT_WARM_UP_SECONDS, *ca)
+                measured: dict[tuple[str, int], Sample] = {}
                 for (workload, clients), samples in results.items():
-                    samples[name].append(measure(load, name, addresses, workload, clients, args.seconds, *ca))
+                    key = (workload.removesuffix("-journal"), clients)
+                    if key not in measured:
+                        measured[key] = measure(load, name, addresses, *key, args.seconds, *ca)
+                    samples[name].append(measured[key])
         for (workload, clients), samples in results.items():
-            options = ["--nodes", args.nodes, "--workload", workload, "--clients", clients, "--seconds", args.seconds]
-            options += ["--at", args.at, *(["--tls"] if certs else [])]
+            options = ["--nodes", args.nodes, "--clients", clients, "--seconds", args.seconds, *(["--tls"] if certs else [])]
+            options += ["--workload", *(["propose", "--journal"] if workload == "propose-journal" else [workload])]
+            options += ["--node-down"] if args.node_down else ["--at", args.at]
             samples["synod"].append(measure(args.synod.resolve(), "bench", "--json", *options))
     print_table(results)
 

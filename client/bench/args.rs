@@ -72,6 +72,14 @@ pub(crate) struct LoadArgs {
     #[arg(long)]
     pub(crate) tls: bool,
 
+    /// Start the nodes with --decided-format journal.
+    #[arg(long)]
+    pub(crate) journal: bool,
+
+    /// Kill one follower before the measurement; clients call the leader.
+    #[arg(long, conflicts_with_all = ["at", "contenders", "trace_cost"])]
+    pub(crate) node_down: bool,
+
     /// The running cluster to load instead.
     #[command(flatten)]
     pub(crate) connection: ConnectArgs,

@@ -94,7 +94,7 @@ pub(super) fn run(args: &FailoverArgs, interrupted: &AtomicBool) -> Result<Statu
 
 /// Runs all rounds on a new cluster with this round trip.
 fn measure(args: &FailoverArgs, round_trip_ms: u32, interrupted: &AtomicBool) -> Result<Outcome, Failure> {
-    let mut testbed = Testbed::start(&args.own, args.tls, Duration::from_millis(round_trip_ms.into()))?;
+    let mut testbed = Testbed::start(&args.own, args.tls, false, Duration::from_millis(round_trip_ms.into()))?;
     testbed.nodes.wait_for_leader(None, None, interrupted)?;
     let mut writers: Vec<Writer> =
         (0..args.clients).map(|client| Writer::new(args, client)).collect::<Result<_, _>>()?;

@@ -76,7 +76,13 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     }
     // What it writes stays, so the default context is not meant.
     let connection = Connection::find(&args.connection, false)?;
-    let testbed = match connection.addresses()? {
+    if args.node_down && args.own.nodes < 3 {
+        return Err(Failure::Usage("--node-down needs at least three nodes".to_owned()));
+    }
+    let mut testbed = match connection.addresses()? {
+        Some(_) if args.journal || args.node_down => {
+            return Err(Failure::Usage("--journal and --node-down are for nodes that the benchmark starts".to_owned()));
+        }
         Some(_) if args.tls => {
             return Err(Failure::Usage(
                 "--tls is for nodes that the benchmark starts; for a running cluster, pass --tls-ca".to_owned(),
@@ -91,9 +97,9 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
             }
             Testbed::connect(addresses, &connection.calling()?)?
         }
-        None => Testbed::start(&args.own, args.tls, Duration::ZERO)?,
+        None => Testbed::start(&args.own, args.tls, args.journal, Duration::ZERO)?,
     };
-    testbed.nodes.wait_for_leader(None, None, interrupted)?;
+    let leader = testbed.nodes.wait_for_leader(None, None, interrupted)?;
     let plan = Plan { args, run: run_name() };
     plan.check_contenders(testbed.nodes.count())?;
     plan.check(testbed.nodes.limits()?)?;
@@ -101,6 +107,9 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
         return trace::run(&testbed, args, interrupted);
     }
     load::fill(&testbed.nodes, &plan, interrupted)?;
+    if args.node_down {
+        testbed.kill((leader + 1) % testbed.nodes.count())?;
+    }
     let measured = load::run(&testbed.nodes, &plan, interrupted)?;
     report::load(args, &plan.run, &testbed.nodes, &measured);
     if let Some(why) = &measured.why {

@@ -77,9 +77,15 @@ pub(super) fn directory(own: &TestbedArgs) -> Result<TempDir, Failure> {
 
 impl Testbed {
     /// Starts a cluster for this round trip, which [`Self::delay_links`] applies. Only lab nodes can delay messages.
-    pub(super) fn start(own: &TestbedArgs, has_tls: bool, round_trip: Duration) -> Result<Self, Failure> {
+    pub(super) fn start(
+        own: &TestbedArgs,
+        has_tls: bool,
+        has_journal: bool,
+        round_trip: Duration,
+    ) -> Result<Self, Failure> {
         let data = directory(own)?;
-        let security = if has_tls { Security::with_tls(data.path())? } else { Security::default() };
+        let mut security = if has_tls { Security::with_tls(data.path())? } else { Security::default() };
+        security.options.extend(has_journal.then(|| "--decided-format=journal".into()));
         let mode = if round_trip.is_zero() { Mode::Production } else { Mode::Lab };
         Ok(Self { round_trip, ..Self::start_in(data, own, mode, security)? })
     }

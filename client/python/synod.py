@@ -56,6 +56,7 @@ __all__ = ["Cluster", "Lock", "Session", "Watch", "Election", "Entry", "Event", 
 __all__ += ["Barrier", "Queue", "Item", "Service", "Level"]
 __all__ += ["SynodError", "DefiniteError", "IndefiniteError", "Unavailable", "Forbidden", "Conflict", "NotFound"]
 __all__ += ["Exists", "HistoryLost", "LockBusy", "LockLost", "Fenced", "SessionLost", "ResultEvicted", "OtherCluster"]
+__all__ += ["Retired"]
 
 # How long one node is given: a few times what an election takes. Then another one is asked.
 _ATTEMPT = 3.0
@@ -136,6 +137,10 @@ class SessionLost(DefiniteError):
     """The session has ended, and all that was bound to it. Open another."""
 
 
+class Retired(DefiniteError):
+    """The Paxos instance is retired: its value is deleted, and its name cannot be used again."""
+
+
 class ResultEvicted(IndefiniteError):
     """An earlier attempt of the transaction was applied, and its result is no longer cached. Read the keys instead."""
 
@@ -146,10 +151,10 @@ class OtherCluster(DefiniteError):
 
 _CLASSES = {
     **{100: Unavailable, 101: Unavailable, 115: Forbidden, 116: Conflict, 117: NotFound, 118: Exists},
-    **{119: Fenced, 120: Fenced, 123: HistoryLost, 132: HistoryLost, 133: SessionLost},
+    **{119: Fenced, 120: Fenced, 123: HistoryLost, 132: HistoryLost, 133: SessionLost, 135: Retired},
 }
 # All faults that mean that nothing was done. One that this file does not know may mean anything.
-_DEFINITE = {100, 101, *range(110, 121), *range(122, 130), 131, 132, 133, 140, 141, 143, 144, 145, 150, 160, 170}
+_DEFINITE = {100, 101, *range(110, 121), *range(122, 130), 131, 132, 133, 135, 140, 141, 143, 144, 145, 150, 160, 170}
 _DEFINITE |= {-32700, -32701, -32702, -32600, -32601, -32602}
 # What the log itself says to a request: it settles what earlier attempts left in doubt.
 _SETTLED = {112, 113, 114, 116, 117, 118, 119, 120, 122, 133}
@@ -168,7 +173,7 @@ _WRITES = {"kv.put": 2, "kv.cas": 3, "kv.delete": 1, "kv.incr": 2, "kv.txn": 3, 
 _WRITES.update({"files.create": 1, "files.append": 2, "files.delete": 1, "kv.set_limits": 1, "kv.compact": 1, "lock.steal": 3})
 _WRITES.update({"board.strong.post": 1, "board.strong.modify": 2, "board.strong.delete": 1})
 _WRITES.update({"session.open": 2, "session.close": 1, "queue.put": 2, "queue.take": 4, "queue.ack": 2})
-_WRITES.update({"election.campaign": 4, "election.resign": 3, "service.register": 3, "kv.delete_prefix": 1})
+_WRITES.update({"election.campaign": 4, "election.resign": 3, "service.register": 3, "kv.delete_prefix": 1, "retire": 1})
 # These do no harm when they are done twice.
 _REPEATABLE = {"propose": 2, "lock.renew": 4, "session.renew": 1, "session.renew_all": 1}
 _OPTIONS = {**_READS, **_WRITES, **_REPEATABLE}
@@ -569,6 +574,9 @@ class _Call:
             raise ResultEvicted(text, code, self.request)
         elif code not in _DEFINITE:
             self._doubted(code, text)
+        elif self.doubt is not None and self.method == "propose" and code in (112, 135):
+            # These faults say nothing about an earlier attempt.
+            raise self.ended()
         elif self.doubt is None or code in _SETTLED:
             raise _CLASSES.get(code, DefiniteError)(text, code)
 
@@ -593,7 +601,7 @@ class _Call:
                 f"or retry with request={self.request!r} to apply it exactly once"
             )
         elif self.method == "propose":
-            text += "; the value may or may not be chosen: propose again, or call decided()"
+            text += "; the value may or may not be chosen: propose again until a call returns the chosen value"
         else:
             text += f"; {self.method} may have taken effect: check before retrying"
         self.doubt = self.doubt or IndefiniteError(text, code, self.request)
@@ -744,9 +752,20 @@ class Cluster:
         answer = self.call("propose", value, instance, timeout=timeout)
         return Decision(answer["value"], answer["outcome"], answer["ballot"])
 
-    def decided(self, instance: str = "default") -> Any:
-        """The value that was chosen, or None as long as the node that is asked has not heard of one."""
-        return self.call("decided", instance).get("value")
+    def decided(self, instance: str = "default", *, linearizable: bool = False, wait: float = 0.0) -> Any:
+        """The value that was chosen, or None as long as the node that is asked has not heard of one.
+
+        With `linearizable`, None means that no value was chosen before the call. `wait` implies that, and waits up to
+        so many seconds, at most 60, for a value.
+        """
+        if not linearizable and not wait:
+            return self.call("decided", instance).get("value")
+        options = {"read": "linearizable", "deadline_ms": _ms(_ATTEMPT / 2)}
+        return self._ask("decided", [instance, options], timeout=self.timeout + wait, poll=wait).answer.get("value")
+
+    def retire(self, prefix: str) -> None:
+        """Permanently deletes the instances with this prefix. Later calls for such names raise `Retired`."""
+        self.call("retire", prefix)
 
     def decisions(self, prefix: str = "") -> Iterator[dict[str, Any]]:
         """The decided instances with this prefix, in name order: `instance`, `value` and `ballot`. Fetched as needed.
@@ -931,7 +950,9 @@ class Cluster:
                 if now >= until:
                     raise call.ended()
                 span = min(until - now, _ATTEMPT + poll)
-                if poll:
+                if poll and method == "decided":
+                    call.args[1]["wait_ms"] = _ms(poll_until - now)
+                elif poll:
                     # The next node waits only for the rest of the long poll's timeout_ms.
                     call.args[2] = _ms(poll_until - now)
                 ends = now + (min(span, lease / 2) if pending else span)

@@ -5,8 +5,26 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use synod::rpc::client::UNIX;
+use synod::server::DecidedFormat;
 
 use crate::address::{to_address, to_listen_address, to_number};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum FormatArg {
+    Files,
+    Journal,
+    Auto,
+}
+
+impl From<FormatArg> for DecidedFormat {
+    fn from(format: FormatArg) -> Self {
+        match format {
+            FormatArg::Files => Self::Files,
+            FormatArg::Journal => Self::Journal,
+            FormatArg::Auto => Self::Auto,
+        }
+    }
+}
 
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
@@ -85,6 +103,11 @@ pub(crate) struct ServeArgs {
     /// Do not write decided/INSTANCE.txt for each chosen value; the next start without this option writes them all.
     #[arg(long, conflicts_with = "lab")]
     pub(crate) no_decided_files: bool,
+
+    /// How a production node writes chosen values: 'files' (one per instance), 'journal' (one line each in
+    /// decided/journal.log), or 'auto' (the journal, unless the directory has been used without it).
+    #[arg(long, value_name = "HOW", value_enum, default_value_t = FormatArg::Files, hide_possible_values = true)]
+    pub(crate) decided_format: FormatArg,
 
     /// The credentials file, from 'synod credentials add'. Required to listen on a non-loopback address.
     #[arg(long, value_name = "FILE", requires = "cluster_secret")]

@@ -122,8 +122,12 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         paxos,
         strong,
     };
-    let node = Node::start_with_lessons(settings, listener, lab.then(crate::lessons::Pages::for_lab))
-        .map_err(|error| failure(&error))?;
+    let started = if lab {
+        Node::start_with_lessons(settings, listener, Some(crate::lessons::Pages::for_lab()))
+    } else {
+        Node::start_with_format(settings, listener, args.decided_format.into())
+    };
+    let node = started.map_err(|error| failure(&error))?;
     running::run(args, &node, reloadable.as_ref(), &requests, reloads.as_ref()).map_err(|error| failure(&error))
 }
 

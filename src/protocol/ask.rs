@@ -10,7 +10,7 @@ use super::paxos::proposal::{Outcome, Proposal};
 use super::registry;
 use super::registry::Registered;
 use super::strong::message::Failure;
-use super::types::NodeId;
+use super::types::{Instance, NodeId};
 use crate::service::reply::Reply;
 use crate::service::sessions::SessionIds;
 
@@ -41,6 +41,12 @@ pub enum Ask {
     },
     /// To use a protocol of the [`registry`]. Ends in [`Done::Registered`].
     Registered(registry::Ask),
+    /// To read a Paxos instance linearizably. Ends in [`Done::Chosen`].
+    #[doc(hidden)]
+    ReadInstance(Instance),
+    /// To pass a committed retirement to the acceptors. Ends in [`Done::Chosen`].
+    #[doc(hidden)]
+    AnnounceRetirement(Instance),
 }
 
 /// What became of an [`Ask`].
@@ -66,7 +72,7 @@ impl Ask {
     #[must_use]
     pub fn disk_full_result(&self, node: NodeId) -> Done {
         match self {
-            Self::Propose(_) => Done::Chosen(Outcome::NoRoom),
+            Self::Propose(_) | Self::ReadInstance(_) | Self::AnnounceRetirement(_) => Done::Chosen(Outcome::NoRoom),
             Self::Command { .. } | Self::Change(_) => {
                 Done::Applied { result: Err(Failure::NoRoom { node }), entry: None }
             }

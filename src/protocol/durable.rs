@@ -10,6 +10,7 @@ use super::log::state::DurableState;
 use super::paxos::archive::Archive;
 use super::paxos::catch_up::Cursor;
 use super::paxos::learner::Known;
+use super::paxos::retirement::Prefixes;
 pub use super::paxos::state::InstanceState;
 use super::registry::DurableStates;
 use super::restart_count::RestartCount;
@@ -34,6 +35,8 @@ pub struct Durable {
     pub instances: BTreeMap<Instance, InstanceState>,
     /// The decided instances, in the order in which this node learned them.
     pub decided: Vec<Instance>,
+    /// The retired prefixes of instances.
+    pub retired: Prefixes,
     /// The replicated log.
     pub log: DurableState,
     /// What the protocols of the registry have saved.
@@ -52,6 +55,7 @@ impl Default for Durable {
             cursors: BTreeMap::new(),
             instances: BTreeMap::new(),
             decided: Vec::new(),
+            retired: Prefixes::default(),
             log: DurableState::default(),
             registered: DurableStates::default(),
             recovery: recovery::state::DurableState::default(),
@@ -94,6 +98,12 @@ impl Durable {
                 self.archive_decided();
             }
             Record::Cursor { peer, cursor } => _ = self.cursors.insert(*peer, *cursor),
+            Record::Retire { prefix } => _ = self.retired.insert(prefix),
+            Record::Delete { instances } => {
+                self.load_archive();
+                instances.iter().for_each(|instance| _ = self.instances.remove(instance));
+                self.decided.retain(|instance| self.instances.contains_key(instance));
+            }
             Record::Restart { restarts } => {
                 self.restarts = *restarts;
                 self.cursors.clear();

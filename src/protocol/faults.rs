@@ -44,8 +44,9 @@ pub const UNKNOWN: FaultKind = FaultKind {
     code: 102,
     name: "unknown",
     definite: false,
-    meaning: "the request was sent, but no majority confirmed it in time: it may or may not take effect. Check with \
-              decided(instance) or a read, or retry (a write with the same request ID).",
+    meaning: "the request was sent, but no majority confirmed it in time: it may or may not take effect. Retry (a \
+              write with the same request ID) until a call returns a result: after a read or a failed retry it can \
+              still take effect.",
 };
 /// The node was restarted during the call.
 pub const RESTARTED: FaultKind = FaultKind {
@@ -256,6 +257,14 @@ pub const RESULT_EVICTED: FaultKind = FaultKind {
     meaning: "an earlier attempt of this transaction was applied, and its result is no longer cached. It was not \
               applied again. The fault string states whether its comparisons succeeded; read the keys for the rest.",
 };
+/// The Paxos instance is retired.
+pub const RETIRED: FaultKind = FaultKind {
+    code: 135,
+    name: "retired",
+    definite: true,
+    meaning: "an administrator has retired the instance: its value is deleted, and its name cannot be used again. \
+              Nothing was done. Use another name.",
+};
 /// There is no such key in the overlay.
 pub const NO_KEY: FaultKind = FaultKind {
     code: 140,
@@ -330,7 +339,7 @@ pub const OTHER_CLUSTER: FaultKind = FaultKind {
 };
 
 /// All of them, by code.
-pub const FAULTS: [FaultKind; 39] = [
+pub const FAULTS: [FaultKind; 40] = [
     UNAVAILABLE,
     PREEMPTED,
     UNKNOWN,
@@ -361,6 +370,7 @@ pub const FAULTS: [FaultKind; 39] = [
     OTHER_HISTORY,
     NO_SESSION,
     RESULT_EVICTED,
+    RETIRED,
     NO_KEY,
     NOT_REACHED,
     NOT_CONFIRMED,

@@ -57,6 +57,7 @@ use super::cluster::Cluster;
 use super::durable::{Durable, InstanceState};
 use super::log::members::Membership;
 use super::log::state::DurableState;
+use super::paxos::retirement::Prefixes;
 use super::paxos::{self, Outcome, Paxos};
 use super::quorum::Members;
 use super::recovery::message::Verdict;
@@ -171,6 +172,7 @@ impl Done {
                 let unknown = Outcome::Unknown { ballot, silent: Vec::new(), attempts };
                 Self::Chosen(if alone { Outcome::NoRoom } else { unknown })
             }
+            Self::Chosen(Outcome::Retired) => Self::Chosen(Outcome::NoRoom),
             Self::Chosen(outcome) => Self::Chosen(outcome),
             Self::Applied { result, entry } => {
                 Self::Applied { result: strong::disk_full::withheld(node, result, entry, reached), entry }
@@ -398,16 +400,22 @@ impl Host {
         self.strong.iter_mut().for_each(|strong| strong.set_latency(self.latency_ticks));
     }
 
+    /// Refines [`Host::set_latency`] by the latency of each peer that responds.
+    #[doc(hidden)]
+    pub fn set_peer_latencies(&mut self, of: impl Fn(NodeId) -> Option<u64>) {
+        self.paxos.set_latencies(|peer| Some(of(peer)?.min(self.latency_ticks)));
+    }
+
     /// One tick (10 ms) has passed.
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
         self.tick_recovery(out);
         self.tick_handoff(out);
-        if self.decides() || self.paxos.running() > 0 {
+        if self.decides() || self.paxos.running() > 0 || self.paxos.waiting().next().is_some() {
             self.paxos.on_tick(out);
         } else {
             // A node that joins copies every learned value before it is an acceptor.
-            self.paxos.evict();
+            self.paxos.free_space(out);
         }
         if let Some(strong) = &mut self.strong {
             strong.on_tick(out);
@@ -431,11 +439,15 @@ impl Host {
 
     fn start(&mut self, request: RequestId, ask: Ask, deadline_ticks: u64, out: &mut Out) -> Option<()> {
         match ask {
-            Ask::Propose(_) if !self.may_decide() => out.done(request, Done::Chosen(Outcome::NoMember)),
+            Ask::Propose(_) | Ask::ReadInstance(_) | Ask::AnnounceRetirement(_) if !self.may_decide() => {
+                out.done(request, Done::Chosen(Outcome::NoMember))
+            }
             Ask::Registered(registry::Ask::Register(_)) if !self.may_decide() => {
                 out.done(request, Err::<register::Done, _>(register::Failure::NoMember).into());
             }
             Ask::Propose(proposal) => self.paxos.propose(request, proposal, deadline_ticks, out),
+            Ask::ReadInstance(instance) => self.paxos.read(request, instance, deadline_ticks, out),
+            Ask::AnnounceRetirement(prefix) => self.paxos.announce(request, prefix, deadline_ticks, out),
             Ask::Command { command, keyed } => {
                 self.strong.as_mut()?.command(request, command, keyed, deadline_ticks, out)
             }
@@ -472,6 +484,7 @@ impl Host {
         self.paxos.flush(out);
         if let Some(strong) = &mut self.strong {
             strong.flush(out);
+            self.paxos.retire_applied(strong.services().retired(), out);
         }
         self.follow_log(out);
         self.update_paxos();
@@ -574,7 +587,7 @@ impl Host {
     fn enter(&mut self, generation: u64, followed: bool, out: &mut Out) {
         self.disagreements = Default::default();
         self.recovery.enter(generation);
-        self.clear_instances(0, false, out);
+        self.clear_instances(0, false, Prefixes::default(), out);
         let before = self.addresses();
         (self.generation, self.followed) = (generation, followed);
         if let (Some(strong), Some(options)) = (&mut self.strong, self.options.strong) {
@@ -668,7 +681,7 @@ impl Host {
     }
 
     fn enter_restart(&mut self, count: RestartCount, followed: bool, out: &mut Out) {
-        self.clear_instances(count.into(), followed, out);
+        self.clear_instances(count.into(), followed, self.paxos.retired().clone(), out);
         self.set_disk_low(self.disk_low);
         self.update_recovering();
         out.save(Record::Restart { restarts: count.at_last_restart().into() });
@@ -692,13 +705,14 @@ impl Host {
     }
 
     /// Empties single-decree Paxos in memory, and tells the clients that wait for it.
-    fn clear_instances(&mut self, restarts: u64, followed: bool, out: &mut Out) {
+    fn clear_instances(&mut self, restarts: u64, followed: bool, retired: Prefixes, out: &mut Out) {
         for request in self.paxos.waiting() {
             out.done(request, Done::Chosen(Outcome::Restarted));
         }
         let rng = drawn(&mut self.rng);
         if !mutant!(RestartForgetsNothing) {
-            self.paxos = Paxos::new(self.id, self.members().clone(), self.options.paxos, Durable::default(), rng);
+            let durable = Durable { archive: self.paxos.empty_archive(), retired, ..Durable::default() };
+            self.paxos = Paxos::new(self.id, self.members().clone(), self.options.paxos, durable, rng);
             self.configure_paxos(out);
         }
         self.followed_restart = followed;

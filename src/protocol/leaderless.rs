@@ -4,7 +4,7 @@
 //! majority and keeps the highest [`Row`] of each name. That is phase 1 of Paxos without the promise, and the query phase
 //! of a register. A write whose outcome was still unknown may be included; after a restore it counts as done.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use serde::{Deserialize, Serialize};
@@ -62,6 +62,35 @@ impl Row {
     #[must_use]
     pub const fn is_tombstone(&self) -> bool {
         self.is_final && matches!(self.name, Name::Post(..))
+    }
+}
+
+/// Follows the rows of a page or chunk. Release 0.2.0 omits and ignores it.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[doc(hidden)]
+pub struct Supplement {
+    /// The local time at which each instance was learned, where known.
+    pub times: BTreeMap<String, String>,
+    /// The prefixes whose instances the rows may lack.
+    pub retired: BTreeSet<Instance>,
+}
+
+impl Supplement {
+    /// Decodes a value and the supplement after it.
+    pub fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> postcard::Result<(T, Self)> {
+        let (value, rest) = postcard::take_from_bytes(bytes)?;
+        Ok((value, if rest.is_empty() { Self::default() } else { postcard::from_bytes(rest)? }))
+    }
+
+    /// A node's retired prefixes that overlap the names of its page.
+    pub fn of_page(host: &Host, after: Option<&Name>, page: &Page) -> Self {
+        let overlaps = |prefix: &&Instance| {
+            let first = Name::Instance(prefix.to_string());
+            let is_ahead = after < Some(&first)
+                || matches!(after, Some(Name::Instance(name)) if name.starts_with(prefix.as_str()));
+            is_ahead && page.next.as_ref().is_none_or(|last| first <= *last)
+        };
+        Self { retired: host.paxos().retired().iter().filter(overlaps).cloned().collect(), ..Self::default() }
     }
 }
 

@@ -184,6 +184,17 @@ impl Message {
         }
     }
 
+    /// Whether it requests the same data as an earlier message. The response may be large, so a transport drops such a
+    /// request while the earlier one is pending.
+    #[doc(hidden)]
+    pub fn repeats(&self, earlier: &Self) -> bool {
+        match (self, earlier) {
+            (Self::Paxos(message), Self::Paxos(earlier)) => message.repeats(earlier),
+            (Self::Recovery(message), Self::Recovery(earlier)) => message.repeats(earlier),
+            _ => false,
+        }
+    }
+
     /// Whether it is periodic maintenance, which nodes exchange without any client call.
     #[doc(hidden)]
     pub fn is_upkeep(&self) -> bool {
@@ -324,6 +335,16 @@ pub enum Record {
         generation: u64,
         /// Whether the node merely followed the others into it.
         followed: bool,
+    },
+    /// This acceptor never votes again in the instances with this prefix: see [`paxos::retirement`].
+    Retire {
+        /// The prefix.
+        prefix: Instance,
+    },
+    /// All earlier records of these retired instances are void.
+    Delete {
+        /// The instances, in order.
+        instances: Vec<Instance>,
     },
 }
 

@@ -208,6 +208,8 @@ pub enum Topic {
     Registry,
     /// The leader.
     Leader,
+    /// The decision of a Paxos instance.
+    Instance(Instance),
 }
 
 impl Topic {

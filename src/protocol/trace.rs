@@ -53,6 +53,10 @@ impl Record {
             Self::Decide { instance, ballot, value } | Self::Archive { instance, ballot, value } => {
                 Description::single("Decide", instance, *ballot).with_value(value)
             }
+            Self::Retire { prefix } => Description::named("Retire", format!("the prefix {prefix}")),
+            Self::Delete { instances } => {
+                Description::named("Delete", format!("{} retired instances", instances.len()))
+            }
             Self::Cursor { peer, cursor } => {
                 Description::named("Cursor", format!("has the first {} values of {peer}", cursor.number))
             }
@@ -129,7 +133,9 @@ fn about_outcome(request: u64, outcome: &Outcome) -> Description {
         Outcome::Unknown { ballot, .. } => (Some(*ballot), None, "unknown"),
         Outcome::Restarted => (None, None, "restarted"),
         Outcome::NoMember => (None, None, "no member"),
-        Outcome::Full => (None, None, "full"),
+        Outcome::Retired => (None, None, "retired"),
+        Outcome::Undecided => (None, None, "undecided"),
+        Outcome::Full | Outcome::OverByteLimit => (None, None, "full"),
         Outcome::NoRoom => (None, None, "the disk is full"),
     };
     let about = Description::new("Answered", ballot).with_note(format!("client {request}: {word}"));

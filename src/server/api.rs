@@ -5,9 +5,9 @@ pub use synod_protocol::eventual::methods::{BoardStatus, ChangeRow, Changes, Ent
 pub use synod_protocol::host::Problem;
 pub use synod_protocol::method::AnswerOptions;
 pub use synod_protocol::overlay::methods::{FingerRow, KeyAnswer, OverlayOptions, OwnRow, PointRow, RingAnswer};
-pub use synod_protocol::paxos::limit::InstanceUsage;
+pub use synod_protocol::paxos::limit::{ByteUsage, InstanceUsage};
 pub use synod_protocol::paxos::methods::{
-    Decided, DecisionOptions, DecisionRow, ListedDecisions, ProposeOptions, Proposed, Whose,
+    Decided, DecidedOptions, DecisionOptions, DecisionRow, ListedDecisions, ProposeOptions, Proposed, Whose,
 };
 pub use synod_protocol::register::methods::{Quorum, ReadAnswer, RegisterOptions, Written};
 pub use synod_protocol::service::board::methods::{BoardRow, BoardWatched, PostRow};

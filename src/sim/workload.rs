@@ -46,6 +46,9 @@ pub(crate) enum Task {
     Board,
     EventualWrite,
     Propose,
+    ReadInstance,
+    /// Proposes or reads in an instance that may be retired, or retires some.
+    Retire,
     ReadRegister,
     WriteRegister,
     Overlay,
@@ -55,6 +58,8 @@ pub(crate) enum Task {
     Ballast,
     ProbePut,
     ProbePropose,
+    /// Like `ProbePropose`, it writes the largest value of its run.
+    ProbeLargePut,
     Add {
         at: usize,
         is_learner: bool,
@@ -247,6 +252,22 @@ impl Draft<'_> {
                 let instance = if task == Task::Propose { format!("i{contended}") } else { tag.clone() };
                 Request::plain("propose", json!([value, instance, {}])).modelled(Op::Propose { instance, value: tag })
             }
+            Task::ReadInstance => {
+                let (instance, wait_ms) =
+                    (format!("i{}", (self.number / 8).saturating_sub(self.dice.between(0, 2))), self.wait_ms());
+                Request { wait_ms, ..Request::plain("decided", json!([instance, {"wait_ms": wait_ms}])) }
+                    .modelled(Op::Decided { instance })
+            }
+            Task::Retire => {
+                let prefix = format!("job{}/", self.dice.between(self.series.saturating_sub(1), self.series));
+                let instance = format!("{prefix}{}", self.dice.between(0, 3));
+                match self.dice.between(0, 5) {
+                    0 => Request::plain("retire", json!([prefix, {}])),
+                    1 => Request::plain("decided", json!([instance, {"read": "linearizable"}])),
+                    _ => Request::plain("propose", json!([value, instance, {}])),
+                }
+            }
+            Task::ProbeLargePut => Request::write("kv.put", json!(["probe", value, {}])),
             Task::ReadRegister => {
                 Request::plain("register.read", json!([register, {}])).modelled(Op::ReadRegister { key: register })
             }

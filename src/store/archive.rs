@@ -57,8 +57,7 @@ pub(super) fn write(writer: &mut Writer<'_>, changes: &mut Changes, fields: [&st
 
 fn append(writer: &mut Writer<'_>, changes: &mut Changes, fields: [&str; 4]) -> rusqlite::Result<()> {
     let (number, [instance, ballot, value, at]) = (changes.next_number(), fields);
-    let is_indexed =
-        || writer.connection.prepare_cached("SELECT 1 FROM archive_names WHERE instance = ?1")?.exists([instance]);
+    let is_indexed = || indexed_number(writer.connection, instance).map(|number| number.is_some());
     if !changes.contains(instance).map_or_else(is_indexed, Ok)? {
         writer.add(Table::Archive, &[bits(number), text(instance), text(ballot), text(value), text(at)])?;
         changes.add(instance);
@@ -66,8 +65,17 @@ fn append(writer: &mut Writer<'_>, changes: &mut Changes, fields: [&str; 4]) -> 
     if number - changes.indexed >= MAX_UNINDEXED {
         index(writer.connection, changes)?;
     }
-    writer.remove(Table::Promised, &[text(instance)])?;
-    writer.remove(Table::Accepted, &[text(instance)])
+    remove_votes(writer, instance)
+}
+
+/// Deletes the promise and the acceptance of an instance. The digest of an empty table saves the search.
+pub(super) fn remove_votes(writer: &mut Writer<'_>, instance: &str) -> rusqlite::Result<()> {
+    for table in [Table::Promised, Table::Accepted] {
+        if writer.digests.of(table) != 0 {
+            writer.remove(table, &[text(instance)])?;
+        }
+    }
+    Ok(())
 }
 
 /// Adds the newest names to `archive_names`.
@@ -87,14 +95,20 @@ pub(super) fn clear(writer: &mut Writer<'_>, changes: &mut Changes) -> rusqlite:
     writer.clear(Table::Cursors)
 }
 
-/// Deletes one value and all cursors. Only a lab node does that, and it does not read its archive after the start.
+/// Deletes a value, if the archive has it.
 pub(super) fn remove(writer: &mut Writer<'_>, changes: &mut Changes, instance: &str) -> rusqlite::Result<()> {
-    index(writer.connection, changes)?;
-    let delete = "DELETE FROM archive_names WHERE instance = ?1 RETURNING seq";
-    if let Some(number) = writer.connection.query_row(delete, [instance], |row| row.get(0)).optional()? {
-        writer.remove(Table::Archive, &[int(number)])?;
+    if !changes.is_indexed() {
+        index(writer.connection, changes)?;
     }
-    writer.clear(Table::Cursors)
+    let Some(number) = indexed_number(writer.connection, instance)? else { return Ok(()) };
+    writer.connection.prepare_cached("DELETE FROM archive_names WHERE instance = ?1")?.execute([instance])?;
+    changes.remove(number, instance);
+    writer.remove(Table::Archive, &[bits(number)])
+}
+
+fn indexed_number(connection: &Connection, instance: &str) -> rusqlite::Result<Option<u64>> {
+    let mut statement = connection.prepare_cached("SELECT seq FROM archive_names WHERE instance = ?1")?;
+    statement.query_row([instance], |row| row.get(0).map(i64::cast_unsigned)).optional()
 }
 
 pub(super) fn write_cursor(writer: &mut Writer<'_>, peer: NodeId, cursor: Cursor) -> rusqlite::Result<()> {
@@ -116,6 +130,7 @@ pub(super) fn read_row(row: &[ValueRef<'_>], catalog: &mut Catalog, durable: &mu
     as_text(ballot)?.parse::<Ballot>().ok()?;
     catalog.load(number, instance)?;
     catalog.values = catalog.values.wrapping_add(hash_of_value(instance, value));
+    catalog.bytes += (instance.len() + value.len()) as u64;
     if durable.instances.remove(instance).is_some_and(|state| state.decided.is_some()) {
         durable.decided.retain(|decided| decided.as_str() != instance);
     }

@@ -10,7 +10,7 @@
 //! | byte | content |
 //! |---|---|
 //! | 0 | rows of the state machine, as in a snapshot file |
-//! | 1 | leaderless rows, in postcard |
+//! | 1 | leaderless rows, in postcard; from version 3, also the times of the decisions and the retired prefixes |
 //! | 2 | the [`Head`], in postcard; it comes last, so a truncated backup is rejected |
 //!
 //! Version 1 has only the state machine's chunks, without that byte. They follow seven little-endian 64-bit numbers:
@@ -43,7 +43,7 @@ use super::verify::VerifyError;
 const MAGIC: [u8; 7] = *b"synodBK";
 /// The version of the format.
 #[doc(hidden)]
-pub const VERSION: u8 = 2;
+pub const VERSION: u8 = 3;
 
 // The first byte of a chunk.
 const STATE: u8 = 0;

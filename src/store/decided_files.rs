@@ -3,7 +3,7 @@
 //!
 //! The files are derived from the database, so they are never synced: a [`Rebuild`] after each start repairs what a
 //! power failure has left. A file is written under a temporary name and renamed, so a reader finds either no file or
-//! the complete line.
+//! the complete line. No file is written into the reserve of the database (`store::headroom`).
 //!
 //! On a case-insensitive file system, the default on macOS, capital letters are escaped too: the instance `Red` has the
 //! file `%52ed.txt` there, and `Red.txt` elsewhere. Names are ASCII, so Unicode normalisation cannot merge them.
@@ -18,6 +18,8 @@ use std::sync::Arc;
 use percent_encoding::percent_decode_str;
 use synod_protocol::paxos::archive::Source;
 use synod_protocol::types::Instance;
+
+use super::headroom::Headroom;
 
 /// The directory of a node's decided files.
 #[derive(Debug, Clone)]
@@ -88,15 +90,18 @@ impl Line {
     #[must_use]
     pub fn new(instance: Instance, at: &str, shown_value: &str) -> Self {
         let mut text = format!("{at} - Set value to: ");
-        for char in shown_value.chars() {
-            if char.is_control() {
-                text.extend(char.escape_default());
-            } else {
-                text.push(char);
-            }
-        }
+        push_escaped(&mut text, shown_value);
         Self { instance, text }
     }
+}
+
+pub(super) fn push_escaped(line: &mut String, mut text: &str) {
+    while let Some((at, control)) = text.char_indices().find(|(_, char)| char.is_control()) {
+        line.push_str(&text[..at]);
+        line.extend(control.escape_default());
+        text = &text[at + control.len_utf8()..];
+    }
+    line.push_str(text);
 }
 
 impl DecidedFiles {
@@ -125,6 +130,7 @@ impl DecidedFiles {
     }
 
     fn write_as(&self, name: &str, line: &Line) -> io::Result<()> {
+        Headroom::of(&self.dir)?.check(1, line.text.len())?;
         let temporary = self.dir.join(TEMPORARY);
         fs::write(&temporary, format!("{}\n", line.text))
             .and_then(|()| fs::rename(&temporary, self.dir.join(name)))
@@ -223,7 +229,7 @@ impl Rebuild {
 
     /// After a failed read, any instance may be.
     fn is_archived(&self, instance: &Instance) -> bool {
-        self.archive.as_ref().is_some_and(|archive| archive.get(instance).is_some() || archive.has_failed())
+        self.archive.as_ref().is_some_and(|archive| archive.contains(instance) || archive.has_failed())
     }
 
     fn check(&mut self, name: &str) -> io::Result<()> {

@@ -41,6 +41,10 @@ pub mod decided_files;
 mod digest;
 mod entry_salvage;
 mod files;
+#[doc(hidden)]
+pub mod headroom;
+#[doc(hidden)]
+pub mod journal;
 mod loading;
 mod log_scan;
 mod log_tables;
@@ -52,6 +56,7 @@ pub mod recover;
 mod recovery_tables;
 mod reserve;
 mod restarts;
+mod retirements;
 mod salvage;
 mod schema;
 mod seal;
@@ -147,9 +152,13 @@ pub trait Store: Send {
 #[doc(hidden)]
 #[must_use]
 pub fn local_time() -> String {
+    local_time_at(timestamp())
+}
+
+fn local_time_at(time: Timestamp) -> String {
     // A simulation must write the same bytes in every time zone.
     let zone = if clock::virtual_time().is_some() { TimeZone::UTC } else { TimeZone::system() };
-    timestamp().to_zoned(zone).strftime("%Y-%m-%d %H:%M:%S").to_string()
+    time.to_zoned(zone).strftime("%Y-%m-%d %H:%M:%S").to_string()
 }
 
 fn timestamp() -> Timestamp {

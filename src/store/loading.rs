@@ -26,10 +26,10 @@ use super::digest::{Counts, Digests, Scan, Writer, scan};
 use super::log_scan::{self, Evidence};
 use super::log_tables::{self, Epochs, note_of, slots_of};
 use super::recovery_tables::{self, DATABASE};
-use super::restarts;
 use super::schema::{Cell, INHERITED, Table, as_bits, as_blob, as_fields, as_flag, as_int, as_text, int, shown, text};
 use super::seal::SealRecord;
 use super::snapshot_files::Location;
+use super::{restarts, retirements};
 
 /// One finding of damage.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -186,6 +186,9 @@ impl Inspection {
                 Table::Heard => recovery_tables::read_heard(row, &mut durable.recovery),
                 Table::Forgotten => recovery_tables::read_forgotten(row, &mut durable.recovery),
                 Table::ProtocolRows if restarts::is_row(row) => restarts::read(row).map(|read| durable.restarts = read),
+                Table::ProtocolRows if retirements::is_row(row) => {
+                    retirements::read(row).map(|read| durable.apply(&read))
+                }
                 Table::Protocol(_) | Table::ProtocolRows => durable.registered.read(table.name(), &as_fields(row)?),
             })?;
             found.set(table, scan.digest);

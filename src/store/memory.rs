@@ -35,13 +35,14 @@ impl Store for MemoryStore {
                     let (instance, value) = (instance.clone(), value.clone());
                     self.decisions.push(Decision { instance, value, at: at.to_owned() });
                 }
-                Record::Restart { .. } | Record::Generation { .. } => {
+                Record::Restart { .. } | Record::Generation { .. } | Record::Delete { .. } => {
                     self.decisions.retain(|decision| self.durable.instances.contains_key(&decision.instance));
                 }
                 Record::Promise { .. }
                 | Record::Accept { .. }
                 | Record::Inherit { .. }
                 | Record::Cursor { .. }
+                | Record::Retire { .. }
                 | Record::Log(_)
                 | Record::Recovery(_)
                 | Record::Registered(_) => {}

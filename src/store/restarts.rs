@@ -6,7 +6,8 @@ use synod_protocol::types::Instance;
 
 use super::archive::{self, Changes};
 use super::digest::Writer;
-use super::schema::{Table, as_text, int, text};
+use super::retirements;
+use super::schema::{Table, as_text, text};
 
 const PROTOCOL: &str = "paxos";
 const KEY: &str = "restarts";
@@ -14,22 +15,13 @@ const KEY: &str = "restarts";
 /// Deletes the Paxos instances that a restart or a reset voids, and stores the new count.
 pub(super) fn write(writer: &mut Writer<'_>, archived: &mut Changes, restarts: u64) -> rusqlite::Result<()> {
     if RestartCount::from(restarts).is_reset() {
-        delete_instance(writer, Instance::default().as_str())?;
-        archive::remove(writer, archived, Instance::DEFAULT)?;
+        retirements::delete(writer, archived, &[Instance::default()])?;
+        writer.clear(Table::Cursors)?;
     } else {
         [Table::Promised, Table::Accepted, Table::Decided].into_iter().try_for_each(|table| writer.clear(table))?;
         archive::clear(writer, archived)?;
     }
     writer.put(Table::ProtocolRows, &[text(PROTOCOL), text(KEY), text(&restarts.to_string())])
-}
-
-fn delete_instance(writer: &mut Writer<'_>, instance: &str) -> rusqlite::Result<()> {
-    writer.remove(Table::Promised, &[text(instance)])?;
-    writer.remove(Table::Accepted, &[text(instance)])?;
-    // A decision can have two rows: see `Record::Decide`.
-    let mut decisions = writer.connection.prepare("SELECT seq FROM decided WHERE instance = ?1")?;
-    let rows: Vec<i64> = decisions.query_map([instance], |row| row.get(0))?.collect::<Result<_, _>>()?;
-    rows.into_iter().try_for_each(|seq| writer.remove(Table::Decided, &[int(seq)]))
 }
 
 /// Whether this row holds the count.

@@ -38,7 +38,7 @@ use synod_protocol::Record;
 use synod_protocol::durable::Durable;
 use synod_protocol::log;
 use synod_protocol::log::state::Record::{Append, Commit, Compact};
-use synod_protocol::paxos::archive::Archive;
+use synod_protocol::paxos::archive::{Archive, Source as _};
 use synod_protocol::recovery::state::{self as recovery, Part};
 use synod_protocol::registry;
 use synod_protocol::types::{NodeId, Value};
@@ -51,11 +51,11 @@ use super::loading::{self, Finding, Inspection};
 use super::migration::{self, IfCorrupt};
 use super::opening::Opening;
 use super::reserve::{Reserve, is_out_of_space};
-use super::restarts;
 use super::schema::{INHERITED, Table, text};
 use super::seal::{Seal, SealContent, SealRecord, SealState};
 use super::snapshot_files::{Location, SnapshotFiles};
 use super::{Decision, StateWriter, Store, StoreError, cluster_file, log_tables, quarantine, recovery_tables};
+use super::{restarts, retirements};
 
 /// After so many records the store begins a checkpoint even if the node is busy; after twice as many it waits for it.
 /// The write-ahead log, then 8 MiB and at most 16 MiB long, is overwritten from its beginning: a sync of existing
@@ -140,6 +140,7 @@ impl Sqlite {
     ) -> Result<Self, StoreError> {
         super::create_directory(dir).map_err(io_error(dir))?;
         let lock = lock(dir, LOCK_PATIENCE)?;
+        super::headroom::reclaim_inodes(dir);
         // First of all: on a full disk this frees the reserve, and SQLite needs space for its own files.
         let reserve = Reserve::open(dir);
         let (seal, found) = Seal::open(dir, id, seal_dir)?;
@@ -345,6 +346,8 @@ impl Sqlite {
                     )?;
                 }
                 Record::Cursor { peer, cursor } => archive::write_cursor(&mut writer, *peer, *cursor)?,
+                Record::Retire { prefix } => retirements::write(&mut writer, prefix.as_str())?,
+                Record::Delete { instances } => retirements::delete(&mut writer, archived, instances)?,
                 Record::Restart { restarts } => restarts::write(&mut writer, archived, *restarts)?,
                 Record::Generation { generation, followed } => {
                     // The existing rows belong to the previous generation.
@@ -443,6 +446,8 @@ impl Sqlite {
             self.write_seal()?;
             self.seal.sync()?;
         }
+        // The last rows may be deleted, but the file writer relies on numbers that never go back while a node runs.
+        inspection.catalog.summary.last = inspection.catalog.summary.last.max(self.archive.last());
         inspection.durable.archive = Archive { loaded: inspection.catalog.summary, source: Some(self.archive()) };
         self.archive.load(self.counts.generation, std::mem::take(&mut inspection.catalog));
         self.is_loaded = true;
@@ -788,6 +793,7 @@ fn weight(record: &Record) -> usize {
         ) => 1 + entries.iter().map(|entry| entry.command.weight()).sum::<usize>() / 4096,
         Record::Registered(record) => 1 + record.weight() / 4096,
         Record::Accept { value, .. } | Record::Archive { value, .. } => 1 + value.as_str().len() / 4096,
+        Record::Delete { instances } => instances.len(),
         _ => 1,
     }
 }

@@ -60,6 +60,7 @@ pub(crate) fn arguments(method: &str, to: u16) -> Vec<Value> {
         "kv.txn" => {
             vec![Value::Array(vec![]), Value::Array(vec![record(&[("put", "x".into()), ("value", "y".into())])])]
         }
+        "retire" => vec!["retired/".into()],
         "kv.compact" => vec![number(0)],
         "kv.set_limits" => vec![record(&[("keys", number(1000))])],
         "board.strong.post" => vec!["x".into()],

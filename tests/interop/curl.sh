@@ -392,6 +392,7 @@ has "$result" '<name>value</name><value><int>42</int>' 'a sum in a transaction'
 call kv.get "$key" "$(struct read "$(s local)")"
 has "$result" '<name>behind</name><value><int>' 'a local read'
 writes kv.delete_prefix "$(s 'curl none/')"
+writes retire "$(s 'curl retired/')"
 writes kv.delete "$key"
 gives "$(struct found "$(b 0)")" kv.get "$key"
 writes kv.set_limits "$(struct keys "$(i 9000000)")"

@@ -333,6 +333,7 @@ async function keys() {
   wrote(await call("kv.delete", "node Ü"), { version: version + 1 });
   wrote(await call("kv.delete", "node Ü"));
   wrote(await call("kv.delete_prefix", "node none/"), { deleted: 0 });
+  wrote(await call("retire", "node retired/"), {});
   same(await call("kv.get", "node Ü"), { found: false });
   wrote(await call("kv.set_limits", { keys: 9_000_000 }));
   same((await call("kv.limits")).limits.keys, 9_000_000);

@@ -401,6 +401,7 @@ sub keys_ {
     wrote(call('kv.delete', $key), version => int_($version + 1));
     wrote(call('kv.delete', $key));
     wrote(call('kv.delete_prefix', 'perl none/'), deleted => int_(0));
+    wrote(call('retire', 'perl retired/'));
     same(call('kv.get', $key), record(found => boolean(0)));
     wrote(call('kv.set_limits', record(keys => int_(9000000))));
     same(call('kv.limits')->{limits}{keys}, int_(9000000));

@@ -399,6 +399,7 @@ $parts[] = function (): string {
     wrote(call('kv.delete', 'php Ü'), ['version' => $version + 1]);
     wrote(call('kv.delete', 'php Ü'));
     wrote(call('kv.delete_prefix', 'php none/'), ['deleted' => 0]);
+    wrote(call('retire', 'php retired/'), []);
     same(call('kv.get', 'php Ü'), ['found' => false]);
     wrote(call('kv.set_limits', ['keys' => 9000000]));
     same(call('kv.limits')['limits']['keys'], 9000000);

@@ -418,6 +418,7 @@ def versions():
     wrote(call("kv.delete", key), version=first + 3)
     wrote(call("kv.delete", key))
     wrote(call("kv.delete_prefix", "python none/"), deleted=0)
+    wrote(call("retire", "python retired/"))
     same(call("kv.get", key), {"found": False})
     assert put(key, "anew")["version"] > first + 3
     return "versions and compare-and-set"

@@ -345,6 +345,7 @@ def keys
   wrote(call("kv.delete", "ruby Ü"), { "version" => version + 1 })
   wrote(call("kv.delete", "ruby Ü"))
   wrote(call("kv.delete_prefix", "ruby none/"), { "deleted" => 0 })
+  wrote(call("retire", "ruby retired/"), {})
   same(call("kv.get", "ruby Ü"), { "found" => false })
   wrote(call("kv.set_limits", { "keys" => 9_000_000 }))
   same(call("kv.limits")["limits"]["keys"], 9_000_000)

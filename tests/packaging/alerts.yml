@@ -67,6 +67,7 @@ tests:
       - {series: 'synod_memory_alarm{job="s", instance="1"}', values: 1x60}
       - {series: 'synod_diverged{job="s", instance="1"}', values: 1x60}
       - {series: 'synod_problems{job="s", instance="1"}', values: 1x60}
+      - {series: 'synod_paxos_files_paused{job="s", instance="1"}', values: 1x60}
     promql_expr_test:
       - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
         eval_time: 30m
@@ -84,6 +85,7 @@ tests:
           - {labels: '{alertname="SynodReadsFail"}', value: 1}
           - {labels: '{alertname="SynodKeysNearLimit"}', value: 1}
           - {labels: '{alertname="SynodInstancesNearLimit"}', value: 1}
+          - {labels: '{alertname="SynodDecidedFilesPaused"}', value: 1}
           - {labels: '{alertname="SynodMemoryIncomplete"}', value: 1}
           - {labels: '{alertname="SynodCommittedEntriesLost"}', value: 1}
           - {labels: '{alertname="SynodNodeDiverged"}', value: 1}

@@ -250,3 +250,20 @@ fn contending_proposers_agree_throughout_a_rolling_upgrade() {
         contend(&nodes);
     }
 }
+
+#[test]
+fn a_learner_and_a_removed_node_report_no_value_as_missing() {
+    let mut cluster = Cluster::bootstrap(4, &[1, 2, 3]);
+    cluster.put(1, "k", "v");
+    cluster.start(&[4], &[1, 2, 3], &["--join"]);
+    let _: serde_json::Value =
+        cluster.retry(1, "cluster.add", &(4, cluster.address(4), serde_json::json!({ "learner": true })));
+    cluster.remove(1, 3);
+    cluster.propose(1, "after", "x");
+    for (node, method) in [(3, "decided"), (3, "decisions"), (4, "decided"), (4, "decisions")] {
+        until_so("the node to know its role", || {
+            let response = cluster.client(node).call::<_, serde_json::Value>(method, &("unknown",));
+            matches!(response, Err(synod::rpc::client::CallError::Fault(fault)) if fault.code == 125)
+        });
+    }
+}

@@ -266,7 +266,8 @@ impl Nodes {
 
     #[track_caller]
     pub(crate) fn decided(&self, node: usize, instance: &str) -> Decided {
-        self.call(node, "decided", &(instance,))
+        // A node refuses the call until it has recovered.
+        once_available(|| self.client(node).call("decided", &(instance,))).unwrap()
     }
 
     /// What a node knows to be decided, as people write it, once it knows.

@@ -79,7 +79,7 @@ const SLOW_PART: f64 = 0.01;
 const REFUSED_A_SECOND: f64 = 0.1;
 
 /// All that can be wrong.
-pub(crate) const RULES: [Rule; 29] = [
+pub(crate) const RULES: [Rule; 30] = [
     Rule {
         name: "none_reachable",
         severity: Severity::Error,
@@ -244,9 +244,21 @@ pub(crate) const RULES: [Rule; 29] = [
     Rule {
         name: "disk_low",
         severity: Severity::Warning,
-        meaning: "free disk space is below 10 % or below 1 GB",
+        meaning: "free disk space is below 10 % or below 1 GB, or fewer than 10 % of the inodes are free",
         check: |observation| each(observation, |report| disk_low(&report.metrics)),
         advice: "free disk space before the node starts rejecting writes",
+    },
+    Rule {
+        name: "files_paused",
+        severity: Severity::Warning,
+        meaning: "a node cannot write its decided files or its journal",
+        check: |observation| {
+            each(observation, |report| {
+                (report.metrics.of("synod_paxos_files_paused")? > 0.0)
+                    .then(|| "has stopped writing decided files".to_owned())
+            })
+        },
+        advice: "free disk space or inodes, retire a prefix, or use --decided-format journal; no value is lost",
     },
     Rule {
         name: "slow_syncs",
@@ -265,9 +277,9 @@ pub(crate) const RULES: [Rule; 29] = [
     Rule {
         name: "instances",
         severity: Severity::Warning,
-        meaning: "80 % of the limit on Paxos instances is used",
+        meaning: "80 % of a limit on Paxos instances is used",
         check: instances,
-        advice: "raise the limit with 'limits instances' in the shell, before proposals are rejected",
+        advice: "raise the limit with 'limits' in the shell, or 'retire' a prefix, before proposals are rejected",
     },
     Rule {
         name: "certificate",
@@ -488,7 +500,10 @@ fn lag(observation: &Observation) -> Vec<String> {
 fn disk_low(metrics: &Metrics) -> Option<String> {
     let (free, size) = (metrics.of("synod_disk_free_bytes")?, metrics.of("synod_disk_size_bytes")?);
     let room = FreeSpace { free: free as u64, size: size as u64 };
-    room.alarm().map(|alarm| format!("has {alarm}"))
+    let inodes = metrics.of("synod_disk_free_inodes").zip(metrics.of("synod_disk_inodes"));
+    let inodes =
+        inodes.filter(|(free, all)| *free < all / 10.0).map(|(free, all)| format!("{free} of {all} inodes free"));
+    room.alarm().or(inodes).map(|alarm| format!("has {alarm}"))
 }
 
 fn slow_syncs(metrics: &Metrics) -> Option<String> {
@@ -505,7 +520,11 @@ fn limits(observation: &Observation) -> Vec<String> {
 }
 
 fn instances(observation: &Observation) -> Vec<String> {
-    each(observation, |report| Some(format!("reports that {}", report.status.instance_usage()?.nearly_full()?)))
+    let count =
+        each(observation, |report| Some(format!("reports that {}", report.status.instance_usage()?.nearly_full()?)));
+    let bytes =
+        each(observation, |report| Some(format!("reports that {}", report.status.instance_bytes?.nearly_full()?)));
+    [count, bytes].concat()
 }
 
 fn certificate(report: &NodeReport) -> Option<String> {

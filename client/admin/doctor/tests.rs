@@ -21,6 +21,9 @@ synod_disk_free_bytes 50000000000
 synod_disk_size_bytes 100000000000
 synod_disk_wal_fsync_duration_seconds_bucket{le=\"0.256\"} 995
 synod_disk_wal_fsync_duration_seconds_count 1000
+synod_disk_free_inodes 500
+synod_disk_inodes 1000
+synod_paxos_files_paused 0
 synod_access_busy_total 0
 synod_access_put_off_total 0
 synod_access_wrong_secrets_total 5
@@ -86,6 +89,7 @@ fn node(number: u32) -> Node {
         kv: KvUsage::default(),
     };
     let status = Status {
+        instance_bytes: None,
         node: id(number),
         address: format!("10.0.0.{number}:7001"),
         members: Vec::new(),
@@ -225,6 +229,16 @@ const CASES: &[Case] = &[
         |observation| with(&mut report(observation, 0).metrics, "synod_disk_free_bytes", 9_000_000_000),
         &["disk_low"],
         "9.0 GB of 100.0 GB free on its disk",
+    ),
+    (
+        |observation| with(&mut report(observation, 0).metrics, "synod_disk_free_inodes", 99),
+        &["disk_low"],
+        "99 of 1000 inodes free",
+    ),
+    (
+        |observation| with(&mut report(observation, 0).metrics, "synod_paxos_files_paused", 1),
+        &["files_paused"],
+        "stopped writing decided files",
     ),
     (
         |observation| {

@@ -133,6 +133,13 @@ class Services(unittest.TestCase):
         self.assertEqual((later.value, later.outcome), ("red", "another's"))
         self.assertEqual((self.cluster.decided("colour"), self.cluster.decided("none")), ("red", None))
 
+    def test_an_instance_is_read_linearizably_until_it_is_retired(self):
+        self.assertIsNone(self.cluster.decided("old/1", wait=0.05))
+        self.cluster.propose(5, "old/1")
+        self.assertEqual(self.cluster.decided("old/1", linearizable=True), 5)
+        self.cluster.retire("old/")
+        self.assertRaises(synod.Retired, self.cluster.propose, 6, "old/1")
+
     def test_decisions_are_listed_across_pages(self):
         names, value = [f"listed/{number}" for number in range(3)], "x" * 900_000
         for name in names:

@@ -21,6 +21,7 @@ pub(crate) const COMMANDS: &[&Definition] = &[
     &lab::restart::COMMAND,
     &lab::status::COMMAND,
     &lab::decisions::COMMAND,
+    &lab::retire::COMMAND,
     &lab::crash::COMMAND,
     &lab::start::COMMAND,
     // What happened.

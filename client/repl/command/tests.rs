@@ -172,6 +172,7 @@ const PATTERNS: &[&str] = &[
     "del T",
     "list T",
     "decisions T after T on P",
+    "retire T --yes",
     "limits keys N",
     "limits instances N",
     "watch T",

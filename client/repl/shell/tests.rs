@@ -265,7 +265,11 @@ fn completion() {
     check_completion("BOARD m|", 6, &["modify "]);
     check_completion("board post |", 11, &[]);
     check_completion("files |", 6, &["history"]);
-    check_completion("limits |", 7, &["keys ", "bytes ", "value ", "history_ms ", "history_bytes ", "instances "]);
+    check_completion(
+        "limits |",
+        7,
+        &["keys ", "bytes ", "value ", "history_ms ", "history_bytes ", "instances ", "instance_bytes "],
+    );
     check_completion("limits keys |", 12, &[]);
     check_completion("members |", 8, &["add ", "learn ", "promote ", "remove ", "update "]);
     check_completion("members promote |", 16, &["8000", "8001", "8002"]);

@@ -253,10 +253,11 @@ impl Host {
         self.paxos.set_acceptors(acceptors, self.cluster().view_number(), out);
     }
 
-    /// Passes the applied limit on instances to Paxos, and whether the cluster has had a leader.
+    /// Passes the applied limits on instances to Paxos, and whether the cluster has had a leader.
     pub(super) fn update_paxos(&mut self) {
         self.paxos
             .set_bootstrapping(self.strong.as_ref().is_some_and(|strong| strong.log().memory().accepted.is_none()));
+        self.strong.iter().for_each(|strong| self.paxos.set_byte_limit(strong.services().instance_byte_limit()));
         let limit = self.strong.as_ref().and_then(|strong| strong.services().instance_limit());
         self.paxos.set_instance_limit(limit.map(|limit| usize::try_from(limit).unwrap_or(usize::MAX)));
     }

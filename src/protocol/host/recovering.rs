@@ -205,7 +205,9 @@ impl Host {
             let members = self.strong.as_ref().and_then(|strong| strong.log().memory().members_at(u64::MAX).cloned());
             Box::new(Referral { members, initial: self.proposed_members(), is_unused: self.is_unused() })
         });
+        let has_instances = matches!(page, Some(Page::Single { .. })) && !mutant!(RecoveryOmitsRetirements);
         let told = InquiryResponse {
+            retired: if has_instances { self.paxos.retired().iter().cloned().collect() } else { Vec::new() },
             part: *part,
             incarnation: *incarnation,
             after: after.clone(),
@@ -247,6 +249,7 @@ impl Host {
         if !self.recovery.expects(from, &told) || told.learned.as_ref().is_some_and(|page| self.paxos.is_stale(page)) {
             return;
         }
+        told.retired.iter().for_each(|prefix| self.paxos.retire(prefix, out));
         let has_advanced = told.learned.as_ref().is_some_and(|learned| self.paxos.take_page(from, learned, out));
         match &told.page {
             Some(Page::Single { rows, .. }) => {

@@ -118,6 +118,8 @@ mutants! {
     CursorUnchecked: "trusts a catch-up cursor whose digest does not match", Scripts;
     LatePageCounts: "trusts a catch-up page that it requested before a restart", Scripts;
     RecoversWithoutArchive: "completes a recovery or handoff before it has the peer's archive", Scripts;
+    RecoveryOmitsRetirements: "recovers without the retired prefixes whose values its peers have deleted", Scripts;
+    ReadIgnoresAccepted: "reads an instance as undecided although an acceptor reports a value", Scripts;
     CopiedArchiveUnsynced: "completes a handoff before the copied archive is durable", Scripts;
     StrangersHeard: "handles messages from a non-member", Scripts;
     EarlierGenerationHeard: "handles messages of an earlier generation", Seeds;
@@ -315,6 +317,7 @@ mutants! {
     BootstrapsAtOnce: "bootstraps alone without listening for former peers", Scripts;
     SoleMemberLeadsAtOnce: "leads alone after a start without listening for former peers", Scripts;
     ClustersMix: "handles messages of another cluster", Scripts;
+    RetiredNameReused: "deletes retired instances, but still votes in them", NodeSeeds;
     AnyCallerIsMember: "takes any process that calls with a member's ID for that member", NodeSeeds;
     EpochCancelsTransfer: "drops a state transfer at every new epoch", Scripts;
     TransferRestarts: "restarts a state transfer when its source changes", Scripts;

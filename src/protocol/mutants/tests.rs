@@ -52,6 +52,8 @@ const TABLES: &[(&str, fn())] = &[
     ("late_page", catch_up::a_page_for_an_earlier_start_does_not_move_the_cursor),
     ("late_handoff_page", instances::a_response_to_an_earlier_start_does_not_complete_a_handoff),
     ("recovered_archive", instances::a_wiped_node_votes_only_after_it_has_every_instance),
+    ("copied_retirements", instances::a_handoff_copies_the_retired_prefixes),
+    ("unlearned_read", crate::paxos::tests::reads::a_read_finds_a_chosen_value_that_no_running_node_has_learned),
     ("synced_archive", instances::a_handoff_syncs_the_copied_archive),
     ("messages_across_generations", host::messages_across_generations),
     ("a_stranger_is_not_followed", host::a_stranger_is_not_followed_and_a_guest_has_no_generation),

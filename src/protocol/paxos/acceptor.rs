@@ -71,6 +71,9 @@ impl Paxos {
 
     /// Recovery, which is not in the paper: merges a peer's state of an instance into state that may be incomplete.
     pub(crate) fn inherit(&mut self, instance: &Instance, peer: &InstanceState, out: &mut Out) {
+        if self.is_retired(instance) {
+            return;
+        }
         if self.options.archive && (peer.decided.is_some() || self.learned(instance).is_some()) {
             peer.decided.iter().for_each(|(ballot, value)| self.decide(instance, *ballot, value, out));
             return;

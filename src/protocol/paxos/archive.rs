@@ -32,7 +32,7 @@ use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::{Out, Record};
 
 /// The size of the cache, and what an instance costs in it besides its value.
-const CACHE_BYTES: usize = 8 << 20;
+pub(super) const CACHE_BYTES: usize = if cfg!(feature = "testing") && !cfg!(test) { 4 << 10 } else { 8 << 20 };
 const ENTRY_BYTES: usize = 256;
 /// For how many of the newest values the digests are kept, to compare them with a peer that lags.
 const KEPT_DIGESTS: usize = 4096;
@@ -64,6 +64,17 @@ pub trait Source: fmt::Debug + Send + Sync {
     fn digest_of_values(&self) -> Option<u64> {
         None
     }
+
+    /// The same for the total length of its names and values.
+    #[doc(hidden)]
+    fn bytes(&self) -> Option<u64> {
+        None
+    }
+
+    /// Whether it has the value of an instance.
+    fn contains(&self, instance: &Instance) -> bool {
+        self.get(instance).is_some()
+    }
 }
 
 /// An instance's share in the digest of the learned values.
@@ -73,12 +84,17 @@ pub fn hash_of_value(instance: &str, value: &[u8]) -> u64 {
     xxh3_64_with_seed(value, xxh3_64(instance.as_bytes()))
 }
 
+/// What a learned value counts towards the limit in bytes.
+pub(super) fn size_of(instance: &Instance, value: &Value) -> u64 {
+    (instance.as_str().len() + value.as_str().len()) as u64
+}
+
 /// Describes the first values that a node has learned.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Summary {
     /// The highest number.
     pub last: u64,
-    /// How many values there are: fewer than `last` if a repair has removed some.
+    /// How many values there are: fewer than `last` if a repair or a retirement has removed some.
     pub count: u64,
     /// The digest of their instances.
     pub digest: u64,
@@ -90,6 +106,13 @@ impl Summary {
         // 63 bits fit into an XML-RPC integer.
         let digest = self.digest.wrapping_add(xxh3_64(name)) & (u64::MAX >> 1);
         *self = Self { last: number, count: self.count + 1, digest };
+    }
+
+    /// Removes some of its instances. The others keep their numbers.
+    #[doc(hidden)]
+    pub const fn remove(&mut self, removed: Self) {
+        self.count = self.count.saturating_sub(removed.count);
+        self.digest = self.digest.wrapping_sub(removed.digest) & (u64::MAX >> 1);
     }
 }
 
@@ -113,13 +136,17 @@ impl Archive {
         iter::from_fn(next_page).flatten()
     }
 
-    fn digest_of_values(&self) -> u64 {
-        let Some(source) = self.source.as_ref().filter(|_| self.loaded.count > 0) else { return 0 };
-        source.digest_of_values().unwrap_or_else(|| {
+    /// The digest and the size of the loaded values.
+    fn totals(&self) -> (u64, u64) {
+        let Some(source) = self.source.as_ref().filter(|_| self.loaded.count > 0) else { return (0, 0) };
+        source.digest_of_values().zip(source.bytes()).unwrap_or_else(|| {
             let loaded = self.after(0).take_while(|(number, _)| *number <= self.loaded.last);
-            loaded
-                .map(|(_, known)| hash_of_value(known.instance.as_str(), known.value.as_str().as_bytes()))
-                .fold(0, u64::wrapping_add)
+            loaded.fold((0, 0), |(digest, bytes), (_, Known { instance, value, .. })| {
+                (
+                    hash_of_value(instance.as_str(), value.as_str().as_bytes()).wrapping_add(digest),
+                    bytes + size_of(&instance, &value),
+                )
+            })
         })
     }
 
@@ -157,15 +184,17 @@ pub(super) struct Sequence {
     /// The later ones, which are in memory, each with the summary that ends with it.
     cached: VecDeque<(Instance, Summary)>,
     cached_bytes: usize,
-    /// The digest of all values.
+    /// The digest and the size of all values.
     values: u64,
+    bytes: u64,
     /// Earlier digests of the names and of the values, the newest first.
     earlier: VecDeque<(u64, u64)>,
 }
 
 impl Sequence {
     pub(super) fn new(archive: Archive) -> Self {
-        Self { evicted: archive.loaded, values: archive.digest_of_values(), archive, ..Self::default() }
+        let (values, bytes) = archive.totals();
+        Self { evicted: archive.loaded, values, bytes, archive, ..Self::default() }
     }
 
     pub(super) fn push(&mut self, instance: &Instance, value: &Value) {
@@ -175,7 +204,32 @@ impl Sequence {
         self.values = self.values.wrapping_add(hash_of_value(instance.as_str(), value.as_str().as_bytes()));
         summary.add(summary.last + 1, instance.as_str().as_bytes());
         self.cached.push_back((instance.clone(), summary));
+        self.bytes += size_of(instance, value);
         self.cached_bytes += ENTRY_BYTES + value.as_str().len();
+    }
+
+    /// Removes values that are only in the archive.
+    pub(super) fn remove_evicted<'a>(&mut self, values: impl Iterator<Item = (&'a Instance, &'a Value)>) {
+        let mut removed = Summary::default();
+        for (instance, value) in values {
+            removed.add(0, instance.as_str().as_bytes());
+            self.values = self.values.wrapping_sub(hash_of_value(instance.as_str(), value.as_str().as_bytes()));
+            self.bytes = self.bytes.saturating_sub(size_of(instance, value));
+        }
+        self.evicted.remove(removed);
+        self.cached.iter_mut().for_each(|(_, summary)| summary.remove(removed));
+    }
+
+    pub(super) const fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    pub(super) fn source(&self) -> Option<&Arc<dyn Source>> {
+        self.archive.source.as_ref()
+    }
+
+    pub(super) fn is_stored(&self, instance: &Instance) -> bool {
+        self.source().is_some_and(|source| source.contains(instance))
     }
 
     /// Describes all values.
@@ -231,8 +285,32 @@ impl Paxos {
         self.instances.get(instance).cloned().or_else(archived)
     }
 
-    /// All instances from a name on, in the order of their names.
+    /// The instances from a name on that are not retired, in the order of their names.
     pub fn states_from(&self, first: Bound<&str>) -> impl Iterator<Item = (Instance, InstanceState)> + use<'_> {
+        let mut states = self.stored_states_from(first);
+        iter::from_fn(move || {
+            loop {
+                let (instance, state) = states.next()?;
+                let Some(prefix) = self.retired().covering(instance.as_str()) else { return Some((instance, state)) };
+                let after_prefix = prefix.to_string() + &char::MAX.to_string().repeat(Instance::MAX_BYTES);
+                states = self.stored_states_from(Excluded(&after_prefix));
+            }
+        })
+    }
+
+    /// The archive for a node that begins again without having learned a value.
+    pub(crate) fn empty_archive(&self) -> Archive {
+        Archive {
+            source: self.sequence.source().filter(|_| self.sequence.summary().last == 0).cloned(),
+            ..Archive::default()
+        }
+    }
+
+    /// Like [`Paxos::states_from`], with the retired instances that are not deleted yet.
+    pub(super) fn stored_states_from(
+        &self,
+        first: Bound<&str>,
+    ) -> impl Iterator<Item = (Instance, InstanceState)> + use<'_> {
         let mut in_memory = self.instances.range::<str, _>((first, Unbounded)).peekable();
         let archived = (self.sequence.evicted.count > 0).then(|| self.sequence.archive.named_from(first));
         let mut archived = archived.into_iter().flatten().peekable();
@@ -301,11 +379,11 @@ impl Paxos {
     }
 
     /// Shrinks the cache by the oldest values that the store has written.
-    pub(crate) fn evict(&mut self) {
+    pub(super) fn evict(&mut self, max_bytes: usize) {
         let Sequence { archive, evicted, cached, cached_bytes, .. } = &mut self.sequence;
-        let Some(source) = archive.source.as_ref().filter(|_| *cached_bytes > CACHE_BYTES) else { return };
+        let Some(source) = archive.source.as_ref().filter(|_| *cached_bytes > max_bytes) else { return };
         let written = source.last();
-        while *cached_bytes > CACHE_BYTES && evicted.last < written {
+        while *cached_bytes > max_bytes && evicted.last < written {
             let Some((instance, summary)) = cached.pop_front() else { break };
             let value = self.instances.remove(&instance).and_then(|state| state.decided);
             *cached_bytes -= ENTRY_BYTES + value.map_or(0, |(_, value)| value.as_str().len());

@@ -3,7 +3,8 @@
 //!
 //! Requests wait in an outbox until [`Paxos::flush`]. That only delays them, so they still follow the records that they
 //! depend on. Those to the node itself leave last, so that its own acceptor syncs while the others do. The Commits of
-//! fast ballots wait for the next request or tick, because no client waits for them.
+//! fast ballots wait for the next request or tick, because no client waits for them. So does Chosen, a Commit that names
+//! the value by its hash, for an acceptor that has voted for it.
 //!
 //! A peer gets batches only after its Learn or Learned has shown that it understands them.
 
@@ -11,10 +12,12 @@ use std::mem;
 
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::from_fragment;
+use xxhash_rust::xxh3::xxh3_128;
 
 use super::fast_ballot::is_fast;
 use super::{Message, Paxos};
-use crate::types::{Ballot, NodeId, Value};
+use crate::quorum::Tally;
+use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::values::MAX_VALUE_BYTES;
 use crate::wire::Encoded;
 use crate::{Effect, Message as HostMessage, Out};
@@ -31,7 +34,7 @@ impl Paxos {
         if !self.options.fast {
             return;
         }
-        let waits = |to, message: &Message| message.is_request() && (to == self.id || self.batching.contains(&to));
+        let waits = |to, message: &Message| message.is_request() && (to == self.id || self.batching.contains_key(&to));
         for (to, message) in take_sends(out, before, waits) {
             self.outbox.entry(to).or_default().push(message);
         }
@@ -39,7 +42,11 @@ impl Paxos {
 
     /// Sends the requests in the outbox. The driver calls this after the last input of each turn.
     pub fn flush(&mut self, out: &mut Out) {
-        let may_wait = |message: &Message| matches!(message, Message::Commit { ballot, .. } if is_fast(*ballot));
+        self.batched(out, Self::start_queued);
+        let may_wait = |message: &Message| match message {
+            Message::Commit { ballot, .. } => is_fast(*ballot),
+            message => matches!(message, Message::Chosen { .. }),
+        };
         self.send_outbox(|messages| !messages.iter().all(may_wait), out);
     }
 
@@ -68,10 +75,41 @@ impl Paxos {
         send_batches(from, responses, out);
     }
 
-    /// Notes whether a peer understands batches.
-    pub(super) fn set_batching(&mut self, peer: NodeId, batches: bool) {
+    /// The message that informs a learner of a chosen value.
+    pub(super) fn commit_for(
+        &self,
+        to: NodeId,
+        voters: &Tally,
+        instance: &Instance,
+        ballot: Ballot,
+        value: &Value,
+    ) -> Message {
+        let (instance, bytes) = (instance.clone(), value.as_str().as_bytes());
+        if self.options.fast
+            && voters.contains(to)
+            && self.batching.get(&to) == Some(&true)
+            && bytes.len() > size_of::<u128>()
+        {
+            Message::Chosen { instance, ballot, hash: xxh3_128(bytes) }
+        } else {
+            Message::Commit { instance, ballot, value: value.clone() }
+        }
+    }
+
+    /// A node that has lost the value since its vote fetches it by catch-up.
+    pub(super) fn on_chosen(&mut self, instance: &Instance, ballot: Ballot, hash: u128, out: &mut Out) {
+        let accepted = self.instances.get(instance).and_then(|state| state.accepted.clone());
+        if let Some((_, value)) =
+            accepted.filter(|(of, value)| *of >= ballot && xxh3_128(value.as_str().as_bytes()) == hash)
+        {
+            self.decide(instance, ballot, &value, out);
+        }
+    }
+
+    /// Notes whether a peer understands batches, and Chosen.
+    pub(super) fn set_batching(&mut self, peer: NodeId, batches: bool, hashes: bool) {
         if batches && self.members.contains(peer) {
-            self.batching.insert(peer);
+            self.batching.insert(peer, hashes);
         } else {
             self.batching.remove(&peer);
         }
@@ -133,6 +171,10 @@ enum Raw<'a> {
     Commit(RawBallot, &'a str),
     Offer(RawBallot, &'a str, u64),
     Vote(u64, bool),
+    Chosen(RawBallot, u128),
+    Query(u64),
+    Report(u64, Option<&'a str>),
+    Retired,
 }
 
 impl<'a> Raw<'a> {
@@ -152,6 +194,12 @@ impl<'a> Raw<'a> {
                 (instance, Self::Offer(raw(ballot), value.as_str(), *tag))
             }
             Message::Vote { instance, tag, accepted } => (instance, Self::Vote(*tag, *accepted)),
+            Message::Chosen { instance, ballot, hash } => (instance, Self::Chosen(raw(ballot), *hash)),
+            Message::Query { instance, tag } => (instance, Self::Query(*tag)),
+            Message::Report { instance, tag, accepted } => {
+                (instance, Self::Report(*tag, accepted.as_ref().map(Value::as_str)))
+            }
+            Message::Retired { prefix } => (prefix, Self::Retired),
             Message::Committed { .. } | Message::Learn(_) | Message::Learned(_) | Message::Batch(_) => return None,
         };
         Some((instance.as_str(), body))
@@ -177,6 +225,11 @@ impl<'a> Raw<'a> {
             Self::Commit(of, text) => Message::Commit { instance, ballot: ballot(of)?, value: value(text)? },
             Self::Offer(of, text, tag) => Message::Offer { instance, ballot: ballot(of)?, value: value(text)?, tag },
             Self::Vote(tag, accepted) => Message::Vote { instance, tag, accepted },
+            Self::Chosen(of, hash) => Message::Chosen { instance, ballot: ballot(of)?, hash },
+            Self::Query(tag) => Message::Query { instance, tag },
+            Self::Report(tag, None) => Message::Report { instance, tag, accepted: None },
+            Self::Report(tag, Some(text)) => Message::Report { instance, tag, accepted: Some(value(text)?) },
+            Self::Retired => Message::Retired { prefix: instance },
         })
     }
 }

@@ -13,7 +13,8 @@
 //! pages, and depend on them for safety: see `Paxos::pending_page`.
 //!
 //! *Caveat*: while several nodes propose without a pause, their orders differ, and each node fetches every value from
-//! each peer once more.
+//! each peer once more. A retirement changes the digests, so a node that was down during one may fetch all remaining values
+//! again.
 
 use std::collections::btree_map::Entry;
 
@@ -79,6 +80,7 @@ impl Paxos {
             open: Vec::new(),
             nonce: self.nonce(),
             batches: self.options.fast,
+            hashes: self.options.fast,
         }
     }
 
@@ -124,6 +126,7 @@ impl Paxos {
             accepted: Vec::new(),
             nonce: ask.nonce,
             batches: self.options.fast,
+            hashes: self.options.fast,
         }
     }
 
@@ -137,11 +140,10 @@ impl Paxos {
             let number = count.checked_add(all.last - all.count)?;
             matches(number, digest).then_some(number)
         });
-        let is_cursor_valid = match ask.after_digest {
-            _ if by_count >= Some(ask.after) => false,
-            Some(digest) => matches(ask.after, digest) || mutant!(CursorUnchecked),
-            None => ask.life == Some(self.learner.life),
-        };
+        // Numbers are never reused while a node runs.
+        let is_cursor_valid = by_count < Some(ask.after)
+            && (ask.life == Some(self.learner.life)
+                || ask.after_digest.is_some_and(|digest| matches(ask.after, digest) || mutant!(CursorUnchecked)));
         if is_cursor_valid { ask.after.min(all.last) } else { by_count.unwrap_or(0) }
     }
 
@@ -161,7 +163,8 @@ impl Paxos {
         }
         let has_news = self.decided_count() > known;
         let read = self.learner.read.entry(from).or_default();
-        if read.life == Some(page.life) && read.number >= page.upto {
+        let has_advanced = read.life != Some(page.life) || read.number < page.upto;
+        if !has_advanced && (read.number > page.upto || read.digest == page.upto_digest) {
             return false;
         }
         let before = Cursor { number: read.number, digest: read.digest.unwrap_or(0) };
@@ -175,7 +178,7 @@ impl Paxos {
             // After the values, so that no crash keeps the cursor and loses them.
             out.note(Record::Cursor { peer: from, cursor });
         }
-        !is_redundant
+        has_advanced && !is_redundant
     }
 
     /// Whether a page was requested by an earlier start of this node, and so may skip values that it has lost since. A

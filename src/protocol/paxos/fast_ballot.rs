@@ -19,7 +19,8 @@
 //!   Offer ends when its proposer learns of a new incarnation, and only acceptors copy a fast acceptance.
 //! - A rolled-back node may accept an Offer before it finds out. Recovery replaces that acceptance by a peer's.
 //!
-//! *Caveat*: the fast ballot waits for the slowest acceptor. While one is down or late, proposers use classic ballots.
+//! The fast ballot needs the slowest acceptor. While one is down, late, or more than twice as far away as a majority,
+//! proposers use classic ballots.
 
 use rand::RngExt;
 
@@ -30,7 +31,7 @@ use crate::quorum::{Members, Tally};
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::{Event, Out, Record};
 
-/// How many ticks an Offer waits for the slowest acceptor: longer than a sync normally takes.
+/// An Offer waits for the slowest acceptor twice as long as for a majority, plus this: longer than a sync normally takes.
 const OFFER_TICKS: u64 = 5;
 
 impl Paxos {
@@ -43,8 +44,8 @@ impl Paxos {
         let tag = self.rng.random();
         proposer.attempts += 1;
         proposer.record_offer(ballot, &value);
-        proposer.phase = Phase::Offering { ballot, value: value.clone(), tag, accepted: Tally::default() };
-        proposer.until_ticks = self.now_ticks + OFFER_TICKS + 2 * self.latency_ticks;
+        let phase = Phase::Offering { ballot, value: value.clone(), tag, accepted: Tally::default() };
+        proposer.enter(phase, self.now_ticks, self.latency.majority);
         out.notify(Event::Proposing { instance: instance.clone(), ballot });
         for to in self.members.iter() {
             out.send(to, Message::Offer { instance: instance.clone(), ballot, value: value.clone(), tag });
@@ -79,10 +80,13 @@ impl Paxos {
         if !is_accepted {
             return self.start_ballot(instance, out);
         }
+        let had_majority = accepted.is_majority(&self.members);
         accepted.add(from);
         if is_fast_quorum(accepted, &self.members) {
-            let (ballot, value) = (*ballot, value.clone());
-            self.commit(instance, ballot, &value, out);
+            let (ballot, value, voters) = (*ballot, value.clone(), std::mem::take(accepted));
+            self.commit(instance, ballot, &value, &voters, out);
+        } else if !had_majority && accepted.is_majority(&self.members) {
+            proposer.until_ticks = self.now_ticks + (self.now_ticks - proposer.since_ticks) + OFFER_TICKS;
         }
     }
 
@@ -124,10 +128,11 @@ impl Paxos {
     }
 
     fn may_offer(&self, instance: &Instance) -> bool {
-        let is_responsive = |peer| self.batching.contains(&peer) && !self.silent.contains(&peer);
+        let is_responsive = |peer| self.batching.contains_key(&peer) && !self.silent.contains(&peer);
         let is_complete = !self.recovering && (!self.needs_copy() || mutant!(OffersBeforeCopy));
         is_complete
             && !self.is_bootstrapping
+            && self.latency.favours_fast_ballot()
             && self.members.contains(self.id)
             && self.members.others(self.id).all(is_responsive)
             && !self.instances.contains_key(instance)

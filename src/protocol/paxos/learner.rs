@@ -7,13 +7,13 @@
 //! A node polls all peers at startup, and then one peer per second, for the values that it has missed
 //! ([`super::catch_up`]).
 //!
-//! The request also lists the *open* instances: those in which the requester accepted a value some time ago but has
+//! A lab node's request lists the *open* instances: those in which the requester accepted a value some time ago but has
 //! learned none. From the responses it counts the acceptances per ballot. It can thus learn a chosen value whose
 //! proposer crashed without running a ballot; polling never changes what is chosen.
 //!
 //! *Caveat*: after a value is chosen in one ballot, different acceptors may accept it again in later ballots, none of
 //! which reaches a majority. If no node still has the value recorded as chosen, polling cannot discover it, but a new
-//! ballot can. A production node starts one automatically ([`super::Options::finish_ticks`]).
+//! ballot can. A production node always runs one instead ([`super::Options::finish_ticks`]).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,15 +24,23 @@ use synod_base::error;
 use super::catch_up::{PAGE_BYTES, Position};
 use super::fast_ballot::is_fast;
 pub use super::message::{Answer, Ask, Known};
+use super::proposer::Proposer;
 use super::state::InstanceState;
-use super::{Message, Paxos};
+use super::timing::extension_ticks;
+use super::{Message, Outcome, Paxos};
 use crate::durable::Durable;
 use crate::quorum::Members;
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::{Event, Out, Record};
 
-/// How many ballots are started at once to resolve open instances.
-const FINISH_AT_ONCE: usize = 16;
+/// A node runs ballots of its own in this many open instances at once, or for about this many bytes.
+const FINISH_AT_ONCE: usize = 1024;
+const FINISH_BYTES: usize = 1 << 20;
+/// How often it looks for them, and by how much it lets each acceptor with a lower ID go first.
+const FINISH_CHECK_TICKS: u64 = 10;
+const FINISH_STAGGER_TICKS: u64 = 20;
+/// The deadline of such a proposer: long enough for its timeouts to grow.
+const FINISH_DEADLINE_TICKS: u64 = 6000;
 /// The most open instances named in one question.
 const ASK_OPEN: usize = 256;
 /// How many ticks after its acceptance an instance counts as open; most are decided within one.
@@ -42,8 +50,8 @@ const OPEN_TICKS: u64 = 20;
 pub(super) struct Learner {
     /// A random number that identifies this start of the node.
     pub(super) life: u64,
-    /// Instances accepted here and not known to be decided, with the tick of the acceptance.
-    open: BTreeMap<Instance, u64>,
+    /// Instances accepted here and not known to be decided, with the tick of the last Prepare or acceptance.
+    pub(super) open: BTreeMap<Instance, u64>,
     /// For open instances: the ballot that each node reported to have accepted.
     accepted_by: BTreeMap<Instance, BTreeMap<NodeId, Ballot>>,
     /// How far each peer's learned values were read.
@@ -82,7 +90,7 @@ impl Paxos {
 
     /// The value is chosen, and this node has learned it.
     pub(super) fn decide(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
-        if self.has_learned(instance) {
+        if self.is_retired(instance) || self.has_learned(instance) {
             return;
         }
         self.learner.close(instance);
@@ -94,6 +102,11 @@ impl Paxos {
         }
         out.notify(Event::Decided { instance: instance.clone(), ballot, value: value.clone() });
         self.answer_decided(instance, out);
+        self.answer_readers(
+            instance,
+            &Outcome::Chosen { ballot, value: value.clone(), yours: false, attempts: 0 },
+            out,
+        );
     }
 
     /// Keeps a learned value beside the acceptor's state.
@@ -127,25 +140,43 @@ impl Paxos {
 
     // Catching up on missed decisions.
 
-    /// Starts ballots for instances that stay open although the others were asked; at random, so that not all nodes do
-    /// it at once.
-    fn finish_what_is_open(&mut self, out: &mut Out) {
-        let Some(patience) = self.options.finish_ticks else { return };
-        let (now, learner) = (self.now_ticks, &self.learner);
-        let late = learner.open.iter().filter(|(_, since)| now.saturating_sub(**since) >= patience);
-        let late: Vec<Instance> = late.map(|(instance, _)| instance.clone()).take(FINISH_AT_ONCE).collect();
-        for instance in late {
-            if self.rng.random_bool(0.5) {
-                self.finish(&instance, out);
+    /// Starts ballots in the open instances whose proposer seems to have failed.
+    fn finish_open(&mut self, out: &mut Out) {
+        let Some(patience) = self.options.finish_ticks.filter(|_| !self.recovering) else { return };
+        let Some(rank) = self.members.iter().position(|member| member == self.id) else { return };
+        let accepted = |instance| self.instances.get(instance).and_then(|state| state.accepted.as_ref());
+        // A Commit may be queued behind the other open values.
+        let open_bytes = self.learner.open.keys().filter_map(accepted).map(|(_, value)| value.as_str().len()).sum();
+        let delay = self.latency.slowest + 2 * self.latency.majority + extension_ticks(0, open_bytes, 1);
+        let patience = patience + delay + rank as u64 * FINISH_STAGGER_TICKS;
+        let own = || self.proposers.values().filter(|proposer| proposer.waiting().next().is_none());
+        let (mut late, running, mut bytes) = (Vec::new(), own().count(), own().map(Proposer::bytes).sum::<usize>());
+        for (instance, since) in
+            self.learner.open.iter().filter(|(instance, _)| !self.proposers.contains_key(*instance))
+        {
+            if running + late.len() >= FINISH_AT_ONCE || bytes >= FINISH_BYTES {
+                break;
             }
+            let Some((_, value)) = accepted(instance) else {
+                continue;
+            };
+            if self.now_ticks - since >= patience {
+                bytes += value.as_str().len();
+                late.push((instance.clone(), value.clone()));
+            }
+        }
+        for (instance, value) in late {
+            self.finish(&instance, value, self.now_ticks + FINISH_DEADLINE_TICKS, out);
         }
     }
 
     pub(super) fn tick_learner(&mut self, out: &mut Out) {
+        if self.now_ticks.is_multiple_of(FINISH_CHECK_TICKS) {
+            self.finish_open(out);
+        }
         if self.now_ticks < self.learner.ask_at_ticks {
             return;
         }
-        self.finish_what_is_open(out);
         self.learner.ask_at_ticks = self.now_ticks + self.options.learn_ticks.max(1);
         let peers: BTreeSet<NodeId> = self.members.others(self.id).collect();
         let Some(last) = self.learner.last_asked else {
@@ -163,13 +194,17 @@ impl Paxos {
         }
     }
 
+    fn polled_instances(&self) -> Vec<Instance> {
+        if self.options.archive { Vec::new() } else { self.learner.open_since_long(self.now_ticks) }
+    }
+
     fn ask(&self, peer: NodeId, out: &mut Out) {
-        let open = self.learner.open_since_long(self.now_ticks);
+        let open = self.polled_instances();
         out.send(peer, Message::Learn(Ask { open, ..self.page_request(peer) }));
     }
 
     pub(super) fn on_learn(&mut self, from: NodeId, ask: &Ask, out: &mut Out) {
-        self.set_batching(from, ask.batches);
+        self.set_batching(from, ask.batches, ask.hashes);
         let mut answer = self.page(ask);
         let mut bytes: usize = answer.decided.iter().map(|known| known.value.as_str().len()).sum();
         for instance in ask.open.iter().take(ASK_OPEN) {
@@ -198,7 +233,7 @@ impl Paxos {
         if !self.may_learn_from(from) {
             return out.ignore(from, "Learned from a non-member");
         }
-        self.set_batching(from, answer.batches);
+        self.set_batching(from, answer.batches, answer.hashes);
         let before = self.decided_count();
         let has_advanced = self.take_page(from, answer, out);
         for Known { instance, ballot, value } in &answer.accepted {
@@ -206,7 +241,7 @@ impl Paxos {
         }
         let learned_some = self.decided_count() > before;
         // Under load some instance is always open, and each further request would find a few new values.
-        let may_learn_more = learned_some && !self.learner.open_since_long(self.now_ticks).is_empty();
+        let may_learn_more = learned_some && !self.polled_instances().is_empty();
         if (answer.more && has_advanced) || may_learn_more {
             self.ask(from, out);
         }
@@ -254,7 +289,12 @@ impl Learner {
         self.open.insert(instance.clone(), now_ticks);
     }
 
-    fn close(&mut self, instance: &Instance) {
+    /// Another proposer is active in this instance.
+    pub(super) fn postpone(&mut self, instance: &Instance, now_ticks: u64) {
+        self.open.get_mut(instance).into_iter().for_each(|since| *since = now_ticks);
+    }
+
+    pub(super) fn close(&mut self, instance: &Instance) {
         self.open.remove(instance);
         self.accepted_by.remove(instance);
     }

@@ -1,4 +1,4 @@
-//! The cluster-wide limit on the number of Paxos instances.
+//! The cluster-wide limits on the number of Paxos instances, and on the bytes of their learned values.
 //!
 //! `kv.set_limits` changes it through the replicated log, and the host passes the applied value to
 //! [`Paxos`](super::Paxos). A node at the limit refuses new instances and keeps serving those that it has.
@@ -8,12 +8,18 @@
 //! Proposals do not pass through the log. Each node checks the limit that it has applied against its own count, so
 //! concurrent proposals can exceed the limit by their number.
 
+use serde::{Deserialize, Serialize};
+use synod_xmlrpc::any_u64;
+
 use crate::service::reply::{Refusal, Resource};
 
 /// The limit of a cluster that has set none.
 pub const DEFAULT_INSTANCES: usize = 2_000_000;
 /// The highest limit that can be set.
 const MAX_INSTANCES: u64 = 1_000_000_000;
+/// The same two for bytes.
+pub(crate) const DEFAULT_BYTES: u64 = 8 << 30;
+const MAX_BYTES: u64 = 1 << 40;
 /// The share of the limit at which there is an alarm.
 const ALARM_PERCENT: u128 = 80;
 
@@ -25,10 +31,52 @@ pub(crate) fn check(wanted: u64) -> Result<(), Refusal> {
     Err(Refusal::BadLimit { what: Resource::Instances, wanted, most: MAX_INSTANCES })
 }
 
+pub(crate) fn check_bytes(wanted: u64) -> Result<(), Refusal> {
+    if (1..=MAX_BYTES).contains(&wanted) {
+        return Ok(());
+    }
+    Err(Refusal::BadLimit { what: Resource::InstanceBytes, wanted, most: MAX_BYTES })
+}
+
+fn is_alarming(used: u64, limit: u64) -> bool {
+    u128::from(used) * 100 >= u128::from(limit) * ALARM_PERCENT
+}
+
+/// The size of a node's learned values, and the limit on it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ByteUsage {
+    /// The bytes of the names, and of the values as XML-RPC.
+    #[serde(deserialize_with = "any_u64")]
+    pub used: u64,
+    /// The limit.
+    #[serde(deserialize_with = "any_u64")]
+    pub limit: u64,
+}
+
+impl ByteUsage {
+    /// Describes the usage if it is at least 80 % of the limit.
+    #[must_use]
+    pub fn nearly_full(self) -> Option<String> {
+        let Self { used, limit } = self;
+        is_alarming(used, limit).then(|| format!("Paxos instances use {used} of {limit} bytes"))
+    }
+
+    /// The same for an operator, with what to do.
+    #[must_use]
+    pub fn alarm(self) -> Option<String> {
+        self.nearly_full().map(with_advice)
+    }
+}
+
+fn with_advice(what: String) -> String {
+    what + "; new instances beyond the limit are rejected: raise the limit with kv.set_limits, or retire a prefix"
+}
+
 /// A node's number of instances, and the limit on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InstanceUsage {
-    /// The instances on the node, decided or not.
+    /// The instances in which the node has accepted or learned a value.
     pub used: u64,
     /// The limit.
     pub limit: u64,
@@ -39,16 +87,13 @@ impl InstanceUsage {
     #[must_use]
     pub fn nearly_full(self) -> Option<String> {
         let Self { used, limit } = self;
-        (u128::from(used) * 100 >= u128::from(limit) * ALARM_PERCENT)
-            .then(|| format!("{used} of {limit} Paxos instances are in use"))
+        is_alarming(used, limit).then(|| format!("{used} of {limit} Paxos instances are in use"))
     }
 
     /// The same for an operator, with what to do.
     #[must_use]
     pub fn alarm(self) -> Option<String> {
-        self.nearly_full().map(|what| {
-            format!("{what}; new instances beyond the limit are rejected: raise the limit with kv.set_limits")
-        })
+        self.nearly_full().map(with_advice)
     }
 }
 

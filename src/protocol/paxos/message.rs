@@ -21,6 +21,10 @@ pub enum Message {
     Offer { instance: Instance, ballot: Ballot, value: Value, tag: u64 },
     Vote { instance: Instance, tag: u64, accepted: bool },
     Batch(Batch),
+    Chosen { instance: Instance, ballot: Ballot, hash: u128 },
+    Query { instance: Instance, tag: u64 },
+    Report { instance: Instance, tag: u64, accepted: Option<Value> },
+    Retired { prefix: Instance },
 }
 
 impl Message {
@@ -28,7 +32,9 @@ impl Message {
     pub(crate) fn weight(&self) -> usize {
         match self {
             Self::Batch(batch) => batch.0.iter().map(Self::weight).sum(),
-            Self::Promise { accepted: Some((_, value)), .. } => value.as_str().len(),
+            Self::Promise { accepted: Some((_, value)), .. } | Self::Report { accepted: Some(value), .. } => {
+                value.as_str().len()
+            }
             _ => self.value().map_or(0, |value| value.as_str().len()),
         }
     }
@@ -41,7 +47,26 @@ impl Message {
 
     /// Whether a proposer sends it about one instance.
     pub(super) const fn is_request(&self) -> bool {
-        matches!(self, Self::Prepare { .. } | Self::Accept { .. } | Self::Commit { .. } | Self::Offer { .. })
+        self.requested_instance().is_some()
+    }
+
+    pub(super) const fn requested_instance(&self) -> Option<&Instance> {
+        match self {
+            Self::Prepare { instance, .. }
+            | Self::Accept { instance, .. }
+            | Self::Commit { instance, .. }
+            | Self::Offer { instance, .. }
+            | Self::Chosen { instance, .. } => Some(instance),
+            _ => None,
+        }
+    }
+
+    /// See [`crate::Message::repeats`].
+    pub(crate) fn repeats(&self, earlier: &Self) -> bool {
+        match (self, earlier) {
+            (Self::Learn(ask), Self::Learn(earlier)) => (ask.life, ask.after) == (earlier.life, earlier.after),
+            _ => matches!(self.parts(), [Self::Query { .. }]) && self == earlier,
+        }
     }
 
     /// Whether it responds to such a request.
@@ -75,6 +100,9 @@ pub struct Ask {
     /// Whether the sender understands batches.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub batches: bool,
+    /// Whether it understands Chosen.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hashes: bool,
 }
 
 /// The peer's answer.
@@ -84,7 +112,7 @@ pub struct Answer {
     pub life: u64,
     /// The number of the last decision on this page.
     pub upto: u64,
-    /// The digest of the peer's instances up to `upto`. Earlier releases omit this and the two last members.
+    /// The digest of the peer's instances up to `upto`. Earlier releases omit this and the members after `accepted`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upto_digest: Option<u64>,
     /// Whether more pages follow.
@@ -99,6 +127,9 @@ pub struct Answer {
     /// Whether the peer understands batches.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub batches: bool,
+    /// Whether it understands Chosen.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hashes: bool,
 }
 
 /// A value in an instance, with its ballot.

@@ -10,13 +10,19 @@ use super::message::Known;
 use super::{Outcome, Paxos, Proposal};
 use crate::ask::{Ask, Done};
 use crate::durable::InstanceState;
-use crate::faults::{BAD_OPTION, FULL, NO_MEMBER, NOT_A_LAB, PREEMPTED, RESTARTED, START_NODES, UNAVAILABLE, UNKNOWN};
-use crate::method::limits::Checker;
-use crate::method::{
-    AnswerOptions, Caller, Method, NodeInfo, Options, Plan, deadline, disk_full, method, methods, ticks,
+use crate::faults::{
+    BAD_OPTION, FULL, NO_MEMBER, NOT_A_LAB, PREEMPTED, RESTARTED, RETIRED, START_NODES, UNAVAILABLE, UNKNOWN,
 };
+use crate::host::Host;
+use crate::method::MAX_DEADLINE;
+use crate::method::limits::Checker;
+use crate::method::{Caller, Method, NodeInfo, Options, Plan, Topic, deadline, disk_full, method, methods, ticks};
+use crate::recovery::state::Part;
+use crate::service::calls::{Consistency, WriteOptions};
+use crate::service::command::Action;
 use crate::service::kv::{Page, page};
 use crate::service::limits::Limits;
+use crate::service::reply::{Reply, Wrote};
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::values::{check_size, shown};
 
@@ -24,14 +30,14 @@ const MAX_IMPATIENT: u32 = 1000;
 
 methods! {
     /// The methods of single decisions.
-    DecisionMethods for NodeInfo: Propose, AskDecided, ListDecisions
+    DecisionMethods for NodeInfo: Propose, AskDecided, ListDecisions, Retire
 }
 
 method! {
     /// Proposes a value of any type but nil, and waits until a value is chosen. Returns instance, value (the chosen
     /// one), outcome ('yours' or 'another's'), ballot, attempts (int) and message. Options: deadline_ms (int, default
     /// 5000, at most 60000), i8 (boolean: false for a response without i8). Faults: 100 and 101 (not written), 102
-    /// (outcome unknown), see synod.faults().
+    /// (outcome unknown: propose again until a call returns the chosen value), 135 (retired); see synod.faults().
     writes(Instance instance) "propose" as Propose(value: Value, instance: Option<Instance>; options: ProposeOptions) -> Proposed
 }
 
@@ -122,15 +128,28 @@ pub(crate) fn no_acceptor(me: NodeId, outcome: &str) -> Fault {
     ))
 }
 
+fn silent(nodes: &[NodeId]) -> String {
+    let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
+    if names.is_empty() {
+        "too few nodes responded".to_owned()
+    } else {
+        format!("no response from {}", names.join(", "))
+    }
+}
+
+fn retired(instance: &Instance, outcome: &str) -> Fault {
+    RETIRED.fault(format!("instance '{instance}' is retired: its value is deleted; {outcome}; use another name"))
+}
+
 fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) -> Result<Proposed, Fault> {
-    let wanted = shown(wanted);
-    let silent = |nodes: &[NodeId]| {
-        let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
-        if names.is_empty() {
-            "too few nodes responded".to_owned()
-        } else {
-            format!("no response from {}", names.join(", "))
-        }
+    // An earlier call with an unknown outcome may still succeed.
+    let unwritten = || format!("your value '{}' was not written by this call", shown(wanted));
+    let full = |limit: &str, member: &str| {
+        FULL.fault(format!(
+            "{me} has reached its {limit}; {}; use an existing instance; an administrator can retire a prefix, or \
+             raise the limit: kv.set_limits({{{member}: ...}})",
+            unwritten()
+        ))
     };
     match outcome {
         Outcome::Chosen { ballot, value, yours, attempts } => {
@@ -139,34 +158,65 @@ fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) ->
             Ok(Proposed { instance, value, outcome, ballot, attempts, message })
         }
         Outcome::Preempted { ballot, attempts } => Err(PREEMPTED.fault(format!(
-            "not chosen: {me} was pre-empted by higher ballots in {attempts} attempts, last by {ballot}; your value \
-             '{wanted}' was not written; try again"
+            "not chosen: {me} was pre-empted by higher ballots in {attempts} attempts, last by {ballot}; {}; try again",
+            unwritten()
         ))),
         Outcome::Unavailable { silent: nodes, attempts } => Err(UNAVAILABLE.fault(format!(
-            "unavailable: {me} reached no majority in {attempts} attempts, {}; your value '{wanted}' was not \
-             written; {START_NODES}, or try again",
-            silent(&nodes)
+            "unavailable: {me} reached no majority in {attempts} attempts, {}; {}; {START_NODES}, or try again",
+            silent(&nodes),
+            unwritten()
         ))),
         Outcome::Unknown { ballot, silent: nodes, attempts } => Err(UNKNOWN.fault(format!(
-            "outcome unknown: {me} sent your value '{wanted}' in ballot {ballot}, but reached no majority in \
-             {attempts} attempts, {}; it may still be chosen; call decided('{instance}'), or propose again",
+            "outcome unknown: your value '{}' was sent in ballot {ballot}, but {me} reached no majority in {attempts} \
+             attempts, {}; it may still be chosen; propose again until a call returns the chosen value",
+            shown(wanted),
             silent(&nodes)
         ))),
-        Outcome::Restarted => Err(RESTARTED
-            .fault(format!("{me} was restarted while proposing '{wanted}'; the outcome is unknown; propose again"))),
-        Outcome::NoRoom => Err(disk_full(me, &format!("your value '{wanted}' was not written"))),
-        Outcome::NoMember => Err(no_acceptor(me, &format!("your value '{wanted}' was not written"))),
-        Outcome::Full => Err(FULL.fault(format!(
-            "{me} has reached its instance limit; your value '{wanted}' was not written; use an existing instance; \
-             an administrator can raise the limit: kv.set_limits({{instances: ...}})"
+        // Only a read ends undecided.
+        Outcome::Restarted | Outcome::Undecided => Err(RESTARTED.fault(format!(
+            "{me} was restarted while proposing '{}'; the outcome is unknown; propose again",
+            shown(wanted)
         ))),
+        Outcome::NoRoom => Err(disk_full(me, &unwritten())),
+        Outcome::NoMember => Err(no_acceptor(me, &unwritten())),
+        Outcome::Full => Err(full("instance limit", "instances")),
+        Outcome::OverByteLimit => Err(full("limit on the bytes of instances", "instance_bytes")),
+        Outcome::Retired => Err(retired(&instance, &unwritten())),
     }
 }
 
 method! {
-    /// Returns the chosen value, if this node has learned it: decided (boolean) and, when true, value and ballot.
-    /// Options: i8 (boolean: false for a response without i8).
-    reads(Instance instance) "decided" as AskDecided(instance: Option<Instance>; options: AnswerOptions) -> Decided
+    /// Returns the chosen value: decided (boolean) and, when true, value and ballot. By default false means only that this
+    /// node has not learned a value; a node that is recovering or is not an acceptor fails instead. Options: read
+    /// ('local', or 'linearizable': ask a majority, so that false means that no value was chosen before the call), wait_ms
+    /// (int, at most 60000: a linearizable read that waits this long for a value), deadline_ms (int), i8 (boolean: false
+    /// for a response without i8). A proposal with an unknown outcome may still be chosen after a result of false.
+    reads(Instance instance) "decided" as AskDecided(instance: Option<Instance>; options: DecidedOptions) -> Decided
+}
+
+/// The last argument of `decided`.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DecidedOptions {
+    /// Local by default, unless the call waits.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub read: Option<Consistency>,
+    /// How long to wait for a value.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait_ms: Option<u32>,
+    /// How long to try to reach a majority.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deadline_ms: Option<u32>,
+    /// Whether the value in the response may contain `<i8>`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub i8: Option<bool>,
+}
+
+impl Options for DecidedOptions {
+    fn i8(&self) -> Option<bool> {
+        self.i8
+    }
 }
 
 /// The result of `decided`.
@@ -183,10 +233,53 @@ pub struct Decided {
 }
 
 impl Decided {
-    fn of(known: Option<InstanceState>) -> Self {
-        let (ballot, value) = known.and_then(|known| known.decided).unzip();
+    fn of(learned: Option<(Ballot, Value)>) -> Self {
+        let (ballot, value) = learned.unzip();
         Self { decided: value.is_some(), value, ballot }
     }
+
+    fn local(state: Option<InstanceState>, instance: &Instance, host: &Host) -> Result<Self, Fault> {
+        match state.and_then(|state| state.decided) {
+            _ if host.paxos().is_retired(instance) => Err(retired(instance, NOTHING_READ)),
+            None => check_learns(host).map(|()| Self::of(None)),
+            learned => Ok(Self::of(learned)),
+        }
+    }
+}
+
+const NOTHING_READ: &str = "nothing was read";
+
+/// Only an intact acceptor learns every value, so no other node may report one as missing.
+fn check_learns(host: &Host) -> Result<(), Fault> {
+    // A new lab responds while its other nodes are still starting.
+    if host.recovery().is_forgotten(Part::Single) && !(host.is_lab() && host.recovery().is_blank()) {
+        return Err(
+            UNAVAILABLE.fault(format!("unavailable: {} is recovering; {NOTHING_READ}; call another node", host.id()))
+        );
+    }
+    let is_removed = host.strong().is_some_and(|strong| !strong.is_member() && strong.acceptors_follow());
+    if host.decides() && !is_removed { Ok(()) } else { Err(no_acceptor(host.id(), NOTHING_READ)) }
+}
+
+/// Reads from a majority. If no value is chosen, it waits until this node learns one, and reads again.
+fn read_linearizably(me: NodeId, instance: Instance, wait_ticks: u64, deadline_ticks: u64) -> Plan<Decided> {
+    Plan::ask(Ask::ReadInstance(instance.clone()), deadline_ticks, move |done| {
+        Plan::Answer(match done.chosen() {
+            Outcome::Undecided if wait_ticks > 0 => {
+                return Plan::watch(Topic::Instance(instance.clone()), wait_ticks, move |host, is_last| {
+                    let is_final = host.paxos().is_retired(&instance) || host.paxos().learned(&instance).is_some();
+                    (is_final || is_last).then(|| read_linearizably(me, instance.clone(), 0, deadline_ticks))
+                });
+            }
+            Outcome::Undecided => Ok(Decided::of(None)),
+            Outcome::Chosen { ballot, value, .. } => Ok(Decided::of(Some((ballot, value)))),
+            Outcome::Retired => Err(retired(&instance, NOTHING_READ)),
+            Outcome::NoMember => Err(no_acceptor(me, NOTHING_READ)),
+            Outcome::NoRoom => Err(disk_full(me, NOTHING_READ)),
+            _ => Err(UNAVAILABLE
+                .fault(format!("unavailable: {me} reached no majority; {NOTHING_READ}; {START_NODES}, or try again"))),
+        })
+    })
 }
 
 /// The result of a read, unless the archive has failed.
@@ -198,14 +291,24 @@ fn if_read<T>(result: T, paxos: &Paxos) -> Result<T, Fault> {
 impl Method for AskDecided {
     type Node = NodeInfo;
 
-    fn start(self, _: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Decided>, Fault> {
-        let instance = self.instance.unwrap_or_default();
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Decided>, Fault> {
+        let (instance, DecidedOptions { read, wait_ms, deadline_ms, .. }) =
+            (self.instance.unwrap_or_default(), self.options);
+        let (wait, deadline_ticks) = (Duration::from_millis(wait_ms.unwrap_or(0).into()), deadline(deadline_ms)?);
+        if wait > MAX_DEADLINE || wait_ms.is_some() && read == Some(Consistency::Local) {
+            return Err(
+                BAD_OPTION.fault("wait_ms must be at most 60000, and excludes read = 'local'; nothing was read")
+            );
+        }
+        if wait_ms.is_some() || read == Some(Consistency::Linearizable) {
+            return Ok(read_linearizably(node_info.id, instance, ticks(wait), deadline_ticks));
+        }
         let asked = instance.clone();
         Ok(Plan::Act {
-            act: Box::new(move |host, out| Ok(Decided::of(host.tell(&instance, out)))),
+            act: Box::new(move |host, out| Decided::local(host.tell(&instance, out), &instance, host)),
             // What is on the disk can be told all the same.
             disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
-                if_read(Decided::of(host.paxos().state(&asked)), host.paxos())
+                if_read(Decided::local(host.paxos().state(&asked), &asked, host)?, host.paxos())
             }))),
         })
     }
@@ -282,20 +385,60 @@ impl Method for ListDecisions {
 
     fn start(self, _: &NodeInfo, _: &Caller<'_>) -> Result<Plan<ListedDecisions>, Fault> {
         let Self { prefix, options } = self;
-        let list = move |paxos: &Paxos| ListedDecisions::of(paxos, &prefix, &options);
+        let list = move |host: &Host| check_learns(host).map(|()| ListedDecisions::of(host.paxos(), &prefix, &options));
         let list_saved = list.clone();
         Ok(Plan::Act {
             act: Box::new(move |host, out| {
-                let listed = list(host.paxos());
+                let listed = list(host)?;
                 for row in &listed.entries {
                     host.tell(&row.instance, out);
                 }
                 Ok(listed)
             }),
             // After a failed save the node holds only what is on its disk.
-            disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
-                if_read(list_saved(host.paxos()), host.paxos())
-            }))),
+            disk_full_result: Box::new(Plan::Look(Box::new(move |host| if_read(list_saved(host)?, host.paxos())))),
         })
     }
+}
+
+method! {
+    /// Permanently retires all instances whose names begin with a prefix. Every node deletes their values and decided
+    /// files in the background, and later calls for such names fail with fault 135. The instance 'default' cannot be
+    /// retired. There are at most 4096 retired prefixes; a prefix replaces the longer ones that begin with it. Returns
+    /// epoch and `counter`. It is safe to repeat. Options: request, deadline_ms.
+    admin(Instance prefix) "retire" as Retire(prefix: String; options: WriteOptions) -> Wrote
+}
+
+impl Method for Retire {
+    type Node = NodeInfo;
+
+    fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
+        let prefix = self.prefix.parse::<Instance>().ok().filter(|_| !Instance::DEFAULT.starts_with(&self.prefix));
+        let prefix = prefix.ok_or_else(|| {
+            BAD_OPTION.fault(
+                "a prefix has 1 to 80 bytes without control characters, and must not cover the instance 'default'; \
+                 nothing was retired",
+            )
+        })?;
+        let (me, deadline_ticks) = (node_info.id, deadline(self.options.deadline_ms)?);
+        let write = self.options.write(node_info, caller, Action::Retire { prefix: &self.prefix }, Reply::wrote)?;
+        let Plan::Ask { ask, then, .. } = write else { return Ok(write) };
+        // Followers apply the entry a little later, and could choose a value meanwhile.
+        let announce = move |wrote| {
+            Plan::ask(Ask::AnnounceRetirement(prefix), deadline_ticks, move |done| {
+                Plan::Answer((done.chosen() == Outcome::Retired).then_some(wrote).ok_or_else(|| unconfirmed(me)))
+            })
+        };
+        Ok(Plan::ask(ask, deadline_ticks, move |done| match then(None, done) {
+            Plan::Answer(Ok(wrote)) => announce(wrote),
+            failed => failed,
+        }))
+    }
+}
+
+fn unconfirmed(me: NodeId) -> Fault {
+    UNKNOWN.fault(format!(
+        "the retirement is committed and will take effect, but no majority of the acceptors has confirmed it to {me}; \
+         to wait for that, repeat the call on a member"
+    ))
 }

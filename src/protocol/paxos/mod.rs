@@ -24,8 +24,8 @@
 //! until the client's deadline.
 //!
 //! Lab nodes send exactly these messages. Production nodes add optimisations, each in its own module: they try a
-//! [`fast_ballot`] first, start the first classic ballot with a bare majority ([`Options::thrifty`]), send the messages
-//! of many instances as one [`batch`], and move learned values to the [`archive`].
+//! [`fast_ballot`] first, send the messages of many instances as one [`batch`], and move learned values to the
+//! [`archive`]. On any node, `reads` serves linearizable reads, and [`retirement`] frees instances by prefix.
 //!
 //! The acceptor set follows the cluster membership. During a handoff, each phase needs a majority of both the old and
 //! the new acceptors. See `synod::guide::membership`.
@@ -43,6 +43,9 @@
 //! | Committed | learner | it has learned the value | the sender of Commit, which ignores it |
 //! | Learn, Learned | learner | periodically | learner (see [`learner`]) |
 //! | Offer, Vote | proposer, acceptor | in the [`fast_ballot`] | acceptors, proposer |
+//! | Chosen | proposer | in place of a Commit, in a [`batch`] | acceptors that have the value |
+//! | Query, Report | reader, acceptor | in a linearizable read | acceptors, reader |
+//! | Retired | any acceptor | with a Query or Report about a retired name | acceptors |
 //!
 //! # Invariants
 //!
@@ -59,8 +62,8 @@
 //!   livelock improbable.
 //! - The first rejection ends a ballot, although a majority might still accept it. The rule is simple, and costs a
 //!   round.
-//! - Instances are never deleted. A lab node keeps all of them in memory, a production node those without a learned
-//!   value; the [limit] bounds their number.
+//! - Instances stay until they are retired. A lab node keeps all of them in memory, a production node those without a
+//!   learned value; the [limit] bounds their number and size.
 //! - A lab node accepts Prepare and Accept sent manually by a guest, and trusts the guest as Paxos trusts every
 //!   proposer. A guest that skips Prepare, or uses a node's ballot, can cause two values to be chosen. Production nodes
 //!   reject guests.
@@ -77,12 +80,15 @@ pub(super) mod message;
 pub mod methods;
 pub(super) mod proposal;
 mod proposer;
+mod reads;
+pub mod retirement;
 pub(super) mod state;
+mod timing;
 mod trace;
 #[doc(hidden)]
 pub mod wire;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use archive::Sequence;
 pub use batch::Batch;
@@ -91,12 +97,15 @@ pub use message::Message;
 pub use proposal::{Outcome, Proposal};
 use proposer::Proposer;
 use rand_pcg::Pcg64Mcg;
+use reads::Reader;
+use retirement::Retirement;
+use timing::Latency;
 
 use super::Out;
 use super::durable::{Durable, InstanceState};
 use super::quorum::{Configuration, Members};
 pub use super::types::MAX_ROUND_LEAP;
-use super::types::{Ballot, Instance, NodeId, RequestId};
+use super::types::{Ballot, Instance, NodeId, RequestId, Value};
 
 /// The options.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,9 +118,7 @@ pub struct Options {
     pub learn_ticks: u64,
     /// The most instances on a node, unless the cluster sets a [limit].
     pub max_instances: usize,
-    /// Whether the first ballot asks only as many acceptors as it needs for a majority, and the others when these are
-    /// late. Phases 1 and 2 need no more (2.2: "a majority of acceptors"). The lab sends to all, like the figures of a
-    /// lecture.
+    /// Has no effect: every ballot asks all acceptors, so that the fastest majority decides.
     pub thrifty: bool,
     /// After how many ticks without a decision a node resolves an instance in which it has accepted a value: it starts
     /// a ballot of its own with that value. So a value that a client was told stays visible even if every record of the
@@ -142,7 +149,7 @@ impl Options {
     /// Options for nodes in service, with as few messages and syncs as possible.
     #[must_use]
     pub fn for_service(self) -> Self {
-        Self { thrifty: true, finish_ticks: Some(300), fast: true, archive: true, ..self }
+        Self { finish_ticks: Some(50), fast: true, archive: true, ..self }
     }
 }
 
@@ -158,11 +165,11 @@ pub struct Paxos {
     /// Whether this node has copied the instances of a majority in this view.
     has_copied: bool,
     is_bootstrapping: bool,
-    /// The measured latency, in ticks.
-    latency_ticks: u64,
+    latency: Latency,
     options: Options,
     /// The limit that the cluster has set; it replaces [`Options::max_instances`].
     instance_limit: Option<usize>,
+    byte_limit: u64,
     rng: Pcg64Mcg,
     /// Ticks since the start; never saved, because only differences matter.
     now_ticks: u64,
@@ -173,14 +180,18 @@ pub struct Paxos {
     is_archive_synced: bool,
     /// The running proposers, at most one per instance; each exists while a client waits for it.
     proposers: BTreeMap<Instance, Proposer>,
+    /// The proposers of large values that have not started yet, in the order of their calls.
+    queued: VecDeque<Instance>,
     /// Decided instances whose record need not be durable yet; it is saved before the node tells the decision to a
     /// client.
     noted: BTreeSet<Instance>,
     learner: Learner,
-    /// Members that were late in a fast or thrifty ballot, and have sent nothing since.
+    readers: BTreeMap<(Instance, RequestId), Reader>,
+    retirement: Retirement,
+    /// Members that were late in a fast ballot, and have sent nothing since.
     silent: BTreeSet<NodeId>,
-    /// The peers that understand batches.
-    batching: BTreeSet<NodeId>,
+    /// The peers that understand batches, and whether each understands Chosen.
+    batching: BTreeMap<NodeId, bool>,
     /// The requests that wait for the next flush, by receiver.
     outbox: BTreeMap<NodeId, Vec<Message>>,
     /// Whether the disk is nearly full; the node then refuses clients' values.
@@ -205,19 +216,23 @@ impl Paxos {
             view: 0,
             has_copied: false,
             is_bootstrapping: false,
-            latency_ticks: 0,
+            latency: Latency::default(),
             options,
             instance_limit: None,
+            byte_limit: limit::DEFAULT_BYTES,
             rng,
             now_ticks: 0,
             instances: durable.instances,
             sequence: Sequence::new(durable.archive),
             is_archive_synced: true,
             proposers,
+            queued: VecDeque::new(),
             noted: BTreeSet::new(),
             learner,
+            readers: BTreeMap::new(),
+            retirement: Retirement::new(durable.retired),
             silent: BTreeSet::new(),
-            batching: BTreeSet::new(),
+            batching: BTreeMap::new(),
             outbox: BTreeMap::new(),
             disk_low: false,
             recovering: false,
@@ -241,11 +256,19 @@ impl Paxos {
     }
 
     fn handle(&mut self, from: NodeId, message: Message, out: &mut Out) {
+        if message.requested_instance().is_some_and(|instance| self.is_retired(instance)) {
+            return out.ignore(from, "the instance is retired");
+        }
         if self.respond_from_archive(from, &message, out) {
             return;
         }
         match message {
-            Message::Prepare { instance, ballot } => self.on_prepare(from, instance, ballot, out),
+            Message::Prepare { instance, ballot } => {
+                if self.options.finish_ticks.is_some() {
+                    self.learner.postpone(&instance, self.now_ticks);
+                }
+                self.on_prepare(from, instance, ballot, out);
+            }
             Message::Promise { instance, ballot, accepted } => self.on_promise(from, &instance, ballot, accepted, out),
             Message::Accept { instance, ballot, value } => self.on_accept(from, instance, ballot, value, out),
             Message::Accepted { instance, ballot } => self.on_accepted(from, &instance, ballot, out),
@@ -257,6 +280,10 @@ impl Paxos {
             Message::Offer { instance, ballot, value, tag } => self.on_offer(from, (instance, ballot, value), tag, out),
             Message::Vote { instance, tag, accepted } => self.on_vote(from, &instance, tag, accepted, out),
             Message::Batch(batch) => self.on_batch(from, batch.0, out),
+            Message::Chosen { instance, ballot, hash } => self.on_chosen(&instance, ballot, hash, out),
+            Message::Query { instance, tag } => self.on_query(from, instance, tag, out),
+            Message::Report { instance, tag, accepted } => self.on_report(from, &instance, tag, accepted, out),
+            Message::Retired { prefix } => self.retire(&prefix, out),
         }
     }
 
@@ -265,10 +292,18 @@ impl Paxos {
         self.now_ticks += 1;
         self.batched(out, |paxos, out| {
             paxos.tick_proposers(out);
+            paxos.start_queued(out);
             paxos.tick_learner(out);
+            paxos.tick_readers(out);
         });
         self.send_outbox(|_| true, out);
-        self.evict();
+        self.free_space(out);
+    }
+
+    /// Deletes some retired instances, and shrinks the cache. A node that is not an acceptor does only this at a tick.
+    pub(crate) fn free_space(&mut self, out: &mut Out) {
+        self.delete_retired(out);
+        self.evict(archive::CACHE_BYTES);
     }
 
     /// The state of an instance, if it is in memory; [`Paxos::state`] reads the archive too.
@@ -303,7 +338,7 @@ impl Paxos {
 
     /// The waiting clients.
     pub fn waiting(&self) -> impl Iterator<Item = RequestId> + '_ {
-        self.proposers.values().flat_map(Proposer::waiting)
+        self.proposers.values().flat_map(Proposer::waiting).chain(self.readers.keys().map(|(_, request)| *request))
     }
 
     /// Sets whether the disk is nearly full: see [`super::strong::disk_full`].
@@ -314,6 +349,10 @@ impl Paxos {
     /// Sets the cluster's [limit] on instances; with `None`, [`Options::max_instances`] applies.
     pub const fn set_instance_limit(&mut self, limit: Option<usize>) {
         self.instance_limit = limit;
+    }
+
+    pub(crate) const fn set_byte_limit(&mut self, limit: u64) {
+        self.byte_limit = limit;
     }
 
     /// The acceptors.
@@ -327,24 +366,27 @@ impl Paxos {
     pub(super) fn set_acceptors(&mut self, acceptors: Configuration, view: u64, out: &mut Out) {
         (self.members, self.acceptors, self.view, self.has_copied) = (acceptors.nodes(), acceptors, view, false);
         self.outbox.clear();
-        let running: Vec<Instance> = self.proposers.keys().cloned().collect();
+        self.restart_reads();
+        let running: Vec<Instance> = self.started().map(|(instance, _)| instance.clone()).collect();
         self.batched(out, |paxos, out| running.iter().for_each(|instance| paxos.start_ballot(instance, out)));
-    }
-
-    /// Extends the timeouts by multiples of the measured latency, in ticks.
-    pub(super) const fn set_latency(&mut self, ticks: u64) {
-        self.latency_ticks = ticks;
     }
 
     /// Deletes all state of one instance, and returns the clients that waited for it. This is safe only as part of a
     /// reset of the whole lab: see [`super::host`].
     pub(super) fn delete(&mut self, instance: &Instance) -> Vec<RequestId> {
-        self.instances.remove(instance);
-        self.noted.remove(instance);
+        self.delete_from_memory(std::slice::from_ref(instance));
+        self.proposers.remove(instance).iter().flat_map(Proposer::waiting).collect()
+    }
+
+    /// Deletes instances on a node that keeps all of them in memory.
+    fn delete_from_memory(&mut self, instances: &[Instance]) {
+        for instance in instances {
+            let was_decided = self.instances.remove(instance).is_some_and(|state| state.decided.is_some());
+            self.noted.remove(instance);
+            self.learner.delete(instance, was_decided, &mut self.rng);
+        }
         let decided: Vec<Instance> = std::mem::take(&mut self.sequence).cached().cloned().collect();
         self.extend_sequence(&decided);
-        self.learner.delete(instance, decided.contains(instance), &mut self.rng);
-        self.proposers.remove(instance).iter().flat_map(Proposer::waiting).collect()
     }
 
     // Recovery: see [`super::recovery`].
@@ -375,9 +417,28 @@ impl Paxos {
         self.instances.get(instance).and_then(|state| state.promised).map_or(0, |promised| promised.round)
     }
 
-    /// Whether an instance exists here, or a client may create it.
-    fn is_within_limit(&self, instance: &Instance) -> bool {
-        self.instance_count() < self.limit() || self.instances.contains_key(instance)
+    /// How many instances count towards the [limit]: those with an accepted or learned value.
+    #[must_use]
+    pub fn used_instances(&self) -> usize {
+        self.decided_count() + self.learner.open.len()
+    }
+
+    /// The size of the learned names and values, and the [limit] on it.
+    #[must_use]
+    pub const fn byte_usage(&self) -> limit::ByteUsage {
+        limit::ByteUsage { used: self.sequence.bytes(), limit: self.byte_limit }
+    }
+
+    /// The outcome of a proposal that exceeds a limit. An instance that is in progress may always be completed.
+    fn exceeded_limit(&self, instance: &Instance, value: &Value) -> Option<Outcome> {
+        if self.learner.open.contains_key(instance) || self.proposers.contains_key(instance) {
+            None
+        } else if self.used_instances() >= self.limit() || !self.has_capacity_for(instance) {
+            Some(Outcome::Full)
+        } else {
+            (self.sequence.bytes() + archive::size_of(instance, value) > self.byte_limit)
+                .then_some(Outcome::OverByteLimit)
+        }
     }
 
     /// Whether an instance is in memory, or another node's request may add it.

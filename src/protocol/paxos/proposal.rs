@@ -61,4 +61,10 @@ pub enum Outcome {
     NoRoom,
     /// Definite: the node is no acceptor, and is not about to become one.
     NoMember,
+    /// Definite: the learned values have reached their limit in bytes.
+    OverByteLimit,
+    /// Definite: the instance is retired.
+    Retired,
+    /// Of a read: no value was chosen when it began.
+    Undecided,
 }

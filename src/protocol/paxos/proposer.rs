@@ -8,14 +8,12 @@ use std::collections::{BTreeMap, VecDeque};
 use rand::RngExt;
 
 use super::state::InstanceState;
+use super::timing::{BYTES_PER_TICK, WINDOW_BYTES, extension_ticks};
 use super::{MAX_ROUND_LEAP, Message, Outcome, Paxos, Proposal};
 use crate::ask::Done;
 use crate::quorum::{Configuration, Members, Tally};
 use crate::types::{Ballot, Instance, NodeId, RequestId, Value};
 use crate::{Event, Out, Record};
-
-/// How many ticks a thrifty ballot waits for the acceptors that it asked: longer than a sync normally takes.
-const WIDEN_TICKS: u64 = 5;
 
 /// A node's proposer in one instance. Several clients may wait for it; its ballots carry the first one's value.
 #[derive(Debug, Clone)]
@@ -24,11 +22,11 @@ pub(super) struct Proposer {
     pub(super) phase: Phase,
     /// The timeout of a phase.
     ballot_ticks: u64,
-    /// The end of the phase, in ticks.
+    /// The start of the phase, and its end without the extension for size and attempts.
+    pub(super) since_ticks: u64,
     pub(super) until_ticks: u64,
-    /// The members that the phase has not asked yet, and the tick at which it will.
-    spared: Vec<NodeId>,
-    widen_ticks: u64,
+    /// How many phases have timed out. A lab node keeps the timeout that its user has set, and counts none.
+    timeouts: u64,
     pub(super) attempts: u32,
     /// The values for which an Accept has left, with the last such ballot. Their outcome is unknown until a decision is
     /// learned.
@@ -49,6 +47,8 @@ struct Waiter {
 
 #[derive(Debug, Clone, Hash)]
 pub(super) enum Phase {
+    /// It waits for its turn to start.
+    Queued,
     Pausing,
     /// The fast ballot counts the votes for the Offer with this tag.
     Offering {
@@ -103,10 +103,10 @@ impl Paxos {
         let mut promised = Tally::default();
         promised.add(self.id);
         let phase = Phase::Preparing { ballot, promised, adopted: own_acceptance(acceptor) };
-        proposer.enter(phase, self.now_ticks, self.latency_ticks);
+        proposer.enter(phase, self.now_ticks, self.latency.majority);
 
         out.notify(Event::Proposing { instance: instance.clone(), ballot });
-        for to in self.asked_first(instance) {
+        for to in self.members.others(self.id) {
             out.send(to, Message::Prepare { instance: instance.clone(), ballot });
         }
         self.accept_if_promised(instance, out);
@@ -150,9 +150,9 @@ impl Paxos {
         let Some(value) = adopted_value(adopted.as_ref()).or_else(|| proposer.own_value()).cloned() else { return };
         proposer.record_offer(ballot, &value);
         let phase = Phase::Accepting { ballot, value: value.clone(), accepted: Tally::default() };
-        proposer.enter(phase, self.now_ticks, self.latency_ticks);
+        proposer.enter(phase, self.now_ticks, self.latency.majority);
         // The other nodes first, so that they write at the same time as this node's acceptor.
-        for to in self.asked_first(instance).into_iter().chain([self.id]) {
+        for to in self.members.others(self.id).chain([self.id]) {
             out.send(to, Message::Accept { instance: instance.clone(), ballot, value: value.clone() });
         }
     }
@@ -171,14 +171,14 @@ impl Paxos {
         if !is_accepted_by_majority(accepted, &self.acceptors) {
             return;
         }
-        let value = value.clone();
-        self.commit(instance, ballot, &value, out);
+        let (value, voters) = (value.clone(), std::mem::take(accepted));
+        self.commit(instance, ballot, &value, &voters, out);
     }
 
     /// The value is chosen, and the proposer informs the learners.
-    pub(super) fn commit(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
+    pub(super) fn commit(&mut self, instance: &Instance, ballot: Ballot, value: &Value, voters: &Tally, out: &mut Out) {
         for to in self.members.others(self.id) {
-            out.send(to, Message::Commit { instance: instance.clone(), ballot, value: value.clone() });
+            out.send(to, self.commit_for(to, voters, instance, ballot, value));
         }
         self.decide(instance, ballot, value, out);
     }
@@ -280,109 +280,115 @@ impl Paxos {
     /// decided here.
     pub fn propose(&mut self, request: RequestId, proposal: Proposal, deadline_ticks: u64, out: &mut Out) {
         let Proposal { instance, value, impatient, ballot_ticks } = proposal;
-        let state = self.tell(&instance, out);
-        if let Some((ballot, chosen)) = state.as_ref().and_then(|state| state.decided.clone()) {
-            let yours = chosen == value;
-            let outcome = Outcome::Chosen { ballot, value: chosen, yours, attempts: 0 };
-            out.done(request, Done::Chosen(outcome));
-            return;
-        }
-        if self.disk_low {
-            out.done(request, Done::Chosen(Outcome::NoRoom));
-            return;
-        }
-        if !self.is_within_limit(&instance) {
-            out.done(request, Done::Chosen(Outcome::Full));
-            return;
+        let outcome =
+            self.final_outcome(&instance, Some(&value), out).or_else(|| self.disk_low.then_some(Outcome::NoRoom));
+        if let Some(outcome) = outcome.or_else(|| self.exceeded_limit(&instance, &value)) {
+            return out.done(request, Done::Chosen(outcome));
         }
         let deadline_ticks = self.now_ticks.saturating_add(deadline_ticks);
+        let is_large = value.as_str().len() > BYTES_PER_TICK && self.options.finish_ticks.is_some();
         let waiter = Waiter { request: Some(request), value, deadline_ticks, impatient };
         if let Some(proposer) = self.proposers.get_mut(&instance) {
+            proposer.reset_timeouts();
             proposer.waiters.push_back(waiter);
             return;
         }
         let ballot_ticks = ballot_ticks.unwrap_or(self.options.ballot_ticks);
         self.proposers.insert(instance.clone(), Proposer::new(waiter, ballot_ticks));
-        self.batched(out, |paxos, out| {
-            if !paxos.offer(&instance, out) {
-                paxos.start_ballot(&instance, out);
-            }
-        });
+        if is_large {
+            self.queued.push_back(instance);
+        } else {
+            self.batched(out, |paxos, out| paxos.start_first_ballot(&instance, out));
+        }
     }
 
-    /// This node has accepted a value and learned no decision, so it starts a ballot of its own to find out.
-    pub(super) fn finish(&mut self, instance: &Instance, out: &mut Out) {
-        let accepted = self.instances.get(instance).and_then(|state| state.accepted.clone());
-        let Some((_, value)) = accepted.filter(|_| !self.proposers.contains_key(instance)) else { return };
-        let deadline_ticks = self.now_ticks.saturating_add(2 * self.options.ballot_ticks + 6 * self.latency_ticks);
+    fn start_first_ballot(&mut self, instance: &Instance, out: &mut Out) {
+        if !self.offer(instance, out) {
+            self.start_ballot(instance, out);
+        }
+    }
+
+    pub(super) fn start_queued(&mut self, out: &mut Out) {
+        while let Some(instance) = self.queued.front().cloned() {
+            if self.proposers.get(&instance).is_some_and(|proposer| matches!(proposer.phase, Phase::Queued)) {
+                let large =
+                    self.started().map(|(_, proposer)| proposer.bytes()).filter(|bytes| *bytes > BYTES_PER_TICK);
+                if large.sum::<usize>() >= WINDOW_BYTES {
+                    return;
+                }
+                self.start_first_ballot(&instance, out);
+            }
+            self.queued.pop_front();
+        }
+    }
+
+    pub(super) fn started(&self) -> impl Iterator<Item = (&Instance, &Proposer)> {
+        self.proposers.iter().filter(|(_, proposer)| !matches!(proposer.phase, Phase::Queued))
+    }
+
+    /// The outcome of every call in an instance that is retired, or whose value this node has learned.
+    pub(super) fn final_outcome(
+        &mut self,
+        instance: &Instance,
+        proposed: Option<&Value>,
+        out: &mut Out,
+    ) -> Option<Outcome> {
+        if self.is_retired(instance) {
+            return Some(Outcome::Retired);
+        }
+        let (ballot, value) = self.tell(instance, out)?.decided?;
+        Some(Outcome::Chosen { ballot, yours: proposed == Some(&value), value, attempts: 0 })
+    }
+
+    /// An acceptor has accepted this value, which may be chosen. This node runs ballots of its own to find out.
+    pub(super) fn finish(&mut self, instance: &Instance, value: Value, deadline_ticks: u64, out: &mut Out) {
+        if self.proposers.contains_key(instance) || self.is_retired(instance) {
+            return;
+        }
         let waiter = Waiter { request: None, value, deadline_ticks, impatient: 0 };
         self.proposers.insert(instance.clone(), Proposer::new(waiter, self.options.ballot_ticks));
         self.start_ballot(instance, out);
     }
 
-    /// The members that a phase asks first, besides this node: all, except that a thrifty node's first ballot asks only
-    /// enough for a majority. Any majority is sufficient, and every acceptor left out saves a sync.
-    fn asked_first(&mut self, instance: &Instance) -> Vec<NodeId> {
-        let Some(proposer) = self.proposers.get_mut(instance) else { return Vec::new() };
-        let mut asked: Vec<NodeId> = self.members.others(self.id).collect();
-        proposer.spared.clear();
-        if self.options.thrifty && proposer.attempts == 1 && self.acceptors.previous.is_none() {
-            // Begins with the next higher id, so that the nodes share the work; members that were late come last.
-            asked.sort_by_key(|&other| (self.silent.contains(&other), other < self.id));
-            proposer.spared = asked.split_off(self.members.majority() - 1);
-        }
-        proposer.widen_ticks = self.now_ticks.saturating_add(WIDEN_TICKS + 2 * self.latency_ticks);
-        asked
-    }
-
-    /// Some of the asked members are late: asks the others too, and prefers them from now on.
-    fn widen(&mut self, instance: &Instance, out: &mut Out) {
-        let Some(proposer) = self.proposers.get_mut(instance) else { return };
-        let spared = std::mem::take(&mut proposer.spared);
-        let (tally, message) = match &proposer.phase {
-            Phase::Pausing | Phase::Offering { .. } => return,
-            Phase::Preparing { ballot, promised, .. } => {
-                (promised, Message::Prepare { instance: instance.clone(), ballot: *ballot })
-            }
-            Phase::Accepting { ballot, value, accepted } => {
-                (accepted, Message::Accept { instance: instance.clone(), ballot: *ballot, value: value.clone() })
-            }
-        };
-        self.silent.extend(tally.missing(&self.members).into_iter().filter(|late| !spared.contains(late)));
-        for to in spared {
-            out.send(to, message.clone());
-        }
+    /// The size of the values of all proposers, which share the links.
+    fn bytes_in_flight(&self) -> usize {
+        self.started().map(|(_, proposer)| proposer.bytes()).sum()
     }
 
     /// Answers clients whose deadline has passed, ends ballots that have timed out, and ends pauses.
     pub(super) fn tick_proposers(&mut self, out: &mut Out) {
-        let now = self.now_ticks;
+        let (now, bytes) = (self.now_ticks, self.bytes_in_flight());
         let due: Vec<Instance> = self
             .proposers
             .iter()
-            .filter(|(_, proposer)| proposer.is_due(now))
+            .filter(|(_, proposer)| proposer.end_ticks(bytes, &self.members) <= now || proposer.has_overdue(now))
             .map(|(instance, _)| instance.clone())
             .collect();
         for instance in due {
             let Some(proposer) = self.proposers.get_mut(&instance) else { continue };
+            // An earlier call may have left a client's value here.
+            if let Some((ballot, value)) = self.instances.get(&instance).and_then(|state| state.accepted.as_ref())
+                && !proposer.offered.contains_key(value)
+            {
+                proposer.record_offer(*ballot, value);
+            }
             proposer.answer_overdue(now, &self.members, out);
             if proposer.waiters.is_empty() {
                 self.proposers.remove(&instance);
-            } else if proposer.until_ticks <= now {
+            } else if proposer.end_ticks(bytes, &self.members) <= now {
                 match &proposer.phase {
-                    Phase::Pausing => self.start_ballot(&instance, out),
+                    Phase::Queued | Phase::Pausing => self.start_ballot(&instance, out),
                     Phase::Offering { accepted, .. } => {
                         self.silent.extend(accepted.missing(&self.members));
                         self.start_ballot(&instance, out);
                     }
                     Phase::Preparing { .. } | Phase::Accepting { .. } => {
+                        proposer.timeouts += u64::from(self.options.finish_ticks.is_some());
                         proposer.trouble = BallotFailure::Silence(Vec::new());
                         proposer.trouble = proposer.trouble_now(&self.members);
                         self.pause(&instance);
                     }
                 }
-            } else if proposer.widens(now) {
-                self.widen(&instance, out);
             }
         }
     }
@@ -390,13 +396,21 @@ impl Paxos {
     /// The disk had no room for a save, and this node will be rebuilt from its disk: tells the waiting clients what is
     /// known.
     pub(crate) fn on_disk_full(&mut self, out: &mut Out) {
-        for proposer in std::mem::take(&mut self.proposers).into_values() {
+        self.abort_proposers("", &Outcome::NoRoom, out);
+        for (_, request) in std::mem::take(&mut self.readers).into_keys() {
+            out.done(request, Done::Chosen(Outcome::NoRoom));
+        }
+    }
+
+    /// Ends the proposers in the instances with a prefix. A client whose value has not been sent gets `definite`.
+    pub(super) fn abort_proposers(&mut self, prefix: &str, definite: &Outcome, out: &mut Out) {
+        for (_, proposer) in self.proposers.extract_if(.., |instance, _| instance.as_str().starts_with(prefix)) {
             for Waiter { request, value, .. } in proposer.waiters {
                 let Some(request) = request else { continue };
                 let attempts = proposer.attempts;
                 let outcome = match proposer.offered.get(&value) {
                     Some(&ballot) => Outcome::Unknown { ballot, silent: Vec::new(), attempts },
-                    None => Outcome::NoRoom,
+                    None => definite.clone(),
                 };
                 out.done(request, Done::Chosen(outcome));
             }
@@ -408,15 +422,14 @@ impl Paxos {
     fn pause(&mut self, instance: &Instance) {
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         let bound = 1_u64.checked_shl(proposer.attempts).unwrap_or(u64::MAX).min(self.options.max_pause_ticks);
-        let bound = bound.saturating_add(self.latency_ticks * u64::from(proposer.attempts.min(8)));
+        let bound = bound.saturating_add(self.latency.majority * u64::from(proposer.attempts.min(8)));
         proposer.until_ticks = self.now_ticks + self.rng.random_range(1..=bound.max(1));
         proposer.phase = Phase::Pausing;
-        proposer.spared.clear();
     }
 
     /// Ends all running ballots.
     pub(super) fn pause_all(&mut self) {
-        let instances: Vec<Instance> = self.proposers.keys().cloned().collect();
+        let instances: Vec<Instance> = self.started().map(|(instance, _)| instance.clone()).collect();
         instances.iter().for_each(|instance| self.pause(instance));
     }
 
@@ -440,11 +453,11 @@ impl Proposer {
     fn new(first: Waiter, ballot_ticks: u64) -> Self {
         Self {
             waiters: VecDeque::from([first]),
-            phase: Phase::Pausing,
+            phase: Phase::Queued,
             ballot_ticks,
             until_ticks: 0,
-            spared: Vec::new(),
-            widen_ticks: 0,
+            since_ticks: 0,
+            timeouts: 0,
             attempts: 0,
             offered: BTreeMap::new(),
             highest_round: 0,
@@ -453,8 +466,9 @@ impl Proposer {
     }
 
     /// Begins a phase, and its timeout.
-    fn enter(&mut self, phase: Phase, now_ticks: u64, latency_ticks: u64) {
+    pub(super) fn enter(&mut self, phase: Phase, now_ticks: u64, latency_ticks: u64) {
         self.phase = phase;
+        self.since_ticks = now_ticks;
         self.until_ticks = now_ticks.saturating_add(self.ballot_ticks.saturating_add(3 * latency_ticks));
     }
 
@@ -481,18 +495,18 @@ impl Proposer {
     /// A node has lost its memory, so its earlier promises and acceptances no longer count.
     pub(super) fn renewed(&mut self, node: NodeId) {
         match &mut self.phase {
-            Phase::Pausing => {}
+            Phase::Queued | Phase::Pausing => {}
             Phase::Preparing { promised, .. } => promised.remove(node),
             Phase::Accepting { accepted, .. } => accepted.remove(node),
             Phase::Offering { accepted, .. } if mutant!(OfferSurvivesWipe) => accepted.remove(node),
             // The node may accept a second value in the same ballot.
-            Phase::Offering { .. } => self.phase = Phase::Pausing,
+            Phase::Offering { .. } => (self.phase, self.until_ticks) = (Phase::Pausing, 0),
         }
     }
 
     pub(super) fn running(&self) -> Option<Ballot> {
         match &self.phase {
-            Phase::Pausing => None,
+            Phase::Queued | Phase::Pausing => None,
             Phase::Offering { ballot, .. } | Phase::Preparing { ballot, .. } | Phase::Accepting { ballot, .. } => {
                 Some(*ballot)
             }
@@ -503,12 +517,30 @@ impl Proposer {
         self.waiters.iter().filter_map(|waiter| waiter.request)
     }
 
-    fn is_due(&self, now: u64) -> bool {
-        self.until_ticks <= now || self.widens(now) || self.waiters.iter().any(|waiter| waiter.deadline_ticks <= now)
+    /// A client does not inherit the long timeouts of an outage.
+    pub(super) fn reset_timeouts(&mut self) {
+        if self.waiting().next().is_none() {
+            self.timeouts = 0;
+        }
     }
 
-    const fn widens(&self, now: u64) -> bool {
-        !self.spared.is_empty() && self.widen_ticks <= now
+    fn has_overdue(&self, now: u64) -> bool {
+        self.waiters.iter().any(|waiter| waiter.deadline_ticks <= now)
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let value = if let Phase::Accepting { value, .. } = &self.phase { Some(value) } else { self.own_value() };
+        value.map_or(0, |value| value.as_str().len())
+    }
+
+    /// When the phase ends, while these bytes are in flight.
+    fn end_ticks(&self, bytes: usize, members: &Members) -> u64 {
+        match &self.phase {
+            Phase::Queued => u64::MAX,
+            Phase::Pausing => self.until_ticks,
+            Phase::Offering { accepted, .. } if accepted.is_majority(members) => self.until_ticks,
+            _ => self.until_ticks.saturating_add(extension_ticks(self.ballot_ticks, bytes, self.timeouts)),
+        }
     }
 
     /// The reason for the present delay: why the last ballot failed, or which members have not answered the running
@@ -517,7 +549,7 @@ impl Proposer {
         let missing = match &self.phase {
             Phase::Preparing { promised, .. } => promised.missing(members),
             Phase::Accepting { accepted, .. } | Phase::Offering { accepted, .. } => accepted.missing(members),
-            Phase::Pausing => return self.trouble.clone(),
+            Phase::Queued | Phase::Pausing => return self.trouble.clone(),
         };
         match self.trouble {
             BallotFailure::Rejected(ballot) => BallotFailure::Rejected(ballot),
@@ -562,15 +594,15 @@ impl std::hash::Hash for Proposer {
             waiters,
             phase,
             highest_round,
-            spared,
             ballot_ticks: _,
             until_ticks: _,
-            widen_ticks: _,
+            since_ticks: _,
+            timeouts: _,
             attempts: _,
             offered: _,
             trouble: _,
         } = self;
-        (waiters, phase, highest_round, spared).hash(hasher);
+        (waiters, phase, highest_round).hash(hasher);
     }
 }
 

@@ -13,10 +13,13 @@ pub(crate) mod catch_up;
 pub(crate) mod fast_ballot;
 mod format;
 pub(crate) mod learning;
+mod liveness;
 mod order;
 mod outcomes;
 mod production;
 pub(crate) mod proposing;
+pub(crate) mod reads;
+mod retirement;
 pub(crate) mod scripts;
 
 fn ballot(text: &str) -> Ballot {

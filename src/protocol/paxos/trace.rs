@@ -41,6 +41,13 @@ impl Message {
             Self::Vote { instance, accepted, .. } => {
                 Description::named("Vote", format!("{instance}: {}", if *accepted { "accepted" } else { "refused" }))
             }
+            Self::Chosen { instance, ballot, .. } => Description::single("Commit", instance, *ballot),
+            Self::Query { instance, .. } => Description::named("Query", instance.to_string()),
+            Self::Report { instance, accepted, .. } => Description::named(
+                "Report",
+                format!("{instance}: {} accepted", if accepted.is_some() { "a value" } else { "nothing" }),
+            ),
+            Self::Retired { prefix } => Description::named("Retired", prefix.to_string()),
             Self::Batch(batch) => match &batch.0[..] {
                 [message] => message.about(),
                 messages => Description::named("Batch", format!("{} messages", messages.len())),

@@ -105,7 +105,11 @@ impl Message {
             | Self::Committed { .. }
             | Self::Learned(_)
             | Self::Offer { .. }
-            | Self::Vote { .. } => None,
+            | Self::Vote { .. }
+            | Self::Chosen { .. }
+            | Self::Query { .. }
+            | Self::Report { .. }
+            | Self::Retired { .. } => None,
         }
     }
 
@@ -175,7 +179,11 @@ impl Message {
             | Self::Commit { .. }
             | Self::Learn(_)
             | Self::Offer { .. }
-            | Self::Vote { .. } => Answer::default(),
+            | Self::Vote { .. }
+            | Self::Chosen { .. }
+            | Self::Query { .. }
+            | Self::Report { .. }
+            | Self::Retired { .. } => Answer::default(),
         };
         let instance = match self {
             Self::Promise { instance, .. } | Self::Accepted { instance, .. } | Self::Reject { instance, .. } => {

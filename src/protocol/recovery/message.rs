@@ -142,6 +142,14 @@ impl Message {
         matches!(self, Self::Told(told) if told.part == Part::Single)
     }
 
+    /// See [`crate::Message::repeats`].
+    pub(crate) fn repeats(&self, earlier: &Self) -> bool {
+        let (Self::Inquire(inquiry), Self::Inquire(earlier)) = (self, earlier) else { return false };
+        let position =
+            |it: &Inquiry| (it.part, it.incarnation, it.after.clone(), it.learn.as_ref().map(|ask| ask.after));
+        inquiry.part != Part::Log && position(inquiry) == position(earlier)
+    }
+
     /// Whether it tells the receiver of a newer life of its own.
     pub(crate) const fn reminds(&self) -> bool {
         matches!(self, Self::Remember { .. })
@@ -197,6 +205,8 @@ pub struct InquiryResponse {
     pub referral: Option<Box<Referral>>,
     /// Whether the content may be incomplete, so that it counts only in a forced recovery.
     pub is_salvaged: bool,
+    /// With a page of Paxos instances: the prefixes whose instances the sender may have deleted.
+    pub retired: Vec<Instance>,
 }
 
 // Traces contain this output, so it keeps the name that releases printed.
@@ -351,13 +361,15 @@ struct Members {
     unused: Option<bool>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     salvaged: bool,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    retired: Vec<Instance>,
     #[serde(skip_serializing_if = "Option::is_none")]
     learned: Option<Box<learner::Answer>>,
 }
 
 impl From<InquiryResponse> for Members {
     fn from(
-        InquiryResponse { part, incarnation, after, page, learned, referral, is_salvaged }: InquiryResponse,
+        InquiryResponse { part, incarnation, after, page, learned, referral, is_salvaged, retired }: InquiryResponse,
     ) -> Self {
         let mut told = Self {
             part: Some(part),
@@ -365,6 +377,7 @@ impl From<InquiryResponse> for Members {
             name: after,
             learned,
             salvaged: is_salvaged,
+            retired,
             ..Self::default()
         };
         if let Some(referral) = referral {
@@ -403,8 +416,9 @@ impl TryFrom<Members> for InquiryResponse {
         let referral = members.unused.map(|is_unused| {
             Box::new(Referral { members: members.peers.clone(), initial: members.initial.clone(), is_unused })
         });
+        let retired = std::mem::take(&mut members.retired);
         let page = members.flag.map(|more| page(members, more).ok_or(missing)).transpose()?;
-        Ok(Self { part, incarnation, after, page, learned, referral, is_salvaged })
+        Ok(Self { part, incarnation, after, page, learned, referral, is_salvaged, retired })
     }
 }
 

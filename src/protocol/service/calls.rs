@@ -176,7 +176,7 @@ impl WriteOptions {
     }
 
     /// Any other write.
-    pub(super) fn write<A: Send + 'static>(
+    pub(crate) fn write<A: Send + 'static>(
         &self,
         node_info: &NodeInfo,
         caller: &Caller<'_>,

@@ -33,7 +33,9 @@ use crate::types::NodeId;
 use crate::values::MAX_VALUE_BYTES;
 
 /// The newest version of this format that this program knows. It also knows all earlier ones.
-pub const VERSION: u8 = 8;
+pub const VERSION: u8 = 9;
+/// The version that adds retired prefixes of Paxos instances, and the limit on their bytes.
+pub(super) const V9: u8 = 9;
 /// The version that adds deletes by prefix, and puts that keep a key's lifetime.
 pub(super) const V8: u8 = 8;
 /// The version in which clusters have an ID, acceptors follow the members, and the limit on instances can be set.
@@ -401,6 +403,22 @@ pub enum Action<'a> {
         /// The token that must still hold its lock.
         fence: Option<Fence<'a>>,
     },
+    /// Like [`Action::InstanceLimit`], for the bytes of the learned values.
+    InstanceByteLimit {
+        /// The most bytes on a node.
+        bytes: u64,
+        /// The most instances, if that changes.
+        instances: Option<u64>,
+        /// The new limits of keys and values.
+        limits: KvLimitsChange,
+        /// Those of the key history, if they change.
+        history: Option<HistoryChange>,
+    },
+    /// Retires Paxos instances: see [`paxos::retirement`].
+    Retire {
+        /// The prefix of their names.
+        prefix: &'a str,
+    },
 }
 
 /// Why bytes are not a command of this version.
@@ -551,6 +569,7 @@ impl<'a> Action<'a> {
             Self::TxnFor { .. } => 5,
             Self::Acceptors { .. } | Self::InstanceLimit { .. } => V7,
             Self::KvDeletePrefix { .. } | Self::KvUpdate { .. } | Self::TxnV8 { .. } => V8,
+            Self::InstanceByteLimit { .. } | Self::Retire { .. } => V9,
         }
     }
 
@@ -577,6 +596,8 @@ impl<'a> Action<'a> {
             | Self::SessionsRenewed { .. }
             | Self::Acceptors { .. }
             | Self::InstanceLimit { .. }
+            | Self::InstanceByteLimit { .. }
+            | Self::Retire { .. }
             | Self::SessionExpire { .. } => (None, None, None),
             Self::Txn { fence, .. } | Self::TxnFor { fence, .. } | Self::TxnV8 { fence, .. } => (None, None, fence),
             Self::FileCreate { name, fence } | Self::FileDelete { name, fence } => {
@@ -628,6 +649,12 @@ impl<'a> Action<'a> {
             }
             Self::KvLimit { change } => change.check(),
             Self::KvHistory { limits, history } => limits.check().and_then(|()| history.check()),
+            Self::InstanceByteLimit { bytes, instances, limits, history } => {
+                paxos::limit::check_bytes(bytes)?;
+                instances.map_or(Ok(()), paxos::limit::check)?;
+                limits.check()?;
+                history.map_or(Ok(()), |history| history.check())
+            }
             Self::InstanceLimit { instances, limits, history } => {
                 paxos::limit::check(instances)?;
                 limits.check()?;

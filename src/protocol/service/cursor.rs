@@ -57,6 +57,11 @@ impl HistoryId {
         let has_legacy_member = members.any(|member| host.recovery().is_of_earlier_release(member));
         Self { generation: host.generation(), has_legacy_member, cluster: host.cluster().id.map(|id| id.random) }
     }
+
+    /// Whether this is still the same history. The node may have learned its ID meanwhile, or seen an upgrade.
+    pub(super) fn continues(self, earlier: Self) -> bool {
+        self.generation == earlier.generation && (earlier.cluster.is_none() || self.cluster == earlier.cluster)
+    }
 }
 
 /// How a position relates to this node's history.

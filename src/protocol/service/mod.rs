@@ -34,6 +34,7 @@
 //! | [`dedup`] | the last result of each client |
 //! | `restore` | the initial state of a cluster restored from a backup |
 //! | [`acceptors`] | the acceptors of Paxos instances and quorum registers |
+//! | `instances` | the retired prefixes of Paxos instances, and their limit in bytes |
 //! | [`learners`] | non-voting nodes that replicate the log |
 //! | [`journal`] | the latest events, for watchers |
 //! | [`snapshot`], [`chunks`] | the state as rows, for the disk and for other nodes |
@@ -60,6 +61,7 @@ pub mod dedup;
 pub mod elections;
 pub mod endpoints;
 pub mod files;
+mod instances;
 pub mod journal;
 pub mod kv;
 pub mod learners;
@@ -89,6 +91,7 @@ use board::{Board, BoardEvent, Post};
 use command::{Action, Command, Lease, RequestKey, V6, fingerprint};
 use dedup::{ClientTable, Request, RequestStatus};
 use files::{FileEvent, FileInfo, FileText, Files};
+use instances::InstancePolicy;
 use journal::Watched;
 use kv::expiry::Lifetime;
 use kv::limits::KvUsage;
@@ -139,9 +142,11 @@ struct Later {
     /// Encoded after the parts of version 6.
     #[serde(skip)]
     acceptors: Acceptors,
-    /// The limit on Paxos instances. Encoded last, and only once it is set.
+    /// The limit on Paxos instances. Before version 9 it is encoded last, and only once it is set.
     #[serde(skip)]
     instance_limit: Option<u64>,
+    #[serde(skip)]
+    instances: InstancePolicy,
 }
 
 impl State {
@@ -361,6 +366,15 @@ impl Services {
                 later.instance_limit = Some(instances);
                 Ok(reply)
             }
+            Action::InstanceByteLimit { bytes, instances, limits, history } => {
+                let reply = match history {
+                    Some(history) => kv.keep(at, &limits, &history)?,
+                    None => kv.limit(at, &limits),
+                };
+                (later.instances.byte_limit, later.instance_limit) = (Some(bytes), instances.or(later.instance_limit));
+                Ok(reply)
+            }
+            Action::Retire { prefix } => later.instances.retire(at, prefix),
         }
     }
 
@@ -416,6 +430,16 @@ impl Services {
     /// The limit on Paxos instances: the one that was set, or the default.
     pub(crate) fn instance_limit_or_default(&self) -> u64 {
         self.instance_limit().unwrap_or(crate::paxos::limit::DEFAULT_INSTANCES as u64)
+    }
+
+    pub(crate) fn instance_byte_limit(&self) -> u64 {
+        self.state.later.instances.byte_limit.unwrap_or(crate::paxos::limit::DEFAULT_BYTES)
+    }
+
+    /// The retired prefixes of Paxos instances.
+    #[must_use]
+    pub fn retired(&self) -> &crate::paxos::retirement::Prefixes {
+        &self.state.later.instances.retired
     }
 
     /// Whether clients have stored anything.

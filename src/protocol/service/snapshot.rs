@@ -25,8 +25,9 @@ use xxhash_rust::xxh64::Xxh64;
 
 use super::acceptors::Acceptors;
 use super::chunks::{self, ChunkWriter, FilePosition, encode};
-use super::command::{V6, V7, VERSION};
+use super::command::{V6, V7, V9, VERSION};
 use super::dedup::{ClientTable, EvictedRequests};
+use super::instances::InstancePolicy;
 use super::kv::Gap;
 use super::kv::expiry::Lifetimes;
 use super::kv::history::History;
@@ -80,6 +81,15 @@ enum Trailer<'a> {
     V6(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a EvictedRequests, &'a [Gap])),
     V7(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a EvictedRequests, &'a [Gap]), &'a Acceptors),
     InstanceLimit(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a EvictedRequests, &'a [Gap]), &'a Acceptors, u64),
+    V9(
+        KvLimits,
+        Parts<'a>,
+        &'a Common,
+        (&'a Idle, &'a EvictedRequests, &'a [Gap]),
+        &'a Acceptors,
+        Option<u64>,
+        &'a InstancePolicy,
+    ),
 }
 
 /// What version 3 of the commands has added.
@@ -129,6 +139,9 @@ impl State {
                     V7.. => {
                         let (common, acceptors) = (&self.locks.common, &self.later.acceptors);
                         match self.later.instance_limit {
+                            limit if version >= V9 => {
+                                Trailer::V9(limits, parts, common, added, acceptors, limit, &self.later.instances)
+                            }
                             None => Trailer::V7(limits, parts, common, added, acceptors),
                             Some(limit) => Trailer::InstanceLimit(limits, parts, common, added, acceptors, limit),
                         }
@@ -209,6 +222,9 @@ impl Services {
         }
         if later.version >= V7 {
             later.acceptors.digest(&mut hash);
+        }
+        if later.version >= V9 {
+            later.instances.digest(&mut hash);
         }
         if let Some(limit) = later.instance_limit {
             hash.update(&limit.to_le_bytes());
@@ -358,7 +374,9 @@ impl Services {
                 }
                 if later.version >= V7 {
                     (later.acceptors, rest) = postcard::take_from_bytes(rest)?;
-                    if !rest.is_empty() {
+                    if later.version >= V9 {
+                        ((later.instance_limit, later.instances), rest) = postcard::take_from_bytes(rest)?;
+                    } else if !rest.is_empty() {
                         let limit;
                         (limit, rest) = postcard::take_from_bytes(rest)?;
                         later.instance_limit = Some(limit);

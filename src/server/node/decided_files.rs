@@ -8,11 +8,13 @@
 //!
 //! Nothing slows a proposer down for the writers of the other nodes, and a node that catches up learns values faster
 //! than it can write files. So the queue is bounded: beyond that, the thread reads the values from the archive later.
+//!
+//! With a [`Journal`], only the instance `default` has a file. The lines keep the order of the archive.
 
 use std::collections::VecDeque;
 use std::io;
 use std::ops::Range;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
@@ -24,6 +26,7 @@ use synod_protocol::paxos::archive::Source;
 use synod_protocol::types::Instance;
 use synod_protocol::values::shown;
 use synod_store::decided_files::{DecidedFiles, Line, Rebuild};
+use synod_store::journal::Journal;
 use synod_store::{ArchiveReader, Decision};
 
 /// How long a stopping node continues to write files.
@@ -45,33 +48,43 @@ pub(crate) struct Job {
     pub(crate) then: Box<dyn FnOnce() + Send>,
 }
 
+/// A job, and the archive's numbers of its values.
+type Numbered = (Job, Range<u64>);
+
 pub(crate) enum Task {
     Write(Decision),
     Remove(Instance),
+    /// Removes files in the background. The instances are in order, and are never written again.
+    Retire(Vec<Instance>),
     Clear,
 }
 
 impl Task {
     fn weight(&self) -> usize {
-        if let Self::Write(decision) = self { 1 + decision.value.as_str().len() / FILE_BYTES } else { 1 }
+        if let Self::Write(decision) = self { weight(decision) } else { 1 }
     }
+}
+
+fn weight(decision: &Decision) -> usize {
+    1 + decision.value.as_str().len() / FILE_BYTES
 }
 
 fn line(decision: &Decision) -> Line {
     Line::new(decision.instance.clone(), &decision.at, &shown(&decision.value))
 }
 
-/// The decisions that a node starts with.
+/// The decisions that a node starts with, and its journal.
 #[derive(Default)]
 pub(crate) struct Stored {
     pub(crate) unarchived: Vec<Decision>,
     pub(crate) archive: Option<Arc<ArchiveReader>>,
+    pub(crate) journal: Option<Journal>,
 }
 
 /// The driver's end of the queue of jobs. Dropping it ends the thread. The default writes no files.
 #[derive(Default)]
 pub(crate) struct FileWriter {
-    running: Option<(Sender<Job>, JoinHandle<()>)>,
+    running: Option<(Sender<Numbered>, JoinHandle<()>)>,
     shared: Arc<Shared>,
     /// The number of the next value in the archive.
     next_number: u64,
@@ -80,11 +93,15 @@ pub(crate) struct FileWriter {
 #[derive(Default)]
 struct Shared {
     archive: Option<Arc<ArchiveReader>>,
-    /// The weight of the unfinished tasks, plus one during the rebuild.
+    /// The weight of the unfinished tasks, plus one per job and one during the rebuild.
     pending: AtomicUsize,
+    /// How many retired instances may still have a file.
+    retired: AtomicUsize,
     /// The numbers of the archived values whose files the thread still has to check.
     unchecked: Mutex<Range<u64>>,
     stop_at: OnceLock<Instant>,
+    /// Whether the last write failed.
+    is_failing: AtomicBool,
 }
 
 impl FileWriter {
@@ -93,8 +110,8 @@ impl FileWriter {
         let (jobs, queue) = channel();
         let next_number = stored.archive.as_ref().map_or(0, |archive| archive.last()) + 1;
         let (archive, unchecked) = (stored.archive, Mutex::new(1..next_number));
-        let shared = Arc::new(Shared { archive, pending: AtomicUsize::new(1), unchecked, stop_at: OnceLock::new() });
-        let writer = WriterThread::new(files, shared.clone());
+        let shared = Arc::new(Shared { archive, pending: AtomicUsize::new(1), unchecked, ..Shared::default() });
+        let writer = WriterThread { journal: stored.journal, ..WriterThread::new(files, shared.clone()) };
         let thread = thread::Builder::new().name(name).spawn(move || writer.run(&stored.unarchived, &queue))?;
         Ok(Self { running: Some((jobs, thread)), shared, next_number })
     }
@@ -105,21 +122,24 @@ impl FileWriter {
         let next_number = self.shared.archive.as_ref().map_or(0, |archive| archive.last()) + 1;
         let archived = std::mem::replace(&mut self.next_number, next_number)..next_number;
         if !archived.is_empty() && self.shared.pending.load(Ordering::Relaxed) > MAX_QUEUED {
-            let mut unchecked = self.shared.unchecked.lock();
-            *unchecked = if unchecked.is_empty() { archived } else { unchecked.start..archived.end };
-            job.tasks.clear();
+            job.tasks.retain(|task| !matches!(task, Task::Write(_)));
         }
-        self.shared.pending.fetch_add(job.tasks.iter().map(Task::weight).sum(), Ordering::Relaxed);
-        if jobs.send(job).is_err() {
+        self.shared.pending.fetch_add(1 + job.tasks.iter().map(Task::weight).sum::<usize>(), Ordering::Relaxed);
+        if jobs.send((job, archived)).is_err() {
             // The responses are dropped with the job, so the clients learn that the node stopped.
             error!("the writer thread for decided files has exited");
         }
+    }
+
+    pub(crate) fn is_failing(&self) -> bool {
+        self.shared.is_failing.load(Ordering::Relaxed)
     }
 
     /// About how many files still have to be checked, written or removed; 0 only if there are none.
     pub(crate) fn pending(&self) -> usize {
         let unchecked = self.shared.unchecked.lock().size_hint().0;
         unchecked.saturating_add(self.shared.pending.load(Ordering::Relaxed))
+            + self.shared.retired.load(Ordering::Relaxed)
     }
 }
 
@@ -142,8 +162,9 @@ struct WriterThread {
     /// The next unchecked values of the archive.
     page: VecDeque<(u64, Decision)>,
     shared: Arc<Shared>,
-    /// Whether the last write failed.
-    failing: bool,
+    journal: Option<Journal>,
+    /// The retired instances whose files are still there.
+    retired: VecDeque<Instance>,
     warned_at: Option<Instant>,
 }
 
@@ -155,27 +176,51 @@ impl WriterThread {
             rebuild: None,
             page: VecDeque::new(),
             shared,
-            failing: false,
+            journal: None,
+            retired: VecDeque::new(),
             warned_at: None,
         }
     }
 
-    fn run(mut self, unarchived: &[Decision], queue: &Receiver<Job>) {
+    fn run(mut self, unarchived: &[Decision], queue: &Receiver<Numbered>) {
+        self.resume_journal();
         self.begin_rebuild(unarchived);
+        let mut has_advanced = true;
         loop {
-            let is_idle = self.backlog.is_empty() && self.rebuild.is_none() && self.shared.unchecked.lock().is_empty();
-            let job = match (is_idle, self.failing) {
-                (true, _) => queue.recv().map_err(RecvTimeoutError::from),
-                (false, true) => queue.recv_timeout(RETRY),
-                (false, false) => queue.recv_timeout(Duration::ZERO),
+            let is_written =
+                self.backlog.is_empty() && self.rebuild.is_none() && self.shared.unchecked.lock().is_empty();
+            self.shared.is_failing.fetch_and(!is_written, Ordering::Relaxed);
+            let job = if is_written && self.retired.is_empty() {
+                queue.recv().map_err(RecvTimeoutError::from)
+            } else {
+                queue.recv_timeout(if has_advanced { Duration::ZERO } else { RETRY })
             };
             match job {
-                Ok(job) => self.work(job),
-                Err(RecvTimeoutError::Timeout) => _ = self.retry_one() || self.step_rebuild(),
+                Ok((job, numbers)) => {
+                    self.work(job, numbers);
+                    has_advanced = true;
+                }
+                Err(RecvTimeoutError::Timeout) => has_advanced = self.step(),
                 Err(RecvTimeoutError::Disconnected) => break,
             }
         }
-        while self.retry_one() || self.step_rebuild() {}
+        while self.step() {}
+    }
+
+    /// Does a little background work, and returns whether it did.
+    fn step(&mut self) -> bool {
+        !self.must_stop() && (self.remove_retired() || self.retry_one() || self.check_archived() || self.step_rebuild())
+    }
+
+    /// Skips the values that the journal has, and repairs the one file beside it.
+    fn resume_journal(&mut self) {
+        let (Some(journal), Some(archive)) = (&self.journal, self.shared.archive.clone()) else { return };
+        let end = self.shared.unchecked.lock().end;
+        let last = journal.resume(&archive, end);
+        self.shared.unchecked.lock().start = self.succeeded(last).unwrap_or(0) + 1;
+        if let Some(default) = archive.decision(Instance::DEFAULT).filter(|default| !self.files.has(&line(default))) {
+            self.write(default);
+        }
     }
 
     fn begin_rebuild(&mut self, unarchived: &[Decision]) {
@@ -189,32 +234,79 @@ impl WriterThread {
         }
     }
 
-    fn work(&mut self, job: Job) {
+    fn work(&mut self, job: Job, numbers: Range<u64>) {
+        let (weight, steps) = (1 + job.tasks.iter().map(Task::weight).sum::<usize>(), REBUILD_STEPS + job.tasks.len());
+        let decisions =
+            || job.tasks.iter().filter_map(|task| if let Task::Write(decision) = task { Some(decision) } else { None });
+        let is_complete = decisions().count() as u64 == numbers.end.saturating_sub(numbers.start);
+        let is_behind = !self.shared.unchecked.lock().is_empty();
+        let is_handled =
+            numbers.is_empty() || is_complete && (self.journal.is_none() || !is_behind && self.append(decisions()));
+        if !is_handled {
+            let mut unchecked = self.shared.unchecked.lock();
+            *unchecked = if is_behind { unchecked.start..numbers.end } else { numbers };
+        }
         for task in job.tasks {
-            let weight = task.weight();
             match task {
-                Task::Write(decision) => {
+                Task::Write(decision) if self.has_file(&decision) => {
                     self.rebuild.iter_mut().for_each(|rebuild| rebuild.skip(&decision.instance));
                     self.write(decision);
                 }
-                Task::Remove(instance) => self.remove(&instance),
+                Task::Write(_) => {}
+                Task::Remove(instance) => {
+                    self.cancel(std::slice::from_ref(&instance));
+                    self.remove(&instance);
+                }
+                Task::Retire(instances) => {
+                    self.cancel(&instances);
+                    self.shared.retired.fetch_add(instances.len(), Ordering::Relaxed);
+                    self.retired.extend(instances);
+                }
                 Task::Clear => self.clear(),
             }
-            self.finish(weight);
         }
+        self.finish(weight);
         (job.then)();
-        _ = (0..REBUILD_STEPS).all(|_| self.step_rebuild());
+        // Removals keep up with writes.
+        _ = (0..steps).all(|_| self.remove_retired());
+        _ = (0..REBUILD_STEPS).all(|_| self.step());
     }
 
-    fn remove(&mut self, instance: &Instance) {
-        self.rebuild.iter_mut().for_each(|rebuild| rebuild.skip(instance));
+    fn has_file(&self, decision: &Decision) -> bool {
+        self.journal.is_none() || decision.instance.as_str() == Instance::DEFAULT
+    }
+
+    fn append<'a>(&mut self, decisions: impl IntoIterator<Item = &'a Decision>) -> bool {
+        let appended = self.journal.as_ref().map_or(Ok(()), |journal| journal.append(decisions));
+        self.succeeded(appended).is_some()
+    }
+
+    fn remove_retired(&mut self) -> bool {
+        let Some(instance) = self.retired.pop_front() else { return false };
+        self.remove(&instance);
+        self.shared.retired.fetch_sub(1, Ordering::Relaxed);
+        true
+    }
+
+    /// Drops the pending writes of these instances, which are in order.
+    fn cancel(&mut self, instances: &[Instance]) {
+        if let Some(rebuild) = &mut self.rebuild {
+            instances.iter().for_each(|instance| rebuild.skip(instance));
+        }
         self.page.clear();
-        let queued = self.backlog.len();
-        self.backlog.retain(|decision| decision.instance != *instance);
+        let queued = self.backlog_weight();
+        self.backlog.retain(|decision| instances.binary_search(&decision.instance).is_err());
+        self.finish(queued - self.backlog_weight());
+    }
+
+    fn backlog_weight(&self) -> usize {
+        self.backlog.iter().map(weight).sum()
+    }
+
+    fn remove(&self, instance: &Instance) {
         if let Err(error) = self.files.remove(instance) {
             warn!("cannot remove the decided file of '{instance}': {error}");
         }
-        self.finish(queued - self.backlog.len());
     }
 
     fn clear(&mut self) {
@@ -222,7 +314,10 @@ impl WriterThread {
             warn!("cannot remove the decided files: {error}");
         }
         self.page.clear();
-        let dropped = std::mem::take(&mut self.backlog).len() + usize::from(self.rebuild.take().is_some());
+        self.retired.clear();
+        self.shared.retired.store(0, Ordering::Relaxed);
+        let dropped = self.backlog_weight() + usize::from(self.rebuild.take().is_some());
+        self.backlog.clear();
         self.finish(dropped);
     }
 
@@ -230,7 +325,7 @@ impl WriterThread {
     fn write(&mut self, decision: Decision) -> bool {
         let is_written = !self.must_stop() && self.succeeded(self.files.write(&[line(&decision)])).is_some();
         if !is_written {
-            self.shared.pending.fetch_add(1, Ordering::Relaxed);
+            self.shared.pending.fetch_add(weight(&decision), Ordering::Relaxed);
             self.backlog.push_back(decision);
         }
         is_written
@@ -238,37 +333,40 @@ impl WriterThread {
 
     fn retry_one(&mut self) -> bool {
         let Some(decision) = self.backlog.pop_front() else { return false };
-        let is_written = self.write(decision);
-        self.finish(1);
+        let (weight, is_written) = (weight(&decision), self.write(decision));
+        self.finish(weight);
         is_written
     }
 
-    /// Checks the file of the next unchecked value of the archive, and returns whether there was one.
+    /// Checks the file of the next unchecked value of the archive, or appends a page to the journal. Returns whether it did.
     fn check_archived(&mut self) -> bool {
         let unchecked = self.shared.unchecked.lock().clone();
-        if unchecked.is_empty() || self.backlog.len() > MAX_QUEUED {
+        if unchecked.is_empty() || !self.backlog.is_empty() && self.shared.pending.load(Ordering::Relaxed) > MAX_QUEUED
+        {
             return false;
         }
         if self.page.front().is_none_or(|(number, _)| *number < unchecked.start) {
             self.page = self.shared.archive.iter().flat_map(|it| it.decisions_after(unchecked.start - 1)).collect();
         }
-        let next = self.page.pop_front();
-        let checked = next.as_ref().map_or(unchecked.end, |(number, _)| unchecked.end.min(number + 1));
-        if let Some((_, decision)) = next.filter(|(_, decision)| !self.files.has(&line(decision))) {
-            self.write(decision);
+        self.page.truncate(self.page.partition_point(|(number, _)| *number < unchecked.end));
+        let count = if self.journal.is_some() { self.page.len() } else { self.page.len().min(1) };
+        let next: VecDeque<(u64, Decision)> = self.page.drain(..count).collect();
+        if self.journal.is_some() && !self.append(next.iter().map(|(_, decision)| decision)) {
+            self.page = next;
+            return false;
+        }
+        let checked = next.back().map_or(unchecked.end, |(number, _)| number + 1);
+        for (_, decision) in next {
+            if self.has_file(&decision) && !self.files.has(&line(&decision)) {
+                self.write(decision);
+            }
         }
         self.shared.unchecked.lock().start = checked;
         true
     }
 
-    /// Advances the check of the archive or else the rebuild by one file, and returns whether it did.
+    /// Advances the rebuild by one file, and returns whether it did.
     fn step_rebuild(&mut self) -> bool {
-        if self.must_stop() {
-            return false;
-        }
-        if self.check_archived() {
-            return true;
-        }
         let Some(stepped) = self.rebuild.as_mut().map(Rebuild::step) else { return false };
         let has_stepped = self.succeeded(stepped);
         if has_stepped == Some(false) {
@@ -279,7 +377,7 @@ impl WriterThread {
     }
 
     fn succeeded<T>(&mut self, result: io::Result<T>) -> Option<T> {
-        self.failing = result.is_err();
+        self.shared.is_failing.store(result.is_err(), Ordering::Relaxed);
         if let Err(error) = &result
             && self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
         {
@@ -338,7 +436,7 @@ mod tests {
         let path = |instance: &str| dir.path().join(format!("{instance}.txt"));
         ["a", "c"].into_iter().for_each(|blocked| fs::create_dir(path(blocked)).unwrap());
         let files = DecidedFiles::open(dir.path()).unwrap();
-        let stored = Stored { unarchived: vec![stored("a"), stored("b")], archive: None };
+        let stored = Stored { unarchived: vec![stored("a"), stored("b")], ..Stored::default() };
         let mut writer = FileWriter::start(files, stored, "files".into()).unwrap();
         run(&mut writer, vec![Task::Write(learned("c")), Task::Write(learned("d"))]);
         assert!(path("d").exists());
@@ -363,7 +461,7 @@ mod tests {
         let decided = dir.path().join("decided");
         let files = DecidedFiles::open(&decided).unwrap();
         files.write(&["old", "stale"].map(|instance| line(&learned(instance)))).unwrap();
-        let mut writer = FileWriter::start(files, Stored { unarchived: Vec::new(), archive }, "files".into()).unwrap();
+        let mut writer = FileWriter::start(files, Stored { archive, ..Stored::default() }, "files".into()).unwrap();
         writer.shared.pending.fetch_add(MAX_QUEUED + 1, Ordering::Relaxed);
         for instance in ["a", "b"] {
             learn(instance);

@@ -35,7 +35,7 @@ use synod_protocol::host::{Host, Sender};
 use synod_protocol::log::Log;
 use synod_protocol::log::state::{Record as LogRecord, Snapshot};
 use synod_protocol::method::Topic;
-use synod_protocol::paxos::Proposal;
+use synod_protocol::paxos::{Outcome, Proposal};
 use synod_protocol::recovery::Identity;
 use synod_protocol::recovery::state::Record as RecoveryRecord;
 use synod_protocol::register::Register;
@@ -303,8 +303,11 @@ impl Driver {
     /// Passes the ticks to the protocols, and ends the batch.
     fn pass(&mut self, ticks: u32) {
         if ticks > 0 {
-            let latency = self.peers.round_trip() + self.syncs.typical();
-            self.host.set_latency(u64::try_from(latency.as_millis() / TICK.as_millis()).unwrap_or(u64::MAX));
+            let (round_trips, sync) = (self.peers.round_trips(), self.syncs.typical());
+            let latency =
+                |trip: Duration| u64::try_from((trip + sync).as_millis() / TICK.as_millis()).unwrap_or(u64::MAX);
+            self.host.set_latency(latency(round_trips.values().copied().max().unwrap_or_default()));
+            self.host.set_peer_latencies(|peer| round_trips.get(&peer).copied().map(latency));
         }
         for _ in 0..ticks {
             self.host.on_tick(&mut self.out);
@@ -484,7 +487,12 @@ impl Driver {
                         }
                         self.actions.push(Action::Save(record));
                     }
-                    Effect::Note(record) => self.actions.push(Action::Note(record)),
+                    Effect::Note(record) => {
+                        if let Record::Delete { instances } = &record {
+                            self.actions.push(Action::Write(Task::Retire(instances.clone())));
+                        }
+                        self.actions.push(Action::Note(record));
+                    }
                     Effect::Send { to, message } => {
                         // A message of the node to itself belongs to the event that caused it, so it gets no stamp of
                         // its own.
@@ -515,6 +523,9 @@ impl Driver {
                     }
                     Effect::Notify(event) => {
                         self.tracer.notified(&mut self.clocks, &event);
+                        if let Event::Decided { instance, .. } = &event {
+                            self.watches.decided(instance.as_str());
+                        }
                         Self::notify(event, &mut self.waiting, &mut self.counters, &mut self.actions);
                     }
                 }
@@ -586,6 +597,8 @@ impl Driver {
                 }
                 Action::Note(record) => self.records.push(record),
                 Action::Write(task) => self.tasks.push(task),
+                // It may continue as a watch, which the file writer's thread must not start.
+                action @ Action::End(_, Done::Chosen(Outcome::Undecided)) => later.push(action),
                 action @ (Action::End(_, Done::Chosen(_)) | Action::Then(_)) => {
                     urgent = true;
                     last.push(action);
@@ -741,7 +754,10 @@ impl Driver {
             instances: instances
                 .map(|(instance, state)| InstanceStatus { proposing: paxos.running_ballot(&instance), instance, state })
                 .collect(),
-            instances_total: paxos.instance_count(),
+            instances_total: paxos.used_instances(),
+            instance_bytes: paxos.byte_usage(),
+            retired_prefixes: paxos.retired().iter().len(),
+            are_files_paused: self.file_writer.is_failing(),
             decided_total: paxos.decided_count(),
             ballots_running: paxos.running(),
             disk: self.disk_space.shown(),

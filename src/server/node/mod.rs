@@ -67,8 +67,8 @@ pub(crate) trait Transport: Send + Sync {
     /// Takes the nodes that this one has something to say to, and their addresses.
     fn set_peers(&self, addresses: BTreeMap<NodeId, Arc<str>>);
 
-    /// The typical round trip to the slowest peer that responds.
-    fn round_trip(&self) -> Duration;
+    /// The typical round trip to each peer that responds.
+    fn round_trips(&self) -> BTreeMap<NodeId, Duration>;
 
     /// What the lab does to an answer to this node.
     fn fate(&self, to: NodeId) -> FaultAction;

@@ -33,8 +33,14 @@ pub struct Snapshot {
     pub resets: u64,
     /// The requested instances, in the order of their names.
     pub instances: Vec<InstanceStatus>,
-    /// The number of all instances.
+    /// The number of instances with an accepted or learned value.
     pub instances_total: usize,
+    /// The size of the learned values, and its limit.
+    pub instance_bytes: synod_protocol::paxos::limit::ByteUsage,
+    /// The number of retired prefixes.
+    pub retired_prefixes: usize,
+    /// Whether decided files or the journal cannot be written, for example because only the disk's reserve is left.
+    pub are_files_paused: bool,
     /// The number of decided instances.
     pub decided_total: usize,
     /// The number of ballots that this node's proposer is running.

@@ -52,6 +52,7 @@ struct Waiting {
 struct Topics {
     keys: BTreeMap<String, BTreeSet<u64>>,
     locks: BTreeMap<String, BTreeSet<u64>>,
+    instances: BTreeMap<String, BTreeSet<u64>>,
     board: BTreeSet<u64>,
     registry: BTreeSet<u64>,
     leader: BTreeSet<u64>,
@@ -66,6 +67,7 @@ impl Topics {
                 }
             }
             Topic::Lock(name) => _ = self.locks.entry(name.clone()).or_default().insert(id),
+            Topic::Instance(name) => _ = self.instances.entry(name.to_string()).or_default().insert(id),
             Topic::Board => _ = self.board.insert(id),
             Topic::Registry => _ = self.registry.insert(id),
             Topic::Leader => _ = self.leader.insert(id),
@@ -76,6 +78,7 @@ impl Topics {
         let (map, names) = match topic {
             Topic::Keys(prefixes) => (&mut self.keys, prefixes.as_slice()),
             Topic::Lock(name) => (&mut self.locks, std::slice::from_ref(name)),
+            Topic::Instance(name) => (&mut self.instances, &[name.to_string()][..]),
             Topic::Board | Topic::Registry | Topic::Leader => {
                 let ids = match topic {
                     Topic::Board => &mut self.board,
@@ -128,6 +131,15 @@ impl Watches {
         self.next_id += 1;
         self.waiting.insert(id, Waiting { topic, last_tick, due: None, queued: Some(0), watch });
         self.queue.push_back(id);
+    }
+
+    /// Queues the checks of the calls that wait for an instance.
+    pub(super) fn decided(&mut self, instance: &str) {
+        for id in self.topics.instances.get(instance).into_iter().flatten() {
+            if self.waiting.get_mut(id).is_some_and(|waiting| waiting.queued.replace(0).is_none()) {
+                self.queue.push_back(*id);
+            }
+        }
     }
 
     /// Runs the checks of the calls that are new or that a change concerns. At a tick it also runs those that are due.

@@ -99,6 +99,16 @@ pub(crate) fn paxos_answers() -> Vec<(Message, Message)> {
         (Paxos::Learn(learner::Ask::default()), Paxos::Learned(learned)),
         (Paxos::Learn(learner::Ask::default()), Paxos::Learned(archived)),
         (batch(), batch()),
+        (
+            Paxos::Batch(Batch(vec![
+                Paxos::Chosen { instance: instance.clone(), ballot, hash: 1 << 100 },
+                Paxos::Query { instance: instance.clone(), tag: 7 },
+            ])),
+            Paxos::Batch(Batch(vec![
+                Paxos::Retired { prefix: instance.clone() },
+                Paxos::Report { instance, tag: 7, accepted: Some(self::value()) },
+            ])),
+        ),
     ];
     pairs.map(|(asked, answer)| (asked.into(), answer.into())).into()
 }
@@ -236,6 +246,7 @@ fn recovery() -> Vec<Message> {
     let told = |part, page| {
         Recovery::Told(InquiryResponse {
             is_salvaged: false,
+            retired: Vec::new(),
             part,
             incarnation,
             after: None,
@@ -255,6 +266,7 @@ fn recovery() -> Vec<Message> {
     let last = Page::Single { rows: vec![], more: false };
     let last = InquiryResponse {
         is_salvaged: false,
+        retired: Vec::new(),
         part: Part::Single,
         incarnation,
         after: Some("x".into()),
@@ -291,6 +303,7 @@ fn recovery() -> Vec<Message> {
         told(Part::Overlay, None),
         Recovery::Told(InquiryResponse {
             is_salvaged: false,
+            retired: Vec::new(),
             part: Part::Log,
             incarnation,
             after: None,
@@ -307,6 +320,7 @@ fn recovery() -> Vec<Message> {
         }),
         Recovery::Told(InquiryResponse {
             is_salvaged: false,
+            retired: Vec::new(),
             part: Part::Single,
             incarnation,
             after: None,

@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use synod_protocol::faults::{BAD_OPTION, NOT_NOW, START_NODES, UNAVAILABLE};
 use synod_protocol::host::Host;
-use synod_protocol::leaderless::{Name, Page};
+use synod_protocol::leaderless::{Name, Page, Supplement};
 use synod_protocol::method::{Caller, Definition as _, Method, Plan, method, methods};
 use synod_protocol::quorum::Tally;
 use synod_protocol::types::NodeId;
@@ -56,10 +56,14 @@ struct LocalPage {
     page: Option<Page>,
 }
 
+type PeerPage = Result<(LocalPage, Supplement), CallError>;
+
 impl LocalPage {
-    fn of(host: &Host, cursor: &Cursor) -> Self {
+    fn of(host: &Host, cursor: &Cursor) -> (Self, Supplement) {
         let view = format!("{} {} {}", host.generation(), host.restarts(), host.cluster());
-        Self { view, page: Page::of_host(host, cursor.after.as_ref()) }
+        let page = Page::of_host(host, cursor.after.as_ref());
+        let supplement = page.as_ref().map(|page| Supplement::of_page(host, cursor.after.as_ref(), page));
+        (Self { view, page }, supplement.unwrap_or_default())
     }
 }
 
@@ -97,7 +101,7 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
     let (me, from, late) = (handle.node_info.id, encode(&cursor), cursor.late.clone());
     let (sender, own) = channel();
     handle.look(Box::new(move |host| _ = sender.send((host.acceptors().clone(), LocalPage::of(host, &cursor)))));
-    let (acceptors, own) = own.recv().map_err(|_| stopped())?;
+    let (acceptors, (own, mut supplement)) = own.recv().map_err(|_| stopped())?;
     let nodes = acceptors.nodes();
     let responses = ask_peers(handle, nodes.others(me), &from);
     let (mut pages, mut heard) = (Vec::new(), Tally::default());
@@ -112,7 +116,8 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
             deadline = deadline.min(Instant::now() + if awaits_more { STRAGGLER_WAIT } else { Duration::ZERO });
         }
         match responses.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
-            Ok((node, Ok(LocalPage { view, page: Some(page) }))) if view == own.view => {
+            Ok((node, Ok((LocalPage { view, page: Some(page) }, theirs)))) if view == own.view => {
+                supplement.retired.extend(theirs.retired);
                 pages.push(page);
                 heard.add(node);
             }
@@ -134,22 +139,22 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
         });
     }
     let Page { rows, next, .. } = Page::merge(&pages);
-    Ok(LeaderlessChunk { rows: encode(&rows), next: next.map(|name| encode(&Cursor { after: Some(name), late })) })
+    supplement.times = handle.archive.times_of(&rows);
+    Ok(LeaderlessChunk {
+        rows: encode(&(rows, supplement)),
+        next: next.map(|name| encode(&Cursor { after: Some(name), late })),
+    })
 }
 
 /// Calls these nodes in parallel. The channel closes when all calls have ended.
-fn ask_peers(
-    handle: &Handle,
-    nodes: impl Iterator<Item = NodeId>,
-    from: &Bytes,
-) -> Receiver<(NodeId, Result<LocalPage, CallError>)> {
+fn ask_peers(handle: &Handle, nodes: impl Iterator<Item = NodeId>, from: &Bytes) -> Receiver<(NodeId, PeerPage)> {
     let ((sender, responses), addresses) = (channel(), handle.peers.addresses());
     for node in nodes {
         let Some(address) = addresses.get(&node) else { continue };
         let (client, sender, from) = (Client::calling(address, handle.peers.calling()), sender.clone(), from.clone());
         let call = move || {
             let chunk: LeaderlessChunk = client.call(ReadLocal::NAME, &(from,))?;
-            decode(&chunk.rows).ok_or_else(|| CallError::Garbled("malformed rows".to_owned()))
+            Supplement::decode(&chunk.rows.0).map_err(|_| CallError::Garbled("malformed rows".to_owned()))
         };
         // Without a thread the node counts as down.
         _ = thread::Builder::new().name("backup".to_owned()).spawn(move || _ = sender.send((node, call())));

@@ -96,7 +96,7 @@ pub(super) fn check_agreement(handle: &Handle, method: &str) -> Result<(), Fault
     let is_in = |prefixes: &[&str]| prefixes.iter().any(|prefix| method.starts_with(prefix));
     // Membership changes may be part of the repair.
     let uses_log = || is_in(&LOG_METHODS) && !is_in(&["cluster."]) || is_in(&["cluster.backup"]);
-    let uses_instances = || is_in(&["propose", "decided", "decisions", "cluster.backup_"]);
+    let uses_instances = || is_in(&["propose", "decided", "decisions", "retire", "cluster.backup_"]);
     let affects = |problem: &&Problem| {
         problem.refuses
             && match &*problem.name {

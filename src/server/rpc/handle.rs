@@ -39,6 +39,7 @@ pub struct Handle {
     pub(crate) data: PathBuf,
     /// The directory of its seal, if that is another one.
     pub(crate) seal: Option<PathBuf>,
+    pub(crate) archive: Arc<synod_store::ArchiveReader>,
     pub(crate) peers: Arc<Peers>,
     /// The process that started the lab, if it takes requests.
     pub(crate) parent: Option<Parent>,

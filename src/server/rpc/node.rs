@@ -14,7 +14,7 @@ use synod_protocol::durable::InstanceState;
 use synod_protocol::faults::{NO_MEMBER, NOT_NOW};
 use synod_protocol::host::Problem;
 use synod_protocol::method::{AnswerOptions, Caller, Method, Options, Plan, disk_full, method, methods};
-use synod_protocol::paxos::limit::InstanceUsage;
+use synod_protocol::paxos::limit::{ByteUsage, InstanceUsage};
 use synod_protocol::strong::methods::Member;
 use synod_protocol::strong::status::StrongStatus;
 use synod_protocol::types::{Ballot, Instance, NodeId, Value};
@@ -43,7 +43,7 @@ method! {
     /// version read and the version written), and the promised, accepted and learned state of the named instance, or of
     /// the first 100 if the name is omitted or ''. A user with access rules sees only the instances that they allow.
     /// It also has data_dir, seal_dir (only with --seal) and problems (what an operator must solve: structs of name,
-    /// what, peers and refuses).
+    /// what, peers and refuses). instance_bytes has used and limit, for the learned values.
     /// Options: i8 (boolean: false for a response without i8, even in values).
     public "status" as AskStatus(instance: Option<InstanceName>; options: AnswerOptions) -> Status
 }
@@ -107,6 +107,9 @@ pub struct Status {
     pub certificate_expiry_s: Option<i64>,
     /// The state of the requested instance, or of the first hundred.
     pub instances: Vec<InstanceRow>,
+    /// The size of the learned values, and its limit. Absent before version 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instance_bytes: Option<ByteUsage>,
     /// Counters, by name.
     pub counters: BTreeMap<String, u64>,
     /// The state of election, log and services.
@@ -203,6 +206,14 @@ impl Status {
         Some(InstanceUsage { used: *self.counters.get("instances")?, limit: self.log.as_ref()?.instance_limit? })
     }
 
+    /// Warnings about the limits on Paxos instances that are nearly reached.
+    pub fn instance_alarms(&self) -> impl Iterator<Item = String> + use<> {
+        self.instance_usage()
+            .and_then(InstanceUsage::alarm)
+            .into_iter()
+            .chain(self.instance_bytes.and_then(ByteUsage::alarm))
+    }
+
     /// As much of it as a caller with these rules may see.
     fn within(mut self, rules: &[Rule]) -> Self {
         let may_see = |name: &str| {
@@ -246,6 +257,7 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
         disk: snapshot.disk.map(str::to_owned),
         certificate_expiry_s: handle.tls.as_ref().map(ServerCertificate::expires_in),
         instances: snapshot.instances.into_iter().map(instance_row).take_while(fits).collect(),
+        instance_bytes: Some(snapshot.instance_bytes),
         log: snapshot.strong,
         register_quorum: snapshot.register_quorum.map(|size| size as u64),
         memory: snapshot.memory,

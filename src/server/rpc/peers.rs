@@ -147,7 +147,7 @@ impl Peers {
 
     /// A timeout that also leaves room for this many round trips to the slowest peer.
     pub(crate) fn after_round_trips(&self, count: u32, timeout: Duration) -> Duration {
-        timeout + count * self.round_trip()
+        timeout + count * self.round_trips().into_values().max().unwrap_or_default()
     }
 
     /// Whether a peer may still lack the result of a call that it has forwarded.
@@ -294,11 +294,11 @@ impl Transport for Peers {
         }
     }
 
-    fn round_trip(&self) -> Duration {
+    fn round_trips(&self) -> BTreeMap<NodeId, Duration> {
         let of = |(node, connections): (&NodeId, &Connections)| {
-            Some(connections.peer.round_trip()? + self.links().delay_to(*node))
+            Some((*node, connections.peer.round_trip()? + self.links().delay_to(*node)))
         };
-        self.connections.read().iter().filter_map(of).max().unwrap_or_default()
+        self.connections.read().iter().filter_map(of).collect()
     }
 
     fn fate(&self, to: NodeId) -> FaultAction {

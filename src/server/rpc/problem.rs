@@ -26,7 +26,7 @@ pub(crate) fn status_of(fault: &Fault) -> u16 {
         113 => 413,
         114 => 400,
         117 => 404,
-        123 | 132 => 410,
+        123 | 132 | 135 => 410,
         _ if kind.definite => 409,
         // The call may have had its effect.
         _ => 504,

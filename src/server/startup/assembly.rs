@@ -19,9 +19,10 @@ use synod_protocol::types::NodeId;
 use synod_protocol::{Record, registry};
 use synod_store::Store;
 use synod_store::decided_files::DecidedFiles;
+use synod_store::journal::{self, Journal};
 use synod_store::sqlite::Sqlite;
 
-use super::{Settings, identity};
+use super::{DecidedFormat, Settings, identity};
 use crate::node::batch_queue::BatchQueues;
 use crate::node::combining_queue::CombiningQueue;
 use crate::node::decided_files::{FileWriter, Stored};
@@ -46,6 +47,7 @@ pub(super) struct Platform<'a> {
 /// Checks the settings, opens the store and records the start. The caller runs the driver and serves the handle.
 pub(super) fn assemble(
     settings: Settings,
+    format: DecidedFormat,
     address: SocketAddr,
     platform: Platform<'_>,
 ) -> Result<(Arc<Handle>, Driver), NodeError> {
@@ -83,8 +85,18 @@ pub(super) fn assemble(
     let contacts = identity::without_claim(id, contacts, &durable);
     debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
     let file_writer = if decided_files {
-        let files = DecidedFiles::open(&data.join("decided")).map_err(io("creating the directory of decided files"))?;
-        let stored = Stored { unarchived: store.unarchived_decisions()?, archive: Some(store.archive()) };
+        let dir = data.join("decided");
+        let has_journal = match format {
+            DecidedFormat::Files => {
+                _ = std::fs::remove_file(dir.join(journal::MARKER));
+                false
+            }
+            DecidedFormat::Journal => true,
+            DecidedFormat::Auto => !dir.exists() || dir.join(journal::MARKER).exists(),
+        };
+        let files = DecidedFiles::open(&dir).map_err(io("creating the directory of decided files"))?;
+        let journal = (has_journal && paxos.archive && !lab).then(|| Journal::new(&dir));
+        let stored = Stored { journal, unarchived: store.unarchived_decisions()?, archive: Some(store.archive()) };
         FileWriter::start(files, stored, format!("{id} files"))
             .map_err(io("starting the writer of the decided files"))?
     } else {
@@ -101,6 +113,7 @@ pub(super) fn assemble(
     let helpers = (file_writer, SnapshotWriter::new(platform.spawn, inputs.clone()));
     let batch_queues = Arc::new(BatchQueues::default());
     let ways = (batch_queues.clone(), (platform.transport)(peers.clone()));
+    let archive = store.archive();
     let driver = Driver::new(host, (platform.store)(store), ways, helpers, (random()?, ring.clone()));
     let since = Instant::now();
     let node_info = NodeInfo { id, process: random()?, address, lab };
@@ -110,6 +123,7 @@ pub(super) fn assemble(
         since,
         data,
         seal,
+        archive,
         peers,
         parent,
         ring,

@@ -116,6 +116,19 @@ impl Settings {
     }
 }
 
+/// How a production node writes its decided files. A lab node always writes one per instance.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DecidedFormat {
+    /// One file per instance.
+    #[default]
+    Files,
+    /// One line per instance in `decided/journal.log`, and `default.txt`.
+    Journal,
+    /// The journal, unless the data directory has so far been used without one.
+    Auto,
+}
+
 /// A running node. Dropping it stops it.
 pub struct Node {
     handle: Arc<Handle>,
@@ -137,8 +150,29 @@ impl Node {
     /// Like [`Node::start`], with further pages.
     #[doc(hidden)]
     pub fn start_with_lessons(
+        settings: Settings,
+        listener: TcpListener,
+        lessons: Option<Box<dyn crate::site::Lessons>>,
+    ) -> Result<Self, NodeError> {
+        Self::launch(settings, listener, DecidedFormat::Files, lessons)
+    }
+
+    /// Like [`Node::start`], with a format for the decided files.
+    ///
+    /// # Errors
+    /// As for [`Node::start`].
+    pub fn start_with_format(
+        settings: Settings,
+        listener: TcpListener,
+        format: DecidedFormat,
+    ) -> Result<Self, NodeError> {
+        Self::launch(settings, listener, format, None)
+    }
+
+    fn launch(
         mut settings: Settings,
         listener: TcpListener,
+        format: DecidedFormat,
         lessons: Option<Box<dyn crate::site::Lessons>>,
     ) -> Result<Self, NodeError> {
         let io = |doing| move |source| NodeError::Io { doing, source };
@@ -158,7 +192,7 @@ impl Node {
             has_sockets: true,
             spawn: in_threads(id),
         };
-        let (handle, driver) = assemble(settings, address, platform)?;
+        let (handle, driver) = assemble(settings, format, address, platform)?;
         let inputs = Arc::clone(&handle.inputs);
         let web =
             Arc::new(Web::new(handle.clone(), &calling, open_metrics, lessons).map_err(io("preparing the web pages"))?);

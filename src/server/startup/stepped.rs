@@ -65,7 +65,7 @@ impl SteppedNode {
             }),
         };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
-        let (handle, mut driver) = assemble(settings, address, platform)?;
+        let (handle, mut driver) = assemble(settings, super::DecidedFormat::Files, address, platform)?;
         driver.begin();
         let caller = handle.access.local(address.ip());
         Ok(Self {
@@ -192,8 +192,8 @@ impl Transport for TimedTransport {
         self.peers.set_peers(addresses);
     }
 
-    fn round_trip(&self) -> Duration {
-        self.peers.round_trip()
+    fn round_trips(&self) -> BTreeMap<NodeId, Duration> {
+        self.peers.round_trips()
     }
 
     fn fate(&self, to: NodeId) -> FaultAction {

@@ -12,6 +12,7 @@ use rustix::time::{ClockId, clock_gettime};
 use synod_protocol::recovery::state::Corruption;
 use synod_protocol::service::kv::limits::KvUsage;
 use synod_protocol::strong::status::StrongStatus;
+use synod_store::headroom::Headroom;
 
 use crate::node::FreeSpace;
 use crate::node::measure::Histogram;
@@ -92,6 +93,10 @@ fn disk(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
     if let Ok(FreeSpace { free, size }) = FreeSpace::on_disk_of(&handle.data) {
         out.one("synod_disk_free_bytes", GAUGE, "Free disk space in the data directory.", &[], free);
         out.one("synod_disk_size_bytes", GAUGE, "Size of the data directory's disk.", &[], size);
+    }
+    if let Ok(Headroom { inodes, free_inodes, .. }) = Headroom::of(&handle.data) {
+        out.one("synod_disk_free_inodes", GAUGE, "Free inodes in the data directory.", &[], free_inodes);
+        out.one("synod_disk_inodes", GAUGE, "Inodes of the data directory's disk; 0 if unlimited.", &[], inodes);
     }
     let help = "Latency of writing and syncing a batch of records.";
     out.family("synod_disk_wal_fsync_duration_seconds", HISTOGRAM, help);
@@ -179,7 +184,16 @@ fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
         ("ballots_total", COUNTER, "Ballots started.", ballots),
         ("decisions_total", COUNTER, "Instances whose chosen value was learned.", decisions),
         ("messages_received_total", COUNTER, "Messages from peers and guests, in all protocols.", messages_in),
-        ("instances", GAUGE, "Instances known.", snapshot.instances_total as u64),
+        ("instances", GAUGE, "Instances with an accepted or learned value.", snapshot.instances_total as u64),
+        ("bytes", GAUGE, "Bytes of the learned names and values.", snapshot.instance_bytes.used),
+        ("bytes_limit", GAUGE, "Maximum bytes of the learned names and values.", snapshot.instance_bytes.limit),
+        ("retired_prefixes", GAUGE, "Retired prefixes.", snapshot.retired_prefixes as u64),
+        (
+            "files_paused",
+            GAUGE,
+            "Whether decided files or the journal cannot be written.",
+            snapshot.are_files_paused.into(),
+        ),
         ("ballots_running", GAUGE, "Ballots in progress.", snapshot.ballots_running as u64),
     ] {
         out.one(&format!("synod_paxos_{name}"), kind, help, &[], value);

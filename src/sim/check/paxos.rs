@@ -207,6 +207,10 @@ impl Paxos {
             | Message::Learn(_)
             | Message::Offer { .. }
             | Message::Vote { .. }
+            | Message::Chosen { .. }
+            | Message::Query { .. }
+            | Message::Report { .. }
+            | Message::Retired { .. }
             | Message::Batch(_) => Ok(()),
         }
     }
@@ -227,6 +231,9 @@ impl Paxos {
             Outcome::Preempted { .. }
             | Outcome::Unavailable { .. }
             | Outcome::Full
+            | Outcome::OverByteLimit
+            | Outcome::Retired
+            | Outcome::Undecided
             | Outcome::NoRoom
             | Outcome::NoMember => {
                 self.tally.answered_refused += 1;
@@ -423,6 +430,8 @@ impl Subject for Paxos {
                     held.saved_acceptance = Some((*ballot, value.clone()));
                 }
                 Record::Cursor { .. }
+                | Record::Retire { .. }
+                | Record::Delete { .. }
                 | Record::Restart { .. }
                 | Record::Log(_)
                 | Record::Recovery(_)

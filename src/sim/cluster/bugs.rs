@@ -49,6 +49,8 @@ pub const KNOWN: &[Mutant] = &[
     Mutant::FullDiskEndsRepair,
     Mutant::EarlierEntryTakenBack,
     Mutant::GapAtEveryWrite,
+    // Paxos instances.
+    Mutant::RetiredNameReused,
 ];
 
 /// Runs a case with a bug. A violation in the report is due to that bug.

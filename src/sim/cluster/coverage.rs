@@ -19,6 +19,11 @@ macro_rules! conditions {
 conditions! {
     Committed: "an entry is committed",
     Decided: "a value is chosen",
+    DecidedOnNarrowLink: "a value of 1 MB is chosen at 10 Mbit/s",
+    FastAfterChange: "a fast ballot succeeds after a membership change",
+    Evicted: "learned values leave the cache",
+    PagedCatchUp: "a catch-up takes several pages",
+    Retired: "retired instances are deleted",
     Campaign: "a node campaigns",
     Elected: "a leader is elected",
     Deposed: "a leader steps down",

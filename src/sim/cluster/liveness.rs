@@ -71,8 +71,8 @@ impl World {
         let is_damaged = self.members_in(core).any(|at| self.oracle.nodes[at].view.health != Health::Voting);
         let mut probes = Vec::new();
         for &at in core {
-            probes.push((at, Promise::Log, self.probe(at, &[Task::ProbePut, Task::Get])));
-            let tasks = [Task::ProbePropose, Task::Propose, Task::ReadRegister];
+            probes.push((at, Promise::Log, self.probe(at, &[Task::ProbeLargePut, Task::Get])));
+            let tasks = [Task::ProbePropose, Task::Propose, Task::ReadInstance, Task::ReadRegister];
             probes.push((at, Promise::LogAndAcceptors, self.probe(at, &tasks)));
         }
         // Safety must hold in a cluster that cannot recover, too.

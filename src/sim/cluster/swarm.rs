@@ -14,6 +14,9 @@ pub(super) const SECOND: u64 = 1000 * MS;
 /// Half of the longest round trip at which a cluster must work.
 pub(super) const MAX_LATENCY: u64 = 250 * MS;
 
+/// 10 Mbit/s, in bytes per millisecond.
+pub(super) const NARROW_LINK: u64 = 1250;
+
 /// The cluster, its hardware and its load.
 #[derive(Debug)]
 pub(super) struct Setup {
@@ -114,9 +117,12 @@ impl Setup {
         let fault_phase = if dice.one_in(80) { fault_phase + dice.between(30, 150) * SECOND } else { fault_phase };
         let (clients, calls) = (dice.between(2, 6), dice.scaled(40, if value_bytes > 4000 { 100 } else { 600 }));
         let mut workload = dice.mix(&Task::WORKLOAD, 2);
+        if workload.contains(&Task::Propose) {
+            workload.extend([Task::ReadInstance, Task::Retire, Task::Retire]);
+        }
         workload.extend([Task::Put, Task::Put, Task::Get, Task::Txn, Task::Txn]);
         if value_bytes > 4000 {
-            workload.extend([Task::Ballast, Task::WriteRegister, Task::ReadRegister]);
+            workload.extend([Task::ProbePropose, Task::Ballast, Task::WriteRegister, Task::ReadRegister]);
         }
         Self {
             // The cost of a run grows with the square of the members, and five suffice for any two themes to meet.
@@ -129,7 +135,10 @@ impl Setup {
             has_seal_disk: dice.one_in(5),
             fault_phase,
             latency,
-            bytes_per_ms: dice.scaled(if value_bytes > 4000 { 10_000 } else { 1000 }, 1_000_000),
+            bytes_per_ms: match dice.scaled(if value_bytes > 4000 { 10_000 } else { 1000 }, 1_000_000) {
+                ..100_000 if value_bytes > 4000 => NARROW_LINK,
+                bytes_per_ms => bytes_per_ms,
+            },
             sync,
             strong,
             paxos: paxos::Options { fast: !dice.one_in(4), ..paxos::Options::default().for_service() },

@@ -51,6 +51,13 @@ fn case(options: &str) -> Option<Case> {
     Some(Case { seed, branches: parts.map(|part| part.parse().ok()).collect::<Option<_>>()? })
 }
 
+/// Other runs with the set-up and the fault mix of a case.
+#[cfg(feature = "testing")]
+fn branches(options: &str) -> Vec<String> {
+    let Some(Case { seed, .. }) = options.strip_prefix("--seed ").and_then(case) else { return Vec::new() };
+    (1..=12).map(|branch| Case { seed, branches: vec![Branch { at_ms: 1, seed: branch }] }.to_string()).collect()
+}
+
 /// Cases that reach rare states. `tests/refresh` finds others when the random draws change.
 #[cfg(feature = "testing")]
 mod rare_states {
@@ -108,6 +115,10 @@ mod rare_states {
             self.3(&held(&case(options.strip_prefix("--seed ")?)?, &self.options()).events).then(|| "none".to_owned())
         }
 
+        fn similar(&self, stale: &str) -> Vec<String> {
+            branches(stale)
+        }
+
         fn search(&self) -> Option<String> {
             let seeds = (0..1_000_000).filter(|seed| self.is_favoured_by(*seed)).take(1000);
             seeds.map(|seed| Case::from(seed).to_string()).find(|case| self.replay(case).is_some())
@@ -151,7 +162,7 @@ fn clusters_of_all_releases_are_migrated_under_faults() {
 mod known_bugs {
     use synod_protocol::mutants::{self, Finder, Mutant};
 
-    use super::{bugs, case};
+    use super::{branches, bugs, case};
     use crate::tests::recorded::{self, Target};
 
     const FILE: &str = "known_bugs.txt";
@@ -164,6 +175,10 @@ mod known_bugs {
         fn replay(&self, options: &str) -> Option<String> {
             let case = case(options.strip_prefix("--seed ")?)?;
             Some(bugs::run(*self, &case).unwrap().violation?.rule)
+        }
+
+        fn similar(&self, stale: &str) -> Vec<String> {
+            branches(stale)
         }
 
         fn search(&self) -> Option<String> {

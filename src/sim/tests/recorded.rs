@@ -19,6 +19,10 @@ pub(crate) trait Target: Sync {
     fn replay(&self, case: &str) -> Option<String>;
     /// Searches for a new case.
     fn search(&self) -> Option<String>;
+    /// Cases that resemble a stale one, and are tried before a search.
+    fn similar(&self, _stale: &str) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 /// Asserts that the file has a valid case for each target, and no other line.
@@ -68,7 +72,8 @@ fn refresh<T: Target>(file: &str, targets: &[T]) {
         let name = target.name();
         let kept = case_of(&record, &name).filter(|case| target.replay(case).is_some());
         let case = kept.map(str::to_owned).or_else(|| {
-            let found = target.search();
+            let mut similar = case_of(&record, &name).into_iter().flat_map(|stale| target.similar(stale));
+            let found = similar.find(|case| target.replay(case).is_some()).or_else(|| target.search());
             // Not `eprintln!`, whose output `cargo test` captures.
             writeln!(io::stderr(), "{name}: {}", found.as_deref().unwrap_or("not found")).unwrap();
             found

@@ -1,4 +1,4 @@
-//! What a store keeps in memory about its archive: a Bloom filter of fixed size, a digest per 256 values, and the
+//! What a store keeps in memory about its archive: a counting Bloom filter of fixed size, a digest per 256 values, and the
 //! names that `archive_names` still lacks.
 
 use std::collections::BTreeMap;
@@ -10,16 +10,19 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{ArchiveReader, MAX_UNINDEXED};
 
-/// 4 MiB. Of the lookups of new instances, about one in a thousand reads the disk when the archive has a million values.
+/// 8 MiB. Of the lookups of new instances, about one in a hundred reads the disk when the archive has a million values.
 const FILTER_WORDS: usize = 1 << 19;
+/// A counter has four bits, and stays at this value once it has reached it.
+const SATURATED: u128 = 15;
 const VALUES_PER_DIGEST: u64 = 256;
 
 /// Describes the rows of `archive`.
 #[derive(Clone, Default)]
 pub(crate) struct Catalog {
     pub(crate) summary: Summary,
-    /// The digest of the loaded values.
+    /// The digest and the size of the loaded values.
     pub(super) values: u64,
+    pub(super) bytes: u64,
     /// `archive_names` has the rows up to this number.
     indexed: u64,
     /// The numbers of the later ones, by name.
@@ -30,7 +33,7 @@ pub(crate) struct Catalog {
     /// Earlier summaries, in order.
     digests: Vec<Summary>,
     /// Empty until the first row.
-    filter: Vec<u64>,
+    filter: Vec<u128>,
 }
 
 impl fmt::Debug for Catalog {
@@ -67,20 +70,42 @@ impl Catalog {
 
     fn add(&mut self, number: u64, name: &[u8]) {
         self.summary.add(number, name);
-        if self.summary.count.is_multiple_of(VALUES_PER_DIGEST) {
+        if self.summary.count >= self.digests.last().map_or(0, |last| last.count) + VALUES_PER_DIGEST {
             self.digests.push(self.summary);
         }
         if self.filter.is_empty() {
             self.filter = vec![0; FILTER_WORDS];
         }
-        let (word, bits) = filter_bits(name);
-        self.filter[word] |= bits;
+        self.count(name, 1);
+    }
+
+    fn count(&mut self, name: &[u8], by: i128) {
+        let (word, shifts) = counters(name);
+        let Some(word) = self.filter.get_mut(word) else { return };
+        for shift in shifts {
+            if *word >> shift & SATURATED != SATURATED {
+                *word = word.wrapping_add_signed(by << shift);
+            }
+        }
+    }
+
+    /// Removes rows from the filter and from every summary that includes them.
+    fn remove(&mut self, rows: &BTreeMap<u64, String>) {
+        rows.values().for_each(|name| self.count(name.as_bytes(), -1));
+        let (mut rows, mut removed) = (rows.iter().peekable(), Summary::default());
+        for summary in self.digests.iter_mut().chain([&mut self.summary]) {
+            while let Some((number, name)) = rows.next_if(|(number, _)| **number <= summary.last) {
+                removed.add(*number, name.as_bytes());
+            }
+            summary.remove(removed);
+        }
+        self.digests.dedup_by(|later, earlier| later.count < earlier.count + VALUES_PER_DIGEST / 2);
     }
 
     /// `false` if the archive certainly lacks this instance.
     pub(super) fn may_contain(&self, name: &[u8]) -> bool {
-        let (word, bits) = filter_bits(name);
-        self.filter.get(word).is_some_and(|word| word & bits == bits)
+        let (word, shifts) = counters(name);
+        self.filter.get(word).is_some_and(|word| shifts.iter().all(|shift| word >> shift & SATURATED != 0))
     }
 
     /// The latest known summary that ends at or before a number.
@@ -102,17 +127,20 @@ impl Catalog {
             self.add(number, name.as_bytes());
             self.unindexed.insert(name, number);
         }
+        self.summary.last = changes.last;
+        if !changes.removed.is_empty() {
+            self.remove(&changes.removed);
+        }
         if std::mem::replace(&mut self.indexed, changes.indexed) != changes.indexed {
             self.unindexed.retain(|_, number| *number > changes.indexed);
         }
     }
 }
 
-/// A name sets four bits of one word, so a lookup reads one cache line.
-fn filter_bits(name: &[u8]) -> (usize, u64) {
+/// The word of a name, and the positions of its four counters in it, so that a lookup reads one cache line.
+fn counters(name: &[u8]) -> (usize, [u64; 4]) {
     let hash = xxh3_64(name);
-    let bits = [0, 6, 12, 18].into_iter().fold(0, |bits, shift| bits | 1 << (hash >> shift & 63));
-    ((hash >> 32) as usize % FILTER_WORDS, bits)
+    ((hash >> 32) as usize % FILTER_WORDS, [0, 5, 10, 15].map(|shift| 4 * (hash >> shift & 31)))
 }
 
 /// What a transaction changes in the archive. The catalog follows after the commit.
@@ -124,18 +152,34 @@ pub(crate) struct Changes {
     last: u64,
     pub(super) indexed: u64,
     added: BTreeMap<String, u64>,
+    removed: BTreeMap<u64, String>,
 }
 
 impl Changes {
     pub(crate) fn of(archive: &Arc<ArchiveReader>) -> Self {
         let catalog = &archive.catalog.lock().1;
         let (last, indexed) = (catalog.summary.last, catalog.indexed);
-        Self { archive: Arc::clone(archive), is_clearing: false, last, indexed, added: BTreeMap::new() }
+        Self {
+            archive: Arc::clone(archive),
+            is_clearing: false,
+            last,
+            indexed,
+            added: BTreeMap::new(),
+            removed: BTreeMap::new(),
+        }
     }
 
     pub(super) fn clear(&mut self) {
         (self.is_clearing, self.last, self.indexed) = (true, 0, 0);
         self.added.clear();
+        self.removed.clear();
+    }
+
+    pub(super) fn remove(&mut self, number: u64, name: &str) {
+        // The catalog never sees a row of this same transaction.
+        if self.added.remove(name).is_none() {
+            self.removed.insert(number, name.to_owned());
+        }
     }
 
     pub(super) const fn next_number(&self) -> u64 {

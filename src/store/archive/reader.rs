@@ -1,5 +1,6 @@
 //! Reads the archive on a connection of its own, for the protocol and for other threads.
 
+use std::collections::BTreeMap;
 use std::ops::{Bound, Deref};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -7,11 +8,12 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use rusqlite::types::ValueRef;
 use rusqlite::{Connection, OpenFlags, Params, Row};
+use synod_protocol::leaderless::{self, Name};
 use synod_protocol::paxos::archive::Source;
 use synod_protocol::paxos::learner::Known;
 use synod_protocol::types::{Instance, Value};
 
-use super::{Catalog, Changes};
+use super::{Catalog, Changes, indexed_number};
 use crate::Decision;
 use crate::digest::damaged;
 use crate::schema::{Table, as_bits, as_int, as_text};
@@ -61,6 +63,39 @@ impl ArchiveReader {
             .collect()
     }
 
+    /// The number of an instance's value.
+    pub(crate) fn number_of(&self, name: &str) -> Option<u64> {
+        let catalog = self.catalog.lock();
+        let unindexed = catalog.1.may_contain(name.as_bytes()).then(|| catalog.1.unindexed.get(name).copied())?;
+        drop(catalog);
+        unindexed.or_else(|| self.query(|connection| indexed_number(connection, name)))
+    }
+
+    /// The decision of an instance.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn decision(&self, name: &str) -> Option<Decision> {
+        let Stored { known, at, .. } = self.numbered_after(self.number_of(name)?.checked_sub(1)?, 1).pop()?;
+        // Another thread may have deleted it meanwhile.
+        (known.instance.as_str() == name).then_some(Decision { instance: known.instance, value: known.value, at })
+    }
+
+    /// The local times at which this node learned the instances among the rows of a backup.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn times_of(&self, rows: &[leaderless::Row]) -> BTreeMap<String, String> {
+        let names =
+            || rows.iter().filter_map(|row| if let Name::Instance(name) = &row.name { Some(name) } else { None });
+        let mut times: BTreeMap<String, String> = self.query(|connection| {
+            let mut unarchived =
+                connection.prepare_cached("SELECT instance, at FROM decided WHERE instance BETWEEN ?1 AND ?2")?;
+            unarchived.query_map([names().next(), names().next_back()], |row| row.try_into())?.collect()
+        });
+        // One row at a time, because the driver shares the connection.
+        times.extend(names().filter_map(|name| Some((name.clone(), self.decision(name)?.at))));
+        times
+    }
+
     /// Why a read has failed. The node must then stop, because results may have been incomplete.
     #[must_use]
     pub fn failure(&self) -> Option<&str> {
@@ -81,7 +116,7 @@ impl ArchiveReader {
 
     fn read(&self, query: &str, params: impl Params, most: usize) -> Vec<Stored> {
         let generation = self.catalog.lock().0;
-        let read = |connection: &Connection| {
+        self.query(|connection| {
             let mut statement = connection.prepare_cached(query)?;
             let (mut rows, mut page, mut bytes) = (statement.query(params)?, Vec::new(), 0);
             while page.len() < most && bytes < PAGE_BYTES {
@@ -91,10 +126,13 @@ impl ArchiveReader {
                 page.push(stored);
             }
             Ok(page)
-        };
-        let page: Option<rusqlite::Result<Vec<Stored>>> = self.connection.lock().as_ref().map(read);
-        let page = page.map_or_else(|| Err("the store is closed".to_owned()), |page| page.map_err(|it| it.to_string()));
-        page.map_err(|why| self.failure.set(why)).unwrap_or_default()
+        })
+    }
+
+    fn query<T: Default>(&self, read: impl FnOnce(&Connection) -> rusqlite::Result<T>) -> T {
+        let read = self.connection.lock().as_ref().map(read);
+        let read = read.map_or_else(|| Err("the store is closed".to_owned()), |read| read.map_err(|it| it.to_string()));
+        read.map_err(|why| self.failure.set(why)).unwrap_or_default()
     }
 }
 
@@ -153,17 +191,26 @@ impl Source for ArchiveReader {
 
     fn digest_at(&self, number: u64) -> u64 {
         let mut summary = self.catalog.lock().1.summary_before(number);
-        while summary.last < number {
-            let wanted = usize::try_from(number - summary.last).unwrap_or(usize::MAX).min(PAGE_ROWS);
-            let before = summary;
-            for stored in self.numbered_after(summary.last, wanted).iter().take_while(|it| it.number <= number) {
-                summary.add(stored.number, stored.known.instance.as_str().as_bytes());
-            }
-            if summary == before {
-                break;
-            }
+        if summary.last >= number {
+            return summary.digest;
         }
-        summary.digest
+        // Only the names: they precede the values in a row. A corrupt one gives a digest that matches nothing.
+        self.query(|connection| {
+            let mut names = connection.prepare_cached("SELECT instance FROM archive WHERE seq > ?1 AND seq <= ?2")?;
+            let mut names = names.query([summary.last, number].map(|end| i64::try_from(end).unwrap_or(i64::MAX)))?;
+            while let Some(row) = names.next()? {
+                summary.add(number, as_text(row.get_ref(0)?).unwrap_or_default().as_bytes());
+            }
+            Ok(summary.digest)
+        })
+    }
+
+    fn contains(&self, instance: &Instance) -> bool {
+        self.number_of(instance.as_str()).is_some()
+    }
+
+    fn bytes(&self) -> Option<u64> {
+        Some(self.catalog.lock().1.bytes)
     }
 
     fn digest_of_values(&self) -> Option<u64> {

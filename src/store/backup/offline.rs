@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use synod_protocol::leaderless::{self, Row};
+use synod_protocol::leaderless::{self, Row, Supplement};
 use synod_protocol::log::entries::Command;
 use synod_protocol::log::state::DurableState;
 use synod_protocol::service::reply::Position;
@@ -48,9 +48,11 @@ pub fn from_directory(dir: &Path, seal_dir: Option<&Path>, path: &Path) -> Resul
         next = page.next;
     }
     let mut rows = leaderless::stored_rows(&durable);
+    let mut retired = durable.retired.iter().cloned();
     loop {
         let chunk: Vec<Row> = rows.by_ref().take(CHUNK_ROWS).collect();
-        writer.add_leaderless(&postcard::to_stdvec(&chunk).unwrap_or_default())?;
+        let supplement = Supplement { times: store.archive().times_of(&chunk), retired: retired.by_ref().collect() };
+        writer.add_leaderless(&postcard::to_stdvec(&(&chunk, supplement)).unwrap_or_default())?;
         if chunk.len() < CHUNK_ROWS {
             return writer.finish(durable.generation, state.applied());
         }

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use flate2::bufread::MultiGzDecoder;
 use jiff::Timestamp;
-use synod_protocol::leaderless::Row;
+use synod_protocol::leaderless::{Row, Supplement};
 use synod_protocol::service::Services;
 use synod_protocol::service::chunks::{self, FilePosition};
 use synod_protocol::service::reply::Position;
@@ -39,17 +39,27 @@ pub fn read(path: &Path) -> Result<(Head, Services), BackupError> {
 /// # Errors
 /// It is not a backup, or it is corrupt.
 pub fn read_contents(path: &Path) -> Result<Contents, BackupError> {
-    let (mut builder, mut leaderless) = (Builder::default(), Vec::new());
+    read_all(path).map(|(contents, _)| contents)
+}
+
+pub(super) fn read_all(path: &Path) -> Result<(Contents, Supplement), BackupError> {
+    let (mut builder, mut leaderless, mut supplement) = (Builder::default(), Vec::new(), Supplement::default());
     let head = scan(path, &mut |kind, rows| match kind {
         STATE => builder.add(rows).map_err(invalid),
-        _ => postcard::from_bytes(rows).map(|rows: Vec<Row>| leaderless.extend(rows)).map_err(invalid),
+        _ => {
+            let (rows, Supplement { times, retired }): (Vec<Row>, _) = Supplement::decode(rows).map_err(invalid)?;
+            leaderless.extend(rows);
+            supplement.times.extend(times);
+            supplement.retired.extend(retired);
+            Ok(())
+        }
     })?;
     let corrupt = |what: String| BackupError::Damaged { file: path.to_owned(), what };
     let state = builder.finish().map_err(|error| corrupt(error.to_string()))?;
     if state.applied() != head.at || state.is_part() {
         return Err(corrupt(format!("the state at entry {} does not match the header", state.applied())));
     }
-    Ok(Contents { head, state, leaderless })
+    Ok((Contents { head, state, leaderless }, supplement))
 }
 
 fn scan(path: &Path, visit: &mut Visitor<'_>) -> Result<Head, BackupError> {
@@ -63,7 +73,7 @@ fn scan(path: &Path, visit: &mut Visitor<'_>) -> Result<Head, BackupError> {
     source.by_ref().take(MAGIC.len() as u64 + 1).read_to_end(&mut start).map_err(failed)?;
     let head = match start.strip_prefix(&MAGIC) {
         Some([1]) => scan_version_1(start, &mut source, visit),
-        Some([VERSION]) => scan_chunks(FilePosition { end: start.len() as u64, hash: 0 }, &mut source, visit),
+        Some([2..=VERSION]) => scan_chunks(FilePosition { end: start.len() as u64, hash: 0 }, &mut source, visit),
         _ => return Err(BackupError::Foreign(path.to_owned())),
     };
     let head = head.map_err(failed)?;

@@ -8,7 +8,7 @@
 //! Each machine may also restore its own directory. The generation then derives from the backup and the members. The skipped
 //! range depends on each machine's clock, so the log counts as lost until all members have compared theirs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{MetadataExt, lchown};
@@ -18,17 +18,22 @@ use jiff::Timestamp;
 use synod_protocol::cluster::{Cluster, Stored};
 use synod_protocol::log::members::MAX_MEMBERS;
 use synod_protocol::log::state::{Record as LogRecord, Snapshot};
+use synod_protocol::paxos::retirement::Prefixes;
 use synod_protocol::quorum::Members;
 use synod_protocol::recovery::state::{Part, Record as RecoveryRecord};
 use synod_protocol::service::Services;
 use synod_protocol::types::{Ballot, NodeId};
 use synod_protocol::{Record, leaderless};
 
-use super::{BackupError, Contents, Head, io_error, read_contents};
+use super::reader::read_all;
+use super::{BackupError, Contents, Head, io_error};
 use crate::Store;
 use crate::files::{create_directory, missing_ancestors, sync_directory};
 use crate::recovery_tables::DATABASE;
 use crate::sqlite::Sqlite;
+
+/// The records of the learned values by their time, which is that of the backup if it has no other.
+type Decisions = BTreeMap<String, Vec<Record>>;
 
 /// How to restore.
 #[derive(Debug, Clone, Default)]
@@ -114,7 +119,8 @@ pub fn restore_with(
         return Err(BackupError::Directories("each node needs a data directory and a unique ID".to_owned()));
     };
     nodes.iter().try_for_each(|(_, dir)| check_empty(dir))?;
-    let Contents { head, state, leaderless } = read_contents(path)?;
+    let (Contents { head, state, leaderless }, mut supplement) = read_all(path)?;
+    supplement.retired.extend(state.retired().iter().cloned());
     let is_partial = ids != *members;
     let shared = postcard::to_stdvec(&(
         head.time.as_second(),
@@ -141,10 +147,25 @@ pub fn restore_with(
         Record::Recovery(RecoveryRecord::Found),
         Record::Log(LogRecord::Install { epoch, snapshot, entries: Vec::new() }),
     ];
-    records.extend(leaderless);
+    let mut retired = Prefixes::default();
+    records.extend(
+        supplement.retired.into_iter().filter(|prefix| retired.insert(prefix)).map(|prefix| Record::Retire { prefix }),
+    );
+    let (mut decisions, taken) = (Decisions::new(), crate::local_time_at(head.time));
+    for record in leaderless {
+        if let Record::Archive { instance, .. } = &record {
+            if retired.covering(instance.as_str()).is_some() {
+                continue;
+            }
+            let at = supplement.times.remove(instance.as_str()).filter(|at| !at.is_empty());
+            decisions.entry(at.unwrap_or_else(|| taken.clone())).or_default().push(record);
+        } else {
+            records.push(record);
+        }
+    }
     records.extend(is_partial.then(|| Record::Recovery(RecoveryRecord::Forget { parts: [Part::Log].into() })));
     let mut created = Vec::new();
-    let filled = nodes.iter().try_for_each(|(id, dir)| fill(dir, *id, &records, &mut created));
+    let filled = nodes.iter().try_for_each(|(id, dir)| fill(dir, *id, &records, &decisions, &mut created));
     if filled.is_err() {
         for path in created.iter().rev().filter(|path| !path.is_symlink()) {
             _ = fs::remove_file(path).or_else(|_| fs::remove_dir(path));
@@ -155,7 +176,13 @@ pub fn restore_with(
 
 /// Writes a node's files, and adds each new path to `created`. They are prepared inside the directory, because that may be
 /// a mount point or a symbolic link, which a rename cannot replace.
-fn fill(dir: &Path, id: NodeId, records: &[Record], created: &mut Vec<PathBuf>) -> Result<(), BackupError> {
+fn fill(
+    dir: &Path,
+    id: NodeId,
+    records: &[Record],
+    decisions: &Decisions,
+    created: &mut Vec<PathBuf>,
+) -> Result<(), BackupError> {
     // Again, because two paths may name one directory.
     check_empty(dir)?;
     let first_created = created.len();
@@ -165,6 +192,9 @@ fn fill(dir: &Path, id: NodeId, records: &[Record], created: &mut Vec<PathBuf>) 
     let mut store = Sqlite::open(staged.path(), id)?;
     store.load()?;
     store.write(records, "", true)?;
+    for (written, (at, records)) in (1..).zip(decisions) {
+        store.write(records, at, written == decisions.len())?;
+    }
     drop(store);
     let mut move_up = || -> io::Result<()> {
         let mut entries = fs::read_dir(staged.path())?.collect::<io::Result<Vec<_>>>()?;

@@ -224,12 +224,23 @@ fn names_are_indexed_in_bulk_and_found_before_that() {
 }
 
 #[test]
+fn a_digest_reads_only_names() {
+    let dir = directory(1..10);
+    let mut store = open(&dir);
+    load_all(&mut store);
+    let digest = store.archive().digest_at(5);
+    execute(&dir, "UPDATE archive SET value = '' WHERE seq = 4");
+    assert_eq!(store.archive().digest_at(5), digest);
+    execute(&dir, "UPDATE archive SET instance = 'other' WHERE seq = 4");
+    assert_ne!(store.archive().digest_at(5), digest);
+}
+
+#[test]
 fn corruption_in_an_open_store_fails_the_read() {
-    let reads: [fn(&ArchiveReader) -> bool; 4] = [
+    let reads: [fn(&ArchiveReader) -> bool; 3] = [
         |reader| reader.get(&known(4).instance).is_none(),
         |reader| reader.named_from(Unbounded).is_empty(),
         |reader| reader.after(0).is_empty(),
-        |reader| reader.digest_at(5) == 0,
     ];
     for (change, reads) in [
         ("UPDATE archive SET value = '<int>5</int>' WHERE seq = 4", &reads[..]),
@@ -359,4 +370,31 @@ fn a_full_disk_leaves_the_catalog_unchanged() {
     store.write(&archive_all(11..300), "now", true).unwrap();
     assert_reads(&store, &model(1..300));
     assert!(store.load().unwrap().recovery.damages.is_empty());
+}
+
+#[test]
+fn deleted_values_leave_the_same_digests_as_a_restart_finds() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
+    let name = |number: u64| -> Instance { format!("{}/{number}", number % 3).parse().unwrap() };
+    let learn =
+        |number| Record::Archive { instance: name(number), ballot: "1.1".parse().unwrap(), value: Value::new("x") };
+    store.write(&(1..=3000).map(learn).collect::<Vec<_>>(), "", false).unwrap();
+    let retire = |prefix: &str| Record::Retire { prefix: prefix.parse().unwrap() };
+    let instances = (1..=3003).filter(|number| number % 3 == 0).map(name).collect();
+    store
+        .write(&[learn(3003), retire("0/1"), retire("0/"), Record::Delete { instances }, learn(3004)], "", true)
+        .unwrap();
+    let observe = |store: &Sqlite| {
+        assert!((1..=3000).all(|number| store.archive().contains(&name(number)) == (number % 3 != 0)));
+        (
+            store.archive().last(),
+            [0, 1, 255, 256, 700, 2999, 3001, 3002].map(|number| store.archive().digest_at(number)),
+        )
+    };
+    let before = observe(&store);
+    let durable = store.load().unwrap();
+    assert_eq!(observe(&store), before);
+    assert_eq!((durable.archive.loaded.count, durable.recovery.damages.len()), (2001, 0));
+    assert!(durable.retired.iter().map(Instance::as_str).eq(["0/"]));
 }

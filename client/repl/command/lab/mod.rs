@@ -3,6 +3,7 @@
 pub(super) mod crash;
 pub(super) mod decisions;
 pub(super) mod restart;
+pub(super) mod retire;
 pub(super) mod set;
 pub(super) mod start;
 pub(crate) mod status;

@@ -241,8 +241,9 @@ fn show_logs(console: &mut Console, statuses: &[Answer], is_asked_for: bool) {
     if let Some(alarm) = newest.and_then(|log| log.kv.alarm()) {
         console.say_bad(format!("Nearly full: {alarm}."));
     }
-    let usages = statuses.iter().filter_map(|(_, status)| status.as_ref().ok()?.instance_usage());
-    if let Some(alarm) = usages.max_by_key(|usage| usage.used).and_then(|usage| usage.alarm()) {
+    let responses = statuses.iter().filter_map(|(_, status)| status.as_ref().ok());
+    let fullest = responses.max_by_key(|status| status.counters.get("instances"));
+    for alarm in fullest.into_iter().flat_map(|status| status.instance_alarms()) {
         console.say_bad(format!("Nearly full: {alarm}."));
     }
     for (port, _) in logs.iter().filter(|(_, log)| log.is_some_and(|log| !log.votes)) {

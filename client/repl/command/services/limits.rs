@@ -1,13 +1,13 @@
 //! `limits`: shows or sets the limits of the key-value store, its key history, and Paxos instances.
 
 use serde_json::json;
-use synod::api::{HistoryRow, InstanceUsage, KvUsage, LimitsAnswer, LimitsChange, Status as NodeStatus, Wrote};
+use synod::api::{HistoryRow, InstanceUsage, KvUsage, LimitsAnswer, Status as NodeStatus, Wrote};
 use synod::protocol::types::Instance;
 
 use super::{log_position, put_wrote};
-use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError};
+use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Lab, Status, UsageError};
 
-const NAMES: [&str; 6] = ["keys", "bytes", "value", "history_ms", "history_bytes", "instances"];
+const NAMES: [&str; 7] = ["keys", "bytes", "value", "history_ms", "history_bytes", "instances", "instance_bytes"];
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "limits [keys|bytes|value <n>]",
@@ -20,6 +20,7 @@ pub(crate) const COMMAND: Definition = Definition {
         ("limits history_ms <n>", "set how long key history is retained"),
         ("limits history_bytes <n>", "set the maximum size of the key history"),
         ("limits instances <n>", "set the maximum number of Paxos instances"),
+        ("limits instance_bytes <n>", "set the maximum total size of their values"),
     ],
     help: "\
 Limits are cluster-wide: a change goes through the replicated log, so all nodes
@@ -27,8 +28,8 @@ reject the same writes. At 80% of a limit, 'status' and the diagnostic logs
 show a warning. Writes beyond the limit are rejected, and no data is lost. If
 you set a limit below current usage, only writes that increase usage fail.
 
-Each node checks 'instances' against its own count, so concurrent proposals on
-several nodes can exceed that limit slightly.
+Each node checks the limits on instances against its own usage, so concurrent
+proposals can exceed them.
 
 Watch for: the nodes keep all keys in memory.
 
@@ -37,7 +38,9 @@ Examples:
   limits keys 20000000
   limits instances 5000000",
     parse,
-    complete: |typed| typed.first(&["keys ", "bytes ", "value ", "history_ms ", "history_bytes ", "instances "]),
+    complete: |typed| {
+        typed.first(&["keys ", "bytes ", "value ", "history_ms ", "history_bytes ", "instances ", "instance_bytes "])
+    },
     missing: |definition, words| definition.missing_after_verb(words, &NAMES.map(|name| (name, "<n>"))),
     ..Definition::COMMON
 };
@@ -48,15 +51,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     }
     let name = words.keyword(&NAMES)?;
     let number = words.number("limit")?;
-    let mut change = LimitsChange::default();
-    *match name {
-        "keys" => &mut change.keys,
-        "bytes" => &mut change.bytes,
-        "value" => &mut change.value_bytes,
-        "history_ms" => &mut change.history_ms,
-        "history_bytes" => &mut change.history_bytes,
-        _ => &mut change.instances,
-    } = Some(number);
+    let change = json!({ if name == "value" { "value_bytes" } else { name }: number });
     Ok(Command::new(format!("limits {name} {number}"), change, set).beginning_a_run())
 }
 
@@ -76,24 +71,28 @@ fn list(lab: &mut Lab, (): &()) -> Ended {
             "Key history starts at revision {oldest}: {used} of {history_bytes} bytes, retained for {history_ms} ms."
         ));
     }
-    let instances = instance_limit.map(|limit| instance_usage(lab, limit)).transpose()?;
+    // The usage is not replicated, so it comes from the status of the node that responds.
+    let status: NodeStatus = lab.caller.ask("status", &(Instance::DEFAULT,))?.answer;
+    let instances = instance_limit
+        .map(|limit| InstanceUsage { used: status.instance_usage().map_or(0, |usage| usage.used), limit });
     if let Some(InstanceUsage { used, limit }) = instances {
         lab.console.put("instances", json!({ "used": used, "limit": limit }));
         lab.console.say(format!("Paxos instances: {used} of {limit}."));
     }
-    for alarm in [KvUsage { limits, used }.alarm(), instances.and_then(InstanceUsage::alarm)].into_iter().flatten() {
+    if let Some(bytes) = status.instance_bytes {
+        lab.console.put("instance_bytes", json!(bytes));
+        lab.console.say(format!("Their values: {} of {} bytes.", bytes.used, bytes.limit));
+    }
+    let of_bytes = status.instance_bytes.and_then(|bytes| bytes.alarm());
+    for alarm in
+        [KvUsage { limits, used }.alarm(), instances.and_then(InstanceUsage::alarm), of_bytes].into_iter().flatten()
+    {
         lab.console.say_bad(format!("Nearly full: {alarm}."));
     }
     Ok(Status::Done)
 }
 
-/// The count is not replicated, so it comes from the status of the node that responds.
-fn instance_usage(lab: &mut Lab, limit: u64) -> Result<InstanceUsage, Failed> {
-    let status: NodeStatus = lab.caller.ask("status", &(Instance::DEFAULT,))?.answer;
-    Ok(InstanceUsage { used: status.instance_usage().map_or(0, |usage| usage.used), limit })
-}
-
-fn set(lab: &mut Lab, change: &LimitsChange) -> Ended {
+fn set(lab: &mut Lab, change: &serde_json::Value) -> Ended {
     let done: Answered<Wrote> = lab.caller.write("kv.set_limits", |options| (change, options))?;
     put_wrote(&mut lab.console, &done);
     lab.console.say_good(format!("The limit is set on all nodes ({}).", log_position(&done.answer)));

@@ -62,12 +62,12 @@ fn all_pages<T, E>(mut page: impl FnMut(Option<&T>) -> Result<Vec<T>, E>) -> Res
     }
 }
 
-fn put_wrote(console: &mut Console, done: &Answered<Wrote>) {
+pub(super) fn put_wrote(console: &mut Console, done: &Answered<Wrote>) {
     console.put_all(json!({ "node": done.node.number(), "epoch": done.answer.epoch, "counter": done.answer.counter }));
 }
 
 /// Where in the log a write stands, for people.
-fn log_position(wrote: &Wrote) -> String {
+pub(super) fn log_position(wrote: &Wrote) -> String {
     format!("epoch {}, revision {}", wrote.epoch, wrote.counter)
 }
 

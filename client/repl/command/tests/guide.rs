@@ -41,7 +41,7 @@ fn help_finds_sections_and_commands_by_their_synonyms() {
 #[test]
 fn help_searches_the_guide_for_other_words() {
     let found = help("bloom FILTER");
-    assert!(found.contains("instances: The archive") && found.contains("MiB Bloom filter of"), "{found}");
+    assert!(found.contains("instances: The archive") && found.contains("counting Bloom filter of"), "{found}");
     assert!(help("the").lines().count() < 24);
     assert_eq!(wrong("help loom filter").0, "unknown command 'loom filter'");
 }

@@ -278,7 +278,10 @@ fn members_and_what_has_no_leader() {
     check_errors(
         "limits [keys|bytes|value <n>]",
         &[
-            ("limits 5", "expected one of 'keys', 'bytes', 'value', 'history_ms', 'history_bytes', 'instances'"),
+            (
+                "limits 5",
+                "expected one of 'keys', 'bytes', 'value', 'history_ms', 'history_bytes', 'instances', 'instance_bytes'",
+            ),
             ("limits keys", "the limit is missing"),
             ("limits keys many", "the limit must be a number such as 3, not 'many'"),
         ],

@@ -142,3 +142,15 @@ fn a_node_that_is_not_an_acceptor_evicts_too() {
     effects(&mut host, Host::on_tick);
     assert_eq!((host.decides(), host.paxos().instances().len()), (false, 7));
 }
+
+/// The new acceptor's log may not have the retirement yet.
+#[test]
+pub(crate) fn a_handoff_copies_the_retired_prefixes() {
+    let mut durable = in_handoff(0);
+    durable.apply(&Record::Retire { prefix: named(1) });
+    let (mut old, mut new) = (production(1, durable, 1), production(2, in_handoff(0), 2));
+    let inquiry = effects(&mut new, Host::on_tick);
+    let response = deliver(&new, inquiry, &mut old);
+    assert!(deliver(&old, response, &mut new).contains(&Effect::Save(Record::Retire { prefix: named(1) })));
+    assert!(new.paxos.is_retired(&named(17)));
+}

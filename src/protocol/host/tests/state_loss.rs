@@ -202,6 +202,7 @@ pub(crate) fn answers_of_before_a_loss_do_not_count() {
         let (mut host, _) = asking(5, &[part]);
         let told = Memories::Told(InquiryResponse {
             is_salvaged: false,
+            retired: Vec::new(),
             part,
             incarnation: 0,
             after: None,
@@ -237,6 +238,7 @@ pub(crate) fn a_repair_that_finds_no_room_asks_again() {
     })));
     let told = Message::from(Memories::Told(InquiryResponse {
         is_salvaged: false,
+        retired: Vec::new(),
         part: Part::Log,
         incarnation: 0,
         after: None,
@@ -317,6 +319,7 @@ fn who_has_forgotten_its_log_asks_the_members_before_an_unknown_change_too() {
         let log = Box::new(Log { promised: None, holds, hash: 0, members: None, previous: None });
         let told = InquiryResponse {
             is_salvaged: false,
+            retired: Vec::new(),
             part: Part::Log,
             incarnation: 0,
             after: None,
@@ -352,6 +355,7 @@ pub(crate) fn a_third_member_is_asked_until_its_removal_is_chosen() {
             let log = host(2, other_has, committed).strong().unwrap().log().tell().unwrap();
             let told = InquiryResponse {
                 is_salvaged: false,
+                retired: Vec::new(),
                 part: Part::Log,
                 incarnation: 0,
                 after: None,
@@ -405,8 +409,16 @@ fn abstain(host: &mut Host, from: u32, is_unused: bool) {
         let initial = Some(Arc::new(host.members().clone().into()));
         let referral = Some(Box::new(Referral { members: None, initial, is_unused }));
         let incarnation = host.identity().life.incarnation;
-        let response =
-            InquiryResponse { is_salvaged: false, part, incarnation, after: None, page: None, learned: None, referral };
+        let response = InquiryResponse {
+            is_salvaged: false,
+            retired: Vec::new(),
+            part,
+            incarnation,
+            after: None,
+            page: None,
+            learned: None,
+            referral,
+        };
         let sender = in_life(host, (from, 0, false));
         effects(host, |host, out| host.on_message(sender, Memories::Told(response).into(), out));
     }

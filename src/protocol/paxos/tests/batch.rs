@@ -66,7 +66,7 @@ fn a_batch_ends_at_1024_messages_or_512_kib() {
         (1025, 1, &[1024, 1]),
         (3, 256 << 10, &[2, 1]),
         (3, (256 << 10) - 1, &[3]),
-        (2, MAX_VALUE_BYTES, &[1, 1]),
+        (2, MAX_VALUE_BYTES - 1, &[1, 1]),
     ];
     for (count, bytes, expected) in table {
         let (mut paxos, text) = (connected(Durable::default()), "x".repeat(bytes));

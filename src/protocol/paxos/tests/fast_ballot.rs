@@ -107,6 +107,7 @@ fn a_late_acceptor_causes_classic_ballots_until_it_responds() {
     let mut cluster = ProductionCluster::of_three(1);
     cluster.paused.insert(node(8002));
     cluster.propose(8000, "a", "A");
+    cluster.deliver_due();
     cluster.run(4);
     assert!(cluster.lines("#1").is_empty());
     cluster.run(1);

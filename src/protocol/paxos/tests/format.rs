@@ -35,6 +35,10 @@ pub(super) fn parts(message: &HostMessage) -> (&'static str, Option<&Instance>, 
             Message::Offer { instance, ballot, .. } => ("Offer", Some(instance), Some(*ballot)),
             Message::Vote { instance, .. } => ("Vote", Some(instance), None),
             Message::Batch(_) => ("Batch", None, None),
+            Message::Chosen { instance, ballot, .. } => ("Chosen", Some(instance), Some(*ballot)),
+            Message::Query { instance, .. } => ("Query", Some(instance), None),
+            Message::Report { instance, .. } => ("Report", Some(instance), None),
+            Message::Retired { prefix } => ("Retired", Some(prefix), None),
         },
     }
 }
@@ -96,6 +100,8 @@ pub(super) fn record(record: &Record) -> String {
         Record::Decide { instance, ballot, value } => format!("{}decision '{value}' in {ballot}", label(instance)),
         Record::Archive { instance, ballot, value } => format!("{}archived '{value}' in {ballot}", label(instance)),
         Record::Cursor { peer, cursor } => format!("cursor {} of {peer}", cursor.number),
+        Record::Retire { prefix } => format!("retirement of {prefix}"),
+        Record::Delete { instances } => format!("deletion of {}", instances.len()),
         Record::Restart { restarts } => format!("restart {restarts}"),
         Record::Generation { generation, followed } => {
             format!("generation {generation}{}", if *followed { ", followed" } else { "" })
@@ -146,6 +152,9 @@ fn outcome_text(outcome: &Outcome) -> String {
         }
         Outcome::Restarted => "restarted".to_owned(),
         Outcome::NoMember => "no member".to_owned(),
+        Outcome::OverByteLimit => "over the byte limit".to_owned(),
+        Outcome::Retired => "retired".to_owned(),
+        Outcome::Undecided => "undecided".to_owned(),
         Outcome::Full => "full".to_owned(),
         Outcome::NoRoom => "no room".to_owned(),
     }

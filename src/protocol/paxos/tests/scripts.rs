@@ -13,7 +13,7 @@
 //! | progress in majority; no progress in minority | `minority_down`, `majority_down_is_unavailable` |
 //! | no decision if partitioned, decision in majority partition, all agree after full heal | `minority_side_cannot_decide` |
 //! | one peer switches partitions | `one_peer_switches_partitions` |
-//! | RPC counts aren't too high; message count | `basic_agreement`, `thrifty_asks_no_more_than_a_majority` |
+//! | RPC counts aren't too high; message count | `basic_agreement` |
 //! | crashes and restarts | `promise_survives_crash`, `acceptance_survives_crash`, `ballot_not_reused_after_crash` |
 //! | unreliable network, constant repartitioning, many requests | the simulation: `synod::sim` |
 //! | search of all states | `super::model` |
@@ -74,8 +74,6 @@ synod_testkit::scripts! { PaxosCluster::of(3, Options::default(), 1), "paxos":
     scattered_acceptances_are_finished
     second_value_in_a_ballot_is_refused
     strangers_are_ignored
-    thrifty_asks_no_more_than_a_majority
-    thrifty_widens_when_those_asked_are_silent
     unknown_after_accept_left
     unknown_although_rejected
 }
@@ -227,7 +225,7 @@ impl PaxosCluster {
     }
 }
 
-/// `cluster nodes=3 [seed=1] [learn=TICKS] [ballot-ticks=40] [max-pause=64] [max-instances=N] [thrifty=B] [finish=TICKS]`
+/// `cluster nodes=3 [seed=1] [learn=TICKS] [ballot-ticks=40] [max-pause=64] [max-instances=N] [finish=TICKS]`
 fn cluster(args: &mut Args<'_>) -> Fallible<PaxosCluster> {
     let (defaults, learn_ticks) = (Options::default(), key(args, "learn")?);
     let options = Options {
@@ -235,7 +233,6 @@ fn cluster(args: &mut Args<'_>) -> Fallible<PaxosCluster> {
         max_pause_ticks: key(args, "max-pause")?.unwrap_or(defaults.max_pause_ticks),
         learn_ticks: learn_ticks.unwrap_or(defaults.learn_ticks),
         max_instances: key(args, "max-instances")?.unwrap_or(defaults.max_instances),
-        thrifty: key(args, "thrifty")?.unwrap_or(defaults.thrifty),
         finish_ticks: key(args, "finish")?,
         ..defaults
     };

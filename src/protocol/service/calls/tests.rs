@@ -54,6 +54,7 @@ fn refusals() -> Vec<(Refusal, FaultKind)> {
         (Refusal::NoHistory, FORGOTTEN),
         (Refusal::TooManyDeletes, TOO_LARGE),
         (Refusal::NoKeyToUpdate, NOT_FOUND),
+        (Refusal::TooManyRetired, FULL),
     ];
     for (refusal, _) in &all {
         match refusal {
@@ -85,6 +86,7 @@ fn refusals() -> Vec<(Refusal, FaultKind)> {
             | Refusal::NoHistory
             | Refusal::TooManyDeletes
             | Refusal::NoKeyToUpdate
+            | Refusal::TooManyRetired
             | Refusal::NoRoom => {}
         }
     }

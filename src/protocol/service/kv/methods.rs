@@ -401,7 +401,7 @@ impl Method for Watch {
         watch(node_info, topic, since, timeout_ms, move |strong, history, last| {
             let services = strong.services();
             // Changes of other keys do not wake this call, and need not be kept for it.
-            let seen = reached.filter(|(of, _)| *of == history).map(|(_, seen)| strong.unchanged_through(seen));
+            let seen = reached.filter(|(of, _)| history.continues(*of)).map(|(_, seen)| strong.unchanged_through(seen));
             let watched =
                 match services.kv_changes(&prefixes, seen.unwrap_or(since.counter), Limits::PAGE, with_previous) {
                     Ok(watched) => watched,
@@ -493,27 +493,42 @@ pub struct LimitsChange {
     pub instances: Option<u64>,
 }
 
-typed! { "struct" => LimitsChange; }
+/// The argument of `kv.set_limits`. Callers build [`LimitsChange`], so that type cannot gain a field.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename = "LimitsChange")]
+pub(crate) struct NewLimits {
+    keys: Option<u64>,
+    bytes: Option<u64>,
+    value_bytes: Option<u64>,
+    history_ms: Option<u64>,
+    history_bytes: Option<u64>,
+    instances: Option<u64>,
+    instance_bytes: Option<u64>,
+}
+
+typed! { "struct" => LimitsChange; "struct" => NewLimits; }
 
 method! {
     /// Sets the storage limits on all nodes. The struct may contain keys (1 to 1000000000), bytes (1 to 1099511627776)
     /// and value_bytes (1 to 1048576). A limit may be below the current usage: nothing is deleted, and writes that need
     /// more space are rejected. history_ms (1 to 316224000000) and history_bytes (0 to 1099511627776) set the retention
     /// of key history for kv.history, kv.watch and the option at; 0 bytes disables it. instances (1 to 1000000000)
-    /// limits the Paxos instances; each node checks its own count, so concurrent proposals can exceed it slightly.
+    /// and instance_bytes (1 to 1099511627776) limit the Paxos instances; each node checks its own usage, so concurrent
+    /// proposals can exceed them.
     /// Returns epoch and `counter`.
-    admin "kv.set_limits" as SetLimits(limits: LimitsChange; options: WriteOptions) -> Wrote
+    admin "kv.set_limits" as SetLimits(limits: NewLimits; options: WriteOptions) -> Wrote
 }
 
 impl Method for SetLimits {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        let LimitsChange { keys, bytes, value_bytes, history_ms, history_bytes, instances } = self.limits;
+        let NewLimits { keys, bytes, value_bytes, history_ms, history_bytes, instances, instance_bytes } = self.limits;
         let limits = KvLimitsChange { keys, bytes, value_bytes };
         let history = history_ms.or(history_bytes).map(|_| HistoryChange { history_ms, history_bytes, compact: None });
         // The oldest command that expresses the change, so that it waits for no upgrade that it does not need.
         let action = match (instances, history) {
+            _ if let Some(bytes) = instance_bytes => Action::InstanceByteLimit { bytes, instances, limits, history },
             (None, None) => Action::KvLimit { change: limits },
             (None, Some(history)) => Action::KvHistory { limits, history },
             (Some(instances), history) => Action::InstanceLimit { instances, limits, history },

@@ -10,6 +10,7 @@ use crate::faults::{
     BAD_OPTION, COMPARE, DISK_FULL, EXISTS, FENCED, FORGOTTEN, FULL, NO_SESSION, NOT_FOUND, NOT_HOLDER, RESULT_EVICTED,
     REUSED, SUPERSEDED, TOO_LARGE, UNKNOWN,
 };
+use crate::paxos::retirement::MAX_PREFIXES;
 use crate::service::limits::Limits;
 use crate::service::locks::Share;
 use crate::service::reply::Position;
@@ -277,6 +278,9 @@ pub enum Refusal {
     /// A put that keeps the lifetime would create a permanent key.
     #[error("key not found, so it has no TTL to keep; nothing was written; put it with a new TTL or session")]
     NoKeyToUpdate,
+    /// The limit on retired prefixes is reached.
+    #[error("{MAX_PREFIXES} prefixes are retired; nothing was changed; retire a shorter prefix that covers several")]
+    TooManyRetired,
 }
 
 /// The object of a limit, as refusals name it.
@@ -313,6 +317,7 @@ pub enum Resource {
     Items,
     ItemsBytes,
     Instances,
+    InstanceBytes,
 }
 
 impl Resource {
@@ -360,6 +365,7 @@ impl fmt::Display for Resource {
             Self::Items => "items in queues",
             Self::ItemsBytes => "bytes of items in queues",
             Self::Instances => "instances",
+            Self::InstanceBytes => "bytes of instances",
         })
     }
 }
@@ -384,7 +390,7 @@ impl Refusal {
             | Self::NotYet { .. }
             | Self::OtherShare { .. }
             | Self::NoKey { .. } => BAD_OPTION,
-            Self::Full { .. } => FULL,
+            Self::Full { .. } | Self::TooManyRetired => FULL,
             Self::NoRoom => DISK_FULL,
             Self::Forgotten { .. } | Self::Compacted { .. } | Self::NoHistory => FORGOTTEN,
             Self::RequestUnknown { .. } => UNKNOWN,

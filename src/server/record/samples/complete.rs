@@ -36,7 +36,8 @@ kinds! {
     Message::Paxos(Paxos::Committed { .. }),
     Message::Paxos(Paxos::Learn(_)),
     Message::Paxos(Paxos::Learned(_)),
-    Message::Paxos(Paxos::Batch(_) | Paxos::Offer { .. } | Paxos::Vote { .. }),
+    Message::Paxos(Paxos::Batch(_) | Paxos::Offer { .. } | Paxos::Vote { .. } | Paxos::Chosen { .. }
+        | Paxos::Query { .. } | Paxos::Report { .. } | Paxos::Retired { .. }),
     Message::Log(Log::Prepare { .. }),
     Message::Log(Log::Promise { .. }),
     Message::Log(Log::Reject { .. }),

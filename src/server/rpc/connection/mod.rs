@@ -104,6 +104,14 @@ impl State {
         !self.messages.is_empty() && (self.due || self.messages.iter().any(|message| message.kind() != Kind::Commit))
     }
 
+    /// Whether a request for the same data is queued or in flight.
+    fn has_pending(&self, Outgoing { message, generation, .. }: &Outgoing) -> bool {
+        let mut pending = self.asked.iter().flat_map(|asked| &asked.messages).chain(self.messages.iter());
+        // The first test saves the search for all other messages.
+        message.repeats(message)
+            && pending.any(|earlier| earlier.generation == *generation && message.repeats(&earlier.message))
+    }
+
     fn can_call(&self) -> bool {
         self.asked.is_none() && self.is_ready()
     }
@@ -133,7 +141,7 @@ impl PeerConnection {
     /// Sends a message, or queues it. It never blocks.
     pub(super) fn push(&self, outgoing: Outgoing) {
         let mut state = self.state.lock();
-        if state.closed {
+        if state.closed || state.has_pending(&outgoing) {
             return;
         }
         state.messages.push(outgoing);

@@ -107,7 +107,7 @@ fn summary(view: &View) -> Markup {
         @if let Some(alarm) = log.and_then(|log| log.kv.alarm()) {
             p class="verdict bad" { strong { (icon("▲")) " Nearly full:" } " " (alarm) }
         }
-        @if let Some(alarm) = view.here.instance_usage().and_then(|usage| usage.alarm()) {
+        @for alarm in view.here.instance_alarms() {
             p class="verdict bad" { strong { (icon("▲")) " Nearly full:" } " " (alarm) }
         }
     }

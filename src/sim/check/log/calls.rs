@@ -31,6 +31,8 @@ impl CallId {
                 | Action::Learner { .. }
                 | Action::Acceptors { .. }
                 | Action::InstanceLimit { .. }
+                | Action::InstanceByteLimit { .. }
+                | Action::Retire { .. }
                 | Action::SessionsIdle
                 | Action::SessionsRenewed { .. }
                 | Action::SessionExpire { .. }

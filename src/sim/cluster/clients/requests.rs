@@ -30,7 +30,9 @@ impl World {
         }
         let (number, namespace, logs) = (self.clients.calls, self.clients.namespace, self.logs());
         let (tag, owner) = (format!("value-{number}"), format!("client-{client}"));
-        let value = tag.clone() + &".".repeat(self.dice.scaled(1, self.setup.value_bytes) as usize);
+        let is_largest = matches!(task, Task::ProbePropose | Task::ProbeLargePut);
+        let bytes = if is_largest { self.setup.value_bytes } else { self.dice.scaled(1, self.setup.value_bytes) };
+        let value = tag.clone() + &".".repeat(bytes as usize);
         let revisions =
             (self.oracle.ledger.as_ref().map_or(0, |ledger| ledger.committed_before(0)), self.oracle.committed());
         let mut request = match task {
@@ -53,7 +55,7 @@ impl World {
                 Role::Visitor => (DEFAULT_DEADLINE_MS, 4),
                 _ => (2000, 20),
             };
-            request.deadline_ms = least_ms + rounds * self.setup.round() / MS;
+            request.deadline_ms = (least_ms + rounds * self.setup.round() / MS).min(60_000);
             options.insert("deadline_ms".to_owned(), request.deadline_ms.into());
             if request.takes_request_id && !dice.one_in(3) {
                 state.sequence += 1;

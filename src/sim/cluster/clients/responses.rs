@@ -112,6 +112,9 @@ impl World {
                 state.seen = Some((text(&params[0]), text(&params[1]), number(&result["version"])))
             }
             "kv.get" => self.check_read(pending, result)?,
+            "decided" if result["decided"] == false => {
+                self.oracle.instances.check_undecided(&text(&params[0]), pending.sent)?
+            }
             "kv.watch" if pending.task == Task::Watch => state.watched = Some(number(&result["next"])),
             "lock.acquire" => state.lock = token.map(|token| (text(&params[0]), token)),
             "queue.take" => state.item = token,
@@ -244,7 +247,8 @@ fn answer(op: &Op, result: &Json) -> Answer {
         |it: &Json| Row { key: tag(&it["key"]), value: it.get("value").map(tag), version: number(&it["version"]) };
     let (version, token) = (result.get("version").map(number), number(&result["token"]));
     match op {
-        Op::Propose { .. } => Answer::Chosen { value: tag(&result["value"]) },
+        Op::Decided { .. } if result["decided"] == false => Answer::Undecided,
+        Op::Propose { .. } | Op::Decided { .. } => Answer::Chosen { value: tag(&result["value"]) },
         Op::Get { .. } | Op::ReadRegister { .. } => {
             result.get("value").map_or(Answer::Absent, |value| Answer::Found { value: tag(value), version })
         }

@@ -4,6 +4,7 @@
 
 mod assumptions;
 mod consensus;
+mod instances;
 pub(super) mod rule;
 mod transitions;
 
@@ -16,7 +17,7 @@ use synod_protocol::log::state::Record as LogRecord;
 use synod_protocol::quorum::Members;
 use synod_protocol::recovery::state::{BootId, Part};
 use synod_protocol::service::reply::Position;
-use synod_protocol::types::{Ballot, Instance, Value};
+use synod_protocol::types::{Ballot, Instance};
 use synod_protocol::{Message, Record, log, paxos};
 
 use super::coverage::Sometimes;
@@ -48,7 +49,7 @@ pub(super) struct Oracle {
     replicas: Option<Replicas>,
     /// The epochs since the first client data. These are unique even without `replicas`.
     epochs: BTreeSet<Ballot>,
-    chosen: BTreeMap<Instance, Value>,
+    pub(super) instances: instances::Instances,
     /// For each register, the nodes that were asked to write it, each with its renewals before the one in which that first happened.
     writers: BTreeMap<String, BTreeMap<usize, u64>>,
 }
@@ -104,7 +105,7 @@ impl Oracle {
             has_held_data: false,
             witnesses: Witnesses::default(),
             epochs: BTreeSet::new(),
-            chosen: BTreeMap::new(),
+            instances: instances::Instances::default(),
             writers: BTreeMap::new(),
         }
     }
@@ -212,12 +213,11 @@ impl Oracle {
     fn check_acceptor(&mut self, host: &Host, view: &View) -> Verdict {
         let owed = &mut self.nodes[index(host.id())].owed_values;
         if host.recovery().is_forgotten(Part::Single) {
-            owed.get_or_insert_with(|| self.chosen.keys().cloned().collect());
+            owed.get_or_insert_with(|| self.instances.chosen());
             return Ok(());
         }
         for instance in owed.take().into_iter().flatten().filter(|_| host.decides() && !view.is_in_handoff) {
-            let held = host.paxos().state(&instance).and_then(|state| state.decided.or(state.accepted));
-            ensure(held.as_ref().map(|(_, value)| value) == self.chosen.get(&instance), rule::VOTES_AGAIN, || {
+            ensure(self.instances.is_kept(host, &instance), rule::VOTES_AGAIN, || {
                 format!("node {} is an acceptor again without the value of {instance}", host.id())
             })?;
         }
@@ -279,6 +279,10 @@ impl World {
             let (from, incarnation) = (sender.from, sender.identity.as_ref().map_or(0, |it| it.life.incarnation));
             self.log(|_| format!("{from} -> {}: {:.400}", node_id(at), format!("{message:?}")));
             self.record_for_echo(at, sender, message);
+            self.reach_if(
+                matches!(message, Message::Paxos(paxos::Message::Learned(page)) if page.more),
+                Sometimes::PagedCatchUp,
+            );
             self.assume_witness(at, sender, message)?;
             self.oracle.check_message(at, index(from), message)?;
             self.check_report(index(from), message)?;
@@ -352,13 +356,6 @@ impl World {
             record.snapshot().map_or(Ok(()), |snapshot| ledger.check_snapshot(node_id(at), snapshot))?;
         }
         let (after, entries) = match record {
-            Record::Decide { instance, value, .. } | Record::Archive { instance, value, .. } => {
-                let first = self.oracle.chosen.insert(instance.clone(), value.clone());
-                self.reach_if(first.is_none(), Sometimes::Decided);
-                return ensure(first.is_none_or(|first| first == *value), rule::ONE_VALUE, || {
-                    format!("node {} learns a second value of {instance}", node_id(at))
-                });
-            }
             Record::Log(
                 LogRecord::Install { snapshot, entries, .. }
                 | LogRecord::Restore { snapshot: Some(snapshot), entries, .. },
@@ -372,7 +369,7 @@ impl World {
                 | LogRecord::Sync { after, entries, .. }
                 | LogRecord::Restore { after, entries, .. },
             ) => (*after, entries),
-            _ => return Ok(()),
+            _ => return self.observe_instance_record(at, record),
         };
         let (committed, mut replaces) = (self.oracle.settled().counter, false);
         for (slot, entry) in (after + 1..).zip(entries) {

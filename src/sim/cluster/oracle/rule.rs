@@ -4,6 +4,7 @@ pub(crate) use crate::check::bootstrap::LISTENS;
 pub(crate) use crate::check::log::rule::*;
 
 pub(crate) const ONE_VALUE: &str = "all nodes learn the same value of an instance";
+pub(crate) const RETIRED: &str = "a node neither votes nor learns in an instance that it has retired";
 pub(crate) const SALVAGED: &str = "a flipped bit costs only the entries next to it";
 pub(crate) const RESUMES: &str = "a repair keeps what it has received across elections";
 pub(crate) const STORE: &str = "the store opens and writes unless its disk fails";

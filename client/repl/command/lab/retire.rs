@@ -1,0 +1,48 @@
+//! `retire`: permanently frees the Paxos instances with a prefix.
+
+use std::io::{self, IsTerminal};
+
+use synod::api::Wrote;
+
+use crate::repl::command::services::{log_position, put_wrote};
+use crate::repl::command::{
+    Answered, Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError, and, one_line, word_of,
+};
+
+pub(crate) const COMMAND: Definition = Definition {
+    usage: "retire <prefix>",
+    summary: "delete Paxos instances permanently",
+    help: "\
+Every node deletes the values and decided files of all instances whose names
+begin with the prefix. These names can never be used again, so none is decided
+twice. Only an administrator may do this. At a terminal you must confirm it,
+unless you add --yes.
+
+Watch for: 'jobs/1' also covers 'jobs/10'. End the prefix with a separator.
+
+Examples:
+  retire jobs/2026-11/ --yes",
+    parse,
+    ..Definition::COMMON
+};
+
+fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
+    let (is_sure, prefix) = (words.takes("--yes"), words.text("prefix")?);
+    let is_sure = is_sure || words.takes("--yes");
+    let line = format!("retire {}{}", word_of(&prefix), and(is_sure.then_some("--yes")));
+    Ok(Command::new(line, (prefix, is_sure), retire).beginning_a_run())
+}
+
+fn retire(lab: &mut Lab, (prefix, is_sure): &(String, bool)) -> Ended {
+    let shown = one_line(prefix);
+    if !is_sure && lab.can_ask() && io::stdin().is_terminal() && io::stdout().is_terminal() {
+        let answer = lab.ask(&format!("Permanently delete all instances that begin with '{shown}'? [y/N] "));
+        if !["y", "yes"].contains(&answer.unwrap_or_default().to_lowercase().as_str()) {
+            return Err(Failed::refused("nothing was retired"));
+        }
+    }
+    let done: Answered<Wrote> = lab.caller.write("retire", |options| (prefix, options))?;
+    put_wrote(&mut lab.console, &done);
+    lab.console.say_good(format!("The prefix '{shown}' is retired ({}).", log_position(&done.answer)));
+    Ok(Status::Done)
+}

@@ -1,0 +1,154 @@
+//! Linearizable reads of an instance.
+//!
+//! A reader sends Query to the acceptors, and each reports its accepted value. That is phase 1 without the promise, so it
+//! stores nothing. If a majority has accepted nothing, no value was chosen when the read began. A reported value may be
+//! chosen, so the reader runs a ballot with it, and returns the result.
+//!
+//! A retirement is announced in the same way: Retired precedes the Query, and the Report confirms it.
+
+use std::ops::RangeInclusive;
+
+use rand::RngExt;
+
+use super::{Batch, Message, Outcome, Paxos};
+use crate::Out;
+use crate::ask::Done;
+use crate::quorum::Tally;
+use crate::types::{Instance, NodeId, RequestId, Value};
+
+#[derive(Debug, Clone)]
+pub(super) struct Reader {
+    /// Tells the Reports for this read from earlier ones.
+    tag: u64,
+    /// The acceptors that have reported no value.
+    empty: Tally,
+    repeat_at_ticks: u64,
+    deadline_ticks: u64,
+    is_announcement: bool,
+}
+
+fn readers_of(instance: &Instance) -> RangeInclusive<(Instance, RequestId)> {
+    (instance.clone(), RequestId(0))..=(instance.clone(), RequestId(u64::MAX))
+}
+
+impl Paxos {
+    /// Starts a read. The client gets [`Done::Chosen`] before the deadline.
+    pub(crate) fn read(&mut self, request: RequestId, instance: Instance, deadline_ticks: u64, out: &mut Out) {
+        if let Some(proposer) = self.proposers.get_mut(&instance)
+            && self.readers.range(readers_of(&instance)).next().is_none()
+        {
+            proposer.reset_timeouts();
+        }
+        match self.final_outcome(&instance, None, out) {
+            Some(outcome) => out.done(request, Done::Chosen(outcome)),
+            None => self.add_reader((instance, request), deadline_ticks, false, out),
+        }
+    }
+
+    /// Passes a committed retirement to the acceptors. The client gets [`Outcome::Retired`] once all have stored it, or a
+    /// majority if the others are late.
+    pub(crate) fn announce(&mut self, request: RequestId, prefix: Instance, deadline_ticks: u64, out: &mut Out) {
+        self.retire(&prefix, out);
+        self.add_reader((prefix, request), deadline_ticks, true, out);
+    }
+
+    fn add_reader(&mut self, key: (Instance, RequestId), deadline_ticks: u64, is_announcement: bool, out: &mut Out) {
+        let (tag, deadline_ticks) = (self.rng.random(), self.now_ticks.saturating_add(deadline_ticks));
+        let reader = Reader { tag, empty: Tally::default(), repeat_at_ticks: 0, deadline_ticks, is_announcement };
+        self.readers.insert(key.clone(), reader);
+        self.query(&key, out);
+    }
+
+    fn query(&mut self, key @ (instance, _): &(Instance, RequestId), out: &mut Out) {
+        let Some(reader) = self.readers.get_mut(key) else { return };
+        reader.repeat_at_ticks = self.now_ticks + self.options.ballot_ticks + 3 * self.latency.majority;
+        let retired = reader.is_announcement.then(|| Message::Retired { prefix: instance.clone() });
+        // A batch of its own, because an earlier release refuses all of it.
+        let batch = Batch(
+            retired.into_iter().chain([Message::Query { instance: instance.clone(), tag: reader.tag }]).collect(),
+        );
+        for to in reader.empty.missing(&self.members) {
+            out.send(to, Message::Batch(batch.clone()));
+        }
+    }
+
+    pub(super) fn on_query(&self, from: NodeId, instance: Instance, tag: u64, out: &mut Out) {
+        if self.recovering {
+            return out.ignore(from, "this node is recovering and may have lost promises");
+        }
+        let accepted = if let Some(prefix) = self.retired().covering(instance.as_str()) {
+            out.send(from, Message::Retired { prefix: prefix.clone() });
+            None
+        } else {
+            self.state(&instance).and_then(|state| state.decided.or(state.accepted)).map(|(_, value)| value)
+        };
+        out.send(from, Message::Report { instance, tag, accepted });
+    }
+
+    pub(super) fn on_report(
+        &mut self,
+        from: NodeId,
+        instance: &Instance,
+        tag: u64,
+        accepted: Option<Value>,
+        out: &mut Out,
+    ) {
+        let mut readers = self.readers.range_mut(readers_of(instance));
+        let Some((key, reader)) = readers.find(|(_, reader)| reader.tag == tag) else { return };
+        if let Some(value) = accepted.filter(|_| !mutant!(ReadIgnoresAccepted)) {
+            let deadline_ticks = reader.deadline_ticks;
+            return self.finish(instance, value, deadline_ticks, out);
+        }
+        reader.empty.add(from);
+        let awaits_more = reader.is_announcement
+            && reader.empty.missing(&self.members).iter().any(|node| !self.silent.contains(node));
+        if reader.empty.is_quorum(&self.acceptors) && !awaits_more {
+            let key = key.clone();
+            self.end_read(&key, out);
+        }
+    }
+
+    pub(super) fn tick_readers(&mut self, out: &mut Out) {
+        let now = self.now_ticks;
+        let due = self.readers.iter().filter(|(_, reader)| reader.repeat_at_ticks.min(reader.deadline_ticks) <= now);
+        let ends = |reader: &Reader| reader.deadline_ticks <= now || reader.empty.is_quorum(&self.acceptors);
+        for (key, ends) in due.map(|(key, reader)| (key.clone(), ends(reader))).collect::<Vec<_>>() {
+            if ends {
+                self.end_read(&key, out);
+            } else if !self.proposers.contains_key(&key.0) {
+                self.query(&key, out);
+            }
+        }
+    }
+
+    fn end_read(&mut self, key @ (_, request): &(Instance, RequestId), out: &mut Out) {
+        let Some(Reader { empty, is_announcement, .. }) = self.readers.remove(key) else { return };
+        let outcome = match empty.is_quorum(&self.acceptors) {
+            true if is_announcement => Outcome::Retired,
+            true => Outcome::Undecided,
+            false => Outcome::Unavailable { silent: empty.missing(&self.members), attempts: 0 },
+        };
+        out.done(*request, Done::Chosen(outcome));
+    }
+
+    /// Responds to the readers of an instance whose value this node has just learned.
+    pub(super) fn answer_readers(&mut self, instance: &Instance, outcome: &Outcome, out: &mut Out) {
+        for ((_, request), _) in self.readers.extract_if(readers_of(instance), |_, _| true) {
+            out.done(request, Done::Chosen(outcome.clone()));
+        }
+    }
+
+    pub(super) fn end_retired_reads(&mut self, prefix: &str, out: &mut Out) {
+        let ended = self
+            .readers
+            .extract_if(.., |(name, _), reader| name.as_str().starts_with(prefix) && !reader.is_announcement);
+        ended.for_each(|((_, request), _)| out.done(request, Done::Chosen(Outcome::Retired)));
+    }
+
+    /// Reports count only among the acceptors that were asked.
+    pub(super) fn restart_reads(&mut self) {
+        for reader in self.readers.values_mut() {
+            (reader.tag, reader.empty, reader.repeat_at_ticks) = (self.rng.random(), Tally::default(), 0);
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Progress with slow nodes, narrow links and lost Commits, in virtual time.
+
+use super::production::{ProductionCluster, connected, receive, request, sent_to, turn};
+use super::*;
+
+#[test]
+fn a_distant_acceptor_is_not_awaited() {
+    for (latencies, first_ballot) in [([1, 30], "1.8000"), ([30, 1], "1.8000"), ([30, 40], "0.0"), ([0, 2], "0.0")] {
+        let mut paxos = connected(Durable::default());
+        paxos.set_latencies(|peer| Some(latencies[peer.number() as usize - 8001]));
+        let done = request(&mut paxos, Instance::DEFAULT, "A");
+        assert_eq!(paxos.running_ballot(&Instance::default()), Some(ballot(first_ballot)), "{latencies:?}");
+        assert_eq!([8001, 8002].map(|peer| sent_to(peer, &done).count()), [1, 1]);
+    }
+}
+
+/// For how many ticks each of the first ballots waits for responses.
+fn timeouts(bytes: usize) -> Vec<usize> {
+    let mut paxos = connected(Durable::default());
+    turn(&mut paxos, |paxos, out| paxos.propose(RequestId(1), proposal(&"x".repeat(bytes)), 6000, out));
+    let mut ticks: BTreeMap<Ballot, usize> = BTreeMap::new();
+    while ticks.len() < 5 {
+        paxos
+            .running_ballot(&Instance::default())
+            .into_iter()
+            .for_each(|ballot| *ticks.entry(ballot).or_default() += 1);
+        turn(&mut paxos, Paxos::on_tick);
+    }
+    ticks.into_values().take(4).collect()
+}
+
+#[test]
+fn timeouts_grow_with_size_and_attempts() {
+    assert_eq!(timeouts(1), [40, 40, 80, 120]);
+    assert_eq!(timeouts(1 << 20), [168, 168, 336, 504]);
+}
+
+#[test]
+fn values_whose_commits_are_lost_are_learned_within_two_seconds() {
+    let mut cluster = ProductionCluster::of_three(1);
+    cluster.step(node(8000), |paxos, out| {
+        (0..1000)
+            .for_each(|at| paxos.propose(RequestId(at), production::proposal_in(&format!("i{at}"), "A"), 500, out));
+    });
+    cluster.deliver_due();
+    assert_eq!([8000, 8001].map(|id| cluster.nodes[&node(id)].decided_count()), [1000, 0]);
+    cluster.crash(node(8000));
+    cluster.run(200);
+    assert_eq!([8001, 8002].map(|id| cluster.nodes[&node(id)].decided_count()), [1000, 1000]);
+}
+
+#[test]
+fn a_value_travels_to_each_acceptor_once() {
+    let (mut cluster, text) = (ProductionCluster::of_three(1), "a value that is longer than its hash");
+    cluster.propose(8000, Instance::DEFAULT, text);
+    cluster.deliver_due();
+    cluster.run(1);
+    assert_eq!(
+        cluster.lines("→ 8001"),
+        [&format!("8000 → 8001 Batch(Offer 0.0 '{text}')"), "8000 → 8001 Batch(Chosen 0.0)"]
+    );
+    assert_eq!(cluster.nodes[&node(8001)].decided_count(), 1);
+
+    // After a wipe, an acceptor may hold another value in the same ballot.
+    let (mut paxos, instance, ballot) = (connected(Durable::default()), Instance::default(), ballot("0.0"));
+    receive(&mut paxos, 8002, Message::Offer { instance: instance.clone(), ballot, value: value("B"), tag: 1 });
+    receive(&mut paxos, 8001, Message::Chosen { instance, ballot, hash: xxhash_rust::xxh3::xxh3_128(b"A") });
+    assert_eq!(paxos.decided_count(), 0);
+}
+
+#[test]
+fn large_values_take_turns_and_small_ones_pass_them() {
+    let mut cluster = ProductionCluster::of_three(1);
+    ["d", "c", "b", "a"].into_iter().for_each(|name| cluster.propose(8000, name, &"x".repeat(600_000)));
+    cluster.propose(8000, "small", "x");
+    assert_eq!(cluster.lines("runs"), ["8000 runs [d] 0.0", "8000 runs [c] 0.0", "8000 runs [small] 0.0"]);
+    cluster.deliver_due();
+    assert_eq!(cluster.nodes[&node(8000)].decided_count(), 5);
+}

@@ -1,0 +1,49 @@
+//! Retired prefixes.
+
+use std::ops::Bound::Unbounded;
+
+use super::production::{ProductionCluster, connected, request, turn};
+use super::*;
+
+#[test]
+fn a_node_that_has_missed_a_retirement_cannot_choose_a_second_value() {
+    let mut cluster = ProductionCluster::of_three(1);
+    cluster.crash(node(8002));
+    for name in ["a", "b/1", "b/2", "b/\u{10ffff}!", "b0"] {
+        cluster.propose(8000, name, "A");
+    }
+    cluster.run(20);
+    cluster.step(node(8000), |paxos, out| paxos.announce(RequestId(9), "b/".parse().unwrap(), 500, out));
+    let listed = cluster.nodes[&node(8000)].decisions_from(Unbounded).map(|known| known.instance.to_string());
+    assert!(listed.eq(["a", "b0"]));
+    cluster.run(50);
+    assert_eq!(cluster.lines("#9"), ["8000 answers #9: retired"]);
+    cluster.crash(node(8001));
+    [8001, 8002].into_iter().for_each(|id| cluster.start(node(id)));
+    cluster.run(5);
+    [8000, 8001].into_iter().for_each(|id| assert_eq!(cluster.nodes[&node(id)].byte_usage().used, 5));
+    cluster.propose(8002, "b/never", "B");
+    cluster.propose(8002, "b/1", "B");
+    cluster.run(600);
+    assert_eq!(cluster.lines("chosen 'B'"), [""; 0]);
+    cluster.step(node(8002), |paxos, out| paxos.read(RequestId(9), "b/never".parse().unwrap(), 500, out));
+    cluster.run(5);
+    assert_eq!(cluster.lines("#9"), ["8002 answers #9: retired"]);
+    assert_eq!(cluster.nodes[&node(8002)].instance_count(), 2);
+}
+
+#[test]
+fn a_value_that_was_sent_before_the_retirement_has_an_unknown_outcome() {
+    let mut paxos = connected(Durable::default());
+    request(&mut paxos, "b/1", "sent");
+    request(&mut paxos, "b/1", "queued");
+    let done = shown(&turn(&mut paxos, |paxos, out| paxos.retire(&"b/".parse().unwrap(), out)));
+    assert_eq!(
+        done,
+        [
+            "saves retirement of b/",
+            "8000 answers #1: unknown since 0.0, silent: no node (1 attempt)",
+            "8000 answers #1: retired"
+        ]
+    );
+}

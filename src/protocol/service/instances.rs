@@ -1,0 +1,62 @@
+//! What the log decides about Paxos instances, besides their acceptors and their number.
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh64::Xxh64;
+
+use super::reply::{Position, Refusal, Reply};
+use crate::paxos::retirement::{MAX_PREFIXES, Prefixes};
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(super) struct InstancePolicy {
+    pub(super) byte_limit: Option<u64>,
+    pub(super) retired: Prefixes,
+}
+
+impl InstancePolicy {
+    pub(super) fn retire(&mut self, at: Position, prefix: &str) -> Result<Reply, Refusal> {
+        let mut retired = self.retired.clone();
+        retired.insert(&prefix.parse().map_err(|_| Refusal::Malformed)?);
+        if retired.iter().len() > MAX_PREFIXES {
+            return Err(Refusal::TooManyRetired);
+        }
+        self.retired = retired;
+        Ok(Reply::Limited { at })
+    }
+
+    pub(super) fn digest(&self, hash: &mut Xxh64) {
+        hash.update(&self.byte_limit.unwrap_or(0).to_le_bytes());
+        for prefix in self.retired.iter() {
+            hash.update(prefix.as_str().as_bytes());
+            hash.update(&[0]);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::service::Services;
+    use crate::service::command::{Action, Command};
+
+    fn retire(services: &mut Services, prefix: &str) -> Reply {
+        let command = Command { request: None, time_ms: 0, author: 1, action: Action::Retire { prefix } };
+        services.apply(
+            Position { epoch: 1, counter: services.applied().counter + 1 },
+            &command.encode(),
+            &mut Vec::new(),
+        )
+    }
+
+    #[test]
+    fn a_shorter_prefix_frees_the_places_of_longer_ones() {
+        let mut services = Services::default();
+        (0..MAX_PREFIXES).for_each(|day| _ = retire(&mut services, &format!("job/{day}/")));
+        assert_eq!(retire(&mut services, "other"), Reply::Refused(Refusal::TooManyRetired));
+        for prefix in ["job/7/covered", "job/", "other"] {
+            assert!(matches!(retire(&mut services, prefix), Reply::Limited { .. }), "{prefix}");
+        }
+        let mut copy = Services::restore(&services.snapshot()).unwrap();
+        copy.start_new_cluster(0);
+        assert!(copy.retired().iter().map(|prefix| prefix.as_str()).eq(["job/", "other"]));
+    }
+}

@@ -1,0 +1,110 @@
+//! Slow nodes and narrow links.
+
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::process::Stdio;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+use std::{fs, thread};
+
+use serde_json::json;
+use synod::api::Proposed;
+
+use super::decide;
+use crate::support::nodes::{Nodes, address_of};
+use crate::support::ports::Ports;
+use crate::support::process::Process;
+use crate::support::until_so;
+
+/// Three nodes behind proxies.
+struct Proxied {
+    _processes: [Process; 3],
+    _hidden: Ports,
+    nodes: Nodes,
+    bytes: Arc<AtomicUsize>,
+}
+
+/// How long a node's proxy takes for so many bytes.
+type Delay = fn(usize, usize) -> Duration;
+
+impl Proxied {
+    fn start(delay: Delay) -> Self {
+        let (mut nodes, hidden, bytes) = (Nodes::service(3), Ports::take(3), Arc::<AtomicUsize>::default());
+        nodes.kill_all();
+        let processes = [0, 1, 2].map(|node| {
+            let (proxy, port, bytes) =
+                (TcpListener::bind(address_of(nodes.ports.at(node))).unwrap(), hidden.at(node), bytes.clone());
+            thread::spawn(move || {
+                for near in proxy.incoming().map_while(Result::ok) {
+                    let Ok(far) = TcpStream::connect(address_of(port)) else { continue };
+                    relay([&near, &far], node, delay, bytes.clone());
+                    relay([&far, &near], node, delay, bytes.clone());
+                }
+            });
+            let mut command = nodes.command(node, port, &nodes.data_of(node));
+            Process(command.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap())
+        });
+        until_so("the nodes to be ready", || nodes.all().all(|node| nodes.client(node).get("/readyz").is_ok()));
+        Self { _processes: processes, _hidden: hidden, nodes, bytes }
+    }
+}
+
+fn relay(ends: [&TcpStream; 2], node: usize, delay: Delay, bytes: Arc<AtomicUsize>) {
+    let [mut source, mut sink] = ends.map(|stream| stream.try_clone().unwrap());
+    thread::spawn(move || {
+        _ = sink.set_nodelay(true);
+        let mut buffer = vec![0; 1 << 16];
+        while let Ok(count @ 1..) = source.read(&mut buffer) {
+            // Heartbeats grow with the duration of the test.
+            bytes.fetch_add(if count > 4096 { count } else { 0 }, Ordering::Relaxed);
+            thread::sleep(delay(node, count));
+            _ = sink.write_all(&buffer[..count]);
+        }
+        sink.shutdown(Shutdown::Both)
+    });
+}
+
+#[test]
+fn a_large_value_is_chosen_at_10_mbit_per_second() {
+    let proxied = Proxied::start(|_, bytes| Duration::from_nanos(800 * bytes as u64));
+    let _: Proposed =
+        proxied.nodes.call(0, "propose", &("x".repeat(1_000_000), "large", json!({ "deadline_ms": 60_000 })));
+    for node in proxied.nodes.all() {
+        until_so("all to learn it", || {
+            proxied.nodes.client(node).get("/metrics").unwrap().contains("synod_paxos_decisions_total 1")
+        });
+    }
+    assert!(proxied.bytes.load(Ordering::Relaxed) < 40_000_000, "{:?}", proxied.bytes);
+}
+
+/// The fast ballot would wait for the slow node, or fail first.
+#[test]
+fn proposals_bypass_a_slow_node() {
+    let proxied = Proxied::start(|node, _| Duration::from_millis(if node == 1 { 150 } else { 0 }));
+    let (mut number, mut in_a_row) = (0, 0);
+    until_so("50 proposals in a row that need only a majority", || {
+        number += 1;
+        let Proposed { ballot, attempts, .. } = decide(&proxied.nodes, &format!("i{number}"), "x");
+        in_a_row = if (ballot.round, attempts) == (1, 1) { in_a_row + 1 } else { 0 };
+        in_a_row == 50
+    });
+}
+
+#[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
+fn peers_read_little_more_than_a_returning_node_has_missed() {
+    const MEGABYTES: u64 = 60;
+    let mut nodes = Nodes::service(3);
+    nodes.kill(2);
+    (0..MEGABYTES).for_each(|at| _ = decide(&nodes, &format!("i{at}"), &"x".repeat(1_000_000)));
+    let files = [0, 1].map(|node| format!("/proc/{}/io", nodes.process(node).0.id()));
+    let read_by = |file| fs::read_to_string(file).unwrap().split_whitespace().nth(1).unwrap().parse::<u64>().unwrap();
+    let read = || files.iter().map(read_by).sum::<u64>() / 1_000_000;
+    let before = read();
+    nodes.start(2);
+    until_so("the catch-up", || {
+        nodes.client(2).get("/metrics").unwrap().contains(&format!("synod_paxos_decisions_total {MEGABYTES}"))
+    });
+    assert!(read() - before < 10 * MEGABYTES, "{} MB", read() - before);
+}

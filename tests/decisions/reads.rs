@@ -1,0 +1,55 @@
+//! What `decided` and the faults of `propose` may claim.
+
+use std::thread;
+
+use serde_json::{Value as Json, json};
+use synod::protocol::faults::{BAD_OPTION, UNAVAILABLE, UNKNOWN};
+
+use super::decide;
+use crate::support::nodes::{Nodes, fault};
+use crate::support::until_so;
+
+#[test]
+fn a_linearizable_read_waits_for_the_value_and_needs_a_majority() {
+    for mut nodes in [Nodes::service(3), Nodes::lab(3)] {
+        let client = nodes.client(1).clone();
+        let read = |instance: &str, options: Json| client.call::<_, Json>("decided", &(instance, options));
+        thread::scope(|scope| {
+            let waiting = scope.spawn(|| read("a", json!({ "wait_ms": 60_000 })));
+            assert_eq!(read("a", json!({ "wait_ms": 100 })).unwrap(), json!({ "decided": false }));
+            decide(&nodes, "a", "x");
+            assert_eq!(waiting.join().unwrap().unwrap()["value"], "x");
+        });
+        decide(&nodes, "b", "y");
+        nodes.kill(0);
+        assert_eq!(read("b", json!({ "read": "linearizable" })).unwrap()["value"], "y");
+        nodes.kill(2);
+        assert_eq!(fault(read("c", json!({ "read": "linearizable", "deadline_ms": 100 }))).code, UNAVAILABLE.code);
+        for options in [json!({ "wait_ms": 60_001 }), json!({ "wait_ms": 1, "read": "local" })] {
+            assert_eq!(fault(read("c", options)).code, BAD_OPTION.code);
+        }
+    }
+}
+
+#[test]
+fn a_retry_of_a_value_that_may_be_chosen_stays_indefinite() {
+    let nodes = Nodes::lab(3);
+    nodes.hold(0, "accept", [1, 2]);
+    until_so("an Accept to leave", || fault(nodes.try_propose(0, "x", "i", 300)).code == UNKNOWN.code);
+    nodes.hold(0, "prepare", [1, 2]);
+    assert_eq!(fault(nodes.try_propose(0, "x", "i", 100)).code, UNKNOWN.code);
+    let other = fault(nodes.try_propose(0, "y", "i", 100));
+    assert!(other.code == UNAVAILABLE.code && other.string.contains("not written by this call"), "{other}");
+}
+
+#[test]
+fn a_wiped_node_reports_no_value_as_missing() {
+    let mut nodes = Nodes::service(3);
+    decide(&nodes, "a", "x");
+    nodes.kill_all();
+    std::fs::remove_dir_all(nodes.data_of(0)).unwrap();
+    nodes.start(0);
+    for method in ["decided", "decisions"] {
+        assert_eq!(fault(nodes.client(0).call::<_, Json>(method, &("a",))).code, UNAVAILABLE.code);
+    }
+}
