@@ -184,12 +184,13 @@ impl Message {
         }
     }
 
-    /// Whether it requests the same data as an earlier message. The response may be large, so a transport drops such a
-    /// request while the earlier one is pending.
+    /// Whether it carries or requests the same bulk data as an earlier message. Copies would congest a slow link, so a
+    /// transport drops it while the earlier one is pending.
     #[doc(hidden)]
     pub fn repeats(&self, earlier: &Self) -> bool {
         match (self, earlier) {
             (Self::Paxos(message), Self::Paxos(earlier)) => message.repeats(earlier),
+            (Self::Log(message), Self::Log(earlier)) => message.retransmits(earlier),
             (Self::Recovery(message), Self::Recovery(earlier)) => message.repeats(earlier),
             _ => false,
         }

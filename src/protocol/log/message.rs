@@ -179,6 +179,20 @@ impl Message {
             _ => 0,
         }
     }
+
+    /// See [`crate::Message::repeats`].
+    pub(crate) fn retransmits(&self, earlier: &Self) -> bool {
+        /// A smaller Accept is cheap to repeat, and carries a newer commit index.
+        const LARGE_BYTES: usize = 64 << 10;
+        let position = |message: &Self| match *message {
+            Self::Accept { epoch, began, after, .. } if message.weight() >= LARGE_BYTES => Some((epoch, began, after)),
+            _ => None,
+        };
+        match self {
+            Self::Fetch { .. } => self == earlier,
+            _ => position(self).is_some_and(|own| position(earlier) == Some(own)),
+        }
+    }
 }
 
 /// The fields of `log.accept`. Three fields describe the initial log of the epoch, or all are absent.
