@@ -31,6 +31,7 @@ mod rule {
         GENERATION_FALLS = "a generation never decreases";
         KEPT = "synced state survives a crash";
         ACCEPTED_PROMISED = "the accepted ballot never exceeds the promised ballot";
+        ARCHIVED = "a Promise reports an archived value";
         ONE_VALUE = "a ballot has one value";
         ONE_OWNER = "a ballot has one owner";
         ONE_USE = "a ballot is never used twice";
@@ -357,6 +358,11 @@ impl Subject for Paxos {
                 }
                 Message::Offer { instance, value, .. } => {
                     self.instance_record(who.generation, instance).offer(who.node, value)
+                }
+                Message::Promise { instance, ballot, accepted: None } => {
+                    ensure(!self.held(who.node, who.generation, instance).is_archived, rule::ARCHIVED, || {
+                        format!("{instance}: {} promises {ballot} and omits its archived value", who.node)
+                    })
                 }
                 _ => Ok(()),
             }),
