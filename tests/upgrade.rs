@@ -63,6 +63,13 @@ fn directories_of_b6b64eb_open_whole() {
     directories_open_whole("b6b64eb", 8);
 }
 
+/// The same for version 9, which retires instances.
+#[test]
+#[ignore = "slow"]
+fn directories_of_a48978e_open_whole() {
+    directories_open_whole("a48978e", 8);
+}
+
 fn directories_open_whole(release: &str, format: i64) {
     let is_migrated = format < synod_store::FORMAT;
     for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
@@ -165,6 +172,12 @@ fn a_backup_of_eff641d_restores_whole() {
 #[ignore = "slow"]
 fn a_backup_of_format_2_restores_whole() {
     backup_restores_whole("b6b64eb", &["decided", "register.read", "board.eventual.list"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_backup_of_format_3_restores_whole() {
+    backup_restores_whole("a48978e", &["decided", "register.read", "board.eventual.list"]);
 }
 
 /// `leaderless` has the methods that read the state outside the log, if the backup includes that.
