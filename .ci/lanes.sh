@@ -19,12 +19,15 @@ open_cache() {
   cache=$(realpath "$cache")
   exec 9>"$cache/lock"
   flock --nonblock 9 || { echo "waiting for another run that uses $cache" && flock 9; }
-  # Cargo compares file times, so it could mistake the crates of another checkout for those of this one.
-  if [ "$(readlink "$cache/checkout")" != "$PWD" ]; then
-    find "$cache" -maxdepth 6 -path '*/.fingerprint/synod-*' -prune -exec rm -r {} +
-    ln -sfn "$PWD" "$cache/checkout"
-  fi
   export CARGO_TARGET_DIR=$cache
+}
+
+# Cargo compares file times, so it would rebuild every crate of a new clone. The lanes run in a copy of the checkout, in
+# which a file gets a new time exactly when its content changes.
+enter_copy() {
+  install_debian rsync &&
+    rsync --recursive --links --perms --checksum --delete --delete-excluded --exclude /target ./ "$cache/source" &&
+    cd "$cache/source" || exit
 }
 
 # Selects the lanes that are named, or all of them.
@@ -40,6 +43,7 @@ start() {
   logs=$PWD/target/ci/${0##*/}
   rm -rf "$logs"
   mkdir -p "$logs"
+  enter_copy
   trap 'for job in $(jobs -p); do kill -- "-$job" 2>/dev/null; done' EXIT
 }
 
