@@ -88,7 +88,7 @@ fn a_value_that_was_sent_out_to_a_minority_has_an_unknown_outcome() {
     nodes.hold(0, "accept", 1..5);
     let fault = fault(nodes.try_propose(0, "perhaps", "default", 4000));
     assert_eq!(fault.code, UNKNOWN.code, "{fault}");
-    assert!(fault.string.contains("'perhaps'") && fault.string.contains("decided"), "{fault}");
+    assert!(fault.string.contains("'perhaps'") && fault.string.contains("propose again until"), "{fault}");
     // Others that reach a majority without it decide what they like; with it they find the value.
     nodes.kill(0);
     assert_eq!(shown(&nodes.propose(1, "mine", "default").value), "mine");

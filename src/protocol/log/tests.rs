@@ -228,3 +228,18 @@ fn what_was_lost_is_sent_again_also_under_load() {
     }
     assert!(again);
 }
+
+#[test]
+fn only_a_large_accept_at_the_same_position_repeats_a_pending_one() {
+    let accept = |round, after, bytes, committed| {
+        let epoch = Ballot { round, node: node(1) };
+        let entries = vec![Entry::after(0, epoch, Command::Service(vec![1; bytes].into()))];
+        AnyMessage::Log(Message::Accept { epoch, began: None, after, hash: 0, entries, committed })
+    };
+    let pending = accept(1, 5, 1 << 20, 4);
+    assert!(accept(1, 5, 1 << 20, 5).repeats(&pending));
+    for other in [accept(2, 5, 1 << 20, 4), accept(1, 6, 1 << 20, 4), accept(1, 5, 10, 4)] {
+        assert!(!other.repeats(&pending));
+    }
+    assert!(!pending.repeats(&accept(1, 5, 10, 4)));
+}

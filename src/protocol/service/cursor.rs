@@ -202,3 +202,17 @@ impl Visitor<'_> for WatchCursorVisitor {
         read().ok_or_else(|| E::invalid_value(de::Unexpected::Str(text), &self))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_history_continues_when_the_node_learns_its_cluster_id_or_sees_an_upgrade() {
+        let unnamed = HistoryId { generation: 1, cluster: None, has_legacy_member: true };
+        let named = HistoryId { generation: 1, cluster: Some(7), has_legacy_member: false };
+        assert!(named.continues(unnamed));
+        assert!(!HistoryId { cluster: Some(8), ..named }.continues(named));
+        assert!(!HistoryId { generation: 2, ..named }.continues(named));
+    }
+}
