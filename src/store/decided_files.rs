@@ -96,7 +96,9 @@ impl Line {
 }
 
 pub(super) fn push_escaped(line: &mut String, mut text: &str) {
-    while let Some((at, control)) = text.char_indices().find(|(_, char)| char.is_control()) {
+    // Without an early exit this is vectorised. The controls beyond ASCII begin with 0xC2.
+    let may_have_control = text.bytes().fold(false, |found, byte| found | byte.is_ascii_control() | (byte == 0xC2));
+    while may_have_control && let Some((at, control)) = text.char_indices().find(|(_, char)| char.is_control()) {
         line.push_str(&text[..at]);
         line.extend(control.escape_default());
         text = &text[at + control.len_utf8()..];

@@ -16,6 +16,7 @@ use synod_protocol::types::{Instance, Value};
 use super::{Catalog, Changes, indexed_number};
 use crate::Decision;
 use crate::digest::damaged;
+use crate::files::with_stable_plans;
 use crate::schema::{Table, as_bits, as_int, as_text};
 
 /// A read ends with this many rows, or with the one that takes it beyond this many bytes.
@@ -229,7 +230,7 @@ pub(crate) struct OwnedReader(Arc<ArchiveReader>);
 impl OwnedReader {
     pub(crate) fn open(file: &Path) -> rusqlite::Result<Self> {
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-        let connection = Mutex::new(Some(Connection::open_with_flags(file, flags)?));
+        let connection = Mutex::new(Some(with_stable_plans(Connection::open_with_flags(file, flags)?)?));
         Ok(Self(Arc::new(ArchiveReader { connection, catalog: Mutex::default(), failure: OnceLock::new() })))
     }
 
@@ -256,5 +257,28 @@ impl Deref for OwnedReader {
 impl Drop for OwnedReader {
     fn drop(&mut self) {
         *self.0.connection.lock() = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rusqlite::StatementStatus;
+    use synod_protocol::types::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn a_lookup_is_compiled_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = crate::sqlite::Sqlite::open(dir.path(), NodeId::new(1).unwrap()).unwrap();
+        let archive = store.archive();
+        for query in [by_name!("="), by_name!(">")] {
+            for name in ["a", "b"] {
+                assert!(archive.read(query, [name], 1).is_empty());
+            }
+            let recompiled =
+                |it: &Connection| Ok(Some(it.prepare_cached(query)?.get_status(StatementStatus::RePrepare)));
+            assert_eq!(archive.query(recompiled), Some(0));
+        }
     }
 }
