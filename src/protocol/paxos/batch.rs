@@ -172,7 +172,7 @@ enum Raw<'a> {
     Offer(RawBallot, &'a str, u64),
     Vote(u64, bool),
     Chosen(RawBallot, u128),
-    Query(u64),
+    Query(u64, bool),
     Report(u64, Option<&'a str>),
     Retired,
 }
@@ -195,7 +195,7 @@ impl<'a> Raw<'a> {
             }
             Message::Vote { instance, tag, accepted } => (instance, Self::Vote(*tag, *accepted)),
             Message::Chosen { instance, ballot, hash } => (instance, Self::Chosen(raw(ballot), *hash)),
-            Message::Query { instance, tag } => (instance, Self::Query(*tag)),
+            Message::Query { instance, tag, has_learned } => (instance, Self::Query(*tag, *has_learned)),
             Message::Report { instance, tag, accepted } => {
                 (instance, Self::Report(*tag, accepted.as_ref().map(Value::as_str)))
             }
@@ -226,7 +226,7 @@ impl<'a> Raw<'a> {
             Self::Offer(of, text, tag) => Message::Offer { instance, ballot: ballot(of)?, value: value(text)?, tag },
             Self::Vote(tag, accepted) => Message::Vote { instance, tag, accepted },
             Self::Chosen(of, hash) => Message::Chosen { instance, ballot: ballot(of)?, hash },
-            Self::Query(tag) => Message::Query { instance, tag },
+            Self::Query(tag, has_learned) => Message::Query { instance, tag, has_learned },
             Self::Report(tag, None) => Message::Report { instance, tag, accepted: None },
             Self::Report(tag, Some(text)) => Message::Report { instance, tag, accepted: Some(value(text)?) },
             Self::Retired => Message::Retired { prefix: instance },

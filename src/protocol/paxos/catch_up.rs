@@ -31,6 +31,8 @@ pub(super) const PAGE_BYTES: usize = 1 << 20;
 /// After this many consecutive pages without a new value, a recovery or handoff pages by name instead. The cluster may
 /// be choosing values faster than the pages arrive, and then the last page would never come.
 const MAX_FUTILE_PAGES: u32 = 64;
+/// For how long a node counts as catching up after a page that had new values and was not the last.
+const BEHIND_TICKS: u64 = 200;
 /// How many of its newest values a node leaves out of each further prefix that it describes.
 const OMITTED: [usize; 3] = [64, 512, 4096];
 
@@ -108,9 +110,19 @@ impl Paxos {
 
     /// The next values that the sender of a request may lack.
     pub(super) fn page(&self, ask: &Ask) -> Answer {
+        self.page_of(ask, PAGE_DECISIONS)
+    }
+
+    /// The same for a poll. While this node catches up, it would only send a peer that is ahead its own values back.
+    pub(super) fn polled_page(&self, ask: &Ask) -> Answer {
+        let is_behind = self.now_ticks < self.learner.behind_until_ticks && self.sequence.summary().count < ask.count;
+        if is_behind { self.page_of(ask, 0) } else { self.page(ask) }
+    }
+
+    fn page_of(&self, ask: &Ask, most: usize) -> Answer {
         let last = self.sequence.summary().last;
         let (mut decided, mut upto, mut bytes) = (Vec::new(), self.shared_prefix(ask), 0);
-        for (number, known) in self.learned_after(upto).take(PAGE_DECISIONS) {
+        for (number, known) in self.learned_after(upto).take(most) {
             (upto, bytes) = (number, bytes + known.value.as_str().len());
             decided.push(known);
             if bytes >= PAGE_BYTES {
@@ -162,6 +174,9 @@ impl Paxos {
             return false;
         }
         let has_news = self.decided_count() > known;
+        if has_news && page.more {
+            self.learner.behind_until_ticks = self.now_ticks + BEHIND_TICKS;
+        }
         let read = self.learner.read.entry(from).or_default();
         let has_advanced = read.life != Some(page.life) || read.number < page.upto;
         if !has_advanced && (read.number > page.upto || read.digest == page.upto_digest) {

@@ -26,8 +26,8 @@ use super::fast_ballot::is_fast;
 pub use super::message::{Answer, Ask, Known};
 use super::proposer::Proposer;
 use super::state::InstanceState;
-use super::timing::extension_ticks;
-use super::{Message, Outcome, Paxos};
+use super::timing::{BYTES_PER_TICK, extension_ticks};
+use super::{Message, Paxos};
 use crate::durable::Durable;
 use crate::quorum::Members;
 use crate::types::{Ballot, Instance, NodeId, Value};
@@ -58,6 +58,8 @@ pub(super) struct Learner {
     pub(super) read: BTreeMap<NodeId, Position>,
     /// The peer whose page last had new values, until a page of another peer has none.
     pub(super) source: Option<NodeId>,
+    /// Until when this node counts as catching up.
+    pub(super) behind_until_ticks: u64,
     /// The peers that have learned other values, each with such an instance once one is found.
     pub(super) suspects: BTreeMap<NodeId, Option<Instance>>,
     /// The last peer asked. At first it is `None`, and all peers are asked.
@@ -102,11 +104,7 @@ impl Paxos {
         }
         out.notify(Event::Decided { instance: instance.clone(), ballot, value: value.clone() });
         self.answer_decided(instance, out);
-        self.answer_readers(
-            instance,
-            &Outcome::Chosen { ballot, value: value.clone(), yours: false, attempts: 0 },
-            out,
-        );
+        self.answer_readers(instance, out);
     }
 
     /// Keeps a learned value beside the acceptor's state.
@@ -145,9 +143,10 @@ impl Paxos {
         let Some(patience) = self.options.finish_ticks.filter(|_| !self.recovering) else { return };
         let Some(rank) = self.members.iter().position(|member| member == self.id) else { return };
         let accepted = |instance| self.instances.get(instance).and_then(|state| state.accepted.as_ref());
-        // A Commit may be queued behind the other open values.
-        let open_bytes = self.learner.open.keys().filter_map(accepted).map(|(_, value)| value.as_str().len()).sum();
-        let delay = self.latency.slowest + 2 * self.latency.majority + extension_ticks(0, open_bytes, 1);
+        // A Commit may be queued behind large values.
+        let sizes = self.learner.open.keys().filter_map(accepted).map(|(_, value)| value.as_str().len());
+        let large_bytes = sizes.filter(|bytes| *bytes > BYTES_PER_TICK).sum();
+        let delay = self.latency.slowest + 2 * self.latency.majority + extension_ticks(0, large_bytes, 1);
         let patience = patience + delay + rank as u64 * FINISH_STAGGER_TICKS;
         let own = || self.proposers.values().filter(|proposer| proposer.waiting().next().is_none());
         let (mut late, running, mut bytes) = (Vec::new(), own().count(), own().map(Proposer::bytes).sum::<usize>());
@@ -205,7 +204,7 @@ impl Paxos {
 
     pub(super) fn on_learn(&mut self, from: NodeId, ask: &Ask, out: &mut Out) {
         self.set_batching(from, ask.batches, ask.hashes);
-        let mut answer = self.page(ask);
+        let mut answer = self.polled_page(ask);
         let mut bytes: usize = answer.decided.iter().map(|known| known.value.as_str().len()).sum();
         for instance in ask.open.iter().take(ASK_OPEN) {
             if bytes >= PAGE_BYTES {
@@ -279,6 +278,7 @@ impl Learner {
             accepted_by: BTreeMap::new(),
             read: durable.cursors.iter().map(|(peer, cursor)| (*peer, (*cursor).into())).collect(),
             source: None,
+            behind_until_ticks: 0,
             suspects: BTreeMap::new(),
             last_asked: None,
             ask_at_ticks: 0,

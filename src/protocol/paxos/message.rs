@@ -22,7 +22,7 @@ pub enum Message {
     Vote { instance: Instance, tag: u64, accepted: bool },
     Batch(Batch),
     Chosen { instance: Instance, ballot: Ballot, hash: u128 },
-    Query { instance: Instance, tag: u64 },
+    Query { instance: Instance, tag: u64, has_learned: bool },
     Report { instance: Instance, tag: u64, accepted: Option<Value> },
     Retired { prefix: Instance },
 }

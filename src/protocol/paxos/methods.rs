@@ -161,6 +161,11 @@ fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) ->
             "not chosen: {me} was pre-empted by higher ballots in {attempts} attempts, last by {ballot}; {}; try again",
             unwritten()
         ))),
+        Outcome::Unavailable { attempts: 0, .. } => Err(UNAVAILABLE.fault(format!(
+            "unavailable: {me} started no ballot, because it is recovering or busy with other large values; {}; call \
+             another node, or try again with a longer deadline_ms",
+            unwritten()
+        ))),
         Outcome::Unavailable { silent: nodes, attempts } => Err(UNAVAILABLE.fault(format!(
             "unavailable: {me} reached no majority in {attempts} attempts, {}; {}; {START_NODES}, or try again",
             silent(&nodes),

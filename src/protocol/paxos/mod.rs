@@ -45,7 +45,7 @@
 //! | Offer, Vote | proposer, acceptor | in the [`fast_ballot`] | acceptors, proposer |
 //! | Chosen | proposer | in place of a Commit, in a [`batch`] | acceptors that have the value |
 //! | Query, Report | reader, acceptor | in a linearizable read | acceptors, reader |
-//! | Retired | any acceptor | with a Query or Report about a retired name | acceptors |
+//! | Retired | any acceptor | it announces a retirement, or gets a request for a retired name | acceptors |
 //!
 //! # Invariants
 //!
@@ -256,8 +256,8 @@ impl Paxos {
     }
 
     fn handle(&mut self, from: NodeId, message: Message, out: &mut Out) {
-        if message.requested_instance().is_some_and(|instance| self.is_retired(instance)) {
-            return out.ignore(from, "the instance is retired");
+        if let Some(instance) = message.requested_instance().filter(|instance| self.is_retired(instance)) {
+            return self.refuse_retired(from, instance, out);
         }
         if self.respond_from_archive(from, &message, out) {
             return;
@@ -281,7 +281,7 @@ impl Paxos {
             Message::Vote { instance, tag, accepted } => self.on_vote(from, &instance, tag, accepted, out),
             Message::Batch(batch) => self.on_batch(from, batch.0, out),
             Message::Chosen { instance, ballot, hash } => self.on_chosen(&instance, ballot, hash, out),
-            Message::Query { instance, tag } => self.on_query(from, instance, tag, out),
+            Message::Query { instance, tag, has_learned } => self.on_query(from, instance, tag, has_learned, out),
             Message::Report { instance, tag, accepted } => self.on_report(from, &instance, tag, accepted, out),
             Message::Retired { prefix } => self.retire(&prefix, out),
         }
@@ -443,8 +443,16 @@ impl Paxos {
 
     /// Whether an instance is in memory, or another node's request may add it.
     fn has_capacity_for(&self, instance: &Instance) -> bool {
-        let pinned = if self.options.archive { self.open_count() } else { self.instances.len() };
-        pinned < self.limit().max(self.options.max_instances) || self.instances.contains_key(instance)
+        let pinned = self.pinned_instances();
+        pinned.used < pinned.limit || self.instances.contains_key(instance)
+    }
+
+    /// The instances that must stay in memory. They include those in which a failed proposal has left only a promise.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pinned_instances(&self) -> limit::InstanceUsage {
+        let used = if self.options.archive { self.open_count() } else { self.instances.len() };
+        limit::InstanceUsage { used: used as u64, limit: self.limit().max(self.options.max_instances) as u64 }
     }
 
     fn limit(&self) -> usize {

@@ -2,7 +2,8 @@
 //!
 //! A reader sends Query to the acceptors, and each reports its accepted value. That is phase 1 without the promise, so it
 //! stores nothing. If a majority has accepted nothing, no value was chosen when the read began. A reported value may be
-//! chosen, so the reader runs a ballot with it, and returns the result.
+//! chosen, so the reader runs a ballot with it, and returns the result. A reader that has learned the value still
+//! needs a majority, because it may have missed a retirement.
 //!
 //! A retirement is announced in the same way: Retired precedes the Query, and the Report confirms it.
 
@@ -16,12 +17,13 @@ use crate::ask::Done;
 use crate::quorum::Tally;
 use crate::types::{Instance, NodeId, RequestId, Value};
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Reader {
     /// Tells the Reports for this read from earlier ones.
     tag: u64,
-    /// The acceptors that have reported no value.
-    empty: Tally,
+    reported: Tally,
+    /// Those of them that have no value that this node still has to learn.
+    settled: Tally,
     repeat_at_ticks: u64,
     deadline_ticks: u64,
     is_announcement: bool,
@@ -39,10 +41,10 @@ impl Paxos {
         {
             proposer.reset_timeouts();
         }
-        match self.final_outcome(&instance, None, out) {
-            Some(outcome) => out.done(request, Done::Chosen(outcome)),
-            None => self.add_reader((instance, request), deadline_ticks, false, out),
+        if self.is_retired(&instance) {
+            return out.done(request, Done::Chosen(Outcome::Retired));
         }
+        self.add_reader((instance, request), deadline_ticks, false, out);
     }
 
     /// Passes a committed retirement to the acceptors. The client gets [`Outcome::Retired`] once all have stored it, or a
@@ -54,30 +56,32 @@ impl Paxos {
 
     fn add_reader(&mut self, key: (Instance, RequestId), deadline_ticks: u64, is_announcement: bool, out: &mut Out) {
         let (tag, deadline_ticks) = (self.rng.random(), self.now_ticks.saturating_add(deadline_ticks));
-        let reader = Reader { tag, empty: Tally::default(), repeat_at_ticks: 0, deadline_ticks, is_announcement };
+        let reader = Reader { tag, deadline_ticks, is_announcement, ..Reader::default() };
         self.readers.insert(key.clone(), reader);
         self.query(&key, out);
     }
 
     fn query(&mut self, key @ (instance, _): &(Instance, RequestId), out: &mut Out) {
+        let has_learned = self.learned(instance).is_some();
         let Some(reader) = self.readers.get_mut(key) else { return };
         reader.repeat_at_ticks = self.now_ticks + self.options.ballot_ticks + 3 * self.latency.majority;
         let retired = reader.is_announcement.then(|| Message::Retired { prefix: instance.clone() });
+        let query = Message::Query { instance: instance.clone(), tag: reader.tag, has_learned };
         // A batch of its own, because an earlier release refuses all of it.
-        let batch = Batch(
-            retired.into_iter().chain([Message::Query { instance: instance.clone(), tag: reader.tag }]).collect(),
-        );
-        for to in reader.empty.missing(&self.members) {
+        let batch = Batch(retired.into_iter().chain([query]).collect());
+        for to in reader.settled.missing(&self.members) {
             out.send(to, Message::Batch(batch.clone()));
         }
     }
 
-    pub(super) fn on_query(&self, from: NodeId, instance: Instance, tag: u64, out: &mut Out) {
+    pub(super) fn on_query(&self, from: NodeId, instance: Instance, tag: u64, has_learned: bool, out: &mut Out) {
         if self.recovering {
             return out.ignore(from, "this node is recovering and may have lost promises");
         }
         let accepted = if let Some(prefix) = self.retired().covering(instance.as_str()) {
             out.send(from, Message::Retired { prefix: prefix.clone() });
+            None
+        } else if has_learned {
             None
         } else {
             self.state(&instance).and_then(|state| state.decided.or(state.accepted)).map(|(_, value)| value)
@@ -93,16 +97,18 @@ impl Paxos {
         accepted: Option<Value>,
         out: &mut Out,
     ) {
+        let accepted = accepted.filter(|_| self.learned(instance).is_none() && !mutant!(ReadIgnoresAccepted));
         let mut readers = self.readers.range_mut(readers_of(instance));
         let Some((key, reader)) = readers.find(|(_, reader)| reader.tag == tag) else { return };
-        if let Some(value) = accepted.filter(|_| !mutant!(ReadIgnoresAccepted)) {
+        reader.reported.add(from);
+        if let Some(value) = accepted {
             let deadline_ticks = reader.deadline_ticks;
             return self.finish(instance, value, deadline_ticks, out);
         }
-        reader.empty.add(from);
+        reader.settled.add(from);
         let awaits_more = reader.is_announcement
-            && reader.empty.missing(&self.members).iter().any(|node| !self.silent.contains(node));
-        if reader.empty.is_quorum(&self.acceptors) && !awaits_more {
+            && reader.settled.missing(&self.members).iter().any(|node| !self.silent.contains(node));
+        if reader.settled.is_quorum(&self.acceptors) && !awaits_more {
             let key = key.clone();
             self.end_read(&key, out);
         }
@@ -111,7 +117,7 @@ impl Paxos {
     pub(super) fn tick_readers(&mut self, out: &mut Out) {
         let now = self.now_ticks;
         let due = self.readers.iter().filter(|(_, reader)| reader.repeat_at_ticks.min(reader.deadline_ticks) <= now);
-        let ends = |reader: &Reader| reader.deadline_ticks <= now || reader.empty.is_quorum(&self.acceptors);
+        let ends = |reader: &Reader| reader.deadline_ticks <= now || reader.settled.is_quorum(&self.acceptors);
         for (key, ends) in due.map(|(key, reader)| (key.clone(), ends(reader))).collect::<Vec<_>>() {
             if ends {
                 self.end_read(&key, out);
@@ -121,21 +127,23 @@ impl Paxos {
         }
     }
 
-    fn end_read(&mut self, key @ (_, request): &(Instance, RequestId), out: &mut Out) {
-        let Some(Reader { empty, is_announcement, .. }) = self.readers.remove(key) else { return };
-        let outcome = match empty.is_quorum(&self.acceptors) {
-            true if is_announcement => Outcome::Retired,
-            true => Outcome::Undecided,
-            false => Outcome::Unavailable { silent: empty.missing(&self.members), attempts: 0 },
+    fn end_read(&mut self, key @ (instance, request): &(Instance, RequestId), out: &mut Out) {
+        let Some(Reader { settled, .. }) = self.readers.remove(key) else { return };
+        let outcome = match settled.is_quorum(&self.acceptors) {
+            true => self.final_outcome(instance, None, out).unwrap_or(Outcome::Undecided),
+            false => Outcome::Unavailable { silent: settled.missing(&self.members), attempts: 0 },
         };
         out.done(*request, Done::Chosen(outcome));
     }
 
-    /// Responds to the readers of an instance whose value this node has just learned.
-    pub(super) fn answer_readers(&mut self, instance: &Instance, outcome: &Outcome, out: &mut Out) {
-        for ((_, request), _) in self.readers.extract_if(readers_of(instance), |_, _| true) {
-            out.done(request, Done::Chosen(outcome.clone()));
+    /// Continues the reads of an instance whose value this node has just learned.
+    pub(super) fn answer_readers(&mut self, instance: &Instance, out: &mut Out) {
+        let mut complete = Vec::new();
+        for (key, reader) in self.readers.range_mut(readers_of(instance)) {
+            reader.settled = reader.reported.clone();
+            complete.extend(reader.settled.is_quorum(&self.acceptors).then(|| key.clone()));
         }
+        complete.iter().for_each(|key| self.end_read(key, out));
     }
 
     pub(super) fn end_retired_reads(&mut self, prefix: &str, out: &mut Out) {
@@ -148,7 +156,8 @@ impl Paxos {
     /// Reports count only among the acceptors that were asked.
     pub(super) fn restart_reads(&mut self) {
         for reader in self.readers.values_mut() {
-            (reader.tag, reader.empty, reader.repeat_at_ticks) = (self.rng.random(), Tally::default(), 0);
+            (reader.tag, reader.repeat_at_ticks) = (self.rng.random(), 0);
+            (reader.reported, reader.settled) = Default::default();
         }
     }
 }

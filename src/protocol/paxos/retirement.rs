@@ -17,8 +17,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Outcome, Paxos};
-use crate::types::Instance;
+use super::{Message, Outcome, Paxos};
+use crate::types::{Instance, NodeId};
 use crate::{Out, Record};
 
 /// The most retired prefixes. A prefix replaces the longer ones that begin with it.
@@ -90,6 +90,14 @@ impl Paxos {
 
     pub(crate) fn is_retired(&self, instance: &Instance) -> bool {
         self.retired().covering(instance.as_str()).is_some() && !mutant!(RetiredNameReused)
+    }
+
+    /// Responds to a request in a retired instance. A member that sends one has missed the retirement.
+    pub(super) fn refuse_retired(&self, from: NodeId, instance: &Instance, out: &mut Out) {
+        match self.retired().covering(instance.as_str()).filter(|_| self.members.contains(from)) {
+            Some(prefix) => out.send(from, Message::Retired { prefix: prefix.clone() }),
+            None => out.ignore(from, "the instance is retired"),
+        }
     }
 
     /// Retires the prefixes in the applied log.

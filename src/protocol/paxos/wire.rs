@@ -173,6 +173,7 @@ impl Message {
             Self::Reject { promised, .. } => Answer { promised_ballot: Some(promised), ..Answer::default() },
             Self::Committed { .. } => Answer { committed: Some(true), ..Answer::default() },
             Self::Learned(learned) => Answer { learned: Some(learned), ..Answer::default() },
+            retired @ Self::Retired { .. } => Answer { batch: Some(Batch(vec![retired])), ..Answer::default() },
             Self::Batch(batch) => Answer { batch: Some(batch), ..Answer::default() },
             Self::Prepare { .. }
             | Self::Accept { .. }
@@ -182,8 +183,7 @@ impl Message {
             | Self::Vote { .. }
             | Self::Chosen { .. }
             | Self::Query { .. }
-            | Self::Report { .. }
-            | Self::Retired { .. } => Answer::default(),
+            | Self::Report { .. } => Answer::default(),
         };
         let instance = match self {
             Self::Promise { instance, .. } | Self::Accepted { instance, .. } | Self::Reject { instance, .. } => {
@@ -198,11 +198,13 @@ impl Message {
     /// result of another call, so a vote counts for the ballot and the instance that it names. Earlier releases name no
     /// instance.
     pub(crate) fn understand(&self, answer: Answer) -> Option<Self> {
+        if let Some(batch) = answer.batch {
+            return Some(Self::Batch(batch));
+        }
         let (instance, asked, is_granted) = match self {
             Self::Prepare { instance, ballot } => (instance, *ballot, answer.promised?),
             Self::Accept { instance, ballot, .. } => (instance, *ballot, answer.accepted?),
             Self::Learn(_) => return Some(Self::Learned(answer.learned?)),
-            Self::Batch(_) => return Some(Self::Batch(answer.batch?)),
             // The sender does not need to know that a Commit arrived.
             _ => return None,
         };

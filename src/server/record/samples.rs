@@ -102,7 +102,7 @@ pub(crate) fn paxos_answers() -> Vec<(Message, Message)> {
         (
             Paxos::Batch(Batch(vec![
                 Paxos::Chosen { instance: instance.clone(), ballot, hash: 1 << 100 },
-                Paxos::Query { instance: instance.clone(), tag: 7 },
+                Paxos::Query { instance: instance.clone(), tag: 7, has_learned: false },
             ])),
             Paxos::Batch(Batch(vec![
                 Paxos::Retired { prefix: instance.clone() },

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::production::{ProductionCluster, disk_with, known, receive, sent_to, start};
+use super::production::{ProductionCluster, disk_with, known, receive, sent_to, start, turn};
 use super::*;
 use crate::testing::archive::MockSource;
 
@@ -134,4 +134,20 @@ fn a_recovery_stops_following_a_sequence_that_has_nothing_new() {
         pages += 1;
     }
     assert_eq!(pages, 64);
+}
+
+#[test]
+fn a_node_that_is_catching_up_sends_no_values_back_until_it_stalls() {
+    let (ahead, mut paxos) = (peer_with(0..600), start(8000, Durable::default(), 1));
+    let first = ahead.page(&paxos.page_request(node(8001)));
+    receive(&mut paxos, 8001, Message::Learned(first));
+    let sent = |paxos: &mut Paxos, peer: &Paxos| {
+        let done = receive(paxos, 8001, Message::Learn(peer.page_request(node(8000))));
+        let Some(Message::Learned(page)) = sent_to(8001, &done).next() else { panic!("{done:?}") };
+        page.decided.len()
+    };
+    assert_eq!(sent(&mut paxos, &ahead), 0);
+    assert_eq!(sent(&mut paxos, &peer_with([])), 256);
+    (0..200).for_each(|_| _ = turn(&mut paxos, Paxos::on_tick));
+    assert_eq!(sent(&mut paxos, &ahead), 256);
 }

@@ -37,10 +37,10 @@ fn timeouts_grow_with_size_and_attempts() {
 
 #[test]
 fn values_whose_commits_are_lost_are_learned_within_two_seconds() {
-    let mut cluster = ProductionCluster::of_three(1);
+    let (mut cluster, text) = (ProductionCluster::of_three(1), "x".repeat(1000));
     cluster.step(node(8000), |paxos, out| {
         (0..1000)
-            .for_each(|at| paxos.propose(RequestId(at), production::proposal_in(&format!("i{at}"), "A"), 500, out));
+            .for_each(|at| paxos.propose(RequestId(at), production::proposal_in(&format!("i{at}"), &text), 500, out));
     });
     cluster.deliver_due();
     assert_eq!([8000, 8001].map(|id| cluster.nodes[&node(id)].decided_count()), [1000, 0]);

@@ -2,7 +2,7 @@
 
 use std::ops::Bound::Unbounded;
 
-use super::production::{ProductionCluster, connected, request, turn};
+use super::production::{ProductionCluster, connected, receive, request, sent_to, start, turn};
 use super::*;
 
 #[test]
@@ -46,4 +46,35 @@ fn a_value_that_was_sent_before_the_retirement_has_an_unknown_outcome() {
             "8000 answers #1: retired"
         ]
     );
+}
+
+#[test]
+fn a_read_at_a_node_that_has_missed_a_retirement_does_not_return_the_old_value() {
+    let mut cluster = ProductionCluster::of_three(1);
+    let read = |cluster: &mut ProductionCluster| {
+        cluster.output.clear();
+        cluster.step(node(8002), |paxos, out| paxos.read(RequestId(9), "b/1".parse().unwrap(), 500, out));
+        cluster.deliver_due();
+    };
+    cluster.propose(8000, "b/1", "A");
+    cluster.run(20);
+    read(&mut cluster);
+    assert_eq!(cluster.lines("#9: chosen 'A'").len(), 1);
+    cluster.crash(node(8002));
+    cluster.step(node(8000), |paxos, out| paxos.announce(RequestId(8), "b/".parse().unwrap(), 500, out));
+    cluster.run(50);
+    cluster.start(node(8002));
+    assert_eq!(cluster.nodes[&node(8002)].decided_count(), 1);
+    read(&mut cluster);
+    assert_eq!(cluster.lines("#9"), ["8002 answers #9: retired"]);
+}
+
+#[test]
+fn the_response_to_a_prepare_tells_its_proposer_of_a_missed_retirement() {
+    let [mut proposer, mut acceptor] = [8000, 8001].map(|id| start(id, Durable::default(), 1));
+    turn(&mut acceptor, |paxos, out| paxos.retire(&"b/".parse().unwrap(), out));
+    let prepare = sent_to(8001, &request(&mut proposer, "b/1", "A")).next().unwrap().clone();
+    let on_the_wire = sent_to(8000, &receive(&mut acceptor, 8000, prepare.clone())).next().unwrap().answer();
+    let done = receive(&mut proposer, 8001, prepare.understand(on_the_wire).unwrap());
+    assert_eq!(shown(&done), ["saves retirement of b/", "8000 answers #1: retired"]);
 }

@@ -63,10 +63,12 @@ impl World {
                 self.reach_if(is_first, Sometimes::Decided);
                 self.reach_if(is_first && is_narrow, Sometimes::DecidedOnNarrowLink);
                 self.reach_if(is_first && is_fast(*ballot) && ballot.node != NodeId::GUEST, Sometimes::FastAfterChange);
-                // In its first start a node has had every value in its cache.
+                // In its first start a node has had every value in its cache. A retirement empties that too.
                 let paxos = self.machines[at].host().filter(|_| self.oracle.nodes[at].loads == 1).map(Host::paxos);
                 self.reach_if(
-                    paxos.is_some_and(|paxos| paxos.instances().len() < paxos.instance_count()),
+                    paxos.is_some_and(|paxos| {
+                        paxos.retired().iter().len() == 0 && paxos.instances().len() < paxos.instance_count()
+                    }),
                     Sometimes::Evicted,
                 );
             }
