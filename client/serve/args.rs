@@ -105,9 +105,10 @@ pub(crate) struct ServeArgs {
     pub(crate) no_decided_files: bool,
 
     /// How a production node writes chosen values: 'files' (one per instance), 'journal' (one line each in
-    /// decided/journal.log), or 'auto' (the journal, unless the directory has been used without it).
-    #[arg(long, value_name = "HOW", value_enum, default_value_t = FormatArg::Files, hide_possible_values = true)]
-    pub(crate) decided_format: FormatArg,
+    /// decided/journal.log), or 'auto' (the journal in a new directory). By default a directory keeps its format, and a
+    /// new one gets files.
+    #[arg(long, value_name = "HOW", value_enum, hide_possible_values = true)]
+    pub(crate) decided_format: Option<FormatArg>,
 
     /// The credentials file, from 'synod credentials add'. Required to listen on a non-loopback address.
     #[arg(long, value_name = "FILE", requires = "cluster_secret")]

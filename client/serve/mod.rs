@@ -125,7 +125,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     let started = if lab {
         Node::start_with_lessons(settings, listener, Some(crate::lessons::Pages::for_lab()))
     } else {
-        Node::start_with_format(settings, listener, args.decided_format.into())
+        Node::start_with_format(settings, listener, args.decided_format.map(Into::into).unwrap_or_default())
     };
     let node = started.map_err(|error| failure(&error))?;
     running::run(args, &node, reloadable.as_ref(), &requests, reloads.as_ref()).map_err(|error| failure(&error))

@@ -90,6 +90,7 @@ fn the_journal_has_each_value_once_across_restarts() {
     run(&["--decided-format=auto"], &["old"]);
     assert!(dir.join("old.txt").exists() && !dir.join("journal.log").exists());
     run(&["--decided-format=journal"], &["default", "b"]);
+    run(&[], &[]);
     run(&["--no-decided-files"], &["missed"]);
     fs::remove_file(dir.join("default.txt")).unwrap();
     run(&["--decided-format=auto"], &["a"]);

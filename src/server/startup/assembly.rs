@@ -92,7 +92,8 @@ pub(super) fn assemble(
                 false
             }
             DecidedFormat::Journal => true,
-            DecidedFormat::Auto => !dir.exists() || dir.join(journal::MARKER).exists(),
+            DecidedFormat::Auto if !dir.exists() => true,
+            DecidedFormat::Auto | DecidedFormat::Unchanged => dir.join(journal::MARKER).exists(),
         };
         let files = DecidedFiles::open(&dir).map_err(io("creating the directory of decided files"))?;
         let journal = (has_journal && paxos.archive && !lab).then(|| Journal::new(&dir));

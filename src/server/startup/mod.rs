@@ -120,8 +120,10 @@ impl Settings {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DecidedFormat {
-    /// One file per instance.
+    /// The format that the data directory has used so far; files in a new one.
     #[default]
+    Unchanged,
+    /// One file per instance.
     Files,
     /// One line per instance in `decided/journal.log`, and `default.txt`.
     Journal,
@@ -154,7 +156,7 @@ impl Node {
         listener: TcpListener,
         lessons: Option<Box<dyn crate::site::Lessons>>,
     ) -> Result<Self, NodeError> {
-        Self::launch(settings, listener, DecidedFormat::Files, lessons)
+        Self::launch(settings, listener, DecidedFormat::Unchanged, lessons)
     }
 
     /// Like [`Node::start`], with a format for the decided files.
