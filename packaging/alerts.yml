@@ -126,7 +126,7 @@ groups:
           summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its key or byte limit."
           description: "At 100 % writes are rejected. Delete keys or raise the limit; see 'synod help storage'."
       - alert: SynodInstancesNearLimit
-        expr: synod_paxos_instances / synod_paxos_instances_limit > 0.8 or synod_paxos_bytes / synod_paxos_bytes_limit > 0.8
+        expr: synod_paxos_instances / synod_paxos_instances_limit > 0.8 or synod_paxos_bytes / synod_paxos_bytes_limit > 0.8 or synod_paxos_pinned_instances / synod_paxos_pinned_instances_limit > 0.8 or synod_paxos_retired_prefixes / synod_paxos_retired_prefixes_limit > 0.8
         for: 15m
         labels: {severity: warning}
         annotations:

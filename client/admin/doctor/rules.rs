@@ -524,7 +524,17 @@ fn instances(observation: &Observation) -> Vec<String> {
         each(observation, |report| Some(format!("reports that {}", report.status.instance_usage()?.nearly_full()?)));
     let bytes =
         each(observation, |report| Some(format!("reports that {}", report.status.instance_bytes?.nearly_full()?)));
-    [count, bytes].concat()
+    let [pinned, prefixes] = [
+        ("synod_paxos_pinned_instances", "undecided instances, such as those of failed proposals"),
+        ("synod_paxos_retired_prefixes", "retired prefixes, a fixed limit; a shorter prefix replaces the longer ones"),
+    ]
+    .map(|(metric, what)| {
+        each(observation, |report| {
+            let (used, limit) = (report.metrics.of(metric)?, report.metrics.of(&format!("{metric}_limit"))?);
+            (used >= 0.8 * limit).then(|| format!("has {used} of {limit} {what}"))
+        })
+    });
+    [count, bytes, pinned, prefixes].concat()
 }
 
 fn certificate(report: &NodeReport) -> Option<String> {

@@ -24,6 +24,10 @@ synod_disk_wal_fsync_duration_seconds_count 1000
 synod_disk_free_inodes 500
 synod_disk_inodes 1000
 synod_paxos_files_paused 0
+synod_paxos_pinned_instances 79
+synod_paxos_pinned_instances_limit 100
+synod_paxos_retired_prefixes 0
+synod_paxos_retired_prefixes_limit 4096
 synod_access_busy_total 0
 synod_access_put_off_total 0
 synod_access_wrong_secrets_total 5
@@ -239,6 +243,16 @@ const CASES: &[Case] = &[
         |observation| with(&mut report(observation, 0).metrics, "synod_paxos_files_paused", 1),
         &["files_paused"],
         "stopped writing decided files",
+    ),
+    (
+        |observation| with(&mut report(observation, 0).metrics, "synod_paxos_pinned_instances", 80),
+        &["instances"],
+        "80 of 100 undecided instances",
+    ),
+    (
+        |observation| with(&mut report(observation, 0).metrics, "synod_paxos_retired_prefixes", 4000),
+        &["instances"],
+        "4000 of 4096 retired prefixes",
     ),
     (
         |observation| {

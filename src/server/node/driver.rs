@@ -756,6 +756,7 @@ impl Driver {
                 .collect(),
             instances_total: paxos.used_instances(),
             instance_bytes: paxos.byte_usage(),
+            pinned_instances: paxos.pinned_instances(),
             retired_prefixes: paxos.retired().iter().len(),
             are_files_paused: self.file_writer.is_failing(),
             decided_total: paxos.decided_count(),

@@ -37,6 +37,8 @@ pub struct Snapshot {
     pub instances_total: usize,
     /// The size of the learned values, and its limit.
     pub instance_bytes: synod_protocol::paxos::limit::ByteUsage,
+    /// The instances that must stay in memory, and their limit.
+    pub pinned_instances: synod_protocol::paxos::limit::InstanceUsage,
     /// The number of retired prefixes.
     pub retired_prefixes: usize,
     /// Whether decided files or the journal cannot be written, for example because only the disk's reserve is left.

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
+use synod_protocol::paxos::retirement::MAX_PREFIXES;
 use synod_protocol::recovery::state::Corruption;
 use synod_protocol::service::kv::limits::KvUsage;
 use synod_protocol::strong::status::StrongStatus;
@@ -188,6 +189,9 @@ fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
         ("bytes", GAUGE, "Bytes of the learned names and values.", snapshot.instance_bytes.used),
         ("bytes_limit", GAUGE, "Maximum bytes of the learned names and values.", snapshot.instance_bytes.limit),
         ("retired_prefixes", GAUGE, "Retired prefixes.", snapshot.retired_prefixes as u64),
+        ("retired_prefixes_limit", GAUGE, "Maximum number of retired prefixes.", MAX_PREFIXES as u64),
+        ("pinned_instances", GAUGE, "Instances that must stay in memory.", snapshot.pinned_instances.used),
+        ("pinned_instances_limit", GAUGE, "Maximum number of pinned instances.", snapshot.pinned_instances.limit),
         (
             "files_paused",
             GAUGE,
