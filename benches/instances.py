@@ -4,7 +4,8 @@
 Prints a line per size, and then how long one node takes to stop, to restart, and to vote again after losing its directory.
 A million instances need 13 GB of disk space and three million inodes, or 2 GB with the journal.
 
-With --retire-for it instead decides and retires without a pause, and prints one node's memory, disk and inode use per minute.
+With --retire-for it instead decides and retires without a pause, and prints the highest memory, disk and inode use of any node
+per minute.
 """
 
 import argparse
@@ -75,24 +76,26 @@ def grow(synod: str, nodes: list[Node], sizes: list[int]) -> None:
         print(f"{total:,} instances: {rate:,.0f}/s, longest call {longest:.0f} ms, peak {peak} MiB, files {lag:.2f} s behind")
 
 
-def decide_and_retire(node: Node, data: Path, minutes: int) -> None:
+def decide_and_retire(nodes: list[Node], data: Path, minutes: int) -> None:
     """Decide 10,000 instances per prefix, and retire each prefix when the next is complete."""
-    proxy = xmlrpc.client.ServerProxy(f"http://127.0.0.1:{node.port}")
+    proxy = xmlrpc.client.ServerProxy(f"http://127.0.0.1:{nodes[0].port}")
     began, calls = time.monotonic(), 0
     for minute in range(1, minutes + 1):
         while time.monotonic() < began + 60 * minute:
             prefix, call = divmod(calls, 100)
             batch = xmlrpc.client.MultiCall(proxy)
             for number in range(100):
-                batch.propose("x" * 256, f"job/{prefix}/{call}/{number}", {"deadline_ms": 60_000})
+                batch.propose("x" * 256, f"job/{prefix:06}/{call}/{number}", {"deadline_ms": 60_000})
             results = batch()
             for number in range(100):
                 results[number]  # Raises a fault.
             calls += 1
             if call == 99:
-                proxy.retire(f"job/{prefix - 1}/", {"deadline_ms": 60_000})
-        mib, inodes = (subprocess.getoutput(f"du -s {unit} '{data}' 2>/dev/null").split()[0] for unit in ["-m", "--inodes"])
-        print(f"minute {minute}: {100 * calls:,} decided, peak {node.peak_mib()} MiB, disk {mib} MiB, {inodes} inodes", flush=True)
+                proxy.retire(f"job/{prefix - 1:06}/", {"deadline_ms": 60_000})
+        usage = (subprocess.getoutput(f"cd '{data}' && du -s {unit} * 2>/dev/null") for unit in ["-m", "--inodes"])
+        mib, inodes = (max(map(int, lines.split()[::2])) for lines in usage)
+        peak = max(node.peak_mib() for node in nodes)
+        print(f"minute {minute}: {100 * calls:,} decided, peak {peak} MiB, disk {mib} MiB, {inodes} inodes", flush=True)
 
 
 def restart(node: Node, data: Path) -> None:
@@ -134,7 +137,7 @@ def main() -> None:
             stack.callback(nodes[-1].stop)
         seconds_until(lambda: all(node.status()["log"].get("leader") for node in nodes))
         if args.retire_for:
-            decide_and_retire(nodes[0], Path(directory) / str(ports[0]), args.retire_for)
+            decide_and_retire(nodes, Path(directory), args.retire_for)
             return
         grow(args.synod, nodes, args.instances)
         restart(nodes[0], Path(directory) / str(ports[0]))
