@@ -90,3 +90,22 @@ tests:
           - {labels: '{alertname="SynodCommittedEntriesLost"}', value: 1}
           - {labels: '{alertname="SynodNodeDiverged"}', value: 1}
           - {labels: '{alertname="SynodNeedsRepair"}', value: 1}
+
+  - name: each limit on Paxos instances has its alert
+    interval: 1m
+    input_series:
+      - {series: 'synod_paxos_bytes{job="s", instance="1"}', values: 90x60}
+      - {series: 'synod_paxos_bytes_limit{job="s", instance="1"}', values: 100x60}
+      - {series: 'synod_paxos_pinned_instances{job="s", instance="2"}', values: 90x60}
+      - {series: 'synod_paxos_pinned_instances_limit{job="s", instance="2"}', values: 100x60}
+      - {series: 'synod_paxos_retired_prefixes{job="s", instance="3"}', values: 90x60}
+      - {series: 'synod_paxos_retired_prefixes_limit{job="s", instance="3"}', values: 100x60}
+      - {series: 'synod_paxos_retired_prefixes{job="s", instance="4"}', values: 70x60}
+      - {series: 'synod_paxos_retired_prefixes_limit{job="s", instance="4"}', values: 100x60}
+    promql_expr_test:
+      - expr: 'count by (instance) (ALERTS{alertname="SynodInstancesNearLimit", alertstate="firing"})'
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{instance="1"}', value: 1}
+          - {labels: '{instance="2"}', value: 1}
+          - {labels: '{instance="3"}', value: 1}

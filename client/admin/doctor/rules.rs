@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::Serialize;
-use synod::api::{Problem, StrongStatus};
+use synod::api::{InstanceUsage, Problem, StrongStatus};
 use synod::node::FreeSpace;
 use synod::protocol::recovery::state::Part;
 
@@ -525,13 +525,14 @@ fn instances(observation: &Observation) -> Vec<String> {
     let bytes =
         each(observation, |report| Some(format!("reports that {}", report.status.instance_bytes?.nearly_full()?)));
     let [pinned, prefixes] = [
-        ("synod_paxos_pinned_instances", "undecided instances, such as those of failed proposals"),
+        ("synod_paxos_pinned_instances", "instances that must stay in memory, such as those of failed proposals"),
         ("synod_paxos_retired_prefixes", "retired prefixes, a fixed limit; a shorter prefix replaces the longer ones"),
     ]
     .map(|(metric, what)| {
         each(observation, |report| {
             let (used, limit) = (report.metrics.of(metric)?, report.metrics.of(&format!("{metric}_limit"))?);
-            (used >= 0.8 * limit).then(|| format!("has {used} of {limit} {what}"))
+            InstanceUsage { used: used as u64, limit: limit as u64 }.nearly_full()?;
+            Some(format!("has {used} of {limit} {what}"))
         })
     });
     [count, bytes, pinned, prefixes].concat()

@@ -247,7 +247,7 @@ const CASES: &[Case] = &[
     (
         |observation| with(&mut report(observation, 0).metrics, "synod_paxos_pinned_instances", 80),
         &["instances"],
-        "80 of 100 undecided instances",
+        "80 of 100 instances that must stay in memory",
     ),
     (
         |observation| with(&mut report(observation, 0).metrics, "synod_paxos_retired_prefixes", 4000),
