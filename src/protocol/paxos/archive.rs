@@ -228,6 +228,12 @@ impl Sequence {
         self.archive.source.as_ref()
     }
 
+    /// The value of an instance that is not in memory.
+    fn evicted(&self, instance: &Instance) -> Option<(Ballot, Value)> {
+        let known = self.source().filter(|_| self.evicted.count > 0)?.get(instance)?;
+        Some((known.ballot, known.value))
+    }
+
     pub(super) fn is_stored(&self, instance: &Instance) -> bool {
         self.source().is_some_and(|source| source.contains(instance))
     }
@@ -262,8 +268,15 @@ impl Paxos {
     pub(super) fn learned(&self, instance: &Instance) -> Option<(Ballot, Value)> {
         match self.instances.get(instance) {
             Some(state) => state.decided.clone(),
-            None if self.sequence.evicted.count == 0 => None,
-            None => self.sequence.archive.source.as_ref()?.get(instance).map(|known| (known.ballot, known.value)),
+            None => self.sequence.evicted(instance),
+        }
+    }
+
+    /// Whether there is such a value. It does not load the value.
+    pub(super) fn is_learned(&self, instance: &Instance) -> bool {
+        match self.instances.get(instance) {
+            Some(state) => state.decided.is_some(),
+            None => self.sequence.evicted.count > 0 && self.sequence.is_stored(instance),
         }
     }
 
@@ -281,7 +294,7 @@ impl Paxos {
     /// The state of an instance, whether it is in memory or in the archive.
     #[must_use]
     pub fn state(&self, instance: &Instance) -> Option<InstanceState> {
-        let archived = || self.learned(instance).map(|(ballot, value)| InstanceState::archived(ballot, value));
+        let archived = || self.sequence.evicted(instance).map(|(ballot, value)| InstanceState::archived(ballot, value));
         self.instances.get(instance).cloned().or_else(archived)
     }
 

@@ -103,7 +103,7 @@ impl Paxos {
             self.record_decision(instance, ballot, value, out);
         }
         out.notify(Event::Decided { instance: instance.clone(), ballot, value: value.clone() });
-        self.answer_decided(instance, out);
+        self.answer_decided(instance, ballot, value, out);
         self.answer_readers(instance, out);
     }
 
@@ -332,7 +332,7 @@ fn is_chosen(accepted_by: &BTreeMap<NodeId, Ballot>, ballot: Ballot, members: &M
 impl Paxos {
     /// A node learns each decision once.
     fn has_learned(&self, instance: &Instance) -> bool {
-        self.learned(instance).is_some() && !mutant!(DecidesAgain)
+        self.is_learned(instance) && !mutant!(DecidesAgain)
     }
 
     /// Only members report decisions.

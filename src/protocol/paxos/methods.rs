@@ -272,7 +272,7 @@ fn read_linearizably(me: NodeId, instance: Instance, wait_ticks: u64, deadline_t
         Plan::Answer(match done.chosen() {
             Outcome::Undecided if wait_ticks > 0 => {
                 return Plan::watch(Topic::Instance(instance.clone()), wait_ticks, move |host, is_last| {
-                    let is_final = host.paxos().is_retired(&instance) || host.paxos().learned(&instance).is_some();
+                    let is_final = host.paxos().is_retired(&instance) || host.paxos().is_learned(&instance);
                     (is_final || is_last).then(|| read_linearizably(me, instance.clone(), 0, deadline_ticks))
                 });
             }

@@ -434,13 +434,10 @@ impl Paxos {
     }
 
     /// Answers all clients of a decided instance, whichever node's ballot decided it.
-    pub(super) fn answer_decided(&mut self, instance: &Instance, out: &mut Out) {
-        let decided = self.instances.get(instance).and_then(|state| state.decided.clone());
-        let (Some((ballot, value)), Some(proposer)) = (decided, self.proposers.remove(instance)) else {
-            return;
-        };
+    pub(super) fn answer_decided(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
+        let Some(proposer) = self.proposers.remove(instance) else { return };
         for waiter in proposer.waiters {
-            let yours = waiter.value == value;
+            let yours = waiter.value == *value;
             let outcome = Outcome::Chosen { ballot, value: value.clone(), yours, attempts: proposer.attempts };
             if let Some(request) = waiter.request {
                 out.done(request, Done::Chosen(outcome));

@@ -62,7 +62,7 @@ impl Paxos {
     }
 
     fn query(&mut self, key @ (instance, _): &(Instance, RequestId), out: &mut Out) {
-        let has_learned = self.learned(instance).is_some();
+        let has_learned = self.is_learned(instance);
         let Some(reader) = self.readers.get_mut(key) else { return };
         reader.repeat_at_ticks = self.now_ticks + self.options.ballot_ticks + 3 * self.latency.majority;
         let retired = reader.is_announcement.then(|| Message::Retired { prefix: instance.clone() });
@@ -97,7 +97,7 @@ impl Paxos {
         accepted: Option<Value>,
         out: &mut Out,
     ) {
-        let accepted = accepted.filter(|_| self.learned(instance).is_none() && !mutant!(ReadIgnoresAccepted));
+        let accepted = accepted.filter(|_| !self.is_learned(instance) && !mutant!(ReadIgnoresAccepted));
         let mut readers = self.readers.range_mut(readers_of(instance));
         let Some((key, reader)) = readers.find(|(_, reader)| reader.tag == tag) else { return };
         reader.reported.add(from);

@@ -72,7 +72,14 @@ pub(crate) fn paxos() -> Vec<Message> {
         Paxos::Commit { instance, ballot, value },
         batch(),
     ];
-    messages.into_iter().chain(asks.map(Paxos::Learn)).map(Message::from).collect()
+    messages.into_iter().chain(asks.map(Paxos::Learn)).chain([chosen_and_query()]).map(Message::from).collect()
+}
+
+fn chosen_and_query() -> Paxos {
+    Paxos::Batch(Batch(vec![
+        Paxos::Chosen { instance: Instance::default(), ballot: ballot(), hash: 1 << 100 },
+        Paxos::Query { instance: Instance::default(), tag: 7, has_learned: false },
+    ]))
 }
 
 /// The answers of single-decree Paxos, each to a message that it may follow.
@@ -100,10 +107,7 @@ pub(crate) fn paxos_answers() -> Vec<(Message, Message)> {
         (Paxos::Learn(learner::Ask::default()), Paxos::Learned(archived)),
         (batch(), batch()),
         (
-            Paxos::Batch(Batch(vec![
-                Paxos::Chosen { instance: instance.clone(), ballot, hash: 1 << 100 },
-                Paxos::Query { instance: instance.clone(), tag: 7, has_learned: false },
-            ])),
+            chosen_and_query(),
             Paxos::Batch(Batch(vec![
                 Paxos::Retired { prefix: instance.clone() },
                 Paxos::Report { instance, tag: 7, accepted: Some(self::value()) },
