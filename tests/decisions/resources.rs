@@ -80,7 +80,10 @@ fn the_journal_has_each_value_once_across_restarts() {
         nodes.kill(0);
         nodes.give(0, &options.iter().map(Into::into).collect::<Vec<_>>());
         nodes.start(0);
-        instances.iter().for_each(|instance| _ = decide(&nodes, instance, "x\ny"));
+        for instance in instances {
+            decide(&nodes, instance, "x\ny");
+            assert!(*instance != "default" || dir.join("default.txt").exists(), "the call waits for its file");
+        }
         until_so("the files", || nodes.status(0).counters["files_pending"] == 0);
     };
     let lines = || {

@@ -9,7 +9,8 @@
 //! Nothing slows a proposer down for the writers of the other nodes, and a node that catches up learns values faster
 //! than it can write files. So the queue is bounded: beyond that, the thread reads the values from the archive later.
 //!
-//! With a [`Journal`], only the instance `default` has a file. The lines keep the order of the archive.
+//! With a [`Journal`], only the instance `default` has a file. The lines keep the order of the archive, and no call waits
+//! for them.
 
 use std::collections::VecDeque;
 use std::io;
@@ -93,6 +94,7 @@ pub(crate) struct FileWriter {
 #[derive(Default)]
 struct Shared {
     archive: Option<Arc<ArchiveReader>>,
+    has_journal: bool,
     /// The weight of the unfinished tasks, plus one per job and one during the rebuild.
     pending: AtomicUsize,
     /// How many retired instances may still have a file.
@@ -104,13 +106,20 @@ struct Shared {
     is_failing: AtomicBool,
 }
 
+impl Shared {
+    fn has_file(&self, decision: &Decision) -> bool {
+        !self.has_journal || decision.instance.as_str() == Instance::DEFAULT
+    }
+}
+
 impl FileWriter {
     /// Starts the thread, which rebuilds the files from `stored` in the background.
     pub(crate) fn start(files: DecidedFiles, stored: Stored, name: String) -> io::Result<Self> {
         let (jobs, queue) = channel();
         let next_number = stored.archive.as_ref().map_or(0, |archive| archive.last()) + 1;
-        let (archive, unchecked) = (stored.archive, Mutex::new(1..next_number));
-        let shared = Arc::new(Shared { archive, pending: AtomicUsize::new(1), unchecked, ..Shared::default() });
+        let (archive, has_journal, unchecked) = (stored.archive, stored.journal.is_some(), Mutex::new(1..next_number));
+        let pending = AtomicUsize::new(1);
+        let shared = Arc::new(Shared { archive, has_journal, pending, unchecked, ..Shared::default() });
         let writer = WriterThread { journal: stored.journal, ..WriterThread::new(files, shared.clone()) };
         let thread = thread::Builder::new().name(name).spawn(move || writer.run(&stored.unarchived, &queue))?;
         Ok(Self { running: Some((jobs, thread)), shared, next_number })
@@ -129,6 +138,16 @@ impl FileWriter {
             // The responses are dropped with the job, so the clients learn that the node stopped.
             error!("the writer thread for decided files has exited");
         }
+    }
+
+    /// Whether a task writes or removes a file that a client may look for as soon as its call returns.
+    pub(crate) fn changes_file(&self, task: &Task) -> bool {
+        self.running.is_some()
+            && match task {
+                Task::Write(decision) => self.shared.has_file(decision),
+                Task::Remove(_) | Task::Clear => true,
+                Task::Retire(_) => false,
+            }
     }
 
     pub(crate) fn is_failing(&self) -> bool {
@@ -248,7 +267,7 @@ impl WriterThread {
         }
         for task in job.tasks {
             match task {
-                Task::Write(decision) if self.has_file(&decision) => {
+                Task::Write(decision) if self.shared.has_file(&decision) => {
                     self.rebuild.iter_mut().for_each(|rebuild| rebuild.skip(&decision.instance));
                     self.write(decision);
                 }
@@ -270,10 +289,6 @@ impl WriterThread {
         // Removals keep up with writes.
         _ = (0..steps).all(|_| self.remove_retired());
         _ = (0..REBUILD_STEPS).all(|_| self.step());
-    }
-
-    fn has_file(&self, decision: &Decision) -> bool {
-        self.journal.is_none() || decision.instance.as_str() == Instance::DEFAULT
     }
 
     fn append<'a>(&mut self, decisions: impl IntoIterator<Item = &'a Decision>) -> bool {
@@ -357,7 +372,7 @@ impl WriterThread {
         }
         let checked = next.back().map_or(unchecked.end, |(number, _)| number + 1);
         for (_, decision) in next {
-            if self.has_file(&decision) && !self.files.has(&line(&decision)) {
+            if self.shared.has_file(&decision) && !self.files.has(&line(&decision)) {
                 self.write(decision);
             }
         }

@@ -580,29 +580,32 @@ impl Driver {
 
     /// Carries out the actions of a batch. Messages and results of calls that precede the first save leave at once,
     /// messages first. Then one transaction writes all records, and the other messages and answers follow. Last come
-    /// the decided files, and the clients that wait for them.
+    /// the decided files, and the clients that wait for them. Lines of the journal are collected until the next tick.
     fn perform(&mut self, ticked: bool) -> Result<(), StoreError> {
-        let is_time_for_notes = ticked && !self.records.is_empty();
+        let is_time_for_notes = ticked && !(self.records.is_empty() && self.tasks.is_empty());
         if self.actions.is_empty() && !is_time_for_notes {
             return Ok(());
         }
         let (mut saves, mut urgent) = (false, ticked);
         let (mut early, mut later, mut last) = (Vec::new(), Vec::new(), Vec::new());
+        let mut has_file = self.tasks.iter().any(|task| self.file_writer.changes_file(task));
         let mut actions = std::mem::take(&mut self.actions);
         for action in actions.drain(..) {
+            urgent |= matches!(action, Action::End(_, Done::Chosen(_)) | Action::Then(_));
             match action {
                 Action::Save(record) => {
                     saves = true;
                     self.records.push(record);
                 }
                 Action::Note(record) => self.records.push(record),
-                Action::Write(task) => self.tasks.push(task),
+                Action::Write(task) => {
+                    has_file |= self.file_writer.changes_file(&task);
+                    self.tasks.push(task);
+                }
                 // It may continue as a watch, which the file writer's thread must not start.
                 action @ Action::End(_, Done::Chosen(Outcome::Undecided)) => later.push(action),
-                action @ (Action::End(_, Done::Chosen(_)) | Action::Then(_)) => {
-                    urgent = true;
-                    last.push(action);
-                }
+                action @ Action::End(_, Done::Chosen(_)) if has_file => last.push(action),
+                action @ Action::Then(_) => last.push(action),
                 Action::Send(outgoing) if !saves => self.send(outgoing),
                 // What a status shows must be on disk, notes included: it is never less after a crash.
                 action @ Action::Status { .. } => {
@@ -633,7 +636,9 @@ impl Driver {
             self.counters.records += records.len() as u64;
             let (began, at) = (clock::now(), local_time());
             for task in &mut self.tasks {
-                if let Task::Write(decision) = task {
+                if let Task::Write(decision) = task
+                    && decision.at.is_empty()
+                {
                     decision.at.clone_from(&at);
                 }
             }
@@ -660,7 +665,8 @@ impl Driver {
         later.into_iter().for_each(|action| self.act(action));
         // After the answers, because the log may be slow.
         self.reports.synced(took);
-        let tasks = if writes { std::mem::take(&mut self.tasks) } else { Vec::new() };
+        let hands_over = ticked || writes && has_file || !last.is_empty();
+        let tasks = if hands_over { std::mem::take(&mut self.tasks) } else { Vec::new() };
         if tasks.is_empty() {
             last.into_iter().for_each(|action| self.act(action));
         } else {
