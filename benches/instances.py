@@ -10,12 +10,14 @@ per minute.
 
 import argparse
 import json
+import os
 import re
 import socket
 import statistics
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import xmlrpc.client
 from collections.abc import Callable
@@ -26,6 +28,8 @@ from typing import Any
 PATIENCE_SECONDS = 300
 # A rate is the median of the last slices before a size.
 SLICES = 5
+# A sync of one byte that takes this long is a stall of the disk.
+STALL_MS = 50
 
 
 class Node:
@@ -46,6 +50,27 @@ class Node:
         return int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[0]) >> 10
 
 
+class SyncProbe(threading.Thread):
+    """Syncs a small file of its own, to tell a stall of the disk from one of the nodes."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__(daemon=True)
+        self.file, self.longest = os.open(path, os.O_WRONLY | os.O_CREAT), 0.0
+
+    def run(self) -> None:
+        while True:
+            began = time.monotonic()
+            os.pwrite(self.file, b"x", 0)
+            os.fsync(self.file)
+            self.longest = max(self.longest, time.monotonic() - began)
+            time.sleep(0.02)
+
+    def take_ms(self) -> float:
+        """The longest sync since the last call."""
+        longest, self.longest = self.longest, 0.0
+        return 1000 * longest
+
+
 def seconds_until(holds: Callable[[], object]) -> float:
     began = time.monotonic()
     while time.monotonic() < began + PATIENCE_SECONDS:
@@ -58,7 +83,7 @@ def seconds_until(holds: Callable[[], object]) -> float:
     sys.exit(f"error: no result after {PATIENCE_SECONDS} s")
 
 
-def grow(synod: str, nodes: list[Node], sizes: list[int]) -> None:
+def grow(synod: str, nodes: list[Node], sizes: list[int], probe: SyncProbe) -> None:
     load = [synod, "bench", "--connect", f"127.0.0.1:{nodes[0].port}", "--workload", "propose", "--clients", "64"]
     total = 0
     for size in sizes:
@@ -67,13 +92,16 @@ def grow(synod: str, nodes: list[Node], sizes: list[int]) -> None:
             result = json.loads(subprocess.check_output([*load, "--seconds", "1", "--json"]))
             if result["errors"]:
                 sys.exit(f"error: requests failed: {result}")
-            slices.append(result)
+            slices.append(result | {"sync_ms": probe.take_ms()})
             total = nodes[0].status()["counters"]["instances"]
         lag = seconds_until(lambda: all(node.status()["counters"]["files_pending"] == 0 for node in nodes))
         rate = statistics.median(result["ops_per_second"] for result in slices[-SLICES:])
         longest = max(result["max_ms"] for result in slices)
         peak = max(node.peak_mib() for node in nodes)
         print(f"{total:,} instances: {rate:,.0f}/s, longest call {longest:.0f} ms, peak {peak} MiB, files {lag:.2f} s behind")
+        calm = [result["max_ms"] for result in slices if result["sync_ms"] < STALL_MS]
+        stalls = f"{len(slices) - len(calm)} of {len(slices)} slices, by up to {max(result['sync_ms'] for result in slices):.0f} ms"
+        print(f"  the disk stalled in {stalls}; longest call in the others: {max(calm, default=0):.0f} ms")
 
 
 def decide_and_retire(nodes: list[Node], data: Path, minutes: int) -> None:
@@ -139,7 +167,9 @@ def main() -> None:
         if args.retire_for:
             decide_and_retire(nodes, Path(directory), args.retire_for)
             return
-        grow(args.synod, nodes, args.instances)
+        probe = SyncProbe(Path(directory) / "probe")
+        probe.start()
+        grow(args.synod, nodes, args.instances, probe)
         restart(nodes[0], Path(directory) / str(ports[0]))
 
 
