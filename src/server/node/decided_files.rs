@@ -9,8 +9,8 @@
 //! Nothing slows a proposer down for the writers of the other nodes, and a node that catches up learns values faster
 //! than it can write files. So the queue is bounded: beyond that, the thread reads the values from the archive later.
 //!
-//! With a [`Journal`], only the instance `default` has a file. The lines keep the order of the archive, and no call waits
-//! for them.
+//! With a [`Journal`], only the instance `default` has a file. The lines keep the order of the archive, and a proposal
+//! does not wait for its line.
 
 use std::collections::VecDeque;
 use std::io;

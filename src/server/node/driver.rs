@@ -602,8 +602,9 @@ impl Driver {
                     has_file |= self.file_writer.changes_file(&task);
                     self.tasks.push(task);
                 }
-                // It may continue as a watch, which the file writer's thread must not start.
-                action @ Action::End(_, Done::Chosen(Outcome::Undecided)) => later.push(action),
+                // A read may continue as a watch, which the file writer's thread must not start. A restart ends the
+                // proposals before it is saved.
+                action @ Action::End(_, Done::Chosen(Outcome::Undecided | Outcome::Restarted)) => later.push(action),
                 action @ Action::End(_, Done::Chosen(_)) if has_file => last.push(action),
                 action @ Action::Then(_) => last.push(action),
                 Action::Send(outgoing) if !saves => self.send(outgoing),
@@ -806,6 +807,8 @@ impl Driver {
         let reached = self.host.on_disk_full(durable, &mut self.out);
         self.records.clear();
         self.tasks.clear();
+        // The writer reads the values that were saved before from the archive.
+        self.file_writer.hand_over(Job { tasks: Vec::new(), then: Box::new(|| ()) });
         self.disk_space = DiskSpace::Exhausted { next_try: clock::now() + DISK_RETRY };
         self.collect(None);
         let pending = std::mem::take(&mut self.actions);
