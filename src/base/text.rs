@@ -110,7 +110,7 @@ struct Decoder<R> {
     text: Vec<u8>,
     /// How much of `text` the caller has taken.
     consumed: usize,
-    /// The line in which `text` ends.
+    /// The line in which `text` ends. Only UTF-16 needs it, for its errors.
     line: usize,
     is_after_cr: bool,
     state: State,
@@ -175,6 +175,16 @@ impl<R: BufRead> Decoder<R> {
             Some(Encoding::Utf8) => self.text.append(&mut self.raw),
             Some(Encoding::Utf16(unit)) => self.decode_utf16(unit),
         }
+        if self.is_after_cr || self.text.contains(&b'\r') {
+            self.normalize_line_ends();
+        }
+        if let Some(Encoding::Utf16(_)) = self.encoding {
+            self.line += line_feeds(&self.text);
+        }
+        Ok(())
+    }
+
+    fn normalize_line_ends(&mut self) {
         self.text.retain_mut(|byte| {
             let is_kept = !(*byte == b'\n' && self.is_after_cr);
             self.is_after_cr = *byte == b'\r';
@@ -183,8 +193,6 @@ impl<R: BufRead> Decoder<R> {
             }
             is_kept
         });
-        self.line += line_feeds(&self.text);
-        Ok(())
     }
 
     /// Drops a byte order mark. UTF-16 without one is recognized by an ASCII character at its start.
