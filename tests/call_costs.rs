@@ -95,6 +95,7 @@ fn multicalls_of_large_reads_stay_within_the_memory_cap() {
     for (method, params) in [
         ("files.read", json!(["large"])),
         ("files.read", json!(["large", {"read": "local"}])),
+        ("files.lines", json!(["large"])),
         ("files.history", json!([])),
         ("kv.get", json!(["large"])),
         ("kv.list", json!(["large"])),

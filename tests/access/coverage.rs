@@ -58,6 +58,7 @@ kv:app/old/* w | kv.txn [[], [{"delete_prefix": "app/old/"}]] | "deleted":0
 files:app w | files.create ["app"] | counter
 files:app w | files.append ["app", "first"] | counter
 files:app r | files.read ["app"] | first
+files:app r | files.lines ["app"] | first
 files:* r | files.list [] | "app"
 files:* r | files.history [] | app
 

@@ -92,9 +92,8 @@ pub(crate) fn arguments(method: &str, to: u16) -> Vec<Value> {
         "tpc.outcome" => vec!["7.8000".into()],
         "dht.set" | "flood.set" | "index.set" => vec!["x".into(), "y".into()],
         "dht.get" | "flood.get" | "index.get" | "dht.remove" | "flood.remove" | "index.remove" => vec!["x".into()],
-        "kv.delete" | "kv.get" | "kv.list" | "kv.history" | "files.create" | "files.delete" | "files.read" => {
-            vec!["x".into()]
-        }
+        "kv.delete" | "kv.get" | "kv.list" | "kv.history" => vec!["x".into()],
+        "files.create" | "files.delete" | "files.read" | "files.lines" => vec!["x".into()],
         said if is_said(said) => {
             let envelope = record(&[("from", to.clone()), ("to", to.clone()), ("generation", number(1))]);
             vec![said_by(said, &to), envelope]

@@ -80,6 +80,7 @@ const METHODS_FOR: &[(For, &[&str])] = &[
             "election.leader",
             "election.observe",
             "files.history",
+            "files.lines",
             "files.list",
             "files.read",
             "flood.get",

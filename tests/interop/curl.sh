@@ -461,6 +461,7 @@ writes files.append "$name" "$(s 'x y')"
 same "$result" "$(struct epoch "$epoch" counter "$counter" message "$(s "WROTE 'x y' TO FILE 'curl Ü.txt'")")" files.append
 lines="$lines<value>$(s "append curl Ü.txt x y $(whole "$epoch") $(whole "$counter")")</value>"
 gives "$(struct name "$name" text "$(s 'x y')" lines "$(i 1)" epoch "$epoch" counter "$counter")" files.read "$name"
+gives "$(array "$(s 'x y')")" files.lines "$name"
 call files.list
 has "$result" "$(struct name "$name" lines "$(i 1)" bytes "$(i 3)" epoch "$epoch" counter "$counter")" files.list
 writes files.delete "$name"

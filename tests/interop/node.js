@@ -394,6 +394,7 @@ async function files() {
   await fault(118, `FILE '${name}' ALREADY EXISTS`, "files.create", name);
   const one = wrote(await call("files.append", name, "<x> y"), { message: `WROTE '<x> y' TO FILE '${name}'` });
   same(await callOn(1, "files.read", name), { name, text: "<x> y", lines: 1, ...one });
+  same(await call("files.lines", name), ["<x> y"]);
   const rows = (await call("files.list")).filter((row) => row.name === name);
   same(rows, [{ name, lines: 1, bytes: 5, ...one }]);
   const gone = wrote(await call("files.delete", name), { message: `DELETED FILE '${name}'` });

@@ -464,6 +464,7 @@ sub files {
     my %one = wrote(call('files.append', $name, text('<x> y')), $say->("WROTE '<x> y' TO FILE 'perl Ü.txt'"));
     my @last = map { $_ => $one{$_} } qw(epoch counter);
     same(call_on(1, 'files.read', $name), record(name => $name, text => text('<x> y'), lines => int_(1), @last));
+    same(call('files.lines', $name), array(text('<x> y')));
     my ($row) = grep { $_->{name}->value eq $name->value } @{ call('files.list') };
     same($row, record(name => $name, lines => int_(1), bytes => int_(5), @last));
     my %gone = wrote(call('files.delete', $name), $say->("DELETED FILE 'perl Ü.txt'"));

@@ -460,6 +460,7 @@ $parts[] = function (): string {
     fault(118, "FILE '$name' ALREADY EXISTS", 'files.create', $name);
     $one = wrote(call('files.append', $name, '<x> y'), ['message' => "WROTE '<x> y' TO FILE '$name'"]);
     same(call_on(1, 'files.read', $name), $one + ['name' => $name, 'text' => '<x> y', 'lines' => 1]);
+    same(call('files.lines', $name), ['<x> y']);
     $rows = array_values(array_filter(call('files.list'), fn ($row) => $row['name'] === $name));
     same($rows, [$one + ['name' => $name, 'lines' => 1, 'bytes' => 5]]);
     $gone = wrote(call('files.delete', $name), ['message' => "DELETED FILE '$name'"]);

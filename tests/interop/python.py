@@ -587,6 +587,7 @@ def files():
     whole = {"name": name, "text": "Lorem <ipsum>\n", "lines": 2} | two
     for node in NODES:
         same(call("files.read", name, on=node), whole)
+    same(call("files.lines", name), ["Lorem <ipsum>", ""])
     (row,) = [row for row in call("files.list", {"deadline_ms": 20000}) if row["name"] == name]
     same(row, {"name": name, "lines": 2, "bytes": 13} | two)
     gone = wrote(call("files.delete", name), message=f"DELETED FILE '{name}'")

@@ -407,6 +407,7 @@ def files
   fault(118, "FILE '#{name}' ALREADY EXISTS", "files.create", name)
   one = wrote(call("files.append", name, "<x> y"), { "message" => "WROTE '<x> y' TO FILE '#{name}'" })
   same(call_on(1, "files.read", name), one.merge("name" => name, "text" => "<x> y", "lines" => 1))
+  same(call("files.lines", name), ["<x> y"])
   rows = call("files.list").select { |row| row["name"] == name }
   same(rows, [one.merge("name" => name, "lines" => 1, "bytes" => 5)])
   gone = wrote(call("files.delete", name), { "message" => "DELETED FILE '#{name}'" })

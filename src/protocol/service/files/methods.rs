@@ -18,7 +18,7 @@ use crate::service::reply::Wrote;
 
 methods! {
     /// The methods of files.
-    FileMethods for NodeInfo: Create, Append, Delete, Read, List, AskHistory
+    FileMethods for NodeInfo: Create, Append, Delete, Read, ReadLines, List, AskHistory
 }
 
 method! {
@@ -92,6 +92,23 @@ impl Method for Read {
             let Position { epoch, counter } = file.info.changed;
             let (text, lines) = (file.text(), file.info.lines);
             Ok(FileAnswer { name: self.name, text, lines, epoch, counter, freshness })
+        })
+    }
+}
+
+method! {
+    /// Reads a whole file atomically as an array of strings, one per append. Unlike the text of files.read, this tells
+    /// a line that contains a newline from two lines.
+    reads(Files name) "files.lines" as ReadLines(name: String; options: ReadOptions) -> [String]
+}
+
+impl Method for ReadLines {
+    type Node = NodeInfo;
+
+    fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Vec<String>>, Fault> {
+        look_back(self.options, node_info, move |services, _| {
+            let file = services.file_read(&self.name).map_err(|refusal| refusal.fault())?;
+            Ok(file.lines.iter().map(ToString::to_string).collect())
         })
     }
 }
