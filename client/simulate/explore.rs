@@ -98,7 +98,8 @@ fn fail(status: Status, why: &str) -> Status {
 fn begin(args: &ExploreArgs) -> Result<Explorer, String> {
     match (&args.file, args.museum) {
         (Some(file), _) => {
-            let text = synod_base::text::read_up_to(file, synod_base::text::MAX_DATA_BYTES).map_err(|why| why.to_string());
+            let text =
+                synod_base::text::read_up_to(file, synod_base::text::MAX_DATA_BYTES).map_err(|why| why.to_string());
             text.and_then(|text| Explorer::of_file(&text)).map_err(|why| format!("{}: {why}", file.display()))
         }
         (None, Some(exhibit)) => Explorer::of_exhibit(exhibit),

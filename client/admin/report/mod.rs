@@ -108,7 +108,8 @@ fn about(observation: &Observation, findings: &[Finding]) -> Vec<Part> {
 fn given(args: &ReportArgs) -> Result<Vec<Part>, String> {
     let read = |files: &[PathBuf], kind: &str, redact: fn(&str) -> Result<String, String>| {
         let files = files.iter().enumerate().map(|(at, file)| {
-            let text = synod_base::text::read_up_to(file, synod_base::text::MAX_DATA_BYTES).map_err(|error| error.to_string());
+            let text =
+                synod_base::text::read_up_to(file, synod_base::text::MAX_DATA_BYTES).map_err(|error| error.to_string());
             let text = text.and_then(|text| redact(&text)).map_err(|why| format!("{}: {why}", file.display()))?;
             // Not under its own name, which may tell more than its owner thinks of.
             Ok(part(&format!("{kind}-{}.jsonl", at + 1), text))
