@@ -671,7 +671,7 @@ impl Store for Sqlite {
             // After a checkpoint SQLite overwrites the log from its beginning, and needs no more space for long.
             self.since_checkpoint = CHECKPOINT_RECORDS;
         }
-        self.since_checkpoint += batch_weight(records);
+        self.since_checkpoint += records.iter().map(weight).sum::<usize>();
         self.checkpoint_if_due()
     }
 
@@ -779,17 +779,6 @@ fn kinds(records: &[Record]) -> (bool, bool) {
         _ => false,
     };
     (records.iter().any(counts), records.iter().any(|record| !matches!(record, Record::Log(_))))
-}
-
-/// The size of a batch in the write-ahead log. Its small rows of Paxos instances share pages, like log entries.
-fn batch_weight(records: &[Record]) -> usize {
-    const ROWS_PER_PAGE: usize = 8;
-    let is_small = |record: &&Record| match record {
-        Record::Accept { value, .. } | Record::Archive { value, .. } => value.as_str().len() < 4096 / ROWS_PER_PAGE,
-        _ => matches!(record, Record::Promise { .. }),
-    };
-    let small = records.iter().filter(is_small).count();
-    records.iter().map(weight).sum::<usize>() - small + small.min(3 + small / ROWS_PER_PAGE)
 }
 
 /// The size of a record in the write-ahead log, in records of the usual size.
