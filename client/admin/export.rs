@@ -8,7 +8,7 @@ pub(super) mod line;
 use std::io::{self, BufWriter, ErrorKind, Write};
 
 use line::Line;
-use log::error;
+use log::{error, warn};
 use synod::api::{FileAnswer, FileRow, KeyRow, Listed, ListedItems, ListedQueues, PostRow, ReadOptions};
 use synod::protocol::faults::{FORBIDDEN, NOT_FOUND};
 use synod::protocol::types::Value;
@@ -130,7 +130,7 @@ fn export_files(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Resu
     Ok(())
 }
 
-fn export_queues(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Result<(), Failed> {
+pub(super) fn export_queues(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Result<(), Failed> {
     let mut after = None;
     loop {
         let page: ListedQueues =
@@ -149,13 +149,26 @@ fn export_queues(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Res
     }
 }
 
-/// The lines of a file; `None` if it does not exist.
+/// The lines of a file, which may contain line feeds; `None` if it does not exist.
 pub(super) fn lines_of(caller: &mut Caller, file: &str) -> Result<Option<Vec<String>>, Failed> {
     let FileAnswer { text, lines, .. } = match caller.read("files.read", |options| (file, options)) {
         Err(failed) if failed.is(NOT_FOUND) => return Ok(None),
         read => read?.answer,
     };
-    Ok(Some(if lines == 0 { Vec::new() } else { text.split('\n').map(str::to_owned).collect() }))
+    let split: Vec<String> = if lines == 0 { Vec::new() } else { text.split('\n').map(str::to_owned).collect() };
+    if split.len() as u64 == lines {
+        return Ok(Some(split));
+    }
+    match caller.read("files.lines", |options| (file, options)) {
+        Err(failed) if failed.is(NOT_FOUND) => Ok(None),
+        Err(failed) if failed.code == Some(NO_METHOD) => {
+            warn!(
+                "the node runs an earlier version, so the lines of file '{file}' are read as split at their line feeds"
+            );
+            Ok(Some(split))
+        }
+        read => Ok(Some(read?.answer)),
+    }
 }
 
 /// Visits the items of a queue, leased or not, in order.

@@ -57,7 +57,9 @@ fn export_then_import_reproduces_any_state() {
 
         let source = Workdir::of(&from).connect;
         Workdir::of(&to)
-            .run(&format!("synod export --connect {source} > e; synod import e; synod import e"))
+            .run(&format!(
+                "synod export --connect {source} > e; synod import --format synod e; synod import --format synod e"
+            ))
             .ended_with(0);
 
         let decoded = |value: &types::Value| from_fragment(value.as_str()).unwrap();
@@ -70,6 +72,7 @@ fn export_then_import_reproduces_any_state() {
         }
         for (file, lines) in &files {
             prop_assert_eq!(to.call::<FileAnswer>(0, "files.read", &(file,)).text, lines.join("\n"));
+            prop_assert_eq!(&to.call::<Vec<String>>(0, "files.lines", &(file,)), lines);
         }
         for (queue, items) in &queues {
             let listed = to.call::<ListedItems>(0, "queue.list", &(queue,)).entries;

@@ -4,9 +4,19 @@ use std::collections::BTreeMap;
 
 use synod::protocol::service::command::{Action, Command, Lease};
 use synod::protocol::service::limits::Limits as ServiceLimits;
+use synod::protocol::service::reply::Refusal;
 use synod::protocol::type_encoding::holds_nil;
 use synod::protocol::types;
+use synod::protocol::values::check_size;
 use synod::xmlrpc::{Limits, Value, from_fragment, from_json, to_fragment, to_json};
+
+/// The kinds of lines: the member that names the kind, those of which it needs one, and a description of all.
+const KINDS: [(&str, &[&str], &str); 4] = [
+    ("key", &["value", "xml"], "a key has 'key', 'value' and optionally 'ttl_ms'"),
+    ("queue", &["value", "xml"], "a queue item has 'queue' and 'value'"),
+    ("file", &["lines"], "a file has 'file' and 'lines'"),
+    ("post", &["post"], "a post has only 'post'"),
+];
 
 /// One line. Values have the form of the JSON API.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,18 +30,17 @@ pub(crate) enum Line {
 impl Line {
     /// Parses a line, or says what is wrong with it.
     pub(crate) fn read(text: &str) -> Result<Self, String> {
-        const EXPECTED: &str = "expected 'key' and 'value', 'queue' and 'value', 'file' and 'lines', or 'post'";
         // A line is as long as the value or the file in it.
         let limits = Limits { body_bytes: usize::MAX, ..Limits::RESPONSE };
         let line = from_json(text.as_bytes(), &limits).map_err(|error| error.to_string())?;
-        let Value::Struct(members) = &line else { return Err("expected a JSON object".to_owned()) };
-        let members: Vec<(&str, &Value)> = members.iter().map(|(name, value)| (&**name, value)).collect();
+        let Value::Struct(object) = &line else { return Err("expected a JSON object".to_owned()) };
+        let members: Vec<(&str, &Value)> = object.iter().map(|(name, value)| (&**name, value)).collect();
         let value = |member: (&str, &Value)| match member {
             ("value", value) => encoded(value),
             ("xml", Value::String(xml)) => {
                 encoded(&from_fragment(xml).map_err(|error| format!("invalid XML-RPC value: {error}"))?)
             }
-            _ => Err(EXPECTED.to_owned()),
+            _ => Err(mismatch(object)),
         };
         match members[..] {
             [("key", Value::String(key)), last] => {
@@ -47,7 +56,7 @@ impl Line {
                 Ok(Self::File { file: file.clone(), lines: lines.ok_or("'lines' must be an array of strings")? })
             }
             [("post", Value::String(post))] => Ok(Self::Post { post: post.clone() }),
-            _ => Err(EXPECTED.to_owned()),
+            _ => Err(mismatch(object)),
         }
     }
 
@@ -79,23 +88,99 @@ impl Line {
 
     /// Refuses names and sizes that every cluster would refuse.
     pub(crate) fn check(&self) -> Result<(), String> {
-        let check = |action: Action<'_>| {
-            let command = Command { request: None, time_ms: 0, author: 0, action };
-            command.check(&ServiceLimits::default()).map_err(|refusal| refusal.to_string())
-        };
-        match self {
+        let (subject, action, value) = match self {
             Self::Key { key, value, ttl_ms } => {
                 let lease = Lease::Time(ttl_ms.unwrap_or(1));
-                check(Action::KvPutFor { key, value: value.as_str(), version: None, lease, fence: None })
+                let action = Action::KvPutFor { key, value: value.as_str(), version: None, lease, fence: None };
+                (Some(("key", key)), action, Some(value))
             }
-            Self::Item { queue, value } => check(Action::QueuePut { name: queue, value: value.as_str(), fence: None }),
+            Self::Item { queue, value } => {
+                let action = Action::QueuePut { name: queue, value: value.as_str(), fence: None };
+                (Some(("queue", queue)), action, Some(value))
+            }
             Self::File { file, lines } => {
                 let longest = lines.iter().max_by_key(|line| line.len()).map_or("", String::as_str);
-                check(Action::FileAppend { name: file, text: longest, fence: None })
+                (Some(("file", file)), Action::FileAppend { name: file, text: longest, fence: None }, None)
             }
-            Self::Post { post } => check(Action::BoardPost { text: post }),
+            Self::Post { post } => (None, Action::BoardPost { text: post }, None),
+        };
+        let subject = || subject.map(|(kind, name)| format!("{kind} '{}': ", shortened(name))).unwrap_or_default();
+        if let Some(value) = value {
+            let remedy = "this limit is fixed, so split the value, or remove it from the input";
+            check_size(value, remedy).map_err(|fault| subject() + &fault.string)?;
         }
+        let command = Command { request: None, time_ms: 0, author: 0, action };
+        command.check(&ServiceLimits::default()).map_err(|refusal| match refusal {
+            Refusal::TooLarge { what, bytes, most } => format!(
+                "{}{what} of {bytes} bytes is larger than the fixed limit of {most}; shorten or remove it",
+                subject()
+            ),
+            refusal => refusal.to_string().replace("; nothing was written", ""),
+        })
     }
+}
+
+/// Whether an object with these member names was meant as a line, even if it has members too many or too few.
+pub(crate) fn is_like_a_line<N: Iterator<Item = String>>(names: impl Fn() -> N) -> bool {
+    let has = |wanted: &str| names().any(|name| name == wanted);
+    KINDS.iter().any(|(kind, contents, _)| has(kind) && contents.iter().any(|content| has(content)))
+        || names().all(|name| KINDS.iter().any(|(kind, contents, _)| is_member(kind, contents, &name)))
+}
+
+fn is_member(kind: &str, contents: &[&str], name: &str) -> bool {
+    name == kind || contents.contains(&name) || (kind, name) == ("key", "ttl_ms")
+}
+
+/// Why an object is not a line.
+fn mismatch(object: &BTreeMap<String, Value>) -> String {
+    let Some((kind, contents, description)) = KINDS.into_iter().find(|(kind, ..)| object.contains_key(*kind)) else {
+        return format!(
+            "expected 'key' and 'value', 'queue' and 'value', 'file' and 'lines', or 'post', but found {}",
+            quoted(object.keys())
+        );
+    };
+    if let Some(extra) = object.keys().find(|name| !is_member(kind, contents, name)) {
+        let hint = match &**extra {
+            "flags" => ", or pass --format consul if the records are Consul's",
+            "create_revision" | "mod_revision" => ", or pass --format etcd if the records are etcd's",
+            _ => "",
+        };
+        return format!("{} is unexpected ({description}); remove or rename it{hint}", quoted([extra]));
+    }
+    for (name, value) in object {
+        let expected = match (&**name, value) {
+            ("value", _) | ("lines", Value::Array(_)) | ("ttl_ms", Value::Int(0..)) => continue,
+            ("lines", _) => "an array of strings",
+            ("ttl_ms", _) => "a positive integer",
+            (_, Value::String(_)) => continue,
+            _ => "a string",
+        };
+        return format!("'{name}' must be {expected}");
+    }
+    if object.contains_key("xml") {
+        "'value' and 'xml' are alternatives; remove one".to_owned()
+    } else {
+        format!("a member is missing: {description}")
+    }
+}
+
+/// The first few names of members, for a message: "the members 'a', 'b'".
+pub(crate) fn quoted(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    const SHOWN: usize = 8;
+    let mut names = names.into_iter();
+    let shown: Vec<String> = names.by_ref().take(SHOWN).map(|name| format!("'{}'", shortened(name.as_ref()))).collect();
+    match &shown[..] {
+        [] => "no members".to_owned(),
+        [name] => format!("the member {name}"),
+        _ => format!("the members {}{}", shown.join(", "), if names.next().is_some() { ", ..." } else { "" }),
+    }
+}
+
+/// A name from the input, which may have any length and content.
+fn shortened(name: &str) -> String {
+    const SHOWN: usize = 80;
+    let shown: String = name.chars().take(SHOWN).collect();
+    format!("{}{}", shown.escape_debug(), if shown.len() < name.len() { "..." } else { "" })
 }
 
 /// A value in its stored form, in which it does not count towards the depth of a call.
@@ -145,9 +230,15 @@ mod tests {
             assert_eq!(Line::read(text), Ok(line));
         }
         for (wrong, why) in [
-            (r#"{"key":"k"}"#, "expected 'key' and 'value'"),
-            (r#"{"key":"k","value":5,"xml":"5"}"#, "expected 'key' and 'value'"),
-            (r#"{"file":"f"}"#, "expected 'key' and 'value'"),
+            ("{}", "expected 'key' and 'value'"),
+            (r#"{"key":"k"}"#, "a member is missing: a key has 'key', 'value'"),
+            (r#"{"key":5,"value":5}"#, "'key' must be a string"),
+            (r#"{"key":"k","value":5,"ttl_ms":"5s"}"#, "'ttl_ms' must be a positive integer"),
+            (r#"{"key":"k","value":5,"note":""}"#, "the member 'note' is unexpected"),
+            (r#"{"queue":"q","value":5,"ttl_ms":5}"#, "the member 'ttl_ms' is unexpected"),
+            (r#"{"key":"k","value":5,"xml":"5"}"#, "'value' and 'xml' are alternatives"),
+            (r#"{"file":"f"}"#, "a member is missing: a file has 'file' and 'lines'"),
+            (r#"{"file":"f","lines":"a"}"#, "array of strings"),
             (r#"{"file":"f","lines":[5]}"#, "array of strings"),
             (r#"{"key":"k","value":{"base64":"?"}}"#, "invalid base64"),
             (r#"{"key":"k","xml":"<a/>"}"#, "invalid XML-RPC value"),

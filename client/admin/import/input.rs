@@ -1,21 +1,24 @@
-//! Parses and checks a whole import before anything is written: an export of Synod, etcd or Consul.
+//! Parses a whole import, and checks what can be checked without the cluster.
 
 use std::collections::BTreeMap;
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize;
-use serde::de::IgnoredAny;
 use synod::protocol::types::Value;
 
-use crate::admin::export::line::{Line, encoded};
-use crate::admin::export::report_left_out;
+use super::foreign::Converter;
+use super::format::{Format, recognize};
+use crate::admin::export::line::Line;
 use crate::cluster::failed::Failed;
-use crate::value::from_bytes;
+
+#[cfg(test)]
+mod tests;
+
+/// The size limit of a record's text. Any valid record is smaller, and a parsed record takes many times its size.
+const MAX_RECORD_BYTES: usize = 16 << 20;
 
 /// The data to import. Each key and file keeps the number of its line or record, for messages.
-#[derive(Default)]
+#[derive(Debug)]
 pub(super) struct Input {
+    pub(super) format: Format,
     /// What the numbers count.
     pub(super) unit: &'static str,
     pub(super) count: usize,
@@ -26,6 +29,7 @@ pub(super) struct Input {
 }
 
 /// A key to write.
+#[derive(Debug)]
 pub(super) struct Key {
     pub(super) name: String,
     /// Its line or record.
@@ -34,76 +38,37 @@ pub(super) struct Key {
     pub(super) ttl_ms: Option<u64>,
 }
 
-/// The output of `etcdctl get --prefix "" -w json`.
-#[derive(Deserialize)]
-struct Etcd {
-    #[serde(default)]
-    kvs: Vec<Foreign>,
-    #[serde(default)]
-    more: bool,
-}
-
-/// A key of etcd or Consul. Both encode the value in base64, and etcd the key too.
-#[derive(Deserialize)]
-struct Foreign {
-    key: String,
-    value: Option<String>,
-    #[serde(default)]
-    lease: i64,
-    #[serde(default)]
-    flags: u64,
-}
-
 impl Input {
     /// With `replaces`, the last of several lines for a key or file wins; otherwise they must agree.
-    pub(super) fn parse(text: &str, replaces: bool) -> Result<Self, Failed> {
-        let first = serde_json::Deserializer::from_str(text).into_iter::<BTreeMap<String, IgnoredAny>>().next();
-        let is_etcd =
-            matches!(first, Some(Ok(members)) if members.contains_key("header") || members.contains_key("kvs"));
-        let invalid =
-            |error| Failed::usage(format!("invalid export of {}: {error}", if is_etcd { "etcd" } else { "Consul" }));
-        if is_etcd {
-            let Etcd { kvs, more } = serde_json::from_str(text).map_err(invalid)?;
-            if more {
-                return Err(Failed::usage("etcd has more keys than this output; run etcdctl without --limit"));
-            }
-            Self::of_foreign(kvs, true, replaces)
-        } else if text.trim_start().starts_with('[') {
-            Self::of_foreign(serde_json::from_str(text).map_err(invalid)?, false, replaces)
-        } else {
-            let mut input = Self { unit: "line", ..Self::default() };
-            for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty()) {
-                input.add(number, Line::read(line), replaces)?;
-            }
-            Ok(input)
+    pub(super) fn parse(text: &str, given: Option<Format>, replaces: bool) -> Result<Self, Failed> {
+        let (format, records) = recognize(text, given).map_err(Failed::usage)?;
+        if given.is_none() && records.iter().next().is_none() {
+            return Err(Failed::usage(
+                "the input has no records; check the command that wrote it, or pass --format to accept an empty export",
+            ));
         }
-    }
-
-    fn of_foreign(rows: Vec<Foreign>, has_encoded_keys: bool, replaces: bool) -> Result<Self, Failed> {
-        let decode = |text: &str| STANDARD.decode(text).map_err(|error| format!("invalid base64: {error}"));
-        let line = |Foreign { mut key, value, .. }| {
-            if has_encoded_keys {
-                key = String::from_utf8(decode(&key)?).map_err(|_| "the key is not valid UTF-8")?;
+        let unit = records.unit();
+        let (keys, files, queues, posts) = Default::default();
+        let mut input = Self { format, unit, count: 0, keys, files, queues, posts };
+        let mut converter = Converter::new(format, given.is_some());
+        for record in records.iter() {
+            let (number, record) = record.map_err(Failed::usage)?;
+            if record.len() > MAX_RECORD_BYTES {
+                let why = format!("its {} bytes of JSON are more than any value or file can have", record.len());
+                return Err(Failed::refused(format!("{unit} {number}: {why}; split it, or remove it")));
             }
-            Ok(Line::Key { key, value: encoded(&from_bytes(decode(&value.unwrap_or_default())?))?, ttl_ms: None })
-        };
-        let leased = rows.iter().filter(|row| row.lease != 0).count();
-        let flagged = rows.iter().filter(|row| row.flags != 0).count();
-        let mut input = Self { unit: "record", ..Self::default() };
-        for (number, row) in (1..).zip(rows).filter(|(_, row)| row.lease == 0) {
-            input.add(number, line(row), replaces)?;
-        }
-        for (what, count) in [("keys that end with an etcd lease", leased), ("Consul's flags of keys", flagged)] {
-            if count > 0 {
-                report_left_out(&format!("{what} ({count})"));
+            let line = if format == Format::Synod { Line::read(record).map(Some) } else { converter.convert(record) };
+            let invalid = |why| Failed::usage(format!("{unit} {number}: invalid export {unit} of {format}: {why}"));
+            if let Some(line) = line.map_err(invalid)? {
+                input.add(number, line, replaces)?;
             }
         }
+        converter.finish().map_err(Failed::usage)?;
         Ok(input)
     }
 
-    fn add(&mut self, number: usize, line: Result<Line, String>, replaces: bool) -> Result<(), Failed> {
+    fn add(&mut self, number: usize, line: Line, replaces: bool) -> Result<(), Failed> {
         let unit = self.unit;
-        let line = line.map_err(|why| Failed::usage(format!("{unit} {number}: invalid export {unit}: {why}")))?;
         line.check().map_err(|why| Failed::refused(format!("{unit} {number}: {why}")))?;
         self.count += 1;
         let mut contradicted = None;

@@ -1,0 +1,113 @@
+//! The records of etcd and Consul. Both encode the value in base64, and etcd the key too.
+
+use std::collections::BTreeSet;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use log::warn;
+use serde::Deserialize;
+
+use super::format::Format;
+use super::json;
+use crate::admin::export::line::{Line, encoded, quoted};
+use crate::admin::export::report_left_out;
+use crate::value::from_bytes;
+
+const ETCD_MEMBERS: &[&str] = &["key", "value", "create_revision", "mod_revision", "version", "lease"];
+const CONSUL_MEMBERS: &[&str] = &["key", "value", "flags", "namespace", "partition"];
+/// The most ignored members that are reported.
+const MAX_IGNORED: usize = 8;
+
+#[derive(Deserialize)]
+struct Record {
+    key: String,
+    /// etcd omits an empty value.
+    value: Option<String>,
+    /// Some JSON tools rewrite a 64-bit ID as a double.
+    #[serde(default)]
+    lease: f64,
+    #[serde(default)]
+    flags: f64,
+}
+
+/// Converts records, and notes what they have that is not imported.
+pub(super) struct Converter {
+    format: Format,
+    /// Whether the user has named the format, and so accepts doubtful input.
+    is_format_given: bool,
+    has_values: bool,
+    records: usize,
+    leased: usize,
+    flagged: usize,
+    ignored: BTreeSet<String>,
+}
+
+impl Converter {
+    pub(super) const fn new(format: Format, is_format_given: bool) -> Self {
+        let ignored = BTreeSet::new();
+        Self { format, is_format_given, has_values: false, records: 0, leased: 0, flagged: 0, ignored }
+    }
+
+    /// The key in a record; `None` if it ends with a lease.
+    pub(super) fn convert(&mut self, record: &str) -> Result<Option<Line>, String> {
+        if !record.starts_with('{') {
+            return Err("expected a JSON object".to_owned());
+        }
+        let (known, option) = match self.format {
+            Format::Etcd => (ETCD_MEMBERS, "--format etcd"),
+            _ => (CONSUL_MEMBERS, "--format consul"),
+        };
+        for (name, _) in json::members(record).filter(|(name, _)| !known.contains(&name.as_str())) {
+            if !self.is_format_given {
+                return Err(format!("{} is unexpected; remove it, or pass {option} to ignore it", quoted([name])));
+            }
+            if self.ignored.len() < MAX_IGNORED {
+                self.ignored.insert(name);
+            }
+        }
+        let Record { mut key, value, lease, flags } =
+            serde_json::from_str(record).map_err(|error| json::reason(&error))?;
+        self.records += 1;
+        self.has_values |= value.is_some();
+        self.flagged += usize::from(flags != 0.0);
+        if lease != 0.0 {
+            self.leased += 1;
+            return Ok(None);
+        }
+        let decode = |member: &str, text: &str| {
+            STANDARD.decode(text).map_err(|error| format!("'{member}' is invalid base64: {error}"))
+        };
+        if self.format == Format::Etcd {
+            key =
+                String::from_utf8(decode("key", &key)?).map_err(|_| "the key is not valid UTF-8; remove the record")?;
+        }
+        let value = encoded(&from_bytes(decode("value", &value.unwrap_or_default())?))?;
+        Ok(Some(Line::Key { key, value, ttl_ms: None }))
+    }
+
+    /// Refuses a list of keys without values, and reports what was left out.
+    pub(super) fn finish(self) -> Result<(), String> {
+        if self.records > 0 && !self.has_values {
+            let (cause, option) = match self.format {
+                Format::Etcd => ("; run etcdctl without --keys-only", "--format etcd"),
+                _ => ("; export the keys with 'consul kv export'", "--format consul"),
+            };
+            let what = format!("no record of this {} export has a value", self.format);
+            if !self.is_format_given {
+                return Err(format!("{what}{cause}, or pass {option} if all values are empty"));
+            }
+            warn!("{what}, so all keys are imported with empty values");
+        }
+        for (what, count) in
+            [("keys that end with an etcd lease", self.leased), ("Consul's flags of keys", self.flagged)]
+        {
+            if count > 0 {
+                report_left_out(&format!("{what} ({count})"));
+            }
+        }
+        if !self.ignored.is_empty() {
+            report_left_out(&quoted(self.ignored));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,100 @@
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::json;
+
+use super::Format::{Consul, Etcd, Synod};
+use super::*;
+use crate::status::Status;
+
+const KEYS_ONLY: &str = r#"{"header":{"revision":2},"kvs":[{"key":"YQ==","mod_revision":2,"version":1}],"count":1}"#;
+
+#[test]
+fn each_format_is_recognized_or_given() {
+    let blue = "<string>blue</string>";
+    for (text, given, format, value) in [
+        (r#"{"key":"a","value":"blue"}"#, None, Synod, blue),
+        ("{\n  \"key\": \"a\",\n  \"value\": \"blue\"\n}\n{\n  \"post\": \"],\"\n}\n", None, Synod, blue),
+        (r#"[{"key":"a","value":"blue"}, {"key":"b","value":5}]"#, None, Synod, blue),
+        (r#"[{"key":"a","value":"blue"}, {"key":"b","value":"red"}]"#, None, Synod, blue),
+        (r#"[{"key":"a","value":"blue"}, {"queue":"b","value":"blue"}]"#, None, Synod, blue),
+        (r#"[{"key":"a","ttl_ms":5,"value":"blue"}]"#, None, Synod, blue),
+        (r#"[{"key":"a","value":"blue"}]"#, Some(Synod), Synod, blue),
+        (r#"[{"key":"a","value":"Ymx1ZQ=="}]"#, Some(Consul), Consul, blue),
+        (r#"[{"key":"a","flags":0,"value":"Ymx1ZQ==","namespace":"n"}]"#, None, Consul, blue),
+        (r#"{"key":"a","flags":0,"value":"Ymx1ZQ==","note":1}"#, Some(Consul), Consul, blue),
+        (r#"{"header":{},"kvs":[{"key":"YQ==","value":"Ymx1ZQ=="},{"key":"Yg=="}],"count":2}"#, None, Etcd, blue),
+        (r#"{"kvs":[{"key":"YQ==","value":"Ymx1ZQ=="}],"more":false}"#, None, Etcd, blue),
+        (r#"[{"key":"YQ==","mod_revision":2,"value":"Ymx1ZQ=="}]"#, Some(Etcd), Etcd, blue),
+        (KEYS_ONLY, Some(Etcd), Etcd, "<string></string>"),
+    ] {
+        let input = Input::parse(text, given, false).unwrap_or_else(|failed| panic!("{text}: {}", failed.text));
+        assert_eq!((input.format, input.keys["a"].value.as_str()), (format, value), "{text}");
+    }
+    for format in [Synod, Etcd, Consul] {
+        assert_eq!(Input::parse("\n", Some(format), false).unwrap().count, 0);
+    }
+}
+
+#[test]
+fn doubtful_input_is_refused_with_its_cause_and_a_remedy() {
+    let empty = ["no records", "--format"];
+    for (text, expected) in [
+        ("", empty),
+        (" \n", empty),
+        ("[]", empty),
+        (r#"{"header":{"revision":1}}"#, empty),
+        (r#"[{"key":"a","value":"blue"}]"#, ["ambiguous", "--format synod"]),
+        (KEYS_ONLY, ["--keys-only", "--format etcd"]),
+        (r#"{"header":{},"count":3}"#, ["a count but no keys", "--count-only"]),
+        (r#"{"header":{},"kvs":[],"more":true}"#, ["more keys", "--limit"]),
+        (r#"{"kvs":[],"name":"x"}"#, ["the member 'name'", "--format etcd"]),
+        ("{\"kvs\":[]}\n{\"kvs\":[]}", ["line 2: more JSON", "one export at a time"]),
+        (r#"[{"key":"YQ==","create_revision":2,"value":"YQ=="}]"#, ["record 1: invalid", "--format etcd"]),
+        (r#"[{"key":"a","value":"YQ=="},{"key":"b","flags":0,"value":""}]"#, ["record 2: invalid", "--format consul"]),
+        (r#"[{"key":"a","flags":0,"value":"","ttl":5}]"#, ["of Consul: the member 'ttl'", "--format consul"]),
+        (r#"[{"key":"a","flags":0,"value":"?"}]"#, ["record 1: invalid", "'value' is invalid base64"]),
+        (r#"[{"Key":"a","Value":"YQ=="}]"#, ["record 1: invalid", "found the members 'Key', 'Value'"]),
+        ("[1, 2]", ["record 1: invalid", "expected a JSON object"]),
+        ("a\nblue\n", ["the input is text", "-w json"]),
+        (
+            "{\n  \"color\": \"blue\",\n  \"n\": 5\n}\n",
+            ["plain JSON object with the members 'color', 'n'", "to_entries"],
+        ),
+        (r#"{"header":{"size":1},"body":"x"}"#, ["plain JSON object", "to_entries"]),
+        (r#"{"file":"app.log","level":"info"}"#, ["plain JSON object", "to_entries"]),
+        (r#"{"key":"a","value":1,"ttl":5}"#, ["line 1: invalid export line of Synod: the member 'ttl'", "'ttl_ms'"]),
+        ("{\"post\":\"\"}\n\n{\"post\":\"\",\"id\":1}", ["line 3: invalid", "the member 'id' is unexpected"]),
+        ("{\"post\":\"\"}\n{\"post\":\"a", ["line 2: invalid JSON", "truncated"]),
+        ("{\"post\":\"\"}\n{\n\"post\" 1}", ["line 2: invalid JSON", "at line 3 column 8"]),
+    ] {
+        let failed = Input::parse(text, None, true).unwrap_err();
+        assert_eq!(failed.status, Status::Usage, "{text}");
+        assert!(expected.iter().all(|part| failed.text.contains(part)), "{text}: {}", failed.text);
+    }
+    assert!(Input::parse(KEYS_ONLY, Some(Consul), false).unwrap_err().text.contains("of etcd, not of Consul"));
+}
+
+#[test]
+fn a_value_beyond_the_fixed_limit_is_named_in_every_format() {
+    let bytes = STANDARD.encode(vec![0xff; 800_000]);
+    for export in [
+        json!({"key": "big", "value": {"base64": bytes}}),
+        json!({"queue": "big", "value": {"base64": bytes}}),
+        json!([{"key": "big", "flags": 0, "value": bytes}]),
+        json!({"kvs": [{"key": "Ymln", "value": bytes}]}),
+    ] {
+        let Failed { status, text, .. } = Input::parse(&export.to_string(), None, false).unwrap_err();
+        let parts = [" 1: ", "'big'", "800000 bytes encode to 1066685 as base64", "split"];
+        assert!(status == Status::Refused && parts.iter().all(|part| text.contains(part)), "{text}");
+        assert!(!text.contains("raise"), "{text}");
+    }
+}
+
+#[test]
+fn no_prefix_of_a_record_is_imported() {
+    for text in [r#"{"key":"é","value":12}"#, r#"[{"key":"a","flags":0,"value":""}]"#, KEYS_ONLY] {
+        for (end, _) in text.char_indices() {
+            assert!(Input::parse(&text[..end], None, false).is_err(), "{}", &text[..end]);
+        }
+    }
+}

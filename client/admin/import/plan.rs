@@ -1,0 +1,250 @@
+//! Compares an import with the cluster, and finds the writes that it needs. Nothing here writes.
+
+use std::collections::HashMap;
+use std::hash::Hash;
+
+use synod::protocol::service::limits::Limits;
+use synod::protocol::types;
+use synod::xmlrpc::Value;
+
+use super::input::{Input, Key};
+use super::multicall::{Call, call_all, key_batches, result};
+use crate::admin::export::line::encoded;
+use crate::admin::export::{items, lines_of, posts};
+use crate::cluster::caller::Caller;
+use crate::cluster::failed::Failed;
+
+/// The writes of an import. Keys and files that free space come first, so usage peaks at the start or at the end.
+pub(super) struct Plan<'a> {
+    pub(super) puts: Vec<Put<'a>>,
+    pub(super) files: Vec<FileWrite<'a>>,
+    /// Items with the names of their queues.
+    pub(super) items: Vec<(&'a str, &'a types::Value)>,
+    pub(super) posts: Vec<&'a String>,
+    /// The size of the posts that the board has. It is empty if the input has no posts.
+    pub(super) board: Size,
+}
+
+/// A number of things and their bytes, as the limits count them.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Size {
+    pub(super) count: u64,
+    pub(super) bytes: u64,
+}
+
+impl Size {
+    pub(super) const fn add(&mut self, bytes: u64) {
+        self.count += 1;
+        self.bytes += bytes;
+    }
+}
+
+/// A key that does not have its value yet.
+pub(super) struct Put<'a> {
+    pub(super) key: &'a Key,
+    /// The version that it replaces, so that it does not overwrite what another client writes meanwhile.
+    pub(super) version: Value,
+    /// The size of the key and the value that it replaces.
+    pub(super) old_bytes: Option<u64>,
+}
+
+impl Put<'_> {
+    pub(super) fn new_bytes(&self) -> u64 {
+        (self.key.name.len() + self.key.value.as_str().len()) as u64
+    }
+
+    pub(super) fn grows(&self) -> bool {
+        self.old_bytes < Some(self.new_bytes())
+    }
+}
+
+/// A file that does not have its lines yet.
+pub(super) struct FileWrite<'a> {
+    pub(super) name: &'a str,
+    /// Whether the existing file is deleted first.
+    pub(super) replaces: bool,
+    pub(super) appends: Vec<String>,
+    /// The size of the existing file.
+    pub(super) old_bytes: Option<u64>,
+    pub(super) new_bytes: u64,
+}
+
+/// Reads the cluster for a [`Plan`].
+pub(super) struct Planner<'a> {
+    pub(super) caller: &'a mut Caller,
+    /// Whether different content is replaced.
+    pub(super) replaces: bool,
+    /// What the numbers in messages count.
+    pub(super) unit: &'static str,
+}
+
+impl Planner<'_> {
+    pub(super) fn plan<'a>(&mut self, input: &'a Input) -> Result<Plan<'a>, Failed> {
+        let (mut puts, mut files, mut missing_items) = (Vec::new(), Vec::new(), Vec::new());
+        for batch in key_batches(input.keys.values(), |key| *key) {
+            puts.extend(self.puts(&batch)?);
+        }
+        puts.sort_by_key(Put::grows);
+        for (name, (number, lines)) in &input.files {
+            files.extend(self.file_write(name, *number, lines)?);
+        }
+        files.sort_by_key(|file| file.old_bytes < Some(file.new_bytes));
+        for (queue, values) in &input.queues {
+            let values = missing(values, |visit| items(self.caller, queue, visit))?;
+            missing_items.extend(values.into_iter().map(|value| (queue.as_str(), value)));
+        }
+        let mut board = Size::default();
+        let posts = missing(&input.posts, |visit| {
+            posts(self.caller, |post| {
+                board.add(post.len() as u64);
+                visit(post)
+            })
+        })?;
+        Ok(Plan { puts, files, items: missing_items, posts, board })
+    }
+
+    /// The writes for one batch of keys.
+    pub(super) fn puts<'a>(&mut self, keys: &[&'a Key]) -> Result<Vec<Put<'a>>, Failed> {
+        let gets: Vec<_> = keys.iter().map(|key| Call { method_name: "kv.get", params: (&key.name,) }).collect();
+        let answers = call_all(self.caller, &gets)?;
+        let mut puts = Vec::new();
+        if keys.len() > 1 && answers.iter().any(|answer| matches!(answer, Value::Struct(_))) {
+            // Their values may be too long for one response.
+            for key in keys.chunks(1) {
+                puts.extend(self.puts(key)?);
+            }
+            return Ok(puts);
+        }
+        for (&key, answer) in keys.iter().zip(&answers) {
+            let found = result(&key.name, answer)?;
+            let old = found.get("value").map(|old| encoded(old).ok());
+            let expires = found.contains_key("expires_in_ms") || found.contains_key("session");
+            match old.as_ref().map(|old| old.as_ref() == Some(&key.value)) {
+                Some(true) if !self.replaces || !expires && key.ttl_ms.is_none() => continue,
+                Some(false) if !self.replaces => {
+                    return Err(self.conflict(key.number, &format!("key '{}' exists with a different value", key.name)));
+                }
+                _ => {}
+            }
+            let old_bytes = old.map(|old| (key.name.len() + old.map_or(0, |old| old.as_str().len())) as u64);
+            puts.push(Put { key, version: found.get("version").cloned().unwrap_or(Value::Int(0)), old_bytes });
+        }
+        Ok(puts)
+    }
+
+    fn file_write<'a>(
+        &mut self,
+        name: &'a str,
+        number: usize,
+        lines: &[String],
+    ) -> Result<Option<FileWrite<'a>>, Failed> {
+        let old = lines_of(self.caller, name)?;
+        let old_bytes = old.as_deref().map(file_bytes);
+        let present = match &old {
+            None => Some(0),
+            Some(old) if lines.starts_with(old) => Some(old.len()),
+            Some(_) if self.replaces => None,
+            Some(old) => {
+                let conflict = || self.conflict(number, &format!("file '{name}' exists with different content"));
+                Some(lines_with_text_of(old, lines).ok_or_else(conflict)?)
+            }
+        };
+        if old.is_some() && present == Some(lines.len()) {
+            return Ok(None);
+        }
+        let (kept_bytes, missing) = (present.and(old_bytes).unwrap_or(0), &lines[present.unwrap_or(0)..]);
+        let most = Limits::default().file_bytes;
+        let appends = if kept_bytes + file_bytes(missing) > most { joined(missing) } else { missing.to_vec() };
+        let new_bytes = kept_bytes + file_bytes(&appends);
+        if new_bytes > most {
+            return Err(Failed::refused(format!(
+                "{} {number}: file '{name}' would have {new_bytes} bytes, and the fixed limit is {most}; split it into \
+                 several files",
+                self.unit
+            )));
+        }
+        if appends.len() < missing.len() {
+            log::warn!("file '{name}' does not fit line by line, so its lines are joined; its text stays the same");
+        }
+        Ok(Some(FileWrite { name, replaces: present.is_none(), appends, old_bytes, new_bytes }))
+    }
+
+    fn conflict(&self, number: usize, what: &str) -> Failed {
+        Failed::refused(format!("{} {number}: {what}; use --replace to overwrite it", self.unit))
+    }
+}
+
+/// The wanted posts or items that `list` does not find; equal ones are counted. Without any it lists nothing, so a user
+/// needs access only to what the input contains.
+fn missing<T: Eq + Hash>(
+    wanted: &[T],
+    list: impl FnOnce(&mut dyn FnMut(T) -> Result<(), Failed>) -> Result<(), Failed>,
+) -> Result<Vec<&T>, Failed> {
+    let mut present: HashMap<T, u64> = HashMap::new();
+    if !wanted.is_empty() {
+        list(&mut |found| {
+            *present.entry(found).or_default() += 1;
+            Ok(())
+        })?;
+    }
+    let is_missing = |row: &&T| match present.get_mut(*row) {
+        Some(count @ 1..) => {
+            *count -= 1;
+            false
+        }
+        _ => true,
+    };
+    Ok(wanted.iter().filter(is_missing).collect())
+}
+
+fn file_bytes(lines: &[String]) -> u64 {
+    lines.iter().map(|line| line.len() as u64 + Limits::LINE).sum()
+}
+
+/// How many of the first `lines` have the text of `old`, if any do. Earlier versions split lines at line feeds, both in
+/// their exports and in their responses.
+fn lines_with_text_of(old: &[String], lines: &[String]) -> Option<usize> {
+    let text = old.join("\n") + "\n";
+    let mut rest = text.as_str();
+    for (count, line) in (1..).zip(lines) {
+        rest = rest.strip_prefix(line.as_str())?.strip_prefix('\n')?;
+        if rest.is_empty() {
+            return Some(count);
+        }
+    }
+    None
+}
+
+/// The same text in as few appends as possible. Each append counts towards the limit of a file, so a file that an
+/// earlier version exported may not fit line by line.
+fn joined(lines: &[String]) -> Vec<String> {
+    let most = Limits::default().text_bytes;
+    let mut appends: Vec<String> = Vec::new();
+    for line in lines {
+        match appends.last_mut() {
+            Some(last) if last.len() + line.len() < most => last.extend(["\n", line]),
+            _ => appends.push(line.clone()),
+        }
+    }
+    appends
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_compared_across_line_boundaries() {
+        let owned = |lines: &[&str]| lines.iter().map(ToString::to_string).collect::<Vec<_>>();
+        for (old, lines, expected) in [
+            (&["a\nb"][..], &["a", "b", "c"][..], Some(2)),
+            (&["a", "b", ""], &["a\nb\n"], Some(1)),
+            (&["a"], &["a\nb"], None),
+            (&["a"], &["ab"], None),
+            (&["a", ""], &["a"], None),
+            (&[""], &[], None),
+        ] {
+            assert_eq!(lines_with_text_of(&owned(old), &owned(lines)), expected, "{old:?} {lines:?}");
+        }
+    }
+}
