@@ -98,3 +98,71 @@ Exit codes: 0 valid, 1 invalid, 2 undecided or not checked (see the last line).
 Examples:
   synod check history.jsonl
   synod check --budget 20000000 history.jsonl";
+
+#[cfg(test)]
+mod tests {
+    use synod::history::{Answer, Event, Op, Verdict};
+
+    use super::*;
+
+    /// Returns a write of a number with its result, and a read that finds the number.
+    type Workload = fn(u64) -> [(Op, Answer); 2];
+
+    const WORKLOADS: [Workload; 3] = [
+        |number| [(put(number), Answer::Done), (get(), found(number, None))],
+        |number| [(put(number), Answer::Written { version: number + 1 }), (get(), found(number, Some(number + 1)))],
+        |number| {
+            let write = Op::WriteRegister { key: "a".to_owned(), value: number.to_string() };
+            [(write, Answer::Done), (Op::ReadRegister { key: "a".to_owned() }, found(number, None))]
+        },
+    ];
+
+    fn put(number: u64) -> Op {
+        Op::Put { key: "a".to_owned(), value: number.to_string() }
+    }
+
+    fn get() -> Op {
+        Op::Get { key: "a".to_owned() }
+    }
+
+    fn found(number: u64, version: Option<u64>) -> Answer {
+        Answer::Found { value: number.to_string(), version }
+    }
+
+    /// Sequential writes, and one read of the number `stale` after the first `read_at` of them.
+    fn stale_read(workload: Workload, writes: u64, read_at: u64, stale: u64) -> History {
+        let mut operations: Vec<_> = (0..writes).map(|number| workload(number)[0].clone()).collect();
+        operations.insert(read_at as usize, workload(stale)[1].clone());
+        let events = operations.into_iter().flat_map(|(op, answer)| {
+            let (process, time_ns) = (1, 0);
+            [Event::Invoke { process, time_ns, op }, Event::Return { process, time_ns, answer, revision: None }]
+        });
+        History::from_events(events).unwrap()
+    }
+
+    /// The budget also limits the shrinking, so a minimal counterexample shows that it took a linear number of steps.
+    #[test]
+    fn a_stale_read_is_explained_in_a_linear_number_of_steps() {
+        for (workload, writes) in WORKLOADS.into_iter().flat_map(|workload| [(workload, 1_000), (workload, 10_000)]) {
+            let half = writes / 2;
+            for (read_at, stale) in [(writes, 0), (writes, half), (writes, writes - 2), (half, 0), (half, half - 2)] {
+                let history = stale_read(workload, writes, read_at, stale);
+                let report = history::check(&history, Options { budget: 8 * writes, ..Options::default() }).unwrap();
+                assert!(report.trials[0].steps <= writes + 1);
+                let Verdict::Invalid(witness) = &report.trials[0].verdict else { panic!("{report:?}") };
+                let case = format!("{}, read after {read_at} of {writes}", witness.culprit);
+                assert_eq!(witness.culprit.answer(), Some(&workload(stale)[1].1), "{case}");
+                assert!(witness.operations.len() <= 3, "{case}: {} operations", witness.operations.len());
+            }
+        }
+    }
+
+    #[test]
+    fn shrinking_stops_when_the_budget_is_used_up() {
+        let history = stale_read(WORKLOADS[0], 100_000, 100_000, 99_998);
+        let report = history::check(&history, Options { budget: 100_001, ..Options::default() }).unwrap();
+        let witness = report.witnesses().next().unwrap();
+        assert_eq!(witness.culprit.answer(), Some(&found(99_998, None)));
+        assert_eq!(tell(&history, &report, 100_001).1, Outcome::Invalid);
+    }
+}

@@ -152,17 +152,4 @@ impl Answer {
             _ => None,
         }
     }
-
-    /// Whether the answer contains this text.
-    #[must_use]
-    pub(super) fn shows(&self, text: &str) -> bool {
-        match self {
-            Self::Chosen { value } | Self::Found { value, .. } => value == text,
-            Self::Content { text: content } => content.contains(text),
-            Self::Listed { posts } => posts.iter().any(|post| post.text == text),
-            Self::Taken { item, .. } => item.text == text,
-            Self::Transacted { results, .. } => results.iter().any(|result| result.shows(text)),
-            _ => false,
-        }
-    }
 }

@@ -199,12 +199,21 @@ impl<'a> Writes<'a> {
         lists.sort_by_key(|(revision, ..)| *revision);
         let mut known: BTreeMap<&str, (ExpectedChange<'_>, &Operation)> = BTreeMap::new();
         let mut writes = self.by_revision.iter().peekable();
+        // For each revision, the first write to end among those from that revision on.
+        let mut first_ended: BTreeMap<u64, &Operation> = BTreeMap::new();
+        for (revision, Written { by, .. }) in self.by_revision.iter().rev() {
+            let later = first_ended.values().next().copied();
+            first_ended.insert(*revision, later.filter(|later| later.ended() < by.ended()).unwrap_or(*by));
+        }
         for (revision, is_newest, list, prefix, keys) in lists {
             while let Some((_, Written { by, made })) = writes.next_if(|(at, _)| **at <= revision) {
                 known.extend(made.iter().map(|made| (made.key, (*made, *by))));
             }
-            let mut later = self.by_revision.range((Bound::Excluded(revision), Bound::Unbounded));
-            if is_newest && let Some((at, Written { by, .. })) = later.find(|(_, write)| write.by.returned_before(list))
+            let later = (Bound::Excluded(revision), Bound::Unbounded);
+            if is_newest
+                && first_ended.range(later).next().is_some_and(|(_, first)| first.returned_before(list))
+                && let Some((at, Written { by, .. })) =
+                    self.by_revision.range(later).find(|(_, write)| write.by.returned_before(list))
             {
                 let instead = Some(format!("the store was already at revision {at}"));
                 return Err(Contradiction { culprit: list, with: Some(by), instead });

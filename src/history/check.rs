@@ -8,7 +8,7 @@ use rayon::prelude::*;
 
 use super::models::{Board, Call, Decision, Key, Keys, Lock, Model, Queue, Register, TextFile};
 use super::objects::with_ends;
-use super::search::{Budget, SearchResult, search};
+use super::search::{Budget, SearchResult, search_with_progress};
 use super::witness::{self, Witness};
 use super::{History, Kind, Object, Operation, changes, lists};
 
@@ -141,9 +141,12 @@ fn judged(object: &Object, operations: &[Operation], witness: Option<Witness>) -
 fn try_model<M: Model>(model: &M, object: &Object, operations: &[Operation], steps: u64) -> ObjectReport {
     let calls: Vec<Call<'_>> = operations.iter().map(Call::of).collect();
     let mut budget = Budget::new(steps);
-    let verdict = match search(model, &calls, &mut budget) {
+    let (result, progress) = search_with_progress(model, &calls, &mut budget);
+    let verdict = match result {
         SearchResult::Order => Verdict::Valid,
-        SearchResult::None => Verdict::Invalid(Box::new(witness::of(model, object, operations, Budget::new(steps)))),
+        SearchResult::None => {
+            Verdict::Invalid(Box::new(witness::of(model, object, operations, progress, Budget::new(steps))))
+        }
         SearchResult::GaveUp => Verdict::Undecided,
     };
     ObjectReport { object: object.clone(), operations: operations.len(), steps: steps - budget.left(), verdict }

@@ -421,11 +421,6 @@ impl Op {
     #[must_use]
     pub fn keys(&self) -> Vec<&str> {
         match self {
-            Self::Put { key, .. }
-            | Self::PutFor { key, .. }
-            | Self::Get { key }
-            | Self::Remove { key }
-            | Self::Cas { key, .. } => vec![key],
             Self::Txn { compare, then, otherwise } => {
                 let compared = compare.iter().map(|held| held.key.as_str());
                 let mut keys: Vec<&str> = compared.chain(then.iter().chain(otherwise).flat_map(Self::keys)).collect();
@@ -433,7 +428,19 @@ impl Op {
                 keys.dedup();
                 keys
             }
-            _ => Vec::new(),
+            _ => self.key().into_iter().collect(),
+        }
+    }
+
+    /// The key of an operation on a single key; `None` for a transaction.
+    fn key(&self) -> Option<&str> {
+        match self {
+            Self::Put { key, .. }
+            | Self::PutFor { key, .. }
+            | Self::Get { key }
+            | Self::Remove { key }
+            | Self::Cas { key, .. } => Some(key),
+            _ => None,
         }
     }
 
@@ -520,9 +527,7 @@ impl Op {
     #[must_use]
     pub(super) fn makes_two_one(&self, earlier: &Self) -> bool {
         match self {
-            Self::Put { .. } | Self::Remove { .. } => {
-                !matches!(earlier, Self::Txn { .. }) && self.keys() == earlier.keys()
-            }
+            Self::Put { .. } | Self::Remove { .. } => self.key() == earlier.key(),
             Self::WriteRegister { .. } | Self::Propose { .. } => true,
             _ => false,
         }

@@ -67,9 +67,11 @@ mod compat;
 mod display;
 mod event;
 mod file;
+mod index_set;
 mod lists;
 pub mod models;
 mod objects;
+mod observed;
 mod recorder;
 mod search;
 #[cfg(test)]

@@ -5,19 +5,28 @@
 //! object. Keys that end with a session are one object with it, because they end at the same moment.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::mem;
 
 use super::{Kind, Object, Op, Operation};
 
 /// The operations of each object, in their order.
 pub(super) fn by_object(operations: Vec<Operation>) -> BTreeMap<Object, Vec<Operation>> {
-    let connected = connected(&operations);
+    let Groups { members, group_of } = Groups::of(&operations);
+    let mut grouped: BTreeMap<usize, Vec<Operation>> = BTreeMap::new();
     let mut objects: BTreeMap<Object, Vec<Operation>> = BTreeMap::new();
     for operation in operations {
-        let names = names(&operation.op);
-        let group = connected.iter().find(|group| names.iter().any(|name| group.contains(&**name)));
-        let object = group.map_or_else(|| operation.op.object(), |group| object_of(group.iter().map(String::as_str)));
-        objects.entry(object).or_default().push(operation);
+        let group = names(&operation.op).first().and_then(|name| group_of.get(&**name)).copied();
+        match group {
+            Some(group) => grouped.entry(group).or_default().push(operation),
+            None => objects.entry(operation.op.object()).or_default().push(operation),
+        }
+    }
+    for (group, operations) in grouped {
+        // Two groups have the same name if a key contains the separator.
+        let all = objects.entry(object_of(members[group].iter().map(String::as_str))).or_default();
+        all.extend(operations);
+        all.sort_by_key(|operation| operation.invoked);
     }
     objects
 }
@@ -34,24 +43,45 @@ pub(super) fn object_of<'a>(keys: impl Iterator<Item = &'a str>) -> Object {
 }
 
 /// The keys and sessions that are connected, in groups that have none in common.
-fn connected(operations: &[Operation]) -> Vec<BTreeSet<String>> {
-    let mut groups: Vec<BTreeSet<String>> = Vec::new();
-    let connects = |op: &Op| matches!(op, Op::Txn { .. }) || op.session().is_some();
-    for operation in operations.iter().filter(|operation| connects(&operation.op)) {
-        let mut group: BTreeSet<String> = names(&operation.op).into_iter().map(Cow::into_owned).collect();
-        if groups.iter().any(|other| group.is_subset(other)) {
-            continue;
-        }
-        groups.retain(|other| {
-            let is_apart = other.is_disjoint(&group);
-            if !is_apart {
-                group.extend(other.iter().cloned());
+#[derive(Default)]
+struct Groups {
+    /// A group that was merged into another one is empty.
+    members: Vec<BTreeSet<String>>,
+    group_of: HashMap<String, usize>,
+}
+
+impl Groups {
+    fn of(operations: &[Operation]) -> Self {
+        let mut groups = Self::default();
+        let connects = |op: &Op| matches!(op, Op::Txn { .. }) || op.session().is_some();
+        for operation in operations.iter().filter(|operation| connects(&operation.op)) {
+            let mut joined = None;
+            for name in names(&operation.op) {
+                let group = groups.find_or_add(&name);
+                joined = Some(joined.map_or(group, |other| groups.merge(group, other)));
             }
-            is_apart
-        });
-        groups.push(group);
+        }
+        groups
     }
-    groups
+
+    fn find_or_add(&mut self, name: &str) -> usize {
+        *self.group_of.entry(name.to_owned()).or_insert_with(|| {
+            self.members.push(BTreeSet::from([name.to_owned()]));
+            self.members.len() - 1
+        })
+    }
+
+    /// Moves the smaller group into the larger one, so that a name moves O(log n) times, and returns the larger one.
+    fn merge(&mut self, one: usize, other: usize) -> usize {
+        let (from, to) = if self.members[one].len() < self.members[other].len() { (one, other) } else { (other, one) };
+        if from != to {
+            for name in mem::take(&mut self.members[from]) {
+                self.group_of.insert(name.clone(), to);
+                self.members[to].insert(name);
+            }
+        }
+        to
+    }
 }
 
 /// The same operations with the end of each session by its time, which no client asks for: it may come at any time after the

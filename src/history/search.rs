@@ -3,7 +3,7 @@
 //! Wing and Gong's search moves between configurations; a configuration is the set of operations already ordered, and
 //! the resulting state. The next operation may be any that began before the earliest end among the remaining ones. The
 //! search succeeds when all completed operations are ordered; those of unknown outcome may remain. Lowe's addition is
-//! to cache visited configurations. Five more rules keep the search small without missing an order:
+//! to cache visited configurations. Six more rules keep the search small without missing an order:
 //!
 //! - *Reads first.* If a possible next operation has the right result, and would change nothing now or later, it is
 //!   ordered here: in any order with a different continuation it can be moved to the front.
@@ -12,18 +12,26 @@
 //!   cache the minimal sets used.
 //! - *One instead of two.* Directly after an operation of unknown outcome, the search does not try another one that
 //!   would overwrite its effect ([`Op::makes_two_one`]), because it also tries the order without the first.
+//! - *Symmetry.* Writes of unknown outcome whose values no call observes are interchangeable ([`WriteClass`]), so the
+//!   search tries only the earliest unused one of each class.
 //! - *Append only.* While nothing can be removed, the content of a file or a board must be a prefix of what the next
 //!   read returns ([`Model::leads_to`]).
 //! - *Furthest first.* The queue is ordered by the number of completed operations, most first, and then by the number
 //!   of others, fewest first. This finds the order of a valid history quickly, and minimal sets before larger ones.
 //!
-//! A queue replaces recursion, so that a deep search needs no stack.
+//! A queue replaces recursion, so that a deep search needs no stack. Work that grows with the history and is no step of
+//! the model is charged to the budget too.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 
 use super::Op;
+use super::index_set::IndexSet;
 use super::models::{Call, Model};
+use super::observed::{Observed, WriteClass};
+
+/// How many skipped calls, or comparisons of two sets, cost one step.
+const COMPARISONS_PER_STEP: usize = 256;
 
 /// The result of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,21 +66,27 @@ impl Budget {
         result
     }
 
-    /// Uses up one step; `None` if none is left.
-    fn take(&mut self) -> Option<()> {
-        self.0 = self.0.checked_sub(1)?;
-        Some(())
+    /// Uses up these steps; `None` if fewer are left, and then none remain.
+    pub(super) fn take(&mut self, steps: usize) -> Option<()> {
+        let left = self.0.checked_sub(steps as u64);
+        self.0 = left.unwrap_or(0);
+        left.map(drop)
     }
 }
 
 /// Searches for an order of these calls, given in the order in which they began.
 pub(super) fn search<M: Model>(model: &M, calls: &[Call<'_>], budget: &mut Budget) -> SearchResult {
-    let mut found = SearchResult::None;
-    let finished = ends(model, calls, budget, |_| {
-        found = SearchResult::Order;
-        false
-    });
-    if finished || found == SearchResult::Order { found } else { SearchResult::GaveUp }
+    search_with_progress(model, calls, budget).0
+}
+
+/// Like [`search`], and also returns a position up to which the history is valid: some order explains all answers before it.
+pub(super) fn search_with_progress<M: Model>(
+    model: &M,
+    calls: &[Call<'_>],
+    budget: &mut Budget,
+) -> (SearchResult, usize) {
+    let observed = Observed::by_calls(calls);
+    Calls::of(model, calls, |op| observed.class_of(op)).explore(budget, |_| false)
 }
 
 /// Passes the states in which orders of these calls can end to `more`, each at least once, until `more` returns
@@ -81,33 +95,20 @@ pub(super) fn ends<M: Model>(
     model: &M,
     calls: &[Call<'_>],
     budget: &mut Budget,
-    mut more: impl FnMut(&M::State) -> bool,
+    more: impl FnMut(&M::State) -> bool,
 ) -> bool {
-    let calls = Calls::of(model, calls);
-    let mut queue = Queue::default();
-    queue.push(Configuration::initial(model.initial()));
-    let mut known = Visited::default();
-    while let Some(now) = queue.pop() {
-        if !known.is_new(&now) {
-            continue;
-        }
-        if now.first == calls.answered.len() && !more(&now.state) {
-            return false;
-        }
-        match calls.after(&now, budget) {
-            // The stack takes the last one first: the call with the earliest end.
-            Some(after) => after.into_iter().rev().for_each(|configuration| queue.push(configuration)),
-            None => return false,
-        }
-    }
-    true
+    // The caller observes every value, so no writes are interchangeable.
+    Calls::of(model, calls, |_| None).explore(budget, more).0 == SearchResult::None
 }
 
-/// The calls to order.
+/// The calls to order. All lists of indices are ascending.
 struct Calls<'m, 'a, M> {
     model: &'m M,
     answered: Vec<Call<'a>>,
     open: Vec<Call<'a>>,
+    /// The open calls that are interchangeable, by class; and the other open calls.
+    classes: Vec<Vec<usize>>,
+    distinct: Vec<usize>,
     /// The answered calls that only read.
     looks: Vec<usize>,
     /// The answered calls that may remove something, and the same for the others.
@@ -116,7 +117,7 @@ struct Calls<'m, 'a, M> {
 }
 
 impl<'m, 'a, M: Model> Calls<'m, 'a, M> {
-    fn of(model: &'m M, calls: &[Call<'a>]) -> Self {
+    fn of(model: &'m M, calls: &[Call<'a>], class_of: impl Fn(&'a Op) -> Option<WriteClass<'a>>) -> Self {
         let (answered, open): (Vec<Call<'a>>, Vec<Call<'a>>) =
             calls.iter().copied().partition(|call| call.answer().is_some());
         let places = |calls: &[Call<'a>], is_wanted: fn(&Op) -> bool| {
@@ -124,129 +125,137 @@ impl<'m, 'a, M: Model> Calls<'m, 'a, M> {
         };
         let (looks, takers) = (places(&answered, Op::is_look), places(&answered, Op::takes_away));
         let open_takers = places(&open, Op::takes_away);
-        Self { model, answered, open, looks, takers, open_takers }
+        let mut classes: BTreeMap<Option<WriteClass<'a>>, Vec<usize>> = BTreeMap::new();
+        for (at, call) in open.iter().enumerate() {
+            classes.entry(class_of(call.op())).or_default().push(at);
+        }
+        let distinct = classes.remove(&None).unwrap_or_default();
+        Self { model, answered, open, classes: classes.into_values().collect(), distinct, looks, takers, open_takers }
+    }
+
+    /// Visits configurations until `more` returns `false` for the final state of an order. Also returns the latest deadline
+    /// of any of them.
+    fn explore(&self, budget: &mut Budget, mut more: impl FnMut(&M::State) -> bool) -> (SearchResult, usize) {
+        let mut queue = Queue::default();
+        queue.push(Configuration::initial(self.model.initial()));
+        let (mut known, mut progress) = (Visited::default(), 0);
+        while let Some(now) = queue.pop() {
+            match known.is_new(&now, budget) {
+                Some(true) => {}
+                Some(false) => continue,
+                None => return (SearchResult::GaveUp, progress),
+            }
+            let (next, deadline) = now.next(&self.answered);
+            progress = progress.max(deadline);
+            if next.is_empty() && !more(&now.state) {
+                return (SearchResult::Order, progress);
+            }
+            let Some(after) = self.after(&now, &next, deadline, budget) else {
+                return (SearchResult::GaveUp, progress);
+            };
+            // The stack takes the last one first: the call with the earliest end.
+            after.into_iter().rev().for_each(|configuration| queue.push(configuration));
+        }
+        (SearchResult::None, progress)
     }
 
     /// The configurations that one more call leads to; `None` if the budget is used up.
-    fn after(&self, now: &Configuration<M::State>, budget: &mut Budget) -> Option<Vec<Configuration<M::State>>> {
-        let (next, deadline) = now.next(&self.answered);
+    fn after(
+        &self,
+        now: &Configuration<M::State>,
+        next: &[usize],
+        deadline: usize,
+        budget: &mut Budget,
+    ) -> Option<Vec<Configuration<M::State>>> {
         let mut after = Vec::with_capacity(next.len());
-        for (at, call) in next {
-            budget.take()?;
+        let mut skipped = next.len() + self.classes.len();
+        for &at in next {
+            budget.take(1)?;
+            let call = &self.answered[at];
             match self.model.step(&now.state, call) {
                 Some(state) if state == now.state && call.never_changes_more() => {
+                    budget.take(next.len() / COMPARISONS_PER_STEP)?;
                     return Some(vec![now.with(at, state)]);
                 }
                 Some(state) => after.push(now.with(at, state)),
                 None => {}
             }
         }
-        let begun = self.open.iter().enumerate().take_while(|(_, call)| call.invoked().position < deadline);
-        for (at, call) in begun {
-            let is_moot = now.last_open.is_some_and(|last| call.op().makes_two_one(self.open[last].op()));
-            if is_moot || now.has_used(at) {
+        let has_begun = |at: &usize| self.open[*at].invoked().position < deadline;
+        let earliest = self.classes.iter().filter_map(|class| now.used.missing_of(class).next()).filter(has_begun);
+        for at in now.used.missing_of(&self.distinct).take_while(has_begun).chain(earliest) {
+            let call = &self.open[at];
+            if now.last_open.is_some_and(|last| call.op().makes_two_one(self.open[last].op())) {
+                skipped += 1;
                 continue;
             }
-            budget.take()?;
+            budget.take(1)?;
             if let Some(state) = self.model.step(&now.state, call).filter(|state| *state != now.state) {
                 after.push(now.with_open(at, state));
             }
         }
+        budget.take(skipped / COMPARISONS_PER_STEP)?;
         after.retain(|configuration| self.is_hopeful(configuration));
         Some(after)
     }
 
     /// Whether the next read can still get its answer, as far as the model can tell.
-    fn is_hopeful(&self, configuration: &Configuration<M::State>) -> bool {
-        let is_left = |at: &usize| !configuration.has(*at);
-        let begin = self.looks.partition_point(|&at| at < configuration.first);
-        let Some(look) = self.looks[begin..].iter().copied().find(is_left).map(|at| &self.answered[at]) else {
+    fn is_hopeful(&self, Configuration { ordered, used, state, .. }: &Configuration<M::State>) -> bool {
+        let Some(look) = ordered.missing_of(&self.looks).next().map(|at| &self.answered[at]) else {
             return true;
         };
         let can_precede = |call: &Call<'_>| call.invoked().position < end_of(look);
-        let begin = self.takers.partition_point(|&at| at < configuration.first);
-        let mut left = self.takers[begin..].iter().copied().filter(is_left).map(|at| &self.answered[at]);
-        let mut open = self.open_takers.iter().filter(|at| !configuration.has_used(**at)).map(|&at| &self.open[at]);
-        left.any(can_precede) || open.any(can_precede) || self.model.leads_to(&configuration.state, look)
+        // If the earliest one cannot, none can.
+        ordered.missing_of(&self.takers).next().is_some_and(|at| can_precede(&self.answered[at]))
+            || used.missing_of(&self.open_takers).next().is_some_and(|at| can_precede(&self.open[at]))
+            || self.model.leads_to(state, look)
     }
 }
 
 /// The calls ordered so far, and the resulting state.
 #[derive(Debug, Clone)]
 struct Configuration<S> {
-    /// All answered calls before this index are ordered.
-    first: usize,
-    /// The ordered calls after it, ascending: never more than there are clients.
-    ahead: Vec<usize>,
-    /// The ordered calls of unknown outcome, ascending.
-    used: Vec<usize>,
+    /// The ordered calls that have an answer.
+    ordered: IndexSet,
+    /// The ordered calls of unknown outcome.
+    used: IndexSet,
     /// The last ordered call, if it is one of those.
     last_open: Option<usize>,
     state: S,
 }
 
 impl<S: Clone> Configuration<S> {
-    const fn initial(state: S) -> Self {
-        Self { first: 0, ahead: Vec::new(), used: Vec::new(), last_open: None, state }
+    fn initial(state: S) -> Self {
+        Self { ordered: IndexSet::default(), used: IndexSet::default(), last_open: None, state }
     }
 
-    /// Whether an answered call is ordered.
-    fn has(&self, at: usize) -> bool {
-        at < self.first || self.ahead.binary_search(&at).is_ok()
-    }
-
-    /// Whether a call of unknown outcome is ordered.
-    fn has_used(&self, at: usize) -> bool {
-        self.used.binary_search(&at).is_ok()
-    }
-
-    /// The answered calls that may come next, by the time of their end; and the position before which every next call
-    /// must have begun.
-    fn next<'c, 'a>(&self, answered: &'c [Call<'a>]) -> (Vec<(usize, &'c Call<'a>)>, usize) {
+    /// The answered calls that may come next, by the time of their end; and the deadline: the position before which every
+    /// next call must have begun.
+    fn next(&self, answered: &[Call<'_>]) -> (Vec<usize>, usize) {
         let mut deadline = usize::MAX;
         let mut next = Vec::new();
-        for (at, call) in answered.iter().enumerate().skip(self.first) {
-            if call.invoked().position > deadline {
+        for at in self.ordered.missing_below(answered.len()) {
+            if answered[at].invoked().position > deadline {
                 break;
             }
-            if !self.has(at) {
-                let end = end_of(call);
-                deadline = deadline.min(end);
-                next.push((end, at, call));
-            }
+            deadline = deadline.min(end_of(&answered[at]));
+            next.push(at);
         }
-        next.sort_unstable_by_key(|(end, ..)| *end);
-        (next.into_iter().map(|(_, at, call)| (at, call)).collect(), deadline)
+        next.sort_unstable_by_key(|&at| end_of(&answered[at]));
+        (next, deadline)
     }
 
     fn with(&self, at: usize, state: S) -> Self {
-        let (mut first, mut ahead) = (self.first, self.ahead.clone());
-        if at == first {
-            // Adds the calls that now follow without a gap.
-            first += 1;
-            let joining = ahead.iter().zip(first..).take_while(|(ahead, next)| *ahead == next).count();
-            ahead.drain(..joining);
-            first += joining;
-        } else {
-            insert(&mut ahead, at);
-        }
-        Self { first, ahead, used: self.used.clone(), last_open: None, state }
+        Self { ordered: self.ordered.with(at), used: self.used.clone(), last_open: None, state }
     }
 
     fn with_open(&self, at: usize, state: S) -> Self {
-        let mut used = self.used.clone();
-        insert(&mut used, at);
-        Self { first: self.first, ahead: self.ahead.clone(), used, last_open: Some(at), state }
+        Self { ordered: self.ordered.clone(), used: self.used.with(at), last_open: Some(at), state }
     }
 }
 
 fn end_of(call: &Call<'_>) -> usize {
     call.returned().map_or(usize::MAX, |(at, _)| at.position)
-}
-
-fn insert(sorted: &mut Vec<usize>, number: usize) {
-    let place = sorted.partition_point(|&other| other < number);
-    sorted.insert(place, number);
 }
 
 /// The configurations still to visit.
@@ -261,8 +270,8 @@ impl<S> Default for Queue<S> {
 
 impl<S> Queue<S> {
     fn push(&mut self, configuration: Configuration<S>) {
-        let answered = configuration.first + configuration.ahead.len();
-        self.0.entry((Reverse(answered), configuration.used.len())).or_default().push(configuration);
+        let priority = (Reverse(configuration.ordered.count()), configuration.used.count());
+        self.0.entry(priority).or_default().push(configuration);
     }
 
     fn pop(&mut self) -> Option<Configuration<S>> {
@@ -277,7 +286,7 @@ impl<S> Queue<S> {
 
 /// The visited configurations: for each state and set of answered calls, the minimal sets of others.
 #[derive(Debug)]
-struct Visited<S>(HashMap<(usize, Vec<usize>, S), Vec<Vec<usize>>>);
+struct Visited<S>(HashMap<(IndexSet, S), Vec<IndexSet>>);
 
 impl<S> Default for Visited<S> {
     fn default() -> Self {
@@ -286,21 +295,16 @@ impl<S> Default for Visited<S> {
 }
 
 impl<S: Clone + Eq + std::hash::Hash> Visited<S> {
-    /// Whether no visited configuration allows at least as much; if so, remembers this one.
-    fn is_new(&mut self, configuration: &Configuration<S>) -> bool {
-        let Configuration { first, ahead, used, state, .. } = configuration;
-        let least = self.0.entry((*first, ahead.clone(), state.clone())).or_default();
-        if least.iter().any(|less| is_subset(less, used)) {
-            return false;
+    /// Whether no visited configuration allows at least as much; if so, remembers this one. `None` if the budget is used up.
+    fn is_new(&mut self, configuration: &Configuration<S>, budget: &mut Budget) -> Option<bool> {
+        let Configuration { ordered, used, state, .. } = configuration;
+        let least = self.0.entry((ordered.clone(), state.clone())).or_default();
+        budget.take(least.len() / COMPARISONS_PER_STEP)?;
+        if least.iter().any(|less| less.is_subset(used)) {
+            return Some(false);
         }
-        least.retain(|more| !is_subset(used, more));
+        least.retain(|more| !used.is_subset(more));
         least.push(used.clone());
-        true
+        Some(true)
     }
-}
-
-/// Whether one ascending list is a subset of another.
-fn is_subset(less: &[usize], more: &[usize]) -> bool {
-    let mut more = more.iter();
-    less.len() <= more.len() && less.iter().all(|number| more.any(|other| other == number))
 }

@@ -4,12 +4,13 @@
 //! Then it tries to ignore the outcome of every other operation: reads are dropped, and operations that may have
 //! changed the object may take effect at any time after they began, or never. If there is still no order, the operation
 //! is irrelevant to the contradiction. The remaining operations are the counterexample ([`Witness`]): they contradict
-//! each other, whatever the rest did.
+//! each other, whatever the rest did. When the budget is used up, shrinking stops with the operations that remain.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use super::models::{Call, Model};
+use super::observed::Observed;
 use super::search::{Budget, SearchResult, ends, search};
 use super::{Answer, Object, Op, Operation};
 
@@ -39,20 +40,29 @@ pub struct Witness {
 /// How many possible states are listed.
 const MAX_INSTEAD: usize = 4;
 
-/// Builds the witness for operations that no order explains; so at least one of them has an answer.
-pub(super) fn of<M: Model>(model: &M, object: &Object, operations: &[Operation], mut budget: Budget) -> Witness {
-    let culprit = first_too_many(model, operations, &mut budget);
-    let end = end_of(culprit);
-    // Operations that began later are left out, and those that ended later had no answer then.
-    let begun = operations.iter().filter(|operation| operation.invoked.position < end);
-    let mut lines: Vec<Line<'_>> =
-        begun.map(|operation| Line { operation, counts: end_of(operation) <= end }).collect();
+/// How many operations can be prepared for a search at the cost of one step.
+const OPERATIONS_PER_STEP: usize = 16;
+
+/// In a history of more operations than this, shrinking first tries the [`RECENT_OPERATIONS`] before the culprit.
+const LONG_HISTORY: usize = 500;
+const RECENT_OPERATIONS: usize = 32;
+
+/// Builds the witness for operations that no order explains; so at least one of them has an answer. Some order explains the
+/// answers before the position `progress`.
+pub(super) fn of<M: Model>(
+    model: &M,
+    object: &Object,
+    operations: &[Operation],
+    progress: usize,
+    mut budget: Budget,
+) -> Witness {
+    let culprit = first_too_many(model, operations, progress, &mut budget);
+    let mut lines = prefix(operations, culprit);
     let (instead, is_all) = budget.lend(4, |part| possibilities(model, &lines, culprit, part));
     shrink(model, &mut lines, culprit, &mut budget);
     let (kept, others): (Vec<Line<'_>>, Vec<Line<'_>>) = lines.iter().partition(|line| line.counts);
-    let is_shown =
-        |text: &str| kept.iter().any(|line| line.operation.answer().is_some_and(|answer| answer.shows(text)));
-    let is_source = |line: &&Line<'_>| line.operation.op.texts().into_iter().any(is_shown);
+    let observed = Observed::in_answers(kept.iter().filter_map(|line| line.operation.answer()));
+    let is_source = |line: &&Line<'_>| observed.has_source(&line.operation.op);
     let owned = |line: &Line<'_>| line.operation.clone();
     Witness {
         object: object.clone(),
@@ -100,21 +110,33 @@ fn end_of(operation: &Operation) -> usize {
     operation.returned.as_ref().map_or(usize::MAX, |(at, _)| at.position)
 }
 
+/// The history when `last` ended: operations that began later are left out, and those that ended later had no answer.
+fn prefix<'a>(operations: &'a [Operation], last: &Operation) -> Vec<Line<'a>> {
+    let end = end_of(last);
+    let begun = operations.iter().filter(|operation| operation.invoked.position < end);
+    begun.map(|operation| Line { operation, counts: end_of(operation) <= end }).collect()
+}
+
 /// The operation whose answer ends the shortest invalid prefix. If the budget runs out, it may be a later one.
-fn first_too_many<'a, M: Model>(model: &M, operations: &'a [Operation], budget: &mut Budget) -> &'a Operation {
+fn first_too_many<'a, M: Model>(
+    model: &M,
+    operations: &'a [Operation],
+    progress: usize,
+    budget: &mut Budget,
+) -> &'a Operation {
     let mut answered: Vec<&Operation> = operations.iter().filter(|operation| operation.returned.is_some()).collect();
     answered.sort_unstable_by_key(|operation| end_of(operation));
-    // Every prefix of a valid history is valid, so bisection works.
-    let (mut valid, mut invalid) = (0, answered.len() - 1);
+    // Every prefix of a valid history is valid, so an exponential search works. The first candidate, where the search for an
+    // order got stuck, is nearly always the culprit, so it gets more of the budget.
+    let (mut valid, mut invalid) =
+        (answered.partition_point(|operation| end_of(operation) < progress), answered.len() - 1);
+    let mut stride = 0;
     while valid < invalid {
-        let middle = usize::midpoint(valid, invalid);
-        let end = end_of(answered[middle]);
-        let begun = operations.iter().filter(|operation| operation.invoked.position < end);
-        let lines: Vec<Line<'_>> =
-            begun.map(|operation| Line { operation, counts: end_of(operation) <= end }).collect();
-        match is_impossible(model, &lines, budget) {
+        let middle = usize::midpoint(valid, invalid).min(valid + stride);
+        let parts = if stride == 0 { 2 } else { 8 };
+        match is_impossible(model, &prefix(operations, answered[middle]), parts, budget) {
             true => invalid = middle,
-            false => valid = middle + 1,
+            false => (valid, stride) = (middle + 1, answered.len().min(2 * stride + 1)),
         }
     }
     answered[invalid]
@@ -123,24 +145,46 @@ fn first_too_many<'a, M: Model>(model: &M, operations: &'a [Operation], budget: 
 /// Ignores the outcome of as many operations as possible: first of half of them at a time, then of ever fewer. It
 /// ignores reads before writes, because writes explain more.
 fn shrink<M: Model>(model: &M, lines: &mut [Line<'_>], culprit: &Operation, budget: &mut Budget) {
-    let mut counting: Vec<usize> =
+    let counting: Vec<usize> =
         (0..lines.len()).filter(|&at| lines[at].counts && lines[at].operation != culprit).collect();
-    counting.sort_by_key(|&at| !lines[at].only_looks());
     let count_only = |lines: &mut [Line<'_>], kept: &[usize]| {
         counting.iter().for_each(|&at| lines[at].counts = false);
         kept.iter().for_each(|&at| lines[at].counts = true);
     };
-    let needed = synod_base::shrink::shrink(counting.clone(), lines.len(), &mut |kept| {
+    let (mut needed, mut chunk) = (counting.clone(), lines.len());
+    if counting.len() > LONG_HISTORY {
+        // Most contradictions involve only recent operations, and the writes of what the culprit observed.
+        let observed = Observed::in_answers(culprit.answer());
+        let (old, recent) = counting.split_at(counting.len() - RECENT_OPERATIONS);
+        let sources = old.iter().filter(|&&at| observed.has_source(&lines[at].operation.op));
+        let suspects: Vec<usize> = sources.chain(recent).copied().collect();
+        count_only(lines, &suspects);
+        if is_impossible(model, lines, 8, budget) {
+            chunk = suspects.len();
+            needed = suspects;
+        }
+    }
+    needed.sort_by_key(|&at| !lines[at].only_looks());
+    _ = synod_base::shrink::shrink(needed.clone(), chunk, &mut |kept| {
+        if budget.left() == 0 {
+            // An empty list ends the shrinking; `needed` has the result.
+            return Some(Vec::new());
+        }
         count_only(lines, &kept);
-        is_impossible(model, lines, budget).then_some(kept)
+        if !is_impossible(model, lines, 8, budget) {
+            return None;
+        }
+        needed.clone_from(&kept);
+        Some(kept)
     });
     count_only(lines, &needed);
 }
 
-/// Whether there is certainly no order. A single search may use only part of the remaining budget, so that a hard one
-/// does not use up all of it.
-fn is_impossible<M: Model>(model: &M, lines: &[Line<'_>], budget: &mut Budget) -> bool {
-    budget.lend(8, |part| search(model, &calls_of(lines), part)) == SearchResult::None
+/// Whether there is certainly no order. A single search may use only one part in `parts` of the remaining budget, so that a
+/// hard one does not use up all of it.
+fn is_impossible<M: Model>(model: &M, lines: &[Line<'_>], parts: u64, budget: &mut Budget) -> bool {
+    budget.take(lines.len() / OPERATIONS_PER_STEP).is_some()
+        && budget.lend(parts, |part| search(model, &calls_of(lines), part)) == SearchResult::None
 }
 
 /// The states that the object can have had when the culprit took effect, ignoring its answer; and whether the list is
