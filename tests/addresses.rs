@@ -219,9 +219,9 @@ fn a_node_takes_its_options_from_the_environment() {
     assert_eq!((status.mode.as_str(), status.members.len()), ("lab", 1));
     assert!(data.path().join("node.db").exists());
 
-    let ran = Ran::of(Command::new(SYNOD).arg("serve").env("SYNOD_ID", "0"), "");
+    let ran = Ran::of(Command::new(SYNOD).arg("serve").env("SYNOD_ID", "x"), "");
     assert_eq!(ran.code, Some(2));
-    ran.complains(&["0 is not in 1.."]);
+    ran.complains(&["invalid value 'x'"]);
 }
 
 /// What is meant for a running cluster, or for another node, does not reach the nodes that a shell starts.

@@ -15,7 +15,7 @@ use crate::connection::{ConnectArgs, Connection, Given, Origin, SECRET, secret};
 use crate::console::Console;
 use crate::output::Output;
 use crate::serve::args::ServeArgs;
-use crate::serve::{data_of, members_in};
+use crate::serve::data_of;
 use crate::status::Status;
 
 /// Whose settings to show.
@@ -240,12 +240,12 @@ fn show_node(args: &NodeConfigArgs, console: &mut Console) -> Result<(), String>
 /// Adds the values from the cluster file, and the defaults that depend on other settings.
 fn complete(node: &ServeArgs, settings: &mut Vec<Setting>) -> Result<(), String> {
     node.check_listen()?;
-    let mut listed = node.cluster.as_deref().map(members_in).transpose()?.unwrap_or_default();
+    let mut listed = node.listed_members()?;
     // An option beats the file.
-    let as_member = node.members.iter().rfind(|member| member.id == node.id);
+    let as_member = node.members.iter().rfind(|member| member.id == node.node_id());
     let own = match as_member {
         Some(member) => Some(Given { value: member.address.clone(), origin: Origin::Default }),
-        None => NodeId::new(node.id).and_then(|id| listed.get(&id).cloned()).map(from_file),
+        None => NodeId::new(node.node_id()).and_then(|id| listed.get(&id).cloned()).map(from_file),
     };
     listed.retain(|id, _| node.members.iter().all(|member| member.id != id.number()));
     let members: Vec<String> = listed.into_iter().map(|(id, address)| format!("{id}={address}")).collect();

@@ -1,12 +1,14 @@
 //! The arguments of `synod serve`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use synod::protocol::types::NodeId;
 use synod::rpc::client::UNIX;
 use synod::server::DecidedFormat;
 
+use super::cluster_file::{ID_OF_ZERO, members_in};
 use crate::address::{to_address, to_listen_address, to_number};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -29,8 +31,8 @@ impl From<FormatArg> for DecidedFormat {
 /// One node.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct ServeArgs {
-    /// This node's ID; in a local cluster, its port.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    /// This node's ID; in a local cluster, its port. The number 0 of a five-column --cluster list runs as node 1000.
+    #[arg(long, value_name = "N")]
     pub(crate) id: u32,
 
     /// The listen address; port 0 picks a free port [default: this node's member address]. unix:PATH adds a Unix
@@ -153,6 +155,20 @@ pub(crate) struct ServeArgs {
 }
 
 impl ServeArgs {
+    /// The ID under which this node runs.
+    pub(crate) const fn node_id(&self) -> u32 {
+        if self.id == 0 { ID_OF_ZERO } else { self.id }
+    }
+
+    /// The members in the cluster file, if there is one. Refuses `--id 0` unless the file lists that member.
+    pub(crate) fn listed_members(&self) -> Result<BTreeMap<NodeId, String>, String> {
+        let members = self.cluster.as_deref().map(members_in).transpose()?.unwrap_or_default();
+        if self.id == 0 && !members.keys().any(|id| id.number() == ID_OF_ZERO) {
+            return Err("--id 0 needs a five-column --cluster list with the number 0; other IDs start at 1".to_owned());
+        }
+        Ok(members)
+    }
+
     /// The address that `--listen` names.
     pub(crate) fn address(&self) -> Option<&String> {
         self.listen

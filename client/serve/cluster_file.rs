@@ -1,15 +1,19 @@
 //! Reads the file of `--cluster`: TOML, or the five-column server list of the classic lab.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 
 use serde::Deserialize;
 use synod::protocol::types::NodeId;
 use toml::Spanned;
 
-use crate::address::to_address;
+use crate::address::{to_address, to_number};
 
 const COLUMNS: &str = "NUMBER IP SERVER_PORT LEADER_PORT CLIENT_PORT";
+
+/// The node ID of a server list's number 0, because the ID 0 is reserved. All other numbers are their own IDs. It is a constant,
+/// so that no edit of the list gives a node another ID.
+pub(super) const ID_OF_ZERO: u32 = 1000;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,25 +34,39 @@ pub(crate) fn members_in(file: &Path) -> Result<BTreeMap<NodeId, String>, String
     parse(&text).map_err(|(line, why)| format!("{}, line {line}: {why}", file.display()))
 }
 
-/// Refuses an address that another member has.
-pub(super) fn check_unique(members: &BTreeMap<NodeId, String>, id: NodeId, address: &str) -> Result<(), String> {
-    match members.iter().find(|(other, taken)| **other != id && taken.eq_ignore_ascii_case(address)) {
-        Some((other, _)) => {
-            Err(format!("members {other} and {id} both have the address {address}; list only the one that runs there"))
+/// The members' addresses, which must be unique.
+#[derive(Default)]
+pub(super) struct Addresses(HashMap<String, NodeId>);
+
+impl Addresses {
+    /// Refuses an address that another member has.
+    pub(super) fn claim(&mut self, id: NodeId, address: &str) -> Result<(), String> {
+        match *self.0.entry(address.to_ascii_lowercase()).or_insert(id) {
+            owner if owner == id => Ok(()),
+            owner => Err(format!(
+                "members {owner} and {id} both have the address {address}; list only the one that runs there"
+            )),
         }
-        None => Ok(()),
     }
 }
 
 fn parse(text: &str) -> Result<BTreeMap<NodeId, String>, LineError> {
     let is_toml = content_lines(text).next().is_none_or(|(_, line)| line.starts_with('[') || line.contains('='));
-    let mut members = BTreeMap::new();
-    for (line, id, address) in if is_toml { toml_entries(text)? } else { column_entries(text)? } {
+    let entries = if is_toml { toml_entries(text)? } else { column_entries(text)? };
+    let is_zero = |number: &str| !is_toml && to_number(number) == Some(0);
+    let has_zero = entries.iter().any(|(_, number, _)| is_zero(number));
+    let (mut members, mut addresses) = (BTreeMap::new(), Addresses::default());
+    for (line, number, address) in entries {
+        let id = if is_zero(&number) { ID_OF_ZERO.to_string() } else { number.clone() };
         let id = id.parse::<NodeId>().map_err(|error| (line, error.to_string()))?;
-        let address = to_address(&address).map_err(|why| (line, format!("invalid address of member {id}: {why}")))?;
-        check_unique(&members, id, &address).map_err(|why| (line, why))?;
+        if has_zero && to_number(&number) == Some(ID_OF_ZERO) {
+            return Err((line, format!("number 0 runs as node {ID_OF_ZERO}; give this member another number")));
+        }
+        let address =
+            to_address(&address).map_err(|why| (line, format!("invalid address of member {number}: {why}")))?;
+        addresses.claim(id, &address).map_err(|why| (line, why))?;
         if members.insert(id, address).is_some() {
-            return Err((line, format!("member {id} is listed twice")));
+            return Err((line, format!("member {number} is listed twice")));
         }
     }
     Ok(members)
@@ -61,7 +79,8 @@ fn content_lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 fn toml_entries(text: &str) -> Result<Vec<Entry>, LineError> {
-    let line_at = |offset: usize| text.bytes().take(offset).filter(|byte| *byte == b'\n').count() + 1;
+    let line_feeds: Vec<usize> = text.match_indices('\n').map(|(offset, _)| offset).collect();
+    let line_at = |offset: usize| line_feeds.partition_point(|&line_feed| line_feed < offset) + 1;
     let located =
         |error: toml::de::Error| (line_at(error.span().unwrap_or_default().start), error.message().to_owned());
     let ClusterFile { members } = toml::from_str(text).map_err(located)?;

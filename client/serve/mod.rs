@@ -60,7 +60,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     #[cfg(debug_assertions)]
     switch_mutant_on(args).map_err(usage)?;
     let (listen, members) = who_is_where(args).map_err(usage)?;
-    let id = NodeId::new(args.id).ok_or_else(|| usage(format!("{} is not a valid node ID", args.id)))?;
+    let id = NodeId::new(args.node_id()).ok_or_else(|| usage(format!("{} is not a valid node ID", args.node_id())))?;
     let listener = bind(&listen).map_err(unavailable)?;
     let signals = [SIGINT, SIGTERM, SIGHUP, SIGUSR1];
     let requests = requests(&signals, args.until_stdin_closes);
@@ -155,22 +155,26 @@ fn parent() -> io::Result<Parent> {
 
 /// Where a node keeps its state. Logs the choice if `./data` has state that is not in the default directory.
 pub(crate) fn data_of(args: &ServeArgs) -> PathBuf {
-    args.data.clone().unwrap_or_else(|| DataDir::of_nodes(&[args.id]).announce().join(args.id.to_string()))
+    args.data
+        .clone()
+        .unwrap_or_else(|| DataDir::of_nodes(&[args.node_id()]).announce().join(args.node_id().to_string()))
 }
 
 /// Where this node listens, and where all members do.
 fn who_is_where(args: &ServeArgs) -> Result<(String, BTreeMap<NodeId, String>), String> {
     args.check_listen()?;
-    let mut members = args.cluster.as_deref().map(members_in).transpose()?.unwrap_or_default();
+    let mut members = args.listed_members()?;
     for member in &args.members {
         let id = NodeId::new(member.id).ok_or_else(|| format!("{} is not a valid node ID", member.id))?;
         members.insert(id, member.address.clone());
     }
-    members.iter().try_for_each(|(id, address)| cluster_file::check_unique(&members, *id, address))?;
-    let own = NodeId::new(args.id).and_then(|id| members.get(&id));
+    let mut addresses = cluster_file::Addresses::default();
+    members.iter().try_for_each(|(id, address)| addresses.claim(*id, address))?;
+    let own = NodeId::new(args.node_id()).and_then(|id| members.get(&id));
     let listen = args.address().or(own).cloned();
-    let listen = listen
-        .ok_or_else(|| format!("node {} has no address: pass --listen HOST:PORT, or list it with --member", args.id))?;
+    let listen = listen.ok_or_else(|| {
+        format!("node {} has no address: pass --listen HOST:PORT, or list it with --member", args.node_id())
+    })?;
     Ok((listen, members))
 }
 

@@ -63,7 +63,10 @@ pub(super) fn run(
     requests: &Receiver<Request>,
     reloads: Option<&ReloadSocket>,
 ) -> Result<(), NodeError> {
-    let (id, certified) = (args.id, tls.map(|tls| &tls.certificate));
+    let (id, certified) = (args.node_id(), tls.map(|tls| &tls.certificate));
+    if id != args.id {
+        info!("number {} of the cluster list runs as node {id}, because node IDs start at 1", args.id);
+    }
     info!("{}", greeting(args, node));
     // Of one that has expired, the loop below speaks.
     if let Some(Err(early @ TlsError::TooEarly { .. })) = certified.map(ServerCertificate::check) {
@@ -114,7 +117,7 @@ fn greeting(args: &ServeArgs, node: &Node) -> String {
     let local = args.socket().map(|path| format!(" and on {}", path.display())).unwrap_or_default();
     format!(
         "node {} listens on {} {} TLS{local}, as a {} node; Synod {}, data directory {}",
-        args.id,
+        args.node_id(),
         node.address(),
         if args.tls_cert.is_some() { "with" } else { "without" },
         if args.lab { "lab" } else { "production" },
