@@ -76,6 +76,8 @@ _PROBE_INTERVAL = 0.5
 _PROBE_TICK = 0.02
 # What a probe has shown of a node, from worst to best: nothing, a local read, a linearizable read.
 _SILENT, _RESPONSIVE, _CURRENT = range(3)
+# The longest that a renewal thread sleeps without checking the lease clock: sleeping does not count a suspension.
+_LEASE_TICK = 0.5
 
 
 class SynodError(Exception):
@@ -186,6 +188,13 @@ _ASKING = {"status", "decided", "watch", "history", "list", "get", "read", "memb
 _ASKING |= {"ring", "fingers", "balance", "accounts", "backup", "listMethods", "methodHelp", "methodSignature", "getCapabilities"}
 _ASKING |= {"decisions"}
 
+# The members of results that hold a client's value. Elsewhere a large float is one of the node's own integers.
+_STORED = {"value", "accepted_value", "address"}
+# The members that follow the revision. Beyond 2**53 they arrive as strings.
+_REVISIONS = {"counter", "revision", "version", "token", "session", "id", "applied", "committed", "next", "oldest"}
+# The methods whose cursor `after` is an ID, which nodes expect as a string.
+_PAGED_BY_ID = {"board.strong.list", "queue.list", "session.list"}
+
 _NOT_IN_XML = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 
 
@@ -252,7 +261,22 @@ def _decode(answer: bytes) -> Any:
     parser = ExpatParser(unmarshaller)
     parser.feed(answer)
     parser.close()
-    return unmarshaller.close()[0]
+    return _with_ints(unmarshaller.close()[0])
+
+
+def _with_ints(item: Any, name: str = "") -> Any:
+    """A result with the node's own numbers as integers: they arrive as floats beyond 32 bits, and as strings beyond 2**53."""
+    if isinstance(item, dict):
+        # The ID of a service instance, which has an address, is any string that a client chose.
+        kept = _STORED | {"id"} if "address" in item else _STORED
+        return {key: member if key in kept else _with_ints(member, key) for key, member in item.items()}
+    if isinstance(item, list):
+        return [_with_ints(element, name) for element in item]
+    if isinstance(item, float) and abs(item) >= 2**31 and item.is_integer():
+        return int(item)
+    if isinstance(item, str) and name in _REVISIONS and re.fullmatch("[0-9]{16,19}", item) and int(item) > 2**53:
+        return int(item)
+    return item
 
 
 class _Marshaller(Marshaller):
@@ -410,6 +434,11 @@ def _is_rejection(error: Exception) -> bool:
     return isinstance(error, _Status) and error.args[0] in (400, 401, 403, 413)
 
 
+def _is_other_service(error: Exception) -> bool:
+    """True for the HTTP statuses with which a server that is not the cluster would refuse a call."""
+    return isinstance(error, _Status) and error.args[0] in (400, 401, 403, 404, 405)
+
+
 class _Connection:
     """A connection that is kept. What is done on it ends at a deadline, even if the answer comes byte by byte."""
 
@@ -420,15 +449,18 @@ class _Connection:
         self.cluster_id: str | None = None
         try:
             found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
+            refusal: OSError | None = None
             for at, (family, kind, protocol, _, place) in enumerate(found):
                 self.sock = socket.socket(family, kind, protocol)
                 try:
                     self._connect(place)
                     break
-                except OSError:
+                except OSError as error:
                     self.sock.close()
+                    # A refusal says more than that the host's other address family has no route.
+                    refusal = error if isinstance(error, ConnectionRefusedError) else refusal
                     if at + 1 == len(found):
-                        raise
+                        raise refusal or error from None
             self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if tls:
                 self.sock = tls.wrap_socket(self.sock, server_hostname=address.host, do_handshake_on_connect=False)
@@ -530,6 +562,10 @@ class _Call:
             self.args.append(_LAST_DEFAULT[method])
         if before is not None and len(self.args) == before + 1 and isinstance(self.args[-1], dict):
             self.options = {**options, **self.args.pop()}
+        if method in _PAGED_BY_ID and type(self.options.get("after")) in (int, float):
+            self.options = {**self.options, "after": str(int(self.options["after"]))}
+        if method == "kv.watch" and len(self.args) > 1 and type(self.args[1]) in (int, float):
+            self.args[1] = str(int(self.args[1]))
         self.has_options = len(self.args) == before
         self.request: str | None = self.options.get("request") if self.has_options else None
         self.is_read = method in _READS or method.rpartition(".")[2] in _ASKING
@@ -682,6 +718,8 @@ class Cluster:
         self.timeout = timeout
         self._identity = _Identity()
         self._members: list[_Address] = []
+        # The addresses that have answered a call. A member's may be internal, and lead nowhere or elsewhere from here.
+        self._reached: set[_Address] = set()
         self._begin()
         #: Keys and their values.
         self.kv = Keys(self)
@@ -726,8 +764,8 @@ class Cluster:
     def call(self, method: str, *args: Any, timeout: float | None = None, node: str | None = None) -> Any:
         """Calls any method, and returns what the node answers. `node` is the address of the one to ask, and no other.
 
-        If an answer is lost, reads are sent again, and so are writes that a request id makes safe. Others are not. A
-        node's own numbers, such as `counter`, come as a float beyond 32 bits, and as a text beyond 2**53.
+        If an answer is lost, reads are sent again, and so are writes that a request id makes safe. Others are not.
+        Revisions, versions, tokens and IDs are integers of any size.
         """
         at = None if node is None else _Address.of(node, self._given[0].tls)
         if method in _WRITES:
@@ -844,7 +882,7 @@ class Cluster:
         if previous:
             options["prev"] = True
         if isinstance(since, float):
-            since = int(since)  # A counter beyond 32 bits, as `call` returns it.
+            since = int(since)  # A counter beyond 32 bits, as `xmlrpc.client` returns it.
         return Watch(self, prefix, options, None if since is None else str(since), existing, idle)
 
     # How a call finds its node.
@@ -937,9 +975,10 @@ class Cluster:
         if not call.may_repeat and not node and len(self._order(None)) > 1:
             first = self._responsive_node(method, until, identity)
         while True:
-            # In this round: the refusals of nodes of other clusters, and whether a node of this one may be up.
+            # In this round: the refusals of nodes of other clusters, and whether a node of this one may be up. Also
+            # whether such a refusal came from an address that is not internal, and whether a load balancer may return.
             foreign: dict[_Address, str] = {}
-            is_up = False
+            is_up = is_taken = may_return = False
             rejection: Exception | None = None
             pending = [node] if node else self._order(first)
             while pending:
@@ -966,10 +1005,19 @@ class Cluster:
                         pending = [first, *(other for other in pending if other != first)]
                         # A call that itself stalls each node must eventually be left to finish.
                         delay *= 2
+                    is_foreign = isinstance(error, Fault) and error.faultCode == _OTHER_CLUSTER
+                    if isinstance(error, Fault) and is_foreign:
+                        foreign[address] = error.faultString
+                    if not node and self._may_be_internal(address) and (is_foreign or _is_other_service(error)):
+                        call.failed(address, _Unreached("another service or cluster responds there"))
+                        continue
+                    # A load balancer refuses connections while it has no ready node, or restarts.
+                    if not node and self._given == [address] and isinstance(error.__cause__, ConnectionRefusedError):
+                        may_return = True
                     if _is_rejection(error):
                         rejection = error
-                    if isinstance(error, Fault) and error.faultCode == _OTHER_CLUSTER:
-                        foreign[address] = error.faultString
+                    if is_foreign:
+                        is_taken = True
                         continue
                     is_up = is_up or not isinstance(error, _Unreached)
                     call.failed(address, error)
@@ -978,9 +1026,9 @@ class Cluster:
                 if not node:
                     self._answered(address, until, bool(poll), identity)
                 return call
-            if foreign and not is_up:
+            if is_taken and not is_up:
                 raise self._other_cluster(call, identity, self._judge(identity, foreign))
-            if not call.was_heard:
+            if not call.was_heard and not may_return:
                 raise call.ended()
             if rejection and call.doubt:
                 why = rejection.faultString if isinstance(rejection, Fault) else f"HTTP status {rejection.args[0]}"
@@ -1038,13 +1086,19 @@ class Cluster:
         return OtherCluster(f"{why}; nothing was done; {ended}", _OTHER_CLUSTER)
 
     def _order(self, first: _Address | None) -> list[_Address]:
-        """All known nodes, starting with `first` and the one that responded last."""
-        return list(dict.fromkeys([first or self._good, self._good, *self._members, *self._given]))
+        """All known nodes, starting with `first` and the one that responded last. Members that never answered come last."""
+        reached = [member for member in self._members if member in self._reached]
+        return list(dict.fromkeys([first or self._good, self._good, *reached, *self._given, *self._members]))
+
+    def _may_be_internal(self, address: _Address) -> bool:
+        """True for a member that never answered, if the cluster is reached by other addresses, as through a tunnel."""
+        return address not in self._given and address not in self._reached and set(self._given).isdisjoint(self._members)
 
     def _answered(self, address: _Address, until: float, is_poll: bool, identity: _Identity) -> None:
         """Asks it who the members are, if that is not known."""
         # A node that is cut off still answers a watch.
         self._good = self._good if is_poll else address
+        self._reached.add(address)
         if self._is_known:
             return
         self._is_known = True
@@ -1260,7 +1314,7 @@ class Keys:
         """
         args = [builtins.list(compare), *([_with_life(**row) for row in rows] for rows in (then, otherwise))]
         answer = self._cluster._write("kv.txn", args, **options)
-        return Transaction(answer["succeeded"], [_with_ints(row) for row in answer["results"]])
+        return Transaction(answer["succeeded"], answer["results"])
 
     def delete(self, key: str, **options: Unpack[Options]) -> bool:
         """Deletes a key, and says whether there was one."""
@@ -1428,7 +1482,7 @@ class _Renewed:
     @property
     def is_lost(self) -> bool:
         """Whether it is no longer certain that it lasts."""
-        return self._why is not None or self._identity.replaced is not None or time.monotonic() >= self._until
+        return self._why is not None or self._identity.replaced is not None or _lease_time() >= self._until
 
     def _lost(self) -> str:
         return self._why or self._identity.replaced or f"it could not be renewed within {self.ttl} s"
@@ -1437,11 +1491,11 @@ class _Renewed:
         raise NotImplementedError
 
     def _remaining(self) -> float:
-        return max(0.0, self._until - time.monotonic())
+        return max(0.0, self._until - _lease_time())
 
     def _extend(self, method: str, *args: Any) -> None:
         """Sends a renewal, within the remaining TTL. A new grant has no known expiry, and gets a whole TTL."""
-        begun, lease = time.monotonic(), self._remaining() or self.ttl
+        begun, lease = _lease_time(), self._remaining() or self.ttl
         self._cluster._ask(method, args, timeout=min(self._cluster.timeout, lease), lease=lease, identity=self._identity)
         self._until = begun + self.ttl
 
@@ -1449,14 +1503,26 @@ class _Renewed:
         self._over = threading.Event()
         threading.Thread(target=self._keep, args=(number, self._over), daemon=True).start()
 
+    def _renewal_time(self) -> float:
+        """When a third of the TTL has passed since the last renewal began."""
+        return self._until - 2 * self.ttl / 3
+
+    @staticmethod
+    def _sleep_until(due: float, over: threading.Event) -> bool:
+        """Waits for a time on the lease clock. Returns False as soon as `over` is set."""
+        while not over.wait(max(0.0, min(_LEASE_TICK, due - _lease_time()))):
+            if _lease_time() >= due:
+                return True
+        return False
+
     def _keep(self, number: int, over: threading.Event) -> None:
-        pause = self._remaining() / 3
-        while not over.wait(pause) and not self.is_lost:
+        due = self._renewal_time()
+        while self._sleep_until(due, over) and not self.is_lost:
             try:
                 self._renew(number)
-                pause = self._remaining() / 3
+                due = self._renewal_time()
             except (Unavailable, IndefiniteError):
-                pause = min(0.2, self.ttl / 10)
+                due = _lease_time() + min(0.2, self.ttl / 10)
             except SynodError as error:
                 if not over.is_set():
                     self._why = str(error)
@@ -1497,7 +1563,7 @@ class Session(_Renewed):
         """Opens the session, and keeps it until `close`."""
         if self._id is not None:
             raise ValueError(f"session {self.name!r} is already open; create another Session")
-        begun, self._why = time.monotonic(), None
+        begun, self._why = _lease_time(), None
         self._identity = self._cluster._identity
         self._id = int(self._cluster._write("session.open", (_ms(self.ttl), self.name), identity=self._identity)["id"])
         self._until = begun + self.ttl
@@ -1718,7 +1784,7 @@ class Queue:
         after: dict[str, Any] = {}
         while True:
             page = self._cluster.call("queue.list", self.name, after)
-            yield from map(_with_ints, page["entries"])
+            yield from page["entries"]
             if not page["more"]:
                 return
             after = {"after": str(int(page["entries"][-1]["id"]))}
@@ -1964,9 +2030,13 @@ def _with_life(
     return members
 
 
-def _with_ints(row: dict[str, Any]) -> dict[str, Any]:
-    """The row with the node's own numbers as integers: beyond 32 bits they arrive as floats."""
-    return {name: int(item) if name != "value" and isinstance(item, float) else item for name, item in row.items()}
+def _lease_time() -> float:
+    """Seconds on a clock that keeps running while this machine is suspended, as the cluster's does.
+
+    `time.monotonic` stops on Linux and macOS. On macOS, which has no CLOCK_BOOTTIME, CLOCK_MONOTONIC does not.
+    """
+    clock = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", None))
+    return time.monotonic() if clock is None else time.clock_gettime(clock)
 
 
 def _ms(seconds: float) -> int:

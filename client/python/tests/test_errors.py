@@ -126,7 +126,7 @@ class WithoutNodes(unittest.TestCase):
         with socket.create_server(("127.0.0.1", 0)) as taken:
             port = taken.getsockname()[1]
         with self.assertRaises(Unavailable) as caught:
-            Cluster(f"127.0.0.1:{port}", timeout=60).kv.put("a", 1)
+            Cluster(f"127.0.0.1:{port}", timeout=0.5).kv.put("a", 1)
         self.assertIn(f"cannot reach 127.0.0.1:{port} (Connection refused); nothing was done", str(caught.exception))
 
     def test_addresses(self):
