@@ -197,11 +197,11 @@ impl Args {
         let mut args = Self::from_arg_matches(&matches)?;
         match &mut args.action {
             None => {
-                if !shell_command.is_empty() && (!args.shell.command.is_empty() || args.shell.file.is_some()) {
+                if !shell_command.words.is_empty() && (!args.shell.command.is_empty() || args.shell.file.is_some()) {
                     let text = "--command and --file cannot be used with a command; --from FILE reads a value";
                     return Err(mistake(text.to_owned()));
                 }
-                args.shell.words = shell_command;
+                args.shell.subcommand = shell_command;
                 args.shell.connection.unless_local(&matches).map_err(mistake)?;
                 args.shell.local.record_given(&matches);
             }

@@ -4,12 +4,11 @@ use std::fmt;
 use std::io::{self, Write};
 
 use anstyle::{AnsiColor, Color, Style};
-use comfy_table::{CellAlignment, Table, presets};
 use serde_json::{Map, Value as Json, json};
 
 use crate::output::{self, Output, has_colours};
-use crate::screen;
 use crate::status::Status;
+use crate::{screen, table};
 
 const GOOD: Style = Style::new().fg_color(Some(Color::Ansi(AnsiColor::Green)));
 
@@ -139,9 +138,18 @@ impl Console {
         self.location = Some(location);
     }
 
+    fn located(&self, text: &str) -> String {
+        self.location.as_ref().map_or_else(|| text.to_owned(), |location| format!("{location}: {text}"))
+    }
+
+    /// Prints a warning to stderr, in every output format.
+    pub(crate) fn warn(&self, text: &str) {
+        log::warn!("{}", self.located(text));
+    }
+
     /// Something went wrong.
     pub(crate) fn error(&mut self, text: &str) {
-        let text = self.location.as_ref().map_or_else(|| text.to_owned(), |location| format!("{location}: {text}"));
+        let text = self.located(text);
         match self.output {
             Output::Json => self.put("error", json!(text)),
             Output::Text => {
@@ -159,19 +167,13 @@ impl Console {
         rows: impl IntoIterator<Item = [String; N]>,
         none: &str,
     ) {
-        let mut table = Table::new();
-        table.load_style(presets::UTF8_BORDERS_ONLY).set_header(header);
         // Before the layout, because escapes widen a cell.
-        rows.into_iter().for_each(|row| _ = table.add_row(row.map(|cell| self.escaped(&cell))));
-        if table.row_count() == 0 {
+        let cell = |text: &str| self.escaped(&one_line(text));
+        let rows: Vec<Vec<String>> = rows.into_iter().map(|row| row.iter().map(|text| cell(text)).collect()).collect();
+        if rows.is_empty() {
             return self.tell(none);
         }
-        for &column in numbers {
-            if let Some(column) = table.column_mut(column) {
-                column.set_cell_alignment(CellAlignment::Right);
-            }
-        }
-        table.to_string().lines().for_each(|line| self.say(line.trim_end()));
+        table::lines(&header.map(cell), numbers, &rows).into_iter().for_each(|line| self.say(line));
     }
 
     /// Whether this line was the last one, and need not be said again.

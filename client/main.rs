@@ -19,7 +19,10 @@ mod cluster;
 mod connection;
 mod console;
 mod data_dir;
+mod duration;
 mod grade;
+mod home;
+mod interrupt;
 mod lessons;
 mod logging;
 mod output;
@@ -32,6 +35,7 @@ mod screen;
 mod serve;
 mod simulate;
 mod status;
+mod table;
 mod tls;
 mod value;
 

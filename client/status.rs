@@ -24,6 +24,9 @@ pub(crate) enum Status {
 }
 
 impl Status {
+    /// Ctrl-C ended the command, or the program that it ran.
+    pub(crate) const INTERRUPTED: Self = Self::Program(130);
+
     /// What the exit codes mean; beside these there are those of programs.
     pub(crate) const MEANINGS: [(Self, &'static str); 6] = [
         (Self::Done, "success"),

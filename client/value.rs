@@ -1,6 +1,5 @@
 //! Converts stored values from and to bytes, and to JSON.
 
-use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 
 use serde_json::{Value as Json, json};
@@ -8,12 +7,15 @@ use synod::protocol::types::Value;
 use synod::protocol::values::{MAX_VALUE_BYTES, shown};
 use synod::xmlrpc::{self, from_fragment, to_fragment, to_json_preserving};
 
-/// The value with the bytes of a file, or of stdin for `-`.
+use crate::home;
+use crate::interrupt::Input;
+
+/// The value with the bytes of a file, or of stdin for `-`. Ctrl-C makes it fail.
 pub(crate) fn read(path: &str) -> io::Result<xmlrpc::Value> {
     if path == "-" && io::stdin().is_terminal() {
         return Err(io::Error::other("stdin is a terminal; give the value as an argument, or pipe it in"));
     }
-    let source: Box<dyn Read> = if path == "-" { Box::new(io::stdin()) } else { Box::new(File::open(path)?) };
+    let source = if path == "-" { Input::stdin() } else { Input::open(&home::expand(path))? };
     let mut bytes = Vec::new();
     if source.take(MAX_VALUE_BYTES as u64 + 1).read_to_end(&mut bytes)? > MAX_VALUE_BYTES {
         return Err(io::Error::other(format!("it is larger than {MAX_VALUE_BYTES} bytes")));

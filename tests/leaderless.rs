@@ -204,7 +204,7 @@ fn the_shell_shows_both_boards_while_links_are_cut() {
     );
     cut(&nodes, &[0], &[1, 2]);
     let ran = shell(&[
-        format!("board eventual modify {id} cut off on {}", ports[0]),
+        format!("board eventual modify {id} 'cut off' on {}", ports[0]),
         format!("board eventual modify {id} \"on the other side\" on {}", ports[2]),
         format!("board eventual show on {}", ports[0]),
     ]);

@@ -264,7 +264,7 @@ fn ctrl_c_ends_also_what_the_program_leaves_behind() {
     signal_group(&running, "INT");
     let ran = running.finish();
     assert_eq!(ids.map(lives), [false; 2], "{}", ran.stderr);
-    assert_eq!(ran.code, Some(128 + 2), "{}", ran.stderr);
+    assert_eq!(ran.code, None, "it ends by SIGINT, like its program: {}", ran.stderr);
     assert_eq!(site.row("job"), None);
 }
 

@@ -176,7 +176,7 @@ fn an_interrupted_race_leaves_no_gate_behind() {
     race.process.signal("INT");
     nodes.process(3).signal("CONT");
     let ran = race.finish();
-    ran.ended_with(4);
+    assert_eq!(ran.code, None, "it ends by SIGINT");
     ran.complains(&["interrupted", "the gates are open again"]);
     nodes.no_gate_is_left();
     // And the lab goes on as if nothing had been.

@@ -79,12 +79,12 @@ fn set_prints_the_response_and_says_plainly_when_another_value_had_been_chosen()
     let ran = sandbox.shell().commands([format!("set value 5 on {p2}")]);
     assert_eq!(ran.good(), [format!("Node {p2} responded: Value '5' has been updated and committed.")]);
     // The text 5 is not the number 5.
-    for (typed, shown) in [("6", "6"), ("\"5\"", "5"), ("\"\"", "")] {
+    for (typed, shown, chosen) in [("6", "'6'", "'5'"), ("\"5\"", "\"5\"", "5"), ("\"\"", "''", "'5'")] {
         let ran = sandbox.shell().commands([format!("set value {typed} on {p1}")]);
         let lines = ran.ended_with(1);
         assert_eq!(lines[0], format!("Node {p1} responded: Value '5' has been updated and committed."));
         assert!(
-            lines[1].starts_with(&format!("Your value '{shown}' was not chosen: '5' was already chosen")),
+            lines[1].starts_with(&format!("Your value {shown} was not chosen: {chosen} was already chosen")),
             "{lines:?}"
         );
         assert!(lines[1].contains("restart"), "{lines:?}");

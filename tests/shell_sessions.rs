@@ -235,8 +235,7 @@ fn ctrl_c_ends_a_script_and_its_nodes() {
     // It sleeps, or is about to.
     running.process.signal("INT");
     let ran = running.finish();
-    assert_ne!(ran.code, Some(0), "{ran:?}");
-    assert_ne!(ran.code, None, "{ran:?}");
+    assert_eq!(ran.code, None, "it ends by SIGINT: {ran:?}");
     until_so("the nodes to end with their shell", || !sandbox.ports.all().into_iter().any(is_listening));
 }
 

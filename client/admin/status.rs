@@ -36,9 +36,9 @@ pub(crate) struct StatusArgs {
 
 /// Seconds between two looks.
 fn to_pause(text: &str) -> Result<f64, String> {
-    match text.parse() {
-        Ok(seconds) if (0.1..=3600.0).contains(&seconds) => Ok(seconds),
-        _ => Err("expected a number of seconds from 0.1 to 3600".to_owned()),
+    match text.parse().ok().or_else(|| Some(crate::duration::with_units(text)?.as_secs_f64())) {
+        Some(seconds) if (0.1..=3600.0).contains(&seconds) => Ok(seconds),
+        _ => Err("expected a number of seconds from 0.1 to 3600, or a duration such as 500ms".to_owned()),
     }
 }
 

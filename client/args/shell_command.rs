@@ -4,26 +4,28 @@ use std::ffi::{OsStr, OsString};
 
 use clap::{Arg, Command};
 
-use crate::repl::command::table::find;
+use crate::repl::command::table::{Subcommand, find};
 
 /// If the arguments name a shell command, removes and returns its words. The program's own options remain, wherever they
 /// stand before a `--`. A request for help becomes `synod help COMMAND`.
-pub(super) fn extract(program: &Command, arguments: &mut Vec<OsString>) -> Result<Vec<String>, String> {
+pub(super) fn extract(program: &Command, arguments: &mut Vec<OsString>) -> Result<Subcommand, String> {
     let mut start = 1;
     while let Some(width) = arguments.get(start).and_then(|argument| option_width(program, argument)) {
         start += width;
     }
     let name = arguments.get(start).and_then(|name| name.to_str());
     if name.is_none_or(|name| program.find_subcommand(name).is_some() || find(name).is_none()) {
-        return Ok(Vec::new());
+        return Ok(Subcommand::default());
     }
     let (mut rest, mut words) = (arguments.split_off(start).into_iter(), Vec::<OsString>::new());
+    let mut removed = Vec::new();
     while let Some(argument) = rest.next() {
         if argument == "--help" || argument == "-h" {
             arguments.truncate(1);
             arguments.extend(["help".into(), words.swap_remove(0)]);
-            return Ok(Vec::new());
+            return Ok(Subcommand::default());
         } else if let Some(width) = option_width(program, &argument) {
+            removed.push((words.len(), argument.to_string_lossy().into_owned()));
             arguments.push(argument);
             arguments.extend(rest.by_ref().take(width - 1));
         } else if argument == "--" {
@@ -36,7 +38,7 @@ pub(super) fn extract(program: &Command, arguments: &mut Vec<OsString>) -> Resul
     let text = |word: OsString| {
         word.into_string().map_err(|word| format!("{word:?} is not valid UTF-8; pass bytes on stdin or with --from"))
     };
-    words.into_iter().map(text).collect()
+    Ok(Subcommand { words: words.into_iter().map(text).collect::<Result<_, _>>()?, removed })
 }
 
 /// How many arguments one of the program's options takes up; `None` for any other argument.

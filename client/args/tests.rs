@@ -144,7 +144,7 @@ fn mistakes_exit_with_2_and_say_what_is_wrong() {
         ("serve --id 1 --cluster c --generation 0", "0 is not in 1.."),
         ("backup", "<FILE>"),
         ("restore f", "--data"),
-        ("serve --id 0 --cluster c", "0 is not in 1.."),
+        ("serve --id x --cluster c", "invalid value 'x'"),
         ("serve --cluster c", "--id"),
         ("serve --id 1 --listen h:1 --member h:1", "expected ID=HOST:PORT"),
         ("serve --id 1 --listen h:1 --member x=h:1", "the ID must be a number"),
@@ -187,7 +187,7 @@ fn arguments_in_the_guide_and_the_readme_exist() {
             let first = words.split(' ').next().unwrap_or_default();
             if program.find_subcommand(first).is_none() && crate::repl::command::table::find(first).is_some() {
                 let args = parse(words.split(['#', '<', '>', '|']).next().unwrap().trim()).unwrap();
-                assert!(crate::repl::command::table::parse_subcommand(&args.shell.words).is_ok(), "{line}");
+                assert!(args.shell.subcommand.parse().is_ok(), "{line}");
                 continue;
             }
             let mut command = &program;

@@ -16,9 +16,10 @@ mod watches;
 use std::io::{self, IsTerminal, Write as _};
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use command::table::Subcommand;
 use command::{Command, UsageError, Work, table};
 use lab::Lab;
 use names::Names;
@@ -29,10 +30,10 @@ use crate::cluster::args::LocalArgs;
 use crate::cluster::failed::Failed;
 use crate::connection::{ConnectArgs, Connection};
 use crate::console::{Console, Printer, SourceLocation};
-use crate::data_dir;
 use crate::output::{self, Output};
 use crate::port::Port;
 use crate::status::Status;
+use crate::{data_dir, interrupt};
 
 /// How the shell runs.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
@@ -47,7 +48,7 @@ pub(crate) struct ShellArgs {
 
     /// A shell command that was given as a subcommand.
     #[arg(skip)]
-    pub(crate) words: Vec<String>,
+    pub(crate) subcommand: Subcommand,
 
     /// Run this command and exit; may be repeated.
     #[arg(short, long, value_name = "CMD", conflicts_with = "file")]
@@ -66,11 +67,11 @@ pub(crate) struct ShellArgs {
     pub(crate) output: Output,
 }
 
-/// Runs the shell to its end.
+/// Runs the shell to its end. If Ctrl-C has ended it, the process terminates by SIGINT.
 pub(crate) fn run(args: &ShellArgs) -> Status {
     let mut console = Console::new(args.output);
     // Read before any node is started: a script that is not there starts nothing.
-    let source = table::parse_subcommand(&args.words).and_then(|command| match command {
+    let source = args.subcommand.parse().and_then(|command| match command {
         Some(command) => Ok(Source::Command(command)),
         None => Source::choose(&args.command, args.file.as_deref()),
     });
@@ -81,27 +82,34 @@ pub(crate) fn run(args: &ShellArgs) -> Status {
             return console.end("", Status::Usage);
         }
     };
-    let interrupted = Arc::new(AtomicBool::new(false));
-    if let Err(error) = signal_hook::flag::register(signal_hook::consts::SIGINT, interrupted.clone()) {
-        log::warn!("cannot install a SIGINT handler, so Ctrl-C will exit the shell: {error}");
+    let interrupted = interrupt::install();
+    let status = run_source(args, source, console, &interrupted);
+    if status == Status::INTERRUPTED && interrupted.load(Ordering::Relaxed) {
+        interrupt::exit();
     }
+    status
+}
+
+/// Opens the cluster and runs the commands. The nodes that it has started are stopped when it returns.
+fn run_source(args: &ShellArgs, source: Source, console: Console, interrupted: &Arc<AtomicBool>) -> Status {
     let connection = Connection::find(&args.connection, true);
     let context = connection.as_ref().ok().and_then(|connection| connection.context.clone());
     let cluster = connection.and_then(|connection| match connection.addresses()? {
         Some(addresses) => Cluster::connect(addresses, &connection.calling()?),
-        None if source.needs_nodes(&args.command, args.file.as_deref()) => Cluster::open(&args.local),
+        None if source.needs_nodes(&args.command, args.file.as_deref(), args.keep_going) => Cluster::open(&args.local),
         None => Ok(Cluster::unstarted(&args.local)),
     });
     let script_on_stdin = matches!(&source, Source::Lines(_, name) if name == Source::STDIN);
     let mut lab = match Lab::open(cluster, console, interrupted.clone(), script_on_stdin) {
         Ok(lab) => lab,
+        Err(_) if interrupted.load(Ordering::Relaxed) => return Status::INTERRUPTED,
         Err(status) => return status,
     };
     if matches!(source, Source::Terminal) {
         let greeting = greeting(&lab.cluster, context.as_ref().map(|context| &*context.value));
         greeting.into_iter().for_each(|line| lab.console.say(line));
     }
-    shell::run(source, &mut lab, args.keep_going, history_file(), &interrupted)
+    shell::run(source, &mut lab, args.keep_going, history_file(), interrupted)
 }
 
 /// `synod help` about what the shell's `help` knows: its commands, and the chapters of the guide.
@@ -169,8 +177,10 @@ impl Executor for Lab {
                 self.fail(&Failed::usage("cannot read a value from stdin, which holds the script; name a file"));
             return self.console.end(&command.to_string(), status);
         }
-        if let Some(port) = command.ends_with_node.filter(|port| self.cluster.member(*port).is_some()) {
-            log::warn!("'on {port}' is part of the value, because this command selects no node; quote it to confirm");
+        for warning in &command.warnings {
+            if warning.node.is_none_or(|port| self.cluster.member(port).is_some()) {
+                self.console.warn(&warning.text);
+            }
         }
         self.begin_operation(command);
         let ended = match &command.work {

@@ -13,6 +13,7 @@ use synod::lab::trace::{Header, Kind, Trace};
 use synod::rpc::client::CallError;
 
 use crate::cluster::failed::Failed;
+use crate::home;
 use crate::port::Port;
 use crate::repl::lab::Lab;
 use crate::repl::operation::Origin;
@@ -126,7 +127,9 @@ impl Lab {
     /// A file's trace, or the last run's.
     pub(super) fn trace_of(&self, file: Option<&str>) -> Result<Trace, Failed> {
         let Some(file) = file else { return self.last_trace() };
-        let read = synod_base::text::read(file).map_err(|error| error.to_string()).and_then(|text| Trace::read(&text));
+        let read = synod_base::text::read_up_to(home::expand(file), synod_base::text::MAX_DATA_BYTES)
+            .map_err(|error| error.to_string())
+            .and_then(|text| Trace::read(&text));
         read.map_err(|error| Failed::usage(format!("{file}: {error}")))
     }
 

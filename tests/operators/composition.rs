@@ -140,7 +140,8 @@ fn sigint_for_the_lock_command_alone_ends_its_program() {
             .start(&format!("exec synod lock job --grace 2 -- sh -c '{setup}; echo {code} > state; exec sleep 200'"));
         work.wait_for("state", &code.to_string());
         holder.process.signal("INT");
-        holder.finish().ended_with(code);
+        // If SIGINT has ended the program, it ends the shell too.
+        assert_eq!(holder.finish().code, (code != 130).then_some(code));
         assert_eq!(work.json("locks")["locks"], json!([]));
     }
 }

@@ -1,13 +1,16 @@
 //! Reads a command's arguments word by word, and builds the usage errors.
 //!
 //! A bare word that looks like an option is never taken for a name or a value: it is an option of the command, or an
-//! error. Quotes make it data, and so does an earlier `--`.
+//! error. Quotes make it data, and so does an earlier `--`. Bare words that resemble other syntax are data, and cause
+//! [`warnings`].
 
 use std::time::Duration;
 
-use super::values::{to_duration, whole_number};
+use super::values::whole_number;
+use super::warnings::{self, Role, Warning};
 use super::words::{self, Shape, Word, Words, is_option, is_short_option};
 use super::{Command, Definition, Ended, Lab, Literal, Port, UsageError, shown, word_of};
+use crate::duration;
 
 /// The longest time that anything may be asked to take: a day.
 pub(super) const MAX_TIME: Duration = Duration::from_secs(86_400);
@@ -18,17 +21,35 @@ pub(crate) struct Arguments<'a> {
     pub(super) definition: &'static Definition,
     /// Whether the words are the program's arguments, and not a line.
     pub(super) is_subcommand: bool,
+    /// The program's own options that were removed from a subcommand, each with its offset in the line.
+    pub(super) removed: &'a [(usize, &'a str)],
     /// Whether a `--` has ended the options.
     pub(super) is_past_options: bool,
     /// See [`Command::reads_stdin`].
     pub(super) reads_stdin: bool,
-    /// See [`Command::ends_with_node`].
-    pub(super) ends_with_node: Option<Port>,
+    /// See [`Command::runs_program`].
+    pub(super) runs_program: bool,
+    /// See [`Command::warnings`].
+    pub(super) warnings: Vec<Warning>,
 }
 
 impl<'a> Arguments<'a> {
-    pub(super) const fn new(words: Words<'a>, definition: &'static Definition, is_subcommand: bool) -> Self {
-        Self { words, definition, is_subcommand, is_past_options: false, reads_stdin: false, ends_with_node: None }
+    /// Only a subcommand has `removed`.
+    pub(super) fn new(
+        words: Words<'a>,
+        definition: &'static Definition,
+        removed: Option<&'a [(usize, &'a str)]>,
+    ) -> Self {
+        Self {
+            words,
+            definition,
+            is_subcommand: removed.is_some(),
+            removed: removed.unwrap_or_default(),
+            is_past_options: false,
+            reads_stdin: false,
+            runs_program: false,
+            warnings: Vec::new(),
+        }
     }
 
     /// A mistake; the hint is how the command is used.
@@ -93,9 +114,10 @@ impl<'a> Arguments<'a> {
     pub(super) fn program(&mut self) -> Result<Vec<String>, UsageError> {
         let mut program = Vec::new();
         if self.takes("--") {
-            self.is_past_options = true;
+            (self.is_past_options, self.runs_program) = (true, true);
             while !self.is_at_end() {
-                program.push(self.text("argument")?);
+                let role = if program.is_empty() { Role::Name } else { Role::Argument };
+                program.push(self.literal("argument", role)?.into_text());
             }
             if program.is_empty() {
                 return Err(self.error("expected a command after '--'"));
@@ -120,11 +142,18 @@ impl<'a> Arguments<'a> {
 
     /// A value of one word or one quoted text.
     pub(super) fn value(&mut self, what: &str) -> Result<Literal, UsageError> {
+        self.literal(what, Role::Value)
+    }
+
+    fn literal(&mut self, what: &str, role: Role) -> Result<Literal, UsageError> {
         self.skip_separator();
         let word = self.word(what)?;
         self.reject_options([word.raw].into_iter())?;
         match word.shape {
-            Shape::Bare => Ok(Literal::bare(word.raw)),
+            Shape::Bare => {
+                self.check_syntax(word.raw, what, role);
+                Ok(Literal::bare(word.raw))
+            }
             Shape::Quoted => words::unquote(word.raw).map(|text| Literal::Text(text.into_owned())).map_err(|escape| {
                 self.error(&format!(
                     "unknown escape '\\{}'; use \\\" \\\\ \\n \\t \\r, or '...' for a literal string",
@@ -146,7 +175,7 @@ impl<'a> Arguments<'a> {
     pub(super) fn text(&mut self, what: &str) -> Result<String, UsageError> {
         match self.peek() {
             Some(word) if is_short_option(word.raw) && !self.is_past_options => Err(self.unknown_option(word.raw)),
-            _ => self.value(what).map(Literal::into_text),
+            _ => self.literal(what, Role::Name).map(Literal::into_text),
         }
     }
 
@@ -175,7 +204,7 @@ impl<'a> Arguments<'a> {
     }
 
     fn rest_as(&mut self, what: &str, bare: Bare<'a>) -> Result<Literal, UsageError> {
-        self.skip_separator();
+        self.skip_separator_before_text(what);
         if self.words.at_quote() {
             let value = self.value(what)?;
             if !self.is_at_end() {
@@ -184,20 +213,106 @@ impl<'a> Arguments<'a> {
             }
             return Ok(value);
         }
-        let rest = self.rest();
-        self.ends_with_node = split_node(rest).map(|(_, port)| port);
+        let (start, rest) = (self.offset(), self.rest());
+        self.check_free_text(rest, start, what);
+        if let Some((_, port)) = split_node(rest).filter(|_| !self.is_past_options) {
+            let confirm = self.how_to_confirm(rest);
+            let text = format!("'on {port}' is part of the {what}, because this command selects no node; {confirm}");
+            self.warnings.push(Warning { text, node: Some(port) });
+        }
         bare(self, rest, what)
     }
 
     /// Like the above, for a command that may end with `on <port>`.
     pub(super) fn rest_and_node(&mut self, what: &str, bare: Bare<'a>) -> Result<(Literal, Option<Port>), UsageError> {
-        self.skip_separator();
+        self.skip_separator_before_text(what);
         if self.words.at_quote() {
             return Ok((self.value(what)?, self.on_node()?));
         }
-        let rest = self.rest();
+        let (start, rest) = (self.offset(), self.rest());
         let (text, on) = split_node(rest).unzip();
-        Ok((bare(self, text.unwrap_or(rest), what)?, on))
+        let text = text.unwrap_or(rest);
+        self.check_free_text(text, start, what);
+        // After a single word it is the usual form; after several it may be the end of a sentence.
+        if let Some(port) = on.filter(|_| text.contains(char::is_whitespace)) {
+            let (with, without) = (warnings::quoted(rest), warnings::quoted(text));
+            let text = format!(
+                "'on {port}' selects the node and is not part of the {what}; write {with} to include it, or {without} \
+                 on {port} to confirm"
+            );
+            self.warnings.push(Warning { text, node: on });
+        }
+        Ok((bare(self, text, what)?, on))
+    }
+
+    /// Where the next word starts in the line.
+    pub(super) fn offset(&self) -> usize {
+        self.peek().map_or(0, |word| word.start)
+    }
+
+    pub(super) fn warn(&mut self, text: String) {
+        self.warnings.push(Warning { text, node: None });
+    }
+
+    /// How to silence a warning about `text`. The user's shell removes the quotes of a subcommand.
+    pub(super) fn how_to_confirm(&self, text: &str) -> String {
+        match self.is_subcommand {
+            true => "to confirm, put '--' before the arguments".to_owned(),
+            false => format!("to confirm, write {}", warnings::quoted(text)),
+        }
+    }
+
+    /// Warns if the next word is unquoted and `resembles` something other than the `what` that it is about to become.
+    pub(super) fn check_role(&mut self, what: &str, resembles: impl FnOnce(&str) -> Option<String>) {
+        let Some(word) = self.peek().filter(|word| word.shape == Shape::Bare && !self.is_past_options) else { return };
+        if let Some(advice) = resembles(word.raw) {
+            self.warn(format!("'{}' is the {what}: {advice}; {}", shown(word.raw), self.how_to_confirm(word.raw)));
+        }
+    }
+
+    /// Warns of the first word of the unquoted `text` that resembles syntax.
+    fn check_syntax(&mut self, text: &str, what: &str, first: Role) {
+        let words: Vec<&str> = text.split_whitespace().collect();
+        let found = words.iter().enumerate().find_map(|(at, word)| {
+            let role = if at == 0 { first } else { Role::Continuation };
+            // What is left of shell syntax in a subcommand was quoted.
+            let shell = warnings::shell_syntax(word, role).filter(|_| !self.is_subcommand);
+            let is_confirmed = self.is_past_options && (self.is_subcommand || role != Role::Argument);
+            let foreign = warnings::foreign_syntax(word, words.get(at + 1).copied(), role).filter(|_| !is_confirmed);
+            Some((shown(word), shell.or(foreign)?))
+        });
+        if let Some((word, advice)) = found {
+            let place = if words.len() > 1 { "part of" } else { "taken literally as" };
+            self.warn(format!("'{word}' is {place} the {what}: {advice}; {}", self.how_to_confirm(text)));
+        }
+    }
+
+    /// Warns of syntax in an unquoted value that starts at the offset `start`, and of options that were removed from it.
+    pub(super) fn check_free_text(&mut self, text: &str, start: usize, what: &str) {
+        self.check_syntax(text, what, Role::Value);
+        let end = start + text.len();
+        for &(offset, option) in self.removed {
+            // A long option next to the value is the usual form, but `-v` may belong to a command that is being stored.
+            let dropped = if is_option(option) { start + 1..end } else { start..end + 2 };
+            if dropped.contains(&offset) {
+                self.warn(format!(
+                    "'{}' is an option of synod and not part of the {what}; put '--' before the {what} to include it, \
+                     or put the option before the command",
+                    shown(option)
+                ));
+            }
+        }
+    }
+
+    /// Like [`Self::skip_separator`], and warns if the `--` protects no option: it may be the first word of the text.
+    pub(super) fn skip_separator_before_text(&mut self, what: &str) {
+        let (was_past_options, with_separator) = (self.is_past_options, self.words.rest().trim());
+        self.skip_separator();
+        let is_needed = self.words.rest().split_whitespace().any(|word| word.starts_with('-'));
+        if self.is_past_options && !(was_past_options || is_needed || self.is_subcommand || self.words.at_quote()) {
+            let quoted = warnings::quoted(with_separator);
+            self.warn(format!("'--' ends the options and is not part of the {what}; write {quoted} to include it"));
+        }
     }
 
     /// `on <port>`, or nothing.
@@ -273,21 +388,28 @@ impl<'a> Arguments<'a> {
 
     pub(super) fn seconds_up_to(&mut self, longest: Duration) -> Result<Duration, UsageError> {
         let word = self.word("number of seconds")?;
-        to_duration(word.raw).filter(|duration| *duration <= longest).ok_or_else(|| {
+        duration::parse(word.raw).filter(|duration| *duration <= longest).ok_or_else(|| {
             self.error(&format!(
-                "expected seconds from 0 to {}, such as 2 or 0.5, got '{}'",
+                "expected seconds from 0 to {}, such as 2, 0.5, 200ms or 5m, got '{}'",
                 longest.as_secs(),
                 shown(word.raw)
             ))
         })
     }
 
-    /// `200ms` or `2s`.
+    /// A number of milliseconds, or a duration with a unit.
+    pub(super) fn number_of_milliseconds(&mut self, what: &str) -> Result<u64, UsageError> {
+        match self.peek().and_then(|word| duration::with_units(word.raw)).and_then(whole_milliseconds) {
+            Some(ms) => self.word(what).map(|_| ms),
+            None => self.number(what),
+        }
+    }
+
+    /// A duration that must have a unit, such as `200ms` or `2s`.
     pub(super) fn milliseconds(&mut self, what: &str, longest: Duration) -> Result<u32, UsageError> {
         let word = self.word(what)?;
-        let number = |unit| word.raw.strip_suffix(unit).and_then(whole_number);
-        let ms = number("ms").or_else(|| number("s")?.checked_mul(1000));
-        ms.filter(|ms| Duration::from_millis((*ms).into()) <= longest).ok_or_else(|| {
+        let time = duration::with_units(word.raw).filter(|time| *time <= longest);
+        time.and_then(whole_milliseconds).and_then(|ms| u32::try_from(ms).ok()).ok_or_else(|| {
             self.error(&format!(
                 "expected a {what} of up to {}s, such as 200ms or 2s, got '{}'",
                 longest.as_secs(),
@@ -311,6 +433,10 @@ impl<'a> Arguments<'a> {
 
 /// [`Arguments::bare_value`] or [`Arguments::bare_text`].
 type Bare<'a> = fn(&Arguments<'a>, &str, &str) -> Result<Literal, UsageError>;
+
+fn whole_milliseconds(time: Duration) -> Option<u64> {
+    u64::try_from(time.as_millis()).ok().filter(|ms| Duration::from_millis(*ms) == time)
+}
 
 /// Splits `<text> on <port>`.
 fn split_node(line: &str) -> Option<(&str, Port)> {

@@ -11,6 +11,7 @@ mod arguments;
 mod failures;
 pub(crate) mod lab;
 mod manual;
+mod notation;
 mod overlays;
 mod races;
 pub(crate) mod services;
@@ -22,16 +23,19 @@ mod tests;
 pub(crate) mod traces;
 pub(crate) mod usage;
 mod values;
+mod warnings;
 pub(crate) mod words;
 
 use std::fmt;
 use std::time::Duration;
 
 use arguments::Arguments;
+use notation::Notation;
 pub(crate) use usage::UsageError;
 use usage::shown;
 pub(crate) use values::Literal;
 use values::{and, word_of};
+use warnings::Warning;
 use words::Word;
 
 // What most commands need, so that each can take it from here.
@@ -160,8 +164,10 @@ pub(crate) struct Command {
     pub(crate) needs_nodes: bool,
     /// Whether it reads a value from stdin.
     pub(crate) reads_stdin: bool,
-    /// The port of an `on <port>` that became part of an unquoted value.
-    pub(crate) ends_with_node: Option<Port>,
+    /// Whether it has a program after `--`.
+    pub(crate) runs_program: bool,
+    /// The likely mistakes in its line, which are printed before it runs.
+    pub(crate) warnings: Vec<Warning>,
 }
 
 /// What a command comes down to.
@@ -224,7 +230,8 @@ impl Command {
             begins_a_run: false,
             needs_nodes,
             reads_stdin: false,
-            ends_with_node: None,
+            runs_program: false,
+            warnings: Vec::new(),
         }
     }
 

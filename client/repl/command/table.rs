@@ -93,32 +93,47 @@ pub(crate) const COMMANDS: &[&Definition] = &[
 
 /// Reads one line. `None` is a line that asks for nothing: blank, or a comment that starts with `#`.
 pub(crate) fn parse(line: &str) -> Result<Option<Command>, UsageError> {
-    parse_line(line, false)
+    parse_line(line, None)
 }
 
-/// Reads a command whose words the user's own shell has already split and unquoted.
-pub(crate) fn parse_subcommand(arguments: &[String]) -> Result<Option<Command>, UsageError> {
-    let word = |text: &str| if is_bare(text) { text.to_owned() } else { quote(text) };
-    let options_end = arguments.iter().position(|argument| argument == "--").unwrap_or(usize::MAX);
-    let words = arguments.iter().enumerate().map(|(at, argument)| match argument.split_once('=') {
-        Some((name, value)) if at < options_end && is_option(name) && is_bare(name) => {
-            format!("{name}={}", word(value))
-        }
-        _ => word(argument),
-    });
-    parse_line(&words.collect::<Vec<_>>().join(" "), true)
+/// A command whose words the user's own shell has already split and unquoted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Subcommand {
+    pub(crate) words: Vec<String>,
+    /// The program's own options that stood among the words, each with the index of the word after it.
+    pub(crate) removed: Vec<(usize, String)>,
 }
 
-fn parse_line(line: &str, is_subcommand: bool) -> Result<Option<Command>, UsageError> {
+impl Subcommand {
+    /// `None` if there are no words.
+    pub(crate) fn parse(&self) -> Result<Option<Command>, UsageError> {
+        let word = |text: &str| if is_bare(text) { text.to_owned() } else { quote(text) };
+        let options_end = self.words.iter().position(|argument| argument == "--").unwrap_or(usize::MAX);
+        let words = self.words.iter().enumerate().map(|(at, argument)| match argument.split_once('=') {
+            Some((name, value)) if at < options_end && is_option(name) && is_bare(name) => {
+                format!("{name}={}", word(value))
+            }
+            _ => word(argument),
+        });
+        let words: Vec<String> = words.collect();
+        let offset = |index: usize| words.iter().take(index).map(|word| word.len() + 1).sum();
+        let removed: Vec<_> = self.removed.iter().map(|(index, option)| (offset(*index), option.as_str())).collect();
+        parse_line(&words.join(" "), Some(&removed))
+    }
+}
+
+/// A subcommand has `removed`: see [`Arguments::removed`].
+fn parse_line<'a>(line: &'a str, removed: Option<&'a [(usize, &'a str)]>) -> Result<Option<Command>, UsageError> {
     let mut words = Words::new(line);
     let Some(first) = words.next().filter(|first| !first.raw.starts_with('#')) else {
         return Ok(None);
     };
     let definition = find(first.raw).ok_or_else(|| unknown_command(first.raw))?;
-    let mut words = Arguments::new(words, definition, is_subcommand);
+    let mut words = Arguments::new(words, definition, removed);
     let command = (definition.parse)(&mut words)?;
     words.end(&format!("for '{}'", definition.name()))?;
-    Ok(Some(Command { reads_stdin: words.reads_stdin, ends_with_node: words.ends_with_node, ..command }))
+    let Arguments { reads_stdin, runs_program, warnings, .. } = words;
+    Ok(Some(Command { reads_stdin, runs_program, warnings, ..command }))
 }
 
 /// The command whose name or alias is `word`, in any case.

@@ -4,6 +4,7 @@ mod guide;
 mod lines;
 mod mistakes;
 mod options;
+mod warnings;
 
 use proptest::prelude::*;
 
@@ -12,10 +13,11 @@ use super::table::{COMMANDS, find, parse};
 use super::words::quote;
 use super::*;
 
+/// The command without its warnings, which depend on how it was typed.
 #[track_caller]
 fn understood(line: &str) -> Command {
     match parse(line) {
-        Ok(Some(command)) => command,
+        Ok(Some(command)) => Command { warnings: Vec::new(), ..command },
         other => panic!("{line:?}: {other:?}"),
     }
 }
@@ -235,13 +237,6 @@ fn lines_with_arguments() -> impl Strategy<Value = Vec<(String, String)>> {
         .prop_flat_map(|pattern| pattern.split(' ').enumerate().map(|(at, word)| typed(at, word)).collect::<Vec<_>>())
 }
 
-#[test]
-fn only_an_unquoted_value_ends_with_a_node() {
-    let typed = understood("put set set on 8000");
-    assert!(typed.ends_with_node.is_some());
-    assert_eq!(understood(&typed.to_string()).ends_with_node, None);
-}
-
 /// Lines that are nearly right, which find more than noise does.
 fn near_misses() -> impl Strategy<Value = String> {
     let word = prop::sample::select(vec![
@@ -307,8 +302,7 @@ proptest! {
     fn near_misses_are_answered(line in near_misses()) {
         match parse(&line) {
             Ok(Some(command)) => {
-                // The canonical form quotes its value, so it must never cause the warning.
-                let command = Command { ends_with_node: None, ..command };
+                let command = Command { warnings: Vec::new(), ..command };
                 prop_assert_eq!(format!("{:?}", understood(&command.to_string())), format!("{command:?}"));
             }
             Ok(None) => {}

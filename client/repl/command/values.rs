@@ -120,18 +120,7 @@ pub(super) fn whole_number(text: &str) -> Option<u32> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
 }
 
-/// Decimal seconds to the nanosecond, without the rounding of a float, so that printing gives back what was meant.
-pub(super) fn to_duration(text: &str) -> Option<Duration> {
-    let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
-    if fraction.is_empty() || fraction.len() > 9 {
-        return None;
-    }
-    let seconds = if whole.is_empty() { 0 } else { whole_number(whole)? };
-    let nanos = whole_number(&format!("{fraction:0<9}"))?;
-    Some(Duration::new(seconds.into(), nanos))
-}
-
-/// The inverse of [`to_duration`].
+/// The inverse of [`crate::duration::seconds`].
 pub(super) fn decimal_seconds(duration: Duration) -> String {
     match duration.subsec_nanos() {
         0 => duration.as_secs().to_string(),

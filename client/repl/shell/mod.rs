@@ -11,7 +11,6 @@ mod tests;
 
 use std::collections::VecDeque;
 use std::fmt::Write as _;
-use std::fs::File;
 use std::io::{self, BufRead, BufReader, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,6 +18,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::console::{Printer, SourceLocation};
+use crate::home;
+use crate::interrupt::Input;
 use crate::port::Port;
 use crate::repl::command::shell::help::with_ports;
 use crate::repl::command::{Command, UsageError, Work, table};
@@ -87,16 +88,15 @@ impl Source {
     const OPTION: &'static str = "-c";
 
     /// Whether any of these commands needs nodes. Of a prompt and a pipe that cannot be known, so they do.
-    pub(crate) fn needs_nodes(&self, commands: &[String], file: Option<&Path>) -> bool {
+    pub(crate) fn needs_nodes(&self, commands: &[String], file: Option<&Path>, keep_going: bool) -> bool {
         if let Self::Command(command) = self {
             return command.needs_nodes;
         }
-        let script = match file {
-            Some(file) if file != Path::new("-") && file.is_file() => synod_base::text::read(file).ok(),
-            _ => (!commands.is_empty()).then(|| commands.join("\n")),
-        };
-        let needs = |line| matches!(table::parse(line), Ok(Some(command)) if command.needs_nodes);
-        script.as_deref().is_none_or(|script| script.split(['\r', '\n']).any(needs))
+        let can_reread = !commands.is_empty() || file.is_some_and(|file| file != "-" && home::expand(file).is_file());
+        match can_reread.then(|| Self::choose(commands, file)) {
+            Some(Ok(Self::Lines(mut reader, _))) => script::needs_nodes(&mut *reader, keep_going),
+            _ => true,
+        }
     }
 
     /// What the arguments ask for: the commands of `-c`, else the file of `-f` (`-` is stdin), else stdin, which is the
@@ -107,12 +107,12 @@ impl Source {
             return Ok(Self::Lines(Box::new(script), Self::OPTION.to_owned()));
         }
         match file {
-            Some(path) if path != Path::new("-") => match File::open(path) {
+            Some(path) if path != Path::new("-") => match Input::open(&home::expand(path)) {
                 Ok(file) => Ok(Self::Lines(Box::new(BufReader::new(file)), path.display().to_string())),
                 Err(error) => Err(UsageError::new(format!("cannot open the script '{}': {error}", path.display()), "")),
             },
             None if io::stdin().is_terminal() => Ok(Self::Terminal),
-            _ => Ok(Self::Lines(Box::new(io::stdin().lock()), Self::STDIN.to_owned())),
+            _ => Ok(Self::Lines(Box::new(BufReader::new(Input::stdin())), Self::STDIN.to_owned())),
         }
     }
 }
@@ -121,7 +121,7 @@ impl Source {
 /// and the result is the first status that was not `Done`. At the prompt nothing ends it but leaving, with `Done`.
 ///
 /// `history` is the file that the prompt remembers lines in. Whoever handles Ctrl-C sets `interrupted`, which ends a
-/// `sleep` and a script; the prompt clears it before each command.
+/// `sleep`, and a script with [`Status::INTERRUPTED`]; the prompt clears it before each command.
 pub(crate) fn run(
     source: Source,
     executor: &mut dyn Executor,
@@ -133,10 +133,16 @@ pub(crate) fn run(
     match source {
         Source::Terminal => terminal::run(session, history.as_deref()),
         Source::Lines(mut reader, name) => script::run(session, &mut *reader, &name, keep_going),
-        Source::Command(command) => match session.command(&command) {
-            Step::Ran(Some(failure)) if failure != Status::Done => failure,
-            _ => session.executor.ended_by().map_or(Status::Done, |signal| Status::Program(128 | signal)),
-        },
+        Source::Command(_) if session.is_interrupted() => Status::INTERRUPTED,
+        Source::Command(command) => {
+            let failure = session.command(&command).failure();
+            // A program that handles Ctrl-C and succeeds decides the exit code, too.
+            let has_succeeded = command.runs_program && failure.is_none() && session.executor.ended_by().is_none();
+            if session.is_interrupted() && !has_succeeded {
+                return session.status_after_signal(failure, failure);
+            }
+            failure.unwrap_or(Status::Done)
+        }
     }
 }
 
@@ -146,6 +152,9 @@ const MAX_LINE: usize = 1 << 20;
 /// How many lines `history` remembers.
 const MAX_HISTORY: usize = 1000;
 
+/// How many bytes of a script's line `history` keeps. Whole lines could fill a gigabyte.
+const MAX_HISTORY_LINE: usize = 4096;
+
 /// What running a line leads to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
@@ -153,6 +162,15 @@ enum Step {
     Ran(Option<Status>),
     /// The session is over: `exit`, or nobody reads the output any more.
     Leave,
+}
+
+impl Step {
+    fn failure(self) -> Option<Status> {
+        match self {
+            Self::Ran(status) => status.filter(|status| *status != Status::Done),
+            Self::Leave => None,
+        }
+    }
 }
 
 /// What stays from one line to the next.
@@ -168,7 +186,12 @@ impl Session<'_> {
         if line.len() > MAX_LINE {
             return self.usage(too_long(), location);
         }
-        self.remember(line);
+        match location {
+            Some(_) if line.len() > MAX_HISTORY_LINE => {
+                self.remember(&format!("{}…", &line[..line.floor_char_boundary(MAX_HISTORY_LINE)]));
+            }
+            _ => self.remember(line),
+        }
         match table::parse(line) {
             Ok(None) => Step::Ran(None),
             Ok(Some(command)) => {
@@ -232,6 +255,16 @@ impl Session<'_> {
 
     fn is_interrupted(&self) -> bool {
         self.interrupted.load(Ordering::Relaxed)
+    }
+
+    /// The result of a run that a signal has ended. `last_failure` is that of the command that was running.
+    fn status_after_signal(&self, first_failure: Option<Status>, last_failure: Option<Status>) -> Status {
+        match (self.executor.ended_by(), last_failure) {
+            (Some(signal), _) => first_failure.unwrap_or(Status::Program(128 | signal)),
+            // The program got the signal too, and its exit code tells whether it handled it.
+            (None, Some(status @ Status::Program(_))) => status,
+            (None, _) => Status::INTERRUPTED,
+        }
     }
 
     fn remember(&mut self, line: &str) {

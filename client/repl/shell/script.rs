@@ -1,20 +1,21 @@
 //! Reads and runs lines from `-c`, a file or a pipe.
 
-use std::io::{self, BufRead};
+use std::io::{self, BufRead, Read};
 
 use super::{MAX_LINE, Session, Step, not_utf8, too_long};
-use crate::repl::command::UsageError;
+use crate::repl::command::{UsageError, Work, table};
 use crate::status::Status;
 
 /// Runs the lines of `reader`, called `name` in messages, as [`super::run`] describes.
 pub(super) fn run(mut session: Session<'_>, reader: &mut dyn BufRead, name: &str, keep_going: bool) -> Status {
-    let (mut reader, mut first_failure) = (synod_base::text::stream(reader), None);
+    let (mut lines, mut first_failure) = (Lines::new(synod_base::text::stream(reader)), None);
     for number in 1.. {
+        let line = lines.read();
+        // After the read: Ctrl-C may have cut the line short.
         if session.is_interrupted() {
-            let ended = session.executor.ended_by().map(|signal| Status::Program(128 | signal));
-            return first_failure.or(ended).unwrap_or(Status::Refused);
+            return session.status_after_signal(first_failure, None);
         }
-        let step = match next_line(&mut reader) {
+        let step = match line {
             Ok(Some(Ok(line))) => session.line(&line, Some((name, number))),
             Ok(Some(Err(error))) => session.usage(error, Some((name, number))),
             Ok(None) => break,
@@ -24,63 +25,54 @@ pub(super) fn run(mut session: Session<'_>, reader: &mut dyn BufRead, name: &str
                 return first_failure.unwrap_or(Status::Usage);
             }
         };
-        match step {
-            Step::Leave => break,
-            Step::Ran(None | Some(Status::Done)) => {}
-            Step::Ran(Some(failure)) => {
-                first_failure.get_or_insert(failure);
-                if !keep_going {
-                    break;
-                }
-            }
+        first_failure = first_failure.or_else(|| step.failure());
+        if session.is_interrupted() {
+            return session.status_after_signal(first_failure, step.failure());
+        }
+        if step == Step::Leave || first_failure.is_some() && !keep_going {
+            break;
         }
     }
     first_failure.unwrap_or(Status::Done)
 }
 
-/// The next line without its line feed, or what is wrong with it; `None` at the end.
-fn next_line(reader: &mut dyn BufRead) -> io::Result<Option<Result<String, UsageError>>> {
-    Ok(match read_line(reader)? {
-        Raw::End => None,
-        Raw::TooLong => Some(Err(too_long())),
-        Raw::Line(bytes) => Some(String::from_utf8(bytes).map_err(|_| not_utf8())),
-    })
+/// Whether the script reaches a command that needs nodes. It is read only as far as that takes.
+pub(super) fn needs_nodes(reader: &mut dyn BufRead, keep_going: bool) -> bool {
+    let mut lines = Lines::new(synod_base::text::stream(reader));
+    while let Ok(Some(line)) = lines.read() {
+        match line.and_then(|line| table::parse(&line)) {
+            Ok(Some(command)) if command.needs_nodes => return true,
+            Ok(Some(command)) if matches!(command.work, Work::Leave) => break,
+            Err(_) if !keep_going => break,
+            _ => {}
+        }
+    }
+    false
 }
 
-enum Raw {
-    Line(Vec<u8>),
-    TooLong,
-    End,
+/// Splits a script into lines, and holds at most [`MAX_LINE`] bytes of one.
+struct Lines<R> {
+    reader: R,
+    /// Whether the rest of an overlong line is unread. It may be endless, so it is skipped only if the script goes on.
+    is_in_long_line: bool,
 }
 
-/// Reads up to a line feed. A line of any length is read to its end, but never more than [`MAX_LINE`] of it is kept.
-fn read_line(reader: &mut dyn BufRead) -> io::Result<Raw> {
-    let mut line = Vec::new();
-    let mut started = false;
-    let mut too_long = false;
-    loop {
-        let available = match reader.fill_buf() {
-            Ok(available) => available,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-            Err(error) => return Err(error),
-        };
-        let at_end = available.is_empty();
-        started |= !at_end;
-        let line_feed = available.iter().position(|&byte| byte == b'\n');
-        let part = &available[..line_feed.unwrap_or(available.len())];
-        if line.len() + part.len() > MAX_LINE {
-            too_long = true;
-        } else if !too_long {
-            line.extend_from_slice(part);
+impl<R: BufRead> Lines<R> {
+    const fn new(reader: R) -> Self {
+        Self { reader, is_in_long_line: false }
+    }
+
+    /// The next line without its line feed, or what is wrong with it; `None` at the end.
+    fn read(&mut self) -> io::Result<Option<Result<String, UsageError>>> {
+        if self.is_in_long_line {
+            self.reader.skip_until(b'\n')?;
         }
-        let used = line_feed.map_or(available.len(), |at| at + 1);
-        reader.consume(used);
-        if line_feed.is_some() || at_end {
-            return Ok(match (started, too_long) {
-                (false, _) => Raw::End,
-                (true, true) => Raw::TooLong,
-                (true, false) => Raw::Line(line),
-            });
+        let mut line = Vec::new();
+        if self.reader.by_ref().take(MAX_LINE as u64 + 1).read_until(b'\n', &mut line)? == 0 {
+            return Ok(None);
         }
+        line.pop_if(|byte| *byte == b'\n');
+        self.is_in_long_line = line.len() > MAX_LINE;
+        Ok(Some(if self.is_in_long_line { Err(too_long()) } else { String::from_utf8(line).map_err(|_| not_utf8()) }))
     }
 }

@@ -180,8 +180,51 @@ fn ctrl_c_ends_a_sleep_and_the_script() {
         let status = run(source, &mut recorder, true, None, &interrupted);
         (status, recorder.log)
     });
-    assert_eq!((status, log), (Status::Refused, vec![]));
+    assert_eq!((status, log), (Status::INTERRUPTED, vec![]));
     assert!(started.elapsed() < Duration::from_secs(30));
+}
+
+#[test]
+fn a_line_that_ends_with_ctrl_c_does_not_run() {
+    static INTERRUPTED: AtomicBool = AtomicBool::new(false);
+    struct KilledProducer;
+    impl io::Read for KilledProducer {
+        fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+            INTERRUPTED.store(true, Ordering::Relaxed);
+            Ok(0)
+        }
+    }
+    let script = io::Read::chain(Cursor::new("status\ndel --prefix a"), KilledProducer);
+    let (source, mut recorder) = (Source::Lines(Box::new(BufReader::new(script)), "s".to_owned()), Recorder::default());
+    assert_eq!(run(source, &mut recorder, true, None, &INTERRUPTED), Status::INTERRUPTED);
+    assert_eq!(recorder.log, ["status"]);
+}
+
+#[test]
+fn an_endless_line_is_refused() {
+    let endless = || BufReader::new(io::repeat(b'x'));
+    assert!(!script::needs_nodes(&mut endless(), false));
+    let source = Source::Lines(Box::new(endless()), "s".to_owned());
+    assert_eq!(run(source, &mut Recorder::default(), false, None, &AtomicBool::new(false)), Status::Usage);
+}
+
+#[test]
+fn a_script_needs_nodes_for_the_commands_that_it_reaches() {
+    for (script, keep_going, expected) in [
+        ("help\rstatus", false, true),
+        ("help\n# status", false, false),
+        ("exit\nstatus", true, false),
+        ("nonsense\nstatus", false, false),
+        ("nonsense\nstatus", true, true),
+    ] {
+        assert_eq!(script::needs_nodes(&mut script.as_bytes(), keep_going), expected, "{script}");
+    }
+}
+
+#[test]
+fn history_shortens_long_lines_of_a_script() {
+    let (_, log) = run_script(format!("#{}\nhistory", "é".repeat(100_000)), false);
+    assert!(log[0].len() < MAX_HISTORY_LINE + 100 && log[0].contains("é…"));
 }
 
 #[test]

@@ -78,7 +78,7 @@ fn undecided(cluster: &Cluster) -> Verdict {
     let proposals = proposals(cluster);
     let mut why: Vec<String> = Vec::new();
     for (ballot, (value, nodes)) in &proposals {
-        why.push(format!("{} accepted '{}' in {ballot}.", list(nodes), shown(value)));
+        why.push(format!("{} accepted {} in {ballot}.", list(nodes), quoted(cluster, value)));
     }
     // All ballots above a chosen one have its value. So only the value of the highest ballots may be chosen, with votes
     // that cannot be seen, or that a later ballot has replaced.
@@ -114,9 +114,14 @@ fn next_values(cluster: &Cluster, reach: &Reach) -> Vec<String> {
     accepted.sort_by_key(|proposal| proposal.map(|(ballot, _)| *ballot));
     // A proposal is the highest of some majority if enough others are not above it.
     let highest = accepted.into_iter().skip(reach.needs - 1);
-    highest
-        .map(|one| one.map_or_else(|| "its own value".to_owned(), |(_, value)| format!("'{}'", shown(value))))
-        .collect()
+    highest.map(|one| one.map_or_else(|| "its own value".to_owned(), |(_, value)| quoted(cluster, value))).collect()
+}
+
+/// A value in a sentence, with its XML-RPC form if another accepted value would look the same.
+fn quoted(cluster: &Cluster, value: &Value) -> String {
+    let text = shown(value);
+    let has_lookalike = proposals(cluster).values().any(|(other, _)| *other != value && shown(other) == text);
+    if has_lookalike { format!("'{text}' ({})", value.as_str()) } else { format!("'{text}'") }
 }
 
 /// The accepted proposals, each with its acceptors.

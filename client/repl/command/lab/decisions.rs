@@ -3,9 +3,9 @@
 use serde_json::json;
 use synod::api::{DecisionOptions, DecisionRow, ListedDecisions};
 
-use crate::repl::command::services::value_line;
 use crate::repl::command::{
-    Answered, Arguments, Command, Definition, Ended, Lab, Port, Status, Typed, UsageError, and, one_line, word_of,
+    Answered, Arguments, Command, Definition, Ended, Lab, Notation, Port, Status, Typed, UsageError, and, one_line,
+    word_of,
 };
 use crate::value::with_value;
 
@@ -89,8 +89,9 @@ fn list(lab: &mut Lab, query: &Query) -> Ended {
     };
     lab.console.put_all(json!({ "node": node.number(), "more": more }));
     lab.console.put("entries", entries.iter().map(as_json).collect());
+    let notation = Notation::of(entries.iter().map(|row| &row.value));
     let rows =
-        entries.iter().map(|row| [one_line(row.instance.as_str()), value_line(&row.value), row.ballot.to_string()]);
+        entries.iter().map(|row| [one_line(row.instance.as_str()), notation.cell(&row.value), row.ballot.to_string()]);
     let none = format!("Node {node} has learned no matching decisions.");
     lab.console.table(["instance", "value", "ballot"], &[2], rows, &none);
     if let Some(last) = entries.last().filter(|_| more) {

@@ -2,10 +2,9 @@
 
 use serde_json::json;
 use synod::api::{Proposed, Whose};
-use synod::protocol::values::shown;
 
 use crate::repl::command::{
-    Arguments, Command, Definition, Ended, Failed, Lab, Literal, Port, Status, Typed, UsageError, Word,
+    Arguments, Command, Definition, Ended, Failed, Lab, Literal, Notation, Port, Status, Typed, UsageError, Word,
 };
 use crate::value::with_value;
 
@@ -46,7 +45,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     if !words.takes("value") {
         return Err(words.error("expected 'value' or 'diagram' after 'set'"));
     }
-    words.skip_separator();
+    words.skip_separator_before_text("value");
     let (value, on) = if words.words.at_quote() {
         let value = words.value("value")?;
         if !words.takes("on") {
@@ -62,9 +61,10 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 
 /// Splits the rest of the line at its last `on <port>`, with the value as typed in front.
 fn bare_value(words: &mut Arguments<'_>) -> Result<(Literal, Port), UsageError> {
-    let (before, port) = split_last_word(words.rest());
+    let (start, (before, port)) = (words.offset(), split_last_word(words.rest()));
     let (value, on) = split_last_word(before);
     if on.eq_ignore_ascii_case("on") {
+        words.check_free_text(value, start, "value");
         return Ok((words.bare_value(value, "value")?, words.to_port(port, "port")?));
     }
     Err(words.error(if port.eq_ignore_ascii_case("on") {
@@ -136,11 +136,12 @@ fn propose(lab: &mut Lab, (value, on): &(Literal, Port)) -> Ended {
     if is_yours {
         return Ok(Status::Done);
     }
+    let notation = Notation::of([&value, &proposed.value]);
     lab.console.say_bad(format!(
-        "Your value '{}' was not chosen: '{}' was already chosen (ballot {}), and a chosen value never changes. Type \
+        "Your value {} was not chosen: {} was already chosen (ballot {}), and a chosen value never changes. Type \
          'restart' to start over.",
-        shown(&value),
-        shown(&proposed.value),
+        notation.quoted(&value),
+        notation.quoted(&proposed.value),
         proposed.ballot
     ));
     Ok(Status::Refused)

@@ -9,7 +9,7 @@ use synod::rpc::client::CallError;
 use crate::cluster::diagnosis::{is_closed, state_of};
 use crate::console::Console;
 use crate::repl::command::services::leader::leadership_of;
-use crate::repl::command::{Command, Definition, Ended, Lab, Port, Status};
+use crate::repl::command::{Command, Definition, Ended, Lab, Notation, Port, Status};
 use crate::tls::expiry;
 use crate::value::typed;
 
@@ -54,6 +54,8 @@ pub(crate) fn command(with_log: bool) -> Command {
 fn status(lab: &mut Lab, with_log: &bool) -> Ended {
     let statuses = lab.statuses();
     let (mut more, mut nodes, mut rows) = (0, Vec::new(), Vec::new());
+    let instances = statuses.iter().flat_map(|(_, status)| status).filter_map(|status| status.instances.first());
+    let notation = Notation::of(instances.flat_map(|row| row.accepted_value.iter().chain(&row.value)));
     for (port, status) in &statuses {
         let status = match status {
             Ok(status) => status,
@@ -66,7 +68,7 @@ fn status(lab: &mut Lab, with_log: &bool) -> Ended {
         };
         more = more.max(status.counters.get("instances").copied().unwrap_or(0));
         let row = status.instances.first().filter(|row| row.instance == Instance::default());
-        rows.push(cells(*port, row, status));
+        rows.push(cells(*port, row, status, notation));
         nodes.push(as_json(*port, row, status));
     }
     lab.console.put("nodes", json!(nodes));
@@ -110,10 +112,11 @@ fn disagreement(statuses: &[Answer]) -> Option<String> {
     });
     learned.clone().find_map(|(port, run, value)| {
         let (other, _, differing) = learned.clone().find(|(_, of, other)| *of == run && *other != value)?;
+        let notation = Notation::of([value, differing]);
         Some(format!(
-            "Agreement is violated: node {port} has learned '{}', but node {other} has learned '{}'. Run 'synod doctor'.",
-            shown(value),
-            shown(differing)
+            "Agreement is violated: node {port} has learned {}, but node {other} has learned {}. Run 'synod doctor'.",
+            notation.quoted(value),
+            notation.quoted(differing)
         ))
     })
 }
@@ -158,8 +161,9 @@ fn or_dash(part: Option<impl ToString>) -> String {
     part.map_or_else(|| "-".to_owned(), |part| part.to_string())
 }
 
-fn cells(port: Port, row: Option<&InstanceRow>, status: &NodeStatus) -> [String; 6] {
-    let show = |ballot: Option<Ballot>, value: Option<&Value>| Some(format!("'{}' in {}", shown(value?), ballot?));
+fn cells(port: Port, row: Option<&InstanceRow>, status: &NodeStatus, notation: Notation) -> [String; 6] {
+    let show =
+        |ballot: Option<Ballot>, value: Option<&Value>| Some(format!("{} in {}", notation.quoted(value?), ballot?));
     [
         port.to_string(),
         "up".to_owned(),

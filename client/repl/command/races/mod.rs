@@ -20,7 +20,7 @@ use synod::store::decided_files::Line;
 use super::values::whole_number;
 use crate::console::Console;
 use crate::repl::command::{
-    Arguments, Command, Ended, Failed, Lab, Literal, Port, Status, Typed, UsageError, and, shown,
+    Arguments, Command, Ended, Failed, Lab, Literal, Notation, Port, Status, Typed, UsageError, and, shown,
 };
 use crate::value::typed;
 
@@ -129,11 +129,16 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
     let mut narrator = Narrator { console: &mut lab.console, interrupted: &lab.interrupted, is_live, endless };
     let played = race.play(&lab.cluster, &mut narrator)?;
     // Before the playback, during which another shell may restart the lab.
-    let checked = check_files(lab, &played)?;
+    let notation = Notation::of(&race.values);
+    let checked = check_files(lab, &played, notation)?;
     if !is_live {
         playback.show(lab, &played);
     }
     say_answers(&mut lab.console, &played);
+    if notation == Notation::Exact {
+        let [first, second] = race.values.each_ref().map(|value| notation.quoted(value));
+        lab.console.tell(format!("The proposed values look alike above, but differ: {first} and {second}."));
+    }
     lab.console.tell(checked);
     lab.trace_cache.race = Some(played.trace);
     lab.draw_race(*diagram);
@@ -194,11 +199,11 @@ fn say_answers(console: &mut Console, played: &Played) {
 }
 
 /// Reads the decided files of the nodes, if they are in a directory that this shell knows. Returns what was checked.
-fn check_files(lab: &Lab, played: &Played) -> Result<String, Failed> {
+fn check_files(lab: &Lab, played: &Played, notation: Notation) -> Result<String, Failed> {
     let up: Vec<Port> =
         lab.cluster.acceptors().into_iter().filter(|port| !played.down.contains(&port.node())).collect();
     let which = if played.down.is_empty() { "" } else { " that are up" };
-    let checked = format!("Checked: all {} nodes{which} have learned '{}'", up.len(), played.value);
+    let checked = format!("Checked: all {} nodes{which} have learned {}", up.len(), notation.quoted(&played.chosen));
     let Some(data) = lab.cluster.data() else { return Ok(format!("{checked}.")) };
     let wanted = Line::new(Instance::default(), "", &played.value).text;
     for port in up {

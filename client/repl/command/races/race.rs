@@ -9,12 +9,11 @@ use synod::control::race::{Case, Race};
 use synod::lab::explain::outcome::Outcome;
 use synod::lab::trace::{Kind, Trace};
 use synod::protocol::types::Value;
-use synod::protocol::values::shown;
 
 use super::{Narrator, complete, proposals};
 use crate::console::Console;
 use crate::repl::command::{
-    Arguments, Command, Definition, Ended, Failed, Lab, Literal, Port, Status, UsageError, one_line,
+    Arguments, Command, Definition, Ended, Failed, Lab, Literal, Notation, Port, Status, UsageError,
 };
 use crate::value::with_value;
 
@@ -89,7 +88,7 @@ fn run(lab: &mut Lab, Request { ports, values: [v1, v2], times }: &Request) -> E
         race.prepare(&lab.cluster, &mut ())?;
         run_once(lab, *ports, &race.values).map(|run| runs.push(run))
     });
-    report(&mut lab.console, &runs);
+    report(&mut lab.console, &runs, Notation::of(&race.values));
     ended?;
     lab.draw_race(false);
     Ok(Status::Done)
@@ -130,10 +129,10 @@ fn without_earlier_messages(mut trace: Trace) -> Trace {
     trace
 }
 
-fn report(console: &mut Console, runs: &[Run]) {
+fn report(console: &mut Console, runs: &[Run], notation: Notation) {
     let value = |run: &Run| {
         let origin = run.outcome.as_ref().map(|outcome| format!(" from {}", outcome.origin));
-        format!("'{}'{}", one_line(&shown(&run.value)), origin.unwrap_or_default())
+        format!("{}{}", notation.quoted(&run.value), origin.unwrap_or_default())
     };
     let ballot = |run: &Run| format!("round {} of node {}", run.ballot.0, run.ballot.1);
     let case = |run: &Run| run.outcome.as_ref().map(|outcome| outcome.case.name());

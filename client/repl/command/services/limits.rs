@@ -50,7 +50,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         return Ok(Command::new("limits", (), list));
     }
     let name = words.keyword(&NAMES)?;
-    let number = words.number("limit")?;
+    let number = if name == "history_ms" { words.number_of_milliseconds("limit") } else { words.number("limit") }?;
     let change = json!({ if name == "value" { "value_bytes" } else { name }: number });
     Ok(Command::new(format!("limits {name} {number}"), change, set).beginning_a_run())
 }

@@ -3,9 +3,8 @@
 use serde_json::json;
 use synod::api::{KeyOptions, KeyRow, Listed, Revision};
 
-use super::value_line;
 use crate::repl::command::{
-    Answered, Arguments, Command, Definition, Ended, Kind, Lab, Status, UsageError, and, one_line, word_of,
+    Answered, Arguments, Command, Definition, Ended, Kind, Lab, Notation, Status, UsageError, and, one_line, word_of,
 };
 use crate::value::with_value;
 
@@ -47,6 +46,10 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             continue;
         }
         if prefix.is_none() {
+            words.check_role("prefix", |word| {
+                let is_keyword = ["newest", "keys", "count"].contains(&word);
+                is_keyword.then(|| format!("for the option, write 'list \"\" {word}'"))
+            });
             prefix = Some(words.text("prefix")?);
             continue;
         }
@@ -117,7 +120,9 @@ fn list(lab: &mut Lab, (prefix, wanted): &Wanted) -> Ended {
     }
     let as_json = |entry: &KeyRow| with_value(json!({ "key": entry.key, "version": entry.version }), &entry.value);
     lab.console.put("entries", entries.iter().map(as_json).collect());
-    let rows = entries.iter().map(|entry| [one_line(&entry.key), value_line(&entry.value), entry.version.to_string()]);
+    let notation = Notation::of(entries.iter().map(|entry| &entry.value));
+    let rows =
+        entries.iter().map(|entry| [one_line(&entry.key), notation.cell(&entry.value), entry.version.to_string()]);
     let levels = prefixes.iter().map(|prefix| [one_line(prefix), String::new(), String::new()]);
     lab.console.table(["key", "value", "version"], &[2], levels.chain(rows), &none);
     Ok(Status::Done)

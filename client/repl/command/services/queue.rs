@@ -8,8 +8,8 @@ use synod::api::{ItemRow, ListedItems, LockAnswer, ReadOptions, Wrote};
 use super::{all_pages, log_position, put_wrote, value_line};
 use crate::repl::command::values::decimal_seconds;
 use crate::repl::command::{
-    Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Literal, Status, UsageError, and, one_line,
-    word_of,
+    Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Literal, Notation, Status, UsageError, and,
+    one_line, word_of,
 };
 use crate::value::with_value;
 
@@ -115,10 +115,11 @@ fn list(lab: &mut Lab, name: &String) -> Ended {
         lab.caller.read::<_, ListedItems>("queue.list", list).map(|page| page.answer.entries)
     })?;
     lab.console.put("items", items.iter().map(json_of).collect());
+    let notation = Notation::of(items.iter().map(|item| &item.value));
     let rows = items.iter().map(|item| {
         let (owner, token) = (item.owner.as_deref().map_or_else(|| "-".to_owned(), one_line), item.token);
         let token = token.map_or_else(|| "-".to_owned(), |token| token.to_string());
-        [item.id.to_string(), value_line(&item.value), item.deliveries.to_string(), owner, token]
+        [item.id.to_string(), notation.cell(&item.value), item.deliveries.to_string(), owner, token]
     });
     let none = format!("Queue '{}' has no items.", one_line(name));
     lab.console.table(["item", "value", "deliveries", "holder", "token"], &[0, 2, 4], rows, &none);

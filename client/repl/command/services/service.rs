@@ -6,7 +6,8 @@ use synod::protocol::values::shown;
 
 use super::{all_pages, put_wrote, value_line};
 use crate::repl::command::{
-    Answered, Arguments, Command, Definition, Ended, Kind, Lab, Literal, Status, UsageError, one_line, word_of,
+    Answered, Arguments, Command, Definition, Ended, Kind, Lab, Literal, Notation, Status, UsageError, one_line,
+    word_of,
 };
 use crate::value::typed;
 
@@ -66,7 +67,8 @@ fn list(lab: &mut Lab, name: &String) -> Ended {
     })?;
     let as_json = |row: &EndpointRow| json!({ "id": row.id, "address": shown(&row.address), "typed_address": typed(&row.address) });
     lab.console.put("instances", instances.iter().map(as_json).collect());
-    let rows = instances.iter().map(|row| [one_line(&row.id), value_line(&row.address)]);
+    let notation = Notation::of(instances.iter().map(|row| &row.address));
+    let rows = instances.iter().map(|row| [one_line(&row.id), notation.cell(&row.address)]);
     lab.console.table(["instance", "address"], &[], rows, &format!("Service '{}' has no instances.", one_line(name)));
     Ok(Status::Done)
 }

@@ -4,8 +4,9 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use synod::api::{CompareRow, OperationRow, TxnAnswer, TxnResult};
 
-use super::value_line;
-use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Lab, Status, UsageError, and, word_of};
+use crate::repl::command::{
+    Answered, Arguments, Command, Definition, Ended, Lab, Notation, Status, UsageError, and, word_of,
+};
 use crate::value::typed;
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -54,13 +55,14 @@ fn list<T: DeserializeOwned>(words: &Arguments<'_>, text: &str) -> Result<Vec<T>
 fn transact(lab: &mut Lab, ((compare, then, otherwise), checks): &(Lists, bool)) -> Ended {
     let done: Answered<TxnAnswer> = lab.caller.guarded("kv.txn", |options| (compare, then, otherwise, options))?;
     let Answered { node, answer: TxnAnswer { succeeded, results, epoch, counter } } = done;
-    let lines: Vec<String> = results.iter().map(line_of).collect();
+    let lines: Vec<String> = results.iter().map(|result| line_of(result, Notation::Plain)).collect();
     lab.console.put_all(json!({ "node": node.number(), "epoch": epoch, "counter": counter }));
     lab.console.put_all(json!({ "succeeded": succeeded, "results": lines }));
     lab.console.put("typed_results", results.iter().map(json_of).collect());
     let held = if succeeded { "All comparisons held" } else { "Not all comparisons held" };
     lab.console.say_good(format!("{held} (epoch {epoch}, revision {counter})."));
-    lines.into_iter().for_each(|line| lab.console.say(line));
+    let notation = Notation::of(results.iter().filter_map(|result| result.value.as_ref()));
+    results.iter().for_each(|result| lab.console.say(line_of(result, notation)));
     Ok(if *checks && !succeeded { Status::Refused } else { Status::Done })
 }
 
@@ -72,14 +74,14 @@ fn json_of(result: &TxnResult) -> serde_json::Value {
     object
 }
 
-fn line_of(result: &TxnResult) -> String {
+fn line_of(result: &TxnResult, notation: Notation) -> String {
     if let Some(deleted) = result.deleted {
         return format!("{deleted} deleted");
     }
     let TxnResult { found, value, version, id, message, .. } = result;
     let version = and(version.map(|version| format!("(version {version})")));
     match (value, message, id) {
-        (Some(value), ..) => format!("{}{version}", value_line(value)),
+        (Some(value), ..) => format!("{}{version}", notation.cell(value)),
         (_, Some(message), _) => message.clone(),
         (.., Some(id)) => format!("post {id}"),
         _ if *found == Some(false) || version.is_empty() => "no such key".to_owned(),

@@ -3,7 +3,7 @@
 use synod::api::{EventRow, KeyHistory, KeyOptions, Revision};
 
 use crate::repl::command::services::watch::{json_of, line_of};
-use crate::repl::command::{Command, Definition, Ended, Kind, Lab, Status, Work, one_line, word_of};
+use crate::repl::command::{Command, Definition, Ended, Kind, Lab, Notation, Status, Work, one_line, word_of};
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "history [key]",
@@ -42,6 +42,7 @@ fn changes(lab: &mut Lab, key: &str) -> Ended {
     if all.is_empty() {
         lab.console.tell(format!("No history for key '{}'.", one_line(key)));
     }
-    all.iter().for_each(|change| lab.console.say(line_of(change)));
+    let notation = Notation::of(all.iter().filter_map(|change| change.value.as_ref()));
+    all.iter().for_each(|change| lab.console.say(line_of(change, notation)));
     Ok(Status::Done)
 }

@@ -8,6 +8,7 @@ pub(crate) const COMMAND: Definition = Definition {
     summary: "wait for a number of seconds",
     help: "\
 Waits for 0 to 86400 seconds; fractions are allowed. Ctrl-C interrupts it.
+Like every duration, the time may have units: 200ms, 30s, 5m, 1h30m or 1d.
 
 Example:
   sleep 0.5",

@@ -238,7 +238,7 @@ fn keys_and_locks() {
         "watch <prefix> [seconds]",
         &[
             ("watch", "the prefix is missing"),
-            ("watch a b", "expected seconds from 0 to 86400, such as 2 or 0.5, got 'b'"),
+            ("watch a b", "expected seconds from 0 to 86400, such as 2, 0.5, 200ms or 5m, got 'b'"),
             ("watch a 1 2", "unexpected argument '2' for 'watch'"),
         ],
     );
@@ -249,7 +249,7 @@ fn keys_and_locks() {
             ("lock a b c", "unexpected argument 'c'; put the command after '--'"),
             ("lock a 5 b", "unexpected argument 'b'; put the command after '--'"),
             ("lock a 0", "the TTL must be from 0.1 to 86400 seconds; quote a numeric owner name"),
-            ("lock a 86401", "expected seconds from 0 to 86400, such as 2 or 0.5, got '86401'"),
+            ("lock a 86401", "expected seconds from 0 to 86400, such as 2, 0.5, 200ms or 5m, got '86401'"),
             ("lock a --", "expected a command after '--'"),
             ("lock a --wait 5", "these options need a command after '--'"),
             ("lock a --exit-code 256 -- x", "the exit code must be at most 255, not 256"),
@@ -322,12 +322,12 @@ fn the_shell_itself() {
         "sleep <seconds>",
         &[
             ("sleep", "the number of seconds is missing"),
-            ("sleep 86400.1", "expected seconds from 0 to 86400, such as 2 or 0.5, got '86400.1'"),
-            ("sleep -1", "expected seconds from 0 to 86400, such as 2 or 0.5, got '-1'"),
-            ("sleep 1e3", "expected seconds from 0 to 86400, such as 2 or 0.5, got '1e3'"),
-            ("sleep .", "expected seconds from 0 to 86400, such as 2 or 0.5, got '.'"),
-            ("sleep 0.0000000001", "expected seconds from 0 to 86400, such as 2 or 0.5, got '0.0000000001'"),
-            ("sleep NaN", "expected seconds from 0 to 86400, such as 2 or 0.5, got 'NaN'"),
+            ("sleep 86400.1", "expected seconds from 0 to 86400, such as 2, 0.5, 200ms or 5m, got '86400.1'"),
+            ("sleep -1", "expected seconds from 0 to 86400, such as 2, 0.5, 200ms or 5m, got '-1'"),
+            ("sleep 1e3", "expected seconds from 0 to 86400, such as 2, 0.5, 200ms or 5m, got '1e3'"),
+            ("sleep .", "expected seconds from 0 to 86400, such as 2, 0.5, 200ms or 5m, got '.'"),
+            ("sleep 0.0000000001", "expected seconds from 0 to 86400, such as 2, 0.5, 200ms or 5m, got '0.0000000001'"),
+            ("sleep NaN", "expected seconds from 0 to 86400, such as 2, 0.5, 200ms or 5m, got 'NaN'"),
         ],
     );
     check_errors("help [command|chapter|term]", &[("help exit now", "unexpected argument 'now' for 'help'")]);

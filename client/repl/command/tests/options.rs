@@ -1,10 +1,10 @@
 //! Options, over the examples of all commands: none is taken for data, and a subcommand means the same as a line.
 
 use super::{COMMANDS, check, parse, understood, wrong};
-use crate::repl::command::table::parse_subcommand;
+use crate::repl::command::table::Subcommand;
 use crate::repl::command::words::{Shape, Words, unquote};
 
-fn examples() -> impl Iterator<Item = &'static str> {
+pub(super) fn examples() -> impl Iterator<Item = &'static str> {
     COMMANDS.iter().flat_map(|command| command.help.split_once("Example").unwrap().1.lines().skip(1)).map(str::trim)
 }
 
@@ -64,13 +64,14 @@ fn two_dashes_end_the_options() {
 
 #[test]
 fn every_example_means_the_same_as_a_subcommand() {
+    let parse_subcommand = |words| Subcommand { words, removed: Vec::new() }.parse();
     for example in examples() {
         let arguments = Words::new(example).map(|word| match word.shape {
             Shape::Quoted => unquote(word.raw).unwrap().into_owned(),
             _ => word.raw.to_owned(),
         });
-        let command = parse_subcommand(&arguments.collect::<Vec<_>>()).expect(example).unwrap();
+        let command = parse_subcommand(arguments.collect()).expect(example).unwrap();
         assert_eq!(command.to_string().replace(" --stream", ""), understood(example).to_string());
     }
-    assert!(parse_subcommand(&["put", "k", "one", "two three"].map(str::to_owned)).is_err());
+    assert!(parse_subcommand(["put", "k", "one", "two three"].map(str::to_owned).into()).is_err());
 }

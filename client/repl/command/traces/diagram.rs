@@ -17,7 +17,7 @@ use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError, and, shown, word_of,
 };
 use crate::repl::operation::Operation;
-use crate::screen;
+use crate::{home, screen};
 
 /// Rows of a picture in the terminal, and in a file.
 const TERMINAL_ROWS: usize = 400;
@@ -224,7 +224,7 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
     };
     bytes
         .map_err(io::Error::other)
-        .and_then(|bytes| fs::write(file, bytes))
+        .and_then(|bytes| fs::write(home::expand(file), bytes))
         .map_err(|error| unwritten(file, &error))?;
     lab.console.put("file", json!(file));
     lab.console.say(format!("Wrote {file}."));

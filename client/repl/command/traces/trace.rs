@@ -9,6 +9,7 @@ use synod::rpc::client::CallError;
 use synod::xmlrpc::Value as Wire;
 
 use super::{line, unwritten};
+use crate::home;
 use crate::repl::command::values::whole_number;
 use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError, and, shown, word_of,
@@ -85,7 +86,7 @@ fn on_all_nodes(lab: &Lab, method: &str, params: &(impl Serialize + Sync)) -> Re
 
 fn save(lab: &mut Lab, file: &str) -> Ended {
     let trace = lab.race_or(Lab::whole_trace)?;
-    let written = File::create(file).and_then(|to| trace.write(BufWriter::new(to)));
+    let written = File::create(home::expand(file)).and_then(|to| trace.write(BufWriter::new(to)));
     written.map_err(|error| unwritten(file, &error))?;
     let count = trace.events.len();
     lab.console.put("events", json!(count));

@@ -10,7 +10,7 @@ use super::eventual::entries;
 use super::{PAGE_POSTS, all_pages};
 use crate::cluster::Member;
 use crate::console::Console;
-use crate::repl::command::{Ended, Lab, Port, Status, one_line};
+use crate::repl::command::{Ended, Lab, Notation, Port, Status};
 
 /// The texts that a node shows, by the names of their posts or entries.
 type Shown<K> = BTreeMap<K, String>;
@@ -63,8 +63,12 @@ fn compare<K: Ord + Clone + ToString>(
     let rows: Vec<[String; 3]> = apart
         .iter()
         .flat_map(|id| {
-            nodes.iter().map(|(port, shown)| {
-                let text = shown.get(*id).map_or_else(|| "-".to_owned(), |text| one_line(text));
+            let notation =
+                Notation::of_strings(nodes.iter().filter_map(|(_, shown)| shown.get(*id)).map(String::as_str));
+            nodes.iter().map(move |(port, shown)| {
+                // A dash stands for a missing post.
+                let cell = |text: &String| if text == "-" { Notation::Exact } else { notation }.string_cell(text);
+                let text = shown.get(*id).map_or_else(|| "-".to_owned(), cell);
                 [id.to_string(), port.to_string(), text]
             })
         })

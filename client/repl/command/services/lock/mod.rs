@@ -14,12 +14,14 @@ use synod::protocol::faults::NOT_HOLDER;
 
 use crate::cluster::caller::Caller;
 use crate::repl::command::arguments::MAX_TIME;
-use crate::repl::command::values::{and_program, decimal_seconds, to_duration};
-use crate::repl::command::words::{Shape, quote};
+use crate::repl::command::values::{and_program, decimal_seconds};
+use crate::repl::command::warnings;
+use crate::repl::command::words::quote;
 use crate::repl::command::{
-    Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, Word, and, one_line, shown,
+    Answered, Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, and, one_line, shown,
     word_of,
 };
+use crate::{duration, home};
 
 /// How long a lock is held if its command gives no time.
 const DEFAULT_TTL: Duration = Duration::from_secs(30);
@@ -34,7 +36,8 @@ Acquires the lock with a TTL of [s] seconds (0.1 to 86400, default 30), and
 prints its fencing token, a number that only increases. If the lock is held,
 the command fails and names the holder. The owner is this shell unless you name
 one; quote a numeric name. Another shell that uses the same owner name is a
-different owner, and must wait.
+different owner, and must wait. Both can also be given as --owner and --ttl.
+A TTL with a unit, such as 10m, needs --ttl or an owner before it.
 
 With '--' and a program: waits for the lock in FIFO order, runs the program
 while renewing the lock, releases it, and exits with the program's exit code.
@@ -66,6 +69,7 @@ when its holder is paused for longer than the TTL.
 Examples:
   lock printer
   lock printer alice 5
+  lock printer --ttl 10m
   lock printer --steal
   lock printer -- echo printing
   lock report --shared -- cat report.txt
@@ -132,13 +136,13 @@ impl fmt::Display for Share {
 }
 
 /// `<name> [owner] [seconds] [--steal|--shared|--holders <n>|--together <n>] [--<option> <value>…] [-- <program>
-/// <argument>…]`: a bare number is the time, a quoted one the owner.
+/// <argument>…]`: a bare number is the TTL, a quoted one the owner. A duration with a unit is the TTL only after an owner.
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let name = words.text("lock name")?;
     let (mut owner, mut ttl, mut program) = (None, None, Vec::new());
     let (mut steals, mut share, mut program_options) = (false, Share::Alone, ProgramOptions::default());
-    let is_time = |word: &Word<'_>| word.shape == Shape::Bare && to_duration(word.raw).is_some();
     while let Some(word) = words.peek() {
+        let is_time = if owner.is_some() { duration::parse(word.raw) } else { duration::seconds(word.raw) }.is_some();
         if word.is("--") {
             program = words.program()?;
         } else if words.takes("--steal") {
@@ -149,10 +153,16 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
             share = Share::Holders(words.number("number of holders")?);
         } else if words.option("--together") {
             share = Share::Together(words.number("number of parties")?);
+        } else if owner.is_none() && words.option("--owner") {
+            owner = Some(words.text("owner")?);
         } else if program_options.takes(words)? {
-        } else if ttl.is_none() && is_time(&word) {
+        } else if ttl.is_none() && (is_time || words.option("--ttl")) {
             ttl = Some(time_to_live(words)?);
         } else if owner.is_none() && ttl.is_none() {
+            if let Some(advice) = misplaced_owner(&name, word.raw) {
+                let (word, quoted) = (shown(word.raw), warnings::quoted(word.raw));
+                words.warn(format!("'{word}' is the owner: {advice}; to confirm, write --owner {quoted}"));
+            }
             owner = Some(words.text("owner")?);
         } else {
             let text = format!("unexpected argument '{}'; put the command after '--'", shown(word.raw));
@@ -172,6 +182,18 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     Ok(Command::new(arguments.spelling(), arguments, lock).beginning_a_run())
 }
 
+/// Advice about an owner, as typed, that resembles another argument.
+fn misplaced_owner(name: &str, owner: &str) -> Option<String> {
+    let (name, word) = (shown(&word_of(name)), shown(owner));
+    if duration::with_units(owner).is_some() {
+        Some(format!("for a TTL, write 'lock {name} --ttl {word}'"))
+    } else if ["/", "./", "../", "~/"].iter().any(|start| owner.starts_with(start)) {
+        Some(format!("to run a program, write 'lock {name} -- {word}'"))
+    } else {
+        owner.eq_ignore_ascii_case("on").then(|| "this command selects no node, so a port would be the TTL".to_owned())
+    }
+}
+
 fn time_to_live(words: &mut Arguments<'_>) -> Result<Duration, UsageError> {
     let seconds = words.seconds()?;
     if (MIN_TTL..=MAX_TIME).contains(&seconds) {
@@ -183,7 +205,7 @@ fn time_to_live(words: &mut Arguments<'_>) -> Result<Duration, UsageError> {
 impl Lock {
     fn spelling(&self) -> String {
         // A bare number would be the time.
-        let owner = |owner: &String| if to_duration(owner).is_some() { quote(owner) } else { word_of(owner) };
+        let owner = |owner: &String| if duration::seconds(owner).is_some() { quote(owner) } else { word_of(owner) };
         let (owner, ttl) = (and(self.owner.as_ref().map(owner)), and(self.ttl.map(decimal_seconds)));
         let program = and_program(&self.program);
         let steal = if self.steals { " --steal" } else { "" };
@@ -198,7 +220,7 @@ impl Lock {
 fn lock(lab: &mut Lab, lock: &Lock) -> Ended {
     match lock.program.split_first() {
         None => take(lab, lock),
-        Some((program, arguments)) => lab.run_locked(lock, program, arguments),
+        Some((program, arguments)) => lab.run_locked(lock, &home::expand(program).to_string_lossy(), arguments),
     }
 }
 

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
-use crate::repl::command::arguments::MAX_TIME;
-use crate::repl::command::values::{decimal_seconds, to_duration};
+use crate::repl::command::values::decimal_seconds;
 use crate::repl::command::{Arguments, UsageError, shown};
 
 /// Between the signal and SIGKILL, if the command does not say.
@@ -40,7 +39,7 @@ impl ProgramOptions {
     /// Takes one of the options with its value, if the next word is one.
     pub(super) fn takes(&mut self, words: &mut Arguments<'_>) -> Result<bool, UsageError> {
         if words.option("--wait") {
-            self.wait = Some(seconds(words)?);
+            self.wait = Some(words.seconds()?);
         } else if words.option("--exit-code") {
             let code = words.number("exit code")?;
             let code = u8::try_from(code)
@@ -57,7 +56,7 @@ impl ProgramOptions {
             })?;
             self.signal = Some(*signal);
         } else if words.option("--grace") {
-            self.grace = Some(seconds(words)?);
+            self.grace = Some(words.seconds()?);
         } else {
             return Ok(false);
         }
@@ -70,15 +69,6 @@ impl ProgramOptions {
 
     pub(super) fn grace(&self) -> Duration {
         self.grace.unwrap_or(GRACE)
-    }
-}
-
-/// A number of seconds, also with an `s` behind it.
-fn seconds(words: &mut Arguments<'_>) -> Result<Duration, UsageError> {
-    let bare = words.peek().and_then(|word| to_duration(word.raw.strip_suffix('s')?));
-    match bare.filter(|time| *time <= MAX_TIME) {
-        Some(time) => words.word("number of seconds").map(|_| time),
-        None => words.seconds(),
     }
 }
 

@@ -14,11 +14,11 @@ use serde_json::json;
 use synod::api::EventRow;
 use synod::protocol::faults::OTHER_CLUSTER;
 
-use super::value_line;
 use crate::console::Printer;
+use crate::duration;
 use crate::repl::command::values::{and_program, decimal_seconds};
 use crate::repl::command::{
-    Arguments, Command, Definition, Ended, Failed, Kind, Lab, Status, UsageError, and, one_line, word_of,
+    Arguments, Command, Definition, Ended, Failed, Kind, Lab, Notation, Status, UsageError, and, one_line, word_of,
 };
 use crate::repl::watches::WatchFlags;
 use crate::value::with_value;
@@ -73,7 +73,12 @@ struct Watch {
 }
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
-    let (streams, prefix) = (words.takes("--stream"), words.text("prefix")?);
+    let streams = words.takes("--stream");
+    words.check_role("prefix", |word| {
+        duration::with_units(word)
+            .map(|time| format!("to watch all keys, write 'watch \"\" {}'", decimal_seconds(time)))
+    });
+    let prefix = words.text("prefix")?;
     let has_time = words.peek().is_some_and(|word| !word.is("since") && !word.raw.starts_with("--"));
     let time = has_time.then(|| words.seconds()).transpose()?;
     let since = words.takes("since").then(|| words.number("revision")).transpose()?;
@@ -143,7 +148,7 @@ impl Lab {
         if watch.streams && is_json {
             self.console.raw(&format!("{}\n", json!({ "event": json_of(event) })));
         } else if watch.program.is_empty() {
-            self.console.say(line_of(event));
+            self.console.say(line_of(event, Notation::Plain));
         }
         match watch.program.split_first().filter(|_| !self.is_interrupted()) {
             Some((name, arguments)) => program::run(name, arguments, event, is_json),
@@ -205,7 +210,11 @@ fn print_above(
             Ok(Seen::Events(events)) => {
                 troubled = false;
                 for event in &events {
-                    let line = if json { json!({ "event": json_of(event) }).to_string() } else { line_of(event) };
+                    let line = if json {
+                        json!({ "event": json_of(event) }).to_string()
+                    } else {
+                        line_of(event, Notation::Plain)
+                    };
                     (printer.lock())(&line);
                 }
             }
@@ -226,11 +235,11 @@ fn print_above(
 }
 
 /// A change, for people.
-pub(crate) fn line_of(event: &EventRow) -> String {
+pub(crate) fn line_of(event: &EventRow, notation: Notation) -> String {
     let key = one_line(&event.key);
     let (version, position) = (event.version, format!("epoch {}, revision {}", event.epoch, event.counter));
     match &event.value {
-        Some(value) => format!("Key '{key}' is now '{}' (version {version}; {position}).", value_line(value)),
+        Some(value) => format!("Key '{key}' is now {} (version {version}; {position}).", notation.quoted(value)),
         None => format!("Key '{key}' was deleted (version {version}; {position})."),
     }
 }

@@ -5,13 +5,14 @@ use std::process::{Command, Stdio};
 
 use synod::api::EventRow;
 
+use crate::home;
 use crate::repl::command::{Failed, Status, one_line};
 use crate::status::{code_of, not_started};
 use crate::value::to_bytes;
 
 /// Runs the program to its end. With JSON output its stdout goes to stderr.
 pub(super) fn run(name: &str, arguments: &[String], event: &EventRow, is_json: bool) -> Result<(), Failed> {
-    let mut command = Command::new(name);
+    let mut command = Command::new(home::expand(name));
     command.args(arguments).stdin(Stdio::piped()).envs([
         ("SYNOD_WATCH_KEY", &event.key),
         ("SYNOD_WATCH_EVENT", &event.what),

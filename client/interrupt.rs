@@ -1,0 +1,120 @@
+//! Ctrl-C in the shell: the flag that SIGINT sets, reads that it cancels, and the exit by SIGINT.
+//!
+//! Ctrl-C also kills the producer of a pipe, and the reader then sees an ordinary end of file. So an [`Input`] reports the
+//! end of a pipe only if no SIGINT comes with it.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::os::fd::AsFd;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, LazyLock};
+use std::thread;
+use std::time::Duration;
+
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::fs::{FileType, Mode, OFlags};
+use rustix::io::Errno;
+use signal_hook::consts::SIGINT;
+
+/// How often a blocked read checks the flag, in case another thread has handled the signal.
+const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+
+/// How long after the end of a pipe its SIGINT may arrive: the members of a process group are signalled one by one.
+const SIGNAL_DELAY: Duration = Duration::from_millis(20);
+
+static INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
+
+/// Installs the SIGINT handler, and returns the flag that it sets.
+pub(crate) fn install() -> Arc<AtomicBool> {
+    if let Err(error) = signal_hook::flag::register(SIGINT, INTERRUPTED.clone()) {
+        log::warn!("cannot install a SIGINT handler, so Ctrl-C will exit the shell: {error}");
+    }
+    INTERRUPTED.clone()
+}
+
+/// Terminates the process by SIGINT. A calling shell continues its loop after any exit code, even 130.
+pub(crate) fn exit() {
+    // The first process of a container is immune to its own SIGINT, and the emulation would then abort.
+    if !rustix::process::getpid().is_init() {
+        _ = signal_hook::low_level::emulate_default_handler(SIGINT);
+    }
+}
+
+/// An unbuffered file, pipe or terminal whose reads fail after Ctrl-C.
+pub(crate) struct Input {
+    source: Box<dyn AsFd>,
+    interrupted: Arc<AtomicBool>,
+    is_at_end: bool,
+}
+
+impl Input {
+    pub(crate) fn stdin() -> Self {
+        Self::new(io::stdin(), INTERRUPTED.clone())
+    }
+
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
+        // Opening a FIFO blocks until it has a writer. On Linux, `poll` can do that waiting instead.
+        let nonblocking = if cfg!(target_os = "linux") { OFlags::NONBLOCK } else { OFlags::empty() };
+        let file = rustix::fs::open(path, OFlags::RDONLY | OFlags::CLOEXEC | nonblocking, Mode::empty())?;
+        Ok(Self::new(File::from(file), INTERRUPTED.clone()))
+    }
+
+    fn new(source: impl AsFd + 'static, interrupted: Arc<AtomicBool>) -> Self {
+        Self { source: Box::new(source), interrupted, is_at_end: false }
+    }
+
+    fn has_producer(&self) -> bool {
+        let kind = rustix::fs::fstat(&self.source).map(|stat| FileType::from_raw_mode(stat.st_mode));
+        matches!(kind, Ok(FileType::Fifo | FileType::Socket))
+    }
+}
+
+impl Read for Input {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            if self.interrupted.load(Ordering::SeqCst) {
+                // Not `ErrorKind::Interrupted`, which readers retry.
+                return Err(io::Error::other("interrupted"));
+            }
+            if self.is_at_end || buffer.is_empty() {
+                return Ok(0);
+            }
+            let ready = poll(&mut [PollFd::new(&self.source, PollFlags::IN)], Some(&POLL_INTERVAL));
+            if matches!(ready, Ok(0) | Err(Errno::INTR)) {
+                continue;
+            }
+            match rustix::io::read(&self.source, &mut *buffer) {
+                Ok(0) => {
+                    self.is_at_end = true;
+                    if self.has_producer() {
+                        thread::sleep(SIGNAL_DELAY);
+                    }
+                }
+                Err(Errno::INTR | Errno::AGAIN) => {}
+                result => return Ok(result?),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+
+    use super::*;
+
+    #[test]
+    fn a_pipe_is_read_to_its_end_unless_interrupted() {
+        for (is_interrupted, is_closed) in [(false, true), (true, true), (true, false)] {
+            let (reader, mut writer) = io::pipe().unwrap();
+            let interrupted = Arc::new(AtomicBool::new(false));
+            let mut input = Input::new(reader, interrupted.clone());
+            writer.write_all(b"part").unwrap();
+            input.read_exact(&mut [0; 4]).unwrap();
+            interrupted.store(is_interrupted, Ordering::SeqCst);
+            let _open = (!is_closed).then_some(writer);
+            assert_eq!(input.read_to_end(&mut Vec::new()).is_err(), is_interrupted);
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Warnings about unquoted words that are valid data, but were probably meant as syntax.
+//!
+//! A warning never changes what a line does. Quoted words cause none.
+
+use super::table::find;
+use super::words::{is_option, is_short_option, quote};
+use super::{Port, shown};
+use crate::duration;
+
+/// A likely mistake in a valid line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Warning {
+    pub(crate) text: String,
+    /// The warning applies only if the cluster has this node.
+    pub(crate) node: Option<Port>,
+}
+
+/// What a word is used as.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// A key, prefix, path or other name.
+    Name,
+    /// The first word of a value.
+    Value,
+    /// A later word of a value.
+    Continuation,
+    /// A word of a program's command line.
+    Argument,
+}
+
+/// The syntax of a system shell that `word` resembles, as advice.
+pub(super) fn shell_syntax(word: &str, role: Role) -> Option<&'static str> {
+    let is_separator = word.split(';').skip(1).any(|next| next.is_empty() || find(next).is_some());
+    let is_variable = word.split('$').skip(1).any(|name| name.starts_with(|c: char| c.is_ascii_uppercase()))
+        || word.strip_prefix('$').is_some_and(|name| name.starts_with(|c: char| c.is_ascii_alphabetic()))
+        || ["${", "$("].iter().any(|start| word.contains(start))
+        || word.starts_with('`');
+    let is_operator = matches!(word, "|" | "||" | "&&" | "<" | ">" | ">>" | "2>&1");
+    let is_expanded = word.contains('*') || word.starts_with("~/");
+    // A value such as `#fff` is no comment: the line would be incomplete without it.
+    let is_comment = matches!(word, "#" | "//") || word.starts_with('#') && role != Role::Value;
+    Some(match role {
+        _ if is_comment => "a comment needs a line of its own",
+        Role::Argument if is_separator || is_variable || is_operator || is_expanded => {
+            "the program runs without a shell, so use sh -c '...'"
+        }
+        _ if is_separator || word == "&&" => "each command needs a line of its own",
+        _ if is_variable => "variables and commands are not substituted",
+        _ if word == "<" => "to read a file, use --from <file>",
+        _ if is_operator => "there are no pipes or redirections",
+        _ if word == "\\" => "a command cannot continue on the next line",
+        _ => return None,
+    })
+}
+
+/// The syntax of a handout or another tool that `word` resembles, as advice. `next` is the word after it.
+pub(super) fn foreign_syntax(word: &str, next: Option<&str>, role: Role) -> Option<&'static str> {
+    let is_ttl = match word.trim_start_matches('-').split_once('=') {
+        Some((name, _)) => name.eq_ignore_ascii_case("ttl"),
+        None => {
+            ["ex", "px", "ttl", "-ttl"].iter().any(|name| word.eq_ignore_ascii_case(name))
+                && next.and_then(duration::parse).is_some()
+        }
+    };
+    let is_long_dash = word.strip_prefix(['–', '—']).is_some_and(|name| name.starts_with(char::is_alphabetic));
+    Some(match role {
+        _ if word.starts_with(['“', '”', '„', '‘', '’', '«']) => {
+            "only the straight quotes \" and ' group words"
+        }
+        _ if is_long_dash => "an option starts with two hyphens",
+        Role::Argument => return None,
+        _ if is_ttl => "put, cas and lock take a TTL as --ttl <duration>, before any value",
+        _ if is_option(word) || is_short_option(word) => "options have two hyphens and go before the value",
+        Role::Name if word.contains('*') => "there are no wildcards, and a prefix needs no '*'",
+        Role::Value if word == "=" && next.is_some() => "no '=' is needed before a value",
+        Role::Value if word.starts_with('@') && word.contains(['.', '/']) => "to read a file, use --from <file>",
+        _ => return None,
+    })
+}
+
+/// `text` in quotes, short enough for a message.
+pub(super) fn quoted(text: &str) -> String {
+    let short = shown(text);
+    if short.ends_with('…') { "\"...\"".to_owned() } else { quote(text) }
+}
