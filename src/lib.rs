@@ -7,7 +7,8 @@
 //!
 //! | to | use |
 //! |---|---|
-//! | call a cluster | [`rpc::client::Client`], with the parameter and result types in [`api`] |
+//! | call a cluster | [`client`], which is also the small crate `synod-client` |
+//! | call any method of one node | [`rpc::client::Client`], with the parameter and result types in [`api`] |
 //! | embed a node | [`server::Node`] and [`server::Settings`] |
 //! | encode and decode XML-RPC | [`xmlrpc`], a serde data format |
 //! | check a history for linearizability | [`history`] |
@@ -16,7 +17,7 @@
 //!
 //! Items that are hidden from this documentation are public only for a sibling crate, and may change.
 //!
-//! # Calling a cluster
+//! # Calling one node
 //!
 //! Any node accepts any request. Parameters are a tuple, and [`guide::reference`] lists the methods.
 //!
@@ -104,8 +105,8 @@ pub use synod_protocol::mutants;
 pub use synod_server::{api, control, formats, guide, node, rpc, startup as server};
 #[doc(inline)]
 pub use {
-    synod_history as history, synod_lab as lab, synod_protocol as protocol, synod_sim as sim, synod_store as store,
-    synod_xmlrpc as xmlrpc,
+    synod_client as client, synod_history as history, synod_lab as lab, synod_protocol as protocol, synod_sim as sim,
+    synod_store as store, synod_xmlrpc as xmlrpc,
 };
 
 pub use crate::compat::in_root::*;

@@ -57,6 +57,10 @@
 //! - [`guarantees`]: do expiry, request IDs, restores, watches and history keep their rules?
 //! - [`stalls`]: can a reader of the database stall a node, and is a cluster that cannot commit still ready?
 //! - [`terminal`]: can users' text control a terminal, or break out of a suggested command?
+//! - [`shell_input`]: is any line misread silently, and is anything run that Ctrl-C has cut short?
+//! - [`imports`]: is each format of an import recognised or refused, and is a refused import without effect?
+//! - [`cluster_lists`]: does a cluster run from the node lists of course projects?
+//! - [`rust_client`]: does the Rust client apply each write once through failovers, and keep its locks and sessions?
 
 #[allow(dead_code, reason = "the quick tests use the rest")]
 mod support;
@@ -74,6 +78,7 @@ mod bench;
 mod call_costs;
 mod certificates;
 mod clients;
+mod cluster_lists;
 mod decisions;
 mod deployment;
 mod diagnostic_log;
@@ -92,6 +97,7 @@ mod host_names;
 #[cfg(target_os = "linux")]
 mod http_server;
 mod identity;
+mod imports;
 mod json;
 mod leaderless;
 mod lessons;
@@ -110,7 +116,9 @@ mod recipes;
 mod recovery;
 mod replicated_log;
 mod restarts;
+mod rust_client;
 mod scenarios;
+mod shell_input;
 mod shell_sessions;
 mod shell_startup;
 mod simulate;

@@ -20,13 +20,14 @@ use synod::xmlrpc::Bytes;
 use crate::cluster::ClusterError;
 use crate::cluster::diagnosis::why;
 use crate::cluster::failed::NO_METHOD;
-use crate::cluster::hedge::{self, First};
+use crate::cluster::routes;
 use crate::connection::{ConnectArgs, Connection};
 use crate::data_dir;
 use crate::output::{self, quoted};
 use crate::serve::args::MemberArg;
 use crate::serve::members_in;
 use crate::status::Status;
+use synod_client::hedge::First;
 
 /// What to back up, or what to do with a backup.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
@@ -223,7 +224,7 @@ fn fetch(args: &BackupArgs, file: &Path) -> Result<Head, Failure> {
         error => why(node, error, &calling),
     };
     let First { address, client, response: mut chunk, .. } =
-        hedge::first::<BackupChunk>(addresses, |node| Client::calling(node, &calling), "cluster.backup", explain)?;
+        routes::first::<BackupChunk>(addresses, |node| Client::calling(node, &calling), "cluster.backup", explain)?;
     let failed = |source| Failure::Call { node: address.clone(), source };
     writer.add(&chunk.rows.0)?;
     while let Some(next) = &chunk.next {

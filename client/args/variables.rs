@@ -29,7 +29,7 @@ const OF_ONE_RUN: [(&str, &[&str]); 11] = [
     ("serve", &["new", "until-stdin-closes", "parent-on-stdout"]),
     // Consent to lose or replace something.
     ("recover", &["yes", "new-cluster", "discard", "highest"]),
-    ("import", &["replace"]),
+    ("import", &["format", "replace"]),
     // What one caller may do, and which names are one node's.
     ("credentials", &["replace", "role", "allow"]),
     ("certs", &["replace", "address"]),

@@ -273,6 +273,8 @@ pub(crate) enum Disruption {
 }
 
 fn to_seconds(text: &str) -> Result<f64, String> {
+    let in_seconds = crate::duration::with_units(text).map(|duration| duration.as_secs_f64().to_string());
+    let text = in_seconds.as_deref().unwrap_or(text);
     const MOST: f64 = 86_400.0;
     match text.parse() {
         Ok(seconds) if (0.0..=MOST).contains(&seconds) => Ok(seconds),

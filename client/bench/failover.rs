@@ -1,7 +1,7 @@
 //! `synod bench failover`: repeated leader failures under load.
 //!
-//! Each client writes numbered values to its own key, and retries a write with the same request ID, node after node,
-//! until it is acknowledged. After the n-th acknowledgement the key must therefore have version n and the n-th value: a
+//! Each client writes numbered values to its own key, through the retry loop of the client library and the
+//! shell. After the n-th acknowledgement the key must therefore have version n and the n-th value: a
 //! lower version is a lost write, a higher one a duplicated write.
 //!
 //! Each value of `--round-trips` is measured on a new cluster. The delay applies between nodes, not to clients.
@@ -13,17 +13,15 @@ use std::time::{Duration, Instant};
 
 use log::warn;
 use rustix::process::Signal;
-use synod::api::{Got, StrongStatus, WriteOptions, Wrote};
-use synod::protocol::faults::{RESTARTED, STOPPED, UNAVAILABLE, UNKNOWN};
+use synod::api::{Got, StrongStatus, Wrote};
 use synod::protocol::types::Ballot;
 use synod::rpc::client::CallError;
-use synod::xmlrpc::{Fault, Limits, from_response};
+use synod_client::failover::{ATTEMPT, Failover, Failure as CallFailure};
 
 use super::args::{Disruption, FailoverArgs, Target};
 use super::failure::{Failure, Interrupted};
 use super::report;
-use super::template::{BLANK, Template};
-use super::testbed::{Caller, Nodes, POLL, Testbed};
+use super::testbed::{Nodes, POLL, Testbed};
 use super::workload::letters;
 use crate::port::Port;
 use crate::status::Status;
@@ -32,8 +30,6 @@ use crate::status::Status;
 const SETTLED: Duration = Duration::from_secs(1);
 /// How long a write may be repeated, and a node may take to catch up.
 const PATIENCE: Duration = Duration::from_secs(30);
-/// Before a client that got no answer calls the next node.
-const PAUSE: Duration = Duration::from_millis(5);
 /// The most round trips that a write takes: forwarding, waiting for the previous batch, and replication.
 const WRITE_ROUND_TRIPS: u32 = 3;
 
@@ -243,11 +239,11 @@ fn check(nodes: &Nodes, writers: &[Writer], outcome: &mut Outcome, interrupted: 
         let got = read_key(nodes, at, &writer.key, interrupted)?;
         let version = got.version.unwrap_or(0);
         outcome.acknowledged += writer.acknowledged;
-        outcome.errors += writer.errors;
+        outcome.errors += writer.failover.failed_attempts();
         outcome.lost += writer.acknowledged.saturating_sub(version);
         outcome.duplicated += version.saturating_sub(writer.acknowledged);
         let text = got.value.as_ref().map(|value| value.as_str().to_owned()).unwrap_or_default();
-        outcome.wrong += u64::from(writer.acknowledged > 0 && !text.contains(&writer.value()));
+        outcome.wrong += u64::from(writer.acknowledged > 0 && !text.contains(&writer.value(writer.acknowledged)));
     }
     Ok(())
 }
@@ -293,23 +289,22 @@ struct Writer {
     client: usize,
     key: String,
     filler: String,
-    request: [Template; 1],
+    failover: Failover,
     acknowledged: u64,
-    errors: u64,
 }
 
 impl Writer {
     fn new(args: &FailoverArgs, client: u32) -> Result<Self, Failure> {
-        let (name, key) = (format!("bench-{client}/{BLANK}"), format!("bench/failover/{client}"));
-        let filler = letters((args.value_bytes as usize).saturating_sub(BLANK.len()));
-        let options = WriteOptions { request: Some(name), ..WriteOptions::default() };
-        let request = [Template::new("kv.put", &(&key, format!("{BLANK}{filler}"), options))?];
-        Ok(Self { client: client as usize, key, filler, request, acknowledged: 0, errors: 0 })
+        let (key, filler) =
+            (format!("bench/failover/{client}"), letters((args.value_bytes as usize).saturating_sub(8)));
+        let mut failover = Failover::new("bench").map_err(Failure::Unavailable)?;
+        failover.deadline = PATIENCE;
+        Ok(Self { client: client as usize, key, filler, failover, acknowledged: 0 })
     }
 
-    /// What the key must have now.
-    fn value(&self) -> String {
-        format!("{:08}{}", self.acknowledged, self.filler)
+    /// The value of the write with this number.
+    fn value(&self, number: u64) -> String {
+        format!("{number:08}{}", self.filler)
     }
 
     /// Writes until it is over; the last write, too, is repeated until it is acknowledged.
@@ -321,46 +316,30 @@ impl Writer {
         meter: &Meter,
         over: &AtomicBool,
     ) -> Result<(), Failure> {
-        let mut caller = Caller::new(nodes, at, self.client, timeout);
+        self.failover.set_endpoints(nodes.endpoints(timeout));
+        self.failover.start_at(self.client);
+        let mut leader = None;
         while !over.load(Ordering::Relaxed) {
-            let number = self.acknowledged + 1;
-            let begun = Instant::now();
-            while let Err(why) = self.attempt(&mut caller, number)? {
-                self.errors += 1;
-                caller.turn_away();
-                if begun.elapsed() > PATIENCE {
-                    return Err(Failure::Unavailable(format!("write {number} of '{}': {why}", self.key)));
-                }
-                thread::sleep(PAUSE);
+            if at == Target::Leader
+                && let Some(new) = nodes.leader().filter(|new| leader.replace(*new) != Some(*new))
+            {
+                self.failover.start_at(new);
             }
+            let number = self.acknowledged + 1;
+            let (key, value) = (&self.key, self.value(number));
+            let put =
+                self.failover.write::<_, Wrote>("kv.put", |options| (key, value, options), ATTEMPT, &mut |_| true);
+            put.map_err(|failure| match failure {
+                CallFailure::Final(attempt) => {
+                    Failure::Refused(format!("write {number} of '{key}': {}", attempt.error))
+                }
+                _ => Failure::Unavailable(format!("write {number} of '{key}': no acknowledgement in {PATIENCE:?}")),
+            })?;
             meter.acknowledged();
             self.acknowledged = number;
         }
         Ok(())
     }
-
-    /// Sends a write once. Inside, why it has to be sent again; outside, that this is of no use.
-    fn attempt(&mut self, caller: &mut Caller<'_>, number: u64) -> Result<Result<(), String>, Failure> {
-        if let Err(error) = caller.connect(&mut self.request) {
-            return Ok(Err(error.to_string()));
-        }
-        self.request[0].set_all(number);
-        let body = match caller.exchange(&self.request[0]) {
-            Ok(body) => body,
-            Err(error) => return Ok(Err(error.to_string())),
-        };
-        match from_response(body, &Limits::default()) {
-            Ok(Ok(Wrote { .. })) => Ok(Ok(())),
-            Ok(Err(fault)) if may_go_well_later(&fault) => Ok(Err(fault.to_string())),
-            Ok(Err(fault)) => Err(Failure::Refused(format!("write {number} of '{}': {fault}", self.key))),
-            Err(error) => Err(Failure::Refused(format!("write {number} of '{}': {error}", self.key))),
-        }
-    }
-}
-
-/// Whether a write that had this fault is repeated: it did not happen, or nobody knows.
-fn may_go_well_later(fault: &Fault) -> bool {
-    [UNAVAILABLE, UNKNOWN, RESTARTED, STOPPED].iter().any(|kind| kind.code == fault.code)
 }
 
 /// The longest time without an acknowledged write of any client.
@@ -441,16 +420,5 @@ mod tests {
         let grown = meter.longest();
         meter.acknowledged();
         assert!(meter.longest() >= grown);
-    }
-
-    #[test]
-    fn only_what_may_have_been_lost_is_repeated() {
-        let fault = |code| Fault { code, string: String::new() };
-        for code in [100, 102, 103, 104] {
-            assert!(may_go_well_later(&fault(code)), "{code}");
-        }
-        for code in [112, 116, 121, 122, -32600] {
-            assert!(!may_go_well_later(&fault(code)), "{code}");
-        }
     }
 }

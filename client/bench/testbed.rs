@@ -17,6 +17,7 @@ use synod::node::driver::TICK;
 use synod::protocol::types::Ballot;
 use synod::rpc::client::{Calling, Client, UNIX};
 use synod::rpc::raw_connection::RawConnection;
+use synod_client::failover::Endpoint;
 use tempfile::TempDir;
 
 use super::args::{Target, TestbedArgs};
@@ -143,18 +144,13 @@ impl Testbed {
 impl Nodes {
     fn of(cluster: &Cluster, calling: &Calling) -> Result<Self, Failure> {
         let node = |(port, member): (Port, &crate::cluster::Member)| {
-            let mut found = member.address.to_socket_addrs().map_err(|error| (member.address.clone(), error))?;
-            let none = || (member.address.clone(), io::Error::other("the name resolves to no address"));
-            let called = cluster.socket().unwrap_or(&member.address);
+            let name = if cluster.socket().is_some() { &member.address } else { cluster.route(port, &member.address) };
+            let mut found = name.to_socket_addrs().map_err(|error| (name.to_owned(), error))?;
+            let none = || (name.to_owned(), io::Error::other("the name resolves to no address"));
+            let called = cluster.socket().unwrap_or(name);
             let client = Client::calling(called, calling);
             let patient_client = Client::calling(called, &Calling { timeout: PATIENT_TIMEOUT, ..calling.clone() });
-            Ok(Node {
-                port,
-                name: member.address.clone(),
-                address: found.next().ok_or_else(none)?,
-                client,
-                patient_client,
-            })
+            Ok(Node { port, name: name.to_owned(), address: found.next().ok_or_else(none)?, client, patient_client })
         };
         let count = if cluster.socket().is_some() { 1 } else { usize::MAX };
         let nodes: Result<_, (String, io::Error)> = cluster.members().take(count).map(node).collect();
@@ -188,6 +184,18 @@ impl Nodes {
 
     pub(super) fn epoch(&self) -> Option<Ballot> {
         *self.epoch.lock()
+    }
+
+    /// The nodes as the client library calls them, with this timeout for a response.
+    pub(super) fn endpoints(&self, timeout: Duration) -> Vec<Endpoint> {
+        let calling = Calling { timeout, ..self.calling.clone() };
+        let endpoint = |Node { port, name, .. }: &Node| Endpoint {
+            node: port.node(),
+            client: Client::calling(name, &calling),
+            monitor: None,
+            may_return: true,
+        };
+        self.nodes.iter().map(endpoint).collect()
     }
 
     /// A client of a node for questions outside the measurement.

@@ -5,6 +5,8 @@ use std::path::PathBuf;
 use clap::ArgMatches;
 use clap::parser::ValueSource;
 
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
+
 use crate::data_dir::{DataDir, default_data};
 use crate::port::Port;
 
@@ -26,6 +28,7 @@ pub(crate) struct LocalArgs {
     /// The parent of the nodes' data directories, which are named after their ports [default: `data` in a checkout of
     /// this project or if only `data` holds their state, otherwise `synod` in $XDG_STATE_HOME or ~/.local/state].
     #[arg(long, value_name = "DIR", default_value_os_t = default_data(), hide_default_value = true)]
+    #[arg(value_parser = PathBufValueParser::new().map(crate::home::expand))]
     pub(crate) data: PathBuf,
 
     /// Which of these the user has set.

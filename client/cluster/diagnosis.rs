@@ -47,16 +47,6 @@ pub(crate) fn is_closed(error: &CallError) -> bool {
     }
 }
 
-/// Whether no node of this cluster serves the address, so that the call had no effect and another node may be asked.
-pub(crate) fn is_absent(error: &CallError) -> bool {
-    matches!(error, CallError::Unreachable(_)) || error.is_other_cluster() || error.is_stopping()
-}
-
-/// Whether the node neither responded nor refused the connection.
-pub(crate) const fn is_timeout(error: &CallError) -> bool {
-    matches!(error, CallError::Unreachable(Error::Timeout(_)) | CallError::NoAnswer(Error::Timeout(_)))
-}
-
 /// How a table calls the state of a node whose call failed so.
 pub(crate) fn state_of(error: &CallError) -> &'static str {
     match error {

@@ -8,10 +8,9 @@ pub(crate) mod caller;
 pub(crate) mod diagnosis;
 mod error;
 pub(crate) mod failed;
-pub(crate) mod hedge;
-pub(crate) mod monitored;
 mod processes;
 mod resize;
+pub(crate) mod routes;
 mod stored;
 pub(crate) mod wait;
 
@@ -25,13 +24,12 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use args::LocalArgs;
-use diagnosis::{is_timeout, why};
+use diagnosis::why;
 pub(crate) use error::ClusterError;
-use hedge::First;
 use log::debug;
-use monitored::Monitored;
 use processes::Process;
 pub(crate) use processes::Processes;
+use routes::Routes;
 use rustix::process::Signal;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -42,15 +40,14 @@ use synod::protocol::faults::{NO_MEMBER, NOT_NOW};
 use synod::protocol::types::{Instance, NodeId};
 use synod::rpc::client::{CallError, Calling, Client, UNIX};
 use synod::rpc::cluster_id::ExpectedCluster;
+use synod_client::failover::{Endpoint, RESPONSE_TIMEOUT};
+use synod_client::monitored::Monitored;
 use wait::Wait;
 
 use crate::port::{Port, listed};
 
 /// A call of the shell waits longer than the longest deadline it asks a node for.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(65);
-
-/// A call of a service, of which a node can be told to answer after [`caller::ATTEMPT`].
-const SERVICE_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// A question that a healthy node answers at once.
 pub(crate) const QUICK_TIMEOUT: Duration = Duration::from_secs(3);
@@ -98,8 +95,9 @@ pub(crate) struct Cluster {
     calling: Calling,
     /// How long the first call took, including the connection and authentication.
     round_trip: Duration,
-    /// The node that is called through its Unix socket, and the address of that.
-    socket: Option<(Port, String)>,
+    routes: Routes,
+    /// The clients of [`Routes::extra`].
+    extra: Vec<(Port, Member)>,
     /// Where the nodes keep their state, if they are children of this process.
     data: Option<PathBuf>,
     /// The processes of its own nodes, for the threads that serve their requests.
@@ -134,13 +132,15 @@ impl Cluster {
     pub(crate) fn connect(addresses: &[String], calling: &Calling) -> Result<Self, ClusterError> {
         let quick = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
         let mut cluster = Self::local(&[], calling.clone(), Mode::Lab);
-        let client = |address: &str| Client::expecting(address, &quick, &cluster.expected);
-        let First { address, response: status, round_trip, .. } =
-            hedge::first::<NodeStatus>(addresses, client, "status", |address, error| why(address, error, calling))?;
-        cluster.round_trip = round_trip;
-        cluster.socket =
-            Port::new(status.node.number()).filter(|_| address.starts_with(UNIX)).map(|port| (port, address));
-        for member in status.members {
+        let expected = Arc::clone(&cluster.expected);
+        let client = |address: &str| Client::expecting(address, &quick, &expected);
+        let first =
+            routes::first::<NodeStatus>(addresses, client, "status", |address, error| why(address, error, calling))?;
+        let routes = Routes::discover(addresses, &first, client);
+        (cluster.routes, cluster.round_trip) = (routes, first.round_trip);
+        cluster.last_source = cluster.routes.replacements.keys().next().copied();
+        cluster.connect_extra();
+        for member in first.response.members {
             let port = Port::new(member.node.number()).ok_or_else(|| {
                 ClusterError::NotOurs(format!(
                     "node ID {} is above 65535, which the shell does not support",
@@ -169,7 +169,8 @@ impl Cluster {
             last_source: None,
             calling,
             round_trip: Duration::ZERO,
-            socket: None,
+            routes: Routes::default(),
+            extra: Vec::new(),
             data: None,
             processes: Processes::default(),
             mode,
@@ -253,11 +254,40 @@ impl Cluster {
         self.nodes.get(&port)
     }
 
-    /// The members: first the one that is called through its socket. It serves a caller whom the others may not know.
+    /// The members. The one behind a socket comes first, because it serves a caller whom the others may not know. Then come
+    /// those behind other given addresses, because the rest may be out of reach.
     pub(crate) fn members(&self) -> impl Iterator<Item = (Port, &Member)> {
-        let first = self.socket.as_ref().map(|(port, _)| *port).filter(|port| self.present.contains(port));
-        let others = self.present.iter().copied().filter(move |port| Some(*port) != first);
-        first.into_iter().chain(others).filter_map(|port| Some((port, self.nodes.get(&port)?)))
+        let mut ports = self.ports();
+        let socket = self.routes.socket().map(|(port, _)| port);
+        ports.sort_by_key(|port| (Some(*port) != socket, !self.routes.replacements.contains_key(port)));
+        ports.into_iter().filter_map(|port| Some((port, self.nodes.get(&port)?)))
+    }
+
+    /// Where service calls may go: to the members, and to the other given addresses.
+    pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
+        let endpoint = |port: Port, member: &Member, may_return| Endpoint {
+            node: port.node(),
+            client: member.service.clone(),
+            monitor: Some(member.quick.clone()),
+            may_return,
+        };
+        let is_indirect = |port| self.routes.replacements.get(&port).is_some_and(|address| !address.starts_with(UNIX));
+        let members = self.members().map(|(port, member)| endpoint(port, member, is_indirect(port)));
+        // A replacement outlasts its node, because a load balancer leads to others too.
+        let former =
+            self.routes.replacements.iter().filter(|(port, _)| !self.present.contains(port) && is_indirect(**port));
+        let former = former.map(|(port, address)| endpoint(*port, &self.member_via(address, address), true));
+        members.chain(former).chain(self.extra.iter().map(|(port, member)| endpoint(*port, member, true))).collect()
+    }
+
+    fn connect_extra(&mut self) {
+        self.extra =
+            self.routes.extra.iter().map(|(port, address)| (*port, self.member_via(address, address))).collect();
+    }
+
+    /// The address at which a member is called.
+    pub(crate) fn route<'a>(&'a self, port: Port, address: &'a str) -> &'a str {
+        self.routes.replacements.get(&port).map_or(address, String::as_str)
     }
 
     /// The members that a call may go to if it must not be sent twice: this one, or else those that are not hung. The
@@ -272,7 +302,7 @@ impl Cluster {
 
     /// The address of the Unix socket through which the first of the members is called.
     pub(crate) fn socket(&self) -> Option<&str> {
-        self.socket.as_ref().map(|(_, address)| address.as_str())
+        self.routes.socket().map(|(_, address)| address)
     }
 
     /// The origin of a node's web pages.
@@ -281,10 +311,12 @@ impl Cluster {
     }
 
     pub(crate) fn member_at(&self, port: Port, address: &str) -> Member {
-        let socket = self.socket.as_ref().filter(|(behind, _)| *behind == port);
-        let called = socket.map_or(address, |(_, socket)| socket.as_str());
+        self.member_via(address, self.route(port, address))
+    }
+
+    fn member_via(&self, address: &str, called: &str) -> Member {
         let within = |timeout| Client::expecting(called, &Calling { timeout, ..self.calling.clone() }, &self.expected);
-        let (client, quick, service) = (within(TIMEOUT), within(QUICK_TIMEOUT), within(SERVICE_TIMEOUT));
+        let (client, quick, service) = (within(TIMEOUT), within(QUICK_TIMEOUT), within(RESPONSE_TIMEOUT));
         let quick = Monitored::new(quick, self.round_trip);
         Member { address: address.to_owned(), client, quick, service, process: None }
     }
@@ -393,7 +425,7 @@ impl Cluster {
                 None => Client::new(&address_of(port), QUICK_TIMEOUT).call("synod.version", &()),
             };
             let is_node =
-                |error: &CallError| error.is_other_cluster() || is_timeout(error) && cluster.member(port).is_some();
+                |error: &CallError| error.is_other_cluster() || error.is_timeout() && cluster.member(port).is_some();
             if let Some(error) = answer.err().filter(|error| !is_node(error)) {
                 debug!("{port}: {error}");
                 return Err(ClusterError::PortInUse { port });
@@ -463,6 +495,7 @@ impl Cluster {
     pub(crate) fn switch_to(&mut self, at: Port) {
         self.expected = Arc::default();
         (self.known, self.last_source) = ((0, 0), Some(at));
+        self.connect_extra();
         let nodes = std::mem::take(&mut self.nodes);
         let renew = |(port, old): (Port, Member)| {
             let new = self.member_at(port, &old.address);

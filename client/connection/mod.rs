@@ -8,7 +8,6 @@ pub(crate) mod file;
 #[cfg(test)]
 mod tests;
 
-use std::env;
 use std::path::PathBuf;
 
 use clap::parser::ValueSource;
@@ -16,6 +15,7 @@ use clap::{ArgMatches, Command, FromArgMatches};
 use file::ContextFile;
 use synod::rpc::access::basic;
 use synod::rpc::client::{Calling, Identity};
+pub(crate) use synod_client::environment::{SECRET, secret};
 
 use crate::address::to_called_address;
 use crate::cluster::args::LocalArgs;
@@ -23,13 +23,7 @@ use crate::cluster::{Cluster, ClusterError, TIMEOUT};
 use crate::tls;
 
 /// The default address of the first node of the shell's local cluster.
-const LOCAL: &str = "127.0.0.1:8000";
-
-/// The variable with the secret of the user.
-pub(crate) const SECRET: &str = "SYNOD_SECRET";
-
-/// The variable that names a file with that secret.
-pub(crate) const SECRET_FILE: &str = "SYNOD_SECRET_FILE";
+pub(crate) const LOCAL: &str = "127.0.0.1:8000";
 
 /// A value, and who gave it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -271,20 +265,5 @@ fn strongest<T: Clone>(given: &Option<Given<T>>, in_context: Option<T>, context_
         }
         Some(given) => Some(given.clone()),
         None => in_context,
-    }
-}
-
-/// The secret of the user, if there is one.
-pub(crate) fn secret() -> Result<Option<String>, String> {
-    match env::var(SECRET) {
-        // A secret that was injected from a file keeps its line end.
-        Ok(secret) if !secret.is_empty() => Ok(Some(secret.trim_end_matches(['\r', '\n']).to_owned())),
-        Ok(_) | Err(env::VarError::NotPresent) => {
-            let Some(file) = env::var_os(SECRET_FILE).filter(|file| !file.is_empty()) else { return Ok(None) };
-            let text =
-                synod_base::text::read(&file).map_err(|error| format!("{SECRET_FILE}: {}: {error}", file.display()))?;
-            Ok(Some(text.trim_matches('\n').to_owned()))
-        }
-        Err(env::VarError::NotUnicode(_)) => Err(format!("{SECRET} is not valid UTF-8")),
     }
 }

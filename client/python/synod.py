@@ -169,7 +169,7 @@ _ELSEWHERE = {100, 101, 125}
 # How many parameters stand before the options, of the methods whose options have a deadline.
 _READS = {"kv.get": 1, "kv.list": 1, "files.read": 1, "files.list": 0, "board.strong.list": 0, "lock.list": 0}
 _READS.update({"session.list": 0, "synod.outcome": 1, "cluster.members": 0, "kv.limits": 0, "kv.history": 1})
-_READS.update({"queue.list": 1, "queue.names": 0, "election.leader": 1, "service.list": 1})
+_READS.update({"queue.list": 1, "queue.names": 0, "election.leader": 1, "service.list": 1, "files.lines": 1})
 # The same of those that take a request id, too: sent again with it, they are done once.
 _WRITES = {"kv.put": 2, "kv.cas": 3, "kv.delete": 1, "kv.incr": 2, "kv.txn": 3, "lock.acquire": 4, "lock.release": 3}
 _WRITES.update({"files.create": 1, "files.append": 2, "files.delete": 1, "kv.set_limits": 1, "kv.compact": 1, "lock.steal": 3})

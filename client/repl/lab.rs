@@ -18,7 +18,6 @@ use synod::protocol::types::Instance;
 use synod::rpc::client::{CallError, Client};
 
 use crate::cluster::caller::{Answered, Caller};
-use crate::cluster::diagnosis::is_absent;
 use crate::cluster::failed::Failed;
 use crate::cluster::wait::Wait;
 use crate::cluster::{Cluster, ClusterError, Member, Refreshed};
@@ -203,7 +202,7 @@ impl Lab {
         for (port, member) in self.cluster.candidates(on) {
             match self.wait().call((port, client(member)), method, params) {
                 Ok(answer) => return Ok(Answered { node: port, answer }),
-                Err(error) if is_absent(&error) => last = Some(Failed::of(port, &error)),
+                Err(error) if error.is_absent() => last = Some(Failed::of(port, &error)),
                 Err(error) => return Err(Failed::of(port, &error)),
             }
         }

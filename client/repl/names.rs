@@ -5,8 +5,7 @@ use serde::de::DeserializeOwned;
 use synod::api::{Consistency, FileRow, KeyOptions, ListedQueues, ListedSessions, LockRow, ReadOptions};
 use synod::protocol::text::is_control;
 
-use crate::cluster::diagnosis::{is_absent, is_timeout};
-use crate::cluster::monitored::Monitored;
+use synod_client::monitored::Monitored;
 
 /// What a name is of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,7 +75,7 @@ impl Names {
         for node in &self.0 {
             match node.call(method, params) {
                 Ok(answer) => return Some(answer),
-                Err(error) if is_absent(&error) || is_timeout(&error) => {}
+                Err(error) if error.is_absent() || error.is_timeout() => {}
                 Err(error) => {
                     log::debug!("{method} failed during tab completion: {error}");
                     return None;

@@ -2,6 +2,8 @@
 
 pub mod clock;
 pub mod logging;
+pub mod measure;
+pub mod pem;
 pub mod shrink;
 pub mod sync;
 pub mod text;

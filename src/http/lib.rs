@@ -147,8 +147,6 @@ pub use self::session::Session;
 #[doc(hidden)]
 pub use self::socket::{configure as configure_socket, receive_within, send_now, send_within};
 pub use self::tls::{OF_SERVER, ServerCertificate, TlsError};
-#[doc(hidden)]
-pub use self::tls::{check_identity, not_a_certificate};
 pub use crate::compat::in_root::*;
 
 /// How long the accept thread pauses after an error that may pass, such as too many open descriptors.

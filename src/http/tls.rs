@@ -11,9 +11,8 @@ use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_na
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, VerifierBuilderError, WebPkiClientVerifier};
-use rustls::sign::CertifiedKey;
 use rustls::{RootCertStore, ServerConfig};
-use x509_parser::certificate::X509Certificate;
+use synod_base::pem::{TOO_OLD, encrypted, not_a_certificate, not_a_key};
 use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::X509Version;
@@ -272,7 +271,7 @@ impl Loaded {
         let (certificate, intermediates) = (chain[0].clone(), chain[1..].to_vec());
         let damaged = |_| TlsError::Form { path: files.certificates.clone(), what: "malformed first certificate" };
         let (_, parsed) = parse_x509_certificate(&certificate).map_err(damaged)?;
-        if let Some(what) = too_old(&parsed) {
+        if let Some(what) = (parsed.version() != X509Version::V3).then_some(TOO_OLD) {
             return Err(TlsError::Form { path: files.certificates.clone(), what });
         }
         let validity = [parsed.validity().not_before, parsed.validity().not_after];
@@ -314,30 +313,6 @@ fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
     Some(parse_x509_certificate(certificate).ok()?.1.validity().not_after.timestamp())
 }
 
-/// The advice for a certificate of a version that TLS libraries refuse; `None` if it is not.
-fn too_old(certificate: &X509Certificate<'_>) -> Option<&'static str> {
-    (certificate.version() != X509Version::V3).then_some(
-        "X.509 version 1 certificates cannot name a host, so version 3 is required: sign it again with 'openssl \
-         x509 -req -extfile FILE', where FILE has the line 'subjectAltName = DNS:HOST' or 'subjectAltName = IP:ADDRESS'",
-    )
-}
-
-/// Checks that a client can show a certificate with this private key, which is in PEM form. The HTTP client would panic.
-#[doc(hidden)]
-pub fn check_identity(certificate: &[u8], key: &[u8]) -> Result<(), String> {
-    let (_, parsed) = parse_x509_certificate(certificate).map_err(|_| "malformed certificate")?;
-    if let Some(what) = too_old(&parsed) {
-        return Err(what.to_owned());
-    }
-    let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| error.to_string())?;
-    let chain = vec![CertificateDer::from(certificate.to_vec())];
-    match CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider()) {
-        Ok(_) => Ok(()),
-        Err(rustls::Error::InconsistentKeys(_)) => Err("the private key does not match the certificate".to_owned()),
-        Err(error) => Err(format!("cannot use the certificate and its key: {error}")),
-    }
-}
-
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let bytes = read(path)?;
     let form = |what| TlsError::Form { path: path.to_owned(), what };
@@ -346,7 +321,7 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
         return Err(form(what));
     }
     let key = PrivateKeyDer::from_pem_slice(&bytes).map_err(|source| match source {
-        pem::Error::NoItemsFound => other_form(&bytes, KEYS).map_or_else(
+        pem::Error::NoItemsFound => not_a_key(&bytes).map_or_else(
             || TlsError::Missing { path: path.to_owned(), what: "private key", begins: "-----BEGIN PRIVATE KEY-----" },
             form,
         ),
@@ -409,77 +384,6 @@ fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         Ok(found) => Ok(found),
         Err(source) => Err(TlsError::Damaged { path: path.to_owned(), source }),
     }
-}
-
-/// Pairs: the first line of a PEM file in an unsuitable form, and the advice for the operator.
-type Forms = &'static [(&'static str, &'static str)];
-
-const KEYS: Forms = &[
-    ("-----BEGIN CERTIFICATE-----", "expected a private key, got a certificate; are the two files swapped?"),
-    (
-        "-----BEGIN OPENSSH PRIVATE KEY-----",
-        "the private key is in OpenSSH format: convert a copy with 'ssh-keygen -p -N \"\" -m PKCS8 -f FILE'",
-    ),
-    ("-----BEGIN DSA PRIVATE KEY-----", "DSA keys are obsolete in TLS: use RSA, ECDSA or Ed25519"),
-    ("-----BEGIN PUBLIC KEY-----", "expected a private key, got a public key"),
-    ("-----BEGIN RSA PUBLIC KEY-----", "expected a private key, got a public key"),
-    (
-        "-----BEGIN CERTIFICATE REQUEST-----",
-        "expected a private key, got a certificate signing request; use the key that created the request",
-    ),
-];
-
-const CERTIFICATES: Forms = &[
-    (
-        "-----BEGIN CERTIFICATE REQUEST-----",
-        "expected a certificate, got a certificate signing request; have a CA sign it",
-    ),
-    (
-        "-----BEGIN NEW CERTIFICATE REQUEST-----",
-        "expected a certificate, got a certificate signing request; have a CA sign it",
-    ),
-    (
-        "-----BEGIN TRUSTED CERTIFICATE-----",
-        "the certificate is in OpenSSL's trusted certificate format: convert it with 'openssl x509 -in FILE'",
-    ),
-    (
-        "-----BEGIN PKCS7-----",
-        "the certificates are in PKCS#7 format: convert them with 'openssl pkcs7 -in FILE -print_certs'",
-    ),
-    ("PRIVATE KEY-----", "expected a certificate, got a private key; are the two files swapped?"),
-];
-
-/// The advice for a private key that is encrypted with a password; `None` if it is not.
-fn encrypted(bytes: &[u8]) -> Option<&'static str> {
-    let text = String::from_utf8_lossy(bytes);
-    let has = |what: &str| text.lines().any(|line| line.trim() == what);
-    let is_old = text.lines().any(|line| {
-        line.strip_prefix("Proc-Type:")
-            .is_some_and(|rest| rest.trim_start().starts_with('4') && rest.contains("ENCRYPTED"))
-    });
-    (is_old || has("-----BEGIN ENCRYPTED PRIVATE KEY-----")).then_some(
-        "the private key is encrypted; Synod cannot prompt for a password: decrypt it with 'openssl pkey -in FILE -out \
-         NEWFILE', and protect the new file",
-    )
-}
-
-/// The advice for a file that holds one of the unsuitable forms.
-fn other_form(bytes: &[u8], forms: Forms) -> Option<&'static str> {
-    let text = String::from_utf8_lossy(bytes);
-    let found = forms.iter().find(|(begins, _)| text.lines().any(|line| line.trim().ends_with(begins)));
-    if found.is_none() && bytes.first() == Some(&0x30) {
-        return Some(
-            "this is DER or PKCS#12, not PEM: convert it with 'openssl x509 -inform DER', 'openssl pkey -inform DER' or \
-             'openssl pkcs12 -nodes'",
-        );
-    }
-    found.map(|(_, what)| *what)
-}
-
-/// The advice for a file without a certificate in PEM, if it holds one of the unsuitable forms.
-#[doc(hidden)]
-pub fn not_a_certificate(bytes: &[u8]) -> Option<&'static str> {
-    other_form(bytes, CERTIFICATES)
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {

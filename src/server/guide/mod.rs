@@ -73,6 +73,7 @@ chapters! {
         seeing: "diagrams, explanations, traces and the web page",
         scripts: "script the shell; call a node by XML-RPC or JSON",
         python: "a client with failover and exactly-once writes",
+        rust: "the same for Rust, with typed values",
         teaching: "run a lab course: kit, grading and reports",
         operating: "install Synod and run it in production",
         kubernetes: "deploy, scale, back up and repair on Kubernetes",

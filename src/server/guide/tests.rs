@@ -44,7 +44,7 @@ fn chapters_use_only_what_every_renderer_supports() {
             match event {
                 Event::Start(Tag::CodeBlock(kind)) => {
                     // Anything else would be compiled as a doctest.
-                    let marks = ["console", "python", "toml", "text"];
+                    let marks = ["console", "python", "rust,no_run", "toml", "text"];
                     let is_marked = matches!(&kind, CodeBlockKind::Fenced(mark) if marks.contains(&&**mark));
                     assert!(is_marked, "{}: {kind:?}", chapter.name);
                 }

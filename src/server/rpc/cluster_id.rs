@@ -13,22 +13,17 @@
 //!
 //! A node also refuses calls on data about which it disagrees with its cluster, with or without the header.
 
-use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
-use synod_base::warn;
+pub use synod_client::cluster_id::{ExpectedCluster, HEADER};
 use synod_protocol::faults::{OTHER_CLUSTER, UNAVAILABLE};
 use synod_protocol::host::Problem;
 use synod_xmlrpc::Fault;
 
 use super::handle::Handle;
 use super::http::{Reply, while_blocked};
-
-/// The name of the header.
-pub const HEADER: &str = "Synod-Cluster";
 
 /// How long a call waits for the node to learn its ID. Members learn it within a few messages of each other.
 const ID_WAIT: Duration = Duration::from_secs(1);
@@ -52,29 +47,6 @@ const LOG_METHODS: [&str; 11] = [
 ];
 /// The prefixes of the methods that use the acceptors.
 const ACCEPTOR_METHODS: [&str; 2] = ["propose", "register."];
-
-/// The cluster that a group of clients calls: the first one that responds with an ID. It never changes.
-#[derive(Debug, Default)]
-pub struct ExpectedCluster {
-    id: OnceLock<String>,
-    /// The addresses that were reported for belonging to another cluster.
-    reported: Mutex<BTreeSet<String>>,
-}
-
-impl ExpectedCluster {
-    /// The cluster's ID, once a node has sent one.
-    pub fn id(&self) -> Option<&str> {
-        self.id.get().map(String::as_str)
-    }
-
-    /// Records the ID in a response. Logs a warning the first time that an address responds with another one.
-    pub(super) fn observe(&self, address: &str, id: &str) {
-        let expected = self.id.get_or_init(|| id.to_owned());
-        if expected != id && self.reported.lock().insert(address.to_owned()) {
-            warn!("the node at {address} belongs to cluster {id}, not to cluster {expected}; skipping it");
-        }
-    }
-}
 
 /// Refuses a call whose client expects another cluster than this node's.
 pub(super) fn check(handle: &Handle, method: &str, expected: Option<&str>) -> Result<(), Fault> {

@@ -4,8 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::SeqCst;
 use std::sync::atomic::{AtomicBool, AtomicUsize};
 
-/// The end of the fault with which a stopping node refuses a call.
-pub(super) const IS_STOPPING: &str = "is stopping; nothing was done; call another node";
 /// Clients find the other nodes with these methods, so a stopping node still serves them.
 const DISCOVERY: [&str; 2] = ["status", "synod.version"];
 

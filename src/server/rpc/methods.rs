@@ -245,12 +245,12 @@ impl Request {
         }
     }
 
-    /// Where `<i8>` may occur in the answer: anywhere between nodes. In an answer to a client, only in the values that
-    /// clients wrote, and not even there if the caller has refused it.
+    /// Where `<i8>` may occur in the response. By default a client gets it only in the values that clients wrote.
     pub(super) fn i8(&self) -> I8 {
         match self {
             Self::Message { envelope: Some(_), .. } => I8::Everywhere,
             Self::Call(call) if call.wants_i8() == Some(false) => I8::Nowhere,
+            Self::Call(call) if call.wants_i8() == Some(true) => I8::Everywhere,
             _ => I8::InFragments,
         }
     }

@@ -24,14 +24,12 @@ pub(crate) mod problem;
 #[doc(hidden)]
 pub mod raw_connection;
 pub mod reply_head;
-mod resolver;
 mod run;
 pub(crate) mod service;
 mod size;
 pub mod system;
 #[doc(hidden)]
 pub mod topics;
-mod transport;
 mod validator1;
 pub mod wire;
 pub mod xray;

@@ -101,6 +101,7 @@ pub(super) struct Recipient {
     permit: Option<Box<Permit>>,
     /// Present if the call is part of a multicall.
     share: Option<Share>,
+    is_peer: bool,
 }
 
 /// A call's share in the budget of its multicall.
@@ -143,21 +144,34 @@ enum To {
 }
 
 impl Recipient {
+    /// Marks the caller as another node, or not.
+    pub(super) const fn of_peer(mut self, is_peer: bool) -> Self {
+        self.is_peer = is_peer;
+        self
+    }
+
     /// The client of a connection whose reply is deferred.
     pub(super) const fn connection(deferred: DeferredReply, i8: I8) -> Self {
-        Self { caller: Some(To::Connection(deferred, i8)), call: None, act: None, permit: None, share: None }
+        Self {
+            caller: Some(To::Connection(deferred, i8)),
+            call: None,
+            act: None,
+            permit: None,
+            share: None,
+            is_peer: false,
+        }
     }
 
     /// No caller: the answer is dropped.
     const fn nobody() -> Self {
-        Self { caller: Some(To::NoCaller), call: None, act: None, permit: None, share: None }
+        Self { caller: Some(To::NoCaller), call: None, act: None, permit: None, share: None, is_peer: false }
     }
 
     /// A thread that waits for the answer.
     pub(super) fn thread(looks: bool) -> (Self, Waiter) {
         let ((sender, answer), if_gone) = (oneshot::channel(), looks.then(Arc::default));
         let caller = Some(To::Thread(sender, if_gone.clone()));
-        (Self { caller, call: None, act: None, permit: None, share: None }, Waiter { answer, if_gone })
+        (Self { caller, call: None, act: None, permit: None, share: None, is_peer: false }, Waiter { answer, if_gone })
     }
 
     /// The same recipient, of an answer to this method.
@@ -194,8 +208,8 @@ impl Recipient {
         };
         match self.caller.take() {
             Some(To::Connection(deferred, i8)) => {
-                // Only peers get `<i8>` everywhere. Their answers must not queue behind those of clients.
-                let is_client = i8 != I8::Everywhere;
+                // Responses to peers must not queue behind those to clients.
+                let is_client = !self.is_peer;
                 let is_large =
                     is_client && answer.as_ref().is_ok_and(|answer| answer.size_within(INLINE_BYTES).is_none());
                 let cluster = if is_client { handle.cluster_id() } else { None };

@@ -23,7 +23,6 @@ use super::audit::AuditedCall;
 use super::budget::{Budget, not_started};
 use super::cluster_id;
 use super::http::{self, Reply, caller_is_a_node, is_peer_connection, while_blocked};
-use super::in_flight::IS_STOPPING;
 use super::json;
 use super::methods::{Method, Request};
 use super::multicall::{self, OneCall};
@@ -32,6 +31,7 @@ use super::run::{Defer, Outcome, Recipient, Share, Start, Started, Waiter, canno
 use super::wire;
 use crate::node::input::PeerResponse;
 use crate::rpc::handle::Handle;
+use synod_client::node::IS_STOPPING;
 
 /// Clients' requests above this size are decoded one at a time.
 const LARGE_REQUEST_BYTES: usize = 64 << 10;
@@ -329,7 +329,9 @@ impl Service {
                     caller_is_a_node();
                 }
                 let (recipient, started) = match defer() {
-                    Some((deferred, reply)) => (Recipient::connection(deferred, i8), Started::Deferred(reply)),
+                    Some((deferred, reply)) => {
+                        (Recipient::connection(deferred, i8).of_peer(i8 == I8::Everywhere), Started::Deferred(reply))
+                    }
                     None => {
                         let (recipient, waiter) = Recipient::thread(false);
                         (recipient, Started::Waits(waiter))

@@ -318,8 +318,9 @@ fn outcome(wanted: &Value, proposed: Proposed) -> Result<String, Failure> {
         return Ok(proposed.message);
     }
     let (wanted, chosen) = (shown(wanted), shown(&proposed.value));
+    let kind = if wanted == chosen { " of another type" } else { "" };
     let why = format!(
-        "Your value '{wanted}' was not chosen: '{chosen}' was already chosen, and a chosen value never changes."
+        "Your value '{wanted}' was not chosen: '{chosen}'{kind} was already chosen, and a chosen value never changes."
     );
     Err(Failure { status: 409, why })
 }

@@ -50,6 +50,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use parking_lot::RwLock;
 use subtle::ConstantTimeEq;
+pub use synod_client::node::basic;
 use synod_protocol::acl::Rules;
 use synod_protocol::method::Caller;
 pub use synod_protocol::method::Role;
@@ -215,12 +216,6 @@ impl Secret {
     pub fn header(&self) -> String {
         basic(NODE_NAME, self.first())
     }
-}
-
-/// The `Authorization` header of HTTP Basic.
-#[must_use]
-pub fn basic(name: &str, secret: &str) -> String {
-    format!("Basic {}", STANDARD.encode(format!("{name}:{secret}")))
 }
 
 /// The credentials that a node accepts.

@@ -13,7 +13,7 @@ use synod_protocol::types::NodeId;
 use crate::node::latency::LatencyEstimator;
 use crate::node::rate_limiter::RateLimiter;
 use crate::rpc::client::Traffic;
-use crate::rpc::resolver::AddressCache;
+use synod_client::resolver::AddressCache;
 
 /// A peer as its connections find it.
 #[derive(Debug)]

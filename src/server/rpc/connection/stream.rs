@@ -10,7 +10,7 @@ use rustls::ClientConfig;
 
 use crate::rpc::client::{CONNECT_TIMEOUT, PEER_TIMEOUT};
 use crate::rpc::http::{Session, configure_socket, receive_within, send_now, send_within};
-use crate::rpc::transport::open;
+use synod_client::transport::open;
 
 /// How long a read blocks, so that its caller can check a timeout.
 const READ_TIMEOUT: Duration = Duration::from_millis(500);

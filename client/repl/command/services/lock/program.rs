@@ -1,8 +1,7 @@
 //! Runs a program while holding a lock.
 //!
-//! A thread renews the lock three times per TTL. The lock counts as lost when the cluster rejects a renewal, or when the
-//! TTL has elapsed since the *start* of the last successful renewal: the cluster starts its own countdown later than
-//! that. The program then gets SIGTERM, and fencing rejects its writes once the lock has expired in the cluster.
+//! A thread renews the lock. When the [`Lease`] is lost, the program gets SIGTERM, and fencing rejects its writes once the
+//! lock has expired in the cluster.
 //!
 //! The lock is released when the program *and all its descendants* have exited, except for daemons (processes in their
 //! own session). If the lock is lost or the shell receives a fatal signal, all of them, including daemons, get SIGTERM,
@@ -17,20 +16,20 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
 use rustix::process::Signal;
 use serde_json::json;
 use synod::api::{LockAnswer, Wrote};
 use synod::protocol::faults::{NOT_HOLDER, OTHER_CLUSTER};
+use synod_client::lease::{self, Lease, NotRenewed, SHORTEST_ATTEMPT};
 
 use super::options::{ProgramOptions, name_of};
 use super::process_tree::ProcessTree;
 use super::{Lock, millis, steal};
-use crate::cluster::caller::{ATTEMPT, Caller, LOCK, TOKEN};
+use crate::cluster::caller::{Caller, LOCK, TOKEN};
 use crate::repl::command::{Answered, Ended, Failed, Lab, Status, one_line};
 use crate::repl::signals::SignalGuard;
 use crate::status::{code_of, not_started};
@@ -48,9 +47,6 @@ const POLL: Duration = Duration::from_millis(10);
 
 /// Between two looks for processes that a program has left.
 const REST_POLL: Duration = Duration::from_millis(100);
-
-/// The shortest wait that a call is given: an answer takes a moment, too.
-const LEAST_WAIT: Duration = Duration::from_millis(100);
 
 /// A lock that this process holds for a program.
 struct Held<'a> {
@@ -77,14 +73,6 @@ fn holder_in(answer: &LockAnswer) -> String {
     format!(" '{}' holds it{held}.", one_line(holder))
 }
 
-/// What the thread that renews shares with the one that waits for the program.
-struct Renewing {
-    /// Until when the lock is held for certain.
-    until: Mutex<Instant>,
-    lost: Mutex<Option<String>>,
-    over: AtomicBool,
-}
-
 impl Lab {
     /// Runs a program while the lock is held.
     pub(super) fn run_locked(&mut self, lock: &Lock, program: &str, arguments: &[String]) -> Ended {
@@ -104,7 +92,7 @@ impl Lab {
         let (name, ttl) = (lock.name.as_str(), lock.time_to_live());
         let owner = lock.owner.clone().unwrap_or_else(|| caller.name().to_owned());
         let waits_until = lock.program_options.wait.map(|wait| Instant::now() + wait);
-        let (held, until) = loop {
+        let (held, lease) = loop {
             let token = match self.wait_for_lock(&mut caller, lock, &owner, waits_until)? {
                 Waited::Granted(token) => token,
                 Waited::Stopped => {
@@ -121,8 +109,9 @@ impl Lab {
             };
             let held = Held { name, owner: &owner, token, ttl };
             // The grant may have come some time before the answer, and is short: from here on it is known how old it is.
-            match held.renew(&mut caller, ttl.min(FIRST)) {
-                Ok(until) => break (held, until),
+            let renewed_at = lease::now();
+            match held.renew(&mut caller, lease::attempt_within(ttl.min(FIRST))) {
+                Ok(()) => break (held, Lease::new(ttl, renewed_at)),
                 // The answer came too late.
                 Err(failed) if failed.is(NOT_HOLDER) => {}
                 Err(failed) => return Err(failed),
@@ -139,7 +128,7 @@ impl Lab {
         match command.spawn() {
             Ok(child) => {
                 tree.set_program(Some(child.id()));
-                self.supervise(child, &mut tree, &mut caller, (&held, &lock.program_options), until)
+                self.supervise(child, &mut tree, &mut caller, (&held, &lock.program_options), &lease)
             }
             Err(error) => {
                 self.console.error(&format!("cannot run '{}': {error}; nothing was run", one_line(program)));
@@ -177,7 +166,7 @@ impl Lab {
                 return Ok(answer.token.filter(|_| answer.granted).map_or(Waited::TimedOut, Waited::Granted));
             }
             let params = |options| (name, owner, first, millis(QUEUE_TTL), lock.share.options(options));
-            let within = left.map_or(WAIT, |left| left.clamp(LEAST_WAIT, WAIT));
+            let within = left.map_or(WAIT, |left| left.clamp(SHORTEST_ATTEMPT, WAIT));
             let answer = caller.write_within::<_, LockAnswer>(within, "lock.acquire", params)?.answer;
             if let (true, Some(token)) = (answer.granted, answer.token) {
                 return Ok(Waited::Granted(token));
@@ -214,16 +203,14 @@ impl Lab {
         tree: &mut ProcessTree,
         caller: &mut Caller,
         (held, program_options): (&Held<'_>, &ProgramOptions),
-        until: Instant,
+        lease: &Lease,
     ) -> Ended {
-        let renewing = Renewing { until: Mutex::new(until), lost: Mutex::new(None), over: AtomicBool::new(false) };
-        let ended = thread::scope(|scope| {
-            scope.spawn(|| keep(caller, held, &renewing));
-            let ended = self.wait_for_tree(&mut child, tree, (held, program_options), &renewing);
-            renewing.over.store(true, Ordering::Relaxed);
-            ended
+        let (ended, lost) = thread::scope(|scope| {
+            scope.spawn(|| lease.keep(|attempt| held.renew(caller, attempt).map_err(not_renewed)));
+            let ended = self.wait_for_tree(&mut child, tree, (held, program_options), lease);
+            lease.stop();
+            (ended, lease.remaining().err())
         });
-        let lost = renewing.lost.into_inner();
         self.console.put("lost", json!(lost.is_some()));
         let in_time = lost.is_none() && self.release(caller, held);
         let code =
@@ -242,7 +229,7 @@ impl Lab {
         child: &mut Child,
         tree: &mut ProcessTree,
         (held, program_options): (&Held<'_>, &ProgramOptions),
-        renewing: &Renewing,
+        lease: &Lease,
     ) -> io::Result<ExitStatus> {
         let (signal, grace) = (program_options.signal(), program_options.grace());
         let mut ended = None;
@@ -255,7 +242,7 @@ impl Lab {
                 tree.track();
                 ended = child.try_wait()?.inspect(|_| tree.set_program(None));
             }
-            if !lost && let Some(why) = renewing.why_lost(held) {
+            if !lost && let Err(why) = lease.remaining() {
                 lost = true;
                 self.console.error(&format!(
                     "lock '{}' was lost: {why}; sending SIG{} to the program; writes with token {} will be rejected",
@@ -345,54 +332,16 @@ impl Lab {
 }
 
 impl Held<'_> {
-    /// Holds the lock for its time to live from now on; says until when that is certain. One node gets a third of the
-    /// time that is `left`, so that others can still be tried.
-    fn renew(&self, caller: &mut Caller, left: Duration) -> Result<Instant, Failed> {
-        let begun = Instant::now();
+    /// Holds the lock for its TTL from now on. Each node may try for `attempt`.
+    fn renew(&self, caller: &mut Caller, attempt: Duration) -> Result<(), Failed> {
         let params = |options| (self.name, self.owner, self.token, millis(self.ttl), options);
-        let answer: LockAnswer =
-            caller.write_within((left / 3).clamp(LEAST_WAIT, ATTEMPT), "lock.renew", params)?.answer;
-        if answer.granted { Ok(begun + self.ttl) } else { Err(Failed::refused("the renewal was rejected")) }
+        let answer: LockAnswer = caller.write_within(attempt, "lock.renew", params)?.answer;
+        if answer.granted { Ok(()) } else { Err(Failed::refused("the renewal was rejected")) }
     }
 }
 
-impl Renewing {
-    /// Why the lock is lost; notes it if it is so only because its time is over.
-    fn why_lost(&self, held: &Held<'_>) -> Option<String> {
-        let mut lost = self.lost.lock();
-        if lost.is_none() && Instant::now() >= *self.until.lock() {
-            let seconds = held.ttl.as_secs_f64();
-            *lost = Some(format!("it could not be renewed within {seconds} s"));
-        }
-        lost.clone()
-    }
-}
-
-/// Renews the lock until the program is over or the lock is lost.
-fn keep(caller: &mut Caller, held: &Held<'_>, renewing: &Renewing) {
-    let mut next = Instant::now() + held.ttl / 3;
-    while !renewing.over.load(Ordering::Relaxed) {
-        if Instant::now() < next {
-            thread::sleep(POLL);
-            continue;
-        }
-        let left = renewing.until.lock().saturating_duration_since(Instant::now());
-        match held.renew(caller, left) {
-            Ok(until) => {
-                *renewing.until.lock() = until;
-                next = Instant::now() + held.ttl / 3;
-            }
-            Err(failed) if failed.status == Status::Refused => {
-                _ = renewing.lost.lock().get_or_insert(failed.text);
-                return;
-            }
-            // No node could say. While the lock's time runs, it is tried again.
-            Err(failed) => log::debug!("cannot renew lock '{}': {}", held.name, failed.text),
-        }
-        if renewing.lost.lock().is_some() {
-            return;
-        }
-    }
+fn not_renewed(Failed { status, text, .. }: Failed) -> NotRenewed {
+    if status == Status::Refused { NotRenewed::Rejected(text) } else { NotRenewed::Unconfirmed(text) }
 }
 
 /// Gives up waiting. Who asks for a lock without waiting gives up its place; should it be granted just then, it goes back.

@@ -28,7 +28,7 @@ const TLS_ALERT: u8 = 21;
 
 /// Opens [`Plain`] connections.
 #[derive(Debug)]
-pub(super) struct PlainConnector;
+pub(crate) struct PlainConnector;
 
 impl Connector for PlainConnector {
     type Out = Plain;
@@ -49,7 +49,7 @@ impl Connector for PlainConnector {
 
 /// Opens [`Plain`] connections to a Unix socket.
 #[derive(Debug)]
-pub(super) struct SocketConnector(pub(super) PathBuf);
+pub(crate) struct SocketConnector(pub(crate) PathBuf);
 
 impl Connector for SocketConnector {
     type Out = Plain;
@@ -69,7 +69,7 @@ pub fn open_socket(path: &Path) -> io::Result<TcpStream> {
 }
 
 /// Connects. Small messages leave at once, without Nagle's algorithm.
-pub(super) fn open(address: &SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
+pub fn open(address: &SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
     let stream = TcpStream::connect_timeout(address, timeout)?;
     stream.set_nodelay(true)?;
     Ok(stream)
@@ -77,7 +77,7 @@ pub(super) fn open(address: &SocketAddr, timeout: Duration) -> io::Result<TcpStr
 
 /// One connection.
 #[derive(Debug)]
-pub(super) struct Plain {
+pub(crate) struct Plain {
     stream: TcpStream,
     buffers: LazyBuffers,
     /// The bytes that ureq has handed over and that are not sent yet.

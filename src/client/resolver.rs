@@ -20,7 +20,7 @@ type Lookup = fn(&str) -> io::Result<Vec<SocketAddr>>;
 
 /// The addresses of one `HOST:PORT`. Clones share them.
 #[derive(Debug, Clone)]
-pub(super) struct AddressCache(Arc<Inner>);
+pub struct AddressCache(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
@@ -60,20 +60,24 @@ impl State {
 }
 
 impl AddressCache {
-    pub(super) fn new(name: &str) -> Self {
+    /// Looks nothing up yet.
+    #[must_use]
+    pub fn new(name: &str) -> Self {
         Self::with_lookup(name, |name| name.to_socket_addrs().map(Vec::from_iter))
     }
 
-    pub(super) fn with_lookup(name: &str, lookup: Lookup) -> Self {
+    pub(crate) fn with_lookup(name: &str, lookup: Lookup) -> Self {
         Self(Arc::new(Inner { name: name.to_owned(), lookup, state: Mutex::default(), lookup_ended: Condvar::new() }))
     }
 
-    pub(super) fn name(&self) -> &str {
+    /// The `HOST:PORT`.
+    #[must_use]
+    pub fn name(&self) -> &str {
         &self.0.name
     }
 
     /// All addresses: `localhost` may be IPv6 first, while the node listens on IPv4. Fails only if no lookup has ever succeeded.
-    pub(super) fn addresses(&self) -> io::Result<Vec<SocketAddr>> {
+    pub fn addresses(&self) -> io::Result<Vec<SocketAddr>> {
         if let Ok(address) = self.0.name.parse() {
             return Ok(vec![address]);
         }
@@ -101,13 +105,13 @@ impl AddressCache {
     }
 
     /// The node has responded.
-    pub(super) fn confirm(&self) {
+    pub fn confirm(&self) {
         let mut state = self.0.state.lock();
         (state.is_confirmed, state.backoff) = (true, Duration::ZERO);
     }
 
     /// A connection has failed or ended, so the node may have moved.
-    pub(super) fn invalidate(&self) {
+    pub fn invalidate(&self) {
         self.0.state.lock().is_confirmed = false;
     }
 }

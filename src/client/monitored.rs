@@ -11,10 +11,9 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
-use synod::rpc::client::{CallError, Client};
 use ureq::{Error, Timeout};
 
-use super::diagnosis::is_timeout;
+use crate::node::{CallError, Client};
 
 const PING: &str = "synod.version";
 
@@ -23,7 +22,7 @@ const PATIENCE: Duration = Duration::from_millis(500);
 
 /// A client of one node. Clones share what is known about it.
 #[derive(Debug, Clone)]
-pub(crate) struct Monitored {
+pub struct Monitored {
     client: Client,
     patience: Duration,
     /// When the pending ping was first sent.
@@ -32,16 +31,12 @@ pub(crate) struct Monitored {
 
 impl Monitored {
     /// `round_trip` is what a first call of a healthy node has taken.
-    pub(super) fn new(client: Client, round_trip: Duration) -> Self {
+    pub fn new(client: Client, round_trip: Duration) -> Self {
         Self { client, patience: PATIENCE + 3 * round_trip, pinged: Arc::default() }
     }
 
     /// Calls a method. At a hung node it times out early.
-    pub(crate) fn call<P: Serialize + ?Sized, T: DeserializeOwned>(
-        &self,
-        method: &str,
-        params: &P,
-    ) -> Result<T, CallError> {
+    pub fn call<P: Serialize + ?Sized, T: DeserializeOwned>(&self, method: &str, params: &P) -> Result<T, CallError> {
         let response = self.client.call_while(method, params, || {
             self.ping();
             !self.is_hung()
@@ -50,22 +45,22 @@ impl Monitored {
     }
 
     /// Reads a page, such as `/metrics`.
-    pub(crate) fn get(&self, path: &str) -> Result<String, CallError> {
+    pub fn get(&self, path: &str) -> Result<String, CallError> {
         if self.hangs() { Err(timeout()) } else { self.client.get(path) }
     }
 
     /// Checks now whether the node is hung, before a call that must not be sent twice.
-    pub(crate) fn hangs(&self) -> bool {
-        self.call::<_, IgnoredAny>(PING, &()).is_err_and(|error| is_timeout(&error))
+    pub fn hangs(&self) -> bool {
+        self.call::<_, IgnoredAny>(PING, &()).is_err_and(|error| error.is_timeout())
     }
 
     /// Whether the node is already known to be hung.
-    pub(super) fn is_hung(&self) -> bool {
+    pub(crate) fn is_hung(&self) -> bool {
         self.pinged.lock().is_some_and(|since| since.elapsed() >= self.patience)
     }
 
     /// Gives a node that was resumed or restarted its full time again.
-    pub(super) fn reset(&self) {
+    pub fn reset(&self) {
         self.pinged.lock().iter_mut().for_each(|since| *since = Instant::now());
     }
 
@@ -78,7 +73,7 @@ impl Monitored {
         let (client, shared) = (self.client.clone(), Arc::downgrade(&self.pinged));
         let pinging = thread::Builder::new().name("ping".to_owned()).spawn(move || {
             while shared.strong_count() > 0
-                && client.call::<_, IgnoredAny>(PING, &()).is_err_and(|error| is_timeout(&error))
+                && client.call::<_, IgnoredAny>(PING, &()).is_err_and(|error| error.is_timeout())
             {}
             if let Some(pinged) = shared.upgrade() {
                 *pinged.lock() = None;
@@ -89,6 +84,6 @@ impl Monitored {
 }
 
 /// The error of a call that was sent to a node that does not respond.
-pub(super) const fn timeout() -> CallError {
+pub(crate) const fn timeout() -> CallError {
     CallError::NoAnswer(Error::Timeout(Timeout::RecvResponse))
 }

@@ -6,41 +6,50 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::de::{DeserializeOwned, IgnoredAny};
-use synod::rpc::client::{CallError, Client};
+use synod_base::info;
 
-use super::ClusterError;
+use crate::failover::PAUSE;
+use crate::node::{CallError, Client, UNIX};
 
 /// How long a node may take before the next one is asked too.
-pub(super) const DELAY: Duration = Duration::from_millis(200);
+pub(crate) const DELAY: Duration = Duration::from_millis(200);
 
 /// A cheap linearizable read that every user may make. Only a node that reaches a majority can serve it.
-pub(super) const PROBE: &str = "cluster.members";
+pub(crate) const PROBE: &str = "cluster.members";
 
 /// The first successful response to a hedged read.
-pub(crate) struct First<T> {
-    pub(crate) address: String,
-    pub(crate) client: Client,
-    pub(crate) response: T,
-    pub(crate) round_trip: Duration,
+pub struct First<T> {
+    pub address: String,
+    pub client: Client,
+    pub response: T,
+    pub round_trip: Duration,
 }
 
-/// Calls a method without parameters at these addresses until one succeeds. `explain` describes a failure.
-pub(crate) fn first<T: DeserializeOwned + Send + 'static>(
+/// Calls a method without parameters at these addresses until one succeeds. The error has the failure of each address.
+///
+/// A single address may be a load balancer's, so a refused connection there is retried for `patience`.
+pub fn first<T: DeserializeOwned + Send + 'static>(
     addresses: &[String],
     connect: impl Fn(&str) -> Client,
     method: &'static str,
-    explain: impl Fn(&str, &CallError) -> String,
-) -> Result<First<T>, ClusterError> {
-    let mut clients: Vec<Client> = addresses.iter().map(|address| connect(address)).collect();
-    let (mut calls, mut failures) = (Hedged::new(clients.clone(), method, DELAY), BTreeMap::new());
-    let found = calls.find_map(|(index, response)| {
-        let response = response.map_err(|error| failures.insert(index, explain(&addresses[index], &error)));
-        Some((index, response.ok()?))
-    });
-    let Some((index, response)) = found else { return Err(ClusterError::NoNode(failures.into_values().collect())) };
-    failures.values().for_each(|why| log::info!("{why}"));
-    let (address, client) = (addresses[index].clone(), clients.swap_remove(index));
-    Ok(First { address, client, response, round_trip: calls.asked[index].elapsed() })
+    patience: Duration,
+) -> Result<First<T>, Vec<(String, CallError)>> {
+    let (clients, began): (Vec<Client>, _) = (addresses.iter().map(|it| connect(it)).collect(), Instant::now());
+    let may_be_balanced = matches!(addresses, [address] if !address.starts_with(UNIX));
+    loop {
+        let (mut calls, mut failures) = (Hedged::new(clients.clone(), method, DELAY), BTreeMap::new());
+        let found = calls
+            .find_map(|(index, response)| Some((index, response.map_err(|error| failures.insert(index, error)).ok()?)));
+        if let Some((index, response)) = found {
+            failures.iter().for_each(|(index, error)| info!("skipping {}: {error}", addresses[*index]));
+            let (address, client) = (addresses[index].clone(), clients[index].clone());
+            return Ok(First { address, client, response, round_trip: calls.asked[index].elapsed() });
+        }
+        if !(may_be_balanced && failures.values().all(CallError::is_refused) && began.elapsed() < patience) {
+            return Err(failures.into_iter().map(|(index, error)| (addresses[index].clone(), error)).collect());
+        }
+        thread::sleep(PAUSE);
+    }
 }
 
 /// The index of a node, and its response.
@@ -100,7 +109,7 @@ impl<T: DeserializeOwned + Send + 'static> Iterator for Hedged<T> {
 ///
 /// It hedges a [`PROBE`] instead of the call. So a long poll or a large write at a healthy node is never repeated, and
 /// neither is a call that is slow because the whole cluster is.
-pub(super) struct Watchdog {
+pub(crate) struct Watchdog {
     /// The node of the call, and then the others.
     nodes: Vec<Client>,
     delay: Duration,
@@ -109,12 +118,12 @@ pub(super) struct Watchdog {
 }
 
 impl Watchdog {
-    pub(super) fn new(nodes: Vec<Client>, delay: Duration) -> Self {
+    pub(crate) fn new(nodes: Vec<Client>, delay: Duration) -> Self {
         Self { nodes, delay, next_probe: Instant::now() + delay, verdict: None }
     }
 
     /// The index of a node that serves reads, once the first one is found not to. Does not block.
-    pub(super) fn better_node(&mut self) -> Option<usize> {
+    pub(crate) fn better_node(&mut self) -> Option<usize> {
         match self.verdict.as_ref().map(Receiver::try_recv) {
             Some(Ok(index)) => return Some(index),
             Some(Err(TryRecvError::Disconnected)) => {

@@ -1,0 +1,83 @@
+//! The addresses at which the shell reaches a running cluster.
+//!
+//! The members' own addresses may be internal names. So an address that the user has given, and that has responded, stays
+//! in use: it may be a Unix socket, a published port, a tunnel or a load balancer.
+
+use std::collections::BTreeMap;
+use std::thread;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use synod::api::Status as NodeStatus;
+use synod::protocol::types::Instance;
+use synod::rpc::client::{CallError, Client, UNIX};
+use synod_client::hedge::{self, First};
+use synod_client::monitored::Monitored;
+
+use super::{ClusterError, QUICK_TIMEOUT};
+use crate::connection::LOCAL;
+use crate::port::Port;
+
+/// The given addresses that are no member's own.
+#[derive(Debug, Default)]
+pub(super) struct Routes {
+    /// Those that replace a member's address, because that cannot be reached or they are a socket.
+    pub(super) replacements: BTreeMap<Port, String>,
+    /// The others, each with the node that has responded there.
+    pub(super) extra: Vec<(Port, String)>,
+}
+
+/// Calls a method without parameters at these addresses until one responds. `explain` describes a failure.
+pub(crate) fn first<T: DeserializeOwned + Send + 'static>(
+    addresses: &[String],
+    connect: impl Fn(&str) -> Client,
+    method: &'static str,
+    explain: impl Fn(&str, &CallError) -> String,
+) -> Result<First<T>, ClusterError> {
+    // The default address is no load balancer's.
+    let patience = if addresses == [LOCAL] { Duration::ZERO } else { QUICK_TIMEOUT };
+    hedge::first(addresses, connect, method, patience).map_err(|failures| {
+        ClusterError::NoNode(failures.iter().map(|(address, error)| explain(address, error)).collect())
+    })
+}
+
+impl Routes {
+    pub(super) fn discover(
+        given: &[String],
+        first: &First<NodeStatus>,
+        connect: impl Fn(&str) -> Client + Sync,
+    ) -> Self {
+        let First { response: NodeStatus { node: responder, members, .. }, round_trip, .. } = first;
+        let node_at = |address: &str| {
+            let status = Monitored::new(connect(address), *round_trip).call("status", &(Instance::default(),));
+            status.ok().map(|status: NodeStatus| status.node)
+        };
+        let route = |address: &String| {
+            let node = if *address == first.address { *responder } else { node_at(address)? };
+            let own = members.iter().find(|member| member.node == node).map(|member| &member.address);
+            let is_socket = *address == first.address && address.starts_with(UNIX);
+            let replaces = is_socket || own.is_some_and(|own| node_at(own) != Some(node));
+            Some((Port::new(node.number())?, address.clone(), replaces))
+        };
+        let indirect = given.iter().filter(|address| members.iter().all(|member| member.address != **address));
+        let found: Vec<_> = thread::scope(|scope| {
+            let probes: Vec<_> = indirect.map(|address| scope.spawn(|| route(address))).collect();
+            probes.into_iter().filter_map(|probe| probe.join().ok()?).collect()
+        });
+        let mut routes = Self::default();
+        for (port, address, replaces) in found {
+            if replaces && !routes.replacements.contains_key(&port) {
+                routes.replacements.insert(port, address);
+            } else {
+                routes.extra.push((port, address));
+            }
+        }
+        routes
+    }
+
+    /// The node that is called through its Unix socket, and the address of that.
+    pub(super) fn socket(&self) -> Option<(Port, &str)> {
+        let found = self.replacements.iter().find(|(_, address)| address.starts_with(UNIX));
+        found.map(|(port, address)| (*port, address.as_str()))
+    }
+}

@@ -1,0 +1,106 @@
+//! The settings of a connection.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::environment::{self, Fence};
+use crate::failover::{DEADLINE, RESPONSE_TIMEOUT};
+use crate::node::{Authorities, Calling, Identity, basic};
+use crate::{Client, Error, Result};
+
+/// The settings of a [`Client`].
+#[derive(Clone)]
+#[must_use]
+pub struct Builder {
+    addresses: Vec<String>,
+    authorization: Option<String>,
+    tls_ca: Option<PathBuf>,
+    client_cert: Option<PathBuf>,
+    deadline: Duration,
+    fence: Option<Fence>,
+}
+
+impl Builder {
+    /// Takes the addresses of some nodes, or of a load balancer: each is `HOST:PORT` or `unix:PATH`.
+    pub fn new(addresses: impl IntoIterator<Item = impl Into<String>>) -> Self {
+        let addresses = addresses.into_iter().map(Into::into).collect();
+        Self { addresses, authorization: None, tls_ca: None, client_cert: None, deadline: DEADLINE, fence: None }
+    }
+
+    /// Takes the settings from the variables of the `synod` program: `SYNOD_CONNECT` (by default `127.0.0.1:8000`),
+    /// `SYNOD_USER` with `SYNOD_SECRET` or `SYNOD_SECRET_FILE`, `SYNOD_TLS_CA` and `SYNOD_CLIENT_CERT`. In a program that
+    /// `synod lock` runs, writes are fenced by that lock.
+    ///
+    /// # Errors
+    /// A variable is invalid, or the secret cannot be read.
+    pub fn from_env() -> Result<Self> {
+        let read = || {
+            let variable = |name| environment::variable(name).map(|value| value.filter(|value| !value.is_empty()));
+            let addresses = variable("SYNOD_CONNECT")?.unwrap_or_else(|| "127.0.0.1:8000".to_owned());
+            let builder = Self {
+                tls_ca: variable("SYNOD_TLS_CA")?.map(PathBuf::from),
+                client_cert: variable("SYNOD_CLIENT_CERT")?.map(PathBuf::from),
+                fence: environment::fence()?,
+                ..Self::new(addresses.split(',').map(str::trim))
+            };
+            Ok::<_, String>(match variable("SYNOD_USER")? {
+                Some(user) => builder.credentials(&user, &environment::secret()?.unwrap_or_default()),
+                None => builder,
+            })
+        };
+        read().map_err(Error::invalid_input)
+    }
+
+    /// Authenticates with a user name and its secret.
+    pub fn credentials(self, user: &str, secret: &str) -> Self {
+        Self { authorization: Some(basic(user, secret)), ..self }
+    }
+
+    /// Uses TLS, and trusts only the CA certificates in this PEM file.
+    pub fn tls_ca(self, file: impl Into<PathBuf>) -> Self {
+        Self { tls_ca: Some(file.into()), ..self }
+    }
+
+    /// Authenticates with the certificate in this PEM file, unless there are credentials. The private key is in the same
+    /// file, or in the `.key` file beside it.
+    pub fn client_cert(self, file: impl Into<PathBuf>) -> Self {
+        Self { client_cert: Some(file.into()), ..self }
+    }
+
+    /// Sets for how long a call is retried; 10 s by default. An attempt that has begun may take up to 6 s more.
+    pub fn deadline(self, deadline: Duration) -> Self {
+        Self { deadline, ..self }
+    }
+
+    /// Connects, and discovers the members.
+    ///
+    /// # Errors
+    /// A setting is invalid, or no node responds.
+    pub fn connect(self) -> Result<Client> {
+        let Self { addresses, authorization, tls_ca, client_cert, deadline, fence } = self;
+        if addresses.is_empty() {
+            return Err(Error::invalid_input("no address was given"));
+        }
+        if let Some(url) = addresses.iter().find(|address| address.contains("://")) {
+            return Err(Error::invalid_input(format_args!("expected HOST:PORT, not the URL {url:?}")));
+        }
+        if client_cert.is_some() && tls_ca.is_none() {
+            return Err(Error::invalid_input("a client certificate requires TLS; set the CA file"));
+        }
+        let unreadable = |file: &PathBuf, error| Error::invalid_input(format_args!("{}: {error}", file.display()));
+        let authorities = tls_ca.map(|file| Authorities::read(&file).map_err(|error| unreadable(&file, error)));
+        let identity = client_cert.filter(|_| authorization.is_none());
+        let identity = identity.map(|file| Identity::read(&file).map_err(|error| unreadable(&file, error)));
+        let (authorities, identity) = (authorities.transpose()?, identity.transpose()?);
+        let calling = Calling { timeout: RESPONSE_TIMEOUT, authorization, authorities, identity };
+        Client::open(addresses, calling, deadline, fence)
+    }
+}
+
+// Without the secret.
+impl fmt::Debug for Builder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Builder").field("addresses", &self.addresses).finish_non_exhaustive()
+    }
+}

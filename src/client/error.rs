@@ -1,0 +1,184 @@
+//! Why a call has failed, and whether it may have had an effect.
+
+use std::fmt;
+
+use synod_protocol::faults::{
+    BAD_OPTION, COMPARE, DISK_FULL, EXISTS, FENCED, FORBIDDEN, FORGOTTEN, FULL, FaultKind, NO_SESSION, NOT_FOUND,
+    NOT_HOLDER, OTHER_CLUSTER, OTHER_HISTORY, RETIRED, TOO_LARGE, UNAVAILABLE,
+};
+
+use crate::failover::{Attempt, Failure};
+use crate::node::CallError;
+
+/// The result of a call.
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// A failed call. Its text says what is known, and what to do.
+#[derive(Debug, Clone)]
+pub struct Error {
+    kind: ErrorKind,
+    fault_code: Option<i32>,
+    request_id: Option<String>,
+    message: String,
+}
+
+/// The class of an [`Error`]. All but [`ErrorKind::OutcomeUnknown`] are definite.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// The write may have been applied, or may yet be.
+    OutcomeUnknown,
+    /// No majority was reachable before the deadline.
+    Unavailable,
+    /// A setting or an argument is invalid.
+    InvalidInput,
+    /// A stored value does not have the requested type.
+    WrongType,
+    /// The credentials are wrong, or do not permit the call.
+    PermissionDenied,
+    /// The file or post does not exist.
+    NotFound,
+    /// The file exists.
+    AlreadyExists,
+    /// The key has another version than expected, or holds no integer to increment.
+    Conflict,
+    /// The lock or session has ended.
+    Expired,
+    /// The Paxos instance is retired.
+    Retired,
+    /// A limit of the cluster is reached, or its disk is full.
+    LimitExceeded,
+    /// The changes after a revision are compacted, or belong to another history. List again, and continue from there.
+    HistoryLost,
+    /// Another cluster has taken over the addresses.
+    OtherCluster,
+    /// Any other definite refusal: see [`Error::fault_code`].
+    Rejected,
+}
+
+impl Error {
+    pub(crate) fn new(kind: ErrorKind, message: impl fmt::Display) -> Self {
+        Self { kind, fault_code: None, request_id: None, message: message.to_string() }
+    }
+
+    pub(crate) fn invalid_input(why: impl fmt::Display) -> Self {
+        Self::new(ErrorKind::InvalidInput, format_args!("{why}; nothing was sent"))
+    }
+
+    /// Its class.
+    #[must_use]
+    pub const fn kind(&self) -> ErrorKind {
+        self.kind
+    }
+
+    /// Whether the call certainly had no effect, so that it is safe to repeat.
+    #[must_use]
+    pub fn is_definite(&self) -> bool {
+        self.kind != ErrorKind::OutcomeUnknown
+    }
+
+    /// The code of the node's fault, as `synod help reference` lists them.
+    #[must_use]
+    pub const fn fault_code(&self) -> Option<i32> {
+        self.fault_code
+    }
+
+    /// The request ID of a write with an unknown outcome, for the shell's `outcome`.
+    #[must_use]
+    pub fn request_id(&self) -> Option<&str> {
+        self.request_id.as_deref()
+    }
+
+    pub(crate) fn with_request_id(self, request_id: String) -> Self {
+        Self { request_id: (!self.is_definite()).then_some(request_id), ..self }
+    }
+
+    /// The error of one attempt that is known not to be in doubt, unless its fault says so.
+    pub(crate) fn of_call(error: &CallError) -> Self {
+        let (kind, fault_code) = match error {
+            CallError::Fault(fault) => (kind_of(fault.code), Some(fault.code)),
+            CallError::Arguments(_) => (ErrorKind::InvalidInput, None),
+            CallError::Status(401 | 403) => (ErrorKind::PermissionDenied, None),
+            _ => (ErrorKind::Unavailable, None),
+        };
+        Self { fault_code, ..Self::new(kind, error) }
+    }
+
+    pub(crate) fn of_failure(failure: Failure) -> Self {
+        let in_doubt = |Attempt { error, .. }: Attempt| {
+            let cause = error.to_string().replacen("outcome unknown: ", "", 1);
+            let cause = cause.split("; ").next().unwrap_or_default();
+            let message = format!("outcome unknown: {cause}; the call takes effect at most once");
+            Self { kind: ErrorKind::OutcomeUnknown, message, ..Self::of_call(&error) }
+        };
+        match failure {
+            Failure::InDoubt(attempt) => in_doubt(attempt),
+            Failure::Replaced { in_doubt: Some(attempt), .. } => in_doubt(*attempt),
+            Failure::Final(attempt) | Failure::Replaced { refusal: attempt, .. } => Self::of_call(&attempt.error),
+            Failure::Unavailable(Some(attempt)) => {
+                Self { kind: ErrorKind::Unavailable, ..Self::of_call(&attempt.error) }
+            }
+            Failure::Interrupted { is_in_doubt: true } => {
+                Self::new(ErrorKind::OutcomeUnknown, "outcome unknown: cancelled")
+            }
+            Failure::Unavailable(None) | Failure::Interrupted { .. } => {
+                Self::new(ErrorKind::Unavailable, "unavailable: no node responded; nothing was done; try again")
+            }
+        }
+    }
+}
+
+fn kind_of(fault_code: i32) -> ErrorKind {
+    match FaultKind::of_code(fault_code) {
+        Some(kind) if !kind.definite => ErrorKind::OutcomeUnknown,
+        Some(UNAVAILABLE) => ErrorKind::Unavailable,
+        Some(BAD_OPTION) => ErrorKind::InvalidInput,
+        Some(FORBIDDEN) => ErrorKind::PermissionDenied,
+        Some(NOT_FOUND) => ErrorKind::NotFound,
+        Some(EXISTS) => ErrorKind::AlreadyExists,
+        Some(COMPARE) => ErrorKind::Conflict,
+        Some(FENCED | NOT_HOLDER | NO_SESSION) => ErrorKind::Expired,
+        Some(RETIRED) => ErrorKind::Retired,
+        Some(FULL | TOO_LARGE | DISK_FULL) => ErrorKind::LimitExceeded,
+        Some(FORGOTTEN | OTHER_HISTORY) => ErrorKind::HistoryLost,
+        Some(OTHER_CLUSTER) => ErrorKind::OtherCluster,
+        // XML-RPC's code for invalid parameters.
+        None if fault_code == -32602 => ErrorKind::InvalidInput,
+        _ => ErrorKind::Rejected,
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Error {}
+
+#[cfg(test)]
+mod tests {
+    use synod_protocol::faults::{FAULTS, UNKNOWN};
+    use synod_protocol::types::NodeId;
+
+    use super::*;
+
+    fn attempt(kind: FaultKind) -> Attempt {
+        Attempt { node: NodeId::GUEST, error: kind.fault("why").into() }
+    }
+
+    #[test]
+    fn an_error_is_definite_exactly_if_its_fault_is() {
+        for kind in FAULTS {
+            let error = Error::of_failure(Failure::Final(attempt(kind)));
+            assert_eq!((error.is_definite(), error.fault_code()), (kind.definite, Some(kind.code)), "{}", kind.name);
+        }
+    }
+
+    #[test]
+    fn another_cluster_does_not_settle_a_write_in_doubt() {
+        let replaced = |in_doubt| Error::of_failure(Failure::Replaced { refusal: attempt(OTHER_CLUSTER), in_doubt });
+        assert_eq!(replaced(None).kind(), ErrorKind::OtherCluster);
+        assert_eq!(replaced(Some(Box::new(attempt(UNKNOWN)))).kind(), ErrorKind::OutcomeUnknown);
+    }
+}

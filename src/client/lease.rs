@@ -1,0 +1,193 @@
+//! The holder's view of a lock or a session: until when it is certainly valid, and the loop that renews it.
+//!
+//! A lease is valid for its TTL from the *start* of the last successful renewal, because the cluster starts its own
+//! countdown later. The cluster's clock runs while this machine is suspended, so the clock here does too.
+
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
+use rustix::time::{ClockId, clock_gettime};
+use synod_base::debug;
+
+use crate::failover::{ATTEMPT, KeepWaiting};
+use crate::{Error, ErrorKind};
+
+/// A sleep does not count a suspension, so the renewing thread reads the clock this often.
+const CLOCK_CHECK: Duration = Duration::from_millis(100);
+/// The least time that a node gets for an attempt.
+pub const SHORTEST_ATTEMPT: Duration = Duration::from_millis(100);
+
+// `Instant` stops during a suspension on both Linux and macOS.
+#[cfg(target_os = "linux")]
+const CLOCK: ClockId = ClockId::Boottime;
+#[cfg(not(target_os = "linux"))]
+const CLOCK: ClockId = ClockId::Monotonic;
+
+/// The time since this machine was booted.
+#[must_use]
+pub fn now() -> Duration {
+    Duration::try_from(clock_gettime(CLOCK)).unwrap_or_default()
+}
+
+/// How long one node may try to renew: a third of what is left, so that others can still be tried.
+#[must_use]
+pub fn attempt_within(remaining: Duration) -> Duration {
+    (remaining / 3).clamp(SHORTEST_ATTEMPT, ATTEMPT)
+}
+
+/// Why a renewal has failed.
+#[derive(Debug)]
+pub enum NotRenewed {
+    /// The cluster has ended the lease.
+    Rejected(String),
+    /// No node could tell; it is tried again while the lease is valid.
+    Unconfirmed(String),
+}
+
+impl From<Error> for NotRenewed {
+    fn from(error: Error) -> Self {
+        match error.kind() {
+            ErrorKind::Unavailable | ErrorKind::OutcomeUnknown | ErrorKind::LimitExceeded => {
+                Self::Unconfirmed(error.to_string())
+            }
+            _ => Self::Rejected(error.to_string()),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct Lease {
+    ttl: Duration,
+    clock: fn() -> Duration,
+    state: Mutex<State>,
+    stopped: Condvar,
+}
+
+#[derive(Debug)]
+struct State {
+    /// The start of the last successful renewal.
+    renewed_at: Duration,
+    why_lost: Option<String>,
+    is_stopped: bool,
+}
+
+impl Lease {
+    /// `renewed_at` is [`now`] before the call that has granted or renewed it.
+    #[must_use]
+    pub const fn new(ttl: Duration, renewed_at: Duration) -> Self {
+        let state = Mutex::new(State { renewed_at, why_lost: None, is_stopped: false });
+        Self { ttl, clock: now, state, stopped: Condvar::new() }
+    }
+
+    /// For how long it is certainly valid, or why it is lost. A lost lease stays lost.
+    pub fn remaining(&self) -> Result<Duration, String> {
+        let mut state = self.state.lock();
+        let remaining = state.renewed_at.saturating_add(self.ttl).saturating_sub((self.clock)());
+        if remaining.is_zero() && state.why_lost.is_none() {
+            state.why_lost = Some(format!("it could not be renewed within {} s", self.ttl.as_secs_f64()));
+        }
+        state.why_lost.clone().map_or(Ok(remaining), Err)
+    }
+
+    /// Renews it three times per TTL, until it is stopped or lost. `renew` gets the time for one attempt.
+    pub fn keep(&self, mut renew: impl FnMut(Duration) -> Result<(), NotRenewed>) {
+        while let Ok(remaining) = self.remaining() {
+            let (mut state, began) = (self.state.lock(), (self.clock)());
+            let pause = state.renewed_at.saturating_add(self.ttl / 3).saturating_sub(began);
+            if state.is_stopped {
+                return;
+            } else if !pause.is_zero() {
+                self.stopped.wait_for(&mut state, pause.min(CLOCK_CHECK));
+                continue;
+            }
+            drop(state);
+            let renewed = renew(attempt_within(remaining));
+            let mut state = self.state.lock();
+            match renewed {
+                Ok(()) => state.renewed_at = began,
+                Err(NotRenewed::Rejected(why)) => _ = state.why_lost.get_or_insert(why),
+                Err(NotRenewed::Unconfirmed(why)) => {
+                    debug!("cannot renew a lease: {why}");
+                    self.stopped.wait_for(&mut state, crate::failover::PAUSE);
+                }
+            }
+        }
+    }
+
+    /// Ends [`Lease::keep`].
+    pub fn stop(&self) {
+        self.state.lock().is_stopped = true;
+        self.stopped.notify_all();
+    }
+}
+
+/// A lease with the thread that renews it. Dropping it stops the thread.
+#[derive(Debug)]
+pub(crate) struct Renewer {
+    pub(crate) lease: Arc<Lease>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Renewer {
+    pub(crate) fn start(
+        lease: Lease,
+        mut renew: impl FnMut(Duration, KeepWaiting<'_>) -> crate::Result<()> + Send + 'static,
+    ) -> crate::Result<Self> {
+        let lease = Arc::new(lease);
+        let own = Arc::clone(&lease);
+        let keep = move || own.keep(|attempt| Ok(renew(attempt, &mut |_| !own.state.lock().is_stopped)?));
+        let thread = thread::Builder::new().name("synod renewal".to_owned()).spawn(keep);
+        let failed =
+            |error| Error::new(ErrorKind::Unavailable, format_args!("cannot start the renewal thread: {error}"));
+        Ok(Self { lease, thread: Some(thread.map_err(failed)?) })
+    }
+
+    /// Stops the thread, and returns whether that was still to do.
+    pub(crate) fn stop(&mut self) -> bool {
+        self.lease.stop();
+        self.thread.take().map(JoinHandle::join).is_some()
+    }
+}
+
+impl Drop for Renewer {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    thread_local!(static NOW: Cell<Duration> = const { Cell::new(Duration::ZERO) });
+
+    fn lease_at(seconds: u64) -> Lease {
+        NOW.set(Duration::from_secs(seconds));
+        Lease { clock: || NOW.get(), ..Lease::new(Duration::from_secs(30), Duration::ZERO) }
+    }
+
+    #[test]
+    fn a_renewal_counts_from_its_start() {
+        let lease = lease_at(10);
+        lease.keep(|_| {
+            NOW.set(Duration::from_secs(15));
+            lease.stop();
+            Ok(())
+        });
+        assert_eq!(lease.remaining(), Ok(Duration::from_secs(25)));
+    }
+
+    #[test]
+    fn a_lease_is_lost_when_it_expires_or_is_rejected() {
+        let expired = lease_at(30);
+        expired.keep(|_| panic!("an expired lease is not renewed"));
+        assert_eq!(expired.remaining().unwrap_err(), "it could not be renewed within 30 s");
+        let rejected = lease_at(10);
+        rejected.keep(|_| Err(NotRenewed::Rejected("stolen".to_owned())));
+        assert_eq!(rejected.remaining().unwrap_err(), "stolen");
+    }
+}

@@ -1,0 +1,76 @@
+//! A synchronous client of a Synod cluster. The crate `synod` exports it as `synod::client`.
+//!
+//! A [`Client`] takes the addresses of any nodes, and discovers the others. It skips nodes that are down, hung or cut off,
+//! and retries each call until its deadline. A retried write is applied exactly once.
+//!
+//! ```no_run
+//! use std::time::Duration;
+//!
+//! let client = synod_client::Client::connect(["127.0.0.1:8000"])?;
+//! client.put("replicas", &3)?;
+//! assert_eq!(client.get::<u32>("replicas")?.map(|entry| entry.value), Some(3));
+//!
+//! let lock = client.lock("job", Duration::from_secs(30))?;
+//! lock.fenced().increment("runs", 1)?;
+//! lock.release()?;
+//! # Ok::<(), synod_client::Error>(())
+//! ```
+//!
+//! | to | use |
+//! |---|---|
+//! | connect | [`Client::connect`], [`Client::from_env`], or a [`Builder`] for TLS and credentials |
+//! | choose one value | [`Client::propose`], [`Client::decided`] |
+//! | store keys | [`Client::put`], [`Client::get`], [`Client::list`], [`Transaction`], [`Client::watch`] |
+//! | coordinate | [`Lock`], [`Session`] |
+//! | store text | [`Client::append_to_file`], [`Client::post`], [`Client::post_eventually`] |
+//!
+//! Values are any serde types that XML-RPC can carry. It has no null, so an `Option` may only be a struct's field.
+//!
+//! An [`Error`] is *definite* (the call had no effect) or *indefinite* (it may have had one, or may yet).
+//!
+//! The client calls a cluster's own services. Replicating your own state machine is not a goal.
+
+mod boards;
+mod builder;
+mod client;
+mod error;
+mod files;
+mod keys;
+mod lock;
+mod paxos;
+mod session;
+mod transaction;
+mod value;
+mod watch;
+
+// For the server and the program.
+#[doc(hidden)]
+pub mod cluster_id;
+#[doc(hidden)]
+pub mod environment;
+#[doc(hidden)]
+pub mod failover;
+#[doc(hidden)]
+pub mod hedge;
+#[doc(hidden)]
+pub mod lease;
+#[doc(hidden)]
+pub mod monitored;
+#[doc(hidden)]
+pub mod resolver;
+#[doc(hidden)]
+pub mod transport;
+
+pub mod node;
+
+pub use boards::{EventualPost, Post, PostEvent};
+pub use builder::Builder;
+pub use client::Client;
+pub use error::{Error, ErrorKind, Result};
+pub use files::FileInfo;
+pub use keys::{Entry, KeyEvent, Listing, Written};
+pub use lock::Lock;
+pub use paxos::Chosen;
+pub use session::Session;
+pub use transaction::{Committed, Condition, Operation, Transaction};
+pub use watch::Watch;

@@ -1,0 +1,77 @@
+//! Sessions: keys that last as long as their process.
+
+use std::time::Duration;
+
+use serde::Serialize;
+use synod_protocol::method::Definition;
+use synod_protocol::service::calls::WriteOptions;
+use synod_protocol::service::sessions::methods::{Close, Open, Renew, RenewOptions, Renewed};
+
+use crate::client::millis;
+use crate::failover::Effect;
+use crate::lease::{self, Lease, Renewer};
+use crate::{Client, Error, ErrorKind, Result, Written};
+
+/// A session, which a thread renews. Dropping it closes the session, and deletes its keys.
+#[derive(Debug)]
+#[must_use = "dropping a session closes it"]
+pub struct Session {
+    id: u64,
+    client: Client,
+    renewer: Renewer,
+}
+
+impl Client {
+    /// Opens a session with a display name. If this process dies, it expires after `ttl`.
+    pub fn session(&self, name: &str, ttl: Duration) -> Result<Session> {
+        let opened_at = lease::now();
+        let id = self.write::<Open, _>(|options| (millis(ttl), name, options))?.id;
+        let id = id.ok_or_else(|| Error::new(ErrorKind::OutcomeUnknown, "outcome unknown: the response has no ID"))?;
+        let mut caller = self.caller();
+        let renewer = Renewer::start(Lease::new(ttl, opened_at), move |attempt, keep_waiting| {
+            let renewed = caller.run(|failover| {
+                let params = (id, RenewOptions { deadline_ms: Some(failover.attempt_ms(attempt)) });
+                failover.call::<_, Renewed>(Renew::NAME, &params, Effect::Read, attempt, keep_waiting)
+            });
+            renewed.map(drop)
+        })?;
+        Ok(Session { id, client: self.clone(), renewer })
+    }
+}
+
+impl Session {
+    /// Its ID.
+    #[must_use]
+    pub const fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Sets a key that is deleted when the session ends.
+    ///
+    /// # Errors
+    /// [`ErrorKind::Expired`] if it has ended.
+    pub fn put<T: Serialize + ?Sized>(&self, key: &str, value: &T) -> Result<Written> {
+        self.client.put_with(key, value, |options| WriteOptions { session: Some(self.id), ..options })
+    }
+
+    /// For how long the session lasts without a renewal; `None` once it is lost. Time counts while the machine is suspended.
+    #[must_use]
+    pub fn valid_for(&self) -> Option<Duration> {
+        self.renewer.lease.remaining().ok()
+    }
+
+    /// Closes the session.
+    pub fn close(mut self) -> Result<()> {
+        self.end()
+    }
+
+    fn end(&mut self) -> Result<()> {
+        if self.renewer.stop() { self.client.write::<Close, _>(|options| (self.id, options)).map(drop) } else { Ok(()) }
+    }
+}
+
+impl Drop for Session {
+    fn drop(&mut self) {
+        _ = self.end();
+    }
+}

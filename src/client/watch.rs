@@ -1,0 +1,72 @@
+//! Changes as an iterator.
+
+use std::collections::VecDeque;
+use std::fmt;
+
+use synod_protocol::types::NodeId;
+
+use crate::client::Caller;
+use crate::{Client, ErrorKind, Result};
+
+/// How long a node holds a poll. A node that is cut off reports no changes, so this also bounds the delay that it causes.
+const POLL_MS: u32 = 1000;
+
+/// Returns the events after a position, and the next position.
+type Poll<E> = dyn FnMut(&mut Caller, &str, u32) -> Result<(VecDeque<Result<E>>, String)> + Send;
+
+/// A blocking iterator over changes, in order and each once, also across failovers.
+///
+/// It can continue after [`ErrorKind::Unavailable`], and after [`ErrorKind::WrongType`], which stands for one event. It
+/// ends after any other error, such as [`ErrorKind::HistoryLost`].
+#[must_use = "a watch makes no call until it is iterated"]
+pub struct Watch<E> {
+    caller: Caller,
+    poll: Box<Poll<E>>,
+    /// `None` once it has ended.
+    position: Option<String>,
+    events: VecDeque<Result<E>>,
+}
+
+impl<E> Watch<E> {
+    pub(crate) fn new(
+        client: &Client,
+        revision: u64,
+        poll: impl FnMut(&mut Caller, &str, u32) -> Result<(VecDeque<Result<E>>, String)> + Send + 'static,
+    ) -> Self {
+        Self {
+            caller: client.caller(),
+            poll: Box::new(poll),
+            position: Some(revision.to_string()),
+            events: VecDeque::new(),
+        }
+    }
+
+    fn poll(&mut self, position: &str) -> Result<(VecDeque<Result<E>>, String)> {
+        self.caller.run(|failover| failover.find_current_node(&mut |_| true).map(|()| (NodeId::GUEST, ())))?;
+        (self.poll)(&mut self.caller, position, POLL_MS)
+    }
+}
+
+impl<E> Iterator for Watch<E> {
+    type Item = Result<E>;
+
+    fn next(&mut self) -> Option<Result<E>> {
+        while self.events.is_empty() {
+            let position = self.position.take()?;
+            match self.poll(&position) {
+                Ok((events, next)) => (self.events, self.position) = (events, Some(next)),
+                Err(error) => {
+                    self.position = (error.kind() == ErrorKind::Unavailable).then_some(position);
+                    return Some(Err(error));
+                }
+            }
+        }
+        self.events.pop_front()
+    }
+}
+
+impl<E> fmt::Debug for Watch<E> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watch").field("position", &self.position).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,275 @@
+//! The Rust client on real nodes, and the addresses at which it and the shell reach them.
+
+use std::io;
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Value as Json, json};
+use synod::client::{Builder, Client, Condition, ErrorKind, Operation, Transaction};
+use synod::rpc::client::Client as NodeClient;
+use tempfile::TempDir;
+
+use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, is_ready};
+use crate::support::ports::Ports;
+use crate::support::process::Process;
+use crate::support::shell::Shell;
+use crate::support::{until, until_so};
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct Config {
+    name: String,
+    size: u64,
+    tags: Vec<String>,
+    parent: Option<String>,
+}
+
+fn connect(port: u16) -> Client {
+    Builder::new([address_of(port)]).deadline(MINUTE).connect().unwrap()
+}
+
+fn leader(nodes: &Nodes) -> usize {
+    until("a leader that all nodes follow", || {
+        let leader_of = |node| nodes.status(node).log.filter(|log| log.votes)?.leader;
+        let leader = leader_of(0).filter(|leader| nodes.all().all(|node| leader_of(node) == Some(*leader)))?;
+        nodes.all().find(|node| u32::from(nodes.ports.at(*node)) == leader.number())
+    })
+}
+
+#[test]
+fn keys_and_instances_keep_typed_values() {
+    let nodes = Nodes::service(1);
+    let client = connect(nodes.ports.at(0));
+    let config = Config { name: "a <b>".into(), size: 1 << 60, tags: vec!["x".into()], parent: None };
+    let written = client.put("app/config", &config).unwrap();
+    let entry = client.get::<Config>("app/config").unwrap().unwrap();
+    assert_eq!((&entry.value, entry.version), (&config, written.version));
+    assert_eq!(client.get::<Config>("missing").unwrap(), None);
+    assert_eq!(client.get::<i64>("app/config").unwrap_err().kind(), ErrorKind::WrongType);
+    assert_eq!(client.put("nil", &None::<i32>).unwrap_err().kind(), ErrorKind::InvalidInput);
+    let conflict = client.compare_and_set("app/config", 0, &config).unwrap_err();
+    assert!(conflict.kind() == ErrorKind::Conflict && conflict.is_definite(), "{conflict}");
+    client.compare_and_set("app/config", entry.version, "text").unwrap();
+    assert_eq!([client.delete("app/config").unwrap(), client.delete("app/config").unwrap()], [true, false]);
+    client.put_with_ttl("brief", &1, Duration::from_millis(1)).unwrap();
+    until_so("the key to expire", || client.get::<i32>("brief").unwrap().is_none());
+
+    assert_eq!(client.decided::<Config>("job").unwrap(), None);
+    assert!(client.propose("job", &config).unwrap().is_yours);
+    let second = client.propose("job", &Config { size: 1, ..config.clone() }).unwrap();
+    assert_eq!((second.is_yours, second.value), (false, config.clone()));
+    assert_eq!(client.decided("job").unwrap(), Some(config));
+}
+
+#[test]
+fn a_watch_continues_a_listing_of_many_pages() {
+    let nodes = Nodes::service(1);
+    let client = connect(nodes.ports.at(0));
+    for first in (0..1100).step_by(100) {
+        let puts = (first..first + 100).map(|number| Operation::put(&format!("n/{number:04}"), &number));
+        assert!(client.commit(puts.fold(Transaction::new(), Transaction::then)).unwrap().succeeded);
+    }
+    let listing = client.list::<i32>("n/").unwrap();
+    assert!(listing.entries.iter().map(|entry| entry.value).eq(0..1100));
+    let change = |condition| {
+        let change = Transaction::new().when(condition).then(Operation::increment("n/0007", 1));
+        client.commit(change.then(Operation::delete("n/0008")).otherwise(Operation::get("n/0009"))).unwrap()
+    };
+    let [failed, done] = [Condition::absent("n/0001"), Condition::value("n/0001", &1)].map(change);
+    assert_eq!([&failed, &done].map(|it| (it.succeeded, it.value(0).unwrap())), [(false, Some(9)), (true, Some(8))]);
+    let events = client.watch::<i32>("n/", listing.revision).take(2).map(Result::unwrap);
+    let events: Vec<_> = events.map(|event| (event.key, event.value, event.revision)).collect();
+    assert_eq!(events, [("n/0007".to_owned(), Some(8), done.revision), ("n/0008".to_owned(), None, done.revision)]);
+
+    let _: Json = nodes.call(0, "kv.compact", &(client.put("other", &1).unwrap().revision,));
+    let mut compacted = client.watch::<i32>("n/", 1);
+    assert_eq!(compacted.next().unwrap().unwrap_err().kind(), ErrorKind::HistoryLost);
+    assert!(compacted.next().is_none());
+    assert_eq!(client.delete_prefix("n/00").unwrap(), 99);
+}
+
+#[test]
+fn files_and_both_boards_are_written_and_read() {
+    let nodes = Nodes::service(1);
+    let client = connect(nodes.ports.at(0));
+    client.create_file("notes").unwrap();
+    assert_eq!(client.create_file("notes").unwrap_err().kind(), ErrorKind::AlreadyExists);
+    ["a", "b"].into_iter().for_each(|line| client.append_to_file("notes", line).unwrap());
+    assert_eq!((client.read_file("notes").unwrap(), client.files().unwrap()[0].lines), ("a\nb".to_owned(), 2));
+    client.delete_file("notes").unwrap();
+    assert_eq!(client.read_file("notes").unwrap_err().kind(), ErrorKind::NotFound);
+
+    let [kept, deleted] = ["one", "two"].map(|text| client.post(text).unwrap());
+    client.modify_post(kept, "new").unwrap();
+    client.delete_post(deleted).unwrap();
+    assert!(client.posts().unwrap().iter().map(|post| (post.id, &*post.text)).eq([(kept, "new")]));
+    let texts: Vec<_> = client.watch_posts(0).take(4).map(|event| event.unwrap().text.unwrap_or_default()).collect();
+    assert_eq!(texts, ["one", "two", "new", ""]);
+
+    let [kept, deleted] = ["one", "two"].map(|text| client.post_eventually(text).unwrap());
+    client.modify_eventual_post(&kept, "new").unwrap();
+    client.delete_eventual_post(&deleted).unwrap();
+    assert!(client.eventual_posts().unwrap().iter().map(|post| (&post.id, &*post.text)).eq([(&kept, "new")]));
+}
+
+#[test]
+fn guards_renew_themselves_and_end_when_dropped() {
+    let nodes = Nodes::service(1);
+    let client = connect(nodes.ports.at(0));
+    let ttl = Duration::from_secs(6);
+    let (lock, session) = (client.lock("job", ttl).unwrap(), client.session("worker", ttl).unwrap());
+    session.put("alive", &true).unwrap();
+    assert!(client.try_lock("job", ttl, Duration::ZERO).unwrap().is_none());
+    // This waits for longer than the TTL.
+    assert!(client.try_lock("job", ttl, ttl + Duration::from_secs(1)).unwrap().is_none());
+    assert!(lock.valid_for().is_some() && session.valid_for().is_some());
+    assert!(client.get::<bool>("alive").unwrap().is_some());
+    let (token, stale) = (lock.token(), lock.fenced().clone());
+    drop((lock, session));
+    assert_eq!(client.get::<bool>("alive").unwrap(), None);
+    assert_eq!(stale.put("k", &1).unwrap_err().kind(), ErrorKind::Expired);
+
+    let next = client.try_lock("job", ttl, Duration::ZERO).unwrap().unwrap();
+    assert!(next.token() > token);
+    let _: Json = nodes.call(0, "lock.steal", &("job", "admin", 60_000));
+    until_so("the holder to notice", || next.valid_for().is_none());
+    assert_eq!(next.release().unwrap_err().kind(), ErrorKind::Expired);
+}
+
+#[test]
+fn increments_apply_once_through_leader_crashes_and_a_hung_leader() {
+    let mut nodes = Nodes::service(3);
+    let client = connect(nodes.ports.at(leader(&nodes)));
+    let (lock, is_over) = (client.lock("counter", 10 * MINUTE).unwrap(), Arc::new(AtomicBool::new(false)));
+    let writer = |_| {
+        let (fenced, is_over) = (lock.fenced().clone(), Arc::clone(&is_over));
+        let increment = move || (!is_over.load(Ordering::Relaxed)).then(|| fenced.increment("count", 1).unwrap());
+        thread::spawn(move || std::iter::from_fn(increment).collect::<Vec<i64>>())
+    };
+    let writers = [(); 3].map(writer);
+    let mut counts = client.watch::<i64>("count", 0).map(|event| event.unwrap().value.unwrap()).zip(1..);
+    let mut follow = |more: i64| {
+        let target = client.get::<i64>("count").unwrap().map_or(0, |entry| entry.value) + more;
+        let last = counts.by_ref().find(|(count, expected)| count != expected || *count >= target);
+        assert_eq!(last, Some((target, target)));
+    };
+    for is_hung in [false, true, false] {
+        let leader = leader(&nodes);
+        follow(10);
+        if is_hung {
+            nodes.process(leader).signal("STOP");
+        } else {
+            nodes.kill(leader);
+        }
+        follow(10);
+        if is_hung {
+            nodes.kill(leader);
+        }
+        nodes.start(leader);
+    }
+    is_over.store(true, Ordering::Relaxed);
+    let mut sums: Vec<i64> = writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect();
+    sums.sort_unstable();
+    assert!(sums.into_iter().eq(1..=client.get("count").unwrap().unwrap().value));
+    lock.release().unwrap();
+}
+
+#[test]
+fn a_write_is_indefinite_only_if_a_node_may_have_received_it() {
+    let mut nodes = Nodes::service(3);
+    let client = Builder::new([address_of(nodes.ports.at(0))]).deadline(Duration::from_secs(3)).connect().unwrap();
+    leader(&nodes);
+    nodes.all().for_each(|node| nodes.process(node).signal("STOP"));
+    let write = client.put("k", &1).unwrap_err();
+    assert!(!write.is_definite() && write.request_id().is_some(), "{write}");
+    nodes.kill_all();
+    let [read, write] = [client.get::<i32>("k").map(drop), client.put("k", &1).map(drop)].map(Result::unwrap_err);
+    assert_eq!([read.kind(), write.kind()], [ErrorKind::Unavailable; 2]);
+    assert_eq!(Client::connect(["http://127.0.0.1:1"]).unwrap_err().kind(), ErrorKind::InvalidInput);
+}
+
+/// A node whose member address is closed, as an internal name is from outside. It listens on the first port.
+fn behind_published_port(ports: &Ports, data: &TempDir, is_new: bool) -> Process {
+    let mut serve = std::process::Command::new(SYNOD);
+    serve.args(["serve", "--id=1", "--listen", &address_of(ports.at(0)), "--data"]).arg(data.path());
+    serve.args(["--member", &format!("1={}", address_of(ports.at(1)))]).args(is_new.then_some("--new"));
+    let process =
+        Process(serve.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null()).spawn().unwrap());
+    until_so("the node", || is_ready(ports.at(0)));
+    process
+}
+
+#[test]
+fn the_address_that_responded_stays_in_use() {
+    let (ports, data) = (Ports::take(2), TempDir::new().unwrap());
+    let _node = behind_published_port(&ports, &data, true);
+    connect(ports.at(0)).put("k", "v").unwrap();
+    let backup = data.path().join("backup").display().to_string();
+    let commands: [&[&str]; 5] = [&["get", "k"], &["put", "k", "w"], &["export"], &["backup", &backup], &["status"]];
+    for command in commands {
+        Shell::bare().env("SYNOD_CONNECT", &address_of(ports.at(0))).with(command).run("").ended_with(0);
+    }
+    Shell::connect(ports.at(0)).commands(["set value 5 on 1", "board eventual post hi"]).good();
+}
+
+/// Forwards one port to another after it has refused connections for a while, as a load balancer without backends does.
+fn balance_later(from: u16, to: u16) -> JoinHandle<()> {
+    thread::spawn(move || {
+        thread::sleep(Duration::from_millis(300));
+        for client in TcpListener::bind(address_of(from)).unwrap().incoming().flatten() {
+            let Ok(node) = TcpStream::connect(address_of(to)) else { continue };
+            for (mut source, mut sink) in [(client.try_clone().unwrap(), node.try_clone().unwrap()), (node, client)] {
+                thread::spawn(move || (io::copy(&mut source, &mut sink), sink.shutdown(Shutdown::Both)));
+            }
+        }
+    })
+}
+
+#[test]
+fn a_single_address_that_refuses_is_retried() {
+    let (ports, data) = (Ports::take(4), TempDir::new().unwrap());
+    let mut node = behind_published_port(&ports, &data, true);
+    balance_later(ports.at(2), ports.at(0));
+    connect(ports.at(2)).put("k", "v").unwrap();
+    balance_later(ports.at(3), ports.at(0));
+    Shell::connect(ports.at(3)).commands(["get k"]).good();
+
+    let (client, mut shell) = (connect(ports.at(0)), Shell::connect(ports.at(0)).session());
+    shell.tell("get k", "v");
+    node.kill();
+    thread::scope(|scope| {
+        let calls = (scope.spawn(|| client.increment("n", 1)), scope.spawn(|| shell.tell("put k w", "Key 'k'")));
+        let _node = behind_published_port(&ports, &data, false);
+        assert_eq!(calls.0.join().unwrap().unwrap(), 1);
+        calls.1.join().unwrap();
+    });
+}
+
+#[test]
+fn revisions_beyond_32_bits_are_integers_and_cursors() {
+    let (ports, old, new) = (Ports::take(2), TempDir::new().unwrap(), TempDir::new().unwrap());
+    let (mut node, address) = (behind_published_port(&ports, &old, true), address_of(ports.at(0)));
+    let backup = old.path().join("backup").display().to_string();
+    Shell::bare().with(["backup", "--connect", &address, &backup]).run("").ended_with(0);
+    node.kill();
+    Shell::bare().with(["restore", &backup, "--data", &format!("1={}", new.path().display())]).run("").ended_with(0);
+    let _node = behind_published_port(&ports, &new, false);
+    let client = connect(ports.at(0));
+    let [first, second] = [1, 2].map(|value| client.put("k", &value).unwrap());
+    assert!(first.revision > u64::from(u32::MAX));
+    assert_eq!(client.watch::<i32>("k", first.revision).next().unwrap().unwrap().revision, second.revision);
+    let ids = ["a", "b"].map(|text| client.post(text).unwrap());
+    assert!(client.posts().unwrap().iter().map(|post| post.id).eq(ids));
+
+    let raw = NodeClient::new(&address, TIMEOUT);
+    let counter = |options: Json| raw.call::<_, Json>("kv.get", &("k", options)).unwrap()["counter"].clone();
+    assert_eq!(counter(json!({"i8": true})), json!(second.revision));
+    assert!(counter(json!({})).is_f64());
+    let ran = Shell::connect(ports.at(0)).with(["--output", "json"]).commands(["get k"]);
+    assert!(serde_json::from_str::<Json>(ran.good()[0]).unwrap()["version"].is_u64(), "{}", ran.stdout);
+}
