@@ -104,11 +104,14 @@ fn files_and_both_boards_are_written_and_read() {
     client.delete_file("notes").unwrap();
     assert_eq!(client.read_file("notes").unwrap_err().kind(), ErrorKind::NotFound);
 
+    client.delete_post(client.post("earlier").unwrap()).unwrap();
+    let before = client.revision().unwrap();
     let [kept, deleted] = ["one", "two"].map(|text| client.post(text).unwrap());
     client.modify_post(kept, "new").unwrap();
     client.delete_post(deleted).unwrap();
     assert!(client.posts().unwrap().iter().map(|post| (post.id, &*post.text)).eq([(kept, "new")]));
-    let texts: Vec<_> = client.watch_posts(0).take(4).map(|event| event.unwrap().text.unwrap_or_default()).collect();
+    let texts: Vec<_> =
+        client.watch_posts(before).take(4).map(|event| event.unwrap().text.unwrap_or_default()).collect();
     assert_eq!(texts, ["one", "two", "new", ""]);
 
     let [kept, deleted] = ["one", "two"].map(|text| client.post_eventually(text).unwrap());
@@ -139,6 +142,17 @@ fn guards_renew_themselves_and_end_when_dropped() {
     let _: Json = nodes.call(0, "lock.steal", &("job", "admin", 60_000));
     until_so("the holder to notice", || next.valid_for().is_none());
     assert_eq!(next.release().unwrap_err().kind(), ErrorKind::Expired);
+}
+
+#[test]
+fn no_two_grants_share_an_owner() {
+    let nodes = Nodes::service(1);
+    let client = connect(nodes.ports.at(0));
+    let owners = [(); 3].map(|()| {
+        let _lock = client.lock("job", MINUTE).unwrap();
+        nodes.call::<Json>(0, "lock.list", &())[0]["owner"].as_str().unwrap().to_owned()
+    });
+    assert_eq!(std::collections::BTreeSet::from(owners).len(), 3);
 }
 
 #[test]

@@ -524,6 +524,8 @@ class _Connection:
         answer = response.read()
         self.kept = not response.will_close
         self.cluster_id = response.getheader("Synod-Cluster")
+        if response.status == 503 and response.getheader("Retry-After") is None:
+            raise _Status(502, "a proxy's 503, after it may have forwarded the call")
         if response.status != 200:
             raise _Status(response.status, response.reason)
         return answer

@@ -65,7 +65,7 @@ impl Client {
         })
     }
 
-    /// Follows the changes after a revision.
+    /// Follows the changes after a revision. To miss none, take [`Client::revision`] before [`Client::posts`].
     pub fn watch_posts(&self, revision: u64) -> Watch<PostEvent> {
         Watch::new(self, revision, |caller, position, wait_ms| {
             let watched = caller.call::<strong::Watch, _>(Effect::Read, |_| (position, wait_ms))?;

@@ -48,6 +48,12 @@ struct Status {
     members: Vec<Member>,
 }
 
+/// The part of `bully.status` that has the node's revision.
+#[derive(Deserialize)]
+struct Applied {
+    applied: u64,
+}
+
 impl Client {
     /// Connects without TLS and credentials: see [`Builder::new`].
     pub fn connect(addresses: impl IntoIterator<Item = impl Into<String>>) -> Result<Self> {
@@ -82,9 +88,21 @@ impl Client {
 
     /// Takes a sequence of request IDs for one or more calls.
     pub(crate) fn caller(&self) -> Caller {
-        let idle = self.cluster.idle.lock().pop();
-        let failover = idle.unwrap_or_else(|| self.cluster.root.lock().fork());
-        Caller { cluster: Arc::clone(&self.cluster), failover: Some(failover) }
+        Caller { cluster: Arc::clone(&self.cluster), failover: self.cluster.idle.lock().pop(), is_reusable: true }
+    }
+
+    /// Takes a sequence that is never used again. The cluster identifies the holder of a lock by it.
+    pub(crate) fn unique_caller(&self) -> Caller {
+        Caller { cluster: Arc::clone(&self.cluster), failover: None, is_reusable: false }
+    }
+
+    /// Returns a recent revision. A watch after it reports every change that is made after this call.
+    pub fn revision(&self) -> Result<u64> {
+        let mut caller = self.caller();
+        caller.find_current_node()?;
+        let Applied { applied } =
+            caller.run(|failover| failover.call("bully.status", &(), Effect::Read, ATTEMPT, &mut |_| true))?;
+        Ok(applied)
     }
 
     pub(crate) fn read<M: Definition, P: Serialize>(&self, params: impl FnOnce(ReadOptions) -> P) -> Result<M::Answer> {
@@ -137,8 +155,9 @@ impl Cluster {
 /// Makes one call at a time.
 pub(crate) struct Caller {
     cluster: Arc<Cluster>,
-    /// `None` only while it is dropped.
+    /// `None` until the first call needs a new one.
     failover: Option<Failover>,
+    is_reusable: bool,
 }
 
 impl Caller {
@@ -167,7 +186,14 @@ impl Caller {
         keep_waiting: KeepWaiting<'_>,
     ) -> Result<M::Answer> {
         let written = self.run(|failover| failover.write(M::NAME, params, attempt, keep_waiting));
+        // The cluster records only the last request of a sequence, and the user may ask for the outcome of this one.
+        self.is_reusable &= written.as_ref().err().is_none_or(Error::is_definite);
         written.map_err(|error| error.with_request_id(self.failover().request()))
+    }
+
+    /// See [`Failover::find_current_node`].
+    pub(crate) fn find_current_node(&mut self) -> Result<()> {
+        self.run(|failover| failover.find_current_node(&mut |_| true).map(|()| (NodeId::GUEST, ())))
     }
 
     /// A call without a request ID. `params` gets the time in ms for which one node may try.
@@ -184,7 +210,7 @@ impl Caller {
 
 impl Drop for Caller {
     fn drop(&mut self) {
-        self.cluster.idle.lock().extend(self.failover.take());
+        self.cluster.idle.lock().extend(self.failover.take().filter(|_| self.is_reusable));
     }
 }
 

@@ -83,7 +83,7 @@ impl Error {
         self.fault_code
     }
 
-    /// The request ID of a write with an unknown outcome, for the shell's `outcome`.
+    /// The request ID of a write with an unknown outcome, for the shell's `outcome`. The grant of a lock may have none.
     #[must_use]
     pub fn request_id(&self) -> Option<&str> {
         self.request_id.as_deref()

@@ -57,11 +57,11 @@ pub mod lease;
 #[doc(hidden)]
 pub mod monitored;
 #[doc(hidden)]
+pub mod node;
+#[doc(hidden)]
 pub mod resolver;
 #[doc(hidden)]
 pub mod transport;
-
-pub mod node;
 
 pub use boards::{EventualPost, Post, PostEvent};
 pub use builder::Builder;

@@ -48,7 +48,7 @@ impl Client {
 
     /// The same, but returns `None` if the lock is still taken after `wait`.
     pub fn try_lock(&self, name: &str, ttl: Duration, wait: Duration) -> Result<Option<Lock>> {
-        let (mut caller, began) = (self.caller(), Instant::now());
+        let (mut caller, began) = (self.unique_caller(), Instant::now());
         let owner = caller.failover().name().to_owned();
         loop {
             let left = wait.saturating_sub(began.elapsed());

@@ -430,7 +430,7 @@ impl Client {
         if let Some(authorization) = &self.authorization {
             request = request.header("Authorization", authorization);
         }
-        let Some((address, cluster)) = &self.expected else { return read(request.send(body)?) };
+        let Some((address, cluster)) = &self.expected else { return read_call(request.send(body)?) };
         if let Some(id) = cluster.id() {
             request = request.header(cluster_id::HEADER, id);
         }
@@ -438,8 +438,16 @@ impl Client {
         if let Some(id) = response.headers().get(cluster_id::HEADER).and_then(|id| id.to_str().ok()) {
             cluster.observe(address, id);
         }
-        read(response)
+        read_call(response)
     }
+}
+
+/// A node's 503 has `Retry-After`. One without is a proxy's, which may have forwarded the call.
+fn read_call(response: Response<Body>) -> Result<Result<Vec<u8>, u16>, Error> {
+    if response.status() == 503 && !response.headers().contains_key("Retry-After") {
+        return Err(io::Error::other("a proxy responded with HTTP status 503").into());
+    }
+    read(response)
 }
 
 /// Reads a response: the body, or the status if it is not 200.

@@ -3,8 +3,6 @@
 use std::collections::VecDeque;
 use std::fmt;
 
-use synod_protocol::types::NodeId;
-
 use crate::client::Caller;
 use crate::{Client, ErrorKind, Result};
 
@@ -42,7 +40,7 @@ impl<E> Watch<E> {
     }
 
     fn poll(&mut self, position: &str) -> Result<(VecDeque<Result<E>>, String)> {
-        self.caller.run(|failover| failover.find_current_node(&mut |_| true).map(|()| (NodeId::GUEST, ())))?;
+        self.caller.find_current_node()?;
         (self.poll)(&mut self.caller, position, POLL_MS)
     }
 }

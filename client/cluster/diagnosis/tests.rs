@@ -41,7 +41,7 @@ fn says(answer: String) -> String {
 }
 
 fn answers(status: u16, body: &str) -> String {
-    says(format!("HTTP/1.1 {status} So\r\nContent-Length: {}\r\n\r\n{body}", body.len()))
+    says(format!("HTTP/1.1 {status} So\r\nRetry-After: 1\r\nContent-Length: {}\r\n\r\n{body}", body.len()))
 }
 
 /// A server with TLS, whose certificate is for this host. The authority of that is in the file `ca.pem`.
@@ -115,4 +115,11 @@ fn each_failure_says_what_happened_where_and_what_to_do() {
         assert!(told.is_some_and(|told| told.0.contains(what) && told.1.contains(advice)), "{what}, {advice}: {text}");
         assert!(!text.contains("secret-of-alice"), "{text}");
     }
+}
+
+#[test]
+fn a_503_without_retry_after_is_indefinite() {
+    let proxy = says("HTTP/1.1 503 So\r\nContent-Length: 0\r\n\r\n".to_owned());
+    let error = Client::new(&proxy, crate::cluster::TIMEOUT).call::<_, NodeStatus>("status", &()).unwrap_err();
+    assert!(matches!(error, CallError::NoAnswer(_)), "{error}");
 }
