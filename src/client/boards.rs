@@ -1,4 +1,4 @@
-//! The two blackboards: the strong one in the replicated log, and the eventual one, which each node serves alone.
+//! The strong board, which is in the replicated log, and the eventual board, which each node serves alone.
 
 use synod_protocol::eventual::methods::{self as eventual, EntryRow, ListOptions};
 use synod_protocol::service::board::methods::{self as strong, BoardRow, PostRow};

@@ -61,7 +61,7 @@ def main(synod, counter):
                 nodes[leader].wait()
                 nodes[leader] = serve(leader)
         leader = proxies[settled_leader()]
-        assert [lock["name"] for lock in leader.lock.list()] == ["counter"]
+        assert [lock["name"] for lock in leader.lock.list()] == ["counting"]
         program.stdin.close()
         assert program.wait() == 0
         assert (leader.kv.get("lines")["value"], leader.lock.list()) == (count, [])

@@ -14,11 +14,10 @@ from typing import Any
 from unittest import mock
 from xmlrpc.client import Fault, dumps
 
-from nodes import SYNOD, Nodes, free_ports, until
-from test_errors import request_from
-
 import synod
+from nodes import SYNOD, Nodes, free_ports, until
 from synod import Cluster, LockLost, OtherCluster, SessionLost, Unavailable
+from test_errors import request_from
 
 
 class FakeNode:
