@@ -140,6 +140,17 @@ fn different_values_never_print_alike() {
         let has = |word: &str| stdout.split([' ', '\n', '.']).any(|printed| printed == word);
         assert!(has("5") && has("\"5\""), "{command}: {stdout}{stderr}");
     }
+    let watched = Shell::connect(p1).commands(["watch h 0.1 since 0"]).stdout;
+    assert!(watched.contains("is now '5'") && watched.contains("is now \"5\""), "{watched}");
+    let dir = TempDir::new().unwrap();
+    let file = dir.path().join("race.jsonl").display().to_string();
+    let race = format!("B_wins {p1} {p2} 5 '5'");
+    let ran = Shell::connect(p1).commands([&race, "explain", &format!("trace save {file}")]);
+    assert!(ran.stdout.replace('\n', " ").contains(r#"had to adopt '5' instead of "5""#), "{ran:?}");
+    let stored = fs::read_to_string(&file).unwrap();
+    assert!(stored.contains(r#""value":"5","exact_value":"\"5\"""#) && !stored.contains(r#""value":"\""#), "{stored}");
+    let diagram = Shell::connect(p1).commands([format!("diagram --from {file}")]);
+    assert!(diagram.stdout.contains("proposes 5") && diagram.stdout.contains("proposes \"5\""), "{diagram:?}");
     nodes.call::<synod::xmlrpc::Value>(0, "accept", &("1.1", 5, "open"));
     nodes.call::<synod::xmlrpc::Value>(1, "accept", &("2.1", "5", "open"));
     let xray = Shell::connect(p1).commands(["xray open"]).stdout;

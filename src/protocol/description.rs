@@ -97,40 +97,106 @@ pub(super) fn shortened(value: &Value) -> Value {
 
 /// An [`Description`] as strings, the form that a trace stores.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "StoredFacts", into = "StoredFacts")]
 pub struct Facts {
     /// The instance, for single-decree Paxos.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<String>,
     /// The ballot or epoch: `3.8000`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ballot: Option<String>,
-    /// The value as shown to people, cut after some hundred bytes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The value as shown to people, cut after some hundred bytes. A string such as `"5"` has quotes.
     pub value: Option<String>,
     /// In a Promise: the ballot in which the acceptor accepted the value or the log.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<String>,
     /// In a Reject: the ballot that the acceptor has promised instead.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promised: Option<String>,
     /// The counter of the last log entry concerned.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
     pub counter: Option<u64>,
     /// The number of entries.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
     pub entries: Option<u64>,
     /// The sender's commit index.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
     pub committed: Option<u64>,
     /// The entry of the eventual board: `7.8000`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub entry: Option<String>,
     /// The stamp of the operation on that entry.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stamp: Option<String>,
     /// A short remark.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
+}
+
+/// [`Facts`] in a trace file or a response.
+#[derive(Serialize, Deserialize)]
+struct StoredFacts {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    instance: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    ballot: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    value: Option<String>,
+    /// The value with its quotes or its tag, if it has any. `value` never has them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    exact_value: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    accepted: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    promised: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
+    counter: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
+    entries: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
+    committed: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    entry: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    stamp: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    note: Option<String>,
+}
+
+impl From<Facts> for StoredFacts {
+    fn from(facts: Facts) -> Self {
+        let Facts { instance, ballot, value, accepted, promised, counter, entries, committed, entry, stamp, note } =
+            facts;
+        let (value, exact_value) = match value.as_deref().and_then(values::unmarked) {
+            Some(plain) => (Some(plain.to_owned()), value),
+            None => (value, None),
+        };
+        Self {
+            instance,
+            ballot,
+            value,
+            exact_value,
+            accepted,
+            promised,
+            counter,
+            entries,
+            committed,
+            entry,
+            stamp,
+            note,
+        }
+    }
+}
+
+impl From<StoredFacts> for Facts {
+    fn from(stored: StoredFacts) -> Self {
+        let StoredFacts {
+            instance,
+            ballot,
+            value,
+            exact_value,
+            accepted,
+            promised,
+            counter,
+            entries,
+            committed,
+            entry,
+            stamp,
+            note,
+        } = stored;
+        let value = exact_value.or(value);
+        Self { instance, ballot, value, accepted, promised, counter, entries, committed, entry, stamp, note }
+    }
 }
 
 impl From<&Description> for Facts {
@@ -139,7 +205,7 @@ impl From<&Description> for Facts {
         Self {
             instance: about.instance.as_ref().map(ToString::to_string),
             ballot: shown(about.ballot),
-            value: about.value.as_ref().map(values::shown),
+            value: about.value.as_ref().map(values::unambiguous),
             accepted: shown(about.accepted),
             promised: shown(about.promised),
             counter: about.counter,
@@ -157,10 +223,10 @@ impl Facts {
     #[must_use]
     pub fn words(&self, name: Option<&str>) -> String {
         let mut parts: Vec<String> = self.ballot.iter().cloned().collect();
-        match (&self.accepted, &self.value) {
-            (Some(ballot), Some(value)) => parts.push(format!("accepted '{value}' in {ballot}")),
+        match (&self.accepted, self.value.as_deref().map(values::quoted)) {
+            (Some(ballot), Some(value)) => parts.push(format!("accepted {value} in {ballot}")),
             (Some(ballot), None) => parts.push(format!("accepted {ballot}")),
-            (None, Some(value)) => parts.push(format!("'{value}'")),
+            (None, Some(value)) => parts.push(value),
             (None, None) => {}
         }
         parts.extend(self.promised.as_ref().map(|promised| format!("promised {promised}")));

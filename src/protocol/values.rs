@@ -65,6 +65,54 @@ pub fn shown_value(value: &Value) -> String {
     }
 }
 
+/// Like [`shown`], for traces and streams, where the other values are not known in advance. Bytes and dates are tagged,
+/// and a string is in double quotes if it could be mistaken for another value: `5`, `"5"`, `red`, `base64(aGk=)`.
+#[doc(hidden)]
+#[must_use]
+pub fn unambiguous(value: &types::Value) -> String {
+    // The simulator's values are bare words without a type.
+    let typed = value.as_str().starts_with('<').then(|| from_fragment(value.as_str()).ok()).flatten();
+    match &typed {
+        Some(Value::String(text)) if is_ambiguous(text) => format!("\"{text}\""),
+        Some(bytes @ Value::Base64(_)) => format!("base64({})", shown_value(bytes)),
+        Some(date @ Value::DateTime(_)) => format!("date({})", shown_value(date)),
+        Some(value) => shown_value(value),
+        None => shown(value),
+    }
+}
+
+/// Puts a result of [`unambiguous`] in single quotes for a sentence, unless it has its own.
+#[doc(hidden)]
+#[must_use]
+pub fn quoted(text: &str) -> String {
+    if unquoted(text).is_some() { text.to_owned() } else { format!("'{text}'") }
+}
+
+/// Converts a result of [`unambiguous`] to that of [`shown`]; `None` if they are equal.
+pub(crate) fn unmarked(text: &str) -> Option<&str> {
+    unquoted(text).or_else(|| untagged(text))
+}
+
+fn unquoted(text: &str) -> Option<&str> {
+    text.strip_prefix('"')?.strip_suffix('"').filter(|inner| is_ambiguous(inner))
+}
+
+fn untagged(text: &str) -> Option<&str> {
+    ["base64(", "date("].iter().find_map(|tag| text.strip_prefix(tag))?.strip_suffix(')')
+}
+
+/// Whether a string looks like a value of another type, or like another string.
+fn is_ambiguous(text: &str) -> bool {
+    let is_enclosed = |(open, close)| text.starts_with(open) && text.ends_with(close);
+    matches!(text, "" | "true" | "false" | "nil")
+        || text.parse().is_ok_and(|int: i64| int.to_string() == text)
+        || text.parse().is_ok_and(|double: f64| format!("{double:?}") == text)
+        || [('"', '"'), ('[', ']'), ('{', '}')].into_iter().any(is_enclosed)
+        || untagged(text).is_some()
+        || text.trim() != text
+        || text.contains(char::is_control)
+}
+
 /// The codec limits the depth of values, and so this recursion.
 fn nested(value: &Value, out: &mut String) {
     // Writing to a String cannot fail.
@@ -102,6 +150,29 @@ fn nested(value: &Value, out: &mut String) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_lookalikes_are_marked() {
+        for (fragment, expected) in [
+            ("<int>5</int>", "'5'"),
+            ("<string>5</string>", r#""5""#),
+            (r#"<string>"5"</string>"#, r#"""5"""#),
+            ("<string>05</string>", "'05'"),
+            ("<string>red</string>", "'red'"),
+            ("<string>red </string>", r#""red ""#),
+            ("<string>1.5</string>", r#""1.5""#),
+            ("<string>true</string>", r#""true""#),
+            ("<string>[]</string>", r#""[]""#),
+            ("<base64>aGk=</base64>", "'base64(aGk=)'"),
+            ("<string>base64(aGk=)</string>", r#""base64(aGk=)""#),
+            ("5", "'5'"),
+        ] {
+            let value = types::Value::new(fragment);
+            let text = unambiguous(&value);
+            assert_eq!(quoted(&text), expected);
+            assert_eq!(unmarked(&text).unwrap_or(&text), shown(&value));
+        }
+    }
 
     #[test]
     fn as_people_write() {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use synod::protocol::types::Value;
-use synod::protocol::values::{shown, shown_value};
+use synod::protocol::values::{self, shown, shown_value, unambiguous};
 use synod::xmlrpc::{self, from_fragment};
 use unicode_width::UnicodeWidthChar;
 
@@ -16,6 +16,8 @@ pub(crate) enum Notation {
     Plain,
     /// Strings are quoted, invisible characters are escaped, and bytes and dates are tagged.
     Exact,
+    /// For a stream, whose later values are unknown: only a value that could be mistaken for another one is marked.
+    Stream,
 }
 
 impl Notation {
@@ -45,6 +47,7 @@ impl Notation {
     pub(crate) fn cell(self, value: &Value) -> String {
         match (self, from_fragment(value.as_str())) {
             (Self::Exact, Ok(value)) => exact(&value),
+            (Self::Stream, _) => one_line(&unambiguous(value)),
             _ => one_line(&shown(value)),
         }
     }
@@ -55,7 +58,11 @@ impl Notation {
 
     /// A value inside a sentence.
     pub(crate) fn quoted(self, value: &Value) -> String {
-        if self == Self::Exact { self.cell(value) } else { format!("'{}'", self.cell(value)) }
+        match self {
+            Self::Plain => format!("'{}'", self.cell(value)),
+            Self::Exact => self.cell(value),
+            Self::Stream => one_line(&values::quoted(&unambiguous(value))),
+        }
     }
 }
 

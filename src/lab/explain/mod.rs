@@ -127,7 +127,7 @@ pub fn list(nodes: &[u32]) -> String {
 
 /// A value in quotes, without characters that would steer a terminal.
 pub(super) fn quoted(value: &str) -> String {
-    format!("'{}'", value.replace(char::is_control, "·"))
+    synod_protocol::values::quoted(value).replace(char::is_control, "·")
 }
 
 pub(super) fn plural(count: usize, one: &str, many: &str) -> String {

@@ -9,7 +9,7 @@ use synod_protocol::register::Register;
 use synod_protocol::service::command::{Action, Command as ServiceCommand};
 use synod_protocol::strong::Strong;
 use synod_protocol::types::NodeId;
-use synod_protocol::values::shown;
+use synod_protocol::values::unambiguous;
 
 use super::{NAME, Topic};
 use crate::trace::{Event, Kind};
@@ -113,7 +113,7 @@ impl NodeState {
             state.eventual.reverse();
         }
         let held = host.protocol::<Register>().and_then(|register| register.memory().registers.get(NAME));
-        state.register = held.map(|held| (short(&shown(&held.value)), held.timestamp.to_string()));
+        state.register = held.map(|held| (short(&unambiguous(&held.value)), held.timestamp.to_string()));
         state
     }
 

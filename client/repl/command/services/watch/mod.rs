@@ -148,7 +148,7 @@ impl Lab {
         if watch.streams && is_json {
             self.console.raw(&format!("{}\n", json!({ "event": json_of(event) })));
         } else if watch.program.is_empty() {
-            self.console.say(line_of(event, Notation::Plain));
+            self.console.say(line_of(event, Notation::Stream));
         }
         match watch.program.split_first().filter(|_| !self.is_interrupted()) {
             Some((name, arguments)) => program::run(name, arguments, event, is_json),
@@ -213,7 +213,7 @@ fn print_above(
                     let line = if json {
                         json!({ "event": json_of(event) }).to_string()
                     } else {
-                        line_of(event, Notation::Plain)
+                        line_of(event, Notation::Stream)
                     };
                     (printer.lock())(&line);
                 }
