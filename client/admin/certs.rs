@@ -38,7 +38,7 @@ pub(crate) enum CertsAction {
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct AuthorityArgs {
     /// Validity of the CA, in days.
-    #[arg(long, value_name = "N", default_value_t = 3650, value_parser = clap::value_parser!(u32).range(1..=36500))]
+    #[arg(long, value_name = "N", default_value_t = 3650, value_parser = crate::duration::days_in(1..=36500))]
     pub(crate) days: u32,
 
     /// Where its files are written.
@@ -78,7 +78,7 @@ pub(crate) struct ClientCertArgs {
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(crate) struct SignedArgs {
     /// Validity in days, capped at the CA's expiry.
-    #[arg(long, value_name = "N", default_value_t = 397, value_parser = clap::value_parser!(u32).range(1..=36500))]
+    #[arg(long, value_name = "N", default_value_t = 397, value_parser = crate::duration::days_in(1..=36500))]
     pub(crate) days: u32,
 
     /// Where its files are written.

@@ -249,3 +249,38 @@ fn the_hidden_flag_is_hidden() {
     let serve = command.find_subcommand_mut("serve").unwrap();
     assert!(!serve.render_long_help().to_string().contains("until-stdin-closes"));
 }
+
+#[test]
+fn every_duration_takes_units() {
+    // Each option with a bare number and its equivalent.
+    const DURATIONS: [(&str, &str, &str); 7] = [
+        ("bench --seconds", "120", "2m"),
+        ("bench --warm-up", "0.5", "500ms"),
+        ("bench failover --round-trips", "0,100", "0ms,0.1s"),
+        ("bench failover --timeout-ms", "2000", "2s"),
+        ("certs init --days", "2", "48h"),
+        ("sim --full --seed 1 --branch", "1200:7", "1.2s:7"),
+        ("status --watch", "0.5", "500ms"),
+    ];
+    const OTHER_NUMBERS: &str = "base-port batch budget clients contenders count generation guessing highest hints id idle \
+        jobs keys max-entries max-mib newcomers nodes polling port rounds schedules seed seeds slow steps unix-mode value-bytes";
+    for (line, bare, with_unit) in DURATIONS {
+        let [bare, with_unit] = [bare, with_unit].map(|value| parse(&format!("{line} {value}")).unwrap().action);
+        assert_eq!(format!("{bare:?}"), format!("{with_unit:?}"));
+    }
+    for line in ["bench failover --timeout-ms 10.5ms", "bench failover --timeout-ms 2m", "certs init --days 36h"] {
+        assert!(parse(line).is_err(), "{line}");
+    }
+    let mut commands = vec![Args::command()];
+    while let Some(command) = commands.pop() {
+        commands.extend(command.get_subcommands().cloned());
+        for arg in command.get_arguments().filter(|arg| arg.get_action().takes_values()) {
+            let alone = clap::Command::new("test").arg(Arg::new("value").value_parser(arg.get_value_parser().clone()));
+            let takes = |value| alone.clone().try_get_matches_from(["test", value]).is_ok();
+            let name = arg.get_long().unwrap_or_else(|| arg.get_id().as_str());
+            if (takes("2") || takes("20")) && !OTHER_NUMBERS.split(' ').any(|other| other == name) {
+                assert!(takes("1s") || takes("1d"), "{} --{name} takes no units", command.get_name());
+            }
+        }
+    }
+}

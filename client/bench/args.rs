@@ -6,6 +6,7 @@ use clap::builder::ArgPredicate;
 use clap::{Subcommand, ValueEnum};
 
 use crate::connection::ConnectArgs;
+use crate::duration;
 
 const CONNECT: &str = "Benchmark a running cluster instead: comma-separated addresses of some of its nodes. The keys, \
                        files and instances written (names starting with 'bench') are not removed";
@@ -162,7 +163,7 @@ pub(crate) struct FailoverArgs {
         value_delimiter = ',',
         default_value = "0",
         default_missing_value = "0,20,100,300",
-        value_parser = clap::value_parser!(u32).range(0..=1000)
+        value_parser = duration::millis_in(0..=1000)
     )]
     pub(crate) round_trips: Vec<u32>,
 
@@ -183,7 +184,7 @@ pub(crate) struct FailoverArgs {
     pub(crate) at: Target,
 
     /// Client timeout before trying the next node; three round trips are added.
-    #[arg(long, value_name = "MS", default_value_t = 400, value_parser = clap::value_parser!(u32).range(10..=60_000))]
+    #[arg(long, value_name = "MS", default_value_t = 400, value_parser = duration::millis_in(10..=60_000))]
     pub(crate) timeout_ms: u32,
 
     /// Print the result as one line of JSON.
@@ -273,7 +274,7 @@ pub(crate) enum Disruption {
 }
 
 fn to_seconds(text: &str) -> Result<f64, String> {
-    let in_seconds = crate::duration::with_units(text).map(|duration| duration.as_secs_f64().to_string());
+    let in_seconds = duration::with_units(text).map(|duration| duration.as_secs_f64().to_string());
     let text = in_seconds.as_deref().unwrap_or(text);
     const MOST: f64 = 86_400.0;
     match text.parse() {

@@ -3,9 +3,12 @@
 use std::ops::Range;
 use std::path::PathBuf;
 use std::str::FromStr;
+use std::time::Duration;
 
 use synod::sim::cluster::{Branch, MAX_INITIAL_MEMBERS};
 use synod::sim::{Filter, MAX_NODES, Protocol, overlay};
+
+use crate::duration;
 
 const DEFAULT_SEEDS: u64 = 1000;
 
@@ -17,7 +20,7 @@ pub(crate) struct SimArgs {
     pub(crate) full: bool,
 
     /// With --full and --seed: continue with another seed from this virtual millisecond on. May be repeated.
-    #[arg(long, value_name = "MS:SEED", requires_all = ["full", "seed"], conflicts_with_all = ["seeds", "protocol", "steps", "faults"])]
+    #[arg(long, value_name = "MS:SEED", value_parser = to_branch, requires_all = ["full", "seed"], conflicts_with_all = ["seeds", "protocol", "steps", "faults"])]
     pub(crate) branch: Vec<Branch>,
 
     /// The protocol to exercise and check: paxos, log (with election and services),
@@ -119,6 +122,12 @@ pub(crate) fn check(sim: &SimArgs) -> Result<(), String> {
 /// Whether an argument is given that only clusters have in which everything fails.
 fn is_for_faults(sim: &SimArgs) -> bool {
     sim.seeds.or(sim.steps).is_some() || sim.shard.is_some() || sim.trace.is_some()
+}
+
+/// A branch whose time may have a unit.
+fn to_branch(text: &str) -> Result<Branch, &'static str> {
+    let in_ms = |(time, seed)| Some(format!("{}:{seed}", duration::whole(time, Duration::from_millis(1))?));
+    text.split_once(':').and_then(in_ms).as_deref().unwrap_or(text).parse()
 }
 
 pub(crate) const EXAMPLES: &str = "\
