@@ -6,13 +6,13 @@ use synod::protocol::text::shell_word;
 use synod_grade::{Error, Outcome};
 pub(crate) use synod_grade::{GradeArgs, LabAction};
 
+use crate::interrupt;
 use crate::output::{self, has_colours};
 use crate::status::Status;
 
-/// The exit code that shells give a program after Ctrl-C.
-const INTERRUPTED: Status = Status::Program(130);
-
 pub(crate) fn run(args: &GradeArgs) -> Status {
+    // The grader stops its servers on SIGINT and SIGTERM alike. This records which of them it was.
+    interrupt::install();
     let mut printed = Status::Done;
     match synod_grade::run(args, has_colours(), &mut |report| printed = output::print_styled(report)) {
         Ok(Outcome::Failure) if printed == Status::Done => Status::Refused,
@@ -32,6 +32,6 @@ fn fail(error: &Error) -> Status {
     match error {
         Error::Usage(_) => Status::Usage,
         Error::Write(_) => Status::Unwritten,
-        Error::Interrupted(_) => INTERRUPTED,
+        Error::Interrupted(_) => Status::INTERRUPTED,
     }
 }

@@ -1,4 +1,4 @@
-//! Ctrl-C in the shell: the flag that SIGINT sets, reads that it cancels, and the exit by SIGINT.
+//! Ctrl-C: the flag that SIGINT sets, reads that it cancels, and the exit by SIGINT.
 //!
 //! Ctrl-C also kills the producer of a pipe, and the reader then sees an ordinary end of file. So an [`Input`] reports the
 //! end of a pipe only if no SIGINT comes with it.
@@ -15,7 +15,7 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::{FileType, Mode, OFlags};
 use rustix::io::Errno;
-use signal_hook::consts::SIGINT;
+use signal_hook::consts::{SIGINT, SIGTERM};
 
 /// How often a blocked read checks the flag, in case another thread has handled the signal.
 const POLL_INTERVAL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
@@ -28,9 +28,25 @@ static INTERRUPTED: LazyLock<Arc<AtomicBool>> = LazyLock::new(Arc::default);
 /// Installs the SIGINT handler, and returns the flag that it sets.
 pub(crate) fn install() -> Arc<AtomicBool> {
     if let Err(error) = signal_hook::flag::register(SIGINT, INTERRUPTED.clone()) {
-        log::warn!("cannot install a SIGINT handler, so Ctrl-C will exit the shell: {error}");
+        log::warn!("cannot install a SIGINT handler, so Ctrl-C will exit immediately: {error}");
     }
     INTERRUPTED.clone()
+}
+
+/// Returns a flag that SIGINT and SIGTERM set, so that a command can clean up. A second signal ends the process.
+pub(crate) fn stop_flag() -> io::Result<Arc<AtomicBool>> {
+    let stop = Arc::new(AtomicBool::new(false));
+    install();
+    for signal in [SIGINT, SIGTERM] {
+        signal_hook::flag::register_conditional_default(signal, Arc::clone(&stop))?;
+        signal_hook::flag::register(signal, Arc::clone(&stop))?;
+    }
+    Ok(stop)
+}
+
+/// Whether the handler of [`install`] has received SIGINT.
+pub(crate) fn has_occurred() -> bool {
+    INTERRUPTED.load(Ordering::SeqCst)
 }
 
 /// Terminates the process by SIGINT. A calling shell continues its loop after any exit code, even 130.

@@ -94,5 +94,8 @@ fn main() -> ExitCode {
         Some(Action::Verify(args)) => return admin::verify::run(args),
     };
     logging::finish();
+    if matches!(args.action, Some(Action::Bench(_) | Action::Sim(_) | Action::Grade(_))) && interrupt::has_occurred() {
+        interrupt::exit();
+    }
     status.into()
 }

@@ -1,5 +1,6 @@
 //! `synod bench` on real processes: are the operations that it counts really there, and is nothing left of its nodes?
 
+use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Stdio};
 
 use serde_json::Value as Json;
@@ -168,15 +169,16 @@ fn its_own_nodes_and_their_directory_are_gone_at_the_end() {
     // Also if it is told to end early.
     let mut command = synod(&own);
     command.args(["--seconds", "3600"]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let running = Running::gather(Process(command.spawn().unwrap()));
+    let mut running = Running::gather(Process(command.spawn().unwrap()));
     let answers = || -> bool {
         let client = Client::new(&format!("127.0.0.1:{port}"), PATIENCE);
         client.call::<_, Listed>("kv.list", &("bench/",)).is_ok_and(|listed| !listed.entries.is_empty())
     };
     until_so("the load to begin", answers);
     running.process.signal("INT");
+    assert_eq!(running.process.ended().signal(), Some(signal_hook::consts::SIGINT));
     let ran = running.finish();
-    assert_eq!((ran.code, ran.stdout.as_str()), (Some(4), ""));
+    assert_eq!(ran.stdout, "");
     ran.complains(&["interrupted"]);
     assert_eq!(std::fs::read_dir(data.path()).unwrap().count(), 0);
 }

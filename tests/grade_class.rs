@@ -178,7 +178,7 @@ fn a_server_that_does_not_run_within_its_limits_is_told_why() {
 #[test]
 #[cfg(target_os = "linux")]
 fn no_signal_leaves_a_process_behind() {
-    for (signal, code) in [("INT", Some(130)), ("TERM", Some(130)), ("KILL", None)] {
+    for (signal, code) in [("INT", None), ("TERM", Some(130)), ("KILL", None)] {
         let class = Class::new();
         let start = "start = \": ARGS; trap '' INT TERM; (setsid sleep 999 &); exec sleep 999\"\nstart_seconds = 999";
         (0..10).for_each(|group| class.submit(&group.to_string(), "2pc", PATIENT, start));
@@ -186,9 +186,9 @@ fn no_signal_leaves_a_process_behind() {
         until_so("thirty supervisors, servers and daemons", || class.processes() >= 90);
         grader.process.signal(signal);
         assert_eq!(grader.finish().code, code);
-        match code {
-            Some(_) => assert_eq!((class.processes(), class.files()), (0, 0)),
-            None => until_so("the supervisors to clean up", || class.processes() == 0),
+        match signal {
+            "KILL" => until_so("the supervisors to clean up", || class.processes() == 0),
+            _ => assert_eq!((class.processes(), class.files()), (0, 0)),
         }
     }
 }

@@ -1,12 +1,16 @@
 //! `synod sim`: what it prints, how it ends, and what it leaves behind.
 
 use std::fs;
+use std::os::unix::process::ExitStatusExt;
+use std::process::{Command, Stdio};
 
 use serde_json::Value as Json;
 use tempfile::TempDir;
 
-use crate::support::process::Ran;
+use crate::support::nodes::SYNOD;
+use crate::support::process::{Process, Ran, Running};
 use crate::support::shell::Shell;
+use crate::support::until_so;
 
 #[track_caller]
 fn sim(line: &str) -> Ran {
@@ -58,6 +62,20 @@ fn a_shard_of_whole_nodes_reports_what_it_has_not_reached() {
         ["This shard runs seeds 2 to 3.", "All invariants held in 2 seeds."]
     );
     assert!(lines.contains(&"Not reached by any run:"), "{}", ran.stdout);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn ctrl_c_ends_a_run_of_whole_nodes_by_sigint_after_its_report() {
+    let mut command = Command::new(SYNOD);
+    command.args(["sim", "--full", "--nodes", "1", "--seeds", "100000"]).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut running = Running::gather(Process(command.spawn().unwrap()));
+    // The worker threads start after the signal handlers are installed.
+    let threads = format!("/proc/{}/task", running.process.0.id());
+    until_so("the first seed", || fs::read_dir(&threads).unwrap().count() > 1);
+    running.process.signal("INT");
+    assert_eq!(running.process.ended().signal(), Some(signal_hook::consts::SIGINT));
+    assert!(running.finish().stdout.contains("Interrupted: the other"));
 }
 
 #[test]

@@ -26,12 +26,12 @@ use std::time::Duration;
 use args::{BenchAction, BenchArgs, LoadArgs};
 use failure::Failure;
 use log::{error, warn};
-use signal_hook::consts::{SIGINT, SIGTERM};
 use testbed::Testbed;
 use workload::{Plan, run_name};
 
 use crate::cluster::ClusterError;
 use crate::connection::Connection;
+use crate::interrupt;
 use crate::status::Status;
 
 /// What a multicall may weigh: a node takes 4 MiB.
@@ -42,15 +42,10 @@ pub(crate) fn run(args: &BenchArgs) -> Status {
     if cfg!(debug_assertions) && std::io::IsTerminal::is_terminal(&std::io::stderr()) {
         warn!("this is a debug build; for representative figures, build with --release");
     }
-    let interrupted = Arc::new(AtomicBool::new(false));
-    for signal in [SIGINT, SIGTERM] {
-        // Asked twice, it ends at once: the nodes end with it, but their directory stays.
-        let twice = signal_hook::flag::register_conditional_shutdown(signal, 1, Arc::clone(&interrupted));
-        let registered = twice.and_then(|_| signal_hook::flag::register(signal, Arc::clone(&interrupted)));
-        if let Err(error) = registered {
-            warn!("cannot install signal handlers: {error}; an interrupt will leave the data directory behind");
-        }
-    }
+    let interrupted = interrupt::stop_flag().unwrap_or_else(|error| {
+        warn!("cannot install signal handlers: {error}; an interrupt will leave the data directory behind");
+        Arc::default()
+    });
     let ended = match &args.action {
         None => load(&args.load, &interrupted),
         Some(BenchAction::Failover(failover)) => failover::run(failover, &interrupted),

@@ -2,30 +2,25 @@
 
 use std::io::{self, Write};
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Instant;
 
 use comfy_table::{CellAlignment, Table, presets};
 use rayon::prelude::*;
-use signal_hook::consts::{SIGINT, SIGTERM};
 use synod::sim::cluster::campaign::{Campaign, Totals};
 use synod::sim::cluster::coverage::conditions;
 use synod::sim::cluster::{self, Case, Options, Report, Violation};
 
 use super::args::SimArgs;
 use super::{progress_bar, write_verdict};
+use crate::interrupt;
 use crate::status::Status;
 
 pub(super) fn run(args: &SimArgs, out: &mut impl Write) -> io::Result<Status> {
     let (seeds, since) = (args.own_seeds(), Instant::now());
     let (count, options) = (seeds.end - seeds.start, Options { nodes: args.nodes, ..Options::default() });
-    // The running seeds finish first, so that their files are deleted. A second signal ends the process.
-    let is_interrupted = Arc::new(AtomicBool::new(false));
-    for signal in [SIGINT, SIGTERM] {
-        signal_hook::flag::register_conditional_default(signal, Arc::clone(&is_interrupted))?;
-        signal_hook::flag::register(signal, Arc::clone(&is_interrupted))?;
-    }
+    // The running seeds finish first, so that their files are deleted.
+    let is_interrupted = interrupt::stop_flag()?;
     let goes_on = || !is_interrupted.load(Ordering::Relaxed);
     let (bar, mut campaign, mut last) = (progress_bar(count), Campaign::new(seeds), None);
     while let Some(round) = campaign.next_round().filter(|_| goes_on()) {
