@@ -151,7 +151,14 @@ fn a_huge_input_is_refused_under_a_memory_cap() {
     let dir = TempDir::new().unwrap();
     File::create(dir.path().join("huge")).unwrap().set_len(3 << 30).unwrap();
     fs::write(dir.path().join("small"), " ".repeat((1 << 20) + 1)).unwrap();
+    fs::write(
+        dir.path().join("many"),
+        format!("{{\"file\":\"f\",\"lines\":[{}\"\"]}}\n", "\"\",".repeat(999)).repeat(1001),
+    )
+    .unwrap();
     for (script, limit) in [
+        ("\"$0\" import many", "limit of 1000000 entries"),
+        ("\"$0\" import --max-entries 1000 many", "line 2: the input exceeds the limit of 1000 entries"),
         ("\"$0\" import huge", "limit of 256 MiB"),
         ("cat huge | \"$0\" import -", "limit of 256 MiB"),
         ("\"$0\" import --max-mib 1 small", "limit of 1 MiB"),

@@ -51,6 +51,11 @@ pub(crate) struct ImportArgs {
     #[arg(long, value_name = "MIB", default_value_t = (text::MAX_DATA_BYTES >> 20) as u32)]
     pub(crate) max_mib: u32,
 
+    /// Refuse an input with more keys, lines of files, queue items and posts. Each takes up to 400 bytes of memory
+    /// beside its content.
+    #[arg(long, value_name = "N", default_value_t = input::MAX_ENTRIES)]
+    pub(crate) max_entries: usize,
+
     /// The output of 'synod export', 'etcdctl get --prefix "" -w json' or 'consul kv export'; `-` is stdin.
     #[arg(value_name = "FILE")]
     pub(crate) file: PathBuf,
@@ -60,13 +65,13 @@ pub(crate) fn run(args: &ImportArgs) -> Status {
     conclude(import(args))
 }
 
-fn import(ImportArgs { connection, replace, format, max_mib, file }: &ImportArgs) -> Result<(), Failed> {
+fn import(ImportArgs { connection, replace, format, max_mib, max_entries, file }: &ImportArgs) -> Result<(), Failed> {
     let stopped = |outcome: &'static str| {
         move |failed: Failed| Failed { text: format!("{}: {}; {outcome}", file.display(), failed.text), ..failed }
     };
     let untouched = stopped("nothing was imported");
     let text = source::read(file, *max_mib).map_err(Failed::usage);
-    let input = text.and_then(|text| Input::parse(&text, *format, *replace)).map_err(untouched)?;
+    let input = text.and_then(|text| Input::parse(&text, *format, *replace, *max_entries)).map_err(untouched)?;
     let (mut caller, unit) = (connect(connection)?, input.unit);
     let plan = Planner { caller: &mut caller, replaces: *replace, unit }.plan(&input).map_err(untouched)?;
     limits::check(&mut caller, &plan, unit).map_err(untouched)?;
@@ -115,7 +120,7 @@ impl Writer {
         let mut calls = Vec::new();
         for Put { key, version, .. } in puts {
             let options = WriteOptions { ttl_ms: key.ttl_ms, ..WriteOptions::default() };
-            calls.push(Call { method_name: "kv.cas", params: (&key.name, version, &key.value, options) });
+            calls.push(Call { method_name: "kv.cas", params: (&*key.name, version, &key.value, options) });
         }
         let answers = call_all(&mut self.caller, &calls).map_err(in_doubt)?;
         puts.iter().zip(&answers).try_for_each(|(put, answer)| result(&put.key.name, answer).map(drop))

@@ -1,6 +1,7 @@
 //! Parses a whole import, and checks what can be checked without the cluster.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use synod::protocol::types::Value;
 
@@ -15,6 +16,9 @@ mod tests;
 /// The size limit of a record's text. Any valid record is smaller, and a parsed record takes many times its size.
 const MAX_RECORD_BYTES: usize = 16 << 20;
 
+/// The default limit of the number of entries. With the default size limit, it keeps an import of small entries below 1 GB.
+pub(super) const MAX_ENTRIES: usize = 1_000_000;
+
 /// The data to import. Each key and file keeps the number of its line or record, for messages.
 #[derive(Debug)]
 pub(super) struct Input {
@@ -22,7 +26,7 @@ pub(super) struct Input {
     /// What the numbers count.
     pub(super) unit: &'static str,
     pub(super) count: usize,
-    pub(super) keys: BTreeMap<String, Key>,
+    pub(super) keys: BTreeMap<Rc<str>, Key>,
     pub(super) files: BTreeMap<String, (usize, Vec<String>)>,
     pub(super) queues: BTreeMap<String, Vec<Value>>,
     pub(super) posts: Vec<String>,
@@ -31,7 +35,7 @@ pub(super) struct Input {
 /// A key to write.
 #[derive(Debug)]
 pub(super) struct Key {
-    pub(super) name: String,
+    pub(super) name: Rc<str>,
     /// Its line or record.
     pub(super) number: usize,
     pub(super) value: Value,
@@ -40,7 +44,7 @@ pub(super) struct Key {
 
 impl Input {
     /// With `replaces`, the last of several lines for a key or file wins; otherwise they must agree.
-    pub(super) fn parse(text: &str, given: Option<Format>, replaces: bool) -> Result<Self, Failed> {
+    pub(super) fn parse(text: &str, given: Option<Format>, replaces: bool, max_entries: usize) -> Result<Self, Failed> {
         let (format, records) = recognize(text, given).map_err(Failed::usage)?;
         if given.is_none() && records.iter().next().is_none() {
             return Err(Failed::usage(
@@ -50,7 +54,7 @@ impl Input {
         let unit = records.unit();
         let (keys, files, queues, posts) = Default::default();
         let mut input = Self { format, unit, count: 0, keys, files, queues, posts };
-        let mut converter = Converter::new(format, given.is_some());
+        let (mut converter, mut entries) = (Converter::new(format, given.is_some()), 0);
         for record in records.iter() {
             let (number, record) = record.map_err(Failed::usage)?;
             if record.len() > MAX_RECORD_BYTES {
@@ -60,6 +64,13 @@ impl Input {
             let line = if format == Format::Synod { Line::read(record).map(Some) } else { converter.convert(record) };
             let invalid = |why| Failed::usage(format!("{unit} {number}: invalid export {unit} of {format}: {why}"));
             if let Some(line) = line.map_err(invalid)? {
+                entries += if let Line::File { lines, .. } = &line { lines.len().max(1) } else { 1 };
+                if entries > max_entries {
+                    return Err(Failed::usage(format!(
+                        "{unit} {number}: the input exceeds the limit of {max_entries} entries; export it in parts with \
+                         --prefix, or raise --max-entries if there is enough memory"
+                    )));
+                }
                 input.add(number, line, replaces)?;
             }
         }
@@ -74,7 +85,8 @@ impl Input {
         let mut contradicted = None;
         match line {
             Line::Key { key, value, ttl_ms } => {
-                let earlier = self.keys.insert(key.clone(), Key { name: key, number, value: value.clone(), ttl_ms });
+                let name = Rc::<str>::from(key);
+                let earlier = self.keys.insert(Rc::clone(&name), Key { name, number, value: value.clone(), ttl_ms });
                 contradicted = earlier.filter(|earlier| earlier.value != value).map(|earlier| earlier.number);
             }
             Line::File { file, lines } => {

@@ -1,10 +1,10 @@
-//! Splits JSON text into its values without building them, so that an import holds one parsed record at a time.
+//! Splits JSON into its values without building them, so that an import holds one parsed record at a time.
 
 use std::iter;
 
 use serde::de::IgnoredAny;
 
-/// The top-level values of a text, each with the line on which it starts. A syntax error is the last item.
+/// The top-level values of a string, each with the line on which it starts. A syntax error is the last item.
 pub(super) fn values(text: &str) -> impl Iterator<Item = Result<(usize, &str), String>> {
     let (mut rest, mut line) = (text, 1);
     iter::from_fn(move || {

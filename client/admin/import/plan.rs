@@ -105,7 +105,7 @@ impl Planner<'_> {
 
     /// The writes for one batch of keys.
     pub(super) fn puts<'a>(&mut self, keys: &[&'a Key]) -> Result<Vec<Put<'a>>, Failed> {
-        let gets: Vec<_> = keys.iter().map(|key| Call { method_name: "kv.get", params: (&key.name,) }).collect();
+        let gets: Vec<_> = keys.iter().map(|key| Call { method_name: "kv.get", params: (&*key.name,) }).collect();
         let answers = call_all(self.caller, &gets)?;
         let mut puts = Vec::new();
         if keys.len() > 1 && answers.iter().any(|answer| matches!(answer, Value::Struct(_))) {

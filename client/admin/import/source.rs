@@ -45,6 +45,8 @@ pub(super) fn read(path: &Path, max_mib: u32) -> Result<String, String> {
             }
         })
     };
+    // Reading may have reserved twice the size.
+    let read = read.map(|text| String::from(text.into_boxed_str()));
     read.map_err(|error| match error.kind() {
         ErrorKind::FileTooLarge => format!(
             "the input is larger than the limit of {max_mib} MiB; export it in parts with --prefix, or raise --max-mib \

@@ -27,11 +27,12 @@ fn each_format_is_recognized_or_given() {
         (r#"[{"key":"YQ==","mod_revision":2,"value":"Ymx1ZQ=="}]"#, Some(Etcd), Etcd, blue),
         (KEYS_ONLY, Some(Etcd), Etcd, "<string></string>"),
     ] {
-        let input = Input::parse(text, given, false).unwrap_or_else(|failed| panic!("{text}: {}", failed.text));
+        let input =
+            Input::parse(text, given, false, MAX_ENTRIES).unwrap_or_else(|failed| panic!("{text}: {}", failed.text));
         assert_eq!((input.format, input.keys["a"].value.as_str()), (format, value), "{text}");
     }
     for format in [Synod, Etcd, Consul] {
-        assert_eq!(Input::parse("\n", Some(format), false).unwrap().count, 0);
+        assert_eq!(Input::parse("\n", Some(format), false, MAX_ENTRIES).unwrap().count, 0);
     }
 }
 
@@ -67,11 +68,13 @@ fn doubtful_input_is_refused_with_its_cause_and_a_remedy() {
         ("{\"post\":\"\"}\n{\"post\":\"a", ["line 2: invalid JSON", "truncated"]),
         ("{\"post\":\"\"}\n{\n\"post\" 1}", ["line 2: invalid JSON", "at line 3 column 8"]),
     ] {
-        let failed = Input::parse(text, None, true).unwrap_err();
+        let failed = Input::parse(text, None, true, MAX_ENTRIES).unwrap_err();
         assert_eq!(failed.status, Status::Usage, "{text}");
         assert!(expected.iter().all(|part| failed.text.contains(part)), "{text}: {}", failed.text);
     }
-    assert!(Input::parse(KEYS_ONLY, Some(Consul), false).unwrap_err().text.contains("of etcd, not of Consul"));
+    assert!(
+        Input::parse(KEYS_ONLY, Some(Consul), false, MAX_ENTRIES).unwrap_err().text.contains("of etcd, not of Consul")
+    );
 }
 
 #[test]
@@ -83,7 +86,7 @@ fn a_value_beyond_the_fixed_limit_is_named_in_every_format() {
         json!([{"key": "big", "flags": 0, "value": bytes}]),
         json!({"kvs": [{"key": "Ymln", "value": bytes}]}),
     ] {
-        let Failed { status, text, .. } = Input::parse(&export.to_string(), None, false).unwrap_err();
+        let Failed { status, text, .. } = Input::parse(&export.to_string(), None, false, MAX_ENTRIES).unwrap_err();
         let parts = [" 1: ", "'big'", "800000 bytes encode to 1066685 as base64", "split"];
         assert!(status == Status::Refused && parts.iter().all(|part| text.contains(part)), "{text}");
         assert!(!text.contains("raise"), "{text}");
@@ -94,7 +97,19 @@ fn a_value_beyond_the_fixed_limit_is_named_in_every_format() {
 fn no_prefix_of_a_record_is_imported() {
     for text in [r#"{"key":"é","value":12}"#, r#"[{"key":"a","flags":0,"value":""}]"#, KEYS_ONLY] {
         for (end, _) in text.char_indices() {
-            assert!(Input::parse(&text[..end], None, false).is_err(), "{}", &text[..end]);
+            assert!(Input::parse(&text[..end], None, false, MAX_ENTRIES).is_err(), "{}", &text[..end]);
         }
+    }
+}
+
+#[test]
+fn every_kind_of_entry_counts_towards_the_limit() {
+    for text in [
+        r#"{"key":"a","value":1} {"queue":"q","value":1} {"post":""}"#,
+        r#"{"file":"f","lines":["","",""]}"#,
+        r#"{"file":"f","lines":[]} {"file":"g","lines":["",""]}"#,
+    ] {
+        Input::parse(text, None, false, 3).unwrap();
+        assert!(Input::parse(text, None, false, 2).unwrap_err().text.contains("limit of 2 entries"), "{text}");
     }
 }
