@@ -55,6 +55,8 @@ pub mod hedge;
 #[doc(hidden)]
 pub mod lease;
 #[doc(hidden)]
+pub mod lock_wait;
+#[doc(hidden)]
 pub mod monitored;
 #[doc(hidden)]
 pub mod node;

@@ -1,20 +1,15 @@
 //! Exclusive locks with fencing tokens.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use synod_protocol::service::locks::methods::{Acquire, LockAnswer, Release, Renew};
 
 use crate::client::{Caller, millis};
 use crate::environment::Fence;
 use crate::failover::{ATTEMPT, KeepWaiting};
-use crate::lease::{self, Lease, Renewer, SHORTEST_ATTEMPT};
+use crate::lease::{Lease, Renewer};
+use crate::lock_wait::{self, Waiter};
 use crate::{Client, Error, ErrorKind, Result};
-
-/// How long a position in the queue lasts without a request, and a grant before its first renewal. So a waiter that
-/// crashes delays the others by seconds, not by a whole TTL.
-const WAITER_TTL: Duration = Duration::from_secs(5);
-/// How long one call waits for the lock.
-const POLL: Duration = Duration::from_secs(1);
 
 /// An exclusive lock, which a thread renews. Dropping it releases the lock.
 ///
@@ -36,6 +31,12 @@ struct Grant {
     ttl: Duration,
 }
 
+/// A grant that is being waited for. Its token is that of the last response.
+struct Pending {
+    caller: Caller,
+    grant: Grant,
+}
+
 impl Client {
     /// Waits for a lock, in FIFO order. If this process dies, the lock expires after `ttl`.
     pub fn lock(&self, name: &str, ttl: Duration) -> Result<Lock> {
@@ -48,40 +49,34 @@ impl Client {
 
     /// The same, but returns `None` if the lock is still taken after `wait`.
     pub fn try_lock(&self, name: &str, ttl: Duration, wait: Duration) -> Result<Option<Lock>> {
-        let (mut caller, began) = (self.unique_caller(), Instant::now());
-        let owner = caller.failover().name().to_owned();
-        loop {
-            let left = wait.saturating_sub(began.elapsed());
-            // A request that does not wait also leaves the queue.
-            let (queued, attempt) = if left.is_zero() {
-                (Duration::ZERO, ATTEMPT)
-            } else {
-                (WAITER_TTL, left.clamp(SHORTEST_ATTEMPT, POLL))
-            };
-            let params = |options| (name, &owner, millis(ttl.min(WAITER_TTL)), millis(queued), options);
-            let LockAnswer { granted, token, .. } = caller.write::<Acquire, _>(params, attempt, &mut |_| true)?;
-            if let Some(token) = token.filter(|_| granted) {
-                // The grant's age is unknown until it is renewed.
-                let (grant, renewed_at) =
-                    (Grant { name: name.to_owned(), owner: owner.clone(), token, ttl }, lease::now());
-                match grant.renew(&mut caller, lease::attempt_within(ttl.min(WAITER_TTL)), &mut |_| true) {
-                    Ok(()) => return Lock::hold(self, caller, grant, Lease::new(ttl, renewed_at)).map(Some),
-                    Err(error) if error.kind() == ErrorKind::Expired => {}
-                    // The grant exists until it expires.
-                    Err(error) if error.kind() == ErrorKind::Unavailable => {
-                        return Err(Error::new(
-                            ErrorKind::OutcomeUnknown,
-                            format_args!("cannot confirm the grant: {error}"),
-                        ));
-                    }
-                    Err(error) => {
-                        _ = grant.release(&mut caller);
-                        return Err(error);
-                    }
-                }
+        let mut caller = self.unique_caller();
+        let grant = Grant { name: name.to_owned(), owner: caller.failover().name().to_owned(), token: 0, ttl };
+        let mut pending = Pending { caller, grant };
+        let granted = lock_wait::acquire(&mut pending, ttl, wait)?;
+        granted.map(|(_, lease)| Lock::hold(self, pending.caller, pending.grant, lease)).transpose()
+    }
+}
+
+impl Waiter for Pending {
+    type Error = Error;
+
+    fn request(&mut self, ttl: Duration, queued: Duration, attempt: Duration) -> Result<LockAnswer> {
+        let params = |options| (&self.grant.name, &self.grant.owner, millis(ttl), millis(queued), options);
+        self.caller.write::<Acquire, _>(params, attempt, &mut |_| true)
+    }
+
+    fn confirm(&mut self, token: u64, attempt: Duration) -> Result<bool> {
+        self.grant.token = token;
+        match self.grant.renew(&mut self.caller, attempt, &mut |_| true) {
+            Ok(()) => Ok(true),
+            Err(error) if error.kind() == ErrorKind::Expired => Ok(false),
+            // The grant exists until it expires.
+            Err(error) if error.kind() == ErrorKind::Unavailable => {
+                Err(Error::new(ErrorKind::OutcomeUnknown, format_args!("cannot confirm the grant: {error}")))
             }
-            if left.is_zero() {
-                return Ok(None);
+            Err(error) => {
+                _ = self.grant.release(&mut self.caller);
+                Err(error)
             }
         }
     }

@@ -7,11 +7,6 @@
 //! own session). If the lock is lost or the shell receives a fatal signal, all of them, including daemons, get SIGTERM,
 //! then SIGKILL after a grace period. [`ProcessTree`] finds them. A SIGINT that did not come from the terminal is
 //! forwarded, and counts as a fatal signal if the program outlives the grace period.
-//!
-//! # Waiting
-//!
-//! A waiter's queue entry expires soon after its last request, and it requests only a short lease, which it renews as
-//! soon as it is granted. So a shell that is killed while waiting delays the others by seconds, not by a whole TTL.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -24,7 +19,8 @@ use rustix::process::Signal;
 use serde_json::json;
 use synod::api::{LockAnswer, Wrote};
 use synod::protocol::faults::{NOT_HOLDER, OTHER_CLUSTER};
-use synod_client::lease::{self, Lease, NotRenewed, SHORTEST_ATTEMPT};
+use synod_client::lease::{Lease, NotRenewed};
+use synod_client::lock_wait::{self, WAITER_TTL, Waiter};
 
 use super::options::{ProgramOptions, name_of};
 use super::process_tree::ProcessTree;
@@ -33,15 +29,6 @@ use crate::cluster::caller::{Caller, LOCK, TOKEN};
 use crate::repl::command::{Answered, Ended, Failed, Lab, Status, one_line};
 use crate::repl::signals::SignalGuard;
 use crate::status::{code_of, not_started};
-
-/// How long a place in the queue is kept without being asked for again. A shell that was killed is forgotten after it.
-const QUEUE_TTL: Duration = Duration::from_secs(5);
-
-/// For how long a lock that is waited for is granted, before it is renewed for its time to live.
-const FIRST: Duration = Duration::from_secs(5);
-
-/// How long one call waits for the lock.
-const WAIT: Duration = Duration::from_secs(1);
 
 const POLL: Duration = Duration::from_millis(10);
 
@@ -56,14 +43,60 @@ struct Held<'a> {
     ttl: Duration,
 }
 
-/// How waiting for a lock has ended.
-enum Waited {
-    /// It was granted, with this token.
-    Granted(u64),
-    /// Ctrl-C or another signal was quicker.
-    Stopped,
-    /// The time to wait is over.
-    TimedOut,
+/// A shell that waits for a lock, and reports its position in the queue.
+struct Waiting<'a> {
+    lab: &'a mut Lab,
+    caller: &'a mut Caller,
+    lock: &'a Lock,
+    owner: &'a str,
+    reported_position: Option<u64>,
+    has_reported_deadlock: bool,
+    /// Whether Ctrl-C or another signal has ended the wait.
+    is_stopped: bool,
+}
+
+impl Waiter for Waiting<'_> {
+    type Error = Failed;
+
+    fn request(&mut self, ttl: Duration, queued: Duration, attempt: Duration) -> Result<LockAnswer, Failed> {
+        let (Lock { name, share, steals, .. }, owner) = (self.lock, self.owner);
+        if *steals {
+            return Ok(steal(self.caller, name, owner, ttl)?.answer);
+        }
+        let params = |options| (name, owner, millis(ttl), millis(queued), share.options(options));
+        Ok(self.caller.write_within(attempt, "lock.acquire", params)?.answer)
+    }
+
+    fn confirm(&mut self, token: u64, attempt: Duration) -> Result<bool, Failed> {
+        let held = Held { name: &self.lock.name, owner: self.owner, token, ttl: self.lock.time_to_live() };
+        match held.renew(self.caller, attempt) {
+            Err(failed) if failed.is(NOT_HOLDER) => Ok(false),
+            renewed => renewed.map(|()| true),
+        }
+    }
+
+    fn keep_waiting(&mut self, answer: &LockAnswer) -> bool {
+        self.is_stopped = self.lab.is_interrupted() || self.lab.ending_signal().is_some();
+        if self.is_stopped {
+            leave_queue(self.caller, self.lock, self.owner);
+            return false;
+        }
+        if let Some(position) = answer.position.filter(|_| answer.position != self.reported_position) {
+            self.reported_position = Some(position);
+            let (name, holder) = (one_line(&self.lock.name), holder_in(answer));
+            self.lab.console.tell(format!("Waiting for lock '{name}', at position {position} in the queue.{holder}"));
+        }
+        if let Some(owners) = answer.deadlock.as_ref().filter(|_| !self.has_reported_deadlock) {
+            self.has_reported_deadlock = true;
+            let names: Vec<String> = owners.iter().map(|owner| format!("'{}'", one_line(owner))).collect();
+            self.lab.console.error(&format!(
+                "deadlock: {} form a cycle, each waiting for a lock that the next holds; stop one of them, or have an \
+                 administrator take a lock with --steal",
+                names.join(", ")
+            ));
+        }
+        true
+    }
 }
 
 /// Who holds the lock that was not granted, in words.
@@ -91,32 +124,27 @@ impl Lab {
         let mut caller = self.caller.fork();
         let (name, ttl) = (lock.name.as_str(), lock.time_to_live());
         let owner = lock.owner.clone().unwrap_or_else(|| caller.name().to_owned());
-        let waits_until = lock.program_options.wait.map(|wait| Instant::now() + wait);
-        let (held, lease) = loop {
-            let token = match self.wait_for_lock(&mut caller, lock, &owner, waits_until)? {
-                Waited::Granted(token) => token,
-                Waited::Stopped => {
-                    let name = one_line(name);
-                    self.console.error(&format!("interrupted while waiting for lock '{name}'; nothing was run"));
-                    return Ok(self.ending_signal().map_or(Status::Refused, |signal| Status::Program(128 | signal)));
-                }
-                Waited::TimedOut => {
-                    let (name, seconds) = (one_line(name), lock.program_options.wait.unwrap_or_default().as_secs_f64());
-                    self.console
-                        .error(&format!("timed out after {seconds} s waiting for lock '{name}'; nothing was run"));
-                    return Ok(lock.program_options.exit_code.map_or(Status::Refused, Status::Program));
-                }
-            };
-            let held = Held { name, owner: &owner, token, ttl };
-            // The grant may have come some time before the answer, and is short: from here on it is known how old it is.
-            let renewed_at = lease::now();
-            match held.renew(&mut caller, lease::attempt_within(ttl.min(FIRST))) {
-                Ok(()) => break (held, Lease::new(ttl, renewed_at)),
-                // The answer came too late.
-                Err(failed) if failed.is(NOT_HOLDER) => {}
-                Err(failed) => return Err(failed),
-            }
+        let wait = lock.program_options.wait.unwrap_or(Duration::MAX);
+        let mut waiting = Waiting {
+            lab: self,
+            caller: &mut caller,
+            lock,
+            owner: &owner,
+            reported_position: None,
+            has_reported_deadlock: false,
+            is_stopped: false,
         };
+        let Some((token, lease)) = lock_wait::acquire(&mut waiting, ttl, wait)? else {
+            let name = one_line(name);
+            if waiting.is_stopped {
+                self.console.error(&format!("interrupted while waiting for lock '{name}'; nothing was run"));
+                return Ok(self.ending_signal().map_or(Status::Refused, |signal| Status::Program(128 | signal)));
+            }
+            let seconds = wait.as_secs_f64();
+            self.console.error(&format!("timed out after {seconds} s waiting for lock '{name}'; nothing was run"));
+            return Ok(lock.program_options.exit_code.map_or(Status::Refused, Status::Program));
+        };
+        let held = Held { name, owner: &owner, token, ttl };
         self.console.put("owner", json!(owner));
         self.console.put("token", json!(held.token));
         let mut command = Command::new(program);
@@ -141,59 +169,6 @@ impl Lab {
     /// The signal that has come while the shell was guarded against it.
     fn ending_signal(&self) -> Option<u8> {
         self.guard.as_ref().and_then(SignalGuard::seen)
-    }
-
-    /// Waits for the lock, until a certain time if there is one.
-    fn wait_for_lock(
-        &mut self,
-        caller: &mut Caller,
-        lock: &Lock,
-        owner: &str,
-        until: Option<Instant>,
-    ) -> Result<Waited, Failed> {
-        let (name, first) = (lock.name.as_str(), millis(lock.time_to_live().min(FIRST)));
-        if lock.steals {
-            let token = steal(caller, name, owner, lock.time_to_live().min(FIRST))?.answer.token;
-            return Ok(token.map_or(Waited::TimedOut, Waited::Granted));
-        }
-        let (mut reported, mut reported_deadlock) = (None, false);
-        loop {
-            let left = until.map(|until| until.saturating_duration_since(Instant::now()));
-            if left == Some(Duration::ZERO) {
-                // Who asks without waiting gives up its place.
-                let params = |options| (name, owner, first, 0, lock.share.options(options));
-                let answer: LockAnswer = caller.write("lock.acquire", params)?.answer;
-                return Ok(answer.token.filter(|_| answer.granted).map_or(Waited::TimedOut, Waited::Granted));
-            }
-            let params = |options| (name, owner, first, millis(QUEUE_TTL), lock.share.options(options));
-            let within = left.map_or(WAIT, |left| left.clamp(SHORTEST_ATTEMPT, WAIT));
-            let answer = caller.write_within::<_, LockAnswer>(within, "lock.acquire", params)?.answer;
-            if let (true, Some(token)) = (answer.granted, answer.token) {
-                return Ok(Waited::Granted(token));
-            }
-            if self.is_interrupted() || self.ending_signal().is_some() {
-                leave_queue(caller, lock, owner);
-                return Ok(Waited::Stopped);
-            }
-            if answer.position.is_some() && answer.position != reported {
-                reported = answer.position;
-                self.console.tell(format!(
-                    "Waiting for lock '{}', at position {} in the queue.{}",
-                    one_line(name),
-                    reported.unwrap_or(0),
-                    holder_in(&answer)
-                ));
-            }
-            if let Some(owners) = answer.deadlock.filter(|_| !reported_deadlock) {
-                reported_deadlock = true;
-                let names: Vec<String> = owners.iter().map(|owner| format!("'{}'", one_line(owner))).collect();
-                self.console.error(&format!(
-                    "deadlock: {} form a cycle, each waiting for a lock that the next holds; stop one of them, or \
-                     have an administrator take a lock with --steal",
-                    names.join(", ")
-                ));
-            }
-        }
     }
 
     /// Waits for the program and all that it started, and keeps the lock meanwhile.
@@ -346,7 +321,7 @@ fn not_renewed(Failed { status, text, .. }: Failed) -> NotRenewed {
 
 /// Gives up waiting. Who asks for a lock without waiting gives up its place; should it be granted just then, it goes back.
 fn leave_queue(caller: &mut Caller, Lock { name, share, .. }: &Lock, owner: &str) {
-    let left = caller.write("lock.acquire", |options| (name, owner, millis(QUEUE_TTL), 0, share.options(options)));
+    let left = caller.write("lock.acquire", |options| (name, owner, millis(WAITER_TTL), 0, share.options(options)));
     let left = left.and_then(|Answered { answer, .. }: Answered<LockAnswer>| match answer.token {
         Some(token) if answer.granted => {
             caller.write::<_, Wrote>("lock.release", |options| (name, owner, token, options)).map(|_| ())

@@ -1,0 +1,93 @@
+//! The loop that waits for a lock, under the client and the shell.
+//!
+//! A waiter's queue entry expires soon after its last request, and it requests only a short lease, which it renews as
+//! soon as it is granted. So a waiter that crashes delays the others by seconds, not by a whole TTL.
+
+use std::time::{Duration, Instant};
+
+use synod_protocol::service::locks::methods::LockAnswer;
+
+use crate::failover::ATTEMPT;
+use crate::lease::{self, Lease, SHORTEST_ATTEMPT};
+
+/// How long a position in the queue lasts without a request, and a grant before its first renewal.
+pub const WAITER_TTL: Duration = Duration::from_secs(5);
+/// How long one call waits for the lock.
+const POLL: Duration = Duration::from_secs(1);
+
+/// The calls of one owner for one lock. Each node may try a call for `attempt`.
+pub trait Waiter {
+    type Error;
+
+    /// Requests the lock for `ttl`, and otherwise a position in its queue for `queued`.
+    fn request(&mut self, ttl: Duration, queued: Duration, attempt: Duration) -> Result<LockAnswer, Self::Error>;
+
+    /// Renews a new grant for its whole TTL; `false` if it has already expired.
+    fn confirm(&mut self, token: u64, attempt: Duration) -> Result<bool, Self::Error>;
+
+    /// Whether to keep waiting after this response.
+    fn keep_waiting(&mut self, _: &LockAnswer) -> bool {
+        true
+    }
+}
+
+/// Returns the token and the lease of a grant; `None` if there is none after `wait`, or the waiter gives up.
+pub fn acquire<W: Waiter>(waiter: &mut W, ttl: Duration, wait: Duration) -> Result<Option<(u64, Lease)>, W::Error> {
+    let (first_ttl, began) = (ttl.min(WAITER_TTL), Instant::now());
+    loop {
+        let left = wait.saturating_sub(began.elapsed());
+        // A request that does not wait also leaves the queue.
+        let (queued, attempt) =
+            if left.is_zero() { (Duration::ZERO, ATTEMPT) } else { (WAITER_TTL, left.clamp(SHORTEST_ATTEMPT, POLL)) };
+        let answer = waiter.request(first_ttl, queued, attempt)?;
+        if let Some(token) = answer.token.filter(|_| answer.granted) {
+            // The grant's age is unknown until it is renewed.
+            let renewed_at = lease::now();
+            if waiter.confirm(token, lease::attempt_within(first_ttl))? {
+                return Ok(Some((token, Lease::new(ttl, renewed_at))));
+            }
+        }
+        if left.is_zero() || !waiter.keep_waiting(&answer) {
+            return Ok(None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Grants the listed tokens in turn, of which the odd ones have expired. It gives up after the last one.
+    struct Script(Vec<Option<u64>>, Vec<(Duration, Duration)>);
+
+    impl Waiter for Script {
+        type Error = ();
+
+        fn request(&mut self, ttl: Duration, queued: Duration, _: Duration) -> Result<LockAnswer, ()> {
+            self.1.push((ttl, queued));
+            let token = self.0.remove(0);
+            Ok(LockAnswer { granted: token.is_some(), token, ..LockAnswer::default() })
+        }
+
+        fn confirm(&mut self, token: u64, _: Duration) -> Result<bool, ()> {
+            Ok(token.is_multiple_of(2))
+        }
+
+        fn keep_waiting(&mut self, _: &LockAnswer) -> bool {
+            !self.0.is_empty()
+        }
+    }
+
+    #[test]
+    fn only_a_renewed_grant_counts() {
+        for (tokens, wait, expected, requests) in [
+            (vec![None, Some(1), Some(2)], Duration::MAX, Some(2), vec![(WAITER_TTL, WAITER_TTL); 3]),
+            (vec![None], Duration::MAX, None, vec![(WAITER_TTL, WAITER_TTL)]),
+            (vec![None, Some(2)], Duration::ZERO, None, vec![(WAITER_TTL, Duration::ZERO)]),
+        ] {
+            let mut script = Script(tokens, Vec::new());
+            let token = acquire(&mut script, Duration::from_secs(60), wait).unwrap().map(|(token, _)| token);
+            assert_eq!((token, script.1), (expected, requests));
+        }
+    }
+}
