@@ -13,6 +13,9 @@ use ureq::Error;
 /// Why a node at this address, which was called so, cannot be used, and what to do.
 pub(crate) fn why(address: &str, error: &CallError, calling: &Calling) -> String {
     let (what, advice) = match error {
+        CallError::Unreachable(Error::Io(cause)) if error.misdirected().is_some() => {
+            (format!("was not reached, because {cause}"), "start the node, or pass an address of its own (--connect)")
+        }
         CallError::Unreachable(error) | CallError::NoAnswer(error) => without_answer(error, calling),
         CallError::Status(status) => refused(*status, calling),
         CallError::Garbled(_) => ("responds, but is not a Synod node".to_owned(), OTHER_ADDRESS),

@@ -61,6 +61,13 @@ impl Failed {
                 };
                 (status, format!("node {port}: {}", fault.string))
             }
+            CallError::Unreachable(Error::Io(cause)) if error.misdirected().is_some() => (
+                Status::Unavailable,
+                format!(
+                    "unavailable: node {port} was not reached: {cause}; nothing was done; check that it is up, or pass \
+                     an address of its own (--connect)"
+                ),
+            ),
             CallError::Unreachable(_) => (
                 Status::Unavailable,
                 format!(

@@ -38,7 +38,7 @@ use synod::api::{Status as NodeStatus, Version};
 use synod::control::Nodes;
 use synod::protocol::faults::{NO_MEMBER, NOT_NOW};
 use synod::protocol::types::{Instance, NodeId};
-use synod::rpc::client::{CallError, Calling, Client, UNIX};
+use synod::rpc::client::{CallError, Calling, Client};
 use synod::rpc::cluster_id::ExpectedCluster;
 use synod_client::failover::{Endpoint, RESPONSE_TIMEOUT};
 use synod_client::monitored::Monitored;
@@ -267,27 +267,33 @@ impl Cluster {
     pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
         let endpoint = |port: Port, member: &Member, may_return| Endpoint {
             node: port.node(),
-            client: member.service.clone(),
+            // Any node serves these calls, so a load balancer may choose.
+            client: member.service.only(None),
             monitor: Some(member.quick.clone()),
             may_return,
         };
-        let is_indirect = |port| self.routes.replacements.get(&port).is_some_and(|address| !address.starts_with(UNIX));
+        let is_indirect = |port| self.routes.is_indirect(port);
         let members = self.members().map(|(port, member)| endpoint(port, member, is_indirect(port)));
         // A replacement outlasts its node, because a load balancer leads to others too.
         let former =
             self.routes.replacements.iter().filter(|(port, _)| !self.present.contains(port) && is_indirect(**port));
-        let former = former.map(|(port, address)| endpoint(*port, &self.member_via(address, address), true));
+        let former = former.map(|(port, address)| endpoint(*port, &self.member_via(address, address, None), true));
         members.chain(former).chain(self.extra.iter().map(|(port, member)| endpoint(*port, member, true))).collect()
     }
 
     fn connect_extra(&mut self) {
         self.extra =
-            self.routes.extra.iter().map(|(port, address)| (*port, self.member_via(address, address))).collect();
+            self.routes.extra.iter().map(|(port, address)| (*port, self.member_via(address, address, None))).collect();
     }
 
     /// The address at which a member is called.
     pub(crate) fn route<'a>(&'a self, port: Port, address: &'a str) -> &'a str {
         self.routes.replacements.get(&port).map_or(address, String::as_str)
+    }
+
+    /// Whether this given address replaces a member's own.
+    pub(crate) fn is_route(&self, address: &str) -> bool {
+        self.routes.replacements.values().any(|route| route == address)
     }
 
     /// The members that a call may go to if it must not be sent twice: this one, or else those that are not hung. The
@@ -311,11 +317,14 @@ impl Cluster {
     }
 
     pub(crate) fn member_at(&self, port: Port, address: &str) -> Member {
-        self.member_via(address, self.route(port, address))
+        self.member_via(address, self.route(port, address), self.routes.is_indirect(port).then(|| port.node()))
     }
 
-    fn member_via(&self, address: &str, called: &str) -> Member {
-        let within = |timeout| Client::expecting(called, &Calling { timeout, ..self.calling.clone() }, &self.expected);
+    /// With `only`, no other node that responds at `called` executes the calls.
+    fn member_via(&self, address: &str, called: &str, only: Option<NodeId>) -> Member {
+        let within = |timeout| {
+            Client::expecting(called, &Calling { timeout, ..self.calling.clone() }, &self.expected).only(only)
+        };
         let (client, quick, service) = (within(TIMEOUT), within(QUICK_TIMEOUT), within(RESPONSE_TIMEOUT));
         let quick = Monitored::new(quick, self.round_trip);
         Member { address: address.to_owned(), client, quick, service, process: None }

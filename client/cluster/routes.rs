@@ -1,7 +1,8 @@
 //! The addresses at which the shell reaches a running cluster.
 //!
 //! The members' own addresses may be internal names. So an address that the user has given, and that has responded, stays
-//! in use: it may be a Unix socket, a published port, a tunnel or a load balancer.
+//! in use: it may be a Unix socket, a published port, a tunnel or a load balancer. A load balancer leads to every member,
+//! so a call that is meant for one of them names it: see [`synod_client::node_id`].
 
 use std::collections::BTreeMap;
 use std::thread;
@@ -17,6 +18,10 @@ use synod_client::monitored::Monitored;
 use super::{ClusterError, QUICK_TIMEOUT};
 use crate::connection::LOCAL;
 use crate::port::Port;
+
+/// How many connections test whether an address is a load balancer's. A random choice between two nodes passes for a
+/// single node once in 256 times; the other node then counts as down.
+const SAMPLES: usize = 8;
 
 /// The given addresses that are no member's own.
 #[derive(Debug, Default)]
@@ -72,7 +77,26 @@ impl Routes {
                 routes.extra.push((port, address));
             }
         }
+        let ports = members.iter().filter_map(|member| Port::new(member.node.number()));
+        let unrouted: Vec<Port> = ports.filter(|port| !routes.replacements.contains_key(port)).collect();
+        let is_balancer = |(port, address): &(&Port, &String)| {
+            thread::scope(|scope| {
+                let samples = [(); SAMPLES].map(|()| scope.spawn(|| node_at(address)));
+                samples.into_iter().filter_map(|sample| sample.join().ok()?).any(|node| node != port.node())
+            })
+        };
+        let mut candidates = routes.replacements.iter().filter(|(port, _)| routes.is_indirect(**port));
+        if !unrouted.is_empty()
+            && let Some(balancer) = candidates.find(is_balancer).map(|(_, address)| address.clone())
+        {
+            routes.replacements.extend(unrouted.into_iter().map(|port| (port, balancer.clone())));
+        }
         routes
+    }
+
+    /// Whether a member is called at a given TCP address, where other nodes may respond too.
+    pub(super) fn is_indirect(&self, port: Port) -> bool {
+        self.replacements.get(&port).is_some_and(|address| !address.starts_with(UNIX))
     }
 
     /// The node that is called through its Unix socket, and the address of that.

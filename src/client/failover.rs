@@ -176,6 +176,7 @@ impl Failover {
     /// Restricts the calls to one node until [`Failover::unpin`]; `None` if it is unknown.
     pub fn pin(&mut self, node: NodeId) -> Option<Pinned> {
         let endpoint = self.endpoints.read().iter().find(|endpoint| endpoint.node == node)?.clone();
+        let endpoint = Endpoint { client: endpoint.client.only(Some(node)), ..endpoint };
         Some(Pinned(std::mem::replace(&mut self.endpoints, Arc::new(vec![endpoint].into())), self.at))
     }
 
@@ -294,9 +295,7 @@ impl Failover {
                     return Err(Failure::InDoubt(attempt));
                 }
                 Verdict::InDoubt => _ = in_doubt.get_or_insert(attempt),
-                Verdict::NoEffect if matches!(attempt.error, CallError::Fault(_) | CallError::Status(429 | 503)) => {
-                    refusal = Some(attempt);
-                }
+                Verdict::NoEffect if is_refusal(&attempt.error) => refusal = Some(attempt),
                 Verdict::NoEffect => {}
             }
             if !keep_waiting(node) {
@@ -334,6 +333,11 @@ pub struct Pinned(Arc<RwLock<Vec<Endpoint>>>, usize);
 
 /// One attempt, which keeps its result. It hides the call's types, so that the retry loop is compiled once.
 type SendCall<'a> = dyn FnMut(&Client, &mut dyn FnMut() -> bool) -> Result<(), CallError> + 'a;
+
+/// Whether a node has responded, and declined the call.
+fn is_refusal(error: &CallError) -> bool {
+    matches!(error, CallError::Fault(_) | CallError::Status(429 | 503)) || error.misdirected().is_some()
+}
 
 /// Classifies a failed attempt; `was_in_doubt` if an earlier one may have had its effect.
 fn judge(error: &CallError, effect: Effect, was_in_doubt: bool) -> Verdict {

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use serde::de::{DeserializeOwned, IgnoredAny};
-use synod_base::info;
+use synod_base::{debug, info};
 
 use crate::failover::PAUSE;
 use crate::node::{CallError, Client, UNIX};
@@ -48,6 +48,7 @@ pub fn first<T: DeserializeOwned + Send + 'static>(
         if !(may_be_balanced && failures.values().all(CallError::is_refused) && began.elapsed() < patience) {
             return Err(failures.into_iter().map(|(index, error)| (addresses[index].clone(), error)).collect());
         }
+        debug!("{} refused the connection; retrying", addresses.join(", "));
         thread::sleep(PAUSE);
     }
 }

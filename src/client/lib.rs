@@ -61,6 +61,8 @@ pub mod monitored;
 #[doc(hidden)]
 pub mod node;
 #[doc(hidden)]
+pub mod node_id;
+#[doc(hidden)]
 pub mod resolver;
 #[doc(hidden)]
 pub mod transport;

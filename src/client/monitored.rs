@@ -70,7 +70,8 @@ impl Monitored {
         if pinged.is_some() {
             return;
         }
-        let (client, shared) = (self.client.clone(), Arc::downgrade(&self.pinged));
+        // The search for one node behind a load balancer may take longer than a ping is given.
+        let (client, shared) = (self.client.only(None), Arc::downgrade(&self.pinged));
         let pinging = thread::Builder::new().name("ping".to_owned()).spawn(move || {
             while shared.strong_count() > 0
                 && client.call::<_, IgnoredAny>(PING, &()).is_err_and(|error| error.is_timeout())

@@ -22,17 +22,19 @@ use synod_base::measure::Histogram;
 use synod_base::pem::{TOO_OLD, not_a_certificate};
 use synod_base::text;
 use synod_protocol::faults::{OTHER_CLUSTER, UNAVAILABLE};
+use synod_protocol::types::NodeId;
 use synod_xmlrpc::{EncodeError, Fault, Limits, from_response, to_call};
 use ureq::config::Config;
 use ureq::http::{Response, Uri};
 use ureq::tls::{Certificate, ClientCert, PemItem, PrivateKey, RootCerts, TlsConfig, parse_pem};
 use ureq::unversioned::resolver::{ResolvedSocketAddrs, Resolver};
 use ureq::unversioned::transport::{DefaultConnector, NextTimeout};
-use ureq::{Agent, Body, Error};
+use ureq::{Agent, Body, Error, RequestBuilder};
 use x509_parser::parse_x509_certificate;
 use x509_parser::x509::X509Version;
 
 use crate::cluster_id::{self, ExpectedCluster};
+use crate::node_id::{self, Misdirected};
 use crate::resolver::AddressCache;
 pub use crate::transport::open_socket;
 use crate::transport::{PlainConnector, SocketConnector};
@@ -63,6 +65,8 @@ pub struct Client {
     traffic: Arc<Traffic>,
     /// The node's address and the cluster that it must belong to; `None` for a client that calls any cluster.
     expected: Option<(Arc<str>, Arc<ExpectedCluster>)>,
+    /// The only node that may execute the requests.
+    node: Option<NodeId>,
 }
 
 /// Counters of clients that share them.
@@ -260,6 +264,14 @@ impl CallError {
         matches!(self, Self::Unreachable(_)) || self.is_other_cluster() || self.is_stopping()
     }
 
+    /// The cause, if only other nodes than that of [`Client::only`] have responded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn misdirected(&self) -> Option<&Misdirected> {
+        let Self::Unreachable(error) = self else { return None };
+        Misdirected::of(error)
+    }
+
     /// Whether the node neither responded nor refused the connection.
     #[doc(hidden)]
     #[must_use]
@@ -319,13 +331,28 @@ impl Client {
                 (Agent::with_parts(config.build(), PlainConnector, resolver.clone()), format!("http://{address}"))
             }
         };
-        Self { agent, url: format!("{origin}{RPC2}"), resolver, authorization, traffic: Arc::default(), expected: None }
+        Self {
+            agent,
+            url: format!("{origin}{RPC2}"),
+            resolver,
+            authorization,
+            traffic: Arc::default(),
+            expected: None,
+            node: None,
+        }
     }
 
     /// Like [`Client::calling`], but a node executes the calls only if it belongs to this cluster.
     #[must_use]
     pub fn expecting(address: &str, calling: &Calling, cluster: &Arc<ExpectedCluster>) -> Self {
         Self { expected: Some((address.into(), Arc::clone(cluster))), ..Self::calling(address, calling) }
+    }
+
+    /// A client over the same connections whose requests only this node executes; with `None`, any node at the address.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn only(&self, node: Option<NodeId>) -> Self {
+        Self { node, ..self.clone() }
     }
 
     /// The address that it calls.
@@ -397,12 +424,9 @@ impl Client {
     /// # Errors
     /// The node cannot be reached or refuses the page, or the page is not UTF-8 text.
     pub fn get(&self, path: &str) -> Result<String, CallError> {
-        let request = self.agent.get(format!("{}{path}", self.url.trim_end_matches(RPC2)));
-        let request = match &self.authorization {
-            Some(authorization) => request.header("Authorization", authorization),
-            None => request,
-        };
-        let answer = request.call().and_then(read).map_err(without_answer)?;
+        let url = format!("{}{path}", self.url.trim_end_matches(RPC2));
+        let send = |node: Option<&str>| self.with_headers(self.agent.get(&url), node).call();
+        let answer = node_id::send_to(self.node, self.address(), send).and_then(read).map_err(without_answer)?;
         String::from_utf8(answer.map_err(CallError::Status)?).map_err(|error| CallError::Garbled(error.to_string()))
     }
 
@@ -426,19 +450,24 @@ impl Client {
     }
 
     fn try_exchange(&self, body: &[u8]) -> Result<Result<Vec<u8>, u16>, Error> {
-        let mut request = self.agent.post(&self.url).header("Content-Type", "text/xml");
-        if let Some(authorization) = &self.authorization {
-            request = request.header("Authorization", authorization);
-        }
-        let Some((address, cluster)) = &self.expected else { return read_call(request.send(body)?) };
-        if let Some(id) = cluster.id() {
-            request = request.header(cluster_id::HEADER, id);
-        }
-        let response = request.send(body)?;
-        if let Some(id) = response.headers().get(cluster_id::HEADER).and_then(|id| id.to_str().ok()) {
+        let send = |node: Option<&str>| {
+            self.with_headers(self.agent.post(&self.url), node).header("Content-Type", "text/xml").send(body)
+        };
+        let response = node_id::send_to(self.node, self.address(), send)?;
+        if let Some((address, cluster)) = &self.expected
+            && let Some(id) = response.headers().get(cluster_id::HEADER).and_then(|id| id.to_str().ok())
+        {
             cluster.observe(address, id);
         }
         read_call(response)
+    }
+
+    fn with_headers<B>(&self, request: RequestBuilder<B>, node: Option<&str>) -> RequestBuilder<B> {
+        let cluster = self.expected.as_ref().and_then(|(_, cluster)| cluster.id());
+        [("Authorization", self.authorization.as_deref()), (cluster_id::HEADER, cluster), (node_id::HEADER, node)]
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value?)))
+            .fold(request, |request, (name, value)| request.header(name, value))
     }
 }
 
@@ -460,6 +489,7 @@ fn read(mut response: Response<Body>) -> Result<Result<Vec<u8>, u16>, Error> {
 /// Says whether a request that failed was ever sent.
 fn without_answer(error: Error) -> CallError {
     let never_sent = match &error {
+        _ if Misdirected::of(&error).is_some() => true,
         // The last two are about the file of a Unix socket.
         Error::Io(error) => {
             use io::ErrorKind::{ConnectionRefused, NotFound, PermissionDenied};

@@ -57,6 +57,8 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
     };
     let mut observation = probe::probe(&lab);
     let repair = connected.map_or_else(Repair::default, |(calling, options)| {
+        // The node behind such an address has not moved there.
+        given.retain(|address| !lab.cluster.is_route(address));
         probe::widen(&mut observation, &given, &calling);
         repair::plan(&observation, &options)
     });

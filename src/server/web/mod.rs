@@ -70,6 +70,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use synod_client::node_id;
 use synod_protocol::faults::FORBIDDEN;
 use synod_protocol::method::Role;
 use synod_protocol::text::{escape_controls, shell_word};
@@ -119,6 +120,10 @@ pub(crate) struct Web {
 
 impl http::Service for Web {
     fn answer(&self, request: &Request<'_>) -> Reply {
+        if self.is_for_another_node(request) {
+            let text = "The header Synod-Node names another node; nothing was done.";
+            return self.refusal_form(request.path)(node_id::MISDIRECTED, text);
+        }
         if let Some(reply) = health::answer(&self.nodes, request) {
             return reply;
         }
@@ -170,6 +175,15 @@ impl http::Service for LocalWeb {
 }
 
 impl Web {
+    /// Whether the request names another node of this cluster: see [`node_id`]. A request for another cluster gets the
+    /// fault that names both clusters instead.
+    fn is_for_another_node(&self, request: &Request<'_>) -> bool {
+        let Some(node) = request.headers.value(node_id::HEADER) else { return false };
+        let (handle, cluster) = (&self.nodes.handle, request.headers.value(cluster_id::HEADER));
+        let is_foreign = cluster.zip(handle.cluster_id()).is_some_and(|(expected, own)| *expected != *own);
+        node != handle.node_info.id.to_string() && !(is_foreign && request.method == Method::Post)
+    }
+
     /// Answers a client that the node knows.
     fn answer_authenticated(&self, request: &Request<'_>, known: Principal) -> Reply {
         if request.method == Method::Post && is_for_calls(request.path) {

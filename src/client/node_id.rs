@@ -1,0 +1,55 @@
+//! The client's side of the header `Synod-Node`, which names the only node that may execute a request.
+//!
+//! Behind a load balancer each connection leads to an arbitrary node. Any other than the named one responds with
+//! [`MISDIRECTED`] and does nothing, so the request can be sent again on a new connection. Earlier releases ignore the
+//! header.
+
+use std::io;
+use std::time::{Duration, Instant};
+
+use synod_protocol::types::NodeId;
+use ureq::http::Response;
+use ureq::{Body, Error};
+
+/// The name of the header.
+pub const HEADER: &str = "Synod-Node";
+/// The HTTP status "Misdirected Request".
+pub const MISDIRECTED: u16 = 421;
+
+/// A random choice among nine nodes misses one of them this often in a row once in 130,000 requests.
+const MAX_ATTEMPTS: usize = 100;
+/// No attempt starts after this.
+const DEADLINE: Duration = Duration::from_secs(3);
+
+/// Definite: only other nodes have received the request.
+#[derive(Debug, thiserror::Error)]
+#[error("only other nodes respond at {address}")]
+#[non_exhaustive]
+pub struct Misdirected {
+    pub address: String,
+}
+
+impl Misdirected {
+    pub(crate) fn of(error: &Error) -> Option<&Self> {
+        let Error::Io(error) = error else { return None };
+        error.get_ref()?.downcast_ref()
+    }
+}
+
+/// Repeats a request until it reaches the node, if there is one. `send` gets the value of the header.
+pub(crate) fn send_to(
+    node: Option<NodeId>,
+    address: &str,
+    send: impl Fn(Option<&str>) -> Result<Response<Body>, Error>,
+) -> Result<Response<Body>, Error> {
+    let Some(node) = node else { return send(None) };
+    let (node, began) = (node.to_string(), Instant::now());
+    for _ in (0..MAX_ATTEMPTS).take_while(|_| began.elapsed() < DEADLINE) {
+        let response = send(Some(&node))?;
+        // Dropping a response with an unread body closes its connection.
+        if response.status() != MISDIRECTED {
+            return Ok(response);
+        }
+    }
+    Err(io::Error::other(Misdirected { address: address.to_owned() }).into())
+}
