@@ -1,21 +1,25 @@
 //! The Rust client on real nodes, and the addresses at which it and the shell reach them.
 
-use std::io;
+use std::ffi::OsString;
+use std::io::{self, BufRead, BufReader};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread::{self, JoinHandle};
+use std::thread;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
+use synod::api::PostRow;
 use synod::client::{Builder, Client, Condition, ErrorKind, Operation, Transaction};
-use synod::rpc::client::Client as NodeClient;
+use synod::rpc::access::basic;
+use synod::rpc::client::{Authorities, Calling, Client as NodeClient};
 use tempfile::TempDir;
 
 use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, is_ready};
 use crate::support::ports::Ports;
-use crate::support::process::Process;
+use crate::support::process::{Process, Ran};
 use crate::support::shell::Shell;
 use crate::support::{until, until_so};
 
@@ -209,11 +213,10 @@ fn a_write_is_indefinite_only_if_a_node_may_have_received_it() {
 
 /// A node whose member address is closed, as an internal name is from outside. It listens on the first port.
 fn behind_published_port(ports: &Ports, data: &TempDir, is_new: bool) -> Process {
-    let mut serve = std::process::Command::new(SYNOD);
+    let mut serve = Command::new(SYNOD);
     serve.args(["serve", "--id=1", "--listen", &address_of(ports.at(0)), "--data"]).arg(data.path());
     serve.args(["--member", &format!("1={}", address_of(ports.at(1)))]).args(is_new.then_some("--new"));
-    let process =
-        Process(serve.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null()).spawn().unwrap());
+    let process = Process(serve.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
     until_so("the node", || is_ready(ports.at(0)));
     process
 }
@@ -231,27 +234,201 @@ fn the_address_that_responded_stays_in_use() {
     Shell::connect(ports.at(0)).commands(["set value 5 on 1", "board eventual post hi"]).good();
 }
 
-/// Forwards one port to another after it has refused connections for a while, as a load balancer without backends does.
-fn balance_later(from: u16, to: u16) -> JoinHandle<()> {
+/// Forwards the connections of a port to these ports in turn, if `admits` accepts their first bytes.
+fn forward(from: u16, to: Vec<u16>, admits: fn(&str) -> bool) {
+    let listener = TcpListener::bind(address_of(from)).unwrap();
+    let pipe = |mut source: &TcpStream, mut sink: &TcpStream| {
+        _ = io::copy(&mut source, &mut sink);
+        _ = sink.shutdown(Shutdown::Both);
+    };
+    let serve = move |client: TcpStream, port: u16| {
+        let mut head = [0; 1024];
+        let length = client.peek(&mut head).ok()?;
+        admits(&String::from_utf8_lossy(&head[..length])).then_some(())?;
+        let node = TcpStream::connect(address_of(port)).ok()?;
+        thread::scope(|scope| {
+            scope.spawn(|| pipe(&client, &node));
+            pipe(&node, &client);
+        });
+        Some(())
+    };
     thread::spawn(move || {
-        thread::sleep(Duration::from_millis(300));
-        for client in TcpListener::bind(address_of(from)).unwrap().incoming().flatten() {
-            let Ok(node) = TcpStream::connect(address_of(to)) else { continue };
-            for (mut source, mut sink) in [(client.try_clone().unwrap(), node.try_clone().unwrap()), (node, client)] {
-                thread::spawn(move || (io::copy(&mut source, &mut sink), sink.shutdown(Shutdown::Both)));
-            }
+        for (client, port) in listener.incoming().flatten().zip(to.into_iter().cycle()) {
+            thread::spawn(move || serve(client, port));
         }
-    })
+    });
+}
+
+/// Nodes 1 to 3 on the first three ports. Their member addresses, the next three ports, admit peers and no clients.
+fn with_internal_names(ports: &Ports, data: &TempDir) -> [Process; 3] {
+    let nodes = [0, 1, 2].map(|node| {
+        forward(ports.at(node + 3), vec![ports.at(node)], |head| !head.to_lowercase().contains("synod-cluster:"));
+        let (mut serve, id) = (Command::new(SYNOD), (node + 1).to_string());
+        serve.args(["serve", "--new", "--id", &id, "--listen", &address_of(ports.at(node))]);
+        serve.args((1..=3).map(|member| format!("--member={member}={}", address_of(ports.at(member + 2)))));
+        Process(
+            serve.arg("--data").arg(data.path().join(id)).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap(),
+        )
+    });
+    until_so("the nodes", || (0..3).all(|node| is_ready(ports.at(node))));
+    nodes
+}
+
+#[test]
+fn several_published_ports_are_all_used() {
+    let (ports, data) = (Ports::take(6), TempDir::new().unwrap());
+    let mut nodes = with_internal_names(&ports, &data);
+    let addresses = [0, 1, 2].map(|node| address_of(ports.at(node)));
+    let client = Builder::new(addresses.clone()).deadline(MINUTE).connect().unwrap();
+    let mut shell = Shell::bare().with(["--connect", &addresses.join(",")]).session();
+    for node in 1..=3 {
+        shell.tell(&format!("set value 5 on {node}"), &format!("Node {node} responded"));
+    }
+    assert_eq!(client.increment("n", 1).unwrap(), 1);
+    nodes[0].kill();
+    assert_eq!(client.increment("n", 1).unwrap(), 2);
+    shell.tell("get n", "2");
+}
+
+#[test]
+fn behind_a_load_balancer_only_the_named_node_executes_a_command() {
+    let (ports, data) = (Ports::take(8), TempDir::new().unwrap());
+    let _nodes = with_internal_names(&ports, &data);
+    let [all, without_third] = [ports.at(6), ports.at(7)];
+    forward(all, ports.all()[..3].to_vec(), |_| true);
+    forward(without_third, ports.all()[..2].to_vec(), |_| true);
+    let client = connect(all);
+    for node in [1, 2, 3, 3, 2, 1] {
+        Shell::connect(all)
+            .commands(["board", "board eventual"].map(|board| format!("{board} post {node} on {node}")))
+            .good();
+    }
+    for command in ["set value 5 on 3", "board eventual post lost on 3", "board post lost on 3"] {
+        let ran = Shell::connect(without_third).commands([command]);
+        ran.ended_with(3);
+        ran.complains(&["node 3 was not reached: only other nodes respond", "nothing was done"]);
+    }
+    let posts: Vec<PostRow> = NodeClient::new(&address_of(all), TIMEOUT).call("board.strong.list", &()).unwrap();
+    assert!(posts.len() == 6 && posts.iter().all(|post| post.author.to_string() == post.text), "{posts:?}");
+    let posts = until("all posts", || client.eventual_posts().ok().filter(|posts| posts.len() == 6));
+    assert!(posts.iter().all(|post| post.id.ends_with(&format!(".{}", post.text))), "{posts:?}");
+
+    for (port, expected) in [(all, [true, true, true]), (without_third, [true, true, false])] {
+        let ran = Shell::bare().with(["doctor", "--output", "json", "--connect", &address_of(port)]).run("");
+        let report: Json = serde_json::from_str(&ran.stdout).unwrap();
+        assert_eq!([0, 1, 2].map(|node| report["nodes"][node]["answers"] == true), expected, "{report}");
+        assert!(!ran.stdout.contains("members update"), "{report}");
+    }
+}
+
+/// Runs [`a_program_that_reads_the_environment`] in a new process, because the tests share their environment.
+fn program() -> Command {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--exact", "rust_client::a_program_that_reads_the_environment", "--nocapture"]);
+    command.env_clear().env("IS_CLIENT_PROGRAM", "1");
+    command
+}
+
+#[test]
+fn a_program_that_reads_the_environment() {
+    struct Stderr;
+    impl log::Log for Stderr {
+        fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+            true
+        }
+
+        fn log(&self, record: &log::Record<'_>) {
+            eprintln!("{}", record.args());
+        }
+
+        fn flush(&self) {}
+    }
+    if std::env::var_os("IS_CLIENT_PROGRAM").is_some() {
+        log::set_logger(&Stderr).unwrap();
+        log::set_max_level(log::LevelFilter::Debug);
+        Client::from_env().and_then(|client| client.increment("runs", 1)).unwrap();
+    }
+}
+
+#[test]
+fn tls_and_credentials_come_from_the_builder_or_the_environment() {
+    let dir = TempDir::new().unwrap();
+    let run = |line: &str| {
+        Ran::of(Command::new(SYNOD).current_dir(&dir).args(line.split(' ')), "").ended_with(0)[0].to_owned()
+    };
+    let secret = run("credentials add ann --role admin");
+    for line in [
+        "credentials cluster",
+        "certs init",
+        "certs node n --address 127.0.0.1",
+        "certs client ann",
+        "certs init --dir other",
+    ] {
+        run(line);
+    }
+    let path = |file: &str| dir.path().join(file);
+    let (ca, cert) = (path("certs/ca.pem"), path("certs/ann.pem"));
+    let options = [
+        ("--credentials", "credentials.toml"),
+        ("--cluster-secret", "cluster.secret"),
+        ("--tls-ca", "certs/ca.pem"),
+        ("--tls-clients", "certs/ca.pem"),
+        ("--tls-cert", "certs/n.pem"),
+        ("--tls-key", "certs/n.key"),
+    ];
+    let options: Vec<OsString> =
+        options.into_iter().flat_map(|(option, file)| [option.into(), path(file).into()]).collect();
+    let (authorization, authorities) = (Some(basic("ann", &secret)), Authorities::read(&ca).ok());
+    let nodes = Nodes::guarded(1, false, &options, Calling { authorization, authorities, ..Calling::plain(TIMEOUT) });
+    let address = address_of(nodes.ports.first());
+
+    let plain = || Builder::new([&address]).deadline(MINUTE);
+    let client = plain().tls_ca(&ca).credentials("ann", &secret).connect().unwrap();
+    plain().tls_ca(&ca).client_cert(&cert).connect().unwrap().increment("runs", 1).unwrap();
+    for (builder, kind) in [
+        (plain().tls_ca(&ca), ErrorKind::PermissionDenied),
+        (plain().tls_ca(&ca).credentials("ann", "wrong"), ErrorKind::PermissionDenied),
+        (plain().tls_ca(path("other/ca.pem")).credentials("ann", &secret), ErrorKind::Unavailable),
+        (plain().credentials("ann", &secret), ErrorKind::Unavailable),
+        (plain().tls_ca(path("missing")), ErrorKind::InvalidInput),
+        (plain().client_cert(&cert), ErrorKind::InvalidInput),
+    ] {
+        let error = builder.connect().unwrap_err();
+        assert_eq!(error.kind(), kind, "{error}");
+    }
+
+    std::fs::write(path("secret"), format!("{secret}\n")).unwrap();
+    let [cert, file] = [cert, path("secret")].map(|path| path.display().to_string());
+    let user = ("SYNOD_USER", "ann");
+    for (variables, error) in [
+        (vec![user, ("SYNOD_SECRET", &secret)], None),
+        (vec![user, ("SYNOD_SECRET_FILE", &file)], None),
+        (vec![("SYNOD_CLIENT_CERT", &cert)], None),
+        (vec![user, ("SYNOD_SECRET", "wrong")], Some("PermissionDenied")),
+        (vec![user, ("SYNOD_SECRET", &secret), ("SYNOD_LOCK", "job"), ("SYNOD_LOCK_TOKEN", "1")], Some("Expired")),
+    ] {
+        let ran = Ran::of(program().env("SYNOD_CONNECT", &address).env("SYNOD_TLS_CA", &ca).envs(variables), "");
+        assert_eq!(ran.code == Some(0), error.is_none(), "{ran:?}");
+        ran.complains(error.as_slice());
+    }
+    assert_eq!(client.get::<i64>("runs").unwrap().unwrap().value, 4);
 }
 
 #[test]
 fn a_single_address_that_refuses_is_retried() {
     let (ports, data) = (Ports::take(4), TempDir::new().unwrap());
     let mut node = behind_published_port(&ports, &data, true);
-    balance_later(ports.at(2), ports.at(0));
-    connect(ports.at(2)).put("k", "v").unwrap();
-    balance_later(ports.at(3), ports.at(0));
-    Shell::connect(ports.at(3)).commands(["get k"]).good();
+    let mut shell = Command::new(SYNOD);
+    shell.args(["put", "k", "v"]).env("RUST_LOG", "debug");
+    for (mut command, port) in [(program(), ports.at(2)), (shell, ports.at(3))] {
+        command.env("SYNOD_CONNECT", address_of(port)).stdout(Stdio::null()).stderr(Stdio::piped());
+        let mut process = Process(command.spawn().unwrap());
+        let mut log = BufReader::new(process.0.stderr.take().unwrap()).lines().map(Result::unwrap);
+        assert!(log.any(|line| line.contains("refused the connection; retrying")), "{command:?}");
+        forward(port, vec![ports.at(0)], |_| true);
+        let rest: Vec<String> = log.collect();
+        assert!(process.ended().success(), "{rest:#?}");
+    }
 
     let (client, mut shell) = (connect(ports.at(0)), Shell::connect(ports.at(0)).session());
     shell.tell("get k", "v");
@@ -284,6 +461,16 @@ fn revisions_beyond_32_bits_are_integers_and_cursors() {
     let counter = |options: Json| raw.call::<_, Json>("kv.get", &("k", options)).unwrap()["counter"].clone();
     assert_eq!(counter(json!({"i8": true})), json!(second.revision));
     assert!(counter(json!({})).is_f64());
-    let ran = Shell::connect(ports.at(0)).with(["--output", "json"]).commands(["get k"]);
-    assert!(serde_json::from_str::<Json>(ran.good()[0]).unwrap()["version"].is_u64(), "{}", ran.stdout);
+    let lock = client.lock("job", MINUTE).unwrap();
+    assert!(lock.token() > u64::from(u32::MAX), "{lock:?}");
+    assert!(lock.fenced().put("k", &3).unwrap().revision > second.revision);
+    let writes = ["put k 4", "incr k", "lock other me", "board post c", "queue put q 1", "session open 60", "del k"];
+    for command in ["get k"].into_iter().chain(writes) {
+        let ran = Shell::connect(ports.at(0)).with(["--output", "json"]).commands([command]);
+        let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
+        let members =
+            || [&printed, &printed["lock"]].into_iter().filter_map(Json::as_object).flat_map(|it| it.values());
+        assert!(members().any(|member| member.as_u64() > Some(u32::MAX.into())), "{printed}");
+        assert!(!members().any(Json::is_f64), "{printed}");
+    }
 }

@@ -16,7 +16,7 @@ from xmlrpc.client import Fault, dumps
 
 import synod
 from nodes import SYNOD, Nodes, free_ports, until
-from synod import Cluster, LockLost, OtherCluster, SessionLost, Unavailable
+from synod import Cluster, IndefiniteError, LockLost, OtherCluster, SessionLost, Unavailable
 from test_errors import request_from
 
 
@@ -25,7 +25,7 @@ class FakeNode:
 
     def __init__(self, port: int, member: str = "") -> None:
         self.port, self.address, self.member = port, f"127.0.0.1:{port}", member
-        self.status, self.cluster = 200, "ours"
+        self.status, self.cluster, self.headers = 200, "ours", ""
 
     @contextlib.contextmanager
     def listening(self) -> Iterator[None]:
@@ -52,7 +52,7 @@ class FakeNode:
         is_foreign = b"Synod-Cluster" in request and f"Synod-Cluster: {self.cluster}".encode() not in request
         body = dumps(Fault(170, "another cluster") if is_foreign else (result,), methodresponse=True)
         head = f"HTTP/1.1 {self.status} X\r\nSynod-Cluster: {self.cluster}\r\nConnection: close\r\n"
-        return f"{head}Content-Length: {len(body)}\r\n\r\n{body}".encode()
+        return f"{head}{self.headers}Content-Length: {len(body)}\r\n\r\n{body}".encode()
 
 
 @contextlib.contextmanager
@@ -92,6 +92,14 @@ class Addresses(unittest.TestCase):
 
     def test_the_timeout_ends_the_retries(self) -> None:
         self.assertRaisesRegex(Unavailable, "nothing was done", self.cluster.kv.put, "color", "blue", timeout=0.3)
+
+    def test_a_503_is_definite_only_with_retry_after(self) -> None:
+        self.public.status = 503
+        with self.public.listening():
+            self.assertRaises(IndefiniteError, self.cluster.kv.put, "color", "blue", timeout=2)
+            self.assertRaises(Unavailable, self.cluster.kv.get, "color", timeout=1)
+            self.public.headers = "Retry-After: 1\r\n"
+            self.assertRaises(Unavailable, self.cluster.kv.put, "color", "blue", timeout=2)
 
     def test_several_addresses_and_a_named_node_are_tried_once(self) -> None:
         with returning(self.public):
