@@ -262,8 +262,9 @@ fn every_duration_takes_units() {
         ("sim --full --seed 1 --branch", "1200:7", "1.2s:7"),
         ("status --watch", "0.5", "500ms"),
     ];
-    const OTHER_NUMBERS: &str = "base-port batch budget clients contenders count generation guessing highest hints id idle \
-        jobs keys max-entries max-mib newcomers nodes polling port rounds schedules seed seeds slow steps unix-mode value-bytes";
+    const OTHER_NUMBERS: &str = "base-port batch budget clients contenders count generation guessing highest hints \
+        id idle jobs keys max-entries max-mib newcomers nodes polling port rounds schedules seed seeds \
+        slow steps unix-mode value-bytes";
     for (line, bare, with_unit) in DURATIONS {
         let [bare, with_unit] = [bare, with_unit].map(|value| parse(&format!("{line} {value}")).unwrap().action);
         assert_eq!(format!("{bare:?}"), format!("{with_unit:?}"));

@@ -1,8 +1,8 @@
 //! The addresses at which the shell reaches a running cluster.
 //!
 //! The members' own addresses may be internal names. So an address that the user has given, and that has responded, stays
-//! in use: it may be a Unix socket, a published port, a tunnel or a load balancer. A load balancer leads to every member,
-//! so a call that is meant for one of them names it: see [`synod_client::node_id`].
+//! in use: it may be a Unix socket, a published port, a tunnel or a load balancer. A load balancer leads to every
+//! member, so a call that is meant for one of them names it: see [`synod_client::node_id`].
 
 use std::collections::BTreeMap;
 use std::thread;

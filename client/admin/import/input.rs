@@ -16,7 +16,7 @@ mod tests;
 /// The size limit of a record's text. Any valid record is smaller, and a parsed record takes many times its size.
 const MAX_RECORD_BYTES: usize = 16 << 20;
 
-/// The default limit of the number of entries. With the default size limit, it keeps an import of small entries below 1 GB.
+/// The default limit of the number of entries. It keeps an import of small entries below 1 GB of memory.
 pub(super) const MAX_ENTRIES: usize = 1_000_000;
 
 /// The data to import. Each key and file keeps the number of its line or record, for messages.
@@ -67,8 +67,8 @@ impl Input {
                 entries += if let Line::File { lines, .. } = &line { lines.len().max(1) } else { 1 };
                 if entries > max_entries {
                     return Err(Failed::usage(format!(
-                        "{unit} {number}: the input exceeds the limit of {max_entries} entries; export it in parts with \
-                         --prefix, or raise --max-entries if there is enough memory"
+                        "{unit} {number}: the input exceeds the limit of {max_entries} entries; export it in parts \
+                         with --prefix, or raise --max-entries if there is enough memory"
                     )));
                 }
                 input.add(number, line, replaces)?;
