@@ -1,7 +1,7 @@
 //! Synod: Paxos servers that speak XML-RPC, and a replicated coordination store on a Multi-Paxos log.
 //!
-//! This crate is the Rust API. The manual is in [`guide`]; [`guide::architecture`] describes the crates, the threads and
-//! the path of a request.
+//! This crate is the Rust API. The manual is in [`guide`]; [`guide::architecture`] describes the crates and threads, and
+//! [`guide::code`] follows requests through the source.
 //!
 //! # Entry points
 //!

@@ -154,6 +154,7 @@ fn every_node_has_the_guide() {
         ("/guide/operating", "<h1 id=\"running-in-production\">Running in production</h1>"),
         ("/guide/races", "<td><code>A_wins &lt;p1&gt; &lt;p2&gt; &lt;v1&gt; &lt;v2&gt;</code></td>"),
         ("/guide/races", "<a href=\"/guide/seeing\">Diagrams and explanations</a>"),
+        ("/guide/code", "<code>Paxos::propose</code> (src/protocol/paxos/proposer.rs)"),
         ("/guide/breaking", "8002, 8003, 8004 (a majority).\nsynod&gt; set value 5 on 8000"),
     ] {
         let page = get(port, path, &[]);

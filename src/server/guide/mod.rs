@@ -81,7 +81,8 @@ chapters! {
         access: "credentials, roles, access rules and the audit log",
         tls: "encrypt connections and rotate certificates",
         reconfiguration: "add, remove and replace members; transfer leadership",
-        monitoring: "health checks, metrics, logs and support bundles",
+        monitoring: "probes, metrics, alerts, logs and support bundles",
+        troubleshooting: "symptoms, the doctor's findings, and their fixes",
         backups: "back up, restore, export and import",
         storage: "the data directory, storage limits and full disks",
         recovery: "recover from corrupt or lost state",
@@ -93,7 +94,8 @@ chapters! {
         performance: "throughput and latency, beside etcd and ZooKeeper",
     }
     "internals" {
-        architecture: "crates, threads and the path of a request",
+        code: "a proposal, an election and a post, through the source",
+        architecture: "crates, threads, invariants and dependencies",
         protocols: "the protocol interface, and how to add a protocol",
         simulation: "deterministic simulation testing",
         histories: "check recorded histories for linearizability",
@@ -154,6 +156,11 @@ impl Chapter {
 pub(crate) fn linked(address: &str) -> Option<&'static Chapter> {
     let path = address.strip_suffix(".md").filter(|path| !path.contains("://"))?;
     chapter(path.rsplit('/').next()?)
+}
+
+/// The source file that a link points to, if any, as a path from the repository's root.
+pub(crate) fn linked_source(address: &str) -> Option<&str> {
+    address.strip_prefix("../../").filter(|path| path.ends_with(".rs"))
 }
 
 /// The anchor of the element that begins with `tag`; `rest` are the events after it.

@@ -77,10 +77,10 @@ impl Renderer {
             }
             Tag::TableHead | Tag::TableRow => self.is_row = true,
             Tag::Link { dest_url, .. } if !dest_url.starts_with('#') => {
-                self.link = Some(
-                    super::linked(&dest_url)
-                        .map_or_else(|| dest_url.to_string(), |chapter| format!("help {}", chapter.name)),
-                );
+                self.link = Some(match super::linked(&dest_url) {
+                    Some(chapter) => format!("help {}", chapter.name),
+                    None => super::linked_source(&dest_url).unwrap_or(&*dest_url).to_owned(),
+                });
             }
             _ => {}
         }

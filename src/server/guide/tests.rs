@@ -51,7 +51,9 @@ fn chapters_use_only_what_every_renderer_supports() {
                 Event::Start(Tag::Link { dest_url, id, .. }) => {
                     // Rustdoc finds the target by the label.
                     let is_chapter = linked(&dest_url).is_some_and(|target| target.name == &*id);
-                    let is_supported = is_chapter || dest_url.starts_with("http") || dest_url.starts_with('#');
+                    let is_source = linked_source(&dest_url).is_some();
+                    let is_supported =
+                        is_chapter || is_source || dest_url.starts_with("http") || dest_url.starts_with('#');
                     assert!(is_supported, "{}: write [text][chapter] for {dest_url}", chapter.name);
                 }
                 Event::Html(html) | Event::InlineHtml(html) => panic!("{}: {html}", chapter.name),
@@ -114,6 +116,43 @@ fn broken_links_are_detected() {
     let markdown =
         "# A `b`, c\n\n[ok](#a-b-c) [ok](README.md#synod) [x][label] [x](#d) [x](README.md#d) ![x](none.png)";
     assert_eq!(broken_links(root(), markdown), ["label", "#d", "README.md#d", "none.png"]);
+}
+
+/// Whether `source` defines `item`, which is `name` or `Type::name`.
+fn defines(source: &str, item: &str) -> bool {
+    let code = source.lines().filter(|line| !line.trim_start().starts_with("//"));
+    let words: Vec<&str> = code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric() && c != '_')).collect();
+    let follows =
+        |keywords: &[&str], name: &str| words.windows(2).any(|pair| keywords.contains(&pair[0]) && pair[1] == name);
+    match item.split_once("::") {
+        Some((owner, name)) => follows(&["impl", "for", "struct"], owner) && follows(&["fn"], name),
+        None => follows(&["fn", "struct", "enum", "trait"], item),
+    }
+}
+
+#[test]
+fn each_source_link_names_an_item_of_its_file() {
+    let mut checked = 0;
+    for chapter in CHAPTERS {
+        let events: Vec<_> = chapter.parse().collect();
+        for pair in events.windows(2) {
+            let Event::Start(Tag::Link { dest_url, .. }) = &pair[0] else { continue };
+            let Some(file) = linked_source(dest_url) else { continue };
+            let page = path_of(chapter);
+            let Event::Code(item) = &pair[1] else { panic!("{page}: the link to {file} must name an item") };
+            let source = fs::read_to_string(root().join(file)).unwrap_or_default();
+            assert!(defines(&source, item), "{page}: {file} is missing or does not define {item}; update the link");
+            checked += 1;
+        }
+    }
+    assert!(checked > 30, "{checked}");
+}
+
+#[test]
+fn a_call_or_comment_is_not_a_definition() {
+    let source = "impl Log {\n    // fn old()\n    fn append(&self) { flush() }\n}";
+    let items = ["Log::append", "append", "Log::old", "Log::flush", "Bully::append"];
+    assert_eq!(items.map(|item| defines(source, item)), [true, true, false, false, false]);
 }
 
 #[test]

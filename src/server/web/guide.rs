@@ -92,7 +92,14 @@ fn element(tag: &Tag<'_>, anchor: Option<String>, content: Markup, in_table_head
             Tag::TableCell => td { (content) },
             Tag::Link { dest_url, .. } => @match guide::linked(dest_url) {
                 Some(chapter) => a href={ "/guide/" (chapter.name) } { (content) },
-                None => a href=(dest_url) { (content) },
+                None => {
+                    // A node does not serve its source.
+                    @if let Some(path) = guide::linked_source(dest_url) {
+                        (content) " (" (path) ")"
+                    } @else {
+                        a href=(dest_url) { (content) }
+                    }
+                },
             },
             Tag::Emphasis => em { (content) },
             Tag::Strong => strong { (content) },
