@@ -13,6 +13,24 @@
 //! | `liveness` | heals a majority and requires progress |
 //! | [`coverage`], [`campaign`] | record the states reached, and branch from runs that reach new ones |
 //!
+//! # How a run searches
+//!
+//! - **Parameters.** Each seed draws 1 to 7 members, latency, bandwidth, batch and value sizes, timeouts, snapshot
+//!   intervals, workload, run length and fault mix.
+//! - **Themes.** Three seeds in four concentrate on two activities, such as elections and log repair, so that they overlap.
+//! - **Aimed faults** follow when a node enters a state such as recovery, state transfer or a membership change. Its
+//!   recent messages are duplicated, a write fails, or it is made leader right after a repair. Several leaders in a row
+//!   may be cut off before their first commit.
+//! - **A disaster** ends the run: several disks lose state at once, recoverably or not, and only safety is checked. In one
+//!   run of four a forced recovery replaces it, after which the cluster must work again with what the survivor had.
+//!
+//! # Caveats
+//!
+//! - A full disk is injected above SQLite, and a disk gets one fault between two starts.
+//! - If a majority loses its state before the first write, epochs, commits, state and responses are still checked, but
+//!   not the rules that compare disks and messages across nodes.
+//! - Late expiry is measured from the last entry that a leader has applied, and for sessions only after a change of leader.
+//!
 //! Every random choice must come from `World::dice`, and no iteration order may depend on the machine.
 
 #[cfg(feature = "testing")]

@@ -1,4 +1,4 @@
-//! Measures how long random seeds take to find each known bug, and prints the table of the guide's chapter `simulation`.
+//! Measures how long random seeds take to find each known bug, for the figure in the guide's chapter `simulation`.
 //!
 //! ```text
 //! cargo run --release -p synod-sim --features testing --example known_bugs -- SEARCHES LIMIT_SECONDS [BUG...]
