@@ -1,4 +1,9 @@
 //! Timeouts follow the fastest majority, and grow with the size of the values in flight.
+//!
+//! - A phase times out after 400 ms plus three round trips to a majority. The timeout grows by 1.3 s per MiB in flight,
+//!   and with each expiry, by at most 6 s. Values above 8 KiB take turns, about 1 MiB at a time.
+//! - The fast ballot ends if an acceptor takes more than twice as long as a majority, plus 50 ms. Later proposals skip it
+//!   until that acceptor responds again, and for as long as its round trip is more than twice the majority's, plus 20 ms.
 
 use super::Paxos;
 use crate::types::NodeId;
