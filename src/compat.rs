@@ -2,7 +2,7 @@
 //!
 //! # Porting from late 0.1.0
 //!
-//! Every public path of late 0.1.0 and of 0.2.0 still resolves. `guide::upgrading` tells the two builds of 0.1.0 apart.
+//! Every public path of late 0.1.0 and of 0.2.0 still resolves. `guide::upgrading` defines the two builds of 0.1.0.
 //! All paths below are relative to `synod::`. In 0.3.0, `protocol::paxos::Options::thrifty` has no effect.
 //!
 //! **0.2.0 added fields to public structs**, which breaks complete struct literals and patterns. That affects every

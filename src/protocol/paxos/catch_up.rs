@@ -10,7 +10,8 @@
 //!   Commits, so the peer can usually skip those without sending them.
 //!
 //! The response is a page of the values after the longest prefix that matches. Recovery and handoffs use the same
-//! pages, and depend on them for safety: see `Paxos::pending_page`.
+//! pages, and depend on them for safety: see `Paxos::pending_page`. A backup pages by name instead, because it merges the
+//! state of a majority. While one peer sends new values, a node requests few from the others.
 //!
 //! *Caveat*: while several nodes propose without a pause, their orders differ, and each node fetches every value from
 //! each peer once more. A retirement changes the digests, so a node that was down during one may fetch all remaining values
