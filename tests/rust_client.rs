@@ -285,6 +285,12 @@ fn several_published_ports_are_all_used() {
         shell.tell(&format!("set value 5 on {node}"), &format!("Node {node} responded"));
     }
     assert_eq!(client.increment("n", 1).unwrap(), 1);
+    let report = until("doctor to reach every node", || {
+        let ran = Shell::bare().with(["doctor", "--output", "json", "--connect", &addresses.join(",")]).run("");
+        let report: Json = serde_json::from_str(&ran.stdout).unwrap();
+        (0..3).all(|node| report["nodes"][node]["answers"] == true).then_some(ran.stdout)
+    });
+    assert!(!report.contains("members update"), "{report}");
     nodes[0].kill();
     assert_eq!(client.increment("n", 1).unwrap(), 2);
     shell.tell("get n", "2");

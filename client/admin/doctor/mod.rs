@@ -42,10 +42,7 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
         given = connection.addresses()?.unwrap_or_default().to_vec();
         let (calling, _) = connected.insert((connection.calling()?, options_of(&connection)));
         let processes = if given.len() > 1 { probe::survey(&given, calling) } else { Vec::new() };
-        Cluster::connect(
-            probe::reference(&processes).map_or(&given, |best| std::slice::from_ref(&best.address)),
-            calling,
-        )
+        Cluster::connect(&probe::entry_points(&processes).unwrap_or_else(|| given.clone()), calling)
     });
     if let Err(ClusterError::NoNode(_)) = cluster {
         let now = given.iter().map(|address| Step::service("start", None, address)).collect();

@@ -122,6 +122,20 @@ pub(super) fn reference(processes: &[Process]) -> Option<&Process> {
     })
 }
 
+/// The addresses through which the cluster is examined: that of the [`reference()`] node and, if that is a published port
+/// or a tunnel, those of the peers with which it is connected. A node that it cannot reach may have moved instead.
+pub(super) fn entry_points(processes: &[Process]) -> Option<Vec<String>> {
+    let Process { address, status } = reference(processes)?;
+    let is_indirect = status.members.iter().all(|member| member.address != *address);
+    let is_peer = |other: &&Process| {
+        other.status.cluster_id == status.cluster_id
+            && other.status.node != status.node
+            && status.log.as_ref().is_some_and(|log| log.hears.contains(&other.status.node))
+    };
+    let peers = processes.iter().filter(|other| is_indirect && is_peer(other)).map(|peer| &peer.address);
+    Some([address].into_iter().chain(peers).cloned().collect())
+}
+
 /// A member.
 #[derive(Clone, Debug)]
 pub(crate) struct Node {
