@@ -124,8 +124,8 @@ fn thirty_mixed_submissions_are_graded_by_one_command() {
 fn an_unhandled_error_hides_no_safety_defect() {
     let report = report(&with_defect("length", "no-try,keeps-own-value,accepts-all"), "a-wins,b-wins,one-down,delays");
     let expected = [
-        "An acceptor breaks its promise",
         "A proposer ignores the highest accepted value",
+        "An acceptor breaks its promise",
         "One unreachable server stops a proposal",
     ];
     assert_eq!(titles(&report), expected, "{report:#}");
@@ -134,15 +134,16 @@ fn an_unhandled_error_hides_no_safety_defect() {
 
 #[test]
 fn a_safety_defect_comes_with_a_run_that_chooses_two_values() {
-    for (defect, case) in [
-        ("accepts-all", "old-messages"),
-        ("hides-value", "a-wins"),
-        ("keeps-own-value", "b-wins-seen"),
-        ("volatile", "promise-kept"),
+    for (defect, case, second, needs_no_fault) in [
+        ("accepts-all", "old-messages", "banana", false),
+        ("hides-value", "a-wins", "fig", true),
+        ("keeps-own-value", "b-wins-seen", "fig", true),
+        ("volatile", "promise-kept", "banana", false),
     ] {
         let report = report(&with_defect("length", defect), case);
         let evidence = report["defects"][0]["disagreement"]["evidence"].to_string();
-        assert!(titles(&report).len() == 1 && evidence.contains("apple") && evidence.contains("banana"), "{report:#}");
+        assert!(titles(&report).len() == 1 && evidence.contains("apple") && evidence.contains(second), "{report:#}");
+        assert_eq!(report["defects"][0]["needs_no_fault"], needs_no_fault, "{report:#}");
     }
 }
 

@@ -106,8 +106,8 @@ pub(crate) struct InitArgs {
     #[arg(long, value_name = "COMMAND", requires = "start")]
     pub(crate) client: Option<String>,
 
-    /// Name the value that the client proposes: a word, or a number such as 4711.
-    #[arg(long, default_value = "apple", requires = "start")]
+    /// Name the value that the client proposes.
+    #[arg(long, allow_hyphen_values = true, default_value = "apple", requires = "start")]
     pub(crate) value: String,
 
     /// Run this command once, before the servers start.

@@ -70,6 +70,10 @@ impl<'a> Defect<'a> {
         self.failures.iter().any(|(_, failure)| failure.cause.is_safety)
     }
 
+    pub(crate) fn needs_no_fault(&self) -> bool {
+        self.failures.iter().any(|(_, failure)| failure.needs_no_fault)
+    }
+
     pub(crate) fn is_required(&self) -> bool {
         self.failures.iter().any(|(case, _)| case.is_required)
     }
@@ -89,7 +93,7 @@ impl<'a> Defect<'a> {
 
     /// A run that chooses two values, if the example is not one.
     pub(crate) fn disagreement(&self) -> Option<&'a Failure> {
-        let found = self.failures.iter().map(|(_, failure)| *failure).find(|failure| failure.is_disagreement());
-        found.filter(|_| !self.example().is_disagreement())
+        let found = self.failures.iter().map(|(_, failure)| *failure).filter(|failure| failure.is_disagreement());
+        found.min_by_key(|failure| !failure.needs_no_fault).filter(|_| !self.example().is_disagreement())
     }
 }

@@ -46,11 +46,21 @@ pub(crate) struct Failure {
     /// The seed, if the schedule was a random one.
     pub(crate) seed: Option<u64>,
     pub(crate) picture: Option<Picture>,
+    /// Whether it shows two chosen values with one client at a time and every call delivered.
+    pub(crate) needs_no_fault: bool,
 }
 
 impl Failure {
     pub(crate) const fn new(rule: Rule, evidence: String) -> Self {
-        Self { rule, cause: rule.cause, evidence, schedule: Vec::new(), seed: None, picture: None }
+        Self {
+            rule,
+            cause: rule.cause,
+            evidence,
+            schedule: Vec::new(),
+            seed: None,
+            picture: None,
+            needs_no_fault: false,
+        }
     }
 
     /// Whether it shows the harm that a defect does: two different outcomes of one decision.
@@ -126,8 +136,7 @@ pub(crate) struct Grade {
 impl Grade {
     /// `None` if the submission could not be graded.
     pub(crate) fn score(&self) -> Option<f64> {
-        let played = self.cases_with("passed").chain(self.cases_with("failed")).map(|case| case.points);
-        let score = sum(played.chain(self.defects().iter().map(|defect| -defect.cost)));
+        let score = sum(self.defects().iter().map(|defect| -defect.cost).chain([self.played()]));
         self.stop.is_none().then_some(if score > 0.0 { score } else { 0.0 })
     }
 
@@ -135,7 +144,17 @@ impl Grade {
     pub(crate) fn defects(&self) -> Vec<Defect<'_>> {
         let mut defects = defects::group(&self.cases);
         self.deductions.iter().for_each(|deductions| deductions.charge(&mut defects, self.possible()));
+        // Other submissions can lose all points, and none of them may rank below one that fails without any fault.
+        let remaining = sum(defects.iter().map(|defect| -defect.cost).chain([self.played()])).max(0.0);
+        if let Some(defect) = defects.iter_mut().find(|defect| defect.needs_no_fault() && defect.is_required()) {
+            defect.cost = sum([defect.cost, remaining].into_iter());
+        }
         defects
+    }
+
+    /// The points of the cases that were not skipped.
+    fn played(&self) -> f64 {
+        sum(self.cases_with("passed").chain(self.cases_with("failed")).map(|case| case.points))
     }
 
     pub(crate) fn status(&self) -> &'static str {

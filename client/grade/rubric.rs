@@ -86,13 +86,15 @@ mod tests {
     use crate::results::{Failure, Grade, RUNS, Verdict};
 
     const UNSAFE: Cause = Cause::safety("unsafe");
+    const BROKEN: Cause = Cause::safety("unsafe without any fault");
     const STUCK: Cause = Cause::liveness("stuck");
     const SYMPTOM: Cause = Cause::liveness("symptom").or_symptom_of(&[UNSAFE]);
     const NEW: &str = "safety = 40\nliveness = 10";
 
     /// Of ten cases with ten points each, the first ones fail with these causes.
     fn score(rubric: &str, causes: &[Cause]) -> f64 {
-        let failed = |&cause| Verdict::Failed(vec![Failure { cause, ..Failure::new(RUNS, String::new()) }]);
+        let failure = |cause| Failure { cause, needs_no_fault: cause == BROKEN, ..Failure::new(RUNS, String::new()) };
+        let failed = |&cause| Verdict::Failed(vec![failure(cause)]);
         let case = |at: usize| {
             let verdict = causes.get(at).map_or(Verdict::Passed(None), failed);
             CaseResult { id: format!("c{at}"), title: String::new(), points: 10.0, is_required: true, verdict }
@@ -114,6 +116,11 @@ mod tests {
     fn any_safe_submission_beats_an_unsafe_one() {
         assert_eq!(score(NEW, &["a", "b", "c", "d", "e", "f"].map(Cause::liveness)), 70.0);
         assert_eq!(score(NEW, &[UNSAFE]), 60.0);
+    }
+
+    #[test]
+    fn disagreement_without_any_fault_ranks_last_under_every_rubric() {
+        assert_eq!([NEW, ""].map(|rubric| score(rubric, &[STUCK, BROKEN])), [0.0, 0.0]);
     }
 
     #[test]

@@ -20,6 +20,9 @@ use crate::wire::transcript::{CLIENT, Transcript};
 /// Frees the thread of a request that gets no response. No verdict depends on it: cases use [`Cluster::now`].
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(600);
 
+/// A longer pause of the driver may have made a server's call time out.
+const MAX_LAG: Duration = Duration::from_millis(500);
+
 /// Runs a case on a cluster, and reacts to its events.
 pub(crate) trait Driver: Sized {
     /// The form in which the lab's interceptor queues a call.
@@ -91,6 +94,8 @@ pub(crate) struct Cluster<M> {
     now: Duration,
     check_interval: Duration,
     last_check: Instant,
+    last_poll: Option<Instant>,
+    has_lagged: bool,
 }
 
 impl<M: Send + 'static> Cluster<M> {
@@ -122,12 +127,20 @@ impl<M: Send + 'static> Cluster<M> {
             now: Duration::ZERO,
             check_interval,
             last_check: Instant::now(),
+            last_poll: None,
+            has_lagged: false,
         })
     }
 
     /// The cluster's clock. It runs slowly while servers are busy, so that timeouts do not depend on the machine's load.
     pub(crate) const fn now(&self) -> Duration {
         self.now
+    }
+
+    /// Whether the grader itself has delayed messages since the last time that this was called.
+    pub(crate) fn take_lag(&mut self) -> bool {
+        self.last_poll = None;
+        std::mem::take(&mut self.has_lagged)
     }
 
     pub(crate) const fn has_proxies(&self) -> bool {
@@ -199,6 +212,7 @@ impl<M: Send + 'static> Cluster<M> {
 
     fn next_event(&mut self) -> Result<Option<Event<M>>, Stop> {
         let queued = self.queue.recv_timeout(POLL).ok();
+        self.has_lagged |= self.last_poll.replace(Instant::now()).is_some_and(|last| last.elapsed() > MAX_LAG);
         if self.last_check.elapsed() >= self.check_interval {
             self.servers.check()?;
             (self.now, self.last_check) = (self.stopwatch.read(&self.servers), Instant::now());

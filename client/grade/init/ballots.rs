@@ -1,20 +1,25 @@
 //! Finds the ballot and the forms of all votes, by experiments on a fresh acceptor.
 //!
 //! Any number that Prepare and Accept share may be the ballot. It is the ballot if the acceptor reports it in a later
-//! promise. If two numbers are reported, they are the round and the node.
+//! promise or, if promises report nothing, rejects a lower one. Two such numbers are the round and the node.
+
+use std::fmt;
 
 use synod_xmlrpc::Value;
 
 use super::calls::{Proposal, Sample};
 use super::quoted;
-use super::recording::Recording;
+use super::recording::{Recording, unless_crashed};
 use super::shape::{self, Location, Purpose, Roles, leaves, matches};
 use crate::servers::Stop;
+use crate::wire::message::Request;
 use crate::wire::pattern::Reply;
-use crate::wire::{mentions, to_text};
+use crate::wire::{mentions, show, to_text};
 
 /// What an experiment adds to a candidate, to avoid a coincidence with another number. A server ID may have only one digit.
 const OFFSETS: [i64; 2] = [700, 5];
+/// What takes a candidate below any initial promise.
+const BELOW_ALL: i64 = -1_000_000;
 /// Each experiment restarts the servers.
 const MAX_CANDIDATES: usize = 12;
 
@@ -27,34 +32,29 @@ pub(super) struct Candidate {
     in_accept: Location,
 }
 
-/// The responses of an acceptor that has reported the candidate.
+pub(super) struct Inferred {
+    /// `prepare`, `accept` and `ballots`.
+    pub(super) keys: [String; 3],
+    /// The ballot, or its round.
+    pub(super) ballot: Candidate,
+}
+
+/// The responses of an acceptor to calls in which the candidate varies.
 struct Votes {
     ballot: Candidate,
     empty_promise: Value,
     acceptance: Value,
     full_promise: Value,
-    in_promise: Location,
+    /// Where the second promise reports the accepted candidate.
+    in_promise: Option<Location>,
     low_prepare: Option<Reply>,
     low_accept: Option<Reply>,
 }
 
-/// The keys `prepare`, `accept` and `ballots`.
-pub(super) fn infer(recording: &mut Recording, proposal: &Proposal) -> Result<[String; 3], Stop> {
-    let mut found = Vec::<Votes>::new();
-    let all = candidates(&proposal.prepare, &proposal.accept, &proposal.value);
-    for candidate in all.iter().flat_map(|it| OFFSETS.map(|offset| Candidate { offset, ..it.clone() })) {
-        let overlaps = |Votes { ballot, .. }: &Votes| {
-            candidate.in_prepare.starts_with(&ballot.in_prepare) || candidate.in_accept.starts_with(&ballot.in_accept)
-        };
-        if !found.iter().any(overlaps) && proposal.instance.as_ref() != Some(&candidate.value) {
-            match experiment(recording, proposal, candidate) {
-                Err(Stop::Server(_)) => {}
-                votes => found.extend(votes?),
-            }
-        }
-    }
+pub(super) fn infer(recording: &mut Recording, proposal: &Proposal) -> Result<Inferred, Stop> {
+    let mut found = identify(recording, proposal)?;
     let names: &[&str] = match &mut found[..] {
-        [] => return Err(recording.error("no promise reported the accepted ballot and value; write the file by hand")),
+        [] => return Err(recording.error("a new server did not respond to the recorded Prepare and Accept")),
         [_] => &["ballot"],
         [round, node, ..] => {
             if !outweighs(recording, proposal, round, node)? {
@@ -63,12 +63,19 @@ pub(super) fn infer(recording: &mut Recording, proposal: &Proposal) -> Result<[S
             &["round", "node"]
         }
     };
-    let roles = |prefix: &str, location: fn(&Votes) -> &Location| -> Roles {
-        found.iter().zip(names).map(|(votes, name)| (location(votes).clone(), format!("{prefix}{name}"))).collect()
+    let roles = |prefix: &str, location: fn(&Votes) -> Option<&Location>| -> Roles {
+        let role = |(votes, name)| Some((location(votes)?.clone(), format!("{prefix}{name}")));
+        found.iter().zip(names).filter_map(role).collect()
     };
-    let (votes, mut report) = (&found[0], roles("accepted_", |votes| &votes.in_promise));
+    let (votes, mut report) = (&found[0], roles("accepted_", |votes| votes.in_promise.as_ref()));
     report.extend(shape::find_word(&votes.full_promise, &proposal.value, "accepted_value", Purpose::Match));
-    let promises = responses(proposal, [&votes.full_promise, &votes.empty_promise], report, votes.low_prepare.as_ref());
+    let promises =
+        |low: Option<&Reply>| responses(proposal, [&votes.full_promise, &votes.empty_promise], report.clone(), low);
+    let mut prepared = promises(votes.low_prepare.as_ref());
+    if prepared.no.is_none() {
+        let rejections = first_rejections(recording, proposal, &votes.ballot)?;
+        prepared = rejections.iter().map(|low| promises(Some(low))).find(|it| it.no.is_some()).unwrap_or(prepared);
+    }
     // Some acceptors only return the highest ballot that they have promised.
     let accepted = raised(&votes.ballot.value, votes.ballot.offset);
     let echo = shape::parts(&votes.acceptance).into_iter().find(|(_, part)| Some(*part) == accepted.as_ref());
@@ -80,13 +87,84 @@ pub(super) fn infer(recording: &mut Recording, proposal: &Proposal) -> Result<[S
         number if names.len() == 1 && to_text(number).parse::<i64>().is_ok() => "int",
         _ => "pair",
     };
-    let prepare = proposal.peer_call(&proposal.prepare, roles("", |votes| &votes.ballot.in_prepare));
-    let accept = proposal.peer_call(&proposal.accept, roles("", |votes| &votes.ballot.in_accept));
-    Ok([
-        format!("prepare = {{ call = {}, {promises} }}", quoted(&prepare)),
+    let prepare = proposal.peer_call(&proposal.prepare, roles("", |votes| Some(&votes.ballot.in_prepare)));
+    let accept = proposal.peer_call(&proposal.accept, roles("", |votes| Some(&votes.ballot.in_accept)));
+    let keys = [
+        format!("prepare = {{ call = {}, {prepared} }}", quoted(&prepare)),
         format!("accept = {{ call = {}, {acceptances} }}", quoted(&accept)),
         format!("ballots = \"{order}\""),
-    ])
+    ];
+    Ok(Inferred { keys, ballot: votes.ballot.clone() })
+}
+
+/// The votes of the candidates with the strongest evidence of being a part of the ballot.
+fn identify(recording: &mut Recording, proposal: &Proposal) -> Result<Vec<Votes>, Stop> {
+    let (mut reported, mut compared, mut first) = (Vec::<Votes>::new(), Vec::new(), None);
+    let all = candidates(&proposal.prepare, &proposal.accept, &proposal.value);
+    for candidate in all.iter().flat_map(|it| OFFSETS.map(|offset| Candidate { offset, ..it.clone() })) {
+        let overlaps = |Votes { ballot, .. }: &Votes| {
+            candidate.in_prepare.starts_with(&ballot.in_prepare) || candidate.in_accept.starts_with(&ballot.in_accept)
+        };
+        if reported.iter().any(overlaps) || proposal.instance.as_ref() == Some(&candidate.value) {
+            continue;
+        }
+        let is_compared = compared.iter().any(overlaps);
+        match unless_crashed(experiment(recording, proposal, candidate))? {
+            Some(votes) if votes.in_promise.is_some() => reported.push(votes),
+            Some(votes) if votes.rejects_lower() && !is_compared => compared.push(votes),
+            votes => first = first.or(votes),
+        }
+    }
+    Ok([reported, compared].into_iter().find(|found| !found.is_empty()).unwrap_or_else(|| Vec::from_iter(first)))
+}
+
+impl Votes {
+    fn rejects_lower(&self) -> bool {
+        // Responses may repeat the candidate, but flags have only one digit.
+        let form = |value: &Value| -> Vec<_> {
+            let is_candidate = |leaf: &Value| to_text(leaf).matches(char::is_numeric).count() > 1;
+            leaves(value).filter(|(_, leaf)| !is_candidate(leaf)).map(|(at, leaf)| (at, leaf.clone())).collect()
+        };
+        let differs = |low: &Option<Reply>, vote| !matches!(low, Some(Ok(low)) if form(low) == form(vote));
+        self.ballot.offset == OFFSETS[0]
+            && (differs(&self.low_accept, &self.acceptance) || differs(&self.low_prepare, &self.full_promise))
+    }
+}
+
+/// The responses to a low Prepare that is the acceptor's first. One whose flag stays set rejects no later one.
+fn first_rejections(recording: &mut Recording, proposal: &Proposal, ballot: &Candidate) -> Result<Vec<Reply>, Stop> {
+    let mut rejections = Vec::new();
+    for (accepted, prepared) in [(Some(ballot.offset + 1), ballot.offset), (None, BELOW_ALL)] {
+        recording.cluster.recreate()?;
+        let mut run = || {
+            accepted.map(|by| replay(recording, proposal, &proposal.accept, &ballot.in_accept, by)).transpose()?;
+            replay(recording, proposal, &proposal.prepare, &ballot.in_prepare, prepared)
+        };
+        rejections.extend(unless_crashed(run())?.filter(Result::is_ok));
+    }
+    Ok(rejections)
+}
+
+/// The client's response if the other servers have promised a much higher ballot, and the proposer gives up.
+pub(super) fn outbid(
+    recording: &mut Recording,
+    proposal: &Proposal,
+    ballot: &Candidate,
+) -> Result<Option<Value>, Stop> {
+    recording.cluster.recreate()?;
+    let (proposer, nodes) = (proposal.propose.exchange.to, recording.cluster.servers.nodes());
+    let mut run = || {
+        for &node in nodes.iter().filter(|&&node| node != proposer) {
+            raise(&proposal.prepare, &ballot.in_prepare, ballot.offset)
+                .map(|it| recording.call(node, it))
+                .transpose()?;
+        }
+        recording.cluster.network.transcript.start();
+        let reply = recording.call(proposer, proposal.propose.exchange.request.clone())?;
+        let has_given_up = !recording.cluster.network.transcript.exchanges().iter().any(|it| proposal.is_accept(it));
+        Ok(reply.and_then(Result::ok).filter(|_| has_given_up))
+    };
+    unless_crashed(run())
 }
 
 /// The likeliest first: pairs before their elements, and those with the same location in both calls.
@@ -116,7 +194,7 @@ fn experiment(recording: &mut Recording, proposal: &Proposal, ballot: Candidate)
     let [Some(Ok(empty_promise)), Some(Ok(acceptance)), Some(Ok(full_promise))] = votes else { return Ok(None) };
     let accepted = raised(&ballot.value, ballot.offset);
     let reported = shape::parts(&full_promise).into_iter().find(|(_, part)| Some(*part) == accepted.as_ref());
-    let Some((in_promise, _)) = reported.filter(|_| mentions(&full_promise, &proposal.value)) else { return Ok(None) };
+    let in_promise = reported.filter(|_| mentions(&full_promise, &proposal.value)).map(|(at, _)| at);
     let (low_accept, low_prepare) = (send(accept, 1)?, send(prepare, 1)?);
     Ok(Some(Votes { ballot, empty_promise, acceptance, full_promise, in_promise, low_prepare, low_accept }))
 }
@@ -138,12 +216,15 @@ fn replay(
     part: &Location,
     by: i64,
 ) -> Result<Option<Reply>, Stop> {
+    raise(sample, part, by).map_or(Ok(None), |request| recording.call(proposal.prepare.exchange.to, request))
+}
+
+fn raise(sample: &Sample, part: &Location, by: i64) -> Option<Request> {
     let mut payload = sample.payload.clone();
     if let Some(part) = shape::get_mut(&mut payload.body, part) {
         *part = raised(part, by).unwrap_or_default();
     }
-    let request = sample.exchange.request.with(&payload);
-    request.map_or(Ok(None), |request| recording.call(proposal.prepare.exchange.to, request))
+    sample.exchange.request.with(&payload)
 }
 
 /// Adds to the leading number of anything that can be a ballot.
@@ -165,7 +246,7 @@ fn raised(value: &Value, by: i64) -> Option<Value> {
 }
 
 /// `yes` and `no` for two positive responses, of which the first has the roles, and the response to a low ballot.
-fn responses(proposal: &Proposal, [full, empty]: [&Value; 2], roles: Roles, low: Option<&Reply>) -> String {
+fn responses(proposal: &Proposal, [full, empty]: [&Value; 2], roles: Roles, low: Option<&Reply>) -> Responses {
     let marker_at = |value, at: &Location| shape::get(value, at).map(shape::marker);
     let differs = |(at, leaf): &(Location, &Value)| {
         let own = Some(shape::marker(leaf));
@@ -191,9 +272,30 @@ fn responses(proposal: &Proposal, [full, empty]: [&Value; 2], roles: Roles, low:
             let own: Roles =
                 markers.into_keys().filter_map(|at| marker_at(low, &at).map(|marker| (at, marker))).collect();
             let no = shape::write(low, &if own.is_empty() { proposal.markers(low) } else { own }, Purpose::Match);
-            Some(no).filter(|no| !matches(no, full) && !matches(no, empty))
+            // Without a marker, a rejection may be a bare number, or have a member that no vote has.
+            let other = match low {
+                Value::Int(..=0) => Some(show(low)),
+                Value::Struct(members) => {
+                    let name = members.keys().find(|name| shape::get(full, &[(*name).clone()]).is_none());
+                    name.map(|name| format!("{{{}: _}}", shape::quote(name)))
+                }
+                _ => None,
+            };
+            [no].into_iter().chain(other).find(|no| !matches(no, full) && !matches(no, empty))
         }
         None => None,
     };
-    format!("yes = {}{}", quoted(&yes), no.map(|no| format!(", no = {}", quoted(&no))).unwrap_or_default())
+    Responses { yes, no }
+}
+
+struct Responses {
+    yes: String,
+    no: Option<String>,
+}
+
+impl fmt::Display for Responses {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "yes = {}", quoted(&self.yes))?;
+        self.no.iter().try_for_each(|no| write!(f, ", no = {}", quoted(no)))
+    }
 }

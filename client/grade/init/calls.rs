@@ -6,14 +6,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use synod_xmlrpc::Value;
 
-use super::quoted;
 use super::recording::{Files, Recording, carries};
 use super::shape::{self, Location, Purpose, Roles, leaves};
+use super::{inform, quoted};
 use crate::servers::Stop;
 use crate::wire::message::Payload;
 use crate::wire::pattern::{Bindings, LISTS, Pattern};
 use crate::wire::transcript::{CLIENT, Exchange};
-use crate::wire::{from_text, mentions, occurrences, to_text};
+use crate::wire::{from_text, looks_like_failure, mentions, occurrences, to_text};
 
 #[derive(Clone)]
 pub(super) struct Sample {
@@ -28,8 +28,9 @@ pub(super) struct Proposal {
     pub(super) propose: Sample,
     pub(super) prepare: Sample,
     pub(super) accept: Sample,
-    commit: Option<Sample>,
-    read: Option<Sample>,
+    pub(super) commit: Option<Sample>,
+    /// The client's later calls whose responses show the value.
+    pub(super) reads: Vec<Sample>,
 }
 
 impl Proposal {
@@ -61,7 +62,10 @@ impl Proposal {
         })?;
         let (accept, commit) = (calls[at].clone(), calls[at + 1..].iter().find(|it| has_value(it)).cloned());
         let shows_value = |it: &Sample| it.result().is_some_and(|result| mentions(&result, value));
-        let read = later.iter().find(|it| it.exchange.from == CLIENT && !has_value(it) && shows_value(it)).cloned();
+        let reads = later.iter().filter(|it| it.exchange.from == CLIENT && !has_value(it) && shows_value(it));
+        let mut reads: Vec<_> = reads.cloned().collect();
+        reads.sort_by_key(|it| later.iter().position(|first| first.kind(value) == it.kind(value)));
+        reads.dedup_by(|one, other| one.kind(value) == other.kind(value));
         let is_instance = |leaf: &&Value| {
             // Small numbers are too often ballots and server IDs.
             matches!(leaf, Value::String(_) | Value::Int(6..))
@@ -70,22 +74,47 @@ impl Proposal {
         };
         let arguments = leaves(&propose.payload.body).filter(|(at, _)| at != &["jsonrpc"] && at != &["0"]);
         let instance = arguments.map(|(_, leaf)| leaf).find(is_instance).cloned();
-        Ok(Self { value: value.to_owned(), instance, propose, prepare, accept, commit, read })
+        Ok(Self { value: value.to_owned(), instance, propose, prepare, accept, commit, reads })
     }
 
-    pub(super) fn propose_key(&self, recording: &Recording, failure: Option<&Value>) -> String {
-        self.client_key("propose", &self.propose, recording, failure)
+    /// `chosen` is the role of the chosen value in the response. `failures` are the responses to proposals that could not succeed.
+    pub(super) fn propose_key<'a>(
+        &self,
+        recording: &Recording,
+        chosen: Option<(Location, String)>,
+        failures: impl Iterator<Item = &'a Value>,
+    ) -> String {
+        let (call, result) =
+            (quoted(&self.client_call(&self.propose, recording)), self.propose.result().unwrap_or_default());
+        if self.propose.exchange.reply().is_some_and(|reply| looks_like_failure(&reply)) {
+            inform(
+                "warning: the proposal succeeded, but its response reads as a failure; check `yes` of the key `propose`",
+            );
+            return format!("propose = {{ call = {call}, yes = \"true\" }}");
+        }
+        let differences: Vec<_> =
+            failures.filter_map(|failure| Some((failure, self.difference(&result, failure)?))).collect();
+        let own = differences.first().and_then(|(_, (at, _))| leaves(&result).find(|(known, _)| known == at));
+        let own = own.filter(|(_, leaf)| !mentions(leaf, &self.value));
+        let mut roles = own.map_or_else(|| self.markers(&result), |(at, leaf)| [(at, shape::marker(leaf))].into());
+        // A sentence that only echoes the value still marks a success.
+        let echo =
+            shape::find_word(&result, &self.value, "_", Purpose::Match).into_iter().filter(|(_, role)| role != "_");
+        roles.extend(if chosen.is_some() { Vec::from_iter(chosen) } else { echo.collect() });
+        let yes = quoted(&shape::write(&result, &roles, Purpose::Match));
+        let no = differences.into_iter().map(|(failure, role)| shape::write(failure, &[role].into(), Purpose::Match));
+        let mut no: Vec<_> = no.collect();
+        no.dedup();
+        let no = if no.is_empty() { String::new() } else { format!(", no = {}", quoted(&no.join(" | "))) };
+        format!("propose = {{ call = {call}, yes = {yes}{no} }}")
     }
 
     pub(super) fn commit_key(&self) -> Option<String> {
         self.commit.as_ref().map(|commit| format!("commit = {}", quoted(&self.peer_call(commit, Roles::new()))))
     }
 
-    /// A call of the client, or else the line that the last phase added to a file.
-    pub(super) fn read_key(&self, recording: &Recording) -> Option<String> {
-        if let Some(read) = &self.read {
-            return Some(self.client_key("read", read, recording, None));
-        }
+    /// The key `read` for the line that the last phase added to a file.
+    pub(super) fn file_key(&self, recording: &Recording) -> Option<String> {
         let last = &self.commit.as_ref().unwrap_or(&self.accept).exchange;
         let (before, node) = (self.lines(&recording.files_before(last)), last.to);
         let mut added = self.lines(&recording.files(node));
@@ -130,20 +159,17 @@ impl Proposal {
         self.instance.as_ref().map_or_else(|| text.to_owned(), replaced)
     }
 
-    fn client_key(&self, key: &str, sample: &Sample, recording: &Recording, failure: Option<&Value>) -> String {
+    /// The signature with which the grader repeats a client's call.
+    pub(super) fn client_call(&self, sample: &Sample, recording: &Recording) -> String {
         let names = recording.cluster.servers.names(sample.exchange.to);
         let lists = shape::parts(&sample.payload.body).into_iter();
         let lists = lists.filter_map(|(at, part)| Some((at, server_list(part, &names)?))).collect();
-        let (call, result) = (self.call(sample, lists, Purpose::Build), sample.result().unwrap_or_default());
-        let difference = failure.and_then(|failure| Some((failure, self.difference(&result, failure)?)));
-        let own = difference.as_ref().and_then(|(_, (at, _))| leaves(&result).find(|(known, _)| known == at));
-        let own = own.filter(|(_, leaf)| !mentions(leaf, &self.value));
-        let mut roles = own.map_or_else(|| self.markers(&result), |(at, leaf)| [(at, shape::marker(leaf))].into());
-        roles.extend(shape::find_word(&result, &self.value, "value", Purpose::Match));
-        let yes = quoted(&shape::write(&result, &roles, Purpose::Match));
-        let no = difference.map(|(failure, role)| quoted(&shape::write(failure, &[role].into(), Purpose::Match)));
-        let no = no.map(|no| format!(", no = {no}")).unwrap_or_default();
-        format!("{key} = {{ call = {}, yes = {yes}{no} }}", quoted(&call))
+        self.call(sample, lists, Purpose::Build)
+    }
+
+    pub(super) fn is_accept(&self, exchange: &Arc<Exchange>) -> bool {
+        let sample = exchange.request.payload().map(|payload| Sample { exchange: exchange.clone(), payload });
+        exchange.from != CLIENT && sample.is_ok_and(|it| it.kind(&self.value) == self.accept.kind(&self.value))
     }
 
     /// The part that marks a failure, with a pattern that the success does not match.
@@ -154,6 +180,7 @@ impl Proposal {
                     format!("text({})", shape::quote(&shape::template(text, &self.value, "_", Purpose::Match)))
                 }
                 Value::String(_) | Value::Boolean(_) | Value::Nil => shape::marker(leaf),
+                Value::Int(-1..=1) if at.is_empty() => shape::marker(leaf),
                 _ => return None,
             };
             let is_shared = shape::get(success, &at).is_some_and(|part| shape::matches(&pattern, part));

@@ -1,23 +1,26 @@
 //! `synod grade init`: infers a Paxos lab file from a run of the submission.
 //!
 //! 1. `recording` starts the servers behind proxies, and records one proposal of the submission's own client.
+//!    If its value could also be a ballot, `substitution` repeats the proposal with another.
 //! 2. `calls` follows the proposed value through the recording to identify the calls.
 //! 3. `ballots` replays Prepare and Accept with other numbers. That reveals the ballot, the report of an accepted value,
 //!    and the rejections, none of which one undisturbed proposal shows.
-//! 4. `shape` writes the messages as patterns, and the handshake checks the result.
+//! 4. `read` replays Accept without Commit, to tell the chosen value from the accepted one.
+//! 5. `shape` writes the messages as patterns, and the handshake checks the result.
 
 mod ballots;
 mod calls;
 mod guess;
+mod read;
 mod recording;
 mod shape;
+mod substitution;
 
 use std::io::{self, Write};
 use std::path::Path;
 
 use synod_xmlrpc::Value;
 
-use self::calls::Proposal;
 use self::recording::Recording;
 use crate::args::InitArgs;
 use crate::engine::{Lab, Options};
@@ -37,17 +40,17 @@ pub(crate) fn run(args: &InitArgs) -> Result<String, Stop> {
     if args.start.is_empty() {
         return guess::lab_file(&args.urls).map_err(Stop::Setup);
     }
-    if args.value.len() < 2 || !args.value.chars().all(|letter| letter.is_ascii_alphanumeric()) {
-        return Err(Stop::Setup(
-            "--value must be a word or a number that cannot be a ballot, such as apple or 4711".to_owned(),
-        ));
+    if args.value.is_empty() {
+        return Err(Stop::Setup("--value must not be empty; give the value that the client proposes".to_owned()));
     }
     let mut servers = servers_table(args);
     let mut recording = Recording::make(&prepare(&servers, |_| {})?, args)?;
-    let proposal = Proposal::find(&recording, &args.value)?;
-    let read = proposal.read_key(&recording);
+    let proposal = substitution::find_proposal(&mut recording)?;
+    let read = read::infer(&mut recording, &proposal)?;
+    let chosen = read::chosen_in_response(&mut recording, &proposal)?;
     let votes = ballots::infer(&mut recording, &proposal)?;
-    let failure = recording.call_without_peers(&proposal.propose.exchange)?;
+    let outbid = ballots::outbid(&mut recording, &proposal, &votes.ballot)?;
+    let failures = [recording.call_without_peers(&proposal.propose.exchange)?, outbid];
     if recording.is_slow {
         servers += "sleep_scale = 0.01\n";
     }
@@ -57,11 +60,11 @@ pub(crate) fn run(args: &InitArgs) -> Result<String, Stop> {
     let endpoint = Endpoint { transport: request.transport, path };
     let mut lines = vec![format!("transport = \"{}\"", endpoint.transport)];
     lines.extend(endpoint.path.iter().map(|path| format!("path = {}", quoted(path))));
-    lines.push(proposal.propose_key(&recording, failure.as_ref()));
-    lines.extend(votes);
+    lines.push(proposal.propose_key(&recording, chosen, failures.iter().flatten()));
+    lines.extend(votes.keys);
     lines.extend(proposal.commit_key());
     lines.push(read.clone().unwrap_or_else(|| "# read = { call = \"get()\", yes = \"value\" }".to_owned()));
-    lines.extend(matches!(from_text(&args.value), Value::Int(_)).then(|| "kinds = [\"int\"]".to_owned()));
+    lines.extend(matches!(from_text(&proposal.value), Value::Int(_)).then(|| "kinds = [\"int\"]".to_owned()));
     lines.extend(proposal.instance.is_none().then(|| format!("schedules = {FEW_SCHEDULES}")));
     let is_fixed = recording.cluster.servers.submission().why_not_count(5).is_some();
     let unsupported =

@@ -37,7 +37,8 @@ pub(super) struct Recording {
     /// The files of a server just before it received a request with the value, by server and request.
     snapshots: BTreeMap<(usize, String), Files>,
     pub(super) is_slow: bool,
-    value: String,
+    /// The value of the recorded proposal.
+    pub(super) value: String,
     /// When the first and the last new call with the value arrived.
     span: Option<(Duration, Duration)>,
 }
@@ -72,22 +73,36 @@ impl Recording {
         cluster.network.transcript.start();
         let fronts = cluster.servers.nodes().into_iter().map(|node| open_front(&cluster, node));
         let fronts = fronts.collect::<Result<Vec<_>, _>>()?;
-        let (exchanges, snapshots, value) = (Vec::new(), BTreeMap::new(), args.value.clone());
+        let (exchanges, snapshots, value) = (Vec::new(), BTreeMap::new(), super::substitution::word_in(&args.value));
         let mut this = Self { cluster, exchanges, snapshots, is_slow: false, value, span: None };
         match &args.client {
-            Some(command) => this.run_client(command, &fronts)?,
+            Some(command) => this.run_client(command, &args.value, &fronts)?,
             None => this.await_client(&fronts)?,
         }
-        this.wait(PATIENCE, |this| {
-            this.span.is_none_or(|(first, last)| this.cluster.now() > last + QUIET.max(last - first))
-        })?;
-        this.is_slow = this.span.is_some_and(|(first, last)| last - first >= SLOW);
-        this.exchanges = this.cluster.network.transcript.exchanges();
-        Ok(this)
+        this.finish().map(|()| this)
     }
 
-    fn run_client(&mut self, command: &str, fronts: &[Proxy]) -> Result<(), Stop> {
-        let mut own = vec![("value".to_owned(), self.value.clone())];
+    /// Records these calls of a client instead, on new servers.
+    pub(super) fn redo(&mut self, value: &str, calls: Vec<(usize, Request)>) -> Result<(), Stop> {
+        self.cluster.recreate()?;
+        self.cluster.network.transcript.start();
+        self.snapshots.clear();
+        (self.value, self.span) = (value.to_owned(), Some((self.cluster.now(), self.cluster.now())));
+        calls.into_iter().try_for_each(|(node, request)| self.call(node, request).map(drop))?;
+        self.finish()
+    }
+
+    fn finish(&mut self) -> Result<(), Stop> {
+        self.wait(PATIENCE, |this| {
+            this.span.is_none_or(|(first, last)| this.cluster.now() > last + QUIET.max(last - first))
+        })?;
+        self.is_slow = self.span.is_some_and(|(first, last)| last - first >= SLOW);
+        self.exchanges = self.cluster.network.transcript.exchanges();
+        Ok(())
+    }
+
+    fn run_client(&mut self, command: &str, value: &str, fronts: &[Proxy]) -> Result<(), Stop> {
+        let mut own = vec![("value".to_owned(), value.to_owned())];
         let numbered = fronts.iter().map(|front| (format!(".{}", front.target()), front.address()));
         for (suffix, address) in numbered.chain([(String::new(), fronts[0].address())]) {
             own.push((format!("listen{suffix}"), address.to_string()));
@@ -146,10 +161,7 @@ impl Recording {
             .into_iter()
             .filter(|node| node != to)
             .for_each(|node| self.cluster.servers.kill(node));
-        match self.call(*to, request.clone()) {
-            Err(Stop::Server(_)) => Ok(None),
-            reply => Ok(reply?.and_then(Result::ok)),
-        }
+        Ok(unless_crashed(self.call(*to, request.clone()))?.and_then(Result::ok))
     }
 
     pub(super) fn files_before(&self, exchange: &Exchange) -> Files {
@@ -170,6 +182,11 @@ impl Recording {
         let calls = self.cluster.network.transcript.summary().join("\n").replace('\n', "\n  ");
         Stop::Setup(format!("cannot infer a lab file: {problem}\n\n  {calls}"))
     }
+}
+
+/// An experiment may crash a server, and then has no result.
+pub(super) fn unless_crashed<T>(result: Result<Option<T>, Stop>) -> Result<Option<T>, Stop> {
+    if matches!(result, Err(Stop::Server(_))) { Ok(None) } else { result }
 }
 
 pub(super) fn carries(request: &Request, value: &str) -> bool {

@@ -58,10 +58,16 @@ pub(super) fn get_mut<'a>(value: &'a mut Value, location: &[String]) -> Option<&
 
 /// Gives the role `name` to the parts that contain `word`, in whatever encoding. One part suffices for matching.
 pub(super) fn find_word(value: &Value, word: &str, name: &str, purpose: Purpose) -> Roles {
+    let found = word_roles(value, word, name, purpose);
+    found.into_iter().take(if purpose == Purpose::Match { 1 } else { usize::MAX }).collect()
+}
+
+/// All parts that contain `word`, the plainest first.
+pub(super) fn word_roles(value: &Value, word: &str, name: &str, purpose: Purpose) -> Vec<(Location, String)> {
     let mut found: Vec<_> =
         leaves(value).filter_map(|(at, leaf)| Some((at, wrapped(leaf, word, name, purpose)?))).collect();
     found.sort_by_key(|(_, pattern)| pattern.len());
-    found.into_iter().take(if purpose == Purpose::Match { 1 } else { usize::MAX }).collect()
+    found
 }
 
 fn wrapped(leaf: &Value, word: &str, name: &str, purpose: Purpose) -> Option<String> {

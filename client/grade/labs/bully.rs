@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::calls::{MessageFilter, Query, describe};
-use super::script::{Action, Outcome, Run, Script, Scripts, case, fits, require};
+use super::script::{Action, Outcome, Plan, Run, Scripts, case, fits, require};
 use crate::defects::Cause;
 use crate::engine::{Case, Driver, RequestId};
 use crate::results::Rule;
@@ -24,8 +24,8 @@ pub(super) struct Bully {
 }
 
 impl Scripts for Bully {
-    const CASES: &'static [Case<Script<Self>>] = &[
-        case("highest", 20.0, "The highest server becomes the leader", Self::begin),
+    const CASES: &'static [Case<Plan<Self>>] = &[
+        case("highest", 20.0, "The highest server becomes the leader", Self::begin).repeating(Self::begin),
         case("leader-down", 20.0, "The leader crashes: the next highest takes over", Self::leader_down),
         case("leader-returns", 15.0, "The old leader restarts and takes over", Self::leader_returns)
             .building_on(&["leader-down"]),
@@ -101,8 +101,12 @@ impl Bully {
 
     /// Starts the servers from the top. If all started at once, a late announcement could mislead a correct server.
     fn begin(&self, run: &mut Run) -> Outcome {
-        (1..=run.count()).rev().try_for_each(|node| run.start(node))?;
-        self.elect(run, 1, &HIGHEST)
+        run.start_up(|run| {
+            (1..=run.count()).rev().try_for_each(|node| run.start(node))?;
+            self.trigger(run, 1)?;
+            // The elections of the start-up must be over before a case goes on.
+            run.steadily(&HIGHEST, |run| self.expect_highest(run, &HIGHEST))
+        })
     }
 
     fn leader_down(&self, run: &mut Run) -> Outcome {

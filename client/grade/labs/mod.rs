@@ -4,6 +4,7 @@ mod board;
 mod bully;
 mod calls;
 pub(crate) mod paxos;
+mod repetition;
 mod script;
 mod tpc;
 

@@ -4,7 +4,7 @@
 //! then waits until clients observe what the protocol guarantees. Messages are delivered only while it waits. The report
 //! lists its steps as the schedule.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::rc::Rc;
@@ -17,10 +17,11 @@ use synod_lab::trace::{Facts, Kind};
 use synod_xmlrpc::Value;
 
 use super::calls::Query;
+use super::repetition::{Judge, StartUps, Trial};
 use crate::engine::{
     COMMON_KEYS, Case, Cluster, DEFAULT_PATIENCE_MS, Driver, Event, Lab, Network, Options, Recorder, RequestId, Sent,
 };
-use crate::results::{Failure, Rule, Verdict};
+use crate::results::{Failure, RUNS, Rule, Verdict};
 use crate::servers::{Mismatch, Stop, Submission};
 use crate::wire::message::{Endpoint, Request, Response};
 use crate::wire::proxy::Call;
@@ -28,6 +29,11 @@ use crate::wire::show_reply;
 
 /// The pause between two polls of the servers, and the silence that counts as quiescence.
 const PAUSE: Duration = Duration::from_millis(20);
+/// The silence after which no more messages are expected, and the longest wait for it.
+const QUIET: Duration = Duration::from_millis(150);
+const MAX_QUIET_WAIT: Duration = Duration::from_millis(300);
+/// How often a run is repeated because the grader delayed its messages.
+const MAX_LAGGED_RUNS: usize = 3;
 /// Bounds on what servers that never stop talking can fill.
 const MAX_KEPT_BYTES: usize = 32 << 20;
 const MAX_DRAWN_PER_STEP: usize = 24;
@@ -36,7 +42,7 @@ const MAX_LABEL_CHARS: usize = 36;
 
 /// The keys of a lab file that are specific to one protocol, and that protocol's cases.
 pub(super) trait Scripts: DeserializeOwned + 'static {
-    const CASES: &'static [Case<Script<Self>>];
+    const CASES: &'static [Case<Plan<Self>>];
 
     /// The calls that the grader makes.
     fn queries(&self) -> Vec<&Query>;
@@ -53,8 +59,28 @@ pub(super) trait Scripts: DeserializeOwned + 'static {
 
 pub(super) type Script<D> = fn(&D, &mut Run) -> Outcome;
 
-pub(super) const fn case<D>(id: &'static str, points: f64, title: &'static str, plan: Script<D>) -> Case<Script<D>> {
-    Case::new(id, points, title, plan)
+pub(super) struct Plan<D> {
+    pub(super) script: Script<D>,
+    /// Only in the case that is charged with intermittent failures of [`Run::start_up`]: a script that just starts up.
+    pub(super) start_up: Option<Script<D>>,
+}
+
+impl<D> Clone for Plan<D> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<D> Copy for Plan<D> {}
+
+pub(super) const fn case<D>(id: &'static str, points: f64, title: &'static str, script: Script<D>) -> Case<Plan<D>> {
+    Case::new(id, points, title, Plan { script, start_up: None })
+}
+
+impl<D> Case<Plan<D>> {
+    pub(super) const fn repeating(self, start_up: Script<D>) -> Self {
+        Self { plan: Plan { start_up: Some(start_up), ..self.plan }, ..self }
+    }
 }
 
 pub(super) struct Scripted<D> {
@@ -64,9 +90,9 @@ pub(super) struct Scripted<D> {
 }
 
 impl<D: Scripts> Lab for Scripted<D> {
-    type Plan = Script<D>;
+    type Plan = Plan<D>;
 
-    const CASES: &'static [Case<Script<D>>] = D::CASES;
+    const CASES: &'static [Case<Plan<D>>] = D::CASES;
 
     fn parse(text: &str, Options { endpoint, selected, .. }: Options) -> Result<Self, String> {
         let mut table: toml::Table = toml::from_str(text).map_err(|error| error.to_string())?;
@@ -84,22 +110,33 @@ impl<D: Scripts> Lab for Scripted<D> {
         self.dialect.queries().iter().any(|query| query.call.passes_peers())
     }
 
-    fn start<'a>(
-        &'a self,
-        submission: &'a Submission,
-    ) -> Result<impl FnMut(&Script<D>) -> Result<Verdict, Stop>, Stop> {
-        let new_run = || Run::new(submission, self.endpoint.clone(), self.patience);
+    fn start<'a>(&'a self, submission: &'a Submission) -> Result<impl FnMut(&Plan<D>) -> Result<Verdict, Stop>, Stop> {
+        let start_ups = Rc::<RefCell<StartUps>>::default();
+        let shared = start_ups.clone();
+        let new_run = move || Run::new(submission, self.endpoint.clone(), self.patience, shared.clone());
         let mut run = new_run()?;
         run.cluster.network.transcript.start();
         if let Err(Abort::Stopped(stop)) = self.dialect.handshake(&mut run) {
             let exchange = run.cluster.network.transcript.summary();
             return Err(stop.blaming(if exchange.is_empty() { "start" } else { "transport" }).after(exchange));
         }
-        Ok(move |script: &Script<D>| {
-            let mut run = new_run()?;
-            let outcome = script(&self.dialect, &mut run);
-            run.verdict(outcome)
-        })
+        let play = move |script: Script<D>| {
+            let mut repeats = 0..MAX_LAGGED_RUNS;
+            loop {
+                let mut run = new_run()?;
+                let outcome = script(&self.dialect, &mut run);
+                let is_void = matches!(outcome, Err(Abort::Violated(..))) && run.is_void();
+                if !is_void || repeats.next().is_none() {
+                    return run.trial(outcome);
+                }
+            }
+        };
+        let mut judge = Judge::new(submission, start_ups, play);
+        Ok(move |plan: &Plan<D>| judge.judge(plan))
+    }
+
+    fn runs_last(plan: &Plan<D>) -> bool {
+        plan.start_up.is_some()
     }
 }
 
@@ -141,6 +178,12 @@ pub(super) struct Message {
     request: Request,
 }
 
+impl Message {
+    pub(super) fn contains(&self, text: &str) -> bool {
+        self.request.path.contains(text) || String::from_utf8_lossy(&self.request.body).contains(text)
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Progress {
     /// Whether it has reached the receiver's present process.
@@ -180,6 +223,9 @@ pub(super) struct Run {
     held: Vec<Transit>,
     delivering: BTreeMap<RequestId, Transit>,
     kept_bytes: usize,
+    start_ups: Rc<RefCell<StartUps>>,
+    /// Whether the start-up has failed as often as it is tried.
+    has_given_up: bool,
     last_event: Duration,
     steps: Vec<String>,
     recorder: Recorder,
@@ -213,7 +259,12 @@ impl Driver for Run {
 
 impl Run {
     /// The servers are not started yet.
-    fn new(submission: &Submission, endpoint: Endpoint, patience: Duration) -> Result<Self, Stop> {
+    fn new(
+        submission: &Submission,
+        endpoint: Endpoint,
+        patience: Duration,
+        start_ups: Rc<RefCell<StartUps>>,
+    ) -> Result<Self, Stop> {
         let count = submission.settings().count();
         Ok(Self {
             patience,
@@ -225,6 +276,8 @@ impl Run {
             held: Vec::new(),
             delivering: BTreeMap::new(),
             kept_bytes: 0,
+            start_ups,
+            has_given_up: false,
             last_event: Duration::ZERO,
             steps: Vec::new(),
             recorder: Recorder::new(count),
@@ -232,16 +285,59 @@ impl Run {
         })
     }
 
-    fn verdict(self, outcome: Outcome) -> Result<Verdict, Stop> {
-        match outcome {
-            Ok(()) => Ok(Verdict::Passed(None)),
-            Err(Abort::Skipped(why)) => Ok(Verdict::Skipped(why)),
-            Err(Abort::Violated(&rule, evidence)) => {
-                let picture = Some(Picture::of(&self.recorder.finish(), Scope::All, MAX_ROWS));
-                Ok(Verdict::Failed(vec![Failure { schedule: self.steps, picture, ..Failure::new(rule, evidence) }]))
+    fn trial(self, outcome: Outcome) -> Result<Trial, Stop> {
+        Ok(match outcome {
+            Ok(()) => Trial::Final(Verdict::Passed(None)),
+            Err(Abort::Skipped(why)) => Trial::Final(Verdict::Skipped(why)),
+            // A wrong result is proof, but a missing one may be due to the machine.
+            Err(Abort::Violated(rule, evidence)) if self.has_given_up || rule.cause.is_safety => {
+                Trial::Final(Verdict::Failed(vec![self.failure(rule, evidence)]))
             }
-            Err(Abort::Stopped(stop)) => Err(stop),
+            Err(Abort::Violated(rule, evidence)) => Trial::Doubtful(Box::new(self.failure(rule, evidence))),
+            Err(Abort::Stopped(Stop::Server(evidence))) => Trial::Doubtful(Box::new(Failure::new(RUNS, evidence))),
+            Err(Abort::Stopped(stop)) => return Err(stop),
+        })
+    }
+
+    fn failure(&self, rule: &Rule, evidence: String) -> Failure {
+        let picture = Some(Picture::of(&self.recorder.clone().finish(), Scope::All, MAX_ROWS));
+        Failure { schedule: self.steps.clone(), picture, ..Failure::new(*rule, evidence) }
+    }
+
+    /// Runs the part of a case that starts the servers and waits until they are ready. If it fails, it is tried again
+    /// with new servers, so that a race at start-up does not fail a case about something else.
+    pub(super) fn start_up(&mut self, start: impl Fn(&mut Self) -> Outcome) -> Outcome {
+        for attempt in 1.. {
+            let (rule, evidence) = match start(self) {
+                Err(Abort::Violated(rule, evidence)) => (rule, evidence),
+                outcome => return outcome.inspect(|()| self.start_ups.borrow_mut().record_success()),
+            };
+            let is_worth_retrying = attempt <= MAX_LAGGED_RUNS && self.is_void()
+                || self.start_ups.borrow_mut().record_failure(self.failure(rule, evidence.clone()), attempt);
+            if !is_worth_retrying || self.submission().why_no_restarts().is_some() {
+                self.has_given_up = true;
+                return Err(Abort::Violated(rule, evidence));
+            }
+            self.wipe()?;
         }
+        Ok(())
+    }
+
+    /// Whether the grader's own delays may have caused a failure, and new servers can show that.
+    fn is_void(&mut self) -> bool {
+        self.cluster.take_lag() && self.submission().why_no_restarts().is_none()
+    }
+
+    /// Stops all servers, deletes their files, and begins a new record.
+    pub(super) fn wipe(&mut self) -> Outcome {
+        self.cluster.servers.wipe()?;
+        self.settle()?;
+        self.cluster.take_lag();
+        self.messages.clear();
+        self.steps.clear();
+        self.drawn.clear();
+        self.recorder = Recorder::new(self.count());
+        Ok(())
     }
 
     pub(super) fn submission(&self) -> &Submission {
@@ -362,14 +458,31 @@ impl Run {
 
     /// Waits for quiescence, but not for long: servers with fast heartbeats never reach it.
     pub(super) fn settle(&mut self) -> Outcome {
+        self.await_silence(PAUSE, self.patience / 10)
+    }
+
+    fn await_silence(&mut self, silence: Duration, limit: Duration) -> Outcome {
         self.last_event = self.cluster.now();
         let is_quiescent = |this: &Self| {
             this.delivering.is_empty()
-                && this.cluster.now() - this.last_event >= PAUSE
+                && this.cluster.now() - this.last_event >= silence
                 && !this.cluster.servers.is_busy()
         };
-        self.wait(self.patience / 10, is_quiescent)?;
+        self.wait(limit, is_quiescent)?;
         Ok(())
+    }
+
+    /// Like [`Self::eventually`], but the result must still be the same after messages have stopped.
+    pub(super) fn steadily<T: PartialEq>(
+        &mut self,
+        rule: &'static Rule,
+        mut attempt: impl FnMut(&mut Self) -> Outcome<T>,
+    ) -> Outcome {
+        self.eventually(|run| {
+            let first = attempt(run)?;
+            run.await_silence(QUIET, MAX_QUIET_WAIT)?;
+            require(attempt(run)? == first, rule, "The servers agree at times, but keep changing their state.")
+        })
     }
 
     /// Repeats `attempt` while it finds a violation or a mismatch, until the patience ends.

@@ -3,14 +3,20 @@
 //! Verdicts depend on the balances and on whether the coordinator sent a commit. A coordinator may abort on any timeout,
 //! so a case that needs a commit retries after an abort.
 
+use std::cell::Cell;
+
 use serde::Deserialize;
 
 use super::calls::{MessageFilter, Query, describe};
-use super::script::{Abort, Action, Outcome, Run, Script, Scripts, case, fits, require};
+use super::script::{Abort, Action, Outcome, Plan, Run, Scripts, case, fits, require};
 use crate::defects::Cause;
 use crate::engine::{Case, Driver, RequestId};
 use crate::results::Rule;
-use crate::wire::message::Endpoint;
+use crate::servers::Stop;
+use crate::wire::looks_like_failure;
+use crate::wire::message::{Endpoint, Response};
+use crate::wire::pattern::Reply;
+use crate::wire::transcript::CLIENT;
 
 const COORDINATOR: usize = 1;
 const PAYER: usize = 2;
@@ -31,10 +37,13 @@ pub(super) struct TwoPhaseCommit {
     balance: Query,
     prepare: MessageFilter,
     commit: MessageFilter,
+    /// Whether the handshake saw the coordinator report a committed transfer as failed.
+    #[serde(skip)]
+    misreports: Cell<bool>,
 }
 
 impl Scripts for TwoPhaseCommit {
-    const CASES: &'static [Case<Script<Self>>] = &[
+    const CASES: &'static [Case<Plan<Self>>] = &[
         case("commit", 20.0, "All vote yes: the transfer commits", Self::commits),
         case("abort", 15.0, "One votes no: the transfer aborts", Self::aborts),
         case("participant-down", 10.0, "A participant is down: abort in time", Self::participant_down),
@@ -79,10 +88,12 @@ impl Scripts for TwoPhaseCommit {
         let problem = format!("Server 2 starts with a balance of {}; the cases need at least {needed}.", before[0]);
         fits(before[0] >= needed as f64, "start", problem)?;
         // A transfer that has moved money is not repeated, so that the report shows its response.
-        run.eventually(|run| match self.transfer.probe(run, "transfer", COORDINATOR, amount) {
-            Err(mismatch) if balances(run)? == before => Err(mismatch),
+        let probe = run.eventually(|run| match self.transfer.probe(run, "transfer", COORDINATOR, amount) {
+            Err(mismatch) if run.settle().and_then(|()| balances(run))? == before => Err(mismatch),
             outcome => Ok(outcome),
-        })??;
+        })?;
+        let exchanges = run.cluster.network.transcript.exchanges();
+        let last_transfer = exchanges.iter().rfind(|it| (it.from, it.to) == (CLIENT, COORDINATOR));
         run.eventually(|run| {
             self.prepare.probe(run, "prepare")?;
             self.commit.probe(run, "commit")?;
@@ -92,7 +103,11 @@ impl Scripts for TwoPhaseCommit {
             let problem = format!("A transfer of {amount} changed the balances from {before:?} to {after:?}.");
             let has_amount = [paid, received].iter().any(|moved| (moved - amount as f64).abs() < 0.001);
             fits(has_amount && paid * received >= 0.0, self.amount.map_or("transfer", |_| "amount"), problem)
-        })
+        })?;
+        if let Err(Abort::Stopped(Stop::Mismatch(_))) = probe {
+            self.misreports.set(self.reports_abort(run, last_transfer.and_then(|it| it.reply()))?);
+        }
+        if self.misreports.get() { Ok(()) } else { probe.map(drop) }
     }
 }
 
@@ -100,10 +115,22 @@ impl Scripts for TwoPhaseCommit {
 type Balances = [f64; 2];
 
 impl TwoPhaseCommit {
+    /// Whether a reply reads as a failure, or equals the one to a transfer that must abort. Then no `yes` could be right.
+    fn reports_abort(&self, run: &mut Run, reply: Option<Reply>) -> Outcome<bool> {
+        let Some(reply) = reply else { return Ok(false) };
+        if looks_like_failure(&reply) || run.require_restarts().is_err() {
+            return Ok(looks_like_failure(&reply));
+        }
+        run.kill(PAYEE)?;
+        let request_id = self.transfer(run, 1)?;
+        Ok(run.response(request_id)?.and_then(|response| response.reply()) == Some(reply))
+    }
+
     fn commits(&self, run: &mut Run) -> Outcome {
         let before = self.begin(run)?;
-        self.transfer_one(run, &COMMITS)?;
-        self.expect(run, before, 1, &ATOMIC)
+        let response = self.transfer_one(run, &COMMITS)?;
+        self.expect(run, before, 1, &ATOMIC)?;
+        require(self.transfer.read(response.as_ref()).is_some(), &REPORTS, misreport(response.as_ref()))
     }
 
     fn aborts(&self, run: &mut Run) -> Outcome {
@@ -139,7 +166,12 @@ impl TwoPhaseCommit {
     }
 
     fn decision_lost(&self, run: &mut Run) -> Outcome {
-        self.with_payee_in_doubt(run, &BLOCKS, |_| Ok(()))
+        let request_id = self.with_payee_in_doubt(run, &BLOCKS, |_| Ok(()))?;
+        // A fault or a neutral response leaves the outcome open, which is true for the client.
+        let response = run.cluster.take_response(request_id);
+        let is_denial =
+            response.as_ref().and_then(Response::reply).is_some_and(|it| it.is_ok() && looks_like_failure(&it));
+        require(!is_denial || self.transfer.read(response.as_ref()).is_some(), &REPORTS, misreport(response.as_ref()))
     }
 
     fn decision_doubled(&self, run: &mut Run) -> Outcome {
@@ -161,6 +193,7 @@ impl TwoPhaseCommit {
             run.wait(run.patience / 2, |_| false)?;
             Ok(())
         })
+        .map(drop)
     }
 
     fn participant_restart(&self, run: &mut Run) -> Outcome {
@@ -169,6 +202,7 @@ impl TwoPhaseCommit {
             run.kill(PAYEE)?;
             run.start(PAYEE)
         })
+        .map(drop)
     }
 
     fn coordinator_early(&self, run: &mut Run) -> Outcome {
@@ -200,14 +234,19 @@ impl TwoPhaseCommit {
 
     /// Commits a transfer; the payee learns the decision only after `meanwhile`. It violates `rule` if it can
     /// no longer commit then.
-    fn with_payee_in_doubt(&self, run: &mut Run, rule: &'static Rule, meanwhile: fn(&mut Run) -> Outcome) -> Outcome {
+    fn with_payee_in_doubt(
+        &self,
+        run: &mut Run,
+        rule: &'static Rule,
+        meanwhile: fn(&mut Run) -> Outcome,
+    ) -> Outcome<RequestId> {
         let before = self.begin(run)?;
         let (commit, mut is_decided) = (self.commit.clone(), false);
         run.set_policy("From the first commit on, drop all messages to and from server 3.", move |message| {
             is_decided |= commit.matches(message);
             if is_decided && [message.from, message.to].contains(&PAYEE) { Action::Drop } else { Action::Deliver }
         })?;
-        self.transfer_until(run, &self.commit, 1)?;
+        let request_id = self.transfer_until(run, &self.commit, 1)?;
         run.wait(run.patience / 2, |run| self.commit.sent(run).any(|message| message.to == PAYEE))?;
         run.settle()?;
         meanwhile(run)?;
@@ -222,7 +261,7 @@ impl TwoPhaseCommit {
             }
             self.expect(run, before, 1, rule)?;
         }
-        outcome
+        outcome.map(|()| request_id)
     }
 
     /// Begins a transfer of 2, and restarts the coordinator when exactly one participant has received `method`.
@@ -263,7 +302,7 @@ impl TwoPhaseCommit {
         if surplus > MAX_TRANSFERS {
             return Err(Abort::Skipped(format!("server 2 must start with at most {MAX_TRANSFERS} times the amount")));
         }
-        (0..surplus).try_for_each(|_| self.transfer_one(run, &COMMITS))?;
+        (0..surplus).try_for_each(|_| self.transfer_one(run, &COMMITS).map(drop))?;
         self.expect_moved(run, balances, surplus * amount, &ATOMIC)?;
         run.settle()?;
         run.messages.clear();
@@ -292,27 +331,35 @@ impl TwoPhaseCommit {
         run.send(COORDINATOR, self.transfer.request(run, COORDINATOR, amount)?)
     }
 
-    fn transfer_one(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
+    /// Repeats a transfer until it commits, and returns the response.
+    fn transfer_one(&self, run: &mut Run, rule: &'static Rule) -> Outcome<Option<Response>> {
+        let before = self.misreports.get().then(|| self.balances(run, rule)).transpose()?;
         run.eventually(|run| {
             let request_id = self.transfer(run, 1)?;
             let answer = run.response(request_id)?;
+            let is_committed = match before {
+                Some(before) => run.settle().and_then(|()| self.balances(run, rule))? != before,
+                None => self.transfer.read(answer.as_ref()).is_some(),
+            };
             let evidence = format!("The transfer did not commit: server 1 {}.", describe(answer.as_ref()));
-            require(self.transfer.read(answer.as_ref()).is_some(), rule, evidence)
+            require(is_committed, rule, evidence).map(|()| answer)
         })
     }
 
     /// Begins a transfer, and returns as soon as a server sends `method`.
-    fn transfer_until(&self, run: &mut Run, method: &MessageFilter, amount: i64) -> Outcome {
+    fn transfer_until(&self, run: &mut Run, method: &MessageFilter, amount: i64) -> Outcome<RequestId> {
         let is_sent = |run: &Run| method.sent(run).next().is_some();
         run.eventually(|run| {
             let request_id = self.transfer(run, amount)?;
             run.wait(run.patience, |run| is_sent(run) || run.cluster.is_completed(request_id))?;
             // A coordinator may answer its client first.
-            if run.cluster.is_completed(request_id) && self.transfer.read(run.response(request_id)?.as_ref()).is_some()
+            if !is_sent(run)
+                && run.cluster.is_completed(request_id)
+                && self.transfer.read(run.response(request_id)?.as_ref()).is_some()
             {
                 run.wait(run.patience, is_sent)?;
             }
-            require(is_sent(run), &COMMITS, format!("Server 1 did not send {method}."))
+            require(is_sent(run), &COMMITS, format!("Server 1 did not send {method}.")).map(|()| request_id)
         })
     }
 
@@ -352,6 +399,10 @@ impl TwoPhaseCommit {
     }
 }
 
+fn misreport(response: Option<&Response>) -> String {
+    format!("The transfer committed, but server 1 {} to its client.", describe(response))
+}
+
 const BOOK: &str = "Bernstein, Hadzilacos and Goodman, Concurrency Control and Recovery in Database Systems, chapter 7";
 
 const ATOMIC: Rule = Rule {
@@ -374,6 +425,16 @@ const UNANIMOUS: Rule = Rule {
     hints: [
         "How should the coordinator treat a missing vote?",
         "Look at how the coordinator combines votes and failed calls.",
+    ],
+};
+const REPORTS: Rule = Rule {
+    name: "reports",
+    cause: Cause::safety("A committed transfer is reported as failed"),
+    source: BOOK,
+    statement: "The coordinator's response to its client agrees with its decision.",
+    hints: [
+        "At which point is the outcome of a transaction fixed?",
+        "Look at what the response depends on after the decision, such as the responses to the commit messages.",
     ],
 };
 const COMMITS: Rule = Rule {

@@ -43,6 +43,7 @@ impl Report<'_> {
         let object = json!({
             "title": defect.title,
             "safety": defect.is_safety(),
+            "needs_no_fault": defect.needs_no_fault(),
             "cost": defect.cost,
             "cases": defect.cases(),
             "disagreement": defect.disagreement().map(|failure| self.with_failure(json!({}), failure)),

@@ -105,7 +105,12 @@ fn total(graded: &Grade) -> String {
 
 /// `Constant ballot (safety; costs 40 points)`.
 fn headline(defect: &Defect<'_>) -> String {
-    let (kind, plural) = (if defect.is_safety() { "safety; " } else { "" }, if defect.cost == 1.0 { "" } else { "s" });
+    let kind = match () {
+        () if defect.needs_no_fault() => "two values are chosen without any fault; ",
+        () if defect.is_safety() => "safety; ",
+        () => "",
+    };
+    let plural = if defect.cost == 1.0 { "" } else { "s" };
     format!("{} ({kind}costs {} point{plural})", defect.title, defect.cost)
 }
 

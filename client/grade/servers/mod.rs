@@ -94,19 +94,24 @@ impl Servers {
             return Err(Stop::Setup(why));
         }
         let settings = submission.settings();
+        let reserved = if submission.is_exclusive() { 0 } else { count };
+        let mut ports = (0..reserved).map(|_| Reservation::any()).collect::<Result<Vec<_>, _>>()?;
+        // Servers may derive ballots or ranks from their ports, so the ports rise with the server numbers in every run.
+        ports.sort_by_key(Reservation::address);
+        let mut ports = ports.into_iter();
         let member = |node: usize| {
-            let port = (!submission.is_exclusive()).then(Reservation::any).transpose()?;
+            let port = ports.next();
             let address = port.as_ref().map_or_else(|| settings.addresses[node - 1].0, Reservation::address);
-            Ok(Member {
+            Member {
                 command: settings.command(node),
                 process: None,
                 listens: false,
                 bridges: Vec::new(),
                 address,
                 _port: port,
-            })
+            }
         };
-        let members = (1..=count).map(member).collect::<Result<_, Stop>>()?;
+        let members = (1..=count).map(member).collect();
         let mut servers =
             Self { members, routes: BTreeMap::new(), root: submission.new_dir()?, submission: submission.clone() };
         servers.wipe()?;

@@ -127,6 +127,10 @@ impl Submission {
         }
     }
 
+    pub(crate) fn time_limit(&self) -> Duration {
+        Duration::from_secs(self.settings().total_seconds)
+    }
+
     /// The fraction of the time limit that has passed.
     pub(crate) fn time_used(&self) -> f64 {
         self.0.began.elapsed().as_secs_f64() / self.settings().total_seconds as f64

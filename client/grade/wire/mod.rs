@@ -80,10 +80,57 @@ pub(crate) fn mentions(value: &Value, word: &str) -> bool {
     }
 }
 
+/// Whether a reader would take a reply for a failure, whatever the lab file states.
+pub(crate) fn looks_like_failure(reply: &Reply) -> bool {
+    fn is_negative(value: &Value) -> bool {
+        match value {
+            Value::Boolean(flag) => !flag,
+            // Later words are details, as in "committed; 1 acknowledgement failed".
+            Value::String(text) => {
+                let start = text.to_lowercase().split_whitespace().take(4).collect::<Vec<_>>().join(" ");
+                ["fail", "abort", "reject", "not commit", "not chosen"].iter().any(|stem| start.contains(stem))
+                    && !["committed", "chosen", "success", "ok"].iter().any(|word| start.starts_with(word))
+                    && !start.contains(" 0 ")
+            }
+            Value::Array(items) => items.first().is_some_and(is_negative),
+            Value::Struct(members) => {
+                ["ok", "success", "status", "result"].iter().filter_map(|name| members.get(*name)).any(is_negative)
+            }
+            _ => false,
+        }
+    }
+    reply.as_ref().map_or(true, is_negative)
+}
+
 /// The offsets of a whole word in a string.
 pub(crate) fn occurrences<'a>(text: &'a str, word: &'a str) -> impl Iterator<Item = usize> + 'a {
     let is_whole = |at: &usize| {
         !text[..*at].ends_with(char::is_alphanumeric) && !text[at + word.len()..].starts_with(char::is_alphanumeric)
     };
     text.match_indices(word).map(|(at, _)| at).filter(is_whole)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_plain_failures_look_like_failures() {
+        let is_failure =
+            |json: &str| looks_like_failure(&Ok(xmlrpc::from_json(json.as_bytes(), &Default::default()).unwrap()));
+        for json in
+            ["false", r#""Transaction failed""#, r#""Value was not committed""#, r#"{"ok": false}"#, r#"["ABORT", 3]"#]
+        {
+            assert!(is_failure(json), "{json}");
+        }
+        for json in [
+            "true",
+            "null",
+            r#""committed, but not acknowledged""#,
+            r#""3 accepted, 0 rejected""#,
+            r#"{"retried": false}"#,
+        ] {
+            assert!(!is_failure(json), "{json}");
+        }
+    }
 }

@@ -18,7 +18,7 @@ use serde::Deserialize;
 
 use self::page::{Fields, PageParser, Post};
 use super::calls::{Query, describe};
-use super::script::{Abort, Action, Outcome, Run, Script, Scripts, case, fits, require};
+use super::script::{Abort, Action, Outcome, Plan, Run, Scripts, case, fits, require};
 use crate::defects::Cause;
 use crate::engine::{Case, Driver, RequestId};
 use crate::results::Rule;
@@ -37,8 +37,9 @@ pub(super) struct Board {
 }
 
 impl Scripts for Board {
-    const CASES: &'static [Case<Script<Self>>] = &[
-        case("strong-post", 10.0, "Posts appear on all servers", |lab, run| lab.strong(run)?.posts(run)),
+    const CASES: &'static [Case<Plan<Self>>] = &[
+        case("strong-post", 10.0, "Posts appear on all servers", |lab: &Self, run| lab.strong(run)?.posts(run))
+            .repeating(|lab, run| lab.strong(run).map(drop)),
         case("strong-edit", 10.0, "Posts can be edited and deleted", |lab, run| lab.strong(run)?.edits(run)),
         case("strong-order", 15.0, "Concurrent posts always appear in one order", |lab, run| {
             lab.strong(run)?.one_order(run)
@@ -52,12 +53,14 @@ impl Scripts for Board {
         case("eventual-partition", 10.0, "Both sides of a partition stay available", |lab, run| {
             lab.eventual(run)?.partition(run)
         }),
-        case("eventual-conflict", 5.0, "Two servers edit one post concurrently", |lab, run| {
+        case("eventual-conflict", 5.0, "Two servers edit one post concurrently", |lab: &Self, run| {
             lab.eventual(run)?.conflict(run)
-        }),
-        case("eventual-late", 5.0, "Duplicate messages do not restore a deleted post", |lab, run| {
+        })
+        .building_on(&["eventual-edit"]),
+        case("eventual-late", 5.0, "Duplicate messages do not restore a deleted post", |lab: &Self, run| {
             lab.eventual(run)?.late(run)
-        }),
+        })
+        .building_on(&["eventual-edit"]),
     ];
 
     fn queries(&self) -> Vec<&Query> {
@@ -90,11 +93,13 @@ impl Scripts for Board {
 
 impl Board {
     fn strong(&self, run: &mut Run) -> Outcome<Client> {
-        self.client(run, self.strong.as_deref(), "strong")?.start(run)
+        let client = self.client(run, self.strong.as_deref(), "strong")?;
+        run.start_up(|run| client.start(run)).map(|()| client)
     }
 
     fn eventual(&self, run: &mut Run) -> Outcome<Client> {
-        self.client(run, self.eventual.as_deref(), "eventual")?.start(run)
+        let client = self.client(run, self.eventual.as_deref(), "eventual")?;
+        client.start(run).map(|()| client)
     }
 
     fn client(&self, run: &Run, path: Option<&str>, key: &str) -> Outcome<Client> {
@@ -108,7 +113,8 @@ impl Board {
             parser: PageParser::new(path, &prefix).map_err(|error| Stop::Setup(format!("{key}: {error}")))?,
             prefix,
             fields: self.fields.clone(),
-            hidden: RefCell::default(),
+            defaults: RefCell::default(),
+            submitted: RefCell::default(),
             probes: Cell::new(0),
         })
     }
@@ -123,15 +129,30 @@ struct Client {
     prefix: String,
     parser: PageParser,
     fields: Fields,
-    /// The hidden fields of each server's form for a new post.
-    hidden: RefCell<BTreeMap<usize, Fields>>,
+    /// The fields of each server's form for a new post.
+    defaults: RefCell<BTreeMap<usize, Fields>>,
+    /// The requests whose effect was not checked yet.
+    submitted: RefCell<Vec<Submitted>>,
     probes: Cell<usize>,
 }
 
+#[derive(Clone, Copy)]
+enum Effect {
+    Shows(char),
+    Removes(char),
+}
+
+struct Submitted {
+    id: RequestId,
+    node: usize,
+    effect: Effect,
+    description: String,
+}
+
 impl Client {
-    fn start(self, run: &mut Run) -> Outcome<Self> {
+    fn start(&self, run: &mut Run) -> Outcome {
         run.start_all()?;
-        self.await_service(run, &REPLICATED).map(|()| self)
+        self.await_service(run, &REPLICATED)
     }
 
     /// Some server must show some post.
@@ -185,11 +206,8 @@ impl Client {
     fn crashes(&self, run: &mut Run) -> Outcome {
         for node in (1..=run.count()).rev() {
             if node < run.count() {
-                run.step("Stop all servers and delete their files.");
-                run.cluster.servers.wipe()?;
-                run.settle()?;
-                run.start_all()?;
-                self.await_service(run, &REPLICATED)?;
+                run.wipe()?;
+                run.start_up(|run| self.start(run))?;
             }
             self.post(run, node, 'A')?;
             self.expect(run, &["A"], &REPLICATED)?;
@@ -202,6 +220,7 @@ impl Client {
 
     fn converges(&self, run: &mut Run) -> Outcome {
         let request_ids = self.post_concurrently(run)?;
+        self.await_sent(run, &[(1, 'A'), (2, 'B'), (3, 'C')])?;
         run.heal()?;
         self.expect_acknowledged(run, request_ids, &CONVERGES)
     }
@@ -228,7 +247,7 @@ impl Client {
         run.set_policy("Hold all messages.", |_| Action::Hold)?;
         self.edit(run, 1, 'A', Some('B'))?;
         self.edit(run, 2, 'A', Some('C'))?;
-        run.settle()?;
+        self.await_sent(run, &[(1, 'B'), (2, 'C')])?;
         run.heal()?;
         // Either change may win, or both may stay.
         self.expect(run, &["B", "C", "BC"], &CONVERGES)
@@ -245,6 +264,16 @@ impl Client {
         old.iter().try_for_each(|message| run.redeliver(message))?;
         run.settle()?;
         self.expect(run, &["BC"], &IDEMPOTENT)
+    }
+
+    /// Waits until each server has sent its own update, so that all updates are concurrent. The messages may not show it.
+    fn await_sent(&self, run: &mut Run, updates: &[(usize, char)]) -> Outcome {
+        let is_sent = |run: &Run, (node, name): (usize, char)| {
+            let text = format!("{}{name}", self.prefix);
+            run.messages.iter().any(|message| message.from == node && message.contains(&text))
+        };
+        run.wait(run.patience / 5, |run| updates.iter().all(|&update| is_sent(run, update)))?;
+        run.settle()
     }
 
     /// Posts until a post of each server reaches all. During an election a correct board may refuse or lose posts, and it
@@ -284,8 +313,8 @@ impl Client {
             Outcome::Ok(run.cluster.take_response(id))
         };
         for path in [&self.path, &self.home] {
-            if let Some(hidden) = request(get(path))?.and_then(|page| self.parser.new_post_fields(&page.body)) {
-                self.hidden.borrow_mut().insert(node, hidden);
+            if let Some(fields) = request(get(path))?.and_then(|page| self.parser.new_post_fields(&page.body)) {
+                self.defaults.borrow_mut().insert(node, fields);
                 break;
             }
         }
@@ -293,11 +322,11 @@ impl Client {
     }
 
     fn new_post(&self, node: usize, text: &str) -> Request {
-        form(&self.path, &self.filled(self.hidden.borrow().get(&node).cloned().unwrap_or_default(), text))
+        form(&self.path, &self.filled(self.defaults.borrow().get(&node).cloned().unwrap_or_default(), text))
     }
 
-    fn filled(&self, hidden: Fields, text: &str) -> Fields {
-        hidden.into_iter().chain(self.fields.clone()).chain([("entry".to_owned(), text.to_owned())]).collect()
+    fn filled(&self, defaults: Fields, text: &str) -> Fields {
+        defaults.into_iter().chain(self.fields.clone()).chain([("entry".to_owned(), text.to_owned())]).collect()
     }
 
     /// Posts A, B and C on three servers that do not hear each other yet.
@@ -316,46 +345,95 @@ impl Client {
                 allowed.retain(|names| names.contains(name));
             }
         }
-        self.await_service(run, rule)?;
+        self.await_service(run, when_missing(rule))?;
         self.expect(run, &allowed, rule)
     }
 
     /// Waits until all servers show the same posts in the same order, and these are one of the `allowed` sets.
     fn expect(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> Outcome {
         run.step("Wait until all boards are identical.");
-        run.eventually(|run| {
-            let (mut boards, mut seen) = (Vec::new(), Vec::new());
-            for node in run.running() {
-                let board = names(&self.read(run, node, rule)?);
-                run.mark(node, &format!("shows {}", listed(&board)));
-                seen.push(format!("server {node} shows {}", listed(&board)));
-                boards.push(board);
-            }
-            let fits = |set: &&str| set.len() == boards[0].len() && set.chars().all(|name| boards[0].contains(name));
-            let sets = allowed.iter().map(|set| listed(set)).collect::<Vec<_>>().join(" or ");
-            let evidence = format!("Expected {sets} in the same order on all servers, but {}.", seen.join(", "));
-            require(boards.iter().all(|board| *board == boards[0]) && allowed.iter().any(fits), rule, evidence)
-        })
+        let compare = |run: &mut Run| self.compare(run, allowed, rule);
+        // Conflicting updates that are still under way can make the boards equal for a moment.
+        let outcome = if *rule == REPLICATED { run.eventually(compare).map(drop) } else { run.steadily(rule, compare) };
+        let submitted = self.submitted.take();
+        if matches!(outcome, Err(Abort::Violated(..))) {
+            submitted.iter().try_for_each(|request| self.expect_accepted(run, request))?;
+        }
+        outcome
+    }
+
+    /// Replication is not to blame if a server has responded with an error and has not applied the request.
+    fn expect_accepted(&self, run: &mut Run, request: &Submitted) -> Outcome {
+        let Some(Response { status: status @ 400.., .. }) = run.cluster.take_response(request.id) else {
+            return Ok(());
+        };
+        let board = names(&self.read(run, request.node, &REPLICATED)?);
+        let is_applied = match request.effect {
+            Effect::Shows(name) => board.contains(name),
+            Effect::Removes(name) => !board.contains(name),
+        };
+        require(is_applied, &ACCEPTED, format!("{} with HTTP status {status}.", request.description))
+    }
+
+    /// The board that all servers show.
+    fn compare(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> Outcome<String> {
+        let (mut boards, mut seen) = (Vec::new(), Vec::new());
+        for node in run.running() {
+            let board = names(&self.read(run, node, when_missing(rule))?);
+            run.mark(node, &format!("shows {}", listed(&board)));
+            seen.push(format!("server {node} shows {}", listed(&board)));
+            boards.push(board);
+        }
+        let has_posts =
+            |board: &String, set: &str| set.len() == board.len() && set.chars().all(|name| board.contains(name));
+        let is_complete = allowed.iter().any(|set| boards.iter().all(|board| has_posts(board, set)));
+        let sets = allowed.iter().map(|set| listed(set)).collect::<Vec<_>>().join(" or ");
+        let evidence = format!("Expected {sets} in the same order on all servers, but {}.", seen.join(", "));
+        require(is_complete, when_missing(rule), &evidence)?;
+        require(boards.iter().all(|board| *board == boards[0]), rule, evidence).map(|()| boards.swap_remove(0))
+    }
+
+    fn submit(&self, run: &mut Run, node: usize, request: Request, what: &str, effect: Effect) -> Outcome<RequestId> {
+        run.mark(node, &format!("request: {what}"));
+        let description = format!(
+            "Server {node} rejected the request to {what} ({} {})",
+            request.path,
+            String::from_utf8_lossy(&request.body)
+        );
+        run.send(node, request)
+            .inspect(|&id| self.submitted.borrow_mut().push(Submitted { id, node, effect, description }))
     }
 
     fn post(&self, run: &mut Run, node: usize, name: char) -> Outcome<RequestId> {
         run.step(&format!("Post {name} on server {node}."));
-        run.mark(node, &format!("request: post {name}"));
-        run.send(node, self.new_post(node, &format!("{}{name}", self.prefix)))
+        self.submit(
+            run,
+            node,
+            self.new_post(node, &format!("{}{name}", self.prefix)),
+            &format!("post {name}"),
+            Effect::Shows(name),
+        )
     }
 
     /// Changes a post, or deletes it if there is no `new` one.
     fn edit(&self, run: &mut Run, node: usize, old: char, new: Option<char>) -> Outcome {
         let post = self.read(run, node, &REPLICATED)?.into_iter().find(|post| post.name == old);
-        let Some(Post { id: Some(id), hidden, .. }) = post else {
+        let Some(Post { id: Some(id), form: defaults, .. }) = post else {
             return Err(Abort::Skipped(format!("server {node} shows neither a form nor an ID for post {old}")));
         };
         let what = new.map_or_else(|| format!("delete {old}"), |new| format!("change {old} to {new}"));
         run.step(&format!("On server {node}, {what}."));
-        run.mark(node, &format!("request: {what}"));
-        let mut fields = self.filled(hidden, &format!("{}{}", self.prefix, new.unwrap_or(old)));
+        let defaults = defaults.submitted(new.is_none());
+        let mut fields = self.filled(defaults, &format!("{}{}", self.prefix, new.unwrap_or(old)));
         fields.insert("delete".to_owned(), u8::from(new.is_none()).to_string());
-        run.send(node, form(&format!("{}/{id}/", self.path.trim_end_matches('/')), &fields)).map(drop)
+        self.submit(
+            run,
+            node,
+            form(&format!("{}/{id}/", self.path.trim_end_matches('/')), &fields),
+            &what,
+            new.map_or(Effect::Removes(old), Effect::Shows),
+        )
+        .map(drop)
     }
 
     fn page(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<u8>> {
@@ -367,6 +445,11 @@ impl Client {
     fn read(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<Post>> {
         Ok(self.parser.posts(&self.page(run, node, rule)?))
     }
+}
+
+/// The rule that a missing post violates in a case about `rule`. It shows no wrong order.
+fn when_missing(rule: &'static Rule) -> &'static Rule {
+    if *rule == ONE_ORDER { &REPLICATED } else { rule }
 }
 
 fn form(path: &str, fields: &Fields) -> Request {
@@ -408,6 +491,16 @@ const REPLICATED: Rule = Rule {
     hints: [
         "Does an ID identify the same post on every server?",
         "Trace one request from its handler to the other servers.",
+    ],
+};
+const ACCEPTED: Rule = Rule {
+    name: "accepted",
+    cause: Cause::liveness("A server rejects a valid request"),
+    source: "the lab file",
+    statement: "A server accepts a post, edit or deletion that is submitted from its own form.",
+    hints: [
+        "What does the same request do when you submit it in a browser?",
+        "Compare the fields of the form with those that the handler reads. `fields` in the lab file adds others.",
     ],
 };
 const ONE_ORDER: Rule = Rule {

@@ -5,11 +5,13 @@
 
 use super::config::Paxos;
 use super::dialect::{self, WORDS};
+use super::rules;
 use super::schedule::Delivery::{Delivered, Duplicated, Lost, ResponseLost};
 use super::schedule::Phase::{Accept, Commit, Prepare};
-use super::schedule::Step::{self, Down, Late, Learn, NextInstance, Read, Release, Reset, Restart, Silent};
+use super::schedule::Step::{self, Challenge, Down, Late, Learn, NextInstance, Read, Release, Reset, Restart, Silent};
 use super::schedule::{Delivery, Phase};
 use crate::engine::Case;
+use crate::results::Rule;
 
 const A: usize = 1;
 
@@ -210,6 +212,10 @@ fn highest(lab: &Paxos) -> Schedules {
             schedules.push(script.prepare(proposer, majority).end());
         }
     }
+    // For servers that need every response: B's second ballot makes it reject server 2, which thus misses B's value.
+    let (b, all) = (lab.count, lab.except(&[]));
+    let script = ScheduleBuilder::new(lab).propose(b).prepare(b, &all).lose(b, Accept).propose(b);
+    schedules.push(script.propose(2).prepare(2, &all).send(2, Accept, &all, Delivered).prepare(b, &all).end());
     Ok(schedules)
 }
 
@@ -300,7 +306,14 @@ fn counts_once(lab: &Paxos) -> Schedules {
 fn unique_ballots(lab: &Paxos) -> Schedules {
     let all = (1..=lab.count).fold(ScheduleBuilder::new(lab), |script, node| script.propose(node).lose(node, Prepare));
     let restarted = ScheduleBuilder::new(lab).propose(A).lose(A, Prepare).then([Restart(A)]).propose(A);
-    Ok(vec![all.end(), duel(lab, 1).end(), restarted.end()])
+    // Whichever has the lower ballot must outbid the other, first with and then without a promise to it.
+    let outbid = |to: Vec<usize>| {
+        [(A, lab.count), (lab.count, A)].map(|(first, second)| {
+            ScheduleBuilder::new(lab).propose(first).send(first, Prepare, &to, Delivered).propose(second).end()
+        })
+    };
+    let outbid = [lab.except(&[]), lab.except(&[A, lab.count])].into_iter().flat_map(outbid);
+    Ok(outbid.chain([all.end(), duel(lab, 1).end(), restarted.end()]).collect())
 }
 
 /// All clients call before any call is delivered, so two of three servers have two clients. The proposers take turns.
@@ -332,9 +345,18 @@ fn silent_peer(lab: &Paxos) -> Schedules {
     Ok(vec![ScheduleBuilder::new(lab).then([Silent(2)]).propose(A).then([Release]).steps])
 }
 
-/// The races without any failed call or retry, for servers that cannot handle those. Either proposer may have the higher
-/// ballot, so each goes first once. A crash of the first one lets it respond even if it has a single thread.
 fn delays(lab: &Paxos) -> Schedules {
+    Ok(undisturbed(lab).into_iter().chain(lossless_races(lab)).collect())
+}
+
+/// One client at a time, and every call delivered.
+pub(super) fn undisturbed(lab: &Paxos) -> [Vec<Step>; 2] {
+    [A, lab.count].map(|node| ScheduleBuilder::new(lab).propose(node).finish(node).then([Challenge]).steps)
+}
+
+/// The races without any failed call, for servers that cannot handle one. Either proposer may have the higher ballot, so
+/// each goes first once. A crash of the first one lets it respond even if it has a single thread.
+pub(super) fn lossless_races(lab: &Paxos) -> Vec<Vec<Step>> {
     let (all, mut schedules) = (lab.except(&[]), Vec::new());
     for (first, second) in [(A, lab.count), (lab.count, A)] {
         let proposed = ScheduleBuilder::new(lab).propose(first);
@@ -345,14 +367,16 @@ fn delays(lab: &Paxos) -> Schedules {
             (&prepared, vec![]),
             (&accepted, vec![]),
             (&prepared, vec![Restart(first)]),
+            (&accepted, vec![Restart(first)]),
             (&accepted, vec![Restart(first), Restart(2)]),
         ] {
-            let script = script.clone().then(pause).propose(second).send(second, Prepare, &all, Delivered);
+            let script = script.clone().then(pause).propose(second).prepare(second, &all);
             let script = script.send(first, Prepare, &all, Delivered).send(first, Accept, &all, Delivered);
+            let script = script.send(second, Accept, &all, Delivered);
             schedules.push(script.then([Late(first, Prepare), Late(first, Accept)]).steps);
         }
     }
-    Ok(schedules)
+    schedules
 }
 
 /// Schedules in which a safety defect may let two values be chosen: continuations of one that shows the defect, and then
@@ -387,13 +411,23 @@ pub(super) fn disagreements(lab: &Paxos, shown: &[Step]) -> Vec<Vec<Step>> {
     schedules
 }
 
-/// A single proposer whose calls to one server are refused, or lost.
-pub(super) fn one_failing_link(lab: &Paxos) -> [Vec<Step>; 2] {
-    let finish = Step::Finish(lab.route(A, &lab.except(&[2]), Delivered));
-    [
-        ScheduleBuilder::new(lab).then([Down(2)]).propose(A).finish(A).steps,
-        ScheduleBuilder::new(lab).propose(A).then([finish]).steps,
-    ]
+/// A single proposer without any fault: the control for [`single_faults`].
+pub(super) fn no_fault(lab: &Paxos) -> Vec<Step> {
+    decided(lab).steps
+}
+
+/// A single proposer with one kind of fault, each with the defect that its failure shows.
+pub(super) fn single_faults(lab: &Paxos) -> Vec<(&'static Rule, Vec<Step>)> {
+    let down = |nodes: &[usize]| ScheduleBuilder::new(lab).then(nodes.iter().copied().map(Down)).propose(A).finish(A);
+    let proposed = ScheduleBuilder::new(lab).propose(A);
+    let without_second = Step::Finish(lab.route(A, &lab.except(&[2]), Delivered));
+    let mut schedules = vec![
+        (rules::FAILED_CALL, down(&[2]).steps),
+        (rules::FAILED_CALL, proposed.clone().then([without_second]).steps),
+        (rules::RECONNECTION, proposed.lose(A, Prepare).finish(A).steps),
+    ];
+    schedules.extend((lab.count == 5).then(|| (rules::MAJORITY, down(&[2, 4]).steps)));
+    schedules
 }
 
 pub(super) fn instances(lab: &Paxos) -> Schedules {

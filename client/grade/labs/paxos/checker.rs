@@ -15,6 +15,19 @@ use crate::results::Rule;
 pub(super) struct Violation {
     pub(super) rule: &'static Rule,
     pub(super) evidence: String,
+    /// Whether the server contradicts a response from before a restart, so that it may only have lost its state.
+    pub(super) spans_restart: bool,
+}
+
+impl Violation {
+    pub(super) const fn new(rule: &'static Rule, evidence: String) -> Self {
+        Self { rule, evidence, spans_restart: false }
+    }
+
+    /// The rule to report, unless a control run shows that the restart plays no part.
+    pub(super) const fn suspected_rule(&self) -> &'static Rule {
+        if self.spans_restart { rules::DURABILITY } else { self.rule }
+    }
 }
 
 /// A ballot and its value, as [`crate::wire::show`] writes it.
@@ -57,6 +70,8 @@ struct Attempt {
     accepted_by: BTreeSet<usize>,
     /// Whether the proposer had left this ballot behind when it restarted.
     is_spent: bool,
+    /// Whether the proposer has restarted since it sent `value`.
+    value_predates_restart: bool,
 }
 
 impl Attempt {
@@ -82,7 +97,18 @@ impl Checker {
     }
 
     pub(super) fn report(&mut self, rule: &'static Rule, evidence: String) {
-        self.violations.push(Violation { rule, evidence });
+        self.violations.push(Violation::new(rule, evidence));
+    }
+
+    /// Reports that a server contradicts an earlier response. `evidence` receives a phrase for when that was.
+    fn report_contradiction(
+        &mut self,
+        rule: &'static Rule,
+        spans_restart: bool,
+        evidence: impl FnOnce(&str) -> String,
+    ) {
+        let evidence = evidence(if spans_restart { " before its restart" } else { "" });
+        self.violations.push(Violation { rule, evidence, spans_restart });
     }
 
     // The proposer.
@@ -116,6 +142,7 @@ impl Checker {
         let sent = format!("Server {node} sent Accept for {value} in ballot {ballot}");
         let attempt = self.attempt(node, ballot);
         let (earlier, promisers) = (attempt.value.replace(value.clone()), attempt.promisers());
+        let is_after_restart = attempt.value_predates_restart;
         if earlier.as_ref() == Some(value) || self.is_decided(value) {
             return;
         }
@@ -125,7 +152,7 @@ impl Checker {
             // Two threads may send them in either order; the evidence stays the same.
             let (one, other) = (value.min(&earlier), value.max(&earlier));
             self.report(
-                rules::TWO_VALUES_IN_BALLOT,
+                if is_after_restart { rules::TWO_VALUES_AFTER_RESTART } else { rules::TWO_VALUES_IN_BALLOT },
                 format!("Server {node} sent Accept for both {one} and {other} in ballot {ballot}."),
             );
         } else if promisers + 1 < self.majority {
@@ -134,9 +161,16 @@ impl Checker {
                 rules::QUORUM,
                 format!("{sent} with promises from {promisers} of the other servers; it needs {needed}."),
             );
-        } else if let Some((acceptor, (highest, due))) = self.overlooked(node, ballot, value) {
-            let who = if acceptor == node { "it".to_owned() } else { format!("it knew that server {acceptor}") };
-            self.report(rules::ADOPTION, format!("{sent}, although {who} had accepted {due} in ballot {highest}."));
+        } else if let Some((acceptor, overlooked)) = self.overlooked(node, ballot, value) {
+            let accepted = format!("had accepted {} in ballot {}", overlooked.1, overlooked.0);
+            if acceptor != node {
+                return self
+                    .report(rules::ADOPTION, format!("{sent}, although it knew that server {acceptor} {accepted}."));
+            }
+            let spans_restart = self.acceptors.entry(node).or_default().before_restart.1 >= Some(overlooked);
+            self.report_contradiction(rules::OWN_ADOPTION, spans_restart, |when| {
+                format!("{sent}, although it {accepted}{when}.")
+            });
         }
     }
 
@@ -166,7 +200,14 @@ impl Checker {
 
     // The acceptor. It may answer anything that leads to the decided value.
 
-    pub(super) fn promises(&mut self, node: usize, ballot: &Ballot, reported: Option<&Proposal>) {
+    /// `bare_value` is the reported value, even if the promise omits its ballot.
+    pub(super) fn promises(
+        &mut self,
+        node: usize,
+        ballot: &Ballot,
+        reported: Option<&Proposal>,
+        bare_value: Option<&str>,
+    ) {
         let reports_decision = reported.is_some_and(|(_, value)| self.is_decided(value));
         if self.has_refusals && !reports_decision {
             self.check_promise_kept(node, ballot, rules::PROMISE, "promised");
@@ -174,16 +215,19 @@ impl Checker {
         let acceptor = self.acceptors.entry(node).or_default();
         acceptor.promised = acceptor.promised.take().max(Some(ballot.clone()));
         let Some(last @ (highest, value)) = acceptor.accepted.last() else { return };
-        let is_right = |told: &Proposal| told.0 > *highest || told.0 == *highest && acceptor.accepted.contains(told);
+        let is_right =
+            |report: &Proposal| report.0 > *highest || report.0 == *highest && acceptor.accepted.contains(report);
         if !reports_decision && !reported.is_some_and(is_right) {
-            let (rule, when) = blame(acceptor.before_restart.1.as_ref() == Some(last), rules::REPORT);
-            let told =
-                reported.map_or_else(|| "nothing".to_owned(), |(ballot, value)| format!("{value} in ballot {ballot}"));
-            let evidence = format!(
-                "Server {node} had accepted {value} in ballot {highest}{when}, but its promise for {ballot} reported \
-                 {told}."
-            );
-            self.report(rule, evidence);
+            let spans_restart = acceptor.before_restart.1.as_ref() == Some(last);
+            let accepted = format!("Server {node} had accepted {value} in ballot {highest}");
+            let report = match (reported, bare_value) {
+                (Some((ballot, value)), _) => format!("{value} in ballot {ballot}"),
+                (None, Some(value)) => format!("{value} without its ballot"),
+                (None, None) => "nothing".to_owned(),
+            };
+            self.report_contradiction(rules::REPORT, spans_restart, |when| {
+                format!("{accepted}{when}, but its promise for {ballot} reported {report}.")
+            });
         }
     }
 
@@ -199,20 +243,22 @@ impl Checker {
     fn check_promise_kept(&mut self, node: usize, ballot: &Ballot, rule: &'static Rule, did: &str) {
         let acceptor = self.acceptors.entry(node).or_default();
         if let Some(promised) = acceptor.promised.clone().filter(|promised| promised > ballot) {
-            let (rule, when) = blame(acceptor.before_restart.0 == acceptor.promised, rule);
-            self.report(
-                rule,
-                format!("Server {node} {did} ballot {ballot}, although it had promised {promised}{when}."),
-            );
+            let spans_restart = acceptor.before_restart.0 == acceptor.promised;
+            self.report_contradiction(rule, spans_restart, |when| {
+                format!("Server {node} {did} ballot {ballot}, although it had promised {promised}{when}.")
+            });
         }
     }
 
     pub(super) fn restarts(&mut self, node: usize) {
         let acceptor = self.acceptors.entry(node).or_default();
         acceptor.before_restart = (acceptor.promised.clone(), acceptor.accepted.last().cloned());
-        // The newest ballot may not have reached the server's own acceptor, and so its disk.
         let own = self.attempts.iter_mut().filter(|((proposer, _), _)| *proposer == node);
-        own.rev().skip(1).for_each(|(_, attempt)| attempt.is_spent = true);
+        for (age, (_, attempt)) in own.rev().enumerate() {
+            // The newest ballot may not have reached the server's own acceptor, and so its disk.
+            attempt.is_spent |= age > 0;
+            attempt.value_predates_restart = attempt.value.is_some();
+        }
     }
 
     // The learner.
@@ -251,9 +297,9 @@ impl Checker {
         self.attempts.keys().filter(|(proposer, _)| *proposer == node).count() == 1
     }
 
-    /// The last value that a server has accepted.
-    pub(super) fn accepted_value(&self, node: usize) -> Option<&str> {
-        self.acceptors.get(&node)?.accepted.last().map(|(_, value)| &**value)
+    /// The last proposal that a server has accepted.
+    pub(super) fn accepted(&self, node: usize) -> Option<&Proposal> {
+        self.acceptors.get(&node)?.accepted.last()
     }
 
     /// How many ballots the servers have used.
@@ -268,11 +314,6 @@ impl Checker {
     fn attempt(&mut self, node: usize, ballot: &Ballot) -> &mut Attempt {
         self.attempts.entry((node, ballot.clone())).or_default()
     }
-}
-
-/// The rule that an acceptor has broken by forgetting something, and the words for when it had known it.
-const fn blame(has_restarted: bool, rule: &'static Rule) -> (&'static Rule, &'static str) {
-    if has_restarted { (rules::DURABILITY, " before its restart") } else { (rule, "") }
 }
 
 #[cfg(test)]

@@ -1,14 +1,17 @@
-//! Turns a failed run into failures for the report: shrinks it, finds its cause, and looks for the harm that it can do.
+//! Turns a failed run into failures for the report: finds its cause, shrinks it, and looks for the harm that it can do.
+//!
+//! A restart, a second client or a failed call is blamed only if a control run without it passes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_base::shrink::shrink;
 use synod_lab::diagram::{Picture, Scope};
 
 use super::cases::{self, Requirement};
+use super::checker::Violation;
 use super::schedule::Step;
-use super::{Counterexample, MAX_TIMEOUTS, Session, rules};
+use super::{Counterexample, Isolation, MAX_TIMEOUTS, Session, rules};
 use crate::results::{Failure, Rule};
 use crate::servers::{Mismatch, Stop};
 
@@ -21,77 +24,183 @@ const ATTEMPTS: u32 = 10;
 /// What experiments have shown about a submission.
 #[derive(Clone, Default)]
 pub(super) struct Findings {
-    /// The duration of an undisturbed proposal.
-    pub(super) proposal_time: Duration,
-    /// Whether failed calls to one server stop a single proposer; `None` until that matters.
-    stops_at_failed_call: Option<bool>,
+    has_tried_single_faults: bool,
+    /// The defect that failed calls reveal in a single proposer.
+    after_failed_call: Option<&'static Rule>,
+    /// By rule name: a race without restarts that violates the rule, if there is one.
+    restart_controls: BTreeMap<&'static str, Option<Counterexample>>,
+    /// The titles of the causes that were reported.
+    named: BTreeSet<&'static str>,
     /// The rules for which a run with two chosen values was sought.
     searched: BTreeSet<&'static str>,
 }
 
+impl Findings {
+    /// For a larger cluster, which may need more votes than a majority.
+    pub(super) fn recheck_faults(&mut self) {
+        self.has_tried_single_faults = self.after_failed_call.is_some();
+    }
+}
+
 impl Session<'_> {
-    /// The failure itself, and perhaps a run in which its cause lets two values be chosen.
+    /// The failure itself, and perhaps runs in which two values are chosen.
     pub(super) fn diagnose(
         &mut self,
-        mut found: Counterexample,
+        found: Counterexample,
         seed: Option<u64>,
         requirement: Option<Requirement>,
     ) -> Result<Vec<Failure>, Stop> {
-        let usual = self.findings.proposal_time;
-        if found.is_timeout && usual > SLOW_PROPOSAL.max(self.lab.patience / ATTEMPTS) {
-            let problem = format!(
-                "{} But even an undisturbed proposal takes {usual:.1?}.\nSet patience_ms above {}, or sleep_scale = 0.01 \
-                 in [servers] for Python servers.",
-                found.violation.evidence,
-                (ATTEMPTS * usual).as_millis()
-            );
-            return Err(Mismatch::new("patience_ms", problem).into());
-        }
-        let unshrunk = found.steps.clone();
+        self.check_patience(&found)?;
+        let mut found = self.control_restarts(found, requirement)?;
+        let (rule, unshrunk) = (self.blame(&found, requirement)?, found.steps.clone());
         // These two cases have nothing to shrink, and each attempt would wait for a timeout.
-        if !self.is_explained(&found) && !matches!(requirement, Some(Requirement::Concurrency | Requirement::Timeouts))
-        {
+        let can_shrink = !matches!(requirement, Some(Requirement::Concurrency | Requirement::Timeouts));
+        if self.findings.named.insert(rule.cause.title) && can_shrink {
             found = self.minimize(found, requirement)?;
         }
-        let rule = found.violation.rule;
-        if found.follows_failed_call() && self.findings.stops_at_failed_call.is_none() {
-            self.findings.stops_at_failed_call = Some(self.stops_at_failed_call()?);
+        let violation = found.violation.clone();
+        let mut failures = vec![Failure { rule, cause: rule.cause, seed, ..found.into_failure() }];
+        let is_first = self.findings.searched.is_empty();
+        if !rules::is_of_safety(violation.rule) || !self.findings.searched.insert(violation.suspected_rule().name) {
+            return Ok(failures);
         }
-        let cause = if self.is_explained(&found) { rules::FAILED_CALL } else { rule.cause };
-        let mut failures = vec![Failure { cause, seed, ..found.into_failure() }];
-        if rules::is_of_safety(rule) && rule != rules::AGREEMENT && self.findings.searched.insert(rule.name) {
-            let harm = self.find_disagreement(rule, &unshrunk)?;
-            failures.extend(harm.map(|harm| Failure { cause: cause.proven_unsafe(), ..harm.into_failure() }));
+        if is_first {
+            failures.extend(self.find_disagreement_without_faults()?);
+        }
+        let has_harm = failures.iter().any(|it| it.is_disagreement() && it.cause.title == rule.cause.title);
+        if !has_harm && let Some(harm) = self.find_disagreement(violation.suspected_rule(), &unshrunk)? {
+            failures.push(Failure { cause: rule.cause.proven_unsafe(), ..harm.into_failure() });
         }
         Ok(failures)
     }
 
-    /// Whether a failure is another symptom of a known defect in handling failed calls.
-    pub(super) fn is_explained(&self, found: &Counterexample) -> bool {
-        found.follows_failed_call() && self.findings.stops_at_failed_call == Some(true)
+    /// A timeout proves nothing about servers that sleep for much of the patience.
+    fn check_patience(&self, found: &Counterexample) -> Result<(), Stop> {
+        let usual = self.pace.proposal;
+        if !found.is_timeout || usual <= SLOW_PROPOSAL.max(self.lab.patience / ATTEMPTS) {
+            return Ok(());
+        }
+        let problem = format!(
+            "{} But even an undisturbed proposal takes {usual:.1?}.\nSet patience_ms above {}, or sleep_scale = 0.01 \
+             in [servers] for Python servers.",
+            found.violation.evidence,
+            (ATTEMPTS * usual).as_millis()
+        );
+        Err(Mismatch::new("patience_ms", problem).into())
     }
 
-    fn stops_at_failed_call(&mut self) -> Result<bool, Stop> {
-        for steps in cases::one_failing_link(self.lab) {
-            if self.skip_reason(&steps).is_none()
-                && self.experiment(&steps, None)?.is_some_and(|it| it.follows_failed_call())
-            {
-                return Ok(true);
+    /// Replaces a violation that spans a restart by one without a restart, if there is one.
+    fn control_restarts(
+        &mut self,
+        found: Counterexample,
+        requirement: Option<Requirement>,
+    ) -> Result<Counterexample, Stop> {
+        if !found.violation.spans_restart {
+            return Ok(found);
+        }
+        if let Some(control) = self.control(&found, is_restart, requirement)? {
+            return Ok(control);
+        }
+        // A crash also ends the server's proposal, so the schedule may not get as far without it.
+        let name = found.violation.rule.name;
+        if !self.findings.restart_controls.contains_key(name) {
+            let mut control = None;
+            for steps in cases::lossless_races(self.lab).iter().filter(|steps| !steps.iter().any(is_restart)) {
+                if control.is_none() {
+                    let found = self.confirmed_experiment(steps, Some(Requirement::SafetyOnly))?;
+                    control = found.filter(|it| it.violation.rule.name == name);
+                }
+            }
+            self.findings.restart_controls.insert(name, control);
+        }
+        Ok(self.findings.restart_controls[name].clone().unwrap_or(found))
+    }
+
+    /// Plays a schedule without some of its steps. Returns the safety violation that remains.
+    fn control(
+        &mut self,
+        found: &Counterexample,
+        is_omitted: fn(&Step) -> bool,
+        requirement: Option<Requirement>,
+    ) -> Result<Option<Counterexample>, Stop> {
+        let steps: Vec<_> = found.steps.iter().filter(|step| !is_omitted(step)).cloned().collect();
+        Ok(self
+            .confirmed_experiment(&steps, requirement)?
+            .filter(|control| rules::is_of_safety(control.violation.rule)))
+    }
+
+    /// The violated rule, with the cause and hints of the defect behind it.
+    fn blame(&mut self, found: &Counterexample, requirement: Option<Requirement>) -> Result<Rule, Stop> {
+        let rule = found.violation.suspected_rule();
+        let caused_by = |defect: &Rule| Rule { cause: defect.cause, hints: defect.hints, ..*rule };
+        if found.has_shared_server
+            && rule.cause.is_safety
+            && rules::is_of_proposer(rule)
+            && !self.findings.named.contains(rule.cause.title)
+            && self.control(found, |step| matches!(step, Step::Join(..)), requirement)?.is_none()
+        {
+            return Ok(caused_by(rules::SHARED_STATE));
+        }
+        if found.follows_failed_call() && !self.findings.has_tried_single_faults {
+            let defect = self.try_single_faults()?;
+            (self.findings.has_tried_single_faults, self.findings.after_failed_call) = (true, defect);
+            // Its broken connections would outlast a reset.
+            if defect == Some(rules::RECONNECTION) && self.submission.why_no_restarts().is_none() {
+                self.isolation = Isolation::NewProcesses;
             }
         }
-        Ok(false)
+        Ok(match self.explanation(found) {
+            Some(defect) if defect == rules::RECONNECTION && rule == rules::MAJORITY => *defect,
+            Some(defect) => caused_by(defect),
+            None if rule == rules::MAJORITY => *rules::PROGRESS,
+            None => *rule,
+        })
+    }
+
+    /// The known defect in handling failed calls of which a failure is another symptom.
+    pub(super) fn explanation(&self, found: &Counterexample) -> Option<&'static Rule> {
+        let defect = self.findings.after_failed_call.filter(|_| found.follows_failed_call())?;
+        // A silent server needs no new connection.
+        (defect != rules::RECONNECTION || found.violation.rule != rules::NO_TIMEOUT).then_some(defect)
+    }
+
+    fn try_single_faults(&mut self) -> Result<Option<&'static Rule>, Stop> {
+        let (control, faults) = (cases::no_fault(self.lab), cases::single_faults(self.lab));
+        let mut stalls = |steps: &[Step]| {
+            let found = self.confirmed_experiment(steps, None)?;
+            Ok::<_, Stop>(found.is_some_and(|it| rules::is_of_progress(it.violation.rule)))
+        };
+        for (defect, steps) in faults {
+            if stalls(&steps)? {
+                return Ok((!stalls(&control)?).then_some(defect));
+            }
+        }
+        Ok(None)
+    }
+
+    /// A run that chooses two values with one client at a time and every call delivered.
+    fn find_disagreement_without_faults(&mut self) -> Result<Option<Failure>, Stop> {
+        for steps in cases::undisturbed(self.lab) {
+            if let Some(found) = self.confirmed_experiment(&steps, Some(Requirement::AgreementOnly))?
+                && found.violation.rule == rules::AGREEMENT
+            {
+                let cause = found.first_rule().unwrap_or(rules::AGREEMENT).cause.proven_unsafe();
+                return Ok(Some(Failure { cause, needs_no_fault: true, ..found.into_failure() }));
+            }
+        }
+        Ok(None)
     }
 
     /// A run that first violates `rule`, and then agreement.
     fn find_disagreement(&mut self, rule: &Rule, shown: &[Step]) -> Result<Option<Counterexample>, Stop> {
         let (requirement, mut timeouts) = (Some(Requirement::AgreementOnly), 0);
         for steps in cases::disagreements(self.lab, shown) {
-            let would_stop = self.findings.stops_at_failed_call == Some(true) && steps.iter().any(Step::fails_calls);
-            if would_stop || self.must_give_up(timeouts) || self.skip_reason(&steps).is_some() {
+            let would_stop = self.findings.after_failed_call.is_some() && steps.iter().any(Step::fails_calls);
+            if would_stop || self.must_give_up(timeouts) {
                 continue;
             }
             let Some(found) = self.experiment(&steps, requirement)? else { continue };
-            if found.violation.rule == rules::AGREEMENT && found.first_rule == Some(rule) {
+            if found.violation.rule == rules::AGREEMENT && found.first_rule() == Some(rule) {
                 return self.minimize(found, requirement).map(Some);
             }
             timeouts += usize::from(found.is_timeout);
@@ -99,12 +208,18 @@ impl Session<'_> {
         Ok(None)
     }
 
-    /// Plays a schedule that is not part of a case. A defect may provoke messages there that no lab file describes.
+    /// Plays a schedule that is not part of a case.
     fn experiment(&mut self, steps: &[Step], requirement: Option<Requirement>) -> Result<Option<Counterexample>, Stop> {
-        match self.play(steps, requirement) {
-            Err(Stop::Mismatch(_)) => Ok(None),
-            result => result,
-        }
+        if self.skip_reason(steps).is_some() { Ok(None) } else { ignoring_mismatch(self.play(steps, requirement)) }
+    }
+
+    /// Like [`Self::experiment`], for a result that a verdict rests on. See [`Self::find`].
+    fn confirmed_experiment(
+        &mut self,
+        steps: &[Step],
+        requirement: Option<Requirement>,
+    ) -> Result<Option<Counterexample>, Stop> {
+        if self.skip_reason(steps).is_some() { Ok(None) } else { ignoring_mismatch(self.find(steps, requirement)) }
     }
 
     /// A better explanation is not worth the time limit.
@@ -119,16 +234,13 @@ impl Session<'_> {
         let reversed = |steps: &[Step]| steps.iter().rev().cloned().collect::<Vec<_>>();
         shrink(reversed(&best.steps), 1, &mut |candidate| {
             let steps = reversed(&candidate);
-            if stop.is_some() || self.must_give_up(timeouts) || self.skip_reason(&steps).is_some() {
+            if stop.is_some() || self.must_give_up(timeouts) {
                 return None;
             }
             let found = self.experiment(&steps, requirement).map_err(|error| stop = Some(error)).ok()??;
             timeouts += usize::from(found.is_timeout);
-            let (before, now) = (best.violation.rule.name, found.violation.rule.name);
-            // If an acceptor errs without the restart, too, then its disk is not to blame.
-            let of_acceptor = [rules::PROMISE, rules::REPORT, rules::ACCEPTANCE].map(|rule| rule.name);
-            let is_same = found.violation.rule == best.violation.rule && found.first_rule == best.first_rule
-                || before == rules::DURABILITY.name && of_acceptor.contains(&now);
+            let is_same = found.violation.suspected_rule() == best.violation.suspected_rule()
+                && found.first_rule() == best.first_rule();
             if is_same {
                 best = found;
             }
@@ -138,7 +250,20 @@ impl Session<'_> {
     }
 }
 
+/// In an experiment, a defect may provoke messages that no lab file describes.
+fn ignoring_mismatch(result: Result<Option<Counterexample>, Stop>) -> Result<Option<Counterexample>, Stop> {
+    if matches!(result, Err(Stop::Mismatch(_))) { Ok(None) } else { result }
+}
+
+const fn is_restart(step: &Step) -> bool {
+    matches!(step, Step::Restart(_))
+}
+
 impl Counterexample {
+    fn first_rule(&self) -> Option<&'static Rule> {
+        self.first.as_ref().map(Violation::suspected_rule)
+    }
+
     fn follows_failed_call(&self) -> bool {
         self.has_failed_calls && rules::is_of_progress(self.violation.rule)
     }

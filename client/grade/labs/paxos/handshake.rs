@@ -3,6 +3,7 @@
 //! One client proposes, and all calls pass undisturbed. Every call and response must then have the stated form. Rejections
 //! and promises with a value first appear in the cases, which stop in the same way if those do not match.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_xmlrpc::Value;
@@ -15,8 +16,8 @@ use crate::engine::{Cluster, Driver};
 use crate::servers::{Mismatch, Stop};
 use crate::wire::message::{Request, Response};
 use crate::wire::pattern::{Bindings, Reply, Signature};
-use crate::wire::transcript::CLIENT;
-use crate::wire::{show, show_reply, to_text};
+use crate::wire::transcript::{CLIENT, Exchange};
+use crate::wire::{looks_like_failure, show, show_reply, to_text};
 
 const PAUSE: Duration = Duration::from_millis(20);
 /// A proposal may take the whole patience for each of its calls: three phases with four peers.
@@ -28,43 +29,76 @@ pub(super) struct Handshake<'a> {
     pub(super) instance: u32,
 }
 
+/// The durations that the handshake has measured.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Pace {
+    /// How long servers that listen may still reject proposals.
+    pub(super) warm_up: Duration,
+    /// An undisturbed proposal.
+    pub(super) proposal: Duration,
+}
+
 impl Handshake<'_> {
-    /// Returns how long the proposal took.
-    pub(super) fn run(&mut self) -> Result<Duration, Stop> {
+    pub(super) fn run(&mut self) -> Result<Pace, Stop> {
         // Servers that the grader does not start may have chosen a value already.
         if self.cluster.servers.submission().why_no_restarts().is_some() && !self.lab.dialect.has_instances() {
             (1..=self.lab.count).try_for_each(|node| self.check_reset(node))?;
         }
         // The last server has the highest first ballot, which even an acceptor with a wrong initial state promises.
         let node = self.lab.pair.unwrap_or(self.lab.count);
-        let began = self.cluster.now();
-        self.check_proposal(node)?;
-        let duration = self.cluster.now() - began;
+        let propose = self.request(node, &self.lab.dialect.propose.call, Some(self.lab.dialect.value(0)))?;
+        let (response, pace) = self.propose_when_ready(node, &propose)?;
+        self.check_proposal(node, &propose, response.as_ref())?;
         self.eventually(|this| this.check_phase(Phase::Commit))?;
         self.eventually(Self::check_read).map_err(|stop| stop.blaming("read"))?;
         self.check_reset(node).map_err(|stop| stop.blaming("reset"))?;
-        Ok(duration)
+        Ok(pace)
     }
 
-    fn check_proposal(&mut self, node: usize) -> Result<(), Stop> {
-        let propose = &self.lab.dialect.propose;
-        let request = self.request(node, &propose.call, Some(self.lab.dialect.value(0)))?;
+    /// A server may listen before it is ready, so a proposal that fails before phase 2 is repeated for a while.
+    fn propose_when_ready(&mut self, node: usize, request: &Request) -> Result<(Option<Response>, Pace), Stop> {
+        let first = self.cluster.now();
+        loop {
+            let began = self.cluster.now();
+            let response = self.propose(node, request)?;
+            let reply = response.as_ref().and_then(Response::reply);
+            let has_succeeded = reply.is_some_and(|reply| self.is_success(&reply));
+            let waited = self.cluster.now() - first;
+            if has_succeeded || self.accepts().next().is_some() || waited >= self.lab.patience / 2 {
+                return Ok((response, Pace { warm_up: 2 * (began - first), proposal: self.cluster.now() - began }));
+            }
+            self.cluster.wait(PAUSE + waited / 4, |_| false)?;
+            self.cluster.network.transcript.start();
+        }
+    }
+
+    fn propose(&mut self, node: usize, request: &Request) -> Result<Option<Response>, Stop> {
         let id = self.cluster.send(node, request.clone())?;
-        let peer_calls = |cluster: &Cluster<_>| {
-            cluster.network.transcript.exchanges().iter().filter(|exchange| exchange.from == node).count()
-        };
         let mut calls = 0;
         while !self.cluster.wait(self.lab.patience, |cluster| cluster.is_completed(id))?
-            && std::mem::replace(&mut calls, peer_calls(self.cluster).min(MAX_CALLS)) < calls
+            && std::mem::replace(&mut calls, peer_calls(self.cluster, node).min(MAX_CALLS)) < calls
         {}
-        let response = self.cluster.take_response(id);
-        let reply = response.as_ref().and_then(Response::reply);
-        let (answer, is_alone) = (show_reply(reply.as_ref()), peer_calls(self.cluster) == 0);
-        if is_alone && Mismatch::check_transport(node, &request, response.as_ref())?.is_err() {
+        Ok(self.cluster.take_response(id))
+    }
+
+    fn is_success(&self, reply: &Reply) -> bool {
+        self.lab.dialect.propose.granted(reply, &Bindings::new()).is_some()
+    }
+
+    fn accepts(&self) -> impl Iterator<Item = Arc<Exchange>> {
+        let is_accept = |payload| Phase::of(&payload, &self.lab.dialect) == Some(Phase::Accept);
+        let exchanges = self.cluster.network.transcript.exchanges().into_iter();
+        exchanges.filter(move |it| it.from != CLIENT && it.request.payload().is_ok_and(is_accept))
+    }
+
+    fn check_proposal(&mut self, node: usize, request: &Request, response: Option<&Response>) -> Result<(), Stop> {
+        let reply = response.and_then(Response::reply);
+        let (answer, is_alone) = (show_reply(reply.as_ref()), peer_calls(self.cluster, node) == 0);
+        if is_alone && Mismatch::check_transport(node, request, response)?.is_err() {
             return mismatch("propose", format!("Server {node} rejected the client's call with {answer}."));
         }
         if self.cluster.has_proxies()
-            && !self.cluster.wait(self.lab.patience / 10, |cluster| peer_calls(cluster) > 0)?
+            && !self.cluster.wait(self.lab.patience / 10, |cluster| peer_calls(cluster, node) > 0)?
         {
             let problem = format!(
                 "Server {node} returned {answer} to its client without calling another server.\nEither this is not the \
@@ -75,21 +109,17 @@ impl Handshake<'_> {
         self.eventually(|this| this.check_phase(Phase::Prepare))?;
         self.eventually(|this| this.check_phase(Phase::Accept))?;
         // With a value in it, an early response is a claim that the cases can judge.
-        let is_accept = |payload| Phase::of(&payload, &self.lab.dialect) == Some(Phase::Accept);
-        let exchanges = self.cluster.network.transcript.exchanges();
-        let has_waited = exchanges.iter().any(|it| it.has_waiting_client && it.request.payload().is_ok_and(is_accept));
-        if self.cluster.has_proxies() && !has_waited && !propose.yes.has("value") {
+        let has_waited = self.accepts().any(|it| it.has_waiting_client);
+        if self.cluster.has_proxies() && !has_waited && !self.lab.dialect.propose.yes.has("value") {
             let problem =
                 format!("Server {node} returned {answer} before phase 2. The call must wait for the outcome.");
             return mismatch("propose", problem);
         }
-        match reply.and_then(|reply| propose.granted(&reply, &Bindings::new())) {
-            Some(_) => Ok(()),
-            None => mismatch(
-                "propose",
-                format!("Server {node} returned {answer} to its client, which does not match `yes`."),
-            ),
+        // To report a failure for a chosen value is the server's defect, which the cases report.
+        if reply.is_some_and(|reply| self.is_success(&reply) || looks_like_failure(&reply)) {
+            return Ok(());
         }
+        mismatch("propose", format!("Server {node} returned {answer} to its client, which does not match `yes`."))
     }
 
     /// The calls of a phase must match, and at least one must succeed.
@@ -178,6 +208,10 @@ impl Handshake<'_> {
     fn request(&self, node: usize, call: &Signature, value: Option<Value>) -> Result<Request, Stop> {
         self.lab.dialect.request(call, self.cluster.servers.names(node), self.instance, value).map_err(Stop::Setup)
     }
+}
+
+fn peer_calls(cluster: &Cluster<Intercepted>, node: usize) -> usize {
+    cluster.network.transcript.exchanges().iter().filter(|exchange| exchange.from == node).count()
 }
 
 fn mismatch(key: &'static str, problem: String) -> Result<(), Stop> {

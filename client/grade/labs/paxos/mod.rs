@@ -34,18 +34,20 @@ use self::cases::{Plan, Requirement};
 use self::checker::Violation;
 pub(crate) use self::config::Paxos;
 use self::diagnosis::Findings;
-use self::handshake::Handshake;
+use self::handshake::{Handshake, Pace};
 use self::router::{Intercepted, Router};
 use self::run::{Abort, Run};
 use self::schedule::{Delivery, Step};
-use crate::engine::{Case, Cluster, Lab, Options};
-use crate::results::{Failure, RUNS, Rule, Verdict};
+use crate::engine::{Case, Cluster, Driver, Lab, Options};
+use crate::results::{Failure, RUNS, Verdict};
 use crate::servers::{POLL, Stop, Submission};
 
 /// From this number of schedules on, a second cluster saves more time than its start takes.
 const MANY_SCHEDULES: usize = 40;
 /// How often one search may wait for a server that hangs.
 const MAX_TIMEOUTS: usize = 2;
+/// The share of the time limit that challenges may take. Slower servers are challenged only in `delays`.
+const CHALLENGE_TIME: f64 = 0.1;
 /// For this many random schedules, one more runs without lost calls.
 const SCHEDULES_PER_LOSSLESS: usize = 8;
 /// Checking the processes costs as much as a call, so not every event gets a check.
@@ -88,6 +90,9 @@ struct Session<'a> {
     is_single_threaded: bool,
     isolation: Isolation,
     state: State,
+    pace: Pace,
+    /// How many challenges have ended because a server hung.
+    stalled_challenges: usize,
     findings: Findings,
 }
 
@@ -106,16 +111,20 @@ enum State {
     Used,
     /// They may hang, or still work on the last schedule.
     Suspect,
+    /// They have failed a schedule, perhaps because they were not ready. Their successors get more time.
+    Doubted,
 }
 
 /// A schedule up to the step that broke a rule.
+#[derive(Clone)]
 struct Counterexample {
     steps: Vec<Step>,
     violation: Violation,
-    /// The first rule that the run violated, even if it continued.
-    first_rule: Option<&'static Rule>,
+    /// The first violation of the run, even if it continued.
+    first: Option<Violation>,
     is_timeout: bool,
     has_failed_calls: bool,
+    has_shared_server: bool,
     trace: Trace,
 }
 
@@ -143,6 +152,8 @@ impl<'a> Session<'a> {
             is_single_threaded: false,
             isolation,
             state,
+            pace: Pace::default(),
+            stalled_challenges: 0,
             findings: Findings::default(),
         })
     }
@@ -156,7 +167,7 @@ impl<'a> Session<'a> {
         (self.instance, self.state) = (self.instance + 1, State::Suspect);
         transcript.start();
         let result = Handshake { lab, cluster: &mut self.cluster, instance: self.instance }.run();
-        self.findings.proposal_time = result.map_err(|stop| stop.blaming("transport").after(transcript.summary()))?;
+        self.pace = result.map_err(|stop| stop.blaming("transport").after(transcript.summary()))?;
         Ok(())
     }
 
@@ -181,7 +192,7 @@ impl<'a> Session<'a> {
         if plan.needs_five && self.lab.count < 5 {
             return self.judge_with_five(plan);
         }
-        let schedules = match self.schedules(plan) {
+        let mut schedules = match self.schedules(plan) {
             Ok(schedules) => schedules,
             Err(why) => return Ok(Verdict::Skipped(why.to_owned())),
         };
@@ -191,8 +202,24 @@ impl<'a> Session<'a> {
         if let Some(why) = self.skip_reason(first) {
             return Ok(Verdict::Skipped(why));
         }
+        if self.can_afford_challenges()
+            && let Some((_, last)) = schedules.iter_mut().rfind(|(_, steps)| self.skip_reason(steps).is_none())
+        {
+            last.push(Step::Challenge);
+        }
+        self.play_all(&schedules, plan)
+    }
+
+    fn can_afford_challenges(&self) -> bool {
+        let proposals = CASES.len() * run::CHALLENGE_ROUNDS * self.lab.count;
+        self.stalled_challenges < MAX_TIMEOUTS
+            && self.pace.proposal * proposals as u32 <= self.submission.time_limit().mul_f64(CHALLENGE_TIME)
+    }
+
+    /// After a liveness failure, the remaining fixed schedules are still played for safety, so that it hides no defect.
+    fn play_all(&mut self, schedules: &[SeededSchedule], plan: &Plan) -> Result<Verdict, Stop> {
         let is_safety_only = plan.requirement == Some(Requirement::SafetyOnly);
-        let passed = if is_safety_only { 0 } else { self.screen(&schedules, plan.requirement) };
+        let passed = if is_safety_only { 0 } else { self.screen(schedules, plan.requirement) };
         let (mut failures, mut note, mut timeouts) = (Vec::<Failure>::new(), None, 0);
         for (at, (seed, steps)) in schedules.iter().enumerate().skip(passed) {
             if at > 0
@@ -205,13 +232,17 @@ impl<'a> Session<'a> {
             if self.skip_reason(steps).is_some() {
                 continue;
             }
-            let Some(found) = self.find(steps, plan.requirement)? else { continue };
+            let has_failed = failures.iter().any(|known| known.rule.name != rules::PROMISE.name);
+            let requirement = if has_failed { Some(Requirement::SafetyOnly) } else { plan.requirement };
+            let Some(found) = self.find(steps, requirement)? else { continue };
             let rule = found.violation.rule;
             timeouts += usize::from(found.is_timeout);
-            if !is_safety_only {
-                return self.diagnose(found, *seed, plan.requirement).map(Verdict::Failed);
-            } else if rules::is_of_safety(rule) && failures.iter().all(|known| known.rule != *rule) {
-                failures.extend(self.diagnose(found, *seed, plan.requirement)?);
+            let is_new = failures.iter().all(|known| known.rule.name != found.violation.suspected_rule().name);
+            if is_new && (requirement != Some(Requirement::SafetyOnly) || rules::is_of_safety(rule)) {
+                failures.extend(self.diagnose(found, *seed, requirement)?);
+            }
+            if !is_safety_only && (rule.cause.is_safety || seed.is_some() || timeouts >= MAX_TIMEOUTS) {
+                break;
             }
         }
         Ok(if failures.is_empty() { Verdict::Passed(note) } else { Verdict::Failed(failures) })
@@ -231,6 +262,7 @@ impl<'a> Session<'a> {
         let verdict = self.fork(&lab).and_then(|mut five| {
             let decides =
                 five.play(&[Step::Propose(5, lab.dialect.value(0)), lab.finish(5), Step::Learn], None)?.is_none();
+            five.findings.recheck_faults();
             decides.then(|| five.judge(plan)).transpose()
         });
         match verdict {
@@ -271,9 +303,10 @@ impl<'a> Session<'a> {
     where
         'a: 'b,
     {
-        let session = Session::start(lab, self.submission)?;
-        let Self { is_single_threaded, isolation, .. } = *self;
-        Ok(Session { is_single_threaded, isolation, findings: self.findings.clone(), ..session })
+        let mut session = Session::start(lab, self.submission)?;
+        let Self { is_single_threaded, isolation, pace, .. } = *self;
+        session.cluster.wait(pace.warm_up, |_| false)?;
+        Ok(Session { is_single_threaded, isolation, pace, findings: self.findings.clone(), ..session })
     }
 
     fn schedules(&self, plan: &Plan) -> Result<Vec<SeededSchedule>, &'static str> {
@@ -325,20 +358,25 @@ impl<'a> Session<'a> {
         let rule = found.violation.rule;
         let is_certain = self.isolation != Isolation::Reset && !rules::is_of_progress(rule);
         let is_ignored = requirement == Some(Requirement::SafetyOnly) && !rules::is_of_safety(rule);
-        if is_certain || is_ignored || self.is_explained(&found) || self.skip_reason(steps).is_some() {
+        if is_certain || is_ignored || self.explanation(&found).is_some() || self.skip_reason(steps).is_some() {
             return Ok(Some(found));
         }
-        self.state = State::Suspect;
+        self.state = State::Doubted;
         self.play(steps, requirement)
     }
 
     /// Plays a schedule once, from a clean slate.
     fn play(&mut self, steps: &[Step], requirement: Option<Requirement>) -> Result<Option<Counterexample>, Stop> {
         let state = std::mem::replace(&mut self.state, State::Suspect);
-        let needs_new_processes =
-            state == State::Suspect || state == State::Used && self.isolation == Isolation::NewProcesses;
+        let needs_new_processes = match state {
+            State::New => false,
+            State::Used => self.isolation == Isolation::NewProcesses,
+            State::Suspect | State::Doubted => true,
+        };
+        let warm_up = self.pace.warm_up + if state == State::Doubted { self.lab.patience / 10 } else { Duration::ZERO };
         if needs_new_processes && self.submission.why_no_restarts().is_none() {
             self.cluster.recreate()?;
+            self.cluster.wait(warm_up, |_| false)?;
         }
         self.cluster.network.transcript.start();
         let mut run = Run::new(
@@ -349,6 +387,7 @@ impl<'a> Session<'a> {
             self.is_single_threaded,
             requirement,
         );
+        run.warm_up = warm_up;
         let mut played = Vec::new();
         let isolated = if self.isolation == Isolation::Reset { run.reset() } else { Ok(()) };
         let end = isolated.and_then(|()| {
@@ -360,20 +399,36 @@ impl<'a> Session<'a> {
                 run.step(step)
             })
         });
+        let end = run.conclude(end);
         self.instance = run.instance;
-        let (recorder, first_rule, has_failed_calls) = (run.recorder.clone(), run.first_rule(), run.has_failed_calls);
+        let (recorder, first) = (run.recorder.clone(), run.first_violation().cloned());
+        let has_failed_calls = self.router.take_dropped_learning() || run.has_failed_calls;
+        let Run { has_shared_server, is_challenged, .. } = run;
         let is_timeout = matches!(end, Err(Abort::TimedOut(_)));
         if matches!(run.drain(), Ok(true)) && matches!(end, Ok(()) | Err(Abort::Violated(_))) {
             self.state = State::Used;
         }
         let found = |violation| {
             let trace = recorder.finish();
-            Ok(Some(Counterexample { steps: played, violation, first_rule, is_timeout, has_failed_calls, trace }))
+            Ok(Some(Counterexample {
+                steps: played,
+                violation,
+                first,
+                is_timeout,
+                has_failed_calls,
+                has_shared_server,
+                trace,
+            }))
         };
         match end {
             Ok(()) => Ok(None),
+            // A challenge is about safety alone.
+            Err(Abort::TimedOut(_)) if is_challenged => {
+                self.stalled_challenges += 1;
+                Ok(None)
+            }
             Err(Abort::Violated(violation) | Abort::TimedOut(violation)) => found(violation),
-            Err(Abort::Stopped(Stop::Server(evidence))) => found(Violation { rule: &RUNS, evidence }),
+            Err(Abort::Stopped(Stop::Server(evidence))) => found(Violation::new(&RUNS, evidence)),
             // This happens once: from now on no call is delivered to a server that proposes.
             Err(Abort::SingleThreaded) => {
                 self.is_single_threaded = true;

@@ -1,5 +1,8 @@
 //! The interceptor of the Paxos lab. It queues Prepare, Accept and Commit for the schedule, and forwards other calls.
 
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
+
 use parking_lot::Mutex;
 use serde::Deserialize;
 use synod_xmlrpc::{self as xmlrpc, Fault, Value};
@@ -35,6 +38,9 @@ pub(super) struct Router {
     is_holding: Mutex<bool>,
     /// The calls to a silent server, whose connections stay open.
     ignored: Mutex<Option<Vec<Call>>>,
+    /// Whether the dialect's `learn` calls pass while other calls are held.
+    allows_learning: AtomicBool,
+    has_dropped_learning: AtomicBool,
 }
 
 /// A call in a `system.multicall`.
@@ -47,7 +53,13 @@ struct Item {
 
 impl Router {
     pub(super) const fn new(dialect: Dialect) -> Self {
-        Self { dialect, is_holding: Mutex::new(false), ignored: Mutex::new(None) }
+        Self {
+            dialect,
+            is_holding: Mutex::new(false),
+            ignored: Mutex::new(None),
+            allows_learning: AtomicBool::new(false),
+            has_dropped_learning: AtomicBool::new(false),
+        }
     }
 
     pub(super) fn is_holding(&self) -> bool {
@@ -56,6 +68,15 @@ impl Router {
 
     pub(super) fn set_holding(&self, is_holding: bool) {
         *self.is_holding.lock() = is_holding;
+    }
+
+    pub(super) fn allow_learning(&self, is_allowed: bool) {
+        self.allows_learning.store(is_allowed, SeqCst);
+    }
+
+    /// Whether a `learn` call was dropped since the last time that this was called.
+    pub(super) fn take_dropped_learning(&self) -> bool {
+        self.has_dropped_learning.swap(false, SeqCst)
     }
 
     /// Sets whether the calls to a server that is down get no response, instead of failing.
@@ -116,7 +137,9 @@ impl Router {
                 network.enqueue(Intercepted::Message(Box::new(Message { call, phase, payload })))
             }
             // A server that polls on a timer would learn the value at another step in each run.
-            None if *is_holding && is_among(&self.dialect.learn) => {}
+            None if *is_holding && !self.allows_learning.load(SeqCst) && is_among(&self.dialect.learn) => {
+                self.has_dropped_learning.store(true, SeqCst);
+            }
             None if is_among(&self.dialect.blocked) && call.request.transport != Transport::XmlRpc => {}
             None if is_among(&self.dialect.blocked) => {
                 let mut body = Vec::new();

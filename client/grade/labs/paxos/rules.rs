@@ -38,6 +38,7 @@ pub(super) const AGREEMENT: &Rule = &Rule {
                 CHOSEN.cause,
                 DURABILITY.cause,
                 CONSTANT_BALLOT.cause,
+                SHARED_STATE.cause,
                 BALLOTS.cause,
                 PROMISE.cause,
             ]
@@ -120,6 +121,10 @@ pub(super) const ADOPTION: &Rule = &Rule {
     ],
 };
 
+/// The ignored proposal is that of the proposer's own acceptor, whose report the grader cannot see.
+pub(super) const OWN_ADOPTION: &Rule =
+    &Rule { cause: ADOPTION.cause.or_symptom_of(const { &[REPORT.cause, ACCEPTANCE.cause] }), ..*ADOPTION };
+
 pub(super) const CHOSEN: &Rule = &Rule {
     name: "chosen",
     cause: Cause::safety("A value is committed without a majority").or_symptom_of(const { &[QUORUM.cause] }),
@@ -156,7 +161,19 @@ pub(super) const CONSTANT_BALLOT: &Rule = &Rule {
 };
 pub(super) const BALLOT_AFTER_RESTART: &Rule =
     &Rule { cause: BALLOTS.cause.or_symptom_of(const { &[CONSTANT_BALLOT.cause, DURABILITY.cause] }), ..*BALLOTS };
-pub(super) const TWO_VALUES_IN_BALLOT: &Rule = &Rule { cause: BALLOT_AFTER_RESTART.cause.proven_unsafe(), ..*BALLOTS };
+pub(super) const TWO_VALUES_IN_BALLOT: &Rule = &Rule { cause: BALLOTS.cause.proven_unsafe(), ..*BALLOTS };
+pub(super) const TWO_VALUES_AFTER_RESTART: &Rule =
+    &Rule { cause: BALLOT_AFTER_RESTART.cause.proven_unsafe(), ..*BALLOTS };
+
+/// The cause of a proposer's violation that needs two clients on one server.
+pub(super) const SHARED_STATE: &Rule = &Rule {
+    cause: Cause::safety("Two clients of one server share a ballot").or_symptom_of(const { &[CONSTANT_BALLOT.cause] }),
+    hints: [
+        "Which variables can a second client's call change while the first one is in progress?",
+        "Look at where the ballot, the value and the votes of a proposal are stored.",
+    ],
+    ..*BALLOTS
+};
 
 pub(super) const DURABILITY: &Rule = &Rule {
     name: "durability",
@@ -172,7 +189,7 @@ pub(super) const DURABILITY: &Rule = &Rule {
 
 pub(super) const MAJORITY: &Rule = &Rule {
     name: "majority",
-    cause: Cause::liveness("A bare majority is not enough").or_symptom_of(const { &[FAILED_CALL] }),
+    cause: Cause::liveness("A bare majority is not enough").or_symptom_of(&[UNREACHABLE]),
     source: "Lamport, \"Paxos Made Simple\", 2.2",
     statement: "Any majority of the acceptors is a quorum, and the proposer's own acceptor counts towards it.",
     hints: [
@@ -207,8 +224,39 @@ pub(super) const PROGRESS: &Rule = &Rule {
     ],
 };
 
+pub(super) const RESPONSE: &Rule = &Rule {
+    name: "response",
+    cause: Cause::liveness("A successful proposal is reported as failed"),
+    source: "the lab file",
+    statement: "If an undisturbed proposal is chosen, its client receives a success.",
+    hints: [
+        "What does the response to the client depend on?",
+        "Look at what the proposer returns after a majority has accepted, and at how it treats the responses to Commit.",
+    ],
+};
+
 /// The cause of every liveness failure after a failed call, if one such call stops even a single proposer.
-pub(super) const FAILED_CALL: Cause = Cause::liveness("One unreachable server stops a proposal");
+pub(super) const FAILED_CALL: &Rule = &Rule {
+    cause: UNREACHABLE,
+    hints: [
+        "How many votes were available, and what happened to the call that failed?",
+        "Look at how one failed call affects the calls to other servers, and at which votes are counted.",
+    ],
+    ..*PROGRESS
+};
+
+const UNREACHABLE: Cause = Cause::liveness("One unreachable server stops a proposal");
+
+/// Likewise, if a single proposer cannot continue after its links have failed once.
+pub(super) const RECONNECTION: &Rule = &Rule {
+    cause: Cause::liveness("A server does not recover from a failed call")
+        .or_symptom_of(const { &[CONSTANT_BALLOT.cause] }),
+    hints: [
+        "What does the next call to a peer do after one has failed?",
+        "Look at when connections are opened, and at any list of peers that are considered dead.",
+    ],
+    ..*PROGRESS
+};
 
 /// The violations of [`PROGRESS`] that have a more specific cause.
 pub(super) const DEADLOCK: &Rule = &Rule {
@@ -220,7 +268,7 @@ pub(super) const DEADLOCK: &Rule = &Rule {
     ..*PROGRESS
 };
 pub(super) const NO_TIMEOUT: &Rule = &Rule {
-    cause: Cause::liveness("A silent server blocks a proposal").or_symptom_of(const { &[FAILED_CALL, MAJORITY.cause] }),
+    cause: Cause::liveness("A silent server blocks a proposal"),
     hints: [
         "What ends a call to a server that accepts the connection but never responds?",
         "Look at the timeouts of your sockets, and at whether a phase waits for all servers or for a majority.",
@@ -230,12 +278,17 @@ pub(super) const NO_TIMEOUT: &Rule = &Rule {
 
 /// Whether a violation of this rule means that something did not happen, so that timers may have a part in it.
 pub(super) fn is_of_progress(rule: &Rule) -> bool {
-    [PROGRESS, MAJORITY, RETRY, LEARNING, &RUNS].iter().any(|known| known.name == rule.name)
+    [PREPARE, PROGRESS, MAJORITY, RETRY, RESPONSE, LEARNING, &RUNS].iter().any(|known| known.name == rule.name)
 }
 
 /// Whether a violation may let two values be chosen. A promise for a lower ballot does so only if it is also stored.
 pub(super) fn is_of_safety(rule: &Rule) -> bool {
     rule.cause.is_safety || rule == PROMISE
+}
+
+/// Whether a violation shows in what a proposer sends, given the votes that it has received.
+pub(super) fn is_of_proposer(rule: &Rule) -> bool {
+    [QUORUM, ADOPTION, CHOSEN, BALLOTS].iter().any(|known| known.name == rule.name)
 }
 
 pub(super) const LEARNING: &Rule = &Rule {

@@ -3,6 +3,8 @@
 //! After each step every server is *quiescent*: it has responded to its client, or the grader holds its next call. So
 //! only one server is active at a time, and the length of its random backoff does not affect the order of events.
 
+mod challenge;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -44,6 +46,9 @@ const MAX_CLIENT_CALLS: usize = 3;
 /// How many calls to a silent server may each take the whole patience: two attempts in each phase.
 const MAX_TIMEOUTS: usize = 6;
 
+/// How often each server proposes in a [`Step::Challenge`].
+pub(super) const CHALLENGE_ROUNDS: usize = 2;
+
 /// Why a run ends before its last step.
 pub(super) enum Abort {
     Violated(Violation),
@@ -73,6 +78,12 @@ pub(super) struct Run<'a> {
     mismatch: Option<Mismatch>,
     /// Whether a server may have seen a call fail.
     pub(super) has_failed_calls: bool,
+    /// Whether a server has had two clients at once.
+    pub(super) has_shared_server: bool,
+    /// Whether [`Step::Challenge`] has begun.
+    pub(super) is_challenged: bool,
+    /// How long a server needs after it listens.
+    pub(super) warm_up: Duration,
     pub(super) recorder: Recorder,
     /// The calls that wait for a step, the oldest first.
     held: Vec<(Observed, Call)>,
@@ -152,9 +163,12 @@ impl<'a> Run<'a> {
             cluster,
             router,
             instance,
-            is_single_threaded: is_single_threaded && requirement != Some(Requirement::Concurrency),
+            is_single_threaded,
             mismatch: None,
             has_failed_calls: false,
+            has_shared_server: false,
+            is_challenged: false,
+            warm_up: Duration::ZERO,
             checker: Checker::new(lab.majority()),
             recorder: Recorder::new(lab.count),
             held: Vec::new(),
@@ -167,6 +181,8 @@ impl<'a> Run<'a> {
             requirement,
             decree: 0,
         };
+        router.allow_learning(false);
+        router.take_dropped_learning();
         run.begin(rules::VALIDITY);
         run
     }
@@ -211,6 +227,7 @@ impl<'a> Run<'a> {
                 self.instance += 1;
                 self.begin(rules::INSTANCES);
             }
+            Step::Challenge => self.challenge()?,
         }
         self.check()
     }
@@ -232,6 +249,7 @@ impl<'a> Run<'a> {
         }
         let (ballots, request_id) = (self.checker.ballots(), self.send_propose(node, value.clone())?);
         self.joined.insert(request_id, node);
+        self.has_shared_server = true;
         self.wait(GRACE, |run| run.checker.ballots() > ballots || !run.joined.contains_key(&request_id))?;
         Ok(())
     }
@@ -330,7 +348,7 @@ impl<'a> Run<'a> {
             ),
             _ => (rules::PROGRESS, "failed to get a value chosen, although a majority was reachable".to_owned()),
         };
-        Err(Abort::Violated(Violation { rule, evidence: format!("Server {node} {what}.{last_answer}") }))
+        Err(Abort::Violated(Violation::new(rule, format!("Server {node} {what}.{last_answer}"))))
     }
 
     fn finish_all(&mut self) -> Result<(), Abort> {
@@ -363,6 +381,7 @@ impl<'a> Run<'a> {
         self.checker.restarts(node);
         self.record(node, Kind::Crash, "Crash", None);
         self.cluster.servers.start(&[node])?;
+        self.wait(self.warm_up, |_| false)?;
         self.record(node, Kind::Start, "Start", None);
         Ok(())
     }
@@ -402,7 +421,7 @@ impl<'a> Run<'a> {
             "All calls were delivered, but each client's proposal failed {MAX_CLIENT_CALLS} times and no value was \
              chosen."
         );
-        Err(Abort::Violated(Violation { rule: self.progress_rule(), evidence }))
+        Err(Abort::Violated(Violation::new(self.progress_rule(), evidence)))
     }
 
     fn learn(&mut self) -> Result<(), Abort> {
@@ -416,7 +435,7 @@ impl<'a> Run<'a> {
                 if self.cluster.now() >= end {
                     let evidence =
                         format!("A value was chosen, but {:?} later server {node} {found}.", self.lab.patience);
-                    return Err(Abort::TimedOut(Violation { rule: rules::LEARNING, evidence }));
+                    return Err(Abort::TimedOut(Violation::new(rules::LEARNING, evidence)));
                 }
                 self.wait(GRACE, |_| false)?;
             }
@@ -468,9 +487,13 @@ impl<'a> Run<'a> {
     /// Ends all faults. Returns whether the servers are quiescent, so that they can play another schedule.
     pub(super) fn drain(&mut self) -> Result<bool, Stop> {
         self.stop_holding();
-        self.router.set_silent(false);
-        (1..=self.lab.count).try_for_each(|node| self.cluster.set_down(node, false))?;
+        self.reconnect_all()?;
         self.wait(DRAIN_TIMEOUT, |run| run.waiting().is_none())
+    }
+
+    fn reconnect_all(&mut self) -> Result<(), Stop> {
+        self.router.set_silent(false);
+        (1..=self.lab.count).try_for_each(|node| self.cluster.set_down(node, false))
     }
 
     /// The oldest broadcast of which the grader holds a call.
@@ -516,7 +539,7 @@ impl<'a> Run<'a> {
         }
         self.check()?;
         let evidence = format!("Server {node} {failure} within {:?}.", self.lab.patience);
-        Err(Abort::TimedOut(Violation { rule: self.progress_rule(), evidence }))
+        Err(Abort::TimedOut(Violation::new(self.progress_rule(), evidence)))
     }
 
     fn progress_rule(&self) -> &'static Rule {
@@ -527,8 +550,8 @@ impl<'a> Run<'a> {
         }
     }
 
-    pub(super) fn first_rule(&self) -> Option<&'static Rule> {
-        self.checker.violations.first().map(|violation| violation.rule)
+    pub(super) fn first_violation(&self) -> Option<&Violation> {
+        self.checker.violations.first()
     }
 
     /// The lab file does not describe a vote.
@@ -537,20 +560,40 @@ impl<'a> Run<'a> {
         self.mismatch.get_or_insert_with(|| Mismatch::new(phase.key(), problem));
     }
 
-    /// Fails with the first rule that was broken. Of its violations it takes the same one in whatever order parallel
-    /// calls have arrived.
+    /// Fails with the first rule that was violated.
     fn check(&self) -> Result<(), Abort> {
-        if let Some(mismatch) = self.mismatch.clone() {
+        if let Some(mismatch) = self.mismatch.clone().filter(|_| !self.is_challenged) {
             return Err(Abort::Stopped(mismatch.into()));
         }
         let all = &self.checker.violations;
-        let rule = if self.requirement == Some(Requirement::AgreementOnly) {
-            Some(rules::AGREEMENT)
-        } else {
-            self.first_rule()
+        let rule = match self.first_violation().map(|first| first.rule) {
+            // A server that knows the chosen value may respond in another form, so that its votes cannot be counted.
+            _ if self.requirement == Some(Requirement::AgreementOnly) || self.mismatch.is_some() => {
+                Some(rules::AGREEMENT)
+            }
+            // A false promise may be harmless, and must not hide what a proposer does. See `conclude`.
+            Some(first) if first == rules::PROMISE => all.iter().map(|one| one.rule).find(|rule| is_independent(rule)),
+            first => first,
         };
-        let first = all.iter().filter(|one| Some(one.rule) == rule).min_by_key(|one| &one.evidence);
-        first.map_or(Ok(()), |violation| Err(Abort::Violated(violation.clone())))
+        rule.and_then(|rule| self.violation_of(rule)).map_or(Ok(()), |violation| Err(Abort::Violated(violation)))
+    }
+
+    /// The result of the run: a false promise, if it came first and nothing independent of it has followed.
+    pub(super) fn conclude(&self, end: Result<(), Abort>) -> Result<(), Abort> {
+        let is_deferred = self.first_violation().is_some_and(|first| first.rule == rules::PROMISE)
+            && self.requirement != Some(Requirement::AgreementOnly);
+        match &end {
+            Err(Abort::Violated(violation)) if is_independent(violation.rule) => end,
+            Ok(()) | Err(Abort::Violated(_) | Abort::TimedOut(_)) if is_deferred => {
+                self.violation_of(rules::PROMISE).map_or(end, |violation| Err(Abort::Violated(violation)))
+            }
+            _ => end,
+        }
+    }
+
+    /// The same violation of a rule in whatever order parallel calls have arrived.
+    fn violation_of(&self, rule: &Rule) -> Option<Violation> {
+        self.checker.violations.iter().filter(|one| one.rule == rule).min_by_key(|one| &one.evidence).cloned()
     }
 
     // Clients.
@@ -604,7 +647,9 @@ impl<'a> Run<'a> {
         }
         if granted.is_some() {
             let earlier = self.checker.violations.len();
-            self.checker.decides(node, "responded to its client with", value.as_deref());
+            // A response may only echo the client's value. That is a defect, but no proof of a second chosen value.
+            let is_proof = !self.is_challenged || self.requirement != Some(Requirement::AgreementOnly);
+            self.checker.decides(node, "responded to its client with", value.as_deref().filter(|_| is_proof));
             for violation in self.checker.violations[earlier..].iter_mut().filter(|it| it.rule == rules::CHOSEN) {
                 violation.evidence += &format!(" Its response matches `yes`: {}.", show_reply(reply.as_ref()));
             }
@@ -615,6 +660,9 @@ impl<'a> Run<'a> {
     fn on_client_response(&mut self, node: usize, answer: &str, has_succeeded: bool) {
         let Some(client) = self.clients.get_mut(&node) else { return };
         (client.answer, client.has_succeeded) = (Some(answer.to_owned()), has_succeeded);
+        if self.is_challenged {
+            return;
+        }
         let attempts = client.prepares.values().copied().max().unwrap_or(0);
         let gave_up_early = client.was_refused && attempts < MIN_ATTEMPTS && self.checker.sees_all;
         let are_all_up = (1..=self.lab.count).all(|node| self.cluster.network.is_up(node));
@@ -626,6 +674,11 @@ impl<'a> Run<'a> {
             return self.checker.report(rules::PREPARE, evidence);
         }
         match self.requirement.filter(|_| !has_succeeded) {
+            Some(Requirement::Success) if self.checker.may_be_chosen(None) => {
+                let evidence =
+                    format!("A majority accepted the value of server {node}, but it returned {answer} to its client.");
+                self.checker.report(rules::RESPONSE, evidence);
+            }
             Some(Requirement::Success) => {
                 let evidence = format!("Server {node} was the only proposer, but returned {answer} to its client.");
                 self.checker.report(rules::PROGRESS, evidence);
@@ -679,6 +732,7 @@ impl<'a> Run<'a> {
                 self.clients.entry(from).and_modify(|client| *client.prepares.entry(to).or_default() += 1);
                 self.checker.sends_prepare(from, ballot);
             }
+            (Phase::Accept, _, Some(value)) if self.predates_challenge(&value) => {}
             (Phase::Accept, Some(ballot), Some(value)) => self.checker.sends_accept(from, &(ballot.clone(), value)),
             (_, _, value) => self.checker.decides(from, "committed", value.as_deref()),
         }
@@ -687,7 +741,9 @@ impl<'a> Run<'a> {
 
     /// Whether a call to this server can be answered now.
     fn is_reachable(&self, node: usize) -> bool {
-        self.cluster.network.is_up(node) && !(self.is_single_threaded && self.is_proposing(node))
+        let is_spared =
+            self.is_single_threaded && (self.is_challenged || self.requirement != Some(Requirement::Concurrency));
+        self.cluster.network.is_up(node) && !(is_spared && self.is_proposing(node))
     }
 
     /// Delivers or drops the held call at this index.
@@ -780,14 +836,11 @@ impl<'a> Run<'a> {
             return ("Accepted", facts);
         }
         let value = names.get("accepted_value").and_then(|value| self.recognise(value));
-        let reported: Option<Proposal> = dialect.ballots.find(&names, "accepted_").zip(value);
+        let reported: Option<Proposal> = dialect.ballots.find(&names, "accepted_").zip(value.clone());
         let violations = self.checker.violations.len();
-        self.checker.promises(observed.to, ballot, reported.as_ref());
-        // Only the usual values: 0 and false occur in many responses.
-        let usual = (0..WORDS.len()).map(|client| dialect.value(client));
-        let mut accepted = usual.filter(|value| self.checker.accepted_value(observed.to) == Some(&show(value)));
-        let is_present = reply.as_ref().is_ok_and(|reply| accepted.any(|value| mentions(reply, &to_text(&value))));
-        if reported.is_none() && is_present && self.checker.violations.len() > violations {
+        self.checker.promises(observed.to, ballot, reported.as_ref(), value.as_deref());
+        if reported.is_none() && self.checker.violations.len() > violations && self.contains_report(observed.to, reply)
+        {
             self.misread(observed, reply, "in which `yes` does not find the accepted ballot and value");
         }
         if is_received {
@@ -795,6 +848,18 @@ impl<'a> Run<'a> {
         }
         let (accepted, value) = reported.map(|(ballot, value)| (ballot.to_string(), value)).unzip();
         ("Promise", Facts { accepted, value, ..facts })
+    }
+
+    /// Whether a promise has a part of the server's accepted proposal that the lab file does not read.
+    fn contains_report(&self, node: usize, reply: &Reply) -> bool {
+        let (Ok(reply), Some((ballot, accepted))) = (reply, self.checker.accepted(node)) else { return false };
+        let (dialect, yes) = (&self.lab.dialect, &self.lab.dialect.prepare.yes);
+        if yes.has("accepted_value") && !yes.has("accepted_ballot") && !yes.has("accepted_round") {
+            return dialect.ballots.occurs(ballot, reply);
+        }
+        // Only the usual values: 0 and false occur in many responses.
+        let mut usual = (0..WORDS.len()).map(|client| dialect.value(client));
+        usual.any(|value| show(&value) == *accepted && mentions(reply, &to_text(&value)))
     }
 
     // The trace.
@@ -807,4 +872,9 @@ impl<'a> Run<'a> {
         let (ballot, value) = (ballot.map(Ballot::to_string), value.map(str::to_owned));
         Facts { instance: Some(self.decree.to_string()), ballot, value, ..Facts::default() }
     }
+}
+
+/// Whether no acceptor's defect can cause a violation of this rule.
+fn is_independent(rule: &Rule) -> bool {
+    rules::is_of_proposer(rule) && rule != rules::OWN_ADOPTION
 }

@@ -73,6 +73,8 @@ pub(super) enum Step {
     Reset,
     /// Goes on in a new instance.
     NextInstance,
+    /// Ends all faults; then clients propose other values to each server, one at a time.
+    Challenge,
 }
 
 impl Delivery {
@@ -144,7 +146,7 @@ impl Step {
                 route.deliveries.iter_mut().for_each(|(node, _)| next(node));
                 route.deliveries.sort_by_key(|(node, _)| *node);
             }
-            Self::Release | Self::Read | Self::Learn | Self::Reset | Self::NextInstance => {}
+            Self::Release | Self::Read | Self::Learn | Self::Reset | Self::NextInstance | Self::Challenge => {}
         }
     }
 }
@@ -202,6 +204,9 @@ impl fmt::Display for Step {
             ),
             Self::Reset => f.write_str("The grader resets every server."),
             Self::NextInstance => f.write_str("The clients move on to a new instance."),
+            Self::Challenge => f.write_str(
+                "All further calls are delivered. One at a time, clients propose other values to each server.",
+            ),
         }
     }
 }

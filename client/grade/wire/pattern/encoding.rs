@@ -21,7 +21,7 @@ impl Encoding {
     pub(crate) const NAMED: [(&str, Self); 3] =
         [("base64", Self::Base64), ("bytes", Self::Bytes), ("json", Self::Json)];
 
-    pub(super) fn encode(self, value: &Value) -> Option<Value> {
+    pub(crate) fn encode(self, value: &Value) -> Option<Value> {
         match self {
             Self::Base64 => Some(STANDARD.encode(to_text(value)).into()),
             Self::Bytes => Some(Value::Base64(to_text(value).into_bytes())),

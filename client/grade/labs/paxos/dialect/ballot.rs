@@ -42,6 +42,16 @@ impl Order {
         }
     }
 
+    /// Whether any part of a value is this ballot.
+    pub(crate) fn occurs(self, ballot: &Ballot, value: &Value) -> bool {
+        self.read(value).as_ref() == Some(ballot)
+            || match value {
+                Value::Array(items) => items.iter().any(|item| self.occurs(ballot, item)),
+                Value::Struct(members) => members.values().any(|member| self.occurs(ballot, member)),
+                _ => false,
+            }
+    }
+
     /// `None` if the value is no ballot of this form.
     pub(crate) fn read(self, value: &Value) -> Option<Ballot> {
         if let (Self::Pair, Value::Array(parts)) = (self, value) {

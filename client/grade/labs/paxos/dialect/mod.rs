@@ -29,6 +29,9 @@ pub(crate) const SAMPLES: [(&str, &str); 3] = [
 /// The values that the grader's clients propose, if the servers take strings.
 pub(crate) const WORDS: [&str; 5] = ["apple", "banana", "cherry", "damson", "elder"];
 
+/// The values that they propose after a value is chosen.
+const LATER_WORDS: [&str; 4] = ["fig", "grape", "hazel", "kiwi"];
+
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Dialect {
@@ -120,7 +123,6 @@ impl Dialect {
         };
         require("propose.call", &|name| self.propose.call.has(name), &["value"])?;
         require("prepare.call", &|name| self.prepare.call.has(name), &["ballot"])?;
-        require("prepare.yes", &|name| self.prepare.yes.has(name), &["accepted_ballot", "accepted_value"])?;
         require("accept.call", &|name| self.accept.call.has(name), &["ballot", "value"])?;
         let mut own_calls = vec![(&self.propose.call, Some(Value::Int(1)))];
         own_calls.extend(self.reset.iter().map(|reset| (reset, None)));
@@ -150,8 +152,19 @@ impl Dialect {
 
     /// The value of one of the grader's clients, which count from 0.
     pub(crate) fn value(&self, client: usize) -> Value {
-        let client = client % WORDS.len();
-        if self.kinds[0] == ValueKind::Int { Value::Int(111 * (client as i64 + 1)) } else { WORDS[client].into() }
+        self.nth_value(client % WORDS.len())
+    }
+
+    /// The values of the clients that propose after a value is chosen. No earlier client has one of them.
+    pub(crate) fn later_values(&self) -> [Value; LATER_WORDS.len()] {
+        std::array::from_fn(|at| self.nth_value(WORDS.len() + at))
+    }
+
+    fn nth_value(&self, at: usize) -> Value {
+        match self.kinds[0] {
+            ValueKind::Int => Value::Int(111 * (at as i64 + 1)),
+            _ => [&WORDS[..], &LATER_WORDS].concat()[at].into(),
+        }
     }
 
     /// A call of the grader to the server with these names.
@@ -187,9 +200,9 @@ impl File {
     /// The value that a server shows. The inner error describes what it has instead.
     pub(crate) fn read(&self, servers: &Servers, node: usize, instance: u32) -> Result<Result<Value, String>, Stop> {
         let name = servers.expand(node, &self.file.replace("{instance}", &instance.to_string()))?;
-        Ok(match read_file(&servers.dir(node).join(name)) {
-            Some(text) => self.find(&text, instance).ok_or_else(|| format!("had no matching line in {}", self.file)),
-            None => Err(format!("had no file {}", self.file)),
+        Ok(match read_file(&servers.dir(node).join(&name)) {
+            Some(text) => self.find(&text, instance).ok_or_else(|| format!("had no matching line in {name}")),
+            None => Err(format!("had no file {name}")),
         })
     }
 

@@ -1,0 +1,98 @@
+//! Repeats a client's proposal with a distinctive value.
+//!
+//! The calls are identified by following the value, so it must not resemble a ballot, a server number or a keyword. A
+//! client may have such a value hard-coded. Each of its occurrences in the client's call is then tried in turn.
+
+use synod_xmlrpc::{Limits, Value, from_json};
+
+use super::calls::Proposal;
+use super::recording::{Recording, carries, unless_crashed};
+use super::shape;
+use crate::servers::Stop;
+use crate::wire::message::{Payload, Request};
+use crate::wire::pattern::Encoding;
+use crate::wire::transcript::CLIENT;
+use crate::wire::{from_text, occurrences, to_text};
+
+/// Each attempt restarts the servers.
+const MAX_ATTEMPTS: usize = 8;
+
+/// The text to follow: of an array or a struct, its last element.
+pub(super) fn word_in(value: &str) -> String {
+    let parsed = from_json(value.as_bytes(), &Limits::default()).ok().filter(|_| value.starts_with(['[', '{']));
+    parsed.and_then(|parsed| Some(to_text(shape::leaves(&parsed).last()?.1))).unwrap_or_else(|| value.to_owned())
+}
+
+pub(super) fn find_proposal(recording: &mut Recording) -> Result<Proposal, Stop> {
+    let original = recording.value.clone();
+    let as_recorded = Proposal::find(recording, &original);
+    if original == "apple" || original == "4711" {
+        return as_recorded;
+    }
+    let substitute = if original.parse::<f64>().is_ok() { "4711" } else { "apple" };
+    let of_client = recording.exchanges.iter().filter(|exchange| exchange.from == CLIENT);
+    let calls: Vec<_> = of_client.map(|exchange| (exchange.to, exchange.request.clone())).collect();
+    let attempts = calls.iter().enumerate().flat_map(|(at, (_, request))| {
+        variants(request, &original, substitute).into_iter().map(move |variant| (at, variant))
+    });
+    let mut doubtful = None;
+    for (at, variant) in attempts.take(MAX_ATTEMPTS) {
+        let mut changed = calls.clone();
+        changed[at].1 = variant;
+        match redo(recording, substitute, changed.clone())? {
+            // This may be the name of the instance, which both phases repeat.
+            Some(proposal) if carries(&proposal.prepare.exchange.request, substitute) => {
+                _ = doubtful.get_or_insert(changed)
+            }
+            Some(proposal) => return Ok(proposal),
+            None => {}
+        }
+    }
+    // The servers may accept only values of the client's own form.
+    let (value, calls) = doubtful.map_or((&*original, calls), |changed| (substitute, changed));
+    redo(recording, value, calls)?.map_or(as_recorded, Ok)
+}
+
+fn redo(recording: &mut Recording, value: &str, calls: Vec<(usize, Request)>) -> Result<Option<Proposal>, Stop> {
+    unless_crashed(recording.redo(value, calls).map(|()| Proposal::find(recording, value).ok()))
+}
+
+/// The request with one occurrence of `old` replaced, the last one first.
+pub(super) fn variants(request: &Request, old: &str, new: &str) -> Vec<Request> {
+    let Ok(Payload { route, body }) = request.payload() else { return Vec::new() };
+    let in_routes = route.iter().flat_map(|route| in_text(route, old, new));
+    let in_routes = in_routes.map(|route| Payload { route: Some(route), body: body.clone() });
+    let in_bodies = in_value(&body, old, new).into_iter().map(|body| Payload { route: route.clone(), body });
+    in_routes.chain(in_bodies).rev().filter_map(|payload| request.with(&payload)).collect()
+}
+
+fn in_value(value: &Value, old: &str, new: &str) -> Vec<Value> {
+    let mut variants = Vec::new();
+    for (at, leaf) in shape::leaves(value) {
+        for replacement in in_leaf(leaf, old, new) {
+            let mut variant = value.clone();
+            shape::get_mut(&mut variant, &at).into_iter().for_each(|part| *part = replacement.clone());
+            variants.push(variant);
+        }
+    }
+    variants
+}
+
+fn in_leaf(leaf: &Value, old: &str, new: &str) -> Vec<Value> {
+    let plain = match leaf {
+        Value::String(text) => in_text(text, old, new).into_iter().map(Value::String).collect(),
+        _ => Vec::from_iter(to_text(leaf).eq_ignore_ascii_case(old).then(|| from_text(new))),
+    };
+    if !plain.is_empty() {
+        return plain;
+    }
+    let encoded = |encoding: Encoding| {
+        let variants = encoding.decode(leaf).map(|inner| in_value(&inner, old, new)).unwrap_or_default();
+        variants.into_iter().filter_map(move |inner| encoding.encode(&inner))
+    };
+    [Encoding::Base64, Encoding::Bytes].into_iter().flat_map(encoded).collect()
+}
+
+fn in_text(text: &str, old: &str, new: &str) -> Vec<String> {
+    occurrences(text, old).map(|at| [&text[..at], new, &text[at + old.len()..]].concat()).collect()
+}

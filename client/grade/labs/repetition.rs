@@ -1,0 +1,134 @@
+//! Repeats the failures of scripted cases, whose outcome depends on timers.
+//!
+//! A liveness failure counts if it recurs with new servers. One that recurs only sometimes is charged once: to the first case in
+//! which it recurs or, if it happens at start-up, to the case that is about start-up.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use super::script::{Plan, Script};
+use crate::results::{Failure, Verdict};
+use crate::servers::{Stop, Submission};
+
+/// How many runs may show that a failure is intermittent, or does not recur.
+const MAX_RUNS: usize = 12;
+/// After this many failures without a success, the servers do not start up.
+const MAX_FAILED_STARTS: usize = 4;
+/// The share of the time limit after which no run is added to seek a rare failure.
+const SEARCH_TIME: f64 = 0.6;
+
+/// The result of one run of a script.
+pub(super) enum Trial {
+    Final(Verdict),
+    /// A failure that must recur.
+    Doubtful(Box<Failure>),
+}
+
+/// The start-ups of all cases so far.
+#[derive(Default)]
+pub(super) struct StartUps {
+    successes: usize,
+    failures: usize,
+    first_failure: Option<Failure>,
+}
+
+impl StartUps {
+    pub(super) const fn record_success(&mut self) {
+        self.successes += 1;
+    }
+
+    /// Returns whether another attempt is worthwhile.
+    pub(super) fn record_failure(&mut self, failure: Failure, attempt: usize) -> bool {
+        self.failures += 1;
+        self.first_failure.get_or_insert(failure);
+        if self.successes == 0 { self.failures < MAX_FAILED_STARTS } else { attempt < MAX_RUNS }
+    }
+
+    const fn total(&self) -> usize {
+        self.successes + self.failures
+    }
+
+    const fn needs_more(&self) -> bool {
+        self.failures < 2 && self.total() < (1 + self.failures) * MAX_RUNS
+    }
+}
+
+/// Judges the cases of one submission. `P` plays a script on new servers.
+pub(super) struct Judge<'a, P> {
+    submission: &'a Submission,
+    start_ups: Rc<RefCell<StartUps>>,
+    play: P,
+    /// The titles of the intermittent defects that a case was charged with.
+    charged: BTreeSet<&'static str>,
+}
+
+impl<'a, P> Judge<'a, P> {
+    pub(super) const fn new(submission: &'a Submission, start_ups: Rc<RefCell<StartUps>>, play: P) -> Self {
+        Self { submission, start_ups, play, charged: BTreeSet::new() }
+    }
+
+    pub(super) fn judge<D>(&mut self, plan: &Plan<D>) -> Result<Verdict, Stop>
+    where
+        P: FnMut(Script<D>) -> Result<Trial, Stop>,
+    {
+        let verdict = self.repeat(plan.script)?;
+        let (Some(start_up), Verdict::Passed(_)) = (plan.start_up, &verdict) else { return Ok(verdict) };
+        for _ in 0..2 * MAX_RUNS {
+            if self.start_ups.borrow().needs_more() && self.may_search() {
+                (self.play)(start_up)?;
+            }
+        }
+        let start_ups = self.start_ups.borrow();
+        Ok(match start_ups.first_failure.clone() {
+            Some(failure) if start_ups.failures > 1 => intermittent(failure, start_ups.failures, start_ups.total()),
+            Some(failure) => passed_with_note(&failure, start_ups.total()),
+            None => verdict,
+        })
+    }
+
+    fn repeat<D>(&mut self, script: Script<D>) -> Result<Verdict, Stop>
+    where
+        P: FnMut(Script<D>) -> Result<Trial, Stop>,
+    {
+        let first = match (self.play)(script)? {
+            Trial::Final(verdict) => return Ok(verdict),
+            Trial::Doubtful(failure) => *failure,
+        };
+        // Servers that the grader does not start keep the state of the failed run.
+        if self.submission.why_no_restarts().is_some() {
+            return Ok(Verdict::Failed(vec![first]));
+        }
+        let (is_charged, mut passes) = (self.charged.contains(first.cause.title), 0);
+        for runs in 2..=MAX_RUNS {
+            match (self.play)(script)? {
+                Trial::Final(Verdict::Passed(_)) if is_charged => return Ok(Verdict::Passed(None)),
+                Trial::Final(Verdict::Passed(_)) => passes += 1,
+                Trial::Final(verdict) => return Ok(verdict),
+                Trial::Doubtful(_) if is_charged => {}
+                Trial::Doubtful(_) if passes == 0 => break,
+                Trial::Doubtful(_) => {
+                    self.charged.insert(first.cause.title);
+                    return Ok(intermittent(first, 2, runs));
+                }
+            }
+            if !self.may_search() {
+                break;
+            }
+        }
+        Ok(if passes == 0 { Verdict::Failed(vec![first]) } else { passed_with_note(&first, passes + 1) })
+    }
+
+    fn may_search(&self) -> bool {
+        self.submission.why_no_restarts().is_none() && self.submission.time_used() < SEARCH_TIME
+    }
+}
+
+fn intermittent(mut failure: Failure, failures: usize, runs: usize) -> Verdict {
+    failure.evidence += &format!(" This is intermittent: {failures} of {runs} runs failed.");
+    Verdict::Failed(vec![failure])
+}
+
+fn passed_with_note(failure: &Failure, runs: usize) -> Verdict {
+    Verdict::Passed(Some(format!("One of {runs} runs failed, which is not counted: {}", failure.evidence)))
+}
