@@ -54,6 +54,7 @@
 //! - [`grade_class`]: does the grader bound and stop a group's processes, report in each format, and judge the other labs?
 //! - [`grade_paxos`]: does the grader pass correct Paxos servers of every style, and fail each wrong one for its defect?
 //! - [`grade_styles`]: does the grader reach servers over every transport, name each defect once, and infer lab files?
+//! - [`grade_verdicts`]: does the grader name the defects that a submission has, and no others?
 //! - [`guarantees`]: do expiry, request IDs, restores, watches and history keep their rules?
 //! - [`stalls`]: can a reader of the database stall a node, and is a cluster that cannot commit still ready?
 //! - [`terminal`]: can users' text control a terminal, or break out of a suggested command?
@@ -91,6 +92,7 @@ mod generations;
 mod grade_class;
 mod grade_paxos;
 mod grade_styles;
+mod grade_verdicts;
 mod guarantees;
 mod histories;
 mod host_names;

@@ -5,12 +5,13 @@ import os
 import threading
 from pathlib import Path
 
-from common import DEFECT, call, serve
+from common import DEFECT, call, loses_race, serve
 
 FILE = Path("state.json")
 lock = threading.RLock()
 state = json.loads(FILE.read_text()) if FILE.exists() else {"balance": 100, "last": 0, "prepared": {}, "committed": []}
 running, finished = set(), {}
+IS_STUCK = loses_race()
 if DEFECT in ("forgets-vote", "never-asks-forgets-vote"):
     state["prepared"] = {}
 if DEFECT == "forgets-decision":
@@ -23,6 +24,8 @@ def save():
 
 
 def transfer(amount):
+    if IS_STUCK:
+        return False
     with lock:
         state["last"] += 1
         txn = f"t{state['last']}"
@@ -34,10 +37,11 @@ def transfer(amount):
         if commits:
             state["committed"].append(txn)
             save()
-    for node in (2, 3):
-        call(node, "commit" if commits else "abort", txn)
+    acknowledgements = [call(node, "commit" if commits else "abort", txn) for node in (2, 3)]
     running.remove(txn)
-    return commits
+    if DEFECT == "answers-failed":
+        return "failed"
+    return {"answers-zero": 0, "awaits-acknowledgements": all(acknowledgements) and commits}.get(DEFECT, commits)
 
 
 def outcome(txn):
@@ -59,6 +63,7 @@ def commit(txn):
         finished[txn] = state["prepared"].pop(txn, finished.get(txn, 0) if DEFECT == "commits-twice" else 0)
         state["balance"] += finished[txn]
         save()
+        return True
 
 
 def abort(txn):

@@ -2,15 +2,17 @@
 
 import json
 import threading
+import time
 from http.client import HTTPConnection, HTTPException
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import parse_qsl
 
-from common import DEFECT, ME, OTHERS, PEERS, PORT, periodically, spawn
+from common import DEFECT, ME, OTHERS, PEERS, PORT, loses_race, periodically, spawn
 
 lock = threading.RLock()
 log, unordered = [], []  # strong: [id, text]; a text of None deletes
 posts, unsent = {}, set()  # eventual: id -> [clock, server, text]
+IS_LEADERLESS = loses_race()
 
 
 def send(node, path, data):
@@ -25,6 +27,8 @@ def send(node, path, data):
 def write_strong(key, text):
     if DEFECT == "shows-early" and not key:
         unordered.append(text)
+    if IS_LEADERLESS:
+        return False
     leaders = [max(PEERS)] if DEFECT == "fixed-leader" else reversed(PEERS)
     return any(send(node, "/order", [key, text]) for node in leaders)
 
@@ -42,12 +46,27 @@ def extend(longer):
 
 
 def write_eventual(key, text):
+    if DEFECT == "last-arrival" and key:
+        spawn(edit_everywhere, key, text)
+        return True
     with lock:
         clock = 1 + max((post[0] for post in posts.values()), default=0)
         merge({key or f"{clock:04}.{ME}": [clock, ME, text]})
     for node in OTHERS:
         spawn(spread, node)
     return True
+
+
+def edit_everywhere(key, text):
+    time.sleep(0.1 * (ME - 1))
+    replace([key, text])
+    for node in OTHERS:
+        spawn(send, node, "/replace", [key, text])
+
+
+def replace(edit):
+    with lock:
+        posts[edit[0]] = [10**6, 0, edit[1]]
 
 
 def spread(node):
@@ -75,6 +94,8 @@ class Handler(BaseHTTPRequestHandler):
             if self.path == "/board":
                 early = [("new", text) for text in unordered if text not in [text for _, text in log]]
                 form = '<form method="post" action="/board/{}/"><input name="entry" value="{}"></form>'
+                if DEFECT in ("needs-readonly", "needs-unlisted"):
+                    form = form.replace("</form>", '<input type="text" name="version" value="7" readonly></form>')
                 page = "".join(form.format(key, text) for key, text in [*dict(log).items(), *early] if text)
             else:
                 keys = posts if DEFECT == "arrival-order" else sorted(posts)
@@ -86,10 +107,12 @@ class Handler(BaseHTTPRequestHandler):
         route, _, key = self.path.strip("/").partition("/")
         if route in ("board", "eventual"):
             form = dict(parse_qsl(body))
+            if key and {"needs-readonly": "version", "needs-unlisted": "secret"}.get(DEFECT, "entry") not in form:
+                return self.reply(400)
             write = write_strong if route == "board" else write_eventual
             self.reply(200 if write(key, None if form.get("delete") == "1" else form["entry"]) else 503)
         else:
-            {"order": order, "log": extend, "merge": merge}[route](json.loads(body))
+            {"order": order, "log": extend, "merge": merge, "replace": replace}[route](json.loads(body))
             self.reply(200)
 
     def reply(self, status, page=""):

@@ -1,12 +1,13 @@
 """The Bully election. Followers watch their leader by asking it who leads."""
 
-from common import DEFECT, ME, OTHERS, call, serve
+from common import DEFECT, ME, OTHERS, call, loses_race, serve
 
 followed, is_challenged, is_waiting = 0, False, False
+IS_USURPER = loses_race()
 
 
 def leader():
-    return followed
+    return ME if IS_USURPER else followed
 
 
 def election(_candidate):

@@ -22,6 +22,17 @@ def call(node, method, *arguments):
         return None
 
 
+def loses_race():
+    """Whether server 1 misbehaves in this start. The file STARTS has a character per start; `x` marks those that do."""
+    if ME != 1 or "STARTS" not in os.environ:
+        return False
+    with open(os.environ["STARTS"], "r+") as file:
+        starts = file.read()
+        file.seek(0)
+        file.write(starts[1:] + starts[0])
+    return starts[0] == "x"
+
+
 def spawn(function, *arguments):
     threading.Thread(target=function, args=arguments, daemon=True).start()
 

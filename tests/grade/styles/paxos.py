@@ -23,6 +23,7 @@ class Paxos:
         self.me, self.peers, self.lock = me, peers, threading.RLock()
         self.resets = 0
         self.instances = {}
+        self.ballot, self.dead, self.flagged = 0, set(), set()
         if STATE.exists() and "volatile" not in DEFECTS:
             self.instances.update(json.loads(line) for line in STATE.read_text().splitlines())
 
@@ -38,14 +39,17 @@ class Paxos:
         with self.lock:
             self.resets += 1
             self.instances.clear()
+            self.flagged.clear()
             STATE.unlink(missing_ok=True)
 
     def prepare(self, instance, ballot):
         """Returns the accepted ballot and value, or None to reject."""
         with self.lock:
-            if ballot < self.state(instance)["promised"]:
+            if ballot >= self.state(instance)["promised"] + ("counts-alone" in DEFECTS):
+                self.save(instance, promised=ballot)
+                self.flagged.add(instance)
+            elif "sticky-flag" not in DEFECTS or instance not in self.flagged:
                 return None
-            self.save(instance, promised=ballot)
             return [0, None] if "hides-value" in DEFECTS else self.state(instance)["accepted"]
 
     def accept(self, instance, ballot, value):
@@ -64,25 +68,35 @@ class Paxos:
         return self.state(instance)["chosen"]
 
     def read(self, instance):
-        return self.learn(instance) or next(filter(None, (self.ask(peer, "learn", instance) for peer in self.peers)), None)
+        peers = [] if "never-asks" in DEFECTS else self.peers
+        return self.learn(instance) or next(filter(None, (self.ask(peer, "learn", instance) for peer in peers)), None)
 
     def propose(self, instance, value):
-        majority = (len(self.peers) + 1) // 2 + 1
+        majority = (len(self.peers) + 1) // 2 + 1 + ("needs-one-more" in DEFECTS)
         for attempt in range(1 if "no-retry" in DEFECTS else 6):
-            with self.lock:
-                state = self.state(instance)
-                last = 0 if "constant-ballot" in DEFECTS else max(state["used"], state["promised"]) // 10
-                ballot = 10 * (last + 1) + self.me
-                self.save(instance, used=ballot)
+            ballot = self.next_ballot(instance)
             promises = self.gather("prepare", instance, ballot)
-            if len(promises) >= majority:
-                accepted, adopted = max(promises, key=lambda promise: promise[0])
-                proposal = adopted if accepted and "keeps-own-value" not in DEFECTS else value
-                if len(self.gather("accept", instance, ballot, proposal)) >= majority:
+            if len(promises) >= majority or "skips-quorum" in DEFECTS:
+                pick = min if "adopts-lowest" in DEFECTS else max
+                _, adopted = pick((it for it in promises if it[0]), key=lambda it: it[0], default=[0, value])
+                proposal = value if "keeps-own-value" in DEFECTS else adopted
+                votes = self.gather("accept", instance, self.ballot if "shared-ballot" in DEFECTS else ballot, proposal)
+                if len(votes) >= majority or "commits-early" in DEFECTS:
                     self.announce(instance, proposal)
                     return proposal
             time.sleep(random.uniform(0, 0.001 * 2**attempt))
         return None
+
+    def next_ballot(self, instance):
+        with self.lock:
+            state = self.state(instance)
+            if "counts-alone" in DEFECTS:
+                self.ballot = state["used"] + 10
+            else:
+                last = 0 if "constant-ballot" in DEFECTS else max(state["used"], state["promised"]) // 10
+                self.ballot = 10 * (last + 1) + self.me
+            self.save(instance, used=self.ballot)
+            return self.ballot
 
     def announce(self, instance, value):
         self.gather("commit", instance, value)
@@ -93,8 +107,10 @@ class Paxos:
 
     def ask(self, peer, method, *arguments):
         try:
-            return self.call(peer, method, *arguments)
+            return None if peer in self.dead else self.call(peer, method, *arguments)
         except (OSError, EOFError, ValueError):
+            if "never-reconnects" in DEFECTS:
+                self.dead.add(peer)
             if "no-try" in DEFECTS:
                 raise
             return None
