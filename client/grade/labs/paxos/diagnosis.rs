@@ -124,9 +124,8 @@ impl Session<'_> {
         requirement: Option<Requirement>,
     ) -> Result<Option<Counterexample>, Stop> {
         let steps: Vec<_> = found.steps.iter().filter(|step| !is_omitted(step)).cloned().collect();
-        Ok(self
-            .confirmed_experiment(&steps, requirement)?
-            .filter(|control| rules::is_of_safety(control.violation.rule)))
+        let remains = |rule: &Rule| rule.cause.is_safety || rule == found.violation.rule;
+        Ok(self.confirmed_experiment(&steps, requirement)?.filter(|control| remains(control.violation.rule)))
     }
 
     /// The violated rule, with the cause and hints of the defect behind it.
