@@ -16,7 +16,14 @@ from xmlrpc.client import Fault, dumps
 
 import synod
 from nodes import SYNOD, Nodes, free_ports, until
-from synod import Cluster, IndefiniteError, LockLost, OtherCluster, SessionLost, Unavailable
+from synod import (
+    Cluster,
+    IndefiniteError,
+    LockLost,
+    OtherCluster,
+    SessionLost,
+    Unavailable,
+)
 from test_errors import request_from
 
 
