@@ -114,7 +114,7 @@ fn certificates_are_replaced_only_if_that_is_wanted() {
         ("certs node n --address 127.0.0.1:80", "without port"),
         ("certs node ca --address a", "reserved for the CA's files"),
         ("certs node ../n --address a", "use letters, digits"),
-        ("certs node n --address a --days 0", "0 is not in 1.."),
+        ("certs node n --address a --days 0", "expected whole days in 1.."),
     ] {
         let ran = desk.run(line);
         ran.ended_with(2);

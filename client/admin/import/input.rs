@@ -68,7 +68,7 @@ impl Input {
                 if entries > max_entries {
                     return Err(Failed::usage(format!(
                         "{unit} {number}: the input exceeds the limit of {max_entries} entries; export it in parts \
-                         with --prefix, or raise --max-entries if there is enough memory"
+                         with --prefix, or raise --max-entries, which needs more memory"
                     )));
                 }
                 input.add(number, line, replaces)?;
