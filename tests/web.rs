@@ -241,8 +241,9 @@ fn events_go_on_where_they_stopped() {
     let all = poll("0123456789abcdef.99999");
     assert!(panels(&all).len() > 5, "{all}");
     until_so("quiet", || {
-        let id = all["id"].as_str().unwrap();
-        let news = poll(id);
+        // The panel also changes with the leader, so each attempt starts from the latest event.
+        let latest = poll(all["id"].as_str().unwrap());
+        let news = poll(latest["id"].as_str().unwrap());
         !panels(&news).contains("strong") && panels(&poll(news["id"].as_str().unwrap())).is_empty()
     });
 }
