@@ -17,14 +17,14 @@ use crate::support::process::Running;
 use crate::support::process::{Process, Ran};
 use crate::support::until_so;
 
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/grade");
+pub(crate) const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/grade");
 /// For correct servers, which never use it up.
 const PATIENT: u32 = 30_000;
 /// For wrong servers, whose failure is often that nothing happens. Their steps before the defect must fit too.
 const IMPATIENT: u32 = 2000;
 
 /// The interpreter itself: wrappers and site packages would cost more than the cases.
-static PYTHON: LazyLock<String> = LazyLock::new(|| {
+pub(crate) static PYTHON: LazyLock<String> = LazyLock::new(|| {
     let found = Ran::of(Command::new("python3").args(["-c", "import sys; print(sys.executable)"]), "");
     format!("{} -S", found.good()[0])
 });

@@ -5,21 +5,14 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::sync::LazyLock;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::grade_class::{FIXTURES, PYTHON};
 use crate::support::process::Ran;
 
 const SYNOD: &str = env!("CARGO_BIN_EXE_synod");
-const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/grade");
-
-/// The interpreter itself: wrappers and site packages would cost more than the cases.
-static PYTHON: LazyLock<String> = LazyLock::new(|| {
-    let found = Ran::of(Command::new("python3").args(["-c", "import sys; print(sys.executable)"]), "");
-    format!("{} -S", found.good()[0])
-});
 
 struct Submission {
     dir: TempDir,

@@ -58,6 +58,7 @@ def write_eventual(key, text):
 
 
 def edit_everywhere(key, text):
+    # Part of the defect: server 2 is late, so the edits conflict only if the grader waits for both.
     time.sleep(0.1 * (ME - 1))
     replace([key, text])
     for node in OTHERS:
