@@ -28,7 +28,9 @@ fn protocols_name_nothing_of_the_outside() {
     for folder in ["protocol"] {
         // The switches of the mutants are thread-local, and are no protocol.
         let mutants = root.join(folder).join("mutants");
-        for file in rust_files(&root.join(folder)).into_iter().filter(|file| !file.starts_with(&mutants)) {
+        for file in
+            rust_files(&root.join(folder)).into_iter().filter(|file| !file.with_extension("").starts_with(&mutants))
+        {
             let text = fs::read_to_string(&file).unwrap();
             looked_at += 1;
             for (number, line) in text.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//")) {

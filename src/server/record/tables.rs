@@ -22,7 +22,7 @@ use crate::rpc::methods::{METHODS, Method};
 #[test]
 fn tables_say_what_the_definitions_say() {
     golden_tables("src/", |path, _| match path {
-        "src/server/guide/mod.rs" => chapters(),
+        "src/server/guide.rs" => chapters(),
         "src/server/rpc/methods.rs" => methods(),
         "src/protocol/faults.rs" => faults(),
         "src/protocol/service/limits.rs" => limits(),

@@ -56,7 +56,9 @@ impl Pages {
         let page = |title, script, content| self.site.lesson(title, path, head(script), content);
         let reply = match path {
             TOUR => tour::page::draw(request.query, self.site).map(|content| page("tour", Some("tour"), content)),
-            EXPLORER => Ok(page("explorer", Some("explorer"), PreEscaped(include_str!("assets/explorer.html").into()))),
+            EXPLORER => {
+                Ok(page("explorer", Some("explorer"), PreEscaped(include_str!("lessons/assets/explorer.html").into())))
+            }
             MUSEUM if wants_html(request) => Ok(page("museum", None, museum::draw())),
             MUSEUM => Ok(ok(JSON, &json!(EXHIBITS).to_string())),
             ACT if request.method.as_str() == "POST" => self.with_explorer(|explorer| {
@@ -64,10 +66,10 @@ impl Pages {
                 Ok(ok(JSON, &explorer.json()))
             }),
             RUN => self.with_explorer(|explorer| Ok(Reply::text(200_u16, explorer.save()))),
-            "/assets/lessons.css" => Ok(ok("text/css; charset=utf-8", include_str!("assets/lessons.css"))),
-            "/assets/explorer.js" => Ok(ok(SCRIPT, include_str!("assets/explorer.js"))),
-            "/assets/selection.js" => Ok(ok(SCRIPT, include_str!("assets/selection.js"))),
-            "/assets/tour.js" => Ok(ok(SCRIPT, include_str!("assets/tour.js"))),
+            "/assets/lessons.css" => Ok(ok("text/css; charset=utf-8", include_str!("lessons/assets/lessons.css"))),
+            "/assets/explorer.js" => Ok(ok(SCRIPT, include_str!("lessons/assets/explorer.js"))),
+            "/assets/selection.js" => Ok(ok(SCRIPT, include_str!("lessons/assets/selection.js"))),
+            "/assets/tour.js" => Ok(ok(SCRIPT, include_str!("lessons/assets/tour.js"))),
             _ => return None,
         };
         Some(reply.unwrap_or_else(|why| Reply::line(400, &why)))

@@ -1149,7 +1149,7 @@ impl Bully {
 }
 
 #[cfg(feature = "testing")]
-#[path = "tests/model.rs"]
+#[path = "bully/tests/model.rs"]
 pub(crate) mod model;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -21,9 +21,9 @@ const MAX_FILE_BYTES: u64 = 4 << 20;
 
 /// The dialects that a lab file can start from, by name.
 pub(crate) const SAMPLES: [(&str, &str); 3] = [
-    ("course", include_str!("course.toml")),
-    ("textbook", include_str!("textbook.toml")),
-    ("synod", include_str!("synod.toml")),
+    ("course", include_str!("dialect/course.toml")),
+    ("textbook", include_str!("dialect/textbook.toml")),
+    ("synod", include_str!("dialect/synod.toml")),
 ];
 
 /// The values that the grader's clients propose, if the servers take strings.

@@ -35,7 +35,7 @@ macro_rules! chapters {
             name: stringify!($name),
             section: $section,
             summary: $summary,
-            markdown: include_str!(concat!("pages/", $section, "/", stringify!($name), ".md")),
+            markdown: include_str!(concat!("guide/pages/", $section, "/", stringify!($name), ".md")),
         },)*)*];
 
         macro_rules! module_links {
@@ -45,7 +45,7 @@ macro_rules! chapters {
         $($(
             // The first definition of a link label wins, so links between files become links between modules.
             #[doc = module_links!()]
-            #[doc = include_str!(concat!("pages/", $section, "/", stringify!($name), ".md"))]
+            #[doc = include_str!(concat!("guide/pages/", $section, "/", stringify!($name), ".md"))]
             pub mod $name {}
         )*)*
     };

@@ -5,13 +5,13 @@
 //!
 //! | action | section of `docs/concepts/membership.md` | code, in `src/protocol` |
 //! |---|---|---|
-//! | `New`, `Bootstrap`, `Send` by an empty node | States of a node | `recovery/mod.rs` |
+//! | `New`, `Bootstrap`, `Send` by an empty node | States of a node | `recovery.rs` |
 //! | `Send` by a recovering node, `Readmit` | Readmission | `host/recovering.rs`, `log/repair.rs` |
 //! | `Repair` | States of a node | `log/repair.rs` |
 //! | `Campaign`, `Send` by a candidate, `Lead` | Quorums | `log/campaign.rs` |
 //! | `Write`, `Send` by a leader | Quorums | `log/leader.rs`, `log/follower.rs` |
 //! | `Change`, `Repeat` | Quorums | `log/leader.rs` |
-//! | every message | Cluster identity; Readmission, rule 1 | `host/identity.rs`, `recovery/mod.rs` |
+//! | every message | Cluster identity; Readmission, rule 1 | `host/identity.rs`, `recovery.rs` |
 //! | `Restart`, `Wipe`, `RollBack`, `Corrupt` | `guarantees.md`: Failure model | |
 //! | `Heal` | `guarantees.md`: Liveness | |
 //!

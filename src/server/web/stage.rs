@@ -77,7 +77,7 @@ pub(super) fn draw(selection: &Selection<'_>, view: &View, context: &Context<'_>
             div id="past" { @if let Some(step) = step { (selection.run.frames[step]) } }
             (panels::container(selection.topic.fields().filter(|_| view.is_lab()).map_or(Panel::Stage, Panel::View), view, context.token))
             @if view.is_lab() { (panels::container(Panel::Controls, view, context.token)) }
-            (PreEscaped(include_str!("player.html")))
+            (PreEscaped(include_str!("stage/player.html")))
             (step_links(selection, step, context))
         }
         div class="below" {

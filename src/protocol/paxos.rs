@@ -481,10 +481,10 @@ impl Paxos {
 }
 
 #[cfg(feature = "testing")]
-#[path = "tests/fast_model.rs"]
+#[path = "paxos/tests/fast_model.rs"]
 pub(crate) mod fast_model;
 #[cfg(feature = "testing")]
-#[path = "tests/model.rs"]
+#[path = "paxos/tests/model.rs"]
 pub(crate) mod model;
 #[cfg(test)]
 pub(crate) mod tests;
