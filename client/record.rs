@@ -1,4 +1,4 @@
-//! Golden tests: `--help` of every subcommand and the shell's `help` of every command (`tests/record/help.txt`), and
+//! Golden tests: `--help` of every subcommand and the shell's `help` of every command (`tests/data/record/help.txt`), and
 //! the generated tables of the README and the manual. `src/server/record.rs` describes how to regenerate them.
 
 use std::collections::BTreeMap;

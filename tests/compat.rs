@@ -1,9 +1,9 @@
 //! Replays the recorded calls and answers of each release against the current binary.
 //!
-//! `compat/scripts` has the calls. `compat/record` runs them with the binary of a release and writes the answers to
-//! `compat/recordings/RELEASE`. Each recorded member must still be present with the same type, and with the same value
+//! `data/compat/scripts` has the calls. `compat/record` runs them with the binary of a release and writes the answers to
+//! `data/compat/recordings/RELEASE`. Each recorded member must still be present with the same type, and with the same value
 //! unless that is volatile. Additions are compatible, and the wording of messages is not compared.
-//! `compat/exceptions.txt` lists the answers that a later release contradicts.
+//! `data/compat/exceptions.txt` lists the answers that a later release contradicts.
 //!
 //! To add a release, append it to `releases.txt`, add steps for its new features under `[from RELEASE]`, and run
 //! `tests/compat/record RELEASE BINARY`. Never edit a recording to make a test pass. Releases share a run where
@@ -181,9 +181,9 @@ fn recording_file(release: &str, name: &str) -> String {
 }
 
 fn read(file: &str) -> String {
-    fs::read_to_string(root().join(file)).unwrap_or_else(|error| panic!("tests/compat/{file}: {error}"))
+    fs::read_to_string(root().join(file)).unwrap_or_else(|error| panic!("tests/data/compat/{file}: {error}"))
 }
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compat")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/compat")
 }

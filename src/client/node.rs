@@ -556,7 +556,7 @@ mod tests {
     fn an_unusable_identity_is_refused_with_the_reason() {
         let directory = tempfile::tempdir().unwrap();
         let read = |certificate: &str, key: &str| {
-            let made = synod_testkit::root().join("tests/certificates");
+            let made = synod_testkit::root().join("tests/data/certificates");
             fs::copy(made.join(certificate), directory.path().join("client.pem")).unwrap();
             fs::copy(made.join(key), directory.path().join("client.key")).unwrap();
             Identity::read(&directory.path().join("client.pem")).map_err(|error| error.to_string())

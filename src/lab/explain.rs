@@ -5,7 +5,7 @@
 //! [`questions`] illustrates common student questions with the last run. [`counterfactual`] finds how another value
 //! could have been chosen.
 //!
-//! Each sentence claims only what the trace shows; `tests/pictures/claims.rs` and `elections.rs` check this on
+//! Each sentence claims only what the trace shows; `tests/teaching/pictures/claims.rs` and `elections.rs` check this on
 //! random runs.
 
 pub mod board;

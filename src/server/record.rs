@@ -1,4 +1,4 @@
-//! Golden files in `tests/record/` that pin the external behaviour, one per interface.
+//! Golden files in `tests/data/record/` that pin the external behaviour, one per interface.
 //!
 //! | file | content |
 //! |---|---|

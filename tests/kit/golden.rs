@@ -9,10 +9,10 @@ use crate::{markdown_files, root};
 const BEGIN: &str = "\n<!-- made from ";
 const END: &str = "<!-- end -->";
 
-/// Compares with what is recorded in `tests/record/`, or records it if `UPDATE_GOLDENFILES` is set.
+/// Compares with what is recorded in `tests/data/record/`, or records it if `UPDATE_GOLDENFILES` is set.
 #[track_caller]
 pub fn golden(name: &str, text: &str) {
-    keep(&format!("tests/record/{name}"), text);
+    keep(&format!("tests/data/record/{name}"), text);
 }
 
 /// Compares the tables of the README and the guide with what `make` makes of the definitions below `folder`, or writes

@@ -1,4 +1,4 @@
-//! The runner of the golden scripts in `tests/scripts`. A script holds prose, commands and their recorded output.
+//! The runner of the golden scripts in `tests/data/scripts`. A script holds prose, commands and their recorded output.
 //!
 //! `UPDATE_GOLDENFILES=1 cargo test scripts::` records the output again; review the diff.
 
@@ -109,7 +109,7 @@ fn parse<T: FromStr<Err: Display>>(text: &str) -> Fallible<T> {
 }
 
 fn path(name: &str) -> PathBuf {
-    crate::root().join("tests/scripts").join(name)
+    crate::root().join("tests/data/scripts").join(name)
 }
 
 /// Not generic, so that goldenscript's runner is compiled once.

@@ -49,7 +49,7 @@ pub(super) struct Fixture {
 }
 
 pub(super) fn file(release: &str, name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/upgrade/fixtures").join(release).join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/upgrade").join(release).join(name)
 }
 
 impl Recorded {

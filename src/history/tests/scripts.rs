@@ -1,4 +1,4 @@
-//! Known valid and invalid histories, in `tests/histories`; the scripts in `tests/scripts/histories` describe each one
+//! Known valid and invalid histories, in `tests/data/histories`; the scripts in `tests/data/scripts/histories` describe each one
 //! and hold the checker's report.
 
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ struct Checked(BTreeSet<String>);
 impl Interpreter for Checked {
     fn command(&mut self, _: &str, args: &mut Args<'_>) -> Fallible<String> {
         let name = format!("{}.jsonl", word(args)?);
-        let file = BufReader::new(File::open(root().join("tests/histories").join(&name))?);
+        let file = BufReader::new(File::open(root().join("tests/data/histories").join(&name))?);
         let report = check(&History::read(file)?, Options::default())?;
         let (folder, _) = name.split_once('/').ok_or("valid or invalid?")?;
         assert_eq!(folder, if report.is_valid() { "valid" } else { "invalid" }, "{name}: {report:?}");
@@ -32,7 +32,7 @@ fn known_histories_are_told_apart() {
     let mut checked = Checked::default();
     scripts::list(&["histories"]).iter().for_each(|script| scripts::run(&mut checked, script));
     let in_folder = |folder: &'static str| {
-        let files = root().join("tests/histories").join(folder).read_dir().unwrap();
+        let files = root().join("tests/data/histories").join(folder).read_dir().unwrap();
         files.map(move |file| format!("{folder}/{}", file.unwrap().file_name().display()))
     };
     let all: BTreeSet<String> = in_folder("valid").chain(in_folder("invalid")).collect();

@@ -231,15 +231,16 @@ fn what_is_wrong_with_a_file_is_said() {
 /// As OpenSSL makes it if it is told no more than to sign.
 #[test]
 fn a_certificate_of_version_1_is_refused_with_what_to_do() {
-    let made = |name: &str| synod_testkit::root().join("tests/certificates").join(name);
+    let made = |name: &str| synod_testkit::root().join("tests/data/certificates").join(name);
     let node = ServerCertificate::read(&made("version-1.pem"), &made("ecdsa.key")).unwrap_err().to_string();
     assert!(node.contains("-extfile") && node.contains("subjectAltName"), "{node}");
 }
 
-/// The files in `tests/certificates` are as OpenSSL writes them.
+/// The files in `tests/data/certificates` are as OpenSSL writes them.
 #[test]
 fn all_kinds_of_keys_and_all_forms_of_files_are_served() {
-    let made = |name: &str| fs::read_to_string(synod_testkit::root().join("tests/certificates").join(name)).unwrap();
+    let made =
+        |name: &str| fs::read_to_string(synod_testkit::root().join("tests/data/certificates").join(name)).unwrap();
     let files = Files::make();
     fs::write(files.path("ca.pem"), made("ca.pem")).unwrap();
     let kinds = ["rsa", "ecdsa", "ed25519", "chain"].map(|name| (name, name.to_owned()));

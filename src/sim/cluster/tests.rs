@@ -149,7 +149,7 @@ fn a_campaign_holds_and_reaches_every_condition() {
 #[ignore = "slow"]
 fn clusters_of_all_releases_are_migrated_under_faults() {
     for release in include_str!("../../../tests/releases.txt").lines() {
-        let fixture = format!("{}/../../tests/upgrade/fixtures/{release}/killed.tar.gz", env!("CARGO_MANIFEST_DIR"));
+        let fixture = format!("{}/../../tests/data/upgrade/{release}/killed.tar.gz", env!("CARGO_MANIFEST_DIR"));
         let dir = tempfile::tempdir().unwrap();
         tar::Archive::new(flate2::read::GzDecoder::new(File::open(fixture).unwrap())).unpack(&dir).unwrap();
         let totals =

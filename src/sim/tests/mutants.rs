@@ -1,6 +1,6 @@
 //! Every mutant that seeds must find is killed, and the unmutated code survives those seeds.
 //!
-//! `tests/record/kills.txt` has a line `MUTANT RANGE: PROTOCOL SEED` for each independent range of seeds. A kill must lie
+//! `tests/data/record/kills.txt` has a line `MUTANT RANGE: PROTOCOL SEED` for each independent range of seeds. A kill must lie
 //! near the start of its range, so a simulator that finds a defect only by luck fails.
 
 use std::collections::BTreeSet;

@@ -1,4 +1,4 @@
-//! Recorded search results: files in `tests/record` with one line `NAME: CASE` per target.
+//! Recorded search results: files in `tests/data/record` with one line `NAME: CASE` per target.
 //!
 //! Finding a case that kills a mutant may take thousands of runs, so the tests only replay it. `tests/refresh` sets
 //! `SYNOD_TEST_REFRESH`, which searches for the stale and missing cases and rewrites the file.
@@ -31,7 +31,7 @@ pub(crate) fn assert_current(file: &str, targets: &[impl Target]) {
         return refresh(file, targets);
     }
     let problems = problems(&read(file), targets);
-    assert!(problems.is_empty(), "tests/record/{file} is out of date; run tests/refresh\n{}", problems.join("\n"));
+    assert!(problems.is_empty(), "tests/data/record/{file} is out of date; run tests/refresh\n{}", problems.join("\n"));
 }
 
 pub(crate) fn read(file: &str) -> String {
@@ -43,7 +43,7 @@ pub(crate) fn case_of<'a>(record: &'a str, name: &str) -> Option<&'a str> {
 }
 
 fn path(file: &str) -> String {
-    format!("{}/../../tests/record/{file}", env!("CARGO_MANIFEST_DIR"))
+    format!("{}/../../tests/data/record/{file}", env!("CARGO_MANIFEST_DIR"))
 }
 
 /// Lists the stale, missing and orphaned entries, and prints the invariants that the others violate.

@@ -1,4 +1,4 @@
-//! A database of each format that existing nodes may have: `tests/record/node_5.sql` is one of format 5, with its seal.
+//! A database of each format that existing nodes may have: `tests/data/record/node_5.sql` is one of format 5, with its seal.
 //!
 //! The current program must write the recorded file of its own format exactly, and must load the state of these records
 //! from each file. If you change the format on purpose, record again (see `synod::record`): this adds a file for the
@@ -191,7 +191,7 @@ fn databases_are_written_and_read_as_recorded() {
 }
 
 fn restored(format: i64) -> TempDir {
-    let (dir, file) = (TempDir::new().unwrap(), format!("tests/record/node_{format}.sql"));
+    let (dir, file) = (TempDir::new().unwrap(), format!("tests/data/record/node_{format}.sql"));
     restore(dir.path(), &fs::read_to_string(synod_testkit::root().join(file)).unwrap());
     dir
 }

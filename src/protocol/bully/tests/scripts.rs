@@ -1,4 +1,4 @@
-//! Scenarios, one script each in `tests/scripts/bully`, which describes what it shows.
+//! Scenarios, one script each in `tests/data/scripts/bully`, which describes what it shows.
 //!
 //! Each line of output begins with its tick (10 ms). Heartbeats and the log's messages are not shown.
 

@@ -1,4 +1,4 @@
-//! Scenarios, one script each in `tests/scripts/eventual` and `tests/scripts/register`, which describes what it shows.
+//! Scenarios, one script each in `tests/data/scripts/eventual` and `tests/data/scripts/register`, which describes what it shows.
 
 use synod_testkit::scripts::{Args, Fallible, Interpreter, key, pos, separated, word};
 

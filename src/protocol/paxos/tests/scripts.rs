@@ -1,4 +1,4 @@
-//! Scenarios, one script each in `tests/scripts/paxos`, which describes what it shows.
+//! Scenarios, one script each in `tests/data/scripts/paxos`, which describes what it shows.
 //!
 //! The test scenarios of public courses (MIT's 6.824, the University of Washington's dslabs), and the corresponding
 //! scripts:

@@ -1,4 +1,4 @@
-//! Scenarios, one script each in `tests/scripts/service`, which describes what it shows.
+//! Scenarios, one script each in `tests/data/scripts/service`, which describes what it shows.
 //!
 //! Two nodes apply every entry, and one of them restores itself from a snapshot after each: both must reach the same
 //! state.

@@ -1,4 +1,4 @@
-//! Scenarios, one script each in `tests/scripts/two_phase_commit`, which describes what it shows.
+//! Scenarios, one script each in `tests/data/scripts/two_phase_commit`, which describes what it shows.
 
 use std::fmt::Write as _;
 

@@ -1,4 +1,4 @@
-//! Scenarios, one script each in `tests/scripts/flood`, which describes what it shows.
+//! Scenarios, one script each in `tests/data/scripts/flood`, which describes what it shows.
 
 use crate::Out;
 use crate::overlay::Message as Any;

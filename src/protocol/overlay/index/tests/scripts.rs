@@ -1,4 +1,4 @@
-//! Scenarios, one script each in `tests/scripts/index`, which describes what it shows.
+//! Scenarios, one script each in `tests/data/scripts/index`, which describes what it shows.
 
 use crate::Out;
 use crate::overlay::Message as Any;

@@ -1,0 +1,345 @@
+//! A careless operator makes random mistakes while clients work, and then runs only what `synod doctor` advises.
+//!
+//! Clients stay with one cluster ID per object, so the whole history must be linearizable. A second ID may appear only after
+//! a command that announces a loss. `SYNOD_TEST_OPERATOR_SEEDS=0..300` selects the sequences.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
+use std::time::Duration;
+use std::{env, fs, thread};
+
+use parking_lot::Mutex;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+use rand_pcg::Pcg64Mcg;
+use serde_json::{Value as Json, json};
+use synod::history::{Op, Recorder};
+use synod::rpc::client::{Calling, Client};
+use synod::rpc::cluster_id::ExpectedCluster;
+
+use super::cluster::{Cluster, THREE, within};
+use super::replacement::perform;
+use crate::cluster::replicated_log::load::Over;
+use crate::support::nodes::TIMEOUT;
+use crate::support::until;
+use crate::teaching::histories::{did_not_return, is_valid};
+
+/// The initial members, a machine that may join, and one that takes another's node ID.
+const MACHINES: [u32; 5] = [1, 2, 3, JOINER, SPARE];
+const JOINER: u32 = 4;
+const SPARE: u32 = 5;
+const PACE: Duration = Duration::from_millis(25);
+/// The findings that need no repair, or that a busy test machine causes.
+const HARMLESS: [&str; 6] = ["even_members", "no_contacts", "no_response", "disk_low", "slow_syncs", "clocks_differ"];
+
+#[derive(Debug, Clone, Copy)]
+enum Mistake {
+    Stop,
+    OtherOptions,
+    OtherList,
+    WrongId,
+    OtherAddress,
+    OthersDirectory,
+    CopyBesideOriginal,
+    Rollback,
+    Empty,
+    LoseMajority,
+    Add,
+    Remove,
+    WrongUpdate,
+    RestoreOne,
+    RestoreAll,
+    Recover,
+    NewCluster,
+    LabRestart,
+}
+
+const CATALOGUE: [Mistake; 18] = {
+    use Mistake::*;
+    [
+        Stop,
+        OtherOptions,
+        OtherList,
+        WrongId,
+        OtherAddress,
+        OthersDirectory,
+        CopyBesideOriginal,
+        Rollback,
+        Empty,
+        LoseMajority,
+        Add,
+        Remove,
+        WrongUpdate,
+        RestoreOne,
+        RestoreAll,
+        Recover,
+        NewCluster,
+        LabRestart,
+    ]
+};
+
+#[derive(Default)]
+struct Load {
+    recorder: Recorder,
+    calls: AtomicUsize,
+    /// The clusters that have served a call.
+    clusters: Mutex<BTreeSet<String>>,
+    is_loss_confirmed: AtomicBool,
+    is_over: AtomicBool,
+}
+
+impl Load {
+    fn run(&self, address: &str) {
+        let (mut process, mut connection) = (self.recorder.process(), None);
+        while !self.is_over.load(SeqCst) {
+            thread::sleep(PACE);
+            let (client, expected) = connection.take().unwrap_or_else(|| {
+                let expected = Arc::new(ExpectedCluster::default());
+                (Client::expecting(address, &Calling::plain(TIMEOUT), &expected), expected)
+            });
+            let is_there = || client.call::<_, Json>("synod.version", &()).is_ok();
+            let Some(id) = expected.id().or_else(|| is_there().then(|| expected.id())?) else { continue };
+            let call = self.calls.fetch_add(1, SeqCst);
+            // Every other call returns to an early name, where a lost write would show.
+            let (key, value) =
+                (format!("{id}-{}", if call.is_multiple_of(2) { call / 20 } else { call % 7 }), call.to_string());
+            let op = match call % 5 {
+                0 => Op::Propose { instance: key, value },
+                1 if call.is_multiple_of(2) => Op::WriteRegister { key, value },
+                1 | 2 => Op::ReadRegister { key },
+                3 if call.is_multiple_of(2) => Op::Put { key, value },
+                _ => Op::Get { key },
+            };
+            let pending = process.invoke(op.clone());
+            match perform(&client, &op) {
+                Ok(_) if self.is_loss_confirmed.load(SeqCst) && !is_there() => {
+                    pending.unknown("it may span a forced recovery")
+                }
+                Ok(answer) => {
+                    pending.returned(answer);
+                    self.clusters.lock().insert(id.to_owned());
+                    connection = Some((client, expected));
+                }
+                Err(error) => _ = did_not_return(&error, pending),
+            }
+        }
+    }
+}
+
+struct Operator<'a> {
+    cluster: Cluster,
+    rng: Pcg64Mcg,
+    load: &'a Load,
+    has_seals: bool,
+}
+
+/// Starts a machine with these contacts and flags, and waits until it responds or has refused to start.
+fn start_with(cluster: &mut Cluster, machine: u32, has_seals: bool, contacts: &[u32], flags: &[&str]) {
+    let (seal, id) = (format!("--seal=seals-{machine}"), cluster.id_of(machine));
+    let flags: Vec<&str> = flags.iter().copied().chain(has_seals.then_some(&*seal)).collect();
+    let contacts: Vec<u32> = contacts.iter().map(|&contact| if contact == id { machine } else { contact }).collect();
+    cluster.stop(machine);
+    cluster.spawn(machine, &contacts, &flags);
+    cluster.has_started(machine);
+}
+
+/// What the service manager does.
+fn start(cluster: &mut Cluster, machine: u32, has_seals: bool) {
+    start_with(cluster, machine, has_seals, &THREE, if machine == JOINER { &["--join"] } else { &[] });
+}
+
+impl Operator<'_> {
+    fn pick<T: Copy>(&mut self, from: &[T]) -> T {
+        *from.choose(&mut self.rng).unwrap()
+    }
+
+    fn start(&mut self, machine: u32, flags: &[&str]) {
+        start_with(&mut self.cluster, machine, self.has_seals, &THREE, flags);
+    }
+
+    fn status(&self, machine: u32) -> Json {
+        self.cluster.call(machine, "status", &("none",)).unwrap_or_default()
+    }
+
+    fn is_intact(&self, machine: u32) -> bool {
+        let status = self.status(machine);
+        status["memory"]["whole"] == true && status["log"]["member"] == true && status["cluster_id"].is_string()
+    }
+
+    fn erase(&mut self, machine: u32) {
+        self.cluster.stop(machine);
+        _ = fs::remove_dir_all(self.cluster.data(machine));
+    }
+
+    fn change(&self, machine: u32, method: &str, mut params: Vec<Json>) {
+        params.push(json!({ "deadline_ms": 2000 }));
+        println!("{:?}", self.cluster.call::<Json>(machine, method, &params));
+    }
+
+    /// Runs a command that announces a loss.
+    fn confirm(&self, line: &str) {
+        self.load.is_loss_confirmed.store(true, SeqCst);
+        println!("{line}: {:?}", self.cluster.sh(line));
+    }
+
+    /// Returns `false` if the mistake is impossible now, or among those that the guarantees exclude: the loss of every copy,
+    /// and a rollback without a seal or a witness.
+    fn make(&mut self, mistake: Mistake, [node, other, third]: [u32; 3], is_first: bool) -> bool {
+        let (has_spare, has_data) = (!self.cluster.ids.contains_key(&SPARE), self.cluster.data(node).exists());
+        let has_survivor = self.is_intact(other);
+        let seal = if self.has_seals { format!("--seal seals-{node}") } else { String::new() };
+        let members = THREE.map(|node| format!("--member {node}={}", self.cluster.address(node))).join(" ");
+        match mistake {
+            Mistake::Stop => self.cluster.stop(node),
+            Mistake::OtherOptions if self.is_intact(node) => {
+                let flag = self.pick(&["--new", "--join", "--lab", "--generation=9"]);
+                self.start(node, &[flag]);
+            }
+            Mistake::OtherList if self.is_intact(node) => {
+                let lists = [&[node][..], &[other], &[node, other], &[node, JOINER], &[1, 2, 3, JOINER]];
+                let list = self.pick(&lists);
+                start_with(&mut self.cluster, node, self.has_seals, list, &[]);
+            }
+            Mistake::WrongId if has_spare => {
+                self.cluster.ids.insert(SPARE, node);
+                let flag = self.pick(&["--join", "--new", "--no-trace"]);
+                self.start(SPARE, &[flag]);
+            }
+            Mistake::OtherAddress if has_spare && has_data => {
+                self.cluster.stop(node);
+                self.cluster.ids.insert(SPARE, node);
+                self.cluster.run(&format!("mv {node} {SPARE}"));
+                self.start(SPARE, &[]);
+            }
+            Mistake::CopyBesideOriginal if has_spare && THREE.into_iter().all(|node| self.is_intact(node)) => {
+                self.cluster.ids.insert(SPARE, node);
+                self.cluster.copy(&format!("snapshot-{node}"), SPARE);
+                self.start(SPARE, &[]);
+            }
+            Mistake::OthersDirectory if has_survivor => {
+                self.cluster.stop(node);
+                self.cluster.copy(&format!("snapshot-{other}"), node);
+                self.start(node, &[]);
+            }
+            Mistake::Rollback
+                if has_survivor && (is_first || self.has_seals && !self.load.is_loss_confirmed.load(SeqCst)) =>
+            {
+                self.cluster.stop(node);
+                self.cluster.copy(&format!("snapshot-{node}"), node);
+                self.start(node, &[]);
+            }
+            Mistake::Empty if has_survivor => {
+                let flag = self.pick(&["--join", "--no-trace", "--new"][..2 + usize::from(is_first)]);
+                self.erase(node);
+                self.start(node, &[flag]);
+            }
+            Mistake::LoseMajority if has_survivor => {
+                [node, third].into_iter().for_each(|machine| self.erase(machine));
+                self.start(node, &[]);
+            }
+            Mistake::Add => {
+                self.start(JOINER, &["--join"]);
+                self.change(other, "cluster.add", vec![json!(JOINER), json!(self.cluster.address(JOINER))]);
+            }
+            Mistake::Remove => self.change(other, "cluster.remove", vec![json!(node)]),
+            Mistake::WrongUpdate => {
+                self.change(other, "cluster.update", vec![json!(node), json!(self.cluster.address(JOINER))])
+            }
+            Mistake::RestoreOne if has_survivor => {
+                self.erase(node);
+                let members = self.pick(&["", &members]);
+                self.confirm(&format!("synod restore backup --data {node} {members}"));
+                self.start(node, &[]);
+            }
+            Mistake::RestoreAll => {
+                THREE.into_iter().for_each(|machine| self.erase(machine));
+                let each = format!("for node in 1 2 3; do synod restore backup --data $node {members}; done");
+                let line = self.pick(&["synod restore backup --data 1 2 3", &each]);
+                self.confirm(line);
+                THREE.into_iter().for_each(|machine| self.start(machine, &[]));
+            }
+            Mistake::Recover | Mistake::NewCluster if has_data => {
+                self.cluster.stop(node);
+                let mode = if matches!(mistake, Mistake::NewCluster) { "--new-cluster" } else { "" };
+                self.confirm(&format!("synod recover {node} {seal} {mode} --yes"));
+                self.start(node, &[]);
+            }
+            Mistake::LabRestart if is_first => {
+                self.start(node, &["--lab"]);
+                let all = self.rng.random_bool(0.5);
+                self.cluster.retry::<Json>(node, "restart", &(json!({ "all": all }),));
+                self.start(node, &[]);
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    /// Follows the doctor until it finds nothing, and returns the members' machines.
+    fn repair(&mut self) -> Vec<u32> {
+        let (has_seals, mut seen) = (self.has_seals, Vec::new());
+        until("the doctor's advice to work", || {
+            let is_known = |machine: &u32| *machine != SPARE || self.cluster.ids.contains_key(&SPARE);
+            let report = self.cluster.doctor(&MACHINES.into_iter().filter(is_known).collect::<Vec<_>>());
+            let findings = report["findings"].as_array().into_iter().flatten();
+            let serious: Vec<_> = findings.filter(|it| !HARMLESS.contains(&it["name"].as_str().unwrap())).collect();
+            println!("findings: {:#?}", serious.iter().map(|it| it["what"].as_str().unwrap()).collect::<Vec<_>>());
+            if let Some(nodes) = report["nodes"].as_array().filter(|_| serious.is_empty()) {
+                let is_member =
+                    |machine: &u32| nodes.iter().any(|node| node["address"] == self.cluster.address(*machine));
+                return Some(MACHINES.into_iter().filter(is_member).collect());
+            }
+            let state = json!([report["repair"], report["last_resort"]]);
+            let persists = seen.iter().filter(|earlier| **earlier == state).count() >= 2 && state[1] != json!([]);
+            let steps = state[usize::from(persists)].clone();
+            seen.push(state);
+            self.load
+                .is_loss_confirmed
+                .fetch_or(steps.as_array()?.iter().any(|step| step["loses_data"] == true), SeqCst);
+            self.cluster.follow(&steps, &|cluster, machine| start(cluster, machine, has_seals));
+            None
+        })
+    }
+}
+
+fn play(seed: u64) {
+    let (load, has_seals, mut cluster) = (Load::default(), seed % 2 == 1, Cluster::new(5));
+    THREE.into_iter().for_each(|node| start(&mut cluster, node, has_seals));
+    cluster.fill();
+    load.clusters.lock().insert(cluster.id(&THREE));
+    cluster.run(&format!("synod backup --connect {} backup", cluster.address(1)));
+    THREE.into_iter().for_each(|node| cluster.snapshot(node));
+    let mut operator = Operator { cluster, rng: Pcg64Mcg::seed_from_u64(seed), load: &load, has_seals };
+    thread::scope(|scope| {
+        let (_over, load) = (Over(&load.is_over), &load);
+        for address in MACHINES.map(|machine| operator.cluster.address(machine)) {
+            scope.spawn(move || load.run(&address));
+        }
+        for step in 0..operator.rng.random_range(2..=4) {
+            let calls = load.calls.load(SeqCst);
+            within(Duration::from_millis(600), || load.calls.load(SeqCst) > calls + 40);
+            loop {
+                let (mistake, nodes) = (operator.pick(&CATALOGUE), operator.pick(&[[1, 2, 3], [2, 3, 1], [3, 1, 2]]));
+                if operator.make(mistake, nodes, step == 0) {
+                    break println!("seed {seed}: {mistake:?} {nodes:?}");
+                }
+            }
+        }
+        let members = operator.repair();
+        // Every directory and the backup have had these data.
+        operator.cluster.assert_intact(&members);
+    });
+    is_valid(&load.recorder);
+    assert!(load.clusters.lock().len() == 1 || load.is_loss_confirmed.load(SeqCst), "{:?}", load.clusters);
+}
+
+#[test]
+fn mistakes_lose_nothing_and_the_doctors_advice_repairs_them() {
+    // These reach a moved leader, a moved member's wiped peer, a tie, two separate clusters, and two members with --lab.
+    let Ok(seeds) = env::var("SYNOD_TEST_OPERATOR_SEEDS") else {
+        return [17, 54, 128, 166, 167].into_iter().for_each(play);
+    };
+    let (first, end) = seeds.split_once("..").expect("FIRST..END");
+    (first.parse().unwrap()..end.parse().unwrap()).for_each(play);
+}

@@ -1,0 +1,156 @@
+//! Every member of three is replaced in turn, under load on single values, registers and keys.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::de::IgnoredAny;
+use serde_json::json;
+use synod::api::{Decided, Got, Proposed, ReadAnswer, Wrote};
+use synod::history::{Answer, Op, Process, Recorder};
+use synod::protocol::types::Value;
+use synod::protocol::values::shown;
+use synod::rpc::client::{CallError, Client};
+
+use super::cluster::{Cluster, THREE};
+use crate::cluster::replicated_log::load::Over;
+use crate::support::{until, until_so};
+use crate::teaching::histories::{did_not_return, is_valid};
+
+const CLIENTS: usize = 3;
+/// The kinds of calls: propose, and a write and a read each of registers and keys.
+const KINDS: usize = 5;
+/// How many consecutive calls of a client use the same name, so that the clients meet there.
+const CALLS_PER_NAME: usize = 4 * KINDS;
+const PACE: Duration = Duration::from_millis(2);
+
+#[derive(Default)]
+struct Load {
+    recorder: Recorder,
+    /// The successful calls of each kind.
+    successes: [AtomicUsize; KINDS],
+    decisions: Mutex<BTreeMap<String, String>>,
+    is_over: AtomicBool,
+}
+
+impl Load {
+    /// Calls all machines in turn, whether they are members or not. Returns how many names it used.
+    fn run(&self, number: usize, machines: &[Client]) -> usize {
+        let mut process = self.recorder.process();
+        let mut step = 0;
+        while !self.is_over.load(Ordering::Relaxed) {
+            let (kind, client) = (step % KINDS, &machines[(number + step) % machines.len()]);
+            let (key, value) = (format!("n{}", step / CALLS_PER_NAME), format!("{number}-{step}"));
+            let op = match kind {
+                0 => Op::Propose { instance: key, value },
+                1 => Op::WriteRegister { key, value },
+                2 => Op::ReadRegister { key },
+                3 => Op::Put { key, value },
+                _ => Op::Get { key },
+            };
+            self.successes[kind].fetch_add(usize::from(self.record(&mut process, client, &op)), Ordering::Relaxed);
+            step += 1;
+            thread::sleep(PACE);
+        }
+        step.div_ceil(CALLS_PER_NAME)
+    }
+
+    /// Performs and records an operation; returns whether it succeeded.
+    fn record(&self, process: &mut Process<'_>, client: &Client, op: &Op) -> bool {
+        let pending = process.invoke(op.clone());
+        let result = perform(client, op);
+        if let (Op::Propose { instance, .. }, Ok(Answer::Chosen { value })) = (op, &result) {
+            self.decisions.lock().insert(instance.clone(), value.clone());
+        }
+        match &result {
+            Ok(answer) => pending.returned(answer.clone()),
+            Err(error) => _ = did_not_return(error, pending),
+        }
+        result.is_ok()
+    }
+
+    /// Waits until several more calls of each kind have succeeded.
+    #[track_caller]
+    fn wait_for_progress(&self) {
+        let counts = || self.successes.iter().map(|count| count.load(Ordering::Relaxed));
+        let before: Vec<usize> = counts().collect();
+        until_so("calls of every kind to succeed", || counts().zip(&before).all(|(now, before)| now >= before + 6));
+    }
+}
+
+pub(super) fn perform(client: &Client, op: &Op) -> Result<Answer, CallError> {
+    let options = json!({ "deadline_ms": 500 });
+    let found = |value: Option<Value>, version| {
+        value.map_or(Answer::Absent, |value| Answer::Found { value: shown(&value), version })
+    };
+    match op {
+        Op::Propose { instance, value } => {
+            let proposed: Proposed = client.call("propose", &(value, instance, options))?;
+            Ok(Answer::Chosen { value: shown(&proposed.value) })
+        }
+        Op::WriteRegister { key, value } => {
+            client.call("register.write", &(key, value, options)).map(|_: IgnoredAny| Answer::Done)
+        }
+        Op::ReadRegister { key } => {
+            client.call("register.read", &(key, options)).map(|read: ReadAnswer| found(read.value, None))
+        }
+        Op::Put { key, value } => {
+            let wrote: Wrote = client.call("kv.put", &(key, value, options))?;
+            Ok(Answer::Written { version: wrote.version.expect("a put returns the version") })
+        }
+        Op::Get { key } => client.call("kv.get", &(key, options)).map(|got: Got| found(got.value, got.version)),
+        _ => unreachable!("the load has no {op:?}"),
+    }
+}
+
+#[test]
+fn every_member_is_replaced_under_load() {
+    let mut cluster = Cluster::bootstrap(6, &THREE);
+    let machines: Vec<Client> = (1..=6).map(|node| cluster.client(node)).collect();
+    let load = &Load::default();
+    let names = thread::scope(|scope| {
+        let machines = &machines;
+        let clients: Vec<_> = (0..CLIENTS).map(|number| scope.spawn(move || load.run(number, machines))).collect();
+        let over = Over(&load.is_over);
+        load.wait_for_progress();
+        for old in THREE {
+            let (stays, new) = (old + 1, old + 3);
+            cluster.start(&[new], &[stays], &["--join"]);
+            cluster.add(stays, new);
+            load.wait_for_progress();
+            cluster.remove(stays, old);
+            cluster.wipe(&[old]);
+            load.wait_for_progress();
+        }
+        drop(over);
+        clients.into_iter().map(|client| client.join().unwrap()).max().unwrap()
+    });
+    cluster.wait_for_handoff(&[4, 5, 6]);
+
+    let decisions = load.decisions.lock().clone();
+    for node in [4, 5, 6] {
+        let client = cluster.client(node);
+        for (instance, chosen) in &decisions {
+            let known =
+                until("a decision to be known", || client.call::<_, Decided>("decided", &(instance,)).ok()?.value);
+            assert_eq!(shown(&known), *chosen, "instance {instance} on node {node}");
+        }
+        assert_eq!(cluster.propose(node, &format!("on-{node}"), "new"), "new");
+    }
+
+    // With a minority down, the final state of every object joins the history.
+    cluster.kill(&[4]);
+    let mut process = load.recorder.process();
+    for (name, client) in (0..=names).zip(machines[4..].iter().cycle()) {
+        let key = format!("n{name}");
+        let propose = Op::Propose { instance: key.clone(), value: "last".to_owned() };
+        for op in [propose, Op::ReadRegister { key: key.clone() }, Op::Get { key }] {
+            until_so("a call with a minority down", || load.record(&mut process, client, &op));
+        }
+    }
+    cluster.write_register(5, "last", "new");
+    cluster.put(6, "last", "new");
+    is_valid(&load.recorder);
+}

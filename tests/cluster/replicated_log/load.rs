@@ -1,0 +1,338 @@
+//! Clients that write and read while nodes fail, and what must be so of what they were told.
+//!
+//! Each client writes to a key and to files of its own under request ids, and repeats a write, at one node after the
+//! other, until it is acknowledged: so the key's version must be the number of those writes, and the files hold just
+//! their lines. To keys that all share it writes once, and leaves the outcome open if it hears none; some of these writes
+//! are transactions. It also lists keys, and watches them from the beginning to the end. All of it is recorded, and some
+//! order must explain it.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use synod::api::{
+    CompareRow, EventRow, FileAnswer, Got, KeyOptions, LimitsAnswer, Listed, OperationRow, Revision, TxnAnswer,
+    TxnResult, WatchOptions, Watched, WriteOptions, Wrote,
+};
+use synod::history::{Answer, Change, Held, Op, Process, Recorder, Row};
+use synod::protocol::faults::{FORGOTTEN, RESTARTED, STOPPED, UNAVAILABLE, UNKNOWN};
+use synod::protocol::types::Value;
+use synod::protocol::values::shown;
+use synod::rpc::client::{CallError, Client};
+
+use super::{get, hurried, is_definite};
+use crate::support::nodes::Nodes;
+use crate::support::{PATIENCE, until, until_so};
+use crate::teaching::histories::is_valid;
+
+/// How many appends go to one file, and how many calls of a client in a row to one shared key.
+const LINES: usize = 40;
+const CALLS_EACH: usize = 12;
+/// Between two calls of a client: this is about faults, not about speed.
+const PACE: Duration = Duration::from_millis(3);
+/// How all watched keys begin.
+const WATCHED: [&str; 2] = ["own-", "shared-"];
+/// After how many steps a client has the cluster forget what it has watched.
+const FORGETS: usize = 150;
+
+/// A run of the load, and all that was recorded of it.
+#[derive(Default)]
+pub(super) struct Load {
+    recorder: Recorder,
+    acknowledged: AtomicUsize,
+    over: AtomicBool,
+}
+
+/// What one client was acknowledged.
+struct Kept {
+    key: String,
+    puts: u64,
+    files: Vec<(String, Vec<String>)>,
+}
+
+impl Load {
+    /// Has so many clients at work while `act` does its harm, then compares what they were told with what is there.
+    #[track_caller]
+    pub(super) fn during(self, nodes: &mut Nodes, clients: usize, act: impl FnOnce(&mut Nodes, &Self)) {
+        let all: Vec<Vec<Client>> =
+            (0..clients).map(|_| nodes.all().map(|node| hurried(nodes, node)).collect()).collect();
+        let load = &self;
+        let kept: Vec<Kept> = thread::scope(|scope| {
+            let run = |(number, clients)| scope.spawn(move || Writer::new(load, number, clients).run());
+            let threads: Vec<_> = all.into_iter().enumerate().map(run).collect();
+            {
+                // Also if `act` panics, or the test would not notice it.
+                let _over = Over(&load.over);
+                act(nodes, load);
+            }
+            threads.into_iter().map(|thread| thread.join().unwrap()).collect()
+        });
+        self.judge(nodes, &kept);
+    }
+
+    /// Waits until so many more writes have been acknowledged.
+    #[track_caller]
+    pub(super) fn goes_on(&self, more: usize) {
+        let enough = self.acknowledged.load(Ordering::Relaxed) + more;
+        until_so("more acknowledged writes", || self.acknowledged.load(Ordering::Relaxed) >= enough);
+    }
+
+    #[track_caller]
+    fn judge(&self, nodes: &Nodes, kept: &[Kept]) {
+        let all: Vec<usize> = nodes.all().collect();
+        for Kept { key, puts, files } in kept {
+            let expected = (*puts > 0).then(|| (puts.to_string(), *puts));
+            assert_eq!(get(nodes, &all, key), expected, "the value of {key}, and how often it was put");
+            for (name, lines) in files {
+                let read: FileAnswer =
+                    until("a file to be read", || hurried(nodes, 0).call("files.read", &(name,)).ok());
+                assert_eq!(read.text, lines.join("\n"), "{name}");
+            }
+        }
+        is_valid(&self.recorder);
+        assert!(kept.iter().all(|kept| kept.puts > 0), "each client was acknowledged something");
+    }
+}
+
+/// Ends the load when it is dropped.
+pub(crate) struct Over<'a>(pub(crate) &'a AtomicBool);
+
+impl Drop for Over<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+struct Writer<'a> {
+    load: &'a Load,
+    number: usize,
+    clients: Vec<Client>,
+    turn: usize,
+    sequence: u64,
+    process: Process<'a>,
+    kept: Kept,
+    /// What it knows of the last key of a transaction.
+    known: (String, Option<String>),
+    /// Up to where it has watched, and the last revision that it was told.
+    watched: u64,
+    last: u64,
+}
+
+impl<'a> Writer<'a> {
+    fn new(load: &'a Load, number: usize, clients: Vec<Client>) -> Self {
+        let kept = Kept { key: format!("own-{number}"), puts: 0, files: Vec::new() };
+        let (process, known) = (load.recorder.process(), Default::default());
+        Self { load, number, clients, turn: number, sequence: 0, process, kept, known, watched: 0, last: 0 }
+    }
+
+    fn run(mut self) -> Kept {
+        for step in (0..).take_while(|_| !self.load.over.load(Ordering::Relaxed)) {
+            let shared = format!("shared-{}", step / CALLS_EACH);
+            match step % 7 {
+                0 => self.put_own(),
+                1 => self.put_once(&shared, step),
+                2 => self.get(&shared),
+                3 => self.append(),
+                4 => self.transact(&shared, step),
+                5 => self.watch(),
+                _ => self.list(&shared),
+            }
+            if step % FORGETS == self.number {
+                // Others may not have watched that yet.
+                _ = self.next_client().call::<_, Wrote>("kv.compact", &(self.watched,));
+            }
+            thread::sleep(PACE);
+        }
+        let own = self.kept.key.clone();
+        self.get(&own);
+        let deadline = Instant::now() + PATIENCE;
+        while self.watched < self.last {
+            assert!(Instant::now() < deadline, "watched up to {} of {}", self.watched, self.last);
+            self.watch();
+        }
+        self.kept
+    }
+
+    fn request(&mut self) -> WriteOptions {
+        self.sequence += 1;
+        let request = Some(format!("load-{}/{}", self.number, self.sequence));
+        WriteOptions { request, deadline_ms: Some(1500), ..WriteOptions::default() }
+    }
+
+    fn put_own(&mut self) {
+        let (key, value) = (self.kept.key.clone(), (self.kept.puts + 1).to_string());
+        let options = self.request();
+        let pending = self.process.invoke(Op::Put { key: key.clone(), value: value.clone() });
+        let wrote: Wrote = persist(&self.clients, &mut self.turn, "kv.put", &(key, value, options));
+        let version = wrote.version.expect("a put answers the version");
+        pending.returned_at(Answer::Written { version }, Some(wrote.counter));
+        self.last = wrote.counter;
+        self.kept.puts += 1;
+        self.load.acknowledged.fetch_add(1, Ordering::Relaxed);
+    }
+
+    fn put_once(&mut self, key: &str, step: usize) {
+        let value = format!("{}-{step}", self.number);
+        let options = self.request();
+        let pending = self.process.invoke(Op::Put { key: key.to_owned(), value: value.clone() });
+        self.turn += 1;
+        match self.clients[self.turn % self.clients.len()].call::<_, Wrote>("kv.put", &(key, value, options)) {
+            Ok(wrote) => {
+                let version = wrote.version.expect("a put answers the version");
+                pending.returned_at(Answer::Written { version }, Some(wrote.counter));
+            }
+            Err(error) if is_definite(&error) => pending.failed(error.to_string()),
+            Err(error) => pending.unknown(error.to_string()),
+        }
+    }
+
+    fn get(&mut self, key: &str) {
+        let pending = self.process.invoke(Op::Get { key: key.to_owned() });
+        self.turn += 1;
+        match self.clients[self.turn % self.clients.len()].call::<_, Got>("kv.get", &(key,)) {
+            Ok(Got { value: Some(value), version, .. }) => {
+                pending.returned(Answer::Found { value: shown(&value), version });
+            }
+            Ok(_) => pending.returned(Answer::Absent),
+            Err(error) => pending.failed(error.to_string()),
+        }
+    }
+
+    fn next_client(&mut self) -> Client {
+        self.turn += 1;
+        self.clients[self.turn % self.clients.len()].clone()
+    }
+
+    /// Writes two keys at one moment if the first one has what this client knows of it, and reads both otherwise.
+    fn transact(&mut self, shared: &str, step: usize) {
+        let keys = ["a", "b"].map(|end| format!("{shared}-{end}"));
+        let value = format!("{}-{step}", self.number);
+        let was = if self.known.0 == keys[0] { self.known.1.take() } else { None };
+        let text = |text: &String| Value::new(&format!("<string>{text}</string>"));
+        let compare = CompareRow {
+            key: Some(keys[0].clone()),
+            value: was.as_ref().map(text),
+            exists: Some(was.is_some()),
+            ..CompareRow::default()
+        };
+        let put = |key: &String| OperationRow {
+            put: Some(key.clone()),
+            value: Some(text(&value)),
+            ..OperationRow::default()
+        };
+        let get = |key: &String| OperationRow { get: Some(key.clone()), ..OperationRow::default() };
+        let params = ([compare], keys.each_ref().map(put), keys.each_ref().map(get), self.request());
+        let client = self.next_client();
+        let pending = self.process.invoke(Op::Txn {
+            compare: vec![Held { key: keys[0].clone(), value: was }],
+            then: keys.iter().map(|key| Op::Put { key: key.clone(), value: value.clone() }).collect(),
+            otherwise: keys.iter().map(|key| Op::Get { key: key.clone() }).collect(),
+        });
+        match client.call::<_, TxnAnswer>("kv.txn", &params) {
+            Ok(TxnAnswer { succeeded, results, counter, .. }) => {
+                let seen = results[0].value.as_ref().map(shown);
+                self.known = (keys[0].clone(), if succeeded { Some(value) } else { seen });
+                let results = results.into_iter().map(answer_of).collect();
+                pending.returned_at(Answer::Transacted { succeeded, results }, Some(counter));
+            }
+            Err(error) if is_definite(&error) => pending.failed(error.to_string()),
+            Err(error) => pending.unknown(error.to_string()),
+        }
+    }
+
+    /// Asks the next node for what has changed since the last time.
+    fn watch(&mut self) {
+        let (since, client) = (self.watched, self.next_client());
+        let options = WatchOptions { also: Some(vec![WATCHED[1].to_owned()]), ..WatchOptions::default() };
+        let pending = self.process.invoke(Op::Watch { prefixes: WATCHED.map(str::to_owned).to_vec(), since });
+        match client.call::<_, Watched>("kv.watch", &(WATCHED[0], since, 50, options)) {
+            Ok(Watched { events, next, .. }) => {
+                pending.returned(Answer::Changed { changes: events.into_iter().map(change_of).collect(), next });
+                self.watched = next;
+            }
+            Err(CallError::Fault(fault)) if fault.code == FORGOTTEN.code => {
+                let limits: LimitsAnswer = persist(&self.clients, &mut self.turn, "kv.limits", &());
+                let oldest = limits.history.expect("only a compaction has it forget something").oldest;
+                pending.returned(Answer::Forgotten { oldest });
+                self.watched = oldest;
+            }
+            Err(error) => pending.failed(error.to_string()),
+        }
+    }
+
+    fn list(&mut self, prefix: &str) {
+        let (client, now) = (self.next_client(), KeyOptions { at: Some(Revision::Now), ..KeyOptions::default() });
+        let pending = self.process.invoke(Op::ListKeys { prefix: prefix.to_owned(), at: None });
+        match client.call::<_, Listed>("kv.list", &(prefix, now)) {
+            Ok(Listed { entries, more, revision, .. }) => {
+                assert!(!more && revision.is_some(), "{revision:?}");
+                let rows = entries.into_iter().map(|row| Row {
+                    key: row.key,
+                    value: Some(shown(&row.value)),
+                    version: row.version,
+                });
+                pending.returned_at(Answer::Keys { keys: rows.collect() }, revision);
+            }
+            Err(error) => pending.failed(error.to_string()),
+        }
+    }
+
+    fn append(&mut self) {
+        let full = self.kept.files.last().is_none_or(|(_, lines)| lines.len() == LINES);
+        if full {
+            let name = format!("file-{}-{}", self.number, self.kept.files.len());
+            let options = self.request();
+            let pending = self.process.invoke(Op::Create { name: name.clone() });
+            let _: Wrote = persist(&self.clients, &mut self.turn, "files.create", &(&name, options));
+            pending.returned(Answer::Done);
+            self.kept.files.push((name, Vec::new()));
+        }
+        let options = self.request();
+        let (name, lines) = self.kept.files.last_mut().expect("there is a file now");
+        let line = format!("line {} of {}", lines.len(), self.number);
+        let pending = self.process.invoke(Op::Append { name: name.clone(), text: format!("{line}\n") });
+        let _: Wrote = persist(&self.clients, &mut self.turn, "files.append", &(&*name, &line, options));
+        pending.returned(Answer::Done);
+        lines.push(line);
+        self.load.acknowledged.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// What a watcher was told, for a history.
+pub(crate) fn change_of(EventRow { counter, key, value, version, .. }: EventRow) -> Change {
+    Change { revision: counter, row: Row { key, value: value.as_ref().map(shown), version } }
+}
+
+/// The answer to an operation of a transaction: a put or a get.
+fn answer_of(result: TxnResult) -> Answer {
+    match result {
+        TxnResult { value: Some(value), version, .. } => Answer::Found { value: shown(&value), version },
+        TxnResult { version: Some(version), .. } => Answer::Written { version },
+        _ => Answer::Absent,
+    }
+}
+
+/// Repeats a call, at one node after the other, until it is acknowledged.
+fn persist<T: DeserializeOwned>(
+    clients: &[Client],
+    turn: &mut usize,
+    method: &str,
+    params: &(impl Serialize + ?Sized),
+) -> T {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match clients[*turn % clients.len()].call(method, params) {
+            Ok(answer) => return answer,
+            Err(CallError::Fault(fault))
+                if ![UNAVAILABLE, UNKNOWN, RESTARTED, STOPPED].map(|kind| kind.code).contains(&fault.code) =>
+            {
+                panic!("{method}: {fault}");
+            }
+            Err(error) => assert!(Instant::now() < deadline, "{method}: {error}"),
+        }
+        *turn += 1;
+        thread::sleep(PACE);
+    }
+}

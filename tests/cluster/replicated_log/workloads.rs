@@ -1,0 +1,211 @@
+//! Workloads that Jepsen has for stores like this one, while leaders are lost: a set, lists and sessions.
+//!
+//! Registers and watches are in [`load`](super::load), money that is moved in `transactions`, queues in `recipes`, and a file
+//! that a lock guards in `locks` and `recipes`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+
+use synod::api::{CompareRow, FileAnswer, Got, OperationRow, Renewed, TxnAnswer, WriteOptions, Wrote};
+use synod::history::{Answer, Element, Op, Pending};
+use synod::protocol::faults::NO_SESSION;
+use synod::protocol::types::Value;
+use synod::protocol::values::shown;
+use synod::rpc::client::CallError;
+
+use super::failover::{Worker, work};
+use super::is_definite;
+use crate::support::nodes::{Nodes, once_available};
+use crate::support::until_so;
+use crate::teaching::histories::did_not_return;
+
+/// Each element is sent once. Whatever the client was told of it must be true in the end.
+#[test]
+fn a_set_has_each_element_that_was_added_once_and_none_that_was_refused() {
+    let mut nodes = Nodes::lab(3);
+    until_so("a file", || nodes.client(0).call::<_, Wrote>("files.create", &("set",)).is_ok());
+    let [added, refused, unknown] = [(); 3].map(|()| Mutex::new(BTreeSet::new()));
+    work(&mut nodes, |worker, (): &mut ()| {
+        let element = format!("{}-{}", worker.number, worker.step);
+        let answer = worker.next_node().call::<_, Wrote>("files.append", &("set", &element));
+        let at = answer.as_ref().map_or_else(|error| if is_definite(error) { 1 } else { 2 }, |_| 0);
+        [&added, &refused, &unknown][at].lock().unwrap().insert(element);
+        answer.is_ok()
+    });
+    let [added, refused, unknown] = [added, refused, unknown].map(|set| set.into_inner().unwrap());
+    let read: FileAnswer = once_available(|| nodes.client(0).call("files.read", &("set",))).unwrap();
+    let there: BTreeSet<String> = read.text.lines().map(str::to_owned).collect();
+    assert_eq!(there.len(), read.text.lines().count(), "an element is there twice");
+    assert_eq!(added.difference(&there).collect::<Vec<_>>(), [""; 0], "lost");
+    assert_eq!(refused.intersection(&there).collect::<Vec<_>>(), [""; 0], "refused, and there");
+    let strangers = there.iter().filter(|element| !added.contains(*element) && !unknown.contains(*element));
+    assert_eq!(strangers.collect::<Vec<_>>(), [""; 0], "never added");
+    assert!(!refused.is_empty() || !unknown.is_empty(), "no client met a node that was lost");
+}
+
+/// How many steps of each client are about the same lists, or the same keys of sessions.
+const STEPS_EACH: usize = 30;
+
+/// What a client knows of the lists that it has seen last, each kept in a key as a text.
+type Known = BTreeMap<String, Option<String>>;
+
+fn elements(text: Option<&String>) -> Vec<String> {
+    text.into_iter().flat_map(|text| text.split(' ')).map(str::to_owned).collect()
+}
+
+fn longer(text: Option<&String>, element: &str) -> String {
+    text.map_or_else(|| element.to_owned(), |text| format!("{text} {element}"))
+}
+
+/// Appends to one or two of three lists and reads all, if the client knows what they are; if not, it only reads them.
+fn append(worker: &mut Worker<'_>, known: &mut Known) -> bool {
+    let (number, step) = (worker.number, worker.step);
+    let (round, element) = (step / STEPS_EACH, format!("{number}-{step}"));
+    let lists = ["a", "b", "c"].map(|end| format!("list-{round}-{end}"));
+    let is_written = |at: usize| at == step % 3 || at == number;
+    let (mut compare, mut then) = (Vec::new(), Vec::new());
+    for (at, list) in lists.iter().enumerate() {
+        let key = Some(list.clone());
+        if !is_written(at) {
+            then.push(OperationRow { get: key, ..OperationRow::default() });
+            continue;
+        }
+        let was = known.get(list).cloned().flatten();
+        let value = |text: &str| Some(Value::new(&format!("<string>{text}</string>")));
+        let new = longer(was.as_ref(), &element);
+        then.push(OperationRow { put: key.clone(), value: value(&new), ..OperationRow::default() });
+        let (exists, value) = (Some(was.is_some()), was.as_deref().and_then(value));
+        compare.push(CompareRow { key, value, exists, ..CompareRow::default() });
+    }
+    let otherwise = lists.each_ref().map(|list| OperationRow { get: Some(list.clone()), ..OperationRow::default() });
+    let append = lists.iter().enumerate().filter(|(at, _)| is_written(*at));
+    let append = append.map(|(_, list)| Element { list: list.clone(), element: element.clone() }).collect();
+    let client = worker.next_node();
+    let pending = worker.process.invoke(Op::Lists { read: lists.to_vec(), append });
+    let TxnAnswer { succeeded, results, .. } = match client.call("kv.txn", &(compare, then, otherwise)) {
+        Ok(answer) => answer,
+        Err(error) => {
+            did_not_return(&error, pending);
+            return false;
+        }
+    };
+    let mut read = BTreeMap::new();
+    for (at, (list, result)) in lists.iter().zip(results).enumerate() {
+        let appended = succeeded && is_written(at);
+        let before = if appended { known.get(list).cloned().flatten() } else { result.value.as_ref().map(shown) };
+        read.insert(list.clone(), elements(before.as_ref()));
+        let after = if appended { Some(longer(before.as_ref(), &element)) } else { before };
+        known.insert(list.clone(), after);
+    }
+    pending.returned(Answer::Lists { lists: read, refused: !succeeded });
+    succeeded
+}
+
+#[test]
+fn transactions_that_append_to_lists_are_in_one_order() {
+    let mut nodes = Nodes::lab(3);
+    let history = work(&mut nodes, append);
+    let refused = |answer: &Answer| matches!(answer, Answer::Lists { refused: true, .. });
+    let all = history.objects().values().flatten();
+    assert!(
+        all.filter_map(|operation| operation.answer()).any(refused),
+        "no client came between another one's read and write"
+    );
+}
+
+/// A client's session, and the key that it is to end with.
+#[derive(Default)]
+struct Mine {
+    round: usize,
+    session: Option<String>,
+}
+
+/// A session lives for so long without a call: shorter than an election takes.
+const TTL_MS: u64 = 200;
+
+/// Opens a session, binds a key to it, and lets it live for a while. Then closes it, or goes silent until the key is gone.
+fn live(worker: &mut Worker<'_>, mine: &mut Mine) -> bool {
+    let round = worker.step / STEPS_EACH;
+    let key = |number: usize| format!("live-{round}-{number}");
+    let (own, client) = (key(worker.number), worker.next_node());
+    // What the checker sees as one object would have no end if a session had keys of two rounds.
+    if round > mine.round {
+        *mine = Mine { round, session: None };
+    }
+    let Some(session) = mine.session.clone() else {
+        let pending = worker.process.invoke(Op::OpenSession { ttl_ms: TTL_MS, session: None });
+        let opened = client.call::<_, Wrote>("session.open", &(TTL_MS,));
+        mine.session = answered(opened, pending, |opened| {
+            let id = opened.id.unwrap().to_string();
+            (Answer::Posted { id: id.clone() }, id)
+        });
+        return mine.session.is_some();
+    };
+    let id: u64 = session.parse().unwrap();
+    match worker.step % 10 {
+        0 | 5 => {
+            let value = format!("{}-{}", worker.number, worker.step);
+            let options = WriteOptions { session: Some(id), ..WriteOptions::default() };
+            let put = Op::PutFor { session, key: own.clone(), value: value.clone() };
+            let pending = worker.process.invoke(put);
+            let put = client.call::<_, Wrote>("kv.put", &(own, value, options));
+            answered(put, pending, |put| (Answer::Written { version: put.version.unwrap() }, ())).is_some()
+        }
+        1 | 6 => {
+            let pending = worker.process.invoke(Op::RenewSession { session });
+            answered(client.call::<_, Renewed>("session.renew", &(id,)), pending, |_| (Answer::Done, ())).is_some()
+        }
+        4 if round.is_multiple_of(2) => {
+            mine.session = None;
+            let pending = worker.process.invoke(Op::CloseSession { session });
+            answered(client.call::<_, Wrote>("session.close", &(id,)), pending, |_| (Answer::Done, ())).is_some()
+        }
+        9 => {
+            mine.session = None;
+            until_so("the end of a silent session", || get(worker, &own).is_some_and(|got| !got.found));
+            true
+        }
+        step => get(worker, &key(step % 3)).is_some(),
+    }
+}
+
+fn get(worker: &mut Worker<'_>, key: &str) -> Option<Got> {
+    let client = worker.next_node();
+    let pending = worker.process.invoke(Op::Get { key: key.to_owned() });
+    answered(client.call::<_, Got>("kv.get", &(key,)), pending, |got| {
+        let found = got.value.as_ref().map(|value| Answer::Found { value: shown(value), version: got.version });
+        (found.unwrap_or(Answer::Absent), got)
+    })
+}
+
+/// Records what came of a call. That a session has ended is an answer, too.
+fn answered<A, T>(
+    result: Result<A, CallError>,
+    pending: Pending<'_, '_>,
+    of: impl FnOnce(A) -> (Answer, T),
+) -> Option<T> {
+    match result {
+        Ok(result) => {
+            let (answer, value) = of(result);
+            pending.returned(answer);
+            Some(value)
+        }
+        Err(CallError::Fault(fault)) if fault.code == NO_SESSION.code => {
+            pending.returned(Answer::NotHeld);
+            None
+        }
+        Err(error) => {
+            did_not_return(&error, pending);
+            None
+        }
+    }
+}
+
+#[test]
+fn sessions_end_with_their_keys_and_not_before_their_time() {
+    let mut nodes = Nodes::lab(3);
+    let history = work(&mut nodes, live);
+    let gone = |answer: &Answer| *answer == Answer::NotHeld || *answer == Answer::Absent;
+    let all = history.objects().values().flatten();
+    assert!(all.filter_map(|operation| operation.answer()).any(gone), "no session has ended");
+}

@@ -1,0 +1,370 @@
+//! `synod grade` around the cases: processes, reports, a class, the kit, and the labs besides Paxos.
+//!
+//! The servers are in `tests/data/grade/labs`. `tests/data/grade/kit` has what completes the starters.
+
+use std::fs;
+use std::net::TcpStream;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+use std::sync::LazyLock;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::support::ports::Ports;
+#[cfg(target_os = "linux")]
+use crate::support::process::Running;
+use crate::support::process::{Process, Ran};
+use crate::support::until_so;
+
+pub(crate) const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/grade");
+/// For correct servers, which never use it up.
+const PATIENT: u32 = 30_000;
+/// For wrong servers, whose failure is often that nothing happens. Their steps before the defect must fit too.
+const IMPATIENT: u32 = 2000;
+
+/// The interpreter itself: wrappers and site packages would cost more than the cases.
+pub(crate) static PYTHON: LazyLock<String> = LazyLock::new(|| {
+    let found = Ran::of(Command::new("python3").args(["-c", "import sys; print(sys.executable)"]), "");
+    format!("{} -S", found.good()[0])
+});
+
+/// A teacher's directory, with a directory for the grader's temporary files.
+struct Class(TempDir);
+
+impl Class {
+    fn new() -> Self {
+        let class = Self(TempDir::new().unwrap());
+        fs::create_dir(class.path("tmp dir")).unwrap();
+        class
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
+    }
+
+    /// Adds a group. In `servers`, `SERVER` stands for the lab's test server, and `ARGS` for its usual arguments.
+    fn submit(&self, group: &str, lab: &str, patience_ms: u32, servers: &str) {
+        let (from, to) = (Path::new(FIXTURES).join("labs"), self.path(group));
+        fs::create_dir_all(&to).unwrap();
+        for file in ["common.py", &format!("{lab}.py")] {
+            fs::copy(from.join(file), to.join(file)).unwrap();
+        }
+        let sample = fs::read_to_string(from.join(format!("{lab}.toml"))).unwrap();
+        let dialect = sample.split_once("[servers]").unwrap().0;
+        let servers =
+            servers.replace("ARGS", "{id} {port} {peers}").replace("SERVER", &format!("{} {lab}.py", *PYTHON));
+        fs::write(to.join("lab.toml"), format!("patience_ms = {patience_ms}\n{dialect}[servers]\n{servers}\n"))
+            .unwrap();
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
+        command.args(line.split_whitespace()).current_dir(&self.0).env("TMPDIR", self.path("tmp dir"));
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        command
+    }
+
+    /// Runs the program, which must leave neither a process nor a file.
+    fn run(&self, line: &str) -> Ran {
+        let output = self.command(line).output().unwrap();
+        #[cfg(target_os = "linux")]
+        assert_eq!(self.processes(), 0, "{line}");
+        assert_eq!(self.files(), 0, "{line}");
+        let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        Ran { stdout, stderr, code: output.status.code() }
+    }
+
+    fn grade(&self, arguments: &str) -> Value {
+        let ran = self.run(&format!("grade --output json {arguments}"));
+        serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{ran:?}"))
+    }
+
+    /// How many processes work in a copy of a submission.
+    #[cfg(target_os = "linux")]
+    fn processes(&self) -> usize {
+        let dirs = fs::read_dir("/proc").unwrap().flatten().flat_map(|entry| fs::read_link(entry.path().join("cwd")));
+        dirs.filter(|dir| dir.starts_with(self.path("tmp dir"))).count()
+    }
+
+    fn files(&self) -> usize {
+        fs::read_dir(self.path("tmp dir")).unwrap().count()
+    }
+}
+
+fn verdicts(report: &Value) -> Vec<&str> {
+    report["cases"].as_array().unwrap().iter().map(|case| case["verdict"].as_str().unwrap()).collect()
+}
+
+/// The right server gets all points, and each defect breaks its rule in its case.
+fn check_lab(lab: &str, defects: &[(&str, &str, &str)]) {
+    let class = Class::new();
+    // The case "in-doubt" always waits for half of the patience.
+    class.submit("right", lab, if lab == "2pc" { 3000 } else { PATIENT }, "start = 'SERVER ARGS'");
+    let report = class.grade("right");
+    assert_eq!([&report["score"], &report["possible"]], [100.0, 100.0], "{report:#}");
+    for (defect, case, rule) in defects {
+        class.submit(defect, lab, IMPATIENT, &format!("start = 'DEFECT={defect} SERVER ARGS'"));
+        let report = class.grade(&format!("{defect} --case {case}"));
+        assert_eq!(report["cases"][0]["rule"]["name"], *rule, "{report:#}");
+    }
+}
+
+#[test]
+fn two_phase_commit_is_graded() {
+    let defects = [
+        ("one-yes", "abort", "unanimous"),
+        ("silence-is-yes", "vote-lost", "unanimous"),
+        ("never-asks", "coordinator-early", "terminates"),
+        ("commits-twice", "decision-doubled", "once"),
+        ("gives-up", "in-doubt", "blocks"),
+        ("forgets-vote", "participant-restart", "durable"),
+        ("forgets-decision", "coordinator-late", "durable"),
+        ("no-lock", "overdraft", "isolated"),
+    ];
+    check_lab("2pc", &defects);
+}
+
+#[test]
+fn bully_is_graded() {
+    let defects = [
+        ("never-watches", "leader-down", "replaces"),
+        ("does-not-bully", "leader-returns", "recovers"),
+        ("waits-for-ever", "winner-down", "restarts"),
+        ("asks-all", "messages", "upward"),
+    ];
+    check_lab("bully", &defects);
+}
+
+#[test]
+fn boards_are_graded() {
+    let defects = [
+        ("shows-early", "strong-order", "one-order"),
+        ("fixed-leader", "strong-crash", "survives"),
+        ("arrival-order", "eventual-order", "converges"),
+        ("sends-once", "eventual-partition", "converges"),
+        ("no-tie-break", "eventual-conflict", "converges"),
+        ("no-tombstones", "eventual-late", "idempotent"),
+    ];
+    check_lab("board", &defects);
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_server_that_does_not_run_within_its_limits_is_told_why() {
+    let class = Class::new();
+    let hog = format!("{} -c 'import time; x = b\"x\" * 40000000; time.sleep(999)'", *PYTHON);
+    for (start, setting, expected) in [
+        ("echo no such module; exit 3", "", "exited with code 3. Its last output:\\n  no such module"),
+        ("sleep 999", "start_seconds = 1", "did not listen"),
+        ("sleep 999", "total_seconds = 1", "exceeded its time limit"),
+        (&hog, "memory_mb = 30", "more than 30 MB of memory"),
+        ("yes > big", "disk_mb = 1", "more than 1 MB of files"),
+        ("for n in $(seq 300); do : > $n; done; sleep 999", "disk_mb = 1", "more than 1 MB of files"),
+        ("for n in 1 2 3 4 5; do setsid sleep 999 & done", "processes = 4", "more than 4 processes"),
+        ("true", "build = 'echo syntax error; false'", "The build exited with code 1"),
+    ] {
+        class.submit("group", "2pc", PATIENT, &format!("start = ''': ARGS; {start} '''\n{setting}"));
+        let report = class.grade("group --case commit");
+        assert!(report["score"].is_null() && report.to_string().contains(expected), "{start}: {report:#}");
+        assert_eq!(fs::read_dir(class.path("group")).unwrap().count(), 3, "the submission itself stays as it is");
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn no_signal_leaves_a_process_behind() {
+    for (signal, code) in [("INT", None), ("TERM", Some(130)), ("KILL", None)] {
+        let class = Class::new();
+        let start = "start = \": ARGS; trap '' INT TERM; (setsid sleep 999 &); exec sleep 999\"\nstart_seconds = 999";
+        (0..10).for_each(|group| class.submit(&group.to_string(), "2pc", PATIENT, start));
+        let grader = Running::gather(Process(class.command("grade --all -j 10 0 1 2 3 4 5 6 7 8 9").spawn().unwrap()));
+        until_so("thirty supervisors, servers and daemons", || class.processes() >= 90);
+        grader.process.signal(signal);
+        assert_eq!(grader.finish().code, code);
+        match signal {
+            "KILL" => until_so("the supervisors to clean up", || class.processes() == 0),
+            _ => assert_eq!((class.processes(), class.files()), (0, 0)),
+        }
+    }
+}
+
+#[test]
+fn placeholders_name_each_link() {
+    let class = Class::new();
+    let start = "start = [
+        'test -d {data} && SERVER 1 {port.1} {listen.1},{peer.1.2},{peer.1.3}',
+        'N={id}; SERVER ${N} {port} localhost:{peerport.2.1},{listen},{peer.3}',
+        'SERVER {count} {port} {others},{listen} &',
+    ]";
+    class.submit("group", "2pc", PATIENT, start);
+    assert_eq!(verdicts(&class.grade("group --case vote-lost")), ["passed"]);
+}
+
+fn with_fixed(addresses: &[String]) -> String {
+    format!("addresses = {addresses:?}\nstart = 'LISTEN=0.0.0.0 SERVER {{id}} {{port}} {}'", addresses.join(","))
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn fixed_addresses_work_in_namespaces() {
+    if !crate::support::tools::runs("unshare", &["-Urn", "ip", "link", "add", "type", "veth"]) {
+        return;
+    }
+    let class = Class::new();
+    class.submit("ports", "2pc", PATIENT, &with_fixed(&[1, 2, 3].map(|node| format!("localhost:800{node}"))));
+    class.submit("hosts", "2pc", PATIENT, &with_fixed(&[1, 2, 3].map(|node| format!("10.1.0.{node}:80"))));
+    let reports = class.grade("--all -j 3 ports ports hosts --case participant-restart");
+    assert_eq!([0, 1, 2].map(|at| verdicts(&reports[at])), [["passed"]; 3], "{reports:#}");
+}
+
+#[test]
+fn cases_are_skipped_where_links_cannot_be_told_apart() {
+    let (class, ports) = (Class::new(), Ports::take(3));
+    let addresses = [0, 1, 2].map(|at| format!("127.0.0.1:{}", ports.at(at)));
+    class.submit("group", "2pc", PATIENT, &with_fixed(&addresses).replace("0.0.0.0", "127.0.0.1"));
+    // A path without `unshare`. Both submissions need the same ports, so they take turns.
+    std::os::unix::fs::symlink("/bin/sh", class.path("sh")).unwrap();
+    let mut command = class.command("grade --all -j 2 group group --case commit,vote-lost --output json");
+    let reports: Value = serde_json::from_str(Ran::of(command.env("PATH", class.0.path()), "").good()[0]).unwrap();
+    assert_eq!([0, 1].map(|at| verdicts(&reports[at])), [["passed", "skipped"]; 2]);
+    assert!(reports[0]["cases"][1]["reason"].to_string().contains("network namespaces are unavailable"));
+    assert_eq!([&reports[0]["score"], &reports[0]["possible"]], [20.0, 30.0]);
+}
+
+#[test]
+fn running_servers_are_reached_and_left_running() {
+    let (class, ports) = (Class::new(), Ports::take(12));
+    let row = |row: usize| [0, 1, 2].map(|at| format!("127.0.0.1:{}", ports.at(3 * row + at)));
+    class.submit("group", "2pc", PATIENT, &format!("addresses = {:?}\nproxies = {:?}", row(0), [1, 2, 3].map(row)));
+    class.run("grade group").complains(&["no server is listening"]);
+    let _servers = [1, 2, 3].map(|node| {
+        let (port, peers) = (ports.at(node - 1), row(node).join(","));
+        let script = format!("mkdir {node}; cd {node}; exec {} ../group/2pc.py {node} {port} {peers}", *PYTHON);
+        Process(Command::new("sh").args(["-c", &script]).current_dir(&class.0).spawn().unwrap())
+    });
+    let all_listen = || row(0).iter().all(|address| TcpStream::connect(address).is_ok());
+    until_so("the servers", all_listen);
+    let report = class.grade("group --case commit,participant,vote-lost,coordinator,overdraft");
+    assert_eq!(
+        verdicts(&report),
+        ["passed", "skipped", "passed", "skipped", "skipped", "skipped", "passed"],
+        "{report:#}"
+    );
+    assert!(all_listen());
+}
+
+#[test]
+fn a_class_is_reported_by_the_teachers_rubric() {
+    let class = Class::new();
+    class.submit("teacher", "2pc", PATIENT, "[rubric]\ncommit = 0.1\nabort = 0.2");
+    class.submit("in/ada", "2pc", PATIENT, "start = 'SERVER ARGS'\ntotal_seconds = 0\n[rubric]\ncommit = 99");
+    class.submit("in/=<b>,", "2pc", PATIENT, "start = 'DEFECT=one-yes SERVER ARGS'");
+    class.submit("in/typo", "2pc", PATIENT, "strat = ''");
+    class.submit("in/loud", "2pc", PATIENT, r#"start = ': ARGS; printf "\033[2J<script>"; false'"#);
+    let ran = class.run(
+        "grade --all in/ada in/=<b>, in/typo in/loud -j 2 --case commit,abort --rubric teacher --csv class.csv \
+         --junit class.xml --html class.html --reports back",
+    );
+    assert_eq!(
+        ran.ended_with(1).last(),
+        Some(&"2 graded, 1 passed every case; the mean score is 0.2 points. 2 could not be graded.")
+    );
+    let expected = "submission,score,possible,commit,abort,remark,status\nada,0.3,0.3,0.1,0.2,,passed\n\
+                    \"'=<b>,\",0.1,0.3,0.1,0,The coordinator commits without all votes,failed\n\
+                    typo,,0.3,,,\"could not be graded: in/typo/lab.toml";
+    assert!(class.read("class.csv").starts_with(expected), "{}", class.read("class.csv"));
+    let script = "import sys, xml.etree.ElementTree as tree
+for suite in tree.parse(sys.stdin).getroot(): print(suite.get('name'), suite.get('tests'), *[x.tag for x in suite.findall('*/*')])";
+    let suites = Ran::of(Command::new("python3").args(["-c", script]), &class.read("class.xml"));
+    assert_eq!(
+        suites.good(),
+        ["ada 2", "=<b>, 2 failure", "typo 3 skipped skipped error", "loud 3 skipped skipped error"]
+    );
+    let html = class.read("class.html");
+    assert!(html.contains("<svg") && html.contains("·[2J&lt;script&gt;") && !html.contains("=<b>,"));
+    assert!(class.read("back/ada.html").contains("0.3 of 0.3") && !class.read("back/ada.html").contains("typo"));
+}
+
+#[test]
+fn a_stray_file_does_not_change_the_names_of_the_groups() {
+    let reports = Class::new().grade("--all in/ada/lab.toml in/bob/v2/lab.toml in/notes.txt in/ada/lab.toml");
+    assert_eq!([0, 1, 2, 3].map(|at| &reports[at]["name"]), ["ada", "bob-v2", "notes", "ada+"]);
+}
+
+#[test]
+fn each_level_of_hints_tells_more_in_every_format() {
+    let class = Class::new();
+    class.submit("group", "2pc", PATIENT, "start = 'DEFECT=one-yes SERVER ARGS'");
+    for level in 0..=3 {
+        let ran =
+            class.run(&format!("grade group --case abort --hints {level} --html h --json j --junit x --gradescope g"));
+        for text in ["h", "j", "x", "g"].map(|file| class.read(file)).iter().chain([&ran.stdout]) {
+            let told = ["Server 1 committed", "commits only if", "a missing vote", "Look at how"];
+            assert_eq!(told.map(|words| text.contains(words)), [0, 1, 2, 3].map(|from| level >= from), "{text}");
+        }
+    }
+    let test = &serde_json::from_str::<Value>(&class.read("g")).unwrap()["tests"][0];
+    assert_eq!(json!([test["status"], test["score"], test["max_score"]]), json!(["failed", 0.0, 15.0]));
+}
+
+#[test]
+fn mistakes_say_what_to_do() {
+    let class = Class::new();
+    for (servers, line, expected) in [
+        ("", "grade", "'synod lab new'"),
+        ("", "grade group group", "add --all"),
+        ("", "grade group --case comit", "unknown case 'comit'; this lab's cases are commit, abort"),
+        ("", "grade group --lab bully", "unknown field"),
+        ("", "grade group --csv nowhere/class.csv", "an existing directory"),
+        ("", "grade --all --csv group/lab.toml group", "looks like a lab file"),
+        ("", "lab new group", "not empty"),
+        ("[rubric]\ncommit = -1", "grade group", "expected 0 to"),
+        ("[rubric]\nsafety = 5\nliveness = 10", "grade group", "liveness < safety"),
+        ("start = 'SERVER ARGS'\nsleep_scale = 0", "grade group", "sleep_scale must be"),
+        ("start = 'SERVER'", "grade group", "{port} or {listen}"),
+        ("start = 'SERVER {port} {peer.1.4}'", "grade group", "unknown placeholder or server number in {peer.1.4}"),
+        ("start = ['{port}']\ncount = 3", "grade group", "one entry for each"),
+        ("addresses = ['8001']", "grade group", "expected host:port"),
+    ] {
+        class.submit("group", "2pc", PATIENT, servers);
+        let ran = class.run(line);
+        assert!(ran.ended_with(2).is_empty());
+        ran.complains(&[expected]);
+    }
+}
+
+/// The starter runs, but cannot be graded; with its four gaps filled, it gets all points of the handout.
+fn check_kit(language: &str, source: &str) {
+    let class = Class::new();
+    class.run(&format!("lab new kit --language {language}")).good();
+    fs::write(class.path("kit/lab.toml"), class.read("kit/lab.toml").replace("python3", &PYTHON)).unwrap();
+    let report = class.grade("kit --case single");
+    assert!(report["error"].to_string().contains("not implemented yet"), "{report:#}");
+
+    let solution = fs::read_to_string(format!("{FIXTURES}/kit/{language}.txt")).unwrap();
+    let (mut bodies, starter) = (solution.split("---\n"), class.read(source));
+    let gap = regex::Regex::new(".*TODO.*\n.*\n").unwrap();
+    let completed = gap.replace_all(&starter, |_: &regex::Captures<'_>| bodies.next().unwrap());
+    fs::write(class.path(source), &*completed).unwrap();
+    let report = class.grade("kit --schedules 5");
+    assert_eq!(report["status"], "passed", "{report:#}");
+    assert_eq!([&report["score"], &report["possible"]], [100.0, 100.0], "{report:#}");
+    for case in report["cases"].as_array().unwrap() {
+        assert!(class.read("kit/README.md").contains(&format!("| `{}` |", case["id"].as_str().unwrap())));
+    }
+}
+
+#[test]
+fn the_completed_python_starter_gets_full_points() {
+    check_kit("python", "kit/paxos.py");
+}
+
+#[test]
+fn the_completed_rust_starter_gets_full_points() {
+    check_kit("rust", "kit/src/paxos.rs");
+}

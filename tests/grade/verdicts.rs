@@ -1,0 +1,250 @@
+//! `synod grade` names the defects that a submission has, and no others.
+//!
+//! The Paxos servers are `tests/data/grade/paxos/student.py`, with the lab files that `synod grade init` infers.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::grade::classes::{FIXTURES, PYTHON};
+use crate::support::process::Ran;
+
+const SYNOD: &str = env!("CARGO_BIN_EXE_synod");
+
+struct Submission {
+    dir: TempDir,
+    lab: String,
+}
+
+impl Submission {
+    fn with_files(from: &str) -> Self {
+        let dir = TempDir::new().unwrap();
+        for file in fs::read_dir(Path::new(FIXTURES).join(from)).unwrap().flatten().filter(|it| it.path().is_file()) {
+            fs::copy(file.path(), dir.path().join(file.file_name())).unwrap();
+        }
+        Self { dir, lab: String::new() }
+    }
+
+    /// Its client proposes `json`, which the teacher describes as `value`.
+    fn inferred(traits: &str, json: &str, value: &str) -> Self {
+        let mut this = Self::with_files("paxos");
+        let start = format!("{} student.py {traits} {{id}} {{port}} {{others}}", *PYTHON);
+        let client = format!("{} student.py client {{port}} '{json}'", *PYTHON);
+        let ran = this.run(&["init", "--start", &start, "--client", &client, "--value", value]);
+        assert!(ran.stderr.contains("pass the handshake"), "{traits}, {json}: {ran:?}");
+        let waived = ran.stdout.replace("reset = 0", "promise-kept = 0, acceptance-kept = 0");
+        this.lab = format!("reset = 'restart()'\npatience_ms = 3000\n{waived}");
+        this
+    }
+
+    fn paxos(traits: &str) -> Self {
+        Self::inferred(traits, r#""apple""#, "apple")
+    }
+
+    /// A server of `tests/data/grade/labs` or `tests/data/grade/styles`, with these environment variables.
+    fn of(from: &str, name: &str, variables: &str) -> Self {
+        let this = Self::with_files(from);
+        let lab = fs::read_to_string(this.dir.path().join(format!("{name}.toml"))).unwrap();
+        Self {
+            lab: format!("patience_ms = 2000\n{}", lab.replace("python3", &format!("{variables} {}", *PYTHON))),
+            ..this
+        }
+    }
+
+    /// Server 1 misbehaves in the starts that `pattern` marks with `x`. The handshake is the first.
+    fn racing(name: &str, pattern: &str) -> Self {
+        let mut this = Self::of("labs", name, "STARTS=@");
+        let starts = this.dir.path().join("starts");
+        fs::write(&starts, pattern).unwrap();
+        this.lab = this.lab.replace('@', starts.to_str().unwrap());
+        this
+    }
+
+    fn run(&self, arguments: &[&str]) -> Ran {
+        let output = Command::new(SYNOD).arg("grade").args(arguments).current_dir(&self.dir).output().unwrap();
+        let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
+        Ran { stdout, stderr, code: output.status.code() }
+    }
+
+    fn grade(&self, cases: &str) -> Value {
+        fs::write(self.dir.path().join("lab.toml"), &self.lab).unwrap();
+        let ran = self.run(&["--output=json", "--schedules=1", "--case", cases]);
+        let report: Value = serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{}: {ran:?}", self.lab));
+        assert!(report["error"].is_null(), "{}: {}", self.lab, report["error"]);
+        report
+    }
+
+    /// Requires exactly these defects, and returns the report.
+    #[track_caller]
+    fn has(&self, cases: &str, titles: &[&str]) -> Value {
+        let report = self.grade(cases);
+        let found: Vec<_> = report["defects"].as_array().unwrap().iter().map(|defect| &defect["title"]).collect();
+        assert_eq!(json!(found), json!(titles), "{}: {report:#}", self.lab);
+        report
+    }
+}
+
+fn evidence(report: &Value) -> &str {
+    report["defects"][0]["evidence"].as_str().unwrap()
+}
+
+#[test]
+fn a_proposer_that_tries_once_and_never_adopts_loses_all_points() {
+    let submission = Submission::paxos("counts-alone,no-retry,no-adoption");
+    let report = submission.has("file,one-down", &["A proposer ignores the highest accepted value"]);
+    assert_eq!(report["defects"][0]["cases"], json!(["file", "one-down"]));
+    assert_eq!(json!([report["score"], report["defects"][0]["needs_no_fault"]]), json!([0.0, true]));
+}
+
+#[test]
+fn a_proposer_that_tries_once_and_adopts_is_safe() {
+    Submission::paxos("counts-alone,no-retry").has("file,one-down,delays", &[]);
+}
+
+#[test]
+fn a_constant_ballot_and_a_sticky_flag_are_both_named() {
+    let submission = Submission::paxos("port-ballot,no-retry,sticky-flag");
+    let report =
+        submission.has("old-messages,unique-ballots", &["An acceptor promises a lower ballot", "Constant ballot"]);
+    assert_eq!(report["defects"][1]["cases"], json!(["unique-ballots"]));
+}
+
+#[test]
+fn init_tells_the_chosen_value_from_the_accepted_one() {
+    for (traits, yes) in [
+        ("struct-status", "{chosen: value}"),
+        ("text-status", "text('accepted {_}, chosen {value}.')"),
+        ("flag-status", "{current: value, phase: 'done'}"),
+    ] {
+        let submission = Submission::paxos(traits);
+        assert!(submission.lab.contains(&format!("yes = \"{yes}\"")), "{}", submission.lab);
+        submission.has("counts-once,majority-down", &[]);
+    }
+}
+
+#[test]
+fn init_does_not_take_an_echo_for_the_chosen_value() {
+    for (traits, yes) in
+        [("echoes,names-chosen", "[_, value]"), ("echoes", "text('Request {_}: {_} accepted, {_} rejected')")]
+    {
+        let submission = Submission::paxos(traits);
+        assert!(submission.lab.contains(&format!("yes = \"{yes}\"")), "{}", submission.lab);
+        submission.has("single", &[]);
+    }
+}
+
+#[test]
+fn init_learns_each_refusal() {
+    let lab = Submission::paxos("no-retry").lab;
+    assert!(lab.contains(r#"yes = "1", no = "-1 | 0""#) && lab.contains(r#"no = "{promised: false}""#), "{lab}");
+}
+
+#[test]
+fn init_takes_any_value_that_a_client_has_hard_coded() {
+    // The client's other argument is 1, and so is the first ballot.
+    for (json, value, call) in [
+        ("1", "1", "propose(1, value)"),
+        ("-2.5", "-2.5", "propose(1, value)"),
+        (r#""A""#, "A", "propose(1, value)"),
+        (r#""Hello, world!""#, "Hello, world!", "propose(1, value)"),
+        (r#"{"x": 3}"#, r#"{"x": 3}"#, "propose(1, {x: value})"),
+    ] {
+        let submission = Submission::inferred("counts-alone", json, value);
+        assert!(submission.lab.contains(call), "{}", submission.lab);
+        submission.has("a-wins", &[]);
+    }
+}
+
+#[test]
+fn evidence_names_the_real_file() {
+    let mut submission = Submission::paxos("plain");
+    let read = submission.lab.lines().find(|line| line.starts_with("read")).unwrap();
+    submission.lab = submission.lab.replace(read, "read = { file = 'chosen-{port}.txt', line = '(.+)' }");
+    let report = submission.has("commit-missed", &["A server never learns the chosen value"]);
+    assert!(regex::Regex::new(r"no file chosen-\d+\.txt").unwrap().is_match(evidence(&report)), "{report:#}");
+}
+
+#[test]
+fn an_incomplete_promise_is_graded() {
+    for (traits, told) in [("no-report", "reported nothing."), ("no-ballot", "without its ballot.")] {
+        let report = Submission::paxos(traits).has("a-wins", &["A promise omits the accepted proposal"]);
+        assert!(evidence(&report).ends_with(told), "{report:#}");
+    }
+}
+
+#[test]
+fn a_failure_response_after_a_commit_is_graded() {
+    let title = "A committed transfer is reported as failed";
+    for defect in ["answers-failed", "answers-zero"] {
+        let report = Submission::of("labs", "2pc", &format!("DEFECT={defect}")).has("commit,abort,vote-lost", &[title]);
+        assert_eq!(report["defects"][0]["cases"], json!(["commit"]));
+    }
+    let report = Submission::of("labs", "2pc", "DEFECT=awaits-acknowledgements").has("commit,decision-lost", &[title]);
+    assert_eq!(report["defects"][0]["cases"], json!(["decision-lost"]));
+    Submission::paxos("answers-failed")
+        .has("single,a-wins,majority-down", &["A successful proposal is reported as failed"]);
+}
+
+#[test]
+fn a_fault_is_blamed_only_if_the_run_passes_without_it() {
+    let submission = Submission::of("styles", "line", "DEFECT=never-reconnects,no-timeout,shared-ballot,volatile");
+    let titles = [
+        "State is lost in a restart",
+        "Two clients of one server share a ballot",
+        "A server does not recover from a failed call",
+        "A silent server blocks a proposal",
+    ];
+    submission.has("counts-once,answer-lost,acceptance-kept,five-clients,silent-peer", &titles);
+}
+
+#[test]
+fn servers_that_listen_before_they_are_ready_lose_no_points() {
+    let mut submission = Submission::paxos("plain");
+    submission.lab = submission.lab.replace("plain", "slow-start").replace("reset = 'restart()'", "");
+    submission.has("single", &[]);
+}
+
+#[test]
+fn edits_that_win_by_arriving_last_never_converge() {
+    let submission = Submission::of("labs", "board", "DEFECT=last-arrival");
+    let report = submission.has("eventual-edit,eventual-conflict", &["The boards do not converge"]);
+    assert!(evidence(&report).contains("server 1 shows [C], server 2 shows [B]"), "{report:#}");
+}
+
+#[test]
+fn forms_are_submitted_as_by_a_browser_and_a_rejection_is_named() {
+    Submission::of("labs", "board", "DEFECT=needs-readonly").has("strong-edit", &[]);
+    let report = Submission::of("labs", "board", "DEFECT=needs-unlisted")
+        .has("strong-edit", &["A server rejects a valid request"]);
+    assert!(evidence(&report).ends_with("version=7) with HTTP status 400."), "{report:#}");
+}
+
+#[test]
+fn a_race_at_start_up_is_charged_once() {
+    for (name, cases, title, charged) in [
+        ("bully", "highest,leader-down,leader-returns", "The servers do not agree on the highest one", "highest"),
+        ("board", "strong-post,strong-edit", "An update does not reach all servers", "strong-post"),
+    ] {
+        let report = Submission::racing(name, ".x.").has(cases, &[title]);
+        assert_eq!(report["defects"][0]["cases"], json!([charged]));
+        assert!(evidence(&report).contains("intermittent"), "{report:#}");
+    }
+}
+
+#[test]
+fn a_failure_counts_only_if_it_recurs() {
+    let report = Submission::racing("2pc", &format!(".x{}", ".".repeat(20))).has("commit", &[]);
+    assert!(report["cases"][0]["note"].to_string().contains("not counted"), "{report:#}");
+    let report =
+        Submission::racing("2pc", ".x").has("commit,decision-doubled", &["A transfer fails without any fault"]);
+    assert_eq!(report["defects"][0]["cases"], json!(["commit"]));
+}
+
+#[test]
+fn a_sample_of_the_generated_class_gets_true_verdicts() {
+    let output = Command::new(format!("{FIXTURES}/generated")).args([SYNOD, "--sample"]).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
+}

@@ -1,0 +1,366 @@
+//! Backups of a cluster that works: what is in them, and the new cluster that is made of one. And exports.
+
+use std::ffi::OsString;
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::thread;
+
+use rusqlite::{Connection, OpenFlags};
+use synod::api::{
+    Got, KeyHistory, KeyOptions, LockRow, MembersAnswer, Revision, StrongStatus, Watched, WriteOptions, Wrote,
+};
+use synod::history::{Answer, Op, Recorder};
+use synod::protocol::faults::{NEWCOMER_SILENT, OTHER_HISTORY};
+use synod::store::backup::{Head, look};
+use synod::xmlrpc::Value;
+use tempfile::TempDir;
+
+use crate::cluster::replicated_log::load::change_of;
+use crate::support::nodes::{Nodes, SYNOD, address_of, fault, once_available};
+use crate::support::ports::Ports;
+use crate::support::process::Process;
+use crate::support::{until, until_so};
+use crate::teaching::histories::is_valid;
+
+fn synod(arguments: &[&str], paths: &[&Path]) -> Output {
+    Command::new(SYNOD).env_remove("RUST_LOG").args(arguments).args(paths).output().unwrap()
+}
+
+#[track_caller]
+fn good(ran: Output) -> String {
+    assert!(ran.status.success(), "{ran:?}");
+    String::from_utf8(ran.stdout).unwrap()
+}
+
+pub(crate) fn back_up(nodes: &Nodes, file: &Path) -> Head {
+    good(synod(&["backup", "--connect", &address_of(nodes.ports.at(1))], &[file]));
+    look(file).unwrap()
+}
+
+/// A cluster of three nodes whose directories are made from a backup. What its first node had before is in `old`.
+pub(crate) fn restored(file: &Path) -> Nodes {
+    let mut nodes = Nodes::service(3);
+    nodes.kill_all();
+    let dirs: Vec<_> = nodes.all().map(|node| nodes.data_of(node)).collect();
+    fs::rename(&dirs[0], nodes.data().join("old")).unwrap();
+    dirs[1..].iter().for_each(|dir| fs::remove_dir_all(dir).unwrap());
+    let mut paths = vec![file, Path::new("--data")];
+    paths.extend(dirs.iter().map(|dir| &**dir));
+    let said = good(synod(&["restore"], &paths));
+    nodes.start_those_down();
+    for port in nodes.ports.all() {
+        let command = format!("synod serve --id {port} --cluster cluster.toml --data ");
+        assert!(said.contains(&command), "{said}");
+    }
+    until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("a leader", 1)).is_ok());
+    nodes
+}
+
+/// Keys with the counters of the entries that wrote them.
+type Written = Vec<(String, u64)>;
+
+/// Writes keys by way of all nodes, while `meanwhile` runs.
+fn under_load<T>(nodes: &Nodes, meanwhile: impl FnOnce(&AtomicU64) -> T) -> (T, Written) {
+    let (count, ends) = (AtomicU64::new(0), AtomicBool::new(false));
+    let write = |node: usize| {
+        let mut written = Vec::new();
+        // The limit ends it, too, if what runs meanwhile fails.
+        while !ends.load(Ordering::Relaxed) && written.len() < 20_000 {
+            let key = format!("key {node} {}", written.len());
+            // With a request id a write goes on to the next leader, should a busy machine elect one.
+            let request = Some(format!("writer-{node}/{}", written.len() + 1));
+            let options = WriteOptions { request, ..WriteOptions::default() };
+            let wrote: Wrote = nodes.call(node, "kv.put", &(&key, "x".repeat(1000), options));
+            written.push((key, wrote.counter));
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+        written
+    };
+    thread::scope(|scope| {
+        let writers: Vec<_> = nodes.all().map(|node| scope.spawn(move || write(node))).collect();
+        let result = meanwhile(&count);
+        ends.store(true, Ordering::Relaxed);
+        (result, writers.into_iter().flat_map(|writer| writer.join().unwrap()).collect())
+    })
+}
+
+#[test]
+fn a_backup_under_load_holds_one_moment_for_a_new_cluster() {
+    let (old, dir) = (Nodes::service(3), TempDir::new().unwrap());
+    let file = dir.path().join("backup");
+    let once = || WriteOptions { request: Some("client/1".to_owned()), ..WriteOptions::default() };
+    let first: Wrote = until("a leader", || old.client(0).call("kv.incr", &("number", 5, once())).ok());
+    let _: Value = old.call(0, "lock.acquire", &("lock", "holder", 60_000));
+    let _: Wrote = old.call(0, "files.create", &("file",));
+    let (head, written) = under_load(&old, |count| {
+        // Some megabyte, so that it takes many pieces.
+        until_so("some keys", || count.load(Ordering::Relaxed) > 1000);
+        let head = back_up(&old, &file);
+        let before = count.load(Ordering::Relaxed);
+        until_so("later keys", || count.load(Ordering::Relaxed) > before + 10);
+        head
+    });
+
+    let new = restored(&file);
+    let (earlier, later): (Written, Written) = written.into_iter().partition(|(_, at)| *at <= head.at.counter);
+    assert!(earlier.len() > 1000 && later.len() > 10, "{} {}", earlier.len(), later.len());
+    for (keys, are_there) in [(earlier, true), (later, false)] {
+        for (number, (key, at)) in keys.iter().enumerate() {
+            let got: Got = new.call(number % 3, "kv.get", &(key,));
+            assert_eq!(got.found, are_there, "{key}, written at {at}, in a backup of {head:?}");
+        }
+    }
+    assert_eq!(new.call::<Wrote>(2, "kv.incr", &("number", 5, once())), first, "it was applied again");
+    assert_eq!(new.call::<Vec<LockRow>>(0, "lock.list", &()), [], "the holder is a client of the old cluster");
+    let _: Wrote = new.call(1, "files.append", &("file", "a line"));
+
+    // The new cluster takes no node of the old one, also if an administrator adds it. It takes a node that is started
+    // with its generation.
+    let port = old.ports.at(0);
+    let refused = fault(new.client(0).call::<_, Wrote>("cluster.add", &(port, address_of(port))));
+    assert_eq!(refused.code, NEWCOMER_SILENT.code, "{refused}");
+    let ports = Ports::take(1);
+    let port = ports.at(0);
+    let mut joins = Command::new(SYNOD);
+    joins.env_remove("RUST_LOG");
+    joins.args(["serve", "--join", "--until-stdin-closes", "--id", &port.to_string(), "--listen", &address_of(port)]);
+    for member in new.ports.all() {
+        joins.arg("--member").arg(format!("{member}={}", address_of(member)));
+    }
+    let log = File::create(dir.path().join("log")).unwrap();
+    joins.args(["--generation", &new.status(0).generation.to_string()]);
+    joins.arg("--data").arg(dir.path().join("joins")).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
+    let _joins = Process(joins.spawn().unwrap());
+    until_so("a new member", || {
+        _ = new.client(0).call::<_, Wrote>("cluster.add", &(port, address_of(port)));
+        new.call::<MembersAnswer>(0, "cluster.members", &()).members.len() == 4
+    });
+}
+
+/// As a drill does it, night after night: each cluster is made from the backup of the one before.
+#[test]
+fn backups_and_restored_nodes_have_equal_state_hashes() {
+    let (mut nodes, dir) = (Nodes::service(1), TempDir::new().unwrap());
+    let file = dir.path().join("backup");
+    let export = |nodes: &Nodes| good(synod(&["export", "--connect", &address_of(nodes.ports.at(0))], &[]));
+    for night in ["monday", "tuesday", "wednesday"] {
+        until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("a leader", 1)).is_ok());
+        let _: Wrote = nodes.call(0, "kv.put", &(night, "x"));
+        let last: Wrote = nodes.call(0, "files.create", &(night,));
+        // The hash also covers the place in the log, so only those of one place can be compared.
+        let logs = until("a backup and all nodes at one place", || {
+            good(synod(&["backup", "--connect", &address_of(nodes.ports.at(0))], &[&file]));
+            let place = look(&file).unwrap().at.counter;
+            assert!(place >= last.counter, "the backup at {place} lacks the write at {}", last.counter);
+            let logs: Vec<StrongStatus> = nodes.all().map(|node| nodes.call(node, "bully.status", &())).collect();
+            logs.iter().all(|log| log.applied == place).then_some(logs)
+        });
+        let verified = good(synod(&["backup", "verify"], &[&file]));
+        for log in logs {
+            assert!(verified.contains(&format!("state hash {};", log.state_hash)), "{verified}{log:?}");
+        }
+        let before = export(&nodes);
+        nodes = restored(&file);
+        assert_eq!(export(&nodes), before, "{night}");
+    }
+}
+
+#[test]
+fn a_backup_without_a_place_says_so_in_a_line() {
+    let mut command = Command::new(SYNOD);
+    let ran = command.env_remove("RUST_LOG").args(["backup", "/nowhere/monday"]).output().unwrap();
+    assert_eq!(
+        String::from_utf8_lossy(&ran.stderr),
+        "error: /nowhere/monday: No such file or directory (os error 2)\n"
+    );
+}
+
+#[test]
+fn a_node_of_a_new_cluster_that_loses_its_disk_recovers() {
+    let (old, dir) = (Nodes::service(1), TempDir::new().unwrap());
+    let file = dir.path().join("backup");
+    until_so("a leader", || old.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
+    good(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
+    let mut new = restored(&file);
+    let generation = new.status(0).generation;
+    let option = |generation: u64| [OsString::from("--generation"), generation.to_string().into()];
+    new.kill(2);
+    let mut other = new.command(2, new.ports.at(2), &new.data_of(2));
+    let refused = other.arg("--until-stdin-closes").args(option(generation + 1)).output().unwrap();
+    let said = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && said.contains("holds generation"), "{refused:?}");
+
+    // An empty node would adopt the generation of the new nodes, and they would make the old node exit.
+    new.kill_all();
+    // A node of an old cluster with the same ids still runs, and calls the new nodes.
+    let ports = Ports::take(1);
+    let mut old_node = new.command(0, ports.at(0), &new.data().join("old"));
+    old_node.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut old_node = Some(Process(old_node.spawn().unwrap()));
+
+    // First started without the option it hears the old node, and can begin in the new cluster all the same. What it
+    // heard must not become a reminder to the node with the same id there. The same goes for one that was first started
+    // as a founder, alone.
+    for first in [&[][..], &["--new".into()]] {
+        fs::remove_dir_all(new.data_of(2)).unwrap();
+        new.give(2, first);
+        new.start(2);
+        if old_node.is_some() {
+            until_so("word of the old node", || knows_of(&new.data_of(2), new.ports.at(0)));
+        } else {
+            until_so("word of the generation", || new.logged(2).contains(&format!("--generation {generation}")));
+        }
+        new.kill(2);
+        new.give(2, &option(generation));
+        new.start_those_down();
+        until_so("the memory of the node", || new.status(2).memory.whole);
+        for node in new.all() {
+            let status = new.status(node);
+            assert!((status.generation, status.memory.whole) == (generation, true), "{status:?}");
+        }
+        assert!(new.call::<Got>(2, "kv.get", &("k",)).found);
+        new.kill(2);
+        old_node = None;
+    }
+}
+
+/// Whether a node has stored that it has heard another one.
+fn knows_of(dir: &Path, port: u16) -> bool {
+    let database = Connection::open_with_flags(dir.join("node.db"), OpenFlags::SQLITE_OPEN_READ_ONLY).unwrap();
+    let heard = database.query_row("SELECT count(*) FROM heard WHERE node = ?1", [port], |row| row.get::<_, u32>(0));
+    // The node may write at this moment.
+    heard.is_ok_and(|count| count > 0)
+}
+
+/// Counters of the old cluster mean the same in the new one, up to the backup. A watcher of the old one is sent away: it may
+/// have seen what the new one never had.
+#[test]
+fn the_past_of_keys_is_in_a_backup() {
+    let (old, dir) = (Nodes::service(1), TempDir::new().unwrap());
+    let file = dir.path().join("backup");
+    let first: Wrote = until("a leader", || old.client(0).call("kv.put", &("k", "old")).ok());
+    let changes = |nodes: &Nodes| nodes.call::<KeyHistory>(0, "kv.history", &("k",)).changes;
+    assert_eq!(changes(&old).len(), 1);
+    let _: Wrote = old.call(0, "kv.put", &("k", "new"));
+    let known = changes(&old);
+    let place = old.call::<Watched>(0, "kv.watch", &("k", "", 0)).position.unwrap();
+    good(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
+    let new = restored(&file);
+    assert_eq!(changes(&new), known);
+    let at = KeyOptions { at: Some(Revision::At(first.counter)), ..KeyOptions::default() };
+    assert_eq!(new.call::<Got>(1, "kv.get", &("k", at)).version, first.version);
+    let refused = fault(new.client(0).call::<_, Watched>("kv.watch", &("k", place, 0)));
+    assert_eq!(refused.code, OTHER_HISTORY.code, "{refused}");
+}
+
+/// A watcher that has not come beyond the backup goes on with its counter, and misses nothing.
+#[test]
+fn a_watch_goes_on_after_a_restore() {
+    let (old, dir, recorder) = (Nodes::service(1), TempDir::new().unwrap(), Recorder::new());
+    let (file, mut writer, mut watcher) = (dir.path().join("backup"), recorder.process(), recorder.process());
+    let mut put = |nodes: &Nodes, value: &str| {
+        let pending = writer.invoke(Op::Put { key: "k".to_owned(), value: value.to_owned() });
+        let wrote: Wrote = nodes.call(0, "kv.put", &("k", value));
+        pending.returned_at(Answer::Written { version: wrote.version.unwrap() }, Some(wrote.counter));
+        wrote.counter
+    };
+    let (mut since, mut told) = (0, 0);
+    let mut watch = |nodes: &Nodes, last: u64| {
+        while since < last {
+            let pending = watcher.invoke(Op::Watch { prefixes: vec!["k".to_owned()], since });
+            let Watched { events, next, .. } = nodes.call(0, "kv.watch", &("k", since, 1000));
+            (since, told) = (next, told + events.len());
+            pending.returned(Answer::Changed { changes: events.into_iter().map(change_of).collect(), next });
+        }
+    };
+    once_available(|| old.client(0).call::<_, KeyHistory>("kv.history", &("k",))).unwrap();
+    watch(&old, put(&old, "seen"));
+    put(&old, "only in the backup");
+    good(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
+    let new = restored(&file);
+    watch(&new, put(&new, "after the restore"));
+    assert_eq!(told, 3);
+    is_valid(&recorder);
+}
+
+#[test]
+fn files_are_checked() {
+    let (nodes, dir) = (Nodes::service(1), TempDir::new().unwrap());
+    let (file, torn) = (dir.path().join("backup"), dir.path().join("torn"));
+    until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
+    good(synod(&["backup", "--connect", &address_of(nodes.ports.at(0))], &[&file]));
+    assert!(good(synod(&["backup", "info"], &[&file])).contains("cluster generation 1;"));
+    assert!(good(synod(&["backup", "verify"], &[&file])).contains("Backup intact: 1 keys and 0 files"));
+    let bytes = fs::read(&file).unwrap();
+    fs::write(&torn, &bytes[..bytes.len() - 1]).unwrap();
+    let too_short = "truncated";
+    for arguments in [&["backup", "info"][..], &["backup", "verify"], &["restore", "--data=1"]] {
+        let ran = synod(arguments, &[&torn]);
+        let said = String::from_utf8_lossy(&ran.stderr);
+        assert!(ran.status.code() == Some(1) && said.contains(too_short), "{ran:?}");
+    }
+    // What is there stays if a new backup fails.
+    let ran = synod(&["backup", "--connect", &address_of(1)], &[&file]);
+    assert_eq!((ran.status.code(), fs::read(&file).unwrap()), (Some(3), bytes), "{ran:?}");
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
+}
+
+#[test]
+fn an_import_makes_equal_keys_files_and_posts_once() {
+    let (from, to, dir) = (Nodes::service(1), Nodes::service(3), TempDir::new().unwrap());
+    let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
+    for nodes in [&from, &to] {
+        until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("k", 1)).is_ok());
+    }
+    let date = Value::DateTime("20261120T09:44:00".parse().unwrap());
+    for (number, value) in [Value::Base64(vec![0, 255]), date, "<ü>".into(), 0.1.into(), vec![Value::Int(5)].into()]
+        .into_iter()
+        .chain((0..1200).map(Value::Int))
+        .enumerate()
+    {
+        let _: Wrote = from.call(0, "kv.put", &(format!("key {number}"), value));
+    }
+    for (method, params) in [
+        ("files.create", &["empty"][..]),
+        ("files.create", &["file"]),
+        ("files.append", &["file", "one"]),
+        ("files.append", &["file", ""]),
+        ("board.strong.post", &["post"]),
+        ("board.strong.post", &["post"]),
+    ] {
+        let _: Wrote = from.call(0, method, params);
+    }
+    let _: Wrote = to.call(0, "files.create", &("file",));
+    let _: Wrote = to.call(0, "files.append", &("file", "one"));
+    let export = |nodes: &Nodes, arguments: &[&str]| {
+        let address = address_of(nodes.ports.at(0));
+        good(synod(&[&["export", "--connect", &*address][..], arguments].concat(), &[]))
+    };
+    let exported = export(&from, &[]);
+    assert_eq!(exported.lines().count(), 1206 + 2 + 2);
+    assert_eq!(export(&from, &["--prefix", "f"]), "{\"file\":\"file\",\"lines\":[\"one\",\"\"]}\n");
+    fs::write(&first, &exported).unwrap();
+    let import = |file: &Path| synod(&["import", "--connect", &address_of(to.ports.at(1))], &[file]);
+    let written = [(); 2].map(|()| {
+        good(import(&first));
+        assert_eq!(export(&to, &[]), exported);
+        to.call::<Got>(0, "kv.get", &("key 7",)).counter
+    });
+    assert_eq!(written[0], written[1], "it was written again");
+    for (line, named) in [(r#"{"key":"k","value":2}"#, "key 'k'"), (r#"{"file":"file","lines":["two"]}"#, "'file'")] {
+        fs::write(&second, line).unwrap();
+        let ran = import(&second);
+        let said = String::from_utf8_lossy(&ran.stderr);
+        assert!(ran.status.code() == Some(1) && said.contains(named) && said.contains("--replace"), "{ran:?}");
+        assert_eq!(export(&to, &[]), exported);
+        good(synod(&["import", "--replace", "--connect", &address_of(to.ports.at(1))], &[&second]));
+        assert!(export(&to, &[]).contains(line), "{line}");
+        good(synod(&["import", "--replace", "--connect", &address_of(to.ports.at(1))], &[&first]));
+    }
+    fs::write(&second, "{\"post\":\"post\"}\n{}\n").unwrap();
+    let ran = import(&second);
+    let said = String::from_utf8_lossy(&ran.stderr);
+    assert!(ran.status.code() == Some(2) && said.contains("line 2: invalid export line"), "{ran:?}");
+}

@@ -1,0 +1,189 @@
+//! `synod doctor` and `synod report`, asked about a cluster that runs.
+
+use std::fs::{self, File};
+use std::io::Read;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::sync::Arc;
+use std::thread;
+
+use flate2::read::GzDecoder;
+use serde::de::IgnoredAny;
+use serde_json::{Value as Json, json};
+use tempfile::TempDir;
+
+use crate::support::http::get;
+use crate::support::nodes::{Nodes, address_of, wait_until_settled};
+use crate::support::shell::Shell;
+use crate::support::until;
+
+/// What this machine may have by itself: it is busy with other tests, and its disk may be full.
+const OF_THE_MACHINE: [&str; 3] = ["disk_low", "slow_syncs", "lag"];
+
+/// What the doctor says of a cluster whose nodes include this one: the names of the findings, and all of it.
+#[track_caller]
+fn examine(nodes: &Nodes, node: usize) -> (Vec<String>, Json) {
+    let ran =
+        Shell::bare().with(["doctor", "--output", "json", "--connect", &address_of(nodes.ports.at(node))]).run("");
+    let said: Json = serde_json::from_str(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {ran:?}"));
+    let findings = said["findings"].as_array().unwrap();
+    // The worst is first, and gives the exit code.
+    let code = match findings.first().map(|finding| finding["severity"].as_str().unwrap()) {
+        None => 0,
+        Some("warning") => 1,
+        Some(_) => 2,
+    };
+    assert_eq!((ran.code, &said["exit_code"]), (Some(code), &json!(code)), "{said}");
+    let names = findings.iter().map(|finding| finding["name"].as_str().unwrap().to_owned());
+    (names.filter(|name| !OF_THE_MACHINE.contains(&&**name)).collect(), said)
+}
+
+#[test]
+fn the_doctor_finds_what_was_broken() {
+    let mut nodes = Nodes::service(3);
+    wait_until_settled(&nodes.ports.all());
+    let (found, said) = examine(&nodes, 0);
+    assert!(found.is_empty(), "{said}");
+    assert_eq!(said["nodes"].as_array().unwrap().len(), 3, "{said}");
+    // What the rules look for is there.
+    let metrics = get(nodes.ports.at(0), "/metrics", &[]).body;
+    let rules = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("client/admin/doctor/rules.rs")).unwrap();
+    let slow = rules.split("const SLOW_SYNC: &str = \"").nth(1).unwrap().split('"').next().unwrap();
+    assert!(metrics.contains(&format!("fsync_duration_seconds_bucket{{le=\"{slow}\"}} ")), "{metrics}");
+
+    nodes.kill(1);
+    let (found, said) = examine(&nodes, 0);
+    assert!(found.contains(&"unreachable".to_owned()), "{said}");
+    nodes.kill(2);
+    until("the last node to know no leader", || nodes.status(0).log.filter(|log| log.leader.is_none()));
+    let (found, said) = examine(&nodes, 0);
+    assert_eq!(found, ["no_leader", "unreachable", "unreachable"], "{said}");
+    let address = address_of(nodes.ports.at(0));
+    let ran = Shell::bare().with(["doctor", "--connect", &address]).run("");
+    let lines = ran.ended_with(2);
+    assert!(lines[0].starts_with("error: no node has a leader"), "{lines:?}");
+    assert!(lines.last().unwrap().starts_with("1 of 3 members reachable: "), "{lines:?}");
+    nodes.kill(0);
+    let ran = Shell::bare().with(["doctor", "--connect", &address]).run("");
+    ran.ended_with(3);
+    ran.complains(&["refused the connection"]);
+}
+
+/// All files of an archive, with their names.
+fn unpacked(file: &Path) -> Vec<(String, String)> {
+    let mut archive = tar::Archive::new(GzDecoder::new(File::open(file).unwrap()));
+    let entries = archive.entries().unwrap().map(|entry| {
+        let mut entry = entry.unwrap();
+        let mut text = String::new();
+        entry.read_to_string(&mut text).unwrap();
+        (entry.path().unwrap().to_str().unwrap().to_owned(), text)
+    });
+    entries.collect()
+}
+
+/// Replays the responses of a one-node cluster of release 2ffe049, recorded with curl after one `put` and one decision.
+struct RecordedNode(Arc<tiny_http::Server>);
+
+impl RecordedNode {
+    const RECORDED_ADDRESS: &str = "127.0.0.1:23701";
+
+    fn start() -> Self {
+        let node = Self(Arc::new(tiny_http::Server::http("127.0.0.1:0").unwrap()));
+        let (server, address) = (Arc::clone(&node.0), node.address());
+        thread::spawn(move || {
+            for mut request in server.incoming_requests() {
+                let mut call = String::new();
+                request.as_reader().read_to_string(&mut call).unwrap();
+                let body = match request.url() {
+                    "/metrics" => include_str!("../data/doctor/2ffe049/metrics.txt"),
+                    _ if call.contains(">status<") => include_str!("../data/doctor/2ffe049/status.xml"),
+                    _ if call.contains(">synod.version<") => include_str!("../data/doctor/2ffe049/synod.version.xml"),
+                    url => panic!("no recorded response: {url} {call}"),
+                };
+                let body = body.replace(Self::RECORDED_ADDRESS, &address);
+                request.respond(tiny_http::Response::from_data(body)).unwrap();
+            }
+        });
+        node
+    }
+
+    fn address(&self) -> String {
+        self.0.server_addr().to_string()
+    }
+}
+
+impl Drop for RecordedNode {
+    fn drop(&mut self) {
+        self.0.unblock();
+    }
+}
+
+#[test]
+fn a_node_of_the_first_release_is_older_and_not_corrupt() {
+    let (node, dir) = (RecordedNode::start(), TempDir::new().unwrap());
+    let synod = |args: &[&str]| Shell::bare().with(args).with(["--connect", &node.address()]).run("");
+
+    let ran = synod(&["doctor", "--output", "json"]);
+    let said: Json = serde_json::from_str(ran.ended_with(1)[0]).unwrap();
+    let findings = said["findings"].as_array().unwrap();
+    assert_eq!(findings.iter().map(|finding| &finding["name"]).collect::<Vec<_>>(), ["older_release"], "{said}");
+
+    let ran = synod(&["status"]);
+    assert_eq!(ran.good().last(), Some(&"1 of 1 nodes are up; 0 more may fail."));
+
+    let file = dir.path().join("report.tar.gz");
+    synod(&["report", file.to_str().unwrap()]).good();
+    let parts = unpacked(&file);
+    let part = |name: &str| &parts.iter().find(|part| part.0.ends_with(name)).unwrap().1;
+    assert!(part("findings.txt").starts_with("warning: node 7001 runs version 0.1.0, which is older"), "{parts:?}");
+    assert!(!part("status-7001.json").contains("whole"), "{parts:?}");
+}
+
+#[test]
+fn a_report_has_nothing_that_users_wrote() {
+    // Each begins so, and nothing else does.
+    const MARK: &str = "Zebra";
+    let (nodes, dir) = (Nodes::lab(3), TempDir::new().unwrap());
+    let address = address_of(nodes.ports.at(0));
+    let _: IgnoredAny = nodes.call(0, "kv.put", &("ZebraKey", "ZebraValue"));
+    let _: IgnoredAny = nodes.call(0, "files.create", &("ZebraFile",));
+    let _: IgnoredAny = nodes.call(0, "files.append", &("ZebraFile", "ZebraLine"));
+    let _: IgnoredAny = nodes.call(0, "board.strong.post", &("ZebraPost",));
+    let _: IgnoredAny = nodes.call(0, "lock.acquire", &("ZebraLock", "ZebraOwner", 60_000));
+    nodes.propose(0, "ZebraDecision", "default");
+    nodes.propose(1, "ZebraDecision", "ZebraInstance");
+    let [trace, log, file] = ["trace.jsonl", "node.log", "report.tar.gz"].map(|name| dir.path().join(name));
+    Shell::connect(nodes.ports.at(0)).commands([format!("trace save {}", trace.display())]).good();
+    assert!(fs::read_to_string(&trace).unwrap().contains(MARK));
+    let said = json!({ "at": "x", "level": "ERROR", "target": "synod::protocol::paxos", "message": "decided as ZebraDecision" });
+    fs::write(&log, format!("{}{said}\n", nodes.logged(0))).unwrap();
+
+    let report = |more: &[&str]| {
+        let shell = Shell::bare().env("SYNOD_SECRET", "ZebraSecret").with(["report", "--user", "ZebraUser"]);
+        shell.with(["--connect", &address]).with(more).with([&file]).run("")
+    };
+    let ran = report(&["--trace", trace.to_str().unwrap(), "--log", log.to_str().unwrap()]);
+    let told = ran.good();
+    let parts = unpacked(&file);
+    assert_eq!(told.len(), parts.len() + 1, "{told:?}");
+    for (name, text) in &parts {
+        assert!(!name.contains(MARK) && !text.contains(MARK), "{name}: {text}");
+        let name = name.strip_prefix("synod-report/").unwrap();
+        assert!(told.iter().any(|line| line.contains(&format!("{name}, {} bytes", text.len()))), "{name}: {told:?}");
+    }
+    let of = |name: &str| &parts.iter().find(|part| part.0.ends_with(name)).unwrap_or_else(|| panic!("no {name}")).1;
+    assert!(of("trace-1.jsonl").contains("\"Accept\"") && of("log-1.jsonl").contains("listens on"));
+    for port in nodes.ports.all() {
+        assert!(of(&format!("metrics-{port}.txt")).contains("synod_server_has_leader"));
+        let status: Json = serde_json::from_str(of(&format!("status-{port}.json"))).unwrap();
+        assert_eq!(status["node"], json!(port));
+    }
+    assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
+
+    // What cannot be read changes nothing.
+    let before = fs::read(&file).unwrap();
+    let ran = report(&["--trace", log.to_str().unwrap()]);
+    ran.ended_with(2);
+    ran.complains(&["node.log", "no support bundle was written"]);
+    assert_eq!(fs::read(&file).unwrap(), before);
+}

@@ -1,0 +1,104 @@
+//! A backup has all of the state, and goes wherever a file can.
+
+use serde_json::json;
+use synod::api::{EntryRow, Whose};
+use synod::xmlrpc::Value;
+
+use super::Workdir;
+use crate::operations::backup::restored;
+use crate::support::http::get;
+use crate::support::nodes::{Nodes, address_of};
+use crate::support::until_so;
+
+#[test]
+fn a_backup_has_the_leaderless_state_that_its_node_has_missed() {
+    let mut old = Nodes::service(3);
+    let work = Workdir::of(&old);
+    work.run("synod put k v; synod register write r old").good();
+    old.kill(0);
+    work.run("synod register write r new").good();
+    // Several chunks of each kind.
+    let large = "x".repeat(800_000);
+    for name in ["a", "b", "c"] {
+        old.propose(1, &large, name);
+        let _: Value = old.call(1, "register.write", &(name, &large));
+    }
+    let [kept, deleted] = ["kept", "deleted"].map(|text| old.call::<EntryRow>(1, "board.eventual.post", &(text,)));
+    let _: EntryRow = old.call(1, "board.eventual.delete", &(deleted.id,));
+    old.start(0);
+    old.kill(2);
+    let first = address_of(old.ports.first());
+    let summary = work.last_line(&format!("synod get k; synod backup --connect {first} b; synod backup verify b"));
+    assert!(summary.ends_with("3 Paxos instances, 4 registers and 1 eventual posts"), "{summary}");
+    assert!(work.last_line("synod backup --replicated-only part").contains("has no Paxos instances"));
+
+    let new = restored(&work.path("b"));
+    assert_eq!(Workdir::of(&new).last_line("synod register read r"), "new");
+    assert_eq!(new.propose(2, "another", "c").outcome, Whose::Anothers);
+    new.all_learn("a", &large);
+    let later: EntryRow = new.call(2, "board.eventual.post", &("later",));
+    assert!(later.clock > deleted.clock + 1000);
+    let expected = [kept, later];
+    until_so("equal boards", || {
+        new.all().all(|node| new.call::<Vec<EntryRow>>(node, "board.eventual.list", &()) == expected)
+    });
+}
+
+#[test]
+fn backups_go_through_pipes_links_gzip_and_volumes() {
+    let nodes = Nodes::service(1);
+    let work = Workdir::of(&nodes);
+    work.run("synod put k v").good();
+    for script in [
+        "synod backup - | synod backup verify -; test ! -e ./-",
+        "synod backup /dev/stdout > plain; cat plain | synod backup verify /dev/stdin",
+        "mkfifo fifo; synod backup fifo > /dev/null & synod backup verify fifo; test -p fifo",
+        "ln -s target link; synod backup link; synod backup link; test -L link; synod backup verify target",
+        "synod backup b.gz; gunzip < b.gz | synod backup verify -",
+        "gzip < plain > zipped; synod backup verify zipped",
+    ] {
+        assert!(work.last_line(script).starts_with("Backup intact: 1 keys"), "{script}");
+    }
+    work.run(
+        "mkdir -p volume/lost+found disk; ln -s disk 2; synod restore - --data 1=volume 2 < b.gz
+         synod verify volume; synod verify disk; test -L 2; test -d volume/lost+found",
+    )
+    .ended_with(0);
+    for file in ["plain", "b.gz"] {
+        work.fails(&format!("head -c 60 {file} | synod restore - --data cut/1"), 1, "corrupt");
+    }
+    work.fails("synod restore plain --data 1=cut 2=./cut", 1, "not empty");
+    assert!(!work.path("cut").exists());
+}
+
+#[test]
+fn the_last_survivor_is_backed_up_from_its_directory() {
+    // With two members, each has every acknowledged write.
+    let mut old = Nodes::service(2);
+    let work = Workdir::of(&old);
+    old.propose(1, "chosen", "default");
+    work.run("synod register write r 1; synod put k last").good();
+    let backup = format!("synod backup --data '{}' b", old.data_of(0).display());
+    work.fails(&backup, 1, "in use");
+    old.kill_all();
+    let checksums = format!("find '{}' -type f | sort | xargs cksum", old.data_of(0).display());
+    let before = work.run(&checksums).stdout;
+    for script in [&backup, "synod backup info b", "synod restore b --data 1"] {
+        assert!(work.run(script).stdout.contains("Possibly stale"), "{script}");
+    }
+    assert_eq!(work.run(&checksums).stdout, before);
+    let new = restored(&work.path("b"));
+    assert_eq!(Workdir::of(&new).run("synod get k; synod register read r").good(), ["last", "1"]);
+    new.all_learn("default", "chosen");
+}
+
+#[test]
+fn a_removed_member_is_neither_needed_for_a_backup_nor_monitored() {
+    let mut nodes = Nodes::service(3);
+    let (work, gone) = (Workdir::of(&nodes), nodes.ports.at(1));
+    work.run(&format!("synod put k v; synod register write r 1; synod members remove {gone}")).ended_with(0);
+    nodes.kill(1);
+    assert!(work.last_line("synod backup b; synod backup verify b").contains("1 registers"));
+    assert_eq!(work.json("get k")["value"], json!("v"));
+    assert!(!get(nodes.ports.first(), "/metrics", &[]).body.contains(&format!("Remote=\"{gone}\"")));
+}

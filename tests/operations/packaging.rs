@@ -1,0 +1,113 @@
+//! What packages have beside the program: the metrics that the dashboard and the alerts name, the pages and completions
+//! that the program writes, and what it tells the service manager.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::net::UnixDatagram;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use tempfile::TempDir;
+
+use crate::support::PATIENCE;
+use crate::support::http::get;
+use crate::support::nodes::{Nodes, SYNOD, address_of};
+use crate::support::ports::Ports;
+use crate::support::process::{Process, Ran};
+
+/// The metrics that a file names.
+fn metrics_in(file: &str) -> BTreeSet<String> {
+    let text = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("packaging").join(file)).unwrap();
+    let words = text.split(|c: char| !(c.is_ascii_alphanumeric() || c == '_'));
+    words.filter(|word| word.starts_with("synod_") || word.starts_with("process_")).map(str::to_owned).collect()
+}
+
+#[test]
+fn the_dashboard_and_the_alerts_name_metrics_that_there_are() {
+    let nodes = Nodes::lab(3);
+    let text = get(nodes.ports.at(0), "/metrics", &[]).body;
+    let samples = text.lines().filter(|line| !line.starts_with('#'));
+    let mut there: BTreeSet<&str> = samples.filter_map(|line| line.split(['{', ' ']).next()).collect();
+    // Only nodes with TLS have this one: tests/operations/certificates.rs looks for it there.
+    there.insert("synod_certificate_expiry_seconds");
+    for (file, least) in [("grafana.json", 20), ("alerts.yml", 12)] {
+        let named = metrics_in(file);
+        assert!(named.len() >= least, "{file}: {named:?}");
+        for name in named {
+            assert!(there.contains(&*name), "{file}: there is no {name} in\n{text}");
+        }
+    }
+}
+
+#[test]
+fn each_subcommand_has_a_manual_page() {
+    let dir = TempDir::new().unwrap();
+    let pages = dir.path().join("man1");
+    let man = |more: &[&str]| Ran::of(Command::new(SYNOD).arg("man").args(more), "");
+    assert_eq!(man(&["--dir", pages.to_str().unwrap()]).good(), [""; 0]);
+    let found: BTreeSet<String> =
+        fs::read_dir(&pages).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    for page in ["synod.1", "synod-serve.1", "synod-credentials-add.1", "synod-bench-failover.1"] {
+        assert!(found.contains(page), "no {page} in {found:?}");
+    }
+    assert_eq!(man(&[]).good().join("\n") + "\n", fs::read_to_string(pages.join("synod.1")).unwrap());
+    let serve = fs::read_to_string(pages.join("synod-serve.1")).unwrap();
+    assert!(serve.contains("cluster\\-secret") && !serve.contains("until\\-stdin\\-closes"), "{serve}");
+
+    let file = dir.path().join("file");
+    fs::write(&file, "").unwrap();
+    let ran = man(&["--dir", file.to_str().unwrap()]);
+    ran.ended_with(1);
+    ran.complains(&["cannot write man pages to", file.to_str().unwrap()]);
+}
+
+#[test]
+fn shells_get_completions() {
+    for (shell, begins) in [("bash", "_synod() {"), ("zsh", "#compdef synod"), ("fish", "#")] {
+        let ran = Ran::of(Command::new(SYNOD).args(["completions", shell]), "");
+        let text = ran.good().join("\n");
+        assert!(text.starts_with(begins) && text.contains("base-port") && text.contains("failover"), "{shell}: {text}");
+    }
+    Ran::of(Command::new(SYNOD).args(["completions", "sh"]), "").ended_with(2);
+}
+
+/// Runs a node that tells `manager`, whose socket has this name, and reads what it says.
+#[track_caller]
+fn node_tells(manager: &UnixDatagram, name: &str) {
+    manager.set_read_timeout(Some(PATIENCE)).unwrap();
+    let hear = || {
+        let mut message = [0; 64];
+        let length = manager.recv(&mut message).unwrap();
+        String::from_utf8(message[..length].to_vec()).unwrap()
+    };
+    let (dir, ports) = (TempDir::new().unwrap(), Ports::take(1));
+    let address = address_of(ports.first());
+    let mut command = Command::new(SYNOD);
+    command.args(["serve", "--id", "1", "--listen", &address, "--member", &format!("1={address}"), "--data"]);
+    command.arg(dir.path()).arg("--until-stdin-closes").env("NOTIFY_SOCKET", name);
+    command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+    let mut node = Process(command.spawn().unwrap());
+    assert_eq!(hear(), "READY=1");
+    assert_eq!(get(ports.first(), "/livez", &[]).status, 200);
+    node.signal("TERM");
+    assert_eq!(hear(), "STOPPING=1");
+    assert!(node.ended().success());
+}
+
+#[test]
+fn the_service_manager_hears_when_a_node_is_ready_and_when_it_stops() {
+    let dir = TempDir::new().unwrap();
+    let path = dir.path().join("notify");
+    node_tells(&UnixDatagram::bind(&path).unwrap(), path.to_str().unwrap());
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn the_notify_socket_may_be_abstract() {
+    use std::os::linux::net::SocketAddrExt;
+    use std::os::unix::net::SocketAddr;
+
+    let name = format!("synod-test-{}", std::process::id());
+    let address = SocketAddr::from_abstract_name(&name).unwrap();
+    node_tells(&UnixDatagram::bind_addr(&address).unwrap(), &format!("@{name}"));
+}

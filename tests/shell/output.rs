@@ -1,0 +1,128 @@
+//! Output that cannot be written: every subcommand says so, with an exit code of its own, and does nothing that only its
+//! output tells of.
+
+#[cfg(target_os = "linux")]
+use std::fs::{self, File};
+use std::io::pipe;
+#[cfg(target_os = "linux")]
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+#[cfg(target_os = "linux")]
+use tempfile::TempDir;
+
+use crate::support::nodes::{Nodes, address_of};
+#[cfg(target_os = "linux")]
+use crate::support::ports::Ports;
+use crate::support::process::{Process, Ran};
+
+/// What the program says on stderr when its stdout is this, and how it ends.
+#[track_caller]
+fn run(stdout: impl Into<Stdio>, args: &[&str]) -> Ran {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
+    command.args(args).env_remove("RUST_LOG").stdin(Stdio::null()).stdout(stdout).stderr(Stdio::piped());
+    let mut process = Process(command.spawn().unwrap());
+    let mut stderr = String::new();
+    std::io::Read::read_to_string(&mut process.0.stderr.take().unwrap(), &mut stderr).unwrap();
+    Ran { stdout: String::new(), stderr, code: process.ended().code() }
+}
+
+/// A device that is always full.
+#[cfg(target_os = "linux")]
+fn full() -> File {
+    File::options().write(true).open("/dev/full").unwrap()
+}
+
+#[cfg(target_os = "linux")]
+#[track_caller]
+fn is_unwritten(args: &[&str]) {
+    let ran = run(full(), args);
+    assert_eq!(ran.code, Some(5), "{args:?}: {}", ran.stderr);
+    ran.complains(&["cannot write to stdout"]);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn what_the_shell_says_must_be_written() {
+    let nodes = Nodes::lab(3);
+    let address = address_of(nodes.ports.at(0));
+    let connect = ["--connect", &address];
+    for rest in [
+        &["-c", "status"][..],
+        &["-c", "help"],
+        &["-c", "history"],
+        &["-c", "put k v"],
+        &["--output", "json", "-c", "list"],
+        &["--output", "json", "-c", "help put"],
+        &["--keep-going", "-c", "status", "-c", "sleep 0"],
+    ] {
+        is_unwritten(&[&connect, rest].concat());
+    }
+    is_unwritten(&["status", "--connect", &address]);
+    // What went wrong otherwise is said with its own code.
+    let ran = run(full(), &[&connect[..], &["-c", "get nothing"]].concat());
+    assert_eq!(ran.code, Some(1), "{}", ran.stderr);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn what_subcommands_say_must_be_written() {
+    let histories = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/histories/valid");
+    let history = fs::read_dir(histories).unwrap().next().unwrap().unwrap().path();
+    is_unwritten(&["check", history.to_str().unwrap()]);
+    is_unwritten(&["sim", "--seeds", "1"]);
+    is_unwritten(&["--help"]);
+    is_unwritten(&["sim", "--help"]);
+    is_unwritten(&["--version"]);
+    let (ports, dir) = (Ports::take(3), TempDir::new().unwrap());
+    let (first, data) = (ports.first().to_string(), dir.path().to_str().unwrap());
+    is_unwritten(&["up", "--nodes", "3", "--base-port", &first, "--data", data]);
+    let mut nodes = Nodes::lab(1);
+    nodes.kill_all();
+    let data = nodes.data_of(0);
+    is_unwritten(&["verify", data.to_str().unwrap()]);
+    is_unwritten(&["recover", data.to_str().unwrap()]);
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_secret_that_nobody_has_seen_is_in_no_file() {
+    let dir = TempDir::new().unwrap();
+    let file = dir.path().join("credentials.toml");
+    let path = file.to_str().unwrap();
+    let add = ["credentials", "add", "alice", "--replace", "--file", path];
+    is_unwritten(&add);
+    assert!(!file.exists());
+    run(File::create(dir.path().join("secret")).unwrap(), &add).ended_with(0);
+    let before = fs::read(&file).unwrap();
+    is_unwritten(&add);
+    is_unwritten(&["credentials", "remove", "alice", "--file", path]);
+    is_unwritten(&["credentials", "list", "--file", path]);
+    // A pipe without a reader is no better for a secret.
+    let (reader, writer) = pipe().unwrap();
+    drop(reader);
+    assert_eq!(run(writer, &add).code, Some(5));
+    // Nor is a stdout that was closed before the program began.
+    let mut closed = Command::new("sh");
+    closed.args(["-c", "exec \"$0\" \"$@\" >&-", env!("CARGO_BIN_EXE_synod")]).args(add).env_remove("RUST_LOG");
+    let ran = Ran::of(&mut closed, "");
+    assert_eq!(ran.code, Some(5), "{}", ran.stderr);
+    ran.complains(&["cannot write to stdout", "nothing was changed"]);
+    assert_eq!(fs::read(&file).unwrap(), before);
+    let cluster = dir.path().join("cluster.secret");
+    is_unwritten(&["credentials", "cluster", cluster.to_str().unwrap()]);
+    assert!(!cluster.exists());
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "nothing is left beside them");
+}
+
+#[test]
+fn a_pipe_that_nobody_reads_is_left_in_peace() {
+    let nodes = Nodes::lab(3);
+    let address = address_of(nodes.ports.at(0));
+    for args in [&["--help"][..], &["--connect", &address, "-c", "help"], &["status", "--connect", &address]] {
+        let (reader, writer) = pipe().unwrap();
+        drop(reader);
+        let ran = run(writer, args);
+        assert_eq!((ran.code, &*ran.stderr), (Some(0), ""), "{args:?}");
+    }
+}
