@@ -330,7 +330,7 @@ fn behind_a_load_balancer_only_the_named_node_executes_a_command() {
 /// Runs [`a_program_that_reads_the_environment`] in a new process, because the tests share their environment.
 fn program() -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "rust_client::a_program_that_reads_the_environment", "--nocapture"]);
+    command.args(["--exact", "api::rust_client::a_program_that_reads_the_environment", "--nocapture"]);
     command.env_clear().env("IS_CLIENT_PROGRAM", "1");
     command
 }
