@@ -5,22 +5,9 @@ Each round runs all three, in rotating order. A cell is the median of the rounds
 """
 
 import argparse
-import json
 import statistics
-import subprocess
-import sys
 
-
-def rate(command: list[str]) -> float:
-    result = json.loads(subprocess.run([*command, "--json"], stdout=subprocess.PIPE, check=True).stdout)
-    if result["errors"]:
-        sys.exit(f"error: requests failed: {result}")
-    return float(result["ops_per_second"])
-
-
-def cell(rates: list[float], baseline: list[float]) -> str:
-    ratios = [one / other for one, other in zip(rates, baseline)]
-    return f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})"
+from driver import measure, ratio
 
 
 def main() -> None:
@@ -39,9 +26,9 @@ def main() -> None:
             for number in range(args.rounds):
                 for turn in range(len(commands)):
                     side = (number + turn) % len(commands)
-                    rates[side].append(rate(commands[side] + options))
+                    rates[side].append(measure(*commands[side], *options, "--json")["ops_per_second"])
             plain, *others = rates
-            row = [workload, clients, f"{statistics.median(plain):,.0f}", *(cell(each, plain) for each in others)]
+            row = [workload, clients, f"{statistics.median(plain):,.0f}", *(ratio(each, plain) for each in others)]
             print(f"| {' | '.join(row)} |", flush=True)
 
 

@@ -9,45 +9,24 @@ per minute.
 """
 
 import argparse
-import json
 import os
-import re
-import socket
 import statistics
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 import xmlrpc.client
 from collections.abc import Callable
-from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
+
+from driver import Cluster, measure
 
 PATIENCE_SECONDS = 300
 # A rate is the median of the last slices before a size.
 SLICES = 5
 # A sync of one byte that takes this long is a stall of the disk.
 STALL_MS = 50
-
-
-class Node:
-    def __init__(self, command: list[str], port: int) -> None:
-        self.command, self.port = command, port
-
-    def start(self, *options: str) -> None:
-        self.process = subprocess.Popen([*self.command, *options], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-
-    def stop(self) -> None:
-        self.process.terminate()
-        self.process.wait()
-
-    def status(self) -> Any:
-        return xmlrpc.client.ServerProxy(f"http://127.0.0.1:{self.port}").status("default")
-
-    def peak_mib(self) -> int:
-        return int(re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.process.pid}/status").read_text())[0]) >> 10
 
 
 class SyncProbe(threading.Thread):
@@ -83,30 +62,31 @@ def seconds_until(holds: Callable[[], object]) -> float:
     sys.exit(f"error: no result after {PATIENCE_SECONDS} s")
 
 
-def grow(synod: str, nodes: list[Node], sizes: list[int], probe: SyncProbe) -> None:
-    load = [synod, "bench", "--connect", f"127.0.0.1:{nodes[0].port}", "--workload", "propose", "--clients", "64"]
+def status(nodes: Cluster, port: int) -> Any:
+    return nodes.proxy(port).status("default")
+
+
+def grow(nodes: Cluster, sizes: list[int], probe: SyncProbe) -> None:
+    load = [nodes.program, "bench", "--connect", nodes.addresses[0], "--workload", "propose", "--clients", "64"]
     total = 0
     for size in sizes:
         slices: list[dict[str, float]] = []
         while total < size or len(slices) < SLICES:
-            result = json.loads(subprocess.check_output([*load, "--seconds", "1", "--json"]))
-            if result["errors"]:
-                sys.exit(f"error: requests failed: {result}")
-            slices.append(result | {"sync_ms": probe.take_ms()})
-            total = nodes[0].status()["counters"]["instances"]
-        lag = seconds_until(lambda: all(node.status()["counters"]["files_pending"] == 0 for node in nodes))
+            slices.append(measure(*load, "--seconds", "1", "--json") | {"sync_ms": probe.take_ms()})
+            total = status(nodes, nodes.ports[0])["counters"]["instances"]
+        lag = seconds_until(lambda: all(status(nodes, port)["counters"]["files_pending"] == 0 for port in nodes.ports))
         rate = statistics.median(result["ops_per_second"] for result in slices[-SLICES:])
         longest = max(result["max_ms"] for result in slices)
-        peak = max(node.peak_mib() for node in nodes)
+        peak = nodes.peak_mib(*nodes.ports)
         print(f"{total:,} instances: {rate:,.0f}/s, longest call {longest:.0f} ms, peak {peak} MiB, files {lag:.2f} s behind")
         calm = [result["max_ms"] for result in slices if result["sync_ms"] < STALL_MS]
         stalls = f"{len(slices) - len(calm)} of {len(slices)} slices, by up to {max(result['sync_ms'] for result in slices):.0f} ms"
         print(f"  the disk stalled in {stalls}; longest call in the others: {max(calm, default=0):.0f} ms")
 
 
-def decide_and_retire(nodes: list[Node], data: Path, minutes: int) -> None:
+def decide_and_retire(nodes: Cluster, data: Path, minutes: int) -> None:
     """Decide 10,000 instances per prefix, and retire each prefix when the next is complete."""
-    proxy = xmlrpc.client.ServerProxy(f"http://127.0.0.1:{nodes[0].port}")
+    proxy = nodes.proxy(nodes.ports[0])
     began, calls = time.monotonic(), 0
     for minute in range(1, minutes + 1):
         while time.monotonic() < began + 60 * minute:
@@ -122,26 +102,26 @@ def decide_and_retire(nodes: list[Node], data: Path, minutes: int) -> None:
                 proxy.retire(f"job/{prefix - 1:06}/", {"deadline_ms": 60_000})
         usage = (subprocess.getoutput(f"cd '{data}' && du -s {unit} * 2>/dev/null") for unit in ["-m", "--inodes"])
         mib, inodes = (max(map(int, lines.split()[::2])) for lines in usage)
-        peak = max(node.peak_mib() for node in nodes)
+        peak = nodes.peak_mib(*nodes.ports)
         print(f"minute {minute}: {100 * calls:,} decided, peak {peak} MiB, disk {mib} MiB, {inodes} inodes", flush=True)
 
 
-def restart(node: Node, data: Path) -> None:
+def restart(nodes: Cluster, port: int) -> None:
     began = time.monotonic()
-    node.stop()
+    nodes.terminate(port)
     print(f"stop: {time.monotonic() - began:.2f} s")
-    node.start()
-    print(f"restart: {seconds_until(node.status):.2f} s")
-    instances = node.status()["counters"]["instances"]
-    node.stop()
-    data.rename(data.with_suffix(".lost"))
-    node.start()
+    nodes.start(port)
+    print(f"restart: {seconds_until(lambda: status(nodes, port)):.2f} s")
+    instances = status(nodes, port)["counters"]["instances"]
+    nodes.terminate(port)
+    nodes.data(port).rename(nodes.data(port).with_suffix(".lost"))
+    nodes.start(port)
 
     def has_recovered() -> bool:
-        status = node.status()
-        return bool(status["counters"]["instances"] >= instances and not status["memory"]["forgotten"])
+        now = status(nodes, port)
+        return bool(now["counters"]["instances"] >= instances and not now["memory"]["forgotten"])
 
-    print(f"a wiped node votes again: {seconds_until(has_recovered):.1f} s, peak {node.peak_mib()} MiB")
+    print(f"a wiped node votes again: {seconds_until(has_recovered):.1f} s, peak {nodes.peak_mib(port)} MiB")
 
 
 def main() -> None:
@@ -152,25 +132,17 @@ def main() -> None:
     parser.add_argument("--journal", action="store_true")
     parser.add_argument("--retire-for", type=int, metavar="MINUTES")
     args = parser.parse_args()
-    with ExitStack() as stack:
-        ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
-    options = [f"--member={port}=127.0.0.1:{port}" for port in ports] + ["--no-decided-files"] * args.no_decided_files
-    options += ["--decided-format=journal"] * args.journal
-    with tempfile.TemporaryDirectory() as directory, ExitStack() as stack:
-        nodes = []
-        for port in ports:
-            own = [f"--id={port}", f"--listen=127.0.0.1:{port}", f"--data={directory}/{port}"]
-            nodes.append(Node([args.synod, "serve", *own, *options], port))
-            nodes[-1].start("--new")
-            stack.callback(nodes[-1].stop)
-        seconds_until(lambda: all(node.status()["log"].get("leader") for node in nodes))
+    options = ["--no-decided-files"] * args.no_decided_files + ["--decided-format=journal"] * args.journal
+    with Cluster(3, *options, program=args.synod) as nodes:
+        directory = nodes.data(nodes.ports[0]).parent
+        seconds_until(lambda: all(status(nodes, port)["log"].get("leader") for port in nodes.ports))
         if args.retire_for:
-            decide_and_retire(nodes, Path(directory), args.retire_for)
+            decide_and_retire(nodes, directory, args.retire_for)
             return
-        probe = SyncProbe(Path(directory) / "probe")
+        probe = SyncProbe(directory / "probe")
         probe.start()
-        grow(args.synod, nodes, args.instances, probe)
-        restart(nodes[0], Path(directory) / str(ports[0]))
+        grow(nodes, args.instances, probe)
+        restart(nodes, nodes.ports[0])
 
 
 if __name__ == "__main__":

@@ -13,17 +13,14 @@ import json
 import multiprocessing
 import resource
 import socket
-import sys
 import time
 from collections.abc import Callable, Iterator
 from multiprocessing.sharedctypes import Synchronized
-from pathlib import Path
 from typing import Any
 from urllib.request import urlopen
 from xmlrpc.client import Fault, ServerProxy, dumps
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "client/python/tests"))
-from nodes import Nodes, until
+from driver import Cluster, until
 
 GOAL_MS = 50
 BATCH = 1000
@@ -165,7 +162,7 @@ def main() -> None:
     arguments = parser.parse_args()
     _, descriptors = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (descriptors, descriptors))
-    with Nodes(1, lab=True, program=arguments.binary) as nodes:
+    with Cluster(1, lab=True, program=arguments.binary) as nodes:
         bench = Bench(nodes.ports[0])
         until("a leader", lambda: has_leader(bench.node))
         bench.fill()

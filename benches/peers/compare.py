@@ -9,7 +9,6 @@ over the rounds; a ratio is the median of the rounds' ratios, with their range.
 """
 
 import argparse
-import json
 import os
 import socket
 import statistics
@@ -24,17 +23,16 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
+from driver import free_ports, measure, ratio
+
 HERE = Path(__file__).resolve().parent
 ZOOKEEPER_JAR = Path("/usr/share/java/zookeeper.jar")
 ELECTION_TIMEOUT_SECONDS = 60
 # Lets the JVM compile ZooKeeper's hot paths before anything is measured.
 JIT_WARM_UP_SECONDS = 12
 
-
-class Sample(NamedTuple):
-    ops_per_second: float
-    p50_ms: float
-    p99_ms: float
+Sample = dict[str, float]
 
 
 class Server(NamedTuple):
@@ -46,11 +44,6 @@ class Server(NamedTuple):
 class Peer(NamedTuple):
     configure: Callable[[Path, int, Path | None], list[Server]]
     is_leader: Callable[[int], bool]
-
-
-def free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
 
 
 def configure_etcd(directory: Path, nodes: int, certs: Path | None) -> list[Server]:
@@ -156,13 +149,6 @@ def run(*command: object) -> bytes:
     return subprocess.run([str(word) for word in command], stdout=subprocess.PIPE, check=True).stdout
 
 
-def measure(*command: object) -> Sample:
-    result = json.loads(run(*command))
-    if result.get("errors"):
-        sys.exit(f"error: requests failed: {result}")
-    return Sample(*(result[field] for field in Sample._fields))
-
-
 def build_load_generator() -> Path:
     target = Path(os.environ.get("CARGO_TARGET_DIR", HERE.parent.parent / "target")).resolve() / "peers"
     subprocess.run(["cargo", "build", "--release", "--locked", "--quiet", "--target-dir", target], cwd=HERE, check=True)
@@ -170,7 +156,7 @@ def build_load_generator() -> Path:
 
 
 def cell(samples: list[Sample]) -> str:
-    rate, p50, p99 = (statistics.median(column) for column in zip(*samples))
+    rate, p50, p99 = (statistics.median(each[name] for each in samples) for name in ["ops_per_second", "p50_ms", "p99_ms"])
     return f"{rate:,.0f} ({p50:.1f} / {p99:.1f})"
 
 
@@ -179,10 +165,8 @@ def print_table(results: dict[tuple[str, int], dict[str, list[Sample]]]) -> None
     print("| workload | clients | Synod | etcd | ZooKeeper | to etcd | to ZooKeeper |\n" + "|---" * 7 + "|")
     for (workload, clients), samples in results.items():
         row = [workload, str(clients), *(cell(samples[system]) for system in ["synod", *PEERS])]
-        for peer in PEERS:
-            pairs = zip(samples["synod"], samples[peer])
-            ratios = [ours.ops_per_second / theirs.ops_per_second for ours, theirs in pairs]
-            row.append(f"{statistics.median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f})")
+        ours, *peers = ([each["ops_per_second"] for each in samples[system]] for system in ["synod", *PEERS])
+        row += [ratio(ours, theirs) for theirs in peers]
         print(f"| {' | '.join(row)} |")
 
 
