@@ -15,7 +15,9 @@
 //! | run a simulation | [`sim`] |
 //! | study the protocols | [`protocol::paxos`], then [`protocol::log`] and [`node::driver`] |
 //!
-//! Items that are hidden from this documentation are public only for a sibling crate, and may change.
+//! The storage engine, the lab and the race controller are parts of the program, and are documented in their own crates.
+//! Their paths here (`store`, `lab`, `control`, `formats`, `mutants`) remain valid. Items that are hidden in their own crate
+//! are public only for a sibling crate, and may change.
 //!
 //! # Calling one node
 //!
@@ -100,13 +102,19 @@
 mod compat;
 
 #[doc(inline)]
-pub use synod_protocol::mutants;
-#[doc(inline)]
-pub use synod_server::{api, control, formats, guide, node, rpc, startup as server};
+pub use synod_server::{api, guide, node, rpc, startup as server};
 #[doc(inline)]
 pub use {
-    synod_client as client, synod_history as history, synod_lab as lab, synod_protocol as protocol, synod_sim as sim,
-    synod_store as store, synod_xmlrpc as xmlrpc,
+    synod_client as client, synod_history as history, synod_protocol as protocol, synod_sim as sim,
+    synod_xmlrpc as xmlrpc,
+};
+// The program's own parts. Their crates document them.
+#[doc(hidden)]
+pub use {
+    synod_lab as lab,
+    synod_protocol::mutants,
+    synod_server::{control, formats},
+    synod_store as store,
 };
 
 pub use crate::compat::in_root::*;
