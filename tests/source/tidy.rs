@@ -43,6 +43,24 @@ fn protocols_name_nothing_of_the_outside() {
     assert!(looked_at > 5, "only {looked_at} files were looked at");
 }
 
+/// The line that separates a file's main path from its rules.
+const RULES: &str = "// The rules. Each `mutant!` breaks one on purpose";
+
+/// A handler reads like the paper only if the deliberate defects are elsewhere.
+#[test]
+fn mutants_occur_only_in_named_rules() {
+    let mut switches = 0;
+    for file in rust_files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("src")) {
+        let text = fs::read_to_string(&file).unwrap();
+        switches += text.matches("mutant!(").count();
+        if !file.ends_with("rules.rs") && !file.ends_with("mutants.rs") {
+            let main_path = text.split(RULES).next().unwrap();
+            assert!(!main_path.contains("mutant!("), "{}: move the mutant into a named rule", file.display());
+        }
+    }
+    assert!(switches > 200, "only {switches} switches were found");
+}
+
 /// The modules of the server's crate, each with those that it may import. A module is listed before those it imports.
 const FOLDERS: [(&str, &[&str]); 8] = [
     ("startup", &["web", "rpc", "node"]),
@@ -122,10 +140,11 @@ fn messages_are_named_in_their_protocols_folder_only() {
         if is_for_tests || is_simulation || place.starts_with("protocol/registry") {
             continue;
         }
-        let folder = place.strip_prefix("protocol/").and_then(|place| place.split_once('/')).map(|(folder, _)| folder);
+        let folder = place.strip_prefix("protocol/").and_then(|place| place.split(['/', '.']).next());
         let own: BTreeSet<String> = folder
             .iter()
             .flat_map(|folder| rust_files(&protocols.join(folder)))
+            .chain(folder.map(|folder| protocols.join(format!("{folder}.rs"))))
             .flat_map(|file| variants(&file))
             .collect();
         (looked_at, known) = (looked_at + 1, known + own.len());

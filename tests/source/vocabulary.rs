@@ -1,7 +1,8 @@
-//! Text that users read must use the standard terms of `docs/concepts/glossary.md`.
+//! The docs and the source must use the standard terms of `docs/concepts/glossary.md`.
 //!
-//! This covers the Markdown files, and in the product's source all string literals, module headers and command-line help.
-//! Names on the wire are exempt: write them in backticks, single quotes or braces.
+//! This covers the Markdown files, the product's string literals, and in all Rust files the comments and the names of
+//! tests and of non-public functions, types and constants. Public names and names on the wire are exempt, because they
+//! cannot change: in prose, write them in backticks, single quotes or braces.
 
 use std::fs;
 use std::sync::LazyLock;
@@ -37,7 +38,8 @@ const RETIRED: &[(&str, &str)] = &[
 
 /// Standard phrases that contain a retired word.
 const STANDARD: &str = concat!(
-    r"in[- ]memory|(?:of|resident|shar(?:ed|ing)|much|more|less) memory|memory (?:use|usage|limit|grow\w*)",
+    r"in[- ]memory|(?:of|resident|shar(?:ed|ing)|much|more|less|heap|peak) memory",
+    r"|memory (?:use|usage|limit|grow\w*|allocat\w*|cap)",
     "|in place|strong (?:eventual|consistency|(?:black)?board)|(?:atomic|prometheus|lamport) counters?",
 );
 
@@ -65,19 +67,33 @@ fn ascii(pattern: &str) -> Regex {
     Regex::new(&pattern.replace(r"\b", r"(?-u:\b)").replace(r"\B", r"(?-u:\B)").replace(r"\w", "[[:word:]]")).unwrap()
 }
 
-/// The string literals of several words and the module header of a Rust file; with clap also its doc comments.
-fn user_text(source: &str) -> Vec<String> {
-    static TOKEN: LazyLock<Regex> =
-        LazyLock::new(|| ascii(r##"(?s)(?://![^\n]*\n)+|//[^\n]*|'(?:[^'\\]|\\.)'|r#".*?"#|"(?:[^"\\]|\\.)*""##));
+/// The comments, literals and item declarations of a Rust file. Group 1 is `pub`, group 2 the declared name.
+fn tokens(source: &str) -> impl Iterator<Item = regex::Captures<'_>> {
+    const TEXT: &str = r##"(?s)(?://[^\n]*\n\s*)+|'(?:[^'\\]|\\.)'|r#".*?"#|"(?:[^"\\]|\\.)*""##;
+    const ITEM: &str = r"(pub (?:const )?)?\b(?:fn|struct|enum|const|static) (\w+)";
+    static TOKEN: LazyLock<Regex> = LazyLock::new(|| ascii(&format!("{TEXT}|{ITEM}")));
+    TOKEN.captures_iter(source)
+}
+
+/// The string literals of several words, outside the file's tests.
+fn messages(source: &str) -> Vec<String> {
     let source = source.split("#[cfg(test)]\nmod tests {").next().unwrap();
-    let has_clap = source.contains("clap");
-    let is_read =
-        |token: &&str| !token.starts_with("//") || token.starts_with("//!") || has_clap && token.starts_with("///");
-    let tokens = TOKEN.find_iter(source).map(|token| token.as_str()).filter(is_read);
     // SQL names tables and columns, which are a stored format.
     let is_sql = |text: &str| ["SELECT ", "INSERT ", "DELETE ", "CREATE "].iter().any(|verb| text.contains(verb));
-    let is_prose = |text: &String| text.trim_matches('"').split_whitespace().count() > 1 && !is_sql(text);
-    tokens.map(|token| token.replace("//!", "")).filter(is_prose).collect()
+    let is_message = |text: &String| text.trim_matches('"').split_whitespace().count() > 1 && !is_sql(text);
+    let literals = tokens(source).filter(|token| token.get(2).is_none() && !token[0].starts_with("//"));
+    literals.map(|token| token[0].to_owned()).filter(is_message).collect()
+}
+
+/// The comments, and the names that are not public, split into words.
+fn comments_and_names(source: &str) -> Vec<String> {
+    static MARKER: LazyLock<Regex> = LazyLock::new(|| ascii(r"(?m)^\s*//[/!]?"));
+    static BOUNDARY: LazyLock<Regex> = LazyLock::new(|| ascii("([a-z])([A-Z])|_"));
+    let prose = |token: regex::Captures<'_>| match token.get(2) {
+        Some(name) => token.get(1).is_none().then(|| BOUNDARY.replace_all(name.as_str(), "$1 $2").into_owned()),
+        None => token[0].starts_with("//").then(|| MARKER.replace_all(&token[0], "").into_owned()),
+    };
+    tokens(source).filter_map(prose).collect()
 }
 
 fn assert_standard(files: Vec<String>, paragraphs: impl Fn(&str) -> Vec<String>) {
@@ -99,13 +115,28 @@ fn docs_use_no_retired_term() {
 #[test]
 fn help_faults_and_messages_use_no_retired_term() {
     let is_product = |file: &String| file.ends_with(".rs") && !file.contains("/tests/") && !file.ends_with("/tests.rs");
-    assert_standard(["src", "client"].into_iter().flat_map(files_below).filter(is_product).collect(), user_text);
+    assert_standard(["src", "client"].into_iter().flat_map(files_below).filter(is_product).collect(), messages);
 }
 
 #[test]
-fn retired_terms_are_found_in_prose_but_not_in_names() {
-    let source =
-        "//! It is set\n//! back.\n// anew\nf('\"', \"damaged\", \"chosen for \\\n good\", \"`counter` in memory\");";
-    let found: Vec<_> = user_text(source).iter().flat_map(|text| retired_terms(text)).collect();
-    assert_eq!(found, ["'set back' (write: rolled back)", "'for good' (write: heal, duplicated, again, permanently)"]);
+fn comments_and_private_names_use_no_retired_term() {
+    // These are frozen or generated from a release, or list the terms.
+    let exempt = ["tests/compat/paths_", "tests/compat/programs_", file!()];
+    let is_checked = |file: &String| file.ends_with(".rs") && !exempt.iter().any(|start| file.starts_with(start));
+    let files = ["src", "client", "tests", "benches"].into_iter().flat_map(files_below);
+    assert_standard(files.filter(is_checked).collect(), comments_and_names);
+}
+
+#[test]
+fn retired_terms_are_found_in_prose_and_private_names_only() {
+    let source = concat!(
+        "//! It is set\n//! back.\nf('\"', \"damaged\", \"chosen for \\\n good\", \"`counter` in memory\");",
+        "/// `room`, anew\npub fn forget() {} fn a_stranger() {} pub(crate) struct FrontDoor;",
+    );
+    let terms = |texts: Vec<String>| -> Vec<String> {
+        let found = texts.iter().flat_map(|text| retired_terms(text));
+        found.map(|finding| finding.split('\'').nth(1).unwrap().to_owned()).collect()
+    };
+    assert_eq!(terms(messages(source)), ["for good"]);
+    assert_eq!(terms(comments_and_names(source)), ["set back", "anew", "stranger", "Door"]);
 }
