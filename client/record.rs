@@ -1,15 +1,12 @@
 //! Golden tests: `--help` of every subcommand and the shell's `help` of every command (`tests/data/record/help.txt`), and
 //! the generated tables of the README and the manual. `src/server/record.rs` describes how to regenerate them.
 
-use std::collections::BTreeMap;
-
 use clap::{Command, CommandFactory};
 
 use crate::admin::doctor::rules::RULES;
 use crate::args::Args;
-use crate::args::variables::each_option;
 use crate::repl::command::Definition;
-use crate::repl::command::shell::help::{details, everything, overview};
+use crate::repl::command::shell::help::{details, everything, groups, overview};
 use crate::repl::command::table::{COMMANDS, find};
 use crate::status::Status;
 
@@ -43,7 +40,7 @@ fn help_says_what_it_said() {
 #[test]
 fn tables_say_what_the_definitions_say() {
     synod_testkit::golden_tables("client/", |path, wanted| match path {
-        "client/args/variables.rs" => variables(),
+        "client/repl/command/table.rs" if wanted.is_empty() => command_groups(),
         "client/repl/command/table.rs" => commands(wanted),
         "client/repl/command/races/" => races(),
         "client/admin/doctor/rules.rs" => findings(),
@@ -52,11 +49,9 @@ fn tables_say_what_the_definitions_say() {
     });
 }
 
-/// A row for each command, or for each of its forms. Wanted are names or beginnings of forms, or all if there are none.
+/// A row for each form that begins with one of the comma-separated words.
 fn commands(wanted: &str) -> String {
-    let all = || COMMANDS.iter().map(|command| command.name()).collect();
-    let wanted: Vec<&str> = if wanted.is_empty() { all() } else { wanted.split(", ").collect() };
-    let rows = wanted.into_iter().flat_map(|wanted| {
+    let rows = wanted.split(", ").flat_map(|wanted| {
         let name = wanted.split(' ').next().unwrap_or_default();
         let command = find(name).unwrap_or_else(|| panic!("there is no command {name}"));
         let whole = [(command.usage, command.summary)];
@@ -69,28 +64,12 @@ fn commands(wanted: &str) -> String {
     format!("| command | what it does |\n|---|---|\n{}", rows.collect::<String>())
 }
 
-/// A row for each variable that stands for an option, with the commands that read it.
-fn variables() -> String {
-    let mut rows: BTreeMap<String, (String, Vec<String>)> = BTreeMap::new();
-    each_option(&Args::command(), "synod", &mut |arg, words| {
-        if let (Some(name), Some(option)) = (arg.get_env(), arg.get_long()) {
-            let row = rows.entry(name.to_string_lossy().into_owned()).or_default();
-            option.clone_into(&mut row.0);
-            row.1.push(words.to_owned());
-        }
+fn command_groups() -> String {
+    let rows = groups().map(|(group, commands)| {
+        let names: Vec<String> = commands.iter().map(|command| code(command.name())).collect();
+        format!("| {group} | {} |\n", names.join(", "))
     });
-    let row = |(name, (option, commands)): (String, (String, Vec<String>))| {
-        let commands = match &commands[..] {
-            // Those that call a running cluster have the same options.
-            [first, _, _, _, ..] if first == "synod" => {
-                format!("`synod` and {} of its subcommands", commands.len() - 1)
-            }
-            _ => commands.iter().map(|command| code(command)).collect::<Vec<_>>().join(", "),
-        };
-        format!("| `{name}` | `--{option}` | {commands} |\n")
-    };
-    let rows: String = rows.into_iter().map(row).collect();
-    format!("| variable | option | commands |\n|---|---|---|\n{rows}")
+    format!("| group | commands |\n|---|---|\n{}", rows.collect::<String>())
 }
 
 /// The commands that give their result in the first line of their help.

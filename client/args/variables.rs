@@ -133,7 +133,7 @@ fn is_foreign(name: &str, value: &str) -> bool {
 }
 
 /// Visits the options of a command and of all below it, with the words that call the command.
-pub(crate) fn each_option(command: &Command, words: &str, visit: &mut impl FnMut(&Arg, &str)) {
+fn each_option(command: &Command, words: &str, visit: &mut impl FnMut(&Arg, &str)) {
     command.get_arguments().filter(|arg| arg.get_long().is_some()).for_each(|arg| visit(arg, words));
     for below in command.get_subcommands() {
         let name = below.get_name();

@@ -20,6 +20,7 @@ use crate::support::until_so;
 
 const SYNOD: &str = env!("CARGO_BIN_EXE_synod");
 const GUIDE: &str = include_str!("../../docs/reference/grading.md");
+const EXPECTED: &str = include_str!("../data/grade/expected.md");
 const TEXTBOOK: &str = "dialect = 'textbook'";
 
 fn runs() -> Option<usize> {
@@ -87,9 +88,10 @@ fn passes(lab: &str, cases: &[&str], may_skip: &[&str]) {
     }
 }
 
-/// The cells of the guide's table that begins with this column.
+/// The cells of the table that begins with this column, in the guide or in the expected verdicts.
 fn table(column: &str) -> Vec<Vec<&'static str>> {
-    let rows = GUIDE.lines().skip_while(|line| !line.starts_with(&format!("| {column} |"))).skip(2);
+    let rows =
+        GUIDE.lines().chain(EXPECTED.lines()).skip_while(|line| !line.starts_with(&format!("| {column} |"))).skip(2);
     let cells = |row: &'static str| row.split('|').skip(1).map(|cell| cell.trim().trim_matches('`')).collect();
     rows.take_while(|row| row.starts_with('|')).map(cells).collect()
 }

@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | `Prepare`, `Accept` | the two phases of a ballot, with the quorums of its view | `paxos` |
 //! | `NextView` | the leader commits a joint view, or retires the old acceptors | `strong/membership.rs` |
-//! | `Ask` | a new acceptor copies from an old one, or a wiped one recovers by rule 3 | `host/recovering.rs` |
+//! | `Ask` | a new acceptor copies from an old one, or a wiped one recovers | `host/recovering.rs` |
 //! | `DelayAnswer`, `DeliverAnswer`, `Wipe` | faults | |
 //!
 //! # Abstractions
@@ -34,7 +34,7 @@ use crate::{refute, verify};
 const AGREEMENT: &str = "agreement";
 /// Every quorum of the newest view would make a proposer adopt the chosen value.
 const DURABILITY: &str = "durability";
-/// If enough acceptors are intact for rule 3, all recover, the handoff ends, and a ballot succeeds.
+/// If enough acceptors are intact to intersect every majority, all recover, the handoff ends, and a ballot succeeds.
 const PROGRESS: &str = "progress";
 
 /// A wrong rule that replaces one of the design.

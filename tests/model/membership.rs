@@ -11,7 +11,7 @@
 //! | `Campaign`, `Send` by a candidate, `Lead` | Quorums | `log/campaign.rs` |
 //! | `Write`, `Send` by a leader | Quorums | `log/leader.rs`, `log/follower.rs` |
 //! | `Change`, `Repeat` | Quorums | `log/leader.rs` |
-//! | every message | Cluster identity; Readmission, rule 1 | `host/identity.rs`, `recovery.rs` |
+//! | every message | Cluster identity; Readmission | `host/identity.rs`, `recovery.rs` |
 //! | `Restart`, `Wipe`, `RollBack`, `Corrupt` | `guarantees.md`: Failure model | |
 //! | `Heal` | `guarantees.md`: Liveness | |
 //!

@@ -29,7 +29,7 @@ fn the_guide_walks_through_the_recorded_races() {
     });
 }
 
-/// The table of a race and its explanation, which must agree with each other and with the lecture.
+/// The explanation of a race, which must agree with its steps and with the lecture. For `B_wins`, also the steps.
 fn walk(case: Case) -> String {
     let (trace, picture, steps) = recorded(case);
     let explanation = explain::paragraphs(&trace).unwrap().join("\n\n");
@@ -43,6 +43,9 @@ fn walk(case: Case) -> String {
     let order: Vec<u8> =
         of_ballot.flat_map(|step| step.lecture.clone()).filter(|number| seen.insert(*number)).collect();
     assert_eq!(order, [1, 2, 3, 4, 5, 6, 7], "{case:?}");
+    if case != Case::BWins {
+        return format!("{explanation}\n");
+    }
 
     let mut table = "| picture | lecture | what happens, and why |\n|---|---|---|\n".to_owned();
     for (row, step) in picture.rows.iter().zip(&steps) {

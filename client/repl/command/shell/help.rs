@@ -121,7 +121,7 @@ pub(crate) fn names(typed: &Typed<'_>) -> impl Iterator<Item = (&'static Definit
     all_names().filter(move |(definition, name)| *name == definition.name() || has_begun)
 }
 
-fn groups() -> impl Iterator<Item = (&'static str, &'static [&'static Definition])> {
+pub(crate) fn groups() -> impl Iterator<Item = (&'static str, &'static [&'static Definition])> {
     let commands = COMMANDS.chunk_by(|_, next| GROUPS.iter().all(|(_, first)| *first != next.name()));
     GROUPS.into_iter().map(|(name, _)| name).zip(commands)
 }
