@@ -6,7 +6,7 @@
 //! | `archive_names` | the number of each instance | rebuilt from `archive` |
 //! | `cursors` | how far the node has read each peer's values | emptied |
 //!
-//! A name that is added by itself dirties a whole page, so names are added in bulk; until then the newest are only in
+//! Inserting a single name dirties a whole page, so names are inserted in bulk; until then the newest are only in
 //! memory. `archive_names` has no checksums. Loading compares a sum over its rows with the same sum over `archive`.
 //!
 //! *Caveat*: a value is verified whenever it is read, but a name only at a start. Until then, a name that the disk has
@@ -25,10 +25,10 @@ use synod_protocol::paxos::archive::hash_of_value;
 use synod_protocol::paxos::catch_up::Cursor;
 use synod_protocol::types::{Ballot, NodeId};
 
-use super::digest::{Writer, damaged, scan};
+use super::digest::{Writer, corrupt_row, scan};
 use super::schema::{Table, as_bits, as_int, as_text, bits, int, text};
 
-/// The table that finds an instance in `archive`.
+/// The index of `archive` by instance name.
 pub(super) const NAMES: &str = "archive_names";
 
 /// The most names that are only in memory. Adding them to `archive_names` writes at most as many pages.
@@ -48,7 +48,7 @@ pub(super) fn write(writer: &mut Writer<'_>, changes: &mut Changes, fields: [&st
         })?;
         moved?;
         if !found.bad.is_empty() || found.digest != writer.digests.of(Table::Decided) {
-            return Err(damaged(Table::Decided.name()));
+            return Err(corrupt_row(Table::Decided.name()));
         }
         writer.clear(Table::Decided)?;
     }
@@ -161,9 +161,9 @@ pub(super) fn rebuild_names(writer: &mut Writer<'_>) -> rusqlite::Result<Catalog
         "DELETE FROM archive_names; INSERT OR IGNORE INTO archive_names SELECT instance, seq FROM archive ORDER BY seq",
     )?;
     // A stale page can bring back an instance that has been learned again.
-    let mut twins = connection.prepare("SELECT seq FROM archive EXCEPT SELECT seq FROM archive_names")?;
-    let twins: Vec<i64> = twins.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
-    twins.into_iter().try_for_each(|number| writer.remove(Table::Archive, &[int(number)]))?;
+    let mut duplicates = connection.prepare("SELECT seq FROM archive EXCEPT SELECT seq FROM archive_names")?;
+    let duplicates: Vec<i64> = duplicates.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+    duplicates.into_iter().try_for_each(|number| writer.remove(Table::Archive, &[int(number)]))?;
     let (mut catalog, mut unused) = (read_names(connection)?, Durable::default());
     scan(connection, Table::Archive, writer.generation, |row| read_row(row, &mut catalog, &mut unused))?;
     Ok(catalog)

@@ -59,7 +59,7 @@ type StoredHead = (u64, Position, i64, bool, bool);
 /// Everything in a backup.
 #[derive(Debug)]
 pub struct Contents {
-    /// What it is of.
+    /// The metadata.
     pub head: Head,
     /// The replicated state machine.
     pub state: Services,
@@ -67,7 +67,7 @@ pub struct Contents {
     pub leaderless: Vec<Row>,
 }
 
-/// What a backup is of.
+/// The metadata of a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Head {
     /// The generation of the cluster.
@@ -86,15 +86,15 @@ pub struct Head {
 /// Why a backup cannot be written, read or restored.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// It is another file, or one of a later version.
+    /// The file is not a backup, or has a later format version.
     #[error("{0} is not a backup that this version of synod can read")]
     Foreign(PathBuf),
-    /// It is not what was written.
+    /// The file is corrupt.
     #[error("{file} is corrupt: {what}")]
     Damaged {
         /// The file.
         file: PathBuf,
-        /// What is wrong, and where.
+        /// The kind and location of the corruption.
         what: String,
     },
     /// The directories are not those of a new cluster.

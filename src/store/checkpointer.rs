@@ -25,10 +25,10 @@ pub(super) fn checkpoint(connection: &Connection, mode: &str) -> Outcome {
     })
 }
 
-/// The thread and the state of its work.
+/// The handle of the checkpoint thread.
 #[derive(Debug)]
 pub(super) struct Checkpointer {
-    /// `None` tells the thread to end.
+    /// Setting it to `None` stops the thread.
     requests: Option<SyncSender<()>>,
     outcomes: Receiver<Outcome>,
     thread: Option<JoinHandle<()>>,

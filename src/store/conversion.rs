@@ -14,9 +14,9 @@ use super::schema::{self, Cell, FORMAT, Table, as_blob, as_flag, as_int, as_text
 use super::{loading, recovery_tables};
 
 /// The tables whose columns did not change between the formats.
-const SAME: [Table; 4] = [Table::Node, Table::Promised, Table::Accepted, Table::Decided];
+const UNCHANGED_TABLES: [Table; 4] = [Table::Node, Table::Promised, Table::Accepted, Table::Decided];
 
-/// The table in which rows had no checksum: whether the node left the ring of the hash table.
+/// The one table whose rows had no checksum. It stores whether the node left the DHT ring.
 const LEFT: &str = "overlay_left";
 
 /// Copies everything from the old database into a new, empty one.
@@ -31,19 +31,19 @@ pub(super) fn convert(old: &Connection, new: &Connection, found: i64) -> rusqlit
         own.map_or((1, false), |(generation, followed)| (generation.cast_unsigned(), followed));
     let mut writer = Writer::new(new, Digests::default(), generation);
     let mut is_used = false;
-    for table in SAME.into_iter().chain(registry::tables().map(Table::Protocol)) {
-        let rows = take_over(old, &mut writer, table, found)?;
+    for table in UNCHANGED_TABLES.into_iter().chain(registry::tables().map(Table::Protocol)) {
+        let rows = convert_table(old, &mut writer, table, found)?;
         is_used |= rows > 0 && table != Table::Node;
     }
-    is_used |= take_log(old, new, found)? > 0;
-    is_used |= take_snapshot(old, &mut writer, found)?;
+    is_used |= convert_log(old, new, found)? > 0;
+    is_used |= convert_snapshot(old, &mut writer, found)?;
     // After the log and the snapshot, because the row records where they end.
-    take_over(old, &mut writer, Table::LogEpoch, found)?;
+    convert_table(old, &mut writer, Table::LogEpoch, found)?;
     let proven: Option<bool> = new.query_row("SELECT proven FROM log_epoch", [], |row| row.get(0)).optional()?;
     let committed: Option<i64> = old.query_row("SELECT slot FROM log_committed", [], |row| row.get(0)).optional()?;
     log_tables::write_committed(new, committed.unwrap_or(0).cast_unsigned())?;
     if is_used || proven == Some(true) {
-        recovery_tables::write_life(&mut writer, BootId::default(), true)?;
+        recovery_tables::write_boot_id(&mut writer, BootId::default(), true)?;
     }
     let single: Option<i64> = match found {
         2 => None,
@@ -64,14 +64,15 @@ pub(super) fn owner(old: &Connection) -> rusqlite::Result<Option<u32>> {
             Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?))
         })
         .optional()?;
-    let is_whole = |(id, generation, followed, crc): &(u32, i64, bool, u32)| {
+    let is_intact = |(id, generation, followed, crc): &(u32, i64, bool, u32)| {
         let fields = [id.to_string(), generation.to_string(), followed.to_string()];
         *crc == schema::checksum("node", &fields.each_ref().map(|field| text(field)))
     };
-    Ok(row.filter(is_whole).map(|row| row.0))
+    Ok(row.filter(is_intact).map(|row| row.0))
 }
 
-/// The earlier format of a database, 5 or later, whatever its header says: its row of counts is what was written.
+/// The older format of a database, 5 or later: the one with which the checksum of the `batches` row matches. The header
+/// is ignored.
 pub(super) fn format_from_counts(connection: &Connection) -> Option<i64> {
     (5..FORMAT).find(|format| Counts::read_of(connection, *format).is_ok_and(|counts| counts.is_some()))
 }
@@ -90,7 +91,7 @@ fn copy(old: &Connection, new: &Connection, found: i64) -> rusqlite::Result<()> 
             insert.execute(params_from_iter(fields))?;
         }
     }
-    // Without its counts the database is in doubt, now as before.
+    // If the source lacks a valid `batches` row, so does the copy, and loading reports it.
     Counts::read_of(old, found)?.map_or(Ok(()), |counts| counts.write(new))
 }
 
@@ -99,7 +100,7 @@ fn exists(old: &Connection, table: &str) -> rusqlite::Result<bool> {
     Ok(count > 0)
 }
 
-fn take_over(old: &Connection, writer: &mut Writer<'_>, table: Table, found: i64) -> rusqlite::Result<u64> {
+fn convert_table(old: &Connection, writer: &mut Writer<'_>, table: Table, found: i64) -> rusqlite::Result<u64> {
     if !exists(old, table.name())? {
         return Ok(0);
     }
@@ -126,7 +127,7 @@ fn take_over(old: &Connection, writer: &mut Writer<'_>, table: Table, found: i64
         if old_checksum(table, &fields).is_some_and(|right| crc == Some(i64::from(right))) {
             writer.put(table, &fields)?;
         } else {
-            writer.put_damaged(table, &fields)?;
+            writer.put_corrupt(table, &fields)?;
         }
     }
     Ok(count)
@@ -148,12 +149,12 @@ fn old_checksum(table: Table, fields: &[ValueRef<'_>]) -> Option<u32> {
         }
         (Table::Decided, [_, rest @ ..]) => rest.iter().map(|field| shown(*field)).collect::<Option<_>>()?,
         // The overlays' keys.
-        (Table::Protocol(_), &[shelf, key, counter, node, value]) => {
+        (Table::Protocol(_), &[namespace, key, counter, node, value]) => {
             let (kind, value) = match value {
                 ValueRef::Null => ("removed", String::new()),
                 value => ("value", shown(value)?),
             };
-            vec![shown(shelf)?, shown(key)?, shown(counter)?, shown(node)?, kind.to_owned(), value]
+            vec![shown(namespace)?, shown(key)?, shown(counter)?, shown(node)?, kind.to_owned(), value]
         }
         (_, fields) => fields.iter().map(|field| shown(*field)).collect::<Option<_>>()?,
     };
@@ -161,8 +162,8 @@ fn old_checksum(table: Table, fields: &[ValueRef<'_>]) -> Option<u32> {
     Some(schema::checksum(table.name(), &words))
 }
 
-/// The old rows had no checksum; their hash chain shows whether a row is intact.
-fn take_log(old: &Connection, new: &Connection, found: i64) -> rusqlite::Result<u64> {
+/// Copies the log, and returns the number of rows. The old rows had no checksum; the hash chain shows which are intact.
+fn convert_log(old: &Connection, new: &Connection, found: i64) -> rusqlite::Result<u64> {
     let batch = if found == 2 { "0" } else { "batch" };
     let mut statement =
         old.prepare(&format!("SELECT first, last, before, hash, {batch}, entries FROM log ORDER BY first"))?;
@@ -174,7 +175,7 @@ fn take_log(old: &Connection, new: &Connection, found: i64) -> rusqlite::Result<
         let blob: Vec<u8> = row.get(5)?;
         let [first, last, before, hash, batch] = fields.map(i64::cast_unsigned);
         let mut end = (first.wrapping_sub(1), before);
-        let leads = decode(&blob).is_some_and(|entries| {
+        let is_chained = decode(&blob).is_some_and(|entries| {
             entries.iter().all(|entry| {
                 let fits = entry.follows(end.1);
                 end = (end.0.wrapping_add(1), entry.hash);
@@ -182,7 +183,7 @@ fn take_log(old: &Connection, new: &Connection, found: i64) -> rusqlite::Result<
             })
         });
         let right = row_checksum(first, last, before, hash, batch);
-        let crc = if leads && end == (last, hash) { right } else { !right };
+        let crc = if is_chained && end == (last, hash) { right } else { !right };
         let [first, last, before, hash, batch] = fields;
         new.execute(
             "INSERT INTO log VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
@@ -193,7 +194,7 @@ fn take_log(old: &Connection, new: &Connection, found: i64) -> rusqlite::Result<
 }
 
 /// Copies the snapshot; returns whether there was one.
-fn take_snapshot(old: &Connection, writer: &mut Writer<'_>, found: i64) -> rusqlite::Result<bool> {
+fn convert_snapshot(old: &Connection, writer: &mut Writer<'_>, found: i64) -> rusqlite::Result<bool> {
     let members = if found == 2 { "x''" } else { "members" };
     let mut statement = old.prepare(&format!("SELECT slot, hash, {members}, state, crc FROM snapshot"))?;
     let mut rows = statement.query([])?;
@@ -206,7 +207,7 @@ fn take_snapshot(old: &Connection, writer: &mut Writer<'_>, found: i64) -> rusql
     if as_int(row.get_ref(4)?) == Some(i64::from(hasher.finalize())) {
         writer.put(Table::Snapshot, &fields)?;
     } else {
-        writer.put_damaged(Table::Snapshot, &fields)?;
+        writer.put_corrupt(Table::Snapshot, &fields)?;
     }
     Ok(true)
 }

@@ -28,21 +28,21 @@ pub struct DecidedFiles {
     case: Case,
 }
 
-/// Whether a directory tells `a` from `A` in file names.
+/// The case sensitivity of a directory's file names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Case {
     Sensitive,
     Insensitive,
 }
 
-/// Every file is written under this name first. One name for all keeps one block of a large directory in the cache.
+/// The temporary name of every file. Sharing one name keeps one block of a large directory in the cache.
 const TEMPORARY: &str = ".next.txt.new";
 /// A temporary file for [`Case::of`]. No instance has this name.
 const PROBE: &str = ".case-probe";
 
 impl Case {
-    /// Creates a file and looks for it in capitals. A full disk must not stop a node, so the platform's default applies
-    /// if the file cannot be created.
+    /// Creates a file and looks it up in upper case. A full disk must not stop a node, so the platform's default
+    /// applies if the file cannot be created.
     fn of(dir: &Path) -> Self {
         let probe = dir.join(PROBE);
         let is_insensitive = match File::create(&probe) {
@@ -194,7 +194,7 @@ pub struct Rebuild {
     unchecked: Option<ReadDir>,
     /// The lines without a correct file so far, by file name.
     missing: BTreeMap<String, Line>,
-    /// Those whose write failed. They are retried after all others.
+    /// The lines whose write failed. They are retried after all others.
     failed: BTreeMap<String, Line>,
     /// The files that changed after the rebuild began.
     settled: BTreeSet<String>,
@@ -229,7 +229,7 @@ impl Rebuild {
         }
     }
 
-    /// After a failed read, any instance may be.
+    /// Whether the archive has the instance; assumed after a failed read.
     fn is_archived(&self, instance: &Instance) -> bool {
         self.archive.as_ref().is_some_and(|archive| archive.contains(instance) || archive.has_failed())
     }
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn names_stay_in_the_directory_and_apart() {
+    fn file_names_are_distinct_and_cannot_escape_the_directory() {
         let name = |instance: &str| file_name(&instance.parse().unwrap());
         assert_eq!(name("default"), "default.txt");
         assert_eq!(name("../../etc/passwd"), "%2E./..%2Fetc%2Fpasswd.txt".replace("./", ".%2F"));
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn names_stay_apart_without_case_and_normalisation() {
+    fn file_names_stay_distinct_on_case_insensitive_file_systems() {
         let name = |instance: &str| Case::Insensitive.file_name(&instance.parse().unwrap());
         let instances = ["red", "Red", "RED", "%52ed", "é", "É", "e\u{301}", "%c3%a9", "k", "K", "\u{212a}"];
         let folded: BTreeSet<String> = instances.map(|instance| name(instance).to_lowercase()).into();
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_stays_one_line() {
+    fn control_characters_in_a_value_are_escaped() {
         assert_eq!(line("x", "5").text, "2026-11-20 09:44:00 - Set value to: 5");
         assert_eq!(line("x", "a\nb\u{7f}é").text, "2026-11-20 09:44:00 - Set value to: a\\nb\\u{7f}é");
     }
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn files_follow() {
+    fn write_rebuild_and_clear_touch_only_decided_files() {
         let dir = tempfile::TempDir::new().unwrap();
         let files = DecidedFiles::open(&dir.path().join("decided")).unwrap();
         let read = |name: &str| fs::read_to_string(dir.path().join("decided").join(name)).ok();

@@ -37,7 +37,7 @@ impl Digests {
         self.0.iter().flat_map(|digest| digest.to_le_bytes()).collect()
     }
 
-    /// Reads what [`Digests::encode`] wrote; an earlier format had fewer tables.
+    /// The inverse of [`Digests::encode`]. Also accepts an earlier format, which had fewer tables.
     pub(super) fn decode(bytes: &[u8]) -> Option<Self> {
         let (chunks, rest) = bytes.as_chunks();
         let mut all = [0; Table::COUNT];
@@ -79,22 +79,22 @@ impl<'a> Writer<'a> {
 
     /// Writes a row and replaces any row with the same key.
     pub(super) fn put(&mut self, table: Table, row: &[ValueRef<'_>]) -> rusqlite::Result<()> {
-        self.take_off(table, &row[..table.keys()])?;
+        self.subtract_from_digest(table, &row[..table.keys()])?;
         self.add(table, row)
     }
 
     /// Writes a row whose key is new.
     pub(super) fn add(&mut self, table: Table, row: &[ValueRef<'_>]) -> rusqlite::Result<()> {
-        self.put_as(table, row, table.checksum(self.generation, row))
+        self.put_with_crc(table, row, table.checksum(self.generation, row))
     }
 
-    /// Writes a row with a wrong checksum, because it was already damaged in the older format.
-    pub(super) fn put_damaged(&mut self, table: Table, row: &[ValueRef<'_>]) -> rusqlite::Result<()> {
-        self.take_off(table, &row[..table.keys()])?;
-        self.put_as(table, row, !table.checksum(self.generation, row))
+    /// Writes a row with a wrong checksum, because it was already corrupt in the older format.
+    pub(super) fn put_corrupt(&mut self, table: Table, row: &[ValueRef<'_>]) -> rusqlite::Result<()> {
+        self.subtract_from_digest(table, &row[..table.keys()])?;
+        self.put_with_crc(table, row, !table.checksum(self.generation, row))
     }
 
-    fn put_as(&mut self, table: Table, row: &[ValueRef<'_>], crc: u32) -> rusqlite::Result<()> {
+    fn put_with_crc(&mut self, table: Table, row: &[ValueRef<'_>], crc: u32) -> rusqlite::Result<()> {
         debug_assert_eq!(row.len(), table.width());
         let key = &row[..table.keys()];
         let crc = ValueRef::Integer(i64::from(crc));
@@ -106,7 +106,7 @@ impl<'a> Writer<'a> {
 
     /// Deletes the row with a key, if there is one.
     pub(super) fn remove(&mut self, table: Table, key: &[ValueRef<'_>]) -> rusqlite::Result<()> {
-        if self.take_off(table, key)? {
+        if self.subtract_from_digest(table, key)? {
             let mut statement = self.connection.prepare_cached(&table.statements().remove)?;
             statement.execute(params_from_iter(key.iter().map(|value| binding(*value))))?;
         }
@@ -121,8 +121,8 @@ impl<'a> Writer<'a> {
     }
 
     /// Reads the only row of a table during a transaction; `None` if there is none. Loading has already checked for
-    /// damage. A row whose checksum is now wrong is an error, like damage that SQLite reports: if the store used it,
-    /// the next write would replace it and hide the damage.
+    /// corruption, so a wrong checksum is now an error, like corruption that SQLite reports: if the store used the row,
+    /// the next write would replace it and hide the corruption.
     pub(super) fn only<T>(
         &self,
         table: Table,
@@ -135,11 +135,11 @@ impl<'a> Writer<'a> {
         let fields: Vec<ValueRef<'_>> = (0..width).map(|at| row.get_ref(at)).collect::<Result<_, _>>()?;
         let crc = i64::from(table.checksum(self.generation, &fields));
         let found = parse(&fields).filter(|_| row.get_ref(width).is_ok_and(|found| as_int(found) == Some(crc)));
-        found.map(Some).ok_or_else(|| damaged(table.name()))
+        found.map(Some).ok_or_else(|| corrupt_row(table.name()))
     }
 
     /// Subtracts the row with this key from the digest; returns whether there was one.
-    fn take_off(&mut self, table: Table, key: &[ValueRef<'_>]) -> rusqlite::Result<bool> {
+    fn subtract_from_digest(&mut self, table: Table, key: &[ValueRef<'_>]) -> rusqlite::Result<bool> {
         let mut statement = self.connection.prepare_cached(&table.statements().crc)?;
         let old = statement
             .query_row(params_from_iter(key.iter().map(|value| binding(*value))), |row| Ok(Cell::from(row.get_ref(0)?)))
@@ -151,7 +151,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// For the protocols in the registry.
+/// Row access for the registered protocols.
 impl registry::state::Writer for Writer<'_> {
     type Error = rusqlite::Error;
 
@@ -170,8 +170,8 @@ impl registry::state::Writer for Writer<'_> {
     }
 }
 
-/// The error for a row that turns out damaged while the store is running.
-pub(super) fn damaged(table: &str) -> rusqlite::Error {
+/// The error for a row that is found corrupt while the store is running.
+pub(super) fn corrupt_row(table: &str) -> rusqlite::Error {
     let what = format!("corrupt row in table {table}");
     rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_CORRUPT), Some(what))
 }
@@ -184,7 +184,7 @@ const MAX_WIDTH: usize = 12;
 pub(super) struct Scan {
     pub(super) rows: u64,
     pub(super) digest: u64,
-    /// The keys of the damaged rows.
+    /// The keys of the corrupt rows.
     pub(super) bad: Vec<Vec<Cell>>,
 }
 
@@ -210,23 +210,23 @@ pub(super) fn scan(
         let key = &fields[..table.keys()];
         found.rows += 1;
         found.digest = found.digest.wrapping_add(hash(table, key, crc));
-        let is_whole = as_int(crc) == Some(i64::from(table.checksum(generation, fields)));
-        if !is_whole || take(fields).is_none() {
+        let is_intact = as_int(crc) == Some(i64::from(table.checksum(generation, fields)));
+        if !is_intact || take(fields).is_none() {
             found.bad.push(key.iter().map(|value| Cell::from(*value)).collect());
         }
     }
     Ok(found)
 }
 
-/// The numbers of batches, except those of the log, and the digests after them.
+/// The row of `batches`: the batch counts, except the log's, and the table digests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Counts {
     /// Synced batches with records other than the log's.
     pub(super) single: u64,
     /// Other batches that changed a digest.
     pub(super) noted: u64,
-    /// A copy of the generation in the node's own row, which may be damaged: the other nodes would tell a node with an
-    /// earlier generation to forget everything.
+    /// A copy of the generation in the `node` row, which may be corrupt: peers would make a node with an earlier
+    /// generation discard all its state.
     pub(super) generation: u64,
     /// A copy of `followed` in the node's own row.
     pub(super) followed: bool,
@@ -240,7 +240,7 @@ impl Default for Counts {
 }
 
 impl Counts {
-    /// Reads the row; `None` if it is missing or damaged.
+    /// Reads the row; `None` if it is missing or corrupt.
     pub(super) fn read(connection: &Connection) -> rusqlite::Result<Option<Self>> {
         Self::read_of(connection, FORMAT)
     }
@@ -252,7 +252,7 @@ impl Counts {
         let mut rows = statement.query([])?;
         let Some(row) = rows.next()? else { return Ok(None) };
         let fields: Vec<ValueRef<'_>> = (0..5).map(|at| row.get_ref(at)).collect::<Result<_, _>>()?;
-        let is_whole = as_int(row.get_ref(5)?) == Some(i64::from(Self::checksum(format, &fields)));
+        let is_intact = as_int(row.get_ref(5)?) == Some(i64::from(Self::checksum(format, &fields)));
         let read = || {
             Some(Self {
                 single: as_bits(fields[0])?,
@@ -262,7 +262,7 @@ impl Counts {
                 digests: Digests::decode(as_blob(fields[4])?)?,
             })
         };
-        Ok(read().filter(|_| is_whole))
+        Ok(read().filter(|_| is_intact))
     }
 
     pub(super) fn write(&self, connection: &Connection) -> rusqlite::Result<()> {
@@ -278,7 +278,7 @@ impl Counts {
     }
 
     /// The checksum covers the format number too, so the row identifies the format of a database whose header is
-    /// damaged.
+    /// corrupt.
     fn checksum(format: i64, row: &[ValueRef<'_>]) -> u32 {
         let mut fields = vec![ValueRef::Integer(format)];
         fields.extend(row);

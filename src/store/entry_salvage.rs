@@ -231,7 +231,7 @@ impl<'a> Scanner<'a> {
         })
     }
 
-    /// `None` if the budget does not cover these bytes.
+    /// Charges these bytes to the budget; `None` if it does not cover them.
     fn spend(&mut self, bytes: usize) -> Option<()> {
         self.budget_bytes = self.budget_bytes.checked_sub(bytes)?;
         Some(())

@@ -22,12 +22,12 @@ pub(super) fn io_error(path: &Path) -> impl FnOnce(io::Error) -> StoreError + us
     move |source| StoreError::Io { path, source }
 }
 
-/// Locks a directory for this process, and waits up to `patience` for a process that is just stopping.
-pub(super) fn lock(dir: &Path, patience: Duration) -> Result<File, StoreError> {
+/// Locks a directory for this process, and waits up to `timeout` for a process that is just stopping.
+pub(super) fn lock(dir: &Path, timeout: Duration) -> Result<File, StoreError> {
     let path = dir.join("lock");
     let io = |source| StoreError::Io { path: path.clone(), source };
     let lock = File::options().create(true).append(true).open(&path).map_err(io)?;
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     while let Err(error) = lock.try_lock() {
         match error {
             TryLockError::WouldBlock if Instant::now() < deadline => thread::sleep(LOCK_POLL),
@@ -58,7 +58,7 @@ pub fn create_directory(dir: &Path) -> io::Result<()> {
     })
 }
 
-/// A path and its ancestors, as far as they do not exist; the innermost first.
+/// The missing ancestors of a path, including itself; the innermost first.
 pub(super) fn missing_ancestors(path: &Path) -> Vec<&Path> {
     path.ancestors().take_while(|path| !path.as_os_str().is_empty() && !path.exists()).collect()
 }
@@ -75,7 +75,8 @@ pub(super) fn open_database(file: &Path) -> rusqlite::Result<Connection> {
     with_stable_plans(connection)
 }
 
-/// Without this, SQLite compiles some prepared statements again for each new parameter, in search of a better plan.
+/// Enables the query planner stability guarantee. Otherwise SQLite recompiles some prepared statements for each new
+/// parameter.
 pub(super) fn with_stable_plans(connection: Connection) -> rusqlite::Result<Connection> {
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
     Ok(connection)

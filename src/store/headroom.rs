@@ -7,12 +7,12 @@ use std::path::Path;
 use rustix::fs::statvfs;
 use synod_base::warn;
 
-/// The reserve is this part of the disk, within these bounds.
+/// The reserve is the disk's size divided by this, clamped to the bounds below.
 const SHARE: u64 = 20;
 const BYTES: (u64, u64) = (32 << 20, 512 << 20);
 const INODES: (u64, u64) = (128, 8192);
 
-/// What is free on a disk.
+/// The size and free space of a disk.
 #[derive(Debug, Clone, Copy)]
 pub struct Headroom {
     bytes: u64,

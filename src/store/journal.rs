@@ -1,6 +1,6 @@
 //! The journal: `decided/journal.log` has one line per learned value, with its time, instance and value between tabs.
 //!
-//! Like the decided files it is derived from the archive, and never synced. After a start it continues behind the last
+//! Like the decided files it is derived from the archive, and never synced. After a start it continues after the last
 //! line whose instance the archive has. A full file is renamed to `journal.log.1`, and so on.
 
 use std::fs::{self, File};
@@ -45,8 +45,8 @@ impl Journal {
         File::options().create(true).append(true).open(self.path(0))
     }
 
-    /// Removes what a power failure has left of the last lines. Returns the archive's number of the last value in the
-    /// journal, or 0. Values from number `end` on were learned after the start, so their lines are from a lost database.
+    /// Truncates lines torn by a power failure. Returns the archive's number of the last value in the journal, or 0.
+    /// Values from number `end` on were learned after the start, so their lines are from a lost database.
     pub fn resume(&self, archive: &ArchiveReader, end: u64) -> io::Result<u64> {
         for age in 0..FILES {
             let text = unless_missing(fs::read(self.path(age)))?;
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn it_rotates_and_resumes_after_the_last_archived_line() {
+    fn journal_rotates_and_resumes_after_the_last_archived_line() {
         let dir = tempfile::tempdir().unwrap();
         let (mut store, journal) =
             (Sqlite::open(dir.path(), NodeId::new(1).unwrap()).unwrap(), Journal::new(dir.path()));

@@ -82,16 +82,16 @@ use synod_protocol::durable::Durable;
 use synod_protocol::service::Services;
 use synod_protocol::types::{Instance, Value};
 
-/// Writes the state of a snapshot to disk, on any thread and ahead of the record that makes the snapshot valid. Without it,
-/// [`Store::write`] does so when it gets the record.
+/// Writes the state of a snapshot to disk, on any thread and ahead of the record that makes the snapshot valid. If it
+/// is not called, [`Store::write`] writes the state with the record.
 pub type StateWriter = Arc<dyn Fn(&Services) -> Result<(), StoreError> + Send + Sync>;
 
-/// Keeps a node's records.
+/// Stable storage for a node's records.
 pub trait Store: Send {
     /// The state that results from all records so far. Its archive can be read only while the store is open.
     ///
     /// # Errors
-    /// The records cannot be read, or are damaged.
+    /// The records cannot be read, or are corrupt.
     fn load(&mut self) -> Result<Durable, StoreError>;
 
     /// Stores these records in order, all or none; `at` is the local time stored with decisions. With `sync` they are
@@ -110,10 +110,10 @@ pub trait Store: Send {
     /// As for [`Store::load`].
     fn decisions(&mut self) -> Result<Vec<Decision>, StoreError>;
 
-    /// Checks the reads of the archive.
+    /// Checks that no read of the archive has failed.
     ///
     /// # Errors
-    /// One has failed, so a result may have been incomplete. The caller stops the node before it uses any.
+    /// A read has failed, so its result may have been incomplete. The caller stops the node before it uses any result.
     fn check_reads(&self) -> Result<(), StoreError> {
         Ok(())
     }
@@ -121,7 +121,7 @@ pub trait Store: Send {
     /// How many batches were synced since this database was first created.
     fn progress(&self) -> u64;
 
-    /// What writes the states of snapshots, which takes time.
+    /// The writer of snapshot states. It is slow, so callers use it on another thread.
     fn state_writer(&self) -> StateWriter {
         Arc::new(|_| Ok(()))
     }
@@ -176,10 +176,10 @@ pub struct Decision {
     pub at: String,
 }
 
-/// Why a store cannot be opened, or cannot go on.
+/// An error that prevents opening or using a store.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// Another process has it open.
+    /// Another process has the directory open.
     #[error(
         "the data directory {dir} is in use by another process; stop that one, or choose another directory with --data"
     )]
@@ -187,7 +187,7 @@ pub enum StoreError {
         /// The directory.
         dir: PathBuf,
     },
-    /// It belongs to another node.
+    /// The directory belongs to another node.
     #[error("the data directory {dir} belongs to node {owner}, not to node {id}; data directories must not be swapped")]
     Foreign {
         /// The directory.
@@ -197,15 +197,15 @@ pub enum StoreError {
         /// The node that tried to open it.
         id: u32,
     },
-    /// The database is damaged and cannot be rebuilt.
+    /// The database is corrupt and cannot be rebuilt.
     #[error("{file} is corrupt: {what}. Move the data directory away; the node then recovers from its peers")]
     Damaged {
         /// The database.
         file: PathBuf,
-        /// The damaged record, and how the damage shows.
+        /// The corrupt record, and the symptom.
         what: String,
     },
-    /// It was written by another version of this program.
+    /// The database has a format that this version cannot read.
     #[error(
         "{file} has format {found}, and this program reads format {expected}{}; nothing was changed",
         if .found > .expected {

@@ -24,19 +24,19 @@ use synod_protocol::types::{Ballot, Instance, NodeId, Value};
 use super::archive::{self, Catalog};
 use super::digest::{Counts, Digests, Scan, Writer, scan};
 use super::log_scan::{self, Evidence};
-use super::log_tables::{self, Epochs, note_of, slots_of};
+use super::log_tables::{self, Epochs, gap_report, slots_of};
 use super::recovery_tables::{self, DATABASE};
 use super::schema::{Cell, INHERITED, Table, as_bits, as_blob, as_fields, as_flag, as_int, as_text, int, shown, text};
 use super::seal::SealRecord;
 use super::snapshot_files::Location;
 use super::{restarts, retirements};
 
-/// One finding of damage.
+/// One detected corruption.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Finding {
     pub(super) table: &'static str,
     pub(super) what: String,
-    /// Whether the damage remains until another node repairs it. Damage that the store repairs itself is reported once.
+    /// Whether the repair needs a peer. Corruption that the store repairs itself is reported once.
     pub(super) needs_peer: bool,
 }
 
@@ -49,7 +49,7 @@ impl Finding {
         Self { table, what, needs_peer: false }
     }
 
-    pub(super) fn damage(&self, at: &str) -> Corruption {
+    pub(super) fn to_corruption(&self, at: &str) -> Corruption {
         Corruption { table: self.table.to_owned(), what: self.what.clone(), at: at.to_owned() }
     }
 }
@@ -60,27 +60,27 @@ pub(super) struct TableScan {
     pub(super) table: Table,
     pub(super) scan: Scan,
     /// Whether the digest matches the rows.
-    pub(super) is_right: bool,
+    pub(super) is_digest_valid: bool,
 }
 
 /// The result of inspecting a database.
 #[derive(Debug)]
 pub(super) struct Inspection {
     id: NodeId,
-    /// The intact part of the node's memory.
+    /// The intact part of the node's persistent state.
     pub(super) durable: Durable,
-    /// The damage found now, without what was noted earlier.
+    /// The newly found corruption, without that recorded earlier.
     pub(super) notes: Vec<Finding>,
-    /// The parts of the memory that this damage puts in doubt.
+    /// The parts of the state that this corruption may affect.
     pub(super) parts: BTreeSet<Part>,
     pub(super) tables: Vec<TableScan>,
     pub(super) log: log_scan::LogScan,
-    /// The number of batches of the log, by the database or the seal, whichever counts more; `counts` likewise.
+    /// The log's batch count: the maximum of the database's and the seal's. The same holds for `counts`.
     pub(super) batches: u64,
     pub(super) counts: Counts,
     epochs: Epochs,
-    /// Keys of notes that are damaged themselves.
-    bad_notes: Vec<i64>,
+    /// The keys of the corrupt rows of the table `damage`.
+    corrupt_reports: Vec<i64>,
     known_lost: Option<(u64, u64)>,
     is_committed_bad: bool,
     pub(super) is_snapshot_bad: bool,
@@ -88,16 +88,17 @@ pub(super) struct Inspection {
     pub(super) catalog: Catalog,
 }
 
-/// The evidence of the seal and the row of counts, combined.
+/// The expected state, combined from the seal and the `batches` row.
 struct Expected {
     /// The digests that the tables should have.
     digests: Digests,
-    /// The end of the log by the seal, if that counts the same synced batches as the database, or more only of the log.
+    /// The end of the log according to the seal, if the seal counts the same synced batches as the database, or exceeds
+    /// it only in log batches.
     log_end: Option<(u64, u64)>,
-    /// The reason why all parts are in doubt, if they are.
-    doubts_all: Option<String>,
+    /// The reason why no part of the state can be trusted, if so.
+    all_lost_reason: Option<String>,
     /// How many batches of the log are missing, if they may have held more than entries.
-    gone: u64,
+    missing_log_batches: u64,
     is_row_wrong: bool,
 }
 
@@ -113,18 +114,18 @@ impl Expected {
         let mut expected = Self {
             digests: row.map_or(*found, |row| row.digests),
             log_end: line.filter(has_same_batches).and_then(|line| Some(line.state?.end)),
-            doubts_all: None,
-            gone: 0,
+            all_lost_reason: None,
+            missing_log_batches: 0,
             is_row_wrong: row.is_none_or(|row| row.digests != *found),
         };
         if let Some(state) = state.filter(|state| state.digest == found.combined()) {
-            // The tables are as they were when the seal was written, whatever the row says.
+            // The tables match the seal, which overrides the `batches` row.
             (expected.log_end, expected.digests) = (Some(state.end), *found);
             return expected;
         }
         expected.is_row_wrong = row.is_none();
         let Some(row) = row else {
-            expected.doubts_all = Some("the batch counts and digests are unreadable".to_owned());
+            expected.all_lost_reason = Some("the batch counts and digests are unreadable".to_owned());
             return expected;
         };
         if let Some(state) = state.filter(|state| state.digest == row.digests.combined()) {
@@ -133,11 +134,11 @@ impl Expected {
         }
         let Some(line) = line else { return expected };
         if line.single > row.single {
-            expected.doubts_all = Some(missing(line.single - row.single));
+            expected.all_lost_reason = Some(missing(line.single - row.single));
         } else if state.is_some_and(|state| (line.log, line.single, state.noted) == (log, row.single, row.noted)) {
-            expected.doubts_all = Some("the batch counts match the seal, but the digest does not".to_owned());
+            expected.all_lost_reason = Some("the batch counts match the seal, but the digest does not".to_owned());
         }
-        expected.gone = line.log.saturating_sub(log);
+        expected.missing_log_batches = line.log.saturating_sub(log);
         expected
     }
 }
@@ -166,7 +167,7 @@ impl Inspection {
         let mut catalog = archive::read_names(connection)?;
         for table in Table::all() {
             let scan = scan(connection, table, own.0, |row| match table {
-                Table::Node => read_own(row, id).map(|read| own = if read.0 > own.0 { read } else { own }),
+                Table::Node => read_node_row(row, id).map(|read| own = if read.0 > own.0 { read } else { own }),
                 Table::Promised => read_promised(row, &mut durable),
                 Table::Accepted => read_accepted(row, &mut durable),
                 Table::Decided => read_decided(row, &mut durable),
@@ -182,9 +183,9 @@ impl Inspection {
                     });
                     snapshot.as_ref().map(|_| ())
                 }
-                Table::Life => recovery_tables::read_life(row, &mut durable.recovery),
-                Table::Heard => recovery_tables::read_heard(row, &mut durable.recovery),
-                Table::Forgotten => recovery_tables::read_forgotten(row, &mut durable.recovery),
+                Table::Life => recovery_tables::read_boot_id(row, &mut durable.recovery),
+                Table::Heard => recovery_tables::read_peer_state(row, &mut durable.recovery),
+                Table::Forgotten => recovery_tables::read_lost_part(row, &mut durable.recovery),
                 Table::ProtocolRows if restarts::is_row(row) => restarts::read(row).map(|read| durable.restarts = read),
                 Table::ProtocolRows if retirements::is_row(row) => {
                     retirements::read(row).map(|read| durable.apply(&read))
@@ -195,7 +196,7 @@ impl Inspection {
             scans.push((table, scan));
         }
         if let Some(error) = unreadable {
-            // What the disk does not return now may still be whole.
+            // A read error is not corruption: the file may still be intact.
             return Err(rusqlite::Error::ToSqlConversionFailure(error.into()));
         }
         let recovery = &mut durable.recovery;
@@ -211,12 +212,12 @@ impl Inspection {
         let log_batches = log_scan::highest_intact_batch(connection)?.max(epochs.map_or(0, |epochs| epochs.batch));
         let expected = Expected::new(row, &found, log_batches, line);
         let tables = scans.into_iter().map(|(table, scan)| {
-            let is_right = scan.digest == expected.digests.of(table);
-            TableScan { table, scan, is_right }
+            let is_digest_valid = scan.digest == expected.digests.of(table);
+            TableScan { table, scan, is_digest_valid }
         });
         let tables: Vec<TableScan> = tables.collect();
 
-        let (damages, bad_notes) = recovery_tables::read_notes(connection)?;
+        let (damages, corrupt_reports) = recovery_tables::read_reports(connection)?;
         durable.recovery.damages = damages;
         let counts = row.unwrap_or_default();
         let noted = line.and_then(|line| line.state).map_or(0, |state| state.noted);
@@ -238,7 +239,7 @@ impl Inspection {
             batches: log_batches.max(line.map_or(0, |line| line.log)),
             counts,
             epochs: epochs.unwrap_or_default(),
-            bad_notes,
+            corrupt_reports,
             known_lost,
             is_committed_bad: false,
             is_snapshot_bad: false,
@@ -247,37 +248,37 @@ impl Inspection {
         inspection.check_tables();
         inspection.check_counts(&expected);
         inspection.check_log(connection, snapshot, expected.log_end)?;
-        inspection.conclude();
+        inspection.mark_lost();
         Ok(inspection)
     }
 
-    fn is_damaged(&self, table: Table) -> bool {
-        self.tables.iter().any(|found| found.table == table && !(found.is_right && found.scan.bad.is_empty()))
+    fn is_corrupt(&self, table: Table) -> bool {
+        self.tables.iter().any(|found| found.table == table && !(found.is_digest_valid && found.scan.bad.is_empty()))
     }
 
     fn check_tables(&mut self) {
-        for TableScan { table, scan, is_right } in &self.tables {
+        for TableScan { table, scan, is_digest_valid } in &self.tables {
             let name = table.name();
-            // A damaged copy of a key is dropped and fetched again from its source; the digest tells whether other rows
-            // are missing.
-            let is_copy = matches!(table, Table::Protocol(table) if table.is_copy) && *is_right;
+            // A corrupt replica of a key is dropped and fetched again from its source; the digest shows whether other
+            // rows are missing.
+            let is_copy = matches!(table, Table::Protocol(table) if table.is_copy) && *is_digest_valid;
             let is_repaired = is_copy || matches!(table, Table::Node | Table::Cursors);
             for key in &scan.bad {
                 self.notes.push(Finding { table: name, what: format!("row {}", shown(key)), needs_peer: !is_repaired });
             }
-            if !is_right && scan.bad.is_empty() {
+            if !is_digest_valid && scan.bad.is_empty() {
                 let what = "rows are missing or stale".to_owned();
                 self.notes.push(Finding { table: name, what, needs_peer: !is_repaired });
             }
-            let is_whole = *is_right && scan.bad.is_empty();
-            if !is_copy && !is_whole {
+            let is_intact = *is_digest_valid && scan.bad.is_empty();
+            if !is_copy && !is_intact {
                 self.parts.extend(table.parts());
             }
         }
-        if !self.catalog.has_right_names() && !self.is_damaged(Table::Archive) {
+        if !self.catalog.has_consistent_names() && !self.is_corrupt(Table::Archive) {
             self.notes.push(Finding::repaired(archive::NAMES, "rows are corrupt, missing or stale".to_owned()));
         }
-        for key in &self.bad_notes {
+        for key in &self.corrupt_reports {
             self.notes.push(Finding::repaired("damage", format!("row {key}")));
         }
     }
@@ -286,12 +287,12 @@ impl Inspection {
         if expected.is_row_wrong {
             self.notes.push(Finding::repaired("batches", "the batch counts".to_owned()));
         }
-        if let Some(why) = &expected.doubts_all {
+        if let Some(why) = &expected.all_lost_reason {
             self.notes.push(Finding::unrepaired(DATABASE, why.clone()));
             self.parts.extend(Part::ALL);
         }
-        if expected.gone > 0 {
-            self.notes.push(Finding::unrepaired(Table::LogEpoch.name(), missing(expected.gone)));
+        if expected.missing_log_batches > 0 {
+            self.notes.push(Finding::unrepaired(Table::LogEpoch.name(), missing(expected.missing_log_batches)));
             self.parts.insert(Part::Log);
         }
     }
@@ -302,7 +303,7 @@ impl Inspection {
         snapshot: Option<Snapshot>,
         sealed: Option<(u64, u64)>,
     ) -> rusqlite::Result<()> {
-        self.is_snapshot_bad = self.is_damaged(Table::Snapshot);
+        self.is_snapshot_bad = self.is_corrupt(Table::Snapshot);
         let snapshot = snapshot.filter(|_| !self.is_snapshot_bad);
         let committed = log_tables::read_committed(connection)?;
         self.is_committed_bad = committed.is_none();
@@ -312,14 +313,14 @@ impl Inspection {
         let known = Evidence {
             snapshot: snapshot.as_ref(),
             epochs: self.epochs,
-            is_epoch_intact: !self.is_damaged(Table::LogEpoch),
+            is_epoch_intact: !self.is_corrupt(Table::LogEpoch),
             committed: committed.unwrap_or(0),
             lost: self.known_lost,
             sealed,
         };
         let mut found = log_scan::read(connection, &known)?;
         for what in &found.notes {
-            if !self.is_noted(what) {
+            if !self.is_reported(what) {
                 self.notes.push(Finding::unrepaired("log", what.clone()));
             }
         }
@@ -350,8 +351,8 @@ impl Inspection {
             self.epochs.proven = false;
         }
         let covered = snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
-        // A stale page can bring back entries that were replaced, and then the commit index is about other entries.
-        // Only `log_epoch` tells such entries from current ones, if they continue the hash chain.
+        // A stale page can bring back replaced entries, to which the commit index does not refer. If they continue the
+        // hash chain, only `log_epoch` distinguishes them from current ones.
         let has_damage = |table| self.notes.iter().any(|note| note.table == table && note.needs_peer);
         self.is_committed_bad |= found.is_unlinked && has_damage("log") || has_damage(Table::LogEpoch.name());
         let committed = committed.filter(|_| !self.is_committed_bad);
@@ -368,8 +369,8 @@ impl Inspection {
         Ok(())
     }
 
-    /// Whether earlier notes, one or several together, already cover these missing entries.
-    fn is_noted(&self, what: &str) -> bool {
+    /// Whether earlier corruption reports, one or several together, already cover these missing entries.
+    fn is_reported(&self, what: &str) -> bool {
         let Some((first, last)) = slots_of(what) else { return false };
         let earlier = self.durable.recovery.damages.iter().filter(|damage| damage.table == "log");
         let mut earlier: Vec<(u64, u64)> = earlier.filter_map(|damage| slots_of(&damage.what)).collect();
@@ -380,8 +381,8 @@ impl Inspection {
         earlier.into_iter().fold(first.saturating_sub(1), reach) >= last
     }
 
-    /// Marks the affected parts of the memory as forgotten.
-    fn conclude(&mut self) {
+    /// Marks the affected parts of the state as lost.
+    fn mark_lost(&mut self) {
         let recovery = &mut self.durable.recovery;
         recovery.forgotten.extend(&self.parts);
         // A node that has lost data is not a new node.
@@ -393,30 +394,30 @@ impl Inspection {
             (self.epochs.start, self.epochs.since) = (self.epochs.floor.0, self.batches);
         }
         self.durable.registered.forget(&self.parts);
-        if self.has_void_cursors() {
+        if self.has_invalid_cursors() {
             self.durable.cursors.clear();
         }
     }
 
-    /// A cursor claims that this node has certain values.
-    fn has_void_cursors(&self) -> bool {
-        self.parts.contains(&Part::Single) || self.is_damaged(Table::Cursors)
+    /// Whether the cursors must be discarded: each claims that this node has certain values.
+    fn has_invalid_cursors(&self) -> bool {
+        self.parts.contains(&Part::Single) || self.is_corrupt(Table::Cursors)
     }
 
-    /// Adds the damage that was found before the load.
+    /// Adds the corruption that was found while opening.
     pub(super) fn add(&mut self, notes: Vec<Finding>) {
         if notes.iter().any(|note| note.needs_peer) {
-            // Lasting damage found that early puts the whole database in doubt, so all parts are.
+            // Unrepaired corruption found that early may affect the whole database, and so all parts.
             self.parts.extend(Part::ALL);
-            self.conclude();
+            self.mark_lost();
         }
         self.notes.splice(0..0, notes);
     }
 
-    /// The node's memory, with all damage found now and earlier.
-    pub(super) fn into_memory(mut self, at: &str) -> Durable {
+    /// The node's persistent state, with all corruption found now and earlier.
+    pub(super) fn into_durable(mut self, at: &str) -> Durable {
         let damages = &mut self.durable.recovery.damages;
-        for damage in self.notes.iter().map(|note| note.damage(at)) {
+        for damage in self.notes.iter().map(|note| note.to_corruption(at)) {
             if !damages.iter().any(|known| (&known.table, &known.what) == (&damage.table, &damage.what)) {
                 damages.push(damage);
             }
@@ -424,8 +425,7 @@ impl Inspection {
         self.durable
     }
 
-    /// Whether no damage was found.
-    pub(super) fn is_whole(&self) -> bool {
+    pub(super) fn is_intact(&self) -> bool {
         self.notes.is_empty()
     }
 
@@ -439,25 +439,25 @@ impl Inspection {
             }
         }
         let Durable { generation, followed, recovery, .. } = &self.durable;
-        if self.is_damaged(Table::Node) {
-            write_own(&mut writer, self.id, (*generation, *followed))?;
+        if self.is_corrupt(Table::Node) {
+            write_node_row(&mut writer, self.id, (*generation, *followed))?;
         }
-        if self.is_damaged(Table::Life) || self.parts.len() == Part::ALL.len() {
-            recovery_tables::write_life(&mut writer, recovery.life, recovery.is_founded)?;
+        if self.is_corrupt(Table::Life) || self.parts.len() == Part::ALL.len() {
+            recovery_tables::write_boot_id(&mut writer, recovery.life, recovery.is_founded)?;
         }
-        recovery_tables::forget(&mut writer, recovery.forgotten.iter().copied())?;
+        recovery_tables::mark_lost(&mut writer, recovery.forgotten.iter().copied())?;
         registry::write_forgetting(&self.parts, &mut writer)?;
         self.repair_log(&mut writer)?;
-        if self.has_void_cursors() {
+        if self.has_invalid_cursors() {
             writer.clear(Table::Cursors)?;
         }
-        let is_archive_intact = self.catalog.has_right_names() && !self.is_damaged(Table::Archive);
+        let is_archive_intact = self.catalog.has_consistent_names() && !self.is_corrupt(Table::Archive);
         let catalog = if is_archive_intact { self.catalog.clone() } else { archive::rebuild_names(&mut writer)? };
-        for key in &self.bad_notes {
+        for key in &self.corrupt_reports {
             connection.execute("DELETE FROM damage WHERE seq = ?1", [key])?;
         }
         for note in self.notes.iter().filter(|note| note.needs_peer) {
-            recovery_tables::note(connection, &note.damage(at))?;
+            recovery_tables::note(connection, &note.to_corruption(at))?;
         }
         let counts = Counts { noted: self.counts.noted + 1, digests: writer.digests, ..self.counts };
         counts.write(connection)?;
@@ -500,12 +500,12 @@ impl Inspection {
         Epochs { batch: self.batches, ..self.epochs }.write(writer)
     }
 
-    /// Describes which entries are missing.
+    /// Describes the missing entries, one string per gap.
     pub(super) fn missing(&self) -> Vec<String> {
         let mut next = self.durable.log.entries.length() + 1;
         let mut missing = Vec::new();
         for gap in &self.durable.log.gaps {
-            missing.push(note_of(next, gap.through));
+            missing.push(gap_report(next, gap.through));
             next = gap.through + gap.rest.len() as u64 + 1;
         }
         missing
@@ -513,7 +513,7 @@ impl Inspection {
 }
 
 /// Writes the node's own row.
-pub(super) fn write_own(
+pub(super) fn write_node_row(
     writer: &mut Writer<'_>,
     id: NodeId,
     (generation, followed): (u64, bool),
@@ -524,7 +524,7 @@ pub(super) fn write_own(
     writer.put(Table::Node, &[int(i64::from(id.number())), int(generation), int(i64::from(followed))])
 }
 
-/// Writes one decision more: instance, ballot, value and time.
+/// Appends a decision: instance, ballot, value and time.
 pub(super) fn write_decision(writer: &mut Writer<'_>, fields: [&str; 4]) -> rusqlite::Result<()> {
     let seq: i64 = writer
         .connection
@@ -534,7 +534,7 @@ pub(super) fn write_decision(writer: &mut Writer<'_>, fields: [&str; 4]) -> rusq
     writer.put(Table::Decided, &[int(seq), instance, ballot, value, at])
 }
 
-/// Instance, value and time of all decisions that are what was written, in their order.
+/// Instance, value and time of all intact decisions, in order.
 pub(super) fn decisions(connection: &Connection, generation: u64) -> rusqlite::Result<Vec<[String; 3]>> {
     let mut decisions = Vec::new();
     scan(connection, Table::Decided, generation, |row| {
@@ -546,13 +546,13 @@ pub(super) fn decisions(connection: &Connection, generation: u64) -> rusqlite::R
     Ok(decisions)
 }
 
-/// Whether any batch was synced: then there was a seal.
-pub(super) fn counts_batches(connection: &Connection) -> rusqlite::Result<bool> {
+/// Whether any batch was synced, in which case a seal was written.
+pub(super) fn has_synced_batches(connection: &Connection) -> rusqlite::Result<bool> {
     let others = Counts::read(connection)?.is_some_and(|counts| counts.single > 0);
     Ok(others || log_scan::highest_intact_batch(connection)? > 0)
 }
 
-/// Whose database it is, as far as a row that is what was written says so.
+/// The node that owns the database, according to an intact `node` row.
 pub(super) fn owner(connection: &Connection) -> rusqlite::Result<Option<u32>> {
     let mut owner = None;
     // The generation is in the row itself.
@@ -563,7 +563,7 @@ pub(super) fn owner(connection: &Connection) -> rusqlite::Result<Option<u32>> {
     Ok(owner)
 }
 
-fn read_own(row: &[ValueRef<'_>], id: NodeId) -> Option<(u64, bool)> {
+fn read_node_row(row: &[ValueRef<'_>], id: NodeId) -> Option<(u64, bool)> {
     let &[owner, generation, followed] = row else { return None };
     (as_int(owner)? == i64::from(id.number())).then_some(())?;
     Some((as_bits(generation)?, as_flag(followed)?))
@@ -609,7 +609,7 @@ fn read_link(row: &[ValueRef<'_>]) -> Option<(u64, u64)> {
     Some((as_bits(through)?, as_bits(hash)?))
 }
 
-/// Reads the snapshot and its state; `None` if it is damaged.
+/// Reads the snapshot and its state; `None` if it is corrupt.
 fn read_snapshot(row: &[ValueRef<'_>], dir: &Path) -> io::Result<Option<Snapshot>> {
     let read = || {
         let &[slot, hash, members, state] = row else { return None };
@@ -620,7 +620,7 @@ fn read_snapshot(row: &[ValueRef<'_>], dir: &Path) -> io::Result<Option<Snapshot
     let Some((slot, hash, members, state)) = read() else { return Ok(None) };
     let state = match Location::decode(state) {
         Some(location) => location.read(dir)?,
-        // Up to format 6 the state was here, as one text.
+        // Up to format 6 the row held the whole state.
         None => Services::restore(state).ok(),
     };
     Ok(state.map(|state| Snapshot { slot, hash, state, members }))
@@ -629,7 +629,7 @@ fn read_snapshot(row: &[ValueRef<'_>], dir: &Path) -> io::Result<Option<Snapshot
 /// Writes the initial rows of a new database.
 pub(super) fn begin(connection: &Connection, id: NodeId) -> rusqlite::Result<()> {
     let mut writer = Writer::new(connection, Digests::default(), 1);
-    write_own(&mut writer, id, (1, false))?;
+    write_node_row(&mut writer, id, (1, false))?;
     log_tables::write_committed(connection, 0)?;
     Counts { digests: writer.digests, ..Counts::default() }.write(connection)
 }

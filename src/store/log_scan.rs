@@ -16,10 +16,10 @@ use synod_protocol::mutant;
 use synod_protocol::types::Ballot;
 
 use super::entry_salvage::{self, Link, Run};
-use super::log_tables::{Epochs, note_of, row_checksum, slots_of};
+use super::log_tables::{Epochs, gap_report, row_checksum, slots_of};
 use super::schema::{as_bits, as_blob, as_int};
 
-/// What the store knows about the log besides its rows.
+/// The information about the log outside its rows.
 #[derive(Debug, Default)]
 pub(super) struct Evidence<'a> {
     pub(super) snapshot: Option<&'a Snapshot>,
@@ -30,7 +30,7 @@ pub(super) struct Evidence<'a> {
     pub(super) committed: u64,
     /// The end of the gap at the log's end, if one was found earlier.
     pub(super) lost: Option<Link>,
-    /// The end of the log by the seal, if the seal counts all synced batches.
+    /// The end of the log according to the seal, if the seal counts all synced batches.
     pub(super) sealed: Option<Link>,
 }
 
@@ -40,11 +40,11 @@ pub(super) struct LogScan {
     pub(super) rows: u64,
     pub(super) entries: Entries,
     pub(super) gaps: VecDeque<Gap>,
-    /// The damage that remains, without what was noted earlier.
+    /// The newly found corruption that needs a peer to repair.
     pub(super) notes: Vec<String>,
-    /// The damage that the store repairs from the remaining data.
+    /// The corruption that the store repairs from the remaining data.
     pub(super) repaired: Vec<String>,
-    /// Whether the log may have had more entries than any source tells.
+    /// Whether the log may have had more entries than any source records.
     pub(super) is_in_doubt: bool,
     /// Whether whole rows are missing or do not fit, so that nothing links the entries before them to the rest.
     pub(super) is_unlinked: bool,
@@ -60,7 +60,7 @@ pub(super) struct LogScan {
     pub(super) lost: Option<Link>,
 }
 
-/// The highest batch number among the rows whose checksum is correct; their entries may be damaged.
+/// The highest batch number among the rows whose checksum is correct; their entries may be corrupt.
 pub(super) fn highest_intact_batch(connection: &Connection) -> rusqlite::Result<u64> {
     let mut newest = 0;
     let mut statement = connection.prepare("SELECT first, last, before, hash, batch, crc FROM log")?;
@@ -83,7 +83,7 @@ pub(super) fn highest_intact_batch(connection: &Connection) -> rusqlite::Result<
     Ok(newest)
 }
 
-/// A row as it stands on disk.
+/// An unverified row of `log`.
 struct Row {
     key: i64,
     last: u64,
@@ -91,7 +91,7 @@ struct Row {
     hash: u64,
     batch: u64,
     /// Whether all fields but the entries are intact.
-    is_whole: bool,
+    is_intact: bool,
     /// `None` if the entries cannot be decoded.
     entries: Option<Vec<Entry>>,
 }
@@ -100,31 +100,21 @@ impl Row {
     fn read(row: &rusqlite::Row<'_>) -> rusqlite::Result<Option<Self>> {
         let field = |at| row.get_ref(at);
         let Some(key) = as_int(field(0)?) else { return Ok(None) };
-        let numbers = [1, 2, 3, 4].map(|at| field(at).map(as_bits));
-        let [last, before, hash, batch] = numbers;
-        let (last, before, hash, batch) = (last?, before?, hash?, batch?);
-        let crc = as_int(field(5)?);
-        let number = |number: Option<u64>| number.unwrap_or(0);
-        let is_whole = [last, before, hash, batch].iter().all(Option::is_some)
-            && crc
-                == Some(i64::from(row_checksum(
-                    key.cast_unsigned(),
-                    number(last),
-                    number(before),
-                    number(hash),
-                    number(batch),
-                )));
+        let numbers = [field(1)?, field(2)?, field(3)?, field(4)?].map(as_bits);
+        let [last, before, hash, batch] = numbers.map(Option::unwrap_or_default);
+        let crc = i64::from(row_checksum(key.cast_unsigned(), last, before, hash, batch));
+        let is_intact = as_int(field(5)?) == Some(crc) && numbers.iter().all(Option::is_some);
         let entries = as_blob(field(6)?).and_then(decode).filter(|entries| !entries.is_empty());
-        let (last, before, hash, batch) = (number(last), number(before), number(hash), number(batch));
-        Ok(Some(Self { key, last, before, hash, batch, is_whole, entries }))
+        Ok(Some(Self { key, last, before, hash, batch, is_intact, entries }))
     }
 
     const fn first(&self) -> u64 {
         self.key.cast_unsigned()
     }
 
-    /// The entries, if they continue the chain from this hash and, in an intact row, end where the row says.
-    fn leading(&self, from: u64) -> Option<&[Entry]> {
+    /// The entries, if they continue the chain from this hash and, in an intact row, end at the row's last slot and
+    /// hash.
+    fn chained_entries(&self, from: u64) -> Option<&[Entry]> {
         let entries = self.entries.as_deref()?;
         let mut previous = from;
         for entry in entries {
@@ -134,31 +124,31 @@ impl Row {
             previous = entry.hash;
         }
         let end = self.first().wrapping_add(entries.len() as u64).wrapping_sub(1);
-        (!self.is_whole || (end, previous) == (self.last, self.hash)).then_some(entries)
+        (!self.is_intact || (end, previous) == (self.last, self.hash)).then_some(entries)
     }
 }
 
 /// Reads all rows of the log.
-pub(super) fn read(connection: &Connection, known: &Evidence<'_>) -> rusqlite::Result<LogScan> {
-    let mut found = LogScan { batch: known.epochs.batch, ..LogScan::default() };
-    let covered = known.snapshot.map_or((0, 0), |snapshot| (snapshot.slot, snapshot.hash));
+pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite::Result<LogScan> {
+    let mut found = LogScan { batch: evidence.epochs.batch, ..LogScan::default() };
+    let covered = evidence.snapshot.map_or((0, 0), |snapshot| (snapshot.slot, snapshot.hash));
     let mut begun = false;
     // Whether rows were skipped whose end is unknown.
-    let mut is_open = false;
+    let mut is_end_unknown = false;
     let mut statement =
         connection.prepare("SELECT first, last, before, hash, batch, crc, entries FROM log ORDER BY first")?;
     let mut rows = statement.query([])?;
     while let Some(stored) = rows.next()? {
         found.rows += 1;
         let Some(row) = Row::read(stored)? else {
-            is_open = true;
+            is_end_unknown = true;
             continue;
         };
-        if row.is_whole {
+        if row.is_intact {
             found.batch = found.batch.max(row.batch);
         }
-        let (start, since) = (known.epochs.start, known.epochs.since);
-        if row.is_whole && known.is_epoch_intact && row.last > start && row.batch < since {
+        let (start, since) = (evidence.epochs.start, evidence.epochs.since);
+        if row.is_intact && evidence.is_epoch_intact && row.last > start && row.batch < since {
             // The row came back with a stale page; other rows may have been lost with it.
             found.repaired.push(format!("the row of entry {} is stale", row.first()));
             found.bad.push(row.key);
@@ -166,16 +156,16 @@ pub(super) fn read(connection: &Connection, known: &Evidence<'_>) -> rusqlite::R
             continue;
         }
         if !begun {
-            let leads = row.is_whole || row.leading(row.before).is_some();
+            let is_chained = row.is_intact || row.chained_entries(row.before).is_some();
             let from = match row.first() {
                 1 => (0, 0),
-                first if leads && first.wrapping_sub(1) <= covered.0 => (first - 1, row.before),
-                first if leads || first.wrapping_sub(1) > covered.0 => covered,
+                first if is_chained && first.wrapping_sub(1) <= covered.0 => (first - 1, row.before),
+                first if is_chained || first.wrapping_sub(1) > covered.0 => covered,
                 first => {
-                    // The snapshot covers the entries up to its slot; the next row tells how far this one went beyond.
+                    // The snapshot covers the entries up to its slot; the next row shows how far this one went beyond.
                     found.repaired.push(format!("the row of entry {first}"));
                     found.bad.push(row.key);
-                    is_open = true;
+                    is_end_unknown = true;
                     continue;
                 }
             };
@@ -184,35 +174,35 @@ pub(super) fn read(connection: &Connection, known: &Evidence<'_>) -> rusqlite::R
         }
         let (end, hash) = found.end();
         if row.first() == end + 1
-            && let Some(entries) = row.leading(hash)
+            && let Some(entries) = row.chained_entries(hash)
         {
-            if !row.is_whole || row.before != hash {
+            if !row.is_intact || row.before != hash {
                 found.repaired.push(format!("the row of entry {}", row.first()));
                 found.salvaged.push((row.key, Run { start: (end, hash), entries: entries.to_vec() }));
             }
             found.extend(entries.to_vec());
-            is_open = false;
-        } else if row.is_whole && row.first() > end {
+            is_end_unknown = false;
+        } else if row.is_intact && row.first() > end {
             if row.first() == end + 1 && row.before != hash {
-                // One of the two rows is stale. Both agree on chosen entries; the later slots decide about the rest.
-                found.truncate(known.committed.max(covered.0));
+                // One of the two rows is stale. Both agree on chosen entries, so only the later entries are dropped.
+                found.truncate(evidence.committed.max(covered.0));
                 found.is_in_doubt = true;
             }
             let start = row.first() - 1;
             found.is_unlinked |= (start, row.before) != (end, hash);
-            match row.leading(row.before) {
+            match row.chained_entries(row.before) {
                 Some(entries) => found.add_gap(Gap { through: start, hash: row.before, rest: entries.to_vec() }, true),
                 None => {
-                    let bytes = as_blob(stored.get_ref(6)?).filter(|_| !mutant!(RowLostWhole)).unwrap_or_default();
-                    let accepted = known.epochs.accepted.filter(|_| known.is_epoch_intact);
+                    let bytes = salvageable_bytes(stored.get_ref(6)?);
+                    let accepted = evidence.epochs.accepted.filter(|_| evidence.is_epoch_intact);
                     let runs = entry_salvage::runs(bytes, (start, row.before), (row.last, row.hash), accepted);
                     found.replace_row(row.key, runs);
                 }
             }
-            is_open = false;
+            is_end_unknown = false;
         } else {
             found.bad.push(row.key);
-            is_open |= row.first() > end;
+            is_end_unknown |= row.first() > end;
             // A row that overlaps the one before came with a stale page; other rows may have been lost with it.
             found.is_in_doubt |= row.first() <= end;
             if row.first() <= end {
@@ -223,11 +213,11 @@ pub(super) fn read(connection: &Connection, known: &Evidence<'_>) -> rusqlite::R
     if !begun {
         found.entries = Entries::after(covered.0, covered.1);
     }
-    found.is_in_doubt |= is_open;
-    if known.is_epoch_intact {
-        found.drop_stale(&known.epochs);
+    found.is_in_doubt |= is_end_unknown;
+    if evidence.is_epoch_intact {
+        found.drop_stale(&evidence.epochs);
     }
-    found.settle_end(known);
+    found.check_end(evidence);
     found.skip_covered(covered);
     let is_covered = |note: &String| slots_of(note).is_some_and(|(_, last)| last <= covered.0);
     let (repaired, notes) = std::mem::take(&mut found.notes).into_iter().partition(is_covered);
@@ -269,7 +259,7 @@ impl LogScan {
         }
     }
 
-    /// Takes the salvaged runs in place of a corrupt row.
+    /// Replaces a corrupt row with its salvaged runs.
     fn replace_row(&mut self, key: i64, runs: Vec<Run>) {
         self.bad.push(key);
         if runs.iter().any(|run| !run.entries.is_empty()) {
@@ -288,10 +278,10 @@ impl LogScan {
     }
 
     /// Records that entries are missing up to the end of `gap`.
-    fn add_gap(&mut self, mut gap: Gap, is_news: bool) {
-        if is_news {
+    fn add_gap(&mut self, mut gap: Gap, is_new_gap: bool) {
+        if is_new_gap {
             let first = self.end().0 + 1;
-            self.notes.push(note_of(first, gap.through));
+            self.notes.push(gap_report(first, gap.through));
         }
         let rest = std::mem::take(&mut gap.rest);
         match self.gaps.back_mut() {
@@ -342,29 +332,29 @@ impl LogScan {
     }
 
     /// Compares the end of the rows with the three other sources.
-    fn settle_end(&mut self, known: &Evidence<'_>) {
-        let floor = Some(known.epochs.floor).filter(|floor| floor.0 > 0 && known.is_epoch_intact);
+    fn check_end(&mut self, evidence: &Evidence<'_>) {
+        let floor = Some(evidence.epochs.floor).filter(|floor| floor.0 > 0 && evidence.is_epoch_intact);
         if let Some((slot, hash)) = floor
             && self.hash_at(slot).is_some_and(|found| found != hash)
         {
             // The entries up to there are stale, or belong to another log.
             self.notes.push(format!("stale entries up to {slot}"));
-            self.cut(known.committed.min(slot));
+            self.cut(evidence.committed.min(slot));
             self.is_in_doubt = true;
         }
-        for (link, is_news) in [(known.lost, false), (floor, true), (known.sealed, true)] {
+        for (link, is_new_gap) in [(evidence.lost, false), (floor, true), (evidence.sealed, true)] {
             let Some((through, hash)) = link else { continue };
             let (end, _) = self.end();
             if through > end {
                 self.is_unlinked = true;
-                self.add_gap(Gap { through, hash, rest: Vec::new() }, is_news && known.lost != link);
+                self.add_gap(Gap { through, hash, rest: Vec::new() }, is_new_gap && evidence.lost != link);
             } else if self.hash_at(through).is_some_and(|found| found != hash) {
                 self.is_in_doubt = true;
                 self.notes.push(format!("entry {through} does not match its recorded hash"));
             }
         }
         self.is_unlinked |= self.is_in_doubt;
-        if known.sealed.is_some_and(|sealed| sealed == self.end()) {
+        if evidence.sealed.is_some_and(|sealed| sealed == self.end()) {
             // The seal confirms that the log ends here.
             self.is_in_doubt = false;
         }
@@ -395,4 +385,11 @@ impl LogScan {
             self.lost = None;
         }
     }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// The bytes of a corrupt row to search for intact entries: all of them, so that only unverifiable entries are lost.
+fn salvageable_bytes(entries: rusqlite::types::ValueRef<'_>) -> &[u8] {
+    as_blob(entries).filter(|_| !mutant!(RowLostWhole)).unwrap_or_default()
 }

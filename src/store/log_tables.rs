@@ -10,7 +10,7 @@ use synod_protocol::log::entries::{Entry, decode, encode};
 use synod_protocol::log::state::{Record, Snapshot};
 use synod_protocol::types::Ballot;
 
-use super::digest::{Writer, damaged};
+use super::digest::{Writer, corrupt_row};
 use super::schema::{self, Table, as_bits, as_flag, as_text, bits, int, text};
 use super::snapshot_files::Location;
 
@@ -83,7 +83,7 @@ pub(super) fn is_proven(writer: &Writer<'_>) -> rusqlite::Result<bool> {
     Epochs::read(writer).map(|epochs| epochs.proven)
 }
 
-/// Deletes everything but the right to vote and the number of batches.
+/// Deletes the log, except for the right to vote and the batch count.
 pub(super) fn clear(writer: &mut Writer<'_>, proven: bool, batch: u64) -> rusqlite::Result<()> {
     writer.connection.execute_batch("DELETE FROM log")?;
     writer.clear(Table::Snapshot)?;
@@ -92,11 +92,11 @@ pub(super) fn clear(writer: &mut Writer<'_>, proven: bool, batch: u64) -> rusqli
     Epochs { proven, batch, ..Epochs::default() }.write(writer)
 }
 
-/// How many rows of discarded entries a transaction deletes at most. It inserts one, so this keeps up.
+/// The most rows of compacted entries that a transaction deletes. It inserts only one, so deletion keeps up.
 const COMPACTED_ROWS: u8 = 8;
 
-/// Writes one record inside the transaction of the batch with this number; `state` says where the state of its snapshot
-/// is. Returns the new end of the log, if the record changes it.
+/// Writes one record inside the transaction of the batch with this number; `state` is the encoded location of its
+/// snapshot's state. Returns the new end of the log, if the record changes it.
 pub(super) fn write(
     writer: &mut Writer<'_>,
     record: &Record,
@@ -142,7 +142,7 @@ pub(super) fn write(
             let end = splice(writer.connection, *after, entries, batch)?;
             // A compaction may delete the new row first, and with it the number of this batch.
             Epochs { batch, ..epochs(writer)? }.write(writer)?;
-            close_notes(writer.connection, end.0)?;
+            delete_gap_reports(writer.connection, end.0)?;
             if lost(writer.connection)? == Some(end) {
                 writer.clear(Table::LogLost)?;
             }
@@ -157,7 +157,7 @@ pub(super) fn write(
             let start = snapshot.as_ref().map_or(*after, |snapshot| snapshot.slot);
             Epochs { promised, accepted, start, since: batch, floor, batch, ..before }.write(writer)?;
         }
-        // The rows of the discarded entries go later: see `forget`.
+        // The rows of the compacted entries are deleted later, by `delete_compacted`.
         Record::Compact { snapshot, .. } => {
             writer.clear(Table::Snapshot)?;
             write_snapshot(writer, snapshot, state)?;
@@ -177,7 +177,7 @@ pub(super) fn write(
 }
 
 /// Deletes some of the rows up to a slot, but never the last row of the log. Returns whether others are left.
-pub(super) fn forget(connection: &Connection, through: u64) -> rusqlite::Result<bool> {
+pub(super) fn delete_compacted(connection: &Connection, through: u64) -> rusqlite::Result<bool> {
     let deleted = connection
         .prepare_cached(
             "DELETE FROM log WHERE first IN (SELECT first FROM log WHERE first <= ?1 AND last <= ?1
@@ -187,7 +187,7 @@ pub(super) fn forget(connection: &Connection, through: u64) -> rusqlite::Result<
     Ok(deleted == usize::from(COMPACTED_ROWS))
 }
 
-/// The end of the log, damaged entries included, and the hash of the chain up to there.
+/// The end of the log, corrupt entries included, and the hash of the chain up to there.
 pub(super) fn end(connection: &Connection) -> rusqlite::Result<(u64, u64)> {
     if let Some(lost) = lost(connection)? {
         return Ok(lost);
@@ -215,8 +215,8 @@ pub(super) fn write_lost(writer: &mut Writer<'_>, (through, hash): (u64, u64)) -
     writer.put(Table::LogLost, &[int(1), bits(through), bits(hash)])
 }
 
-/// Deletes the notes of damaged entries up to this slot, because these entries are intact again.
-fn close_notes(connection: &Connection, through: u64) -> rusqlite::Result<()> {
+/// Deletes the corruption reports of entries up to this slot, because these entries are intact again.
+fn delete_gap_reports(connection: &Connection, through: u64) -> rusqlite::Result<()> {
     let mut statement = connection.prepare_cached("SELECT seq, what FROM damage WHERE tbl = 'log'")?;
     let notes = statement.query_map([], |row| Ok((row.get(0)?, row.get(1)?)))?;
     let notes: Vec<(i64, String)> = notes.collect::<Result<_, _>>()?;
@@ -228,12 +228,12 @@ fn close_notes(connection: &Connection, through: u64) -> rusqlite::Result<()> {
     Ok(())
 }
 
-/// The note for damaged entries.
-pub(super) fn note_of(first: u64, last: u64) -> String {
+/// The corruption report for a range of entries.
+pub(super) fn gap_report(first: u64, last: u64) -> String {
     format!("entries {first} to {last}")
 }
 
-/// The slots that such a note names.
+/// The slots that such a report names.
 pub(super) fn slots_of(note: &str) -> Option<(u64, u64)> {
     let (first, last) = note.strip_prefix("entries ")?.split_once(" to ")?;
     Some((first.parse().ok()?, last.parse().ok()?))
@@ -244,8 +244,8 @@ pub(super) fn slots_of(note: &str) -> Option<(u64, u64)> {
 fn splice(connection: &Connection, after: u64, entries: &[Entry], batch: u64) -> rusqlite::Result<(u64, u64)> {
     let holding = "SELECT last FROM log WHERE first <= ?1 ORDER BY first DESC LIMIT 1";
     let following = "SELECT last FROM log WHERE first = ?1";
-    let last = |words: &str, slot: u64| -> rusqlite::Result<Option<u64>> {
-        let last = connection.prepare_cached(words)?.query_row([signed(slot)], |row| row.get(0)).optional()?;
+    let last = |sql: &str, slot: u64| -> rusqlite::Result<Option<u64>> {
+        let last = connection.prepare_cached(sql)?.query_row([signed(slot)], |row| row.get(0)).optional()?;
         Ok(last.map(i64::cast_unsigned))
     };
     let mut end = last(holding, after)?.unwrap_or(0).max(after);
@@ -263,7 +263,7 @@ fn splice(connection: &Connection, after: u64, entries: &[Entry], batch: u64) ->
 
 /// Stores entries after a slot and replaces everything there. Returns their end.
 fn replace(writer: &mut Writer<'_>, after: u64, entries: &[Entry], batch: u64) -> rusqlite::Result<(u64, u64)> {
-    forget_gaps(writer)?;
+    clear_gaps(writer)?;
     let connection = writer.connection;
     connection.prepare_cached("DELETE FROM log WHERE first > ?1")?.execute([signed(after)])?;
     let before = cut(connection, after)?;
@@ -277,7 +277,7 @@ fn install(
     entries: &[Entry],
     batch: u64,
 ) -> rusqlite::Result<(u64, u64)> {
-    forget_gaps(writer)?;
+    clear_gaps(writer)?;
     writer.connection.execute_batch("DELETE FROM log; DELETE FROM damage WHERE tbl = 'snapshot'")?;
     writer.clear(Table::Snapshot)?;
     write_snapshot(writer, snapshot, state)?;
@@ -285,8 +285,8 @@ fn install(
     Ok((snapshot.slot + entries.len() as u64, entries.last().map_or(snapshot.hash, |entry| entry.hash)))
 }
 
-/// Deletes the notes of gaps, because another node's log replaces this one.
-fn forget_gaps(writer: &mut Writer<'_>) -> rusqlite::Result<()> {
+/// Deletes the records of gaps, because another node's log replaces this one.
+fn clear_gaps(writer: &mut Writer<'_>) -> rusqlite::Result<()> {
     writer.clear(Table::LogLost)?;
     writer.connection.execute("DELETE FROM damage WHERE tbl = 'log'", []).map(|_| ())
 }
@@ -330,8 +330,8 @@ pub(super) fn insert(
 ) -> rusqlite::Result<()> {
     let (Some(first), Some(end)) = (entries.first(), entries.last()) else { return Ok(()) };
     if !first.follows(before) {
-        // The protocol has checked that the entries fit, so the row before them is damaged.
-        return Err(damaged("log"));
+        // The protocol has checked that the entries chain, so the row before them is corrupt.
+        return Err(corrupt_row("log"));
     }
     let (first, last) = (after + 1, after + entries.len() as u64);
     connection.prepare_cached("INSERT OR REPLACE INTO log VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)")?.execute(params![
@@ -376,7 +376,7 @@ pub(super) fn write_committed(connection: &Connection, slot: u64) -> rusqlite::R
     Ok(())
 }
 
-/// The stored commit index; `None` if the row is missing or damaged.
+/// The stored commit index; `None` if the row is missing or corrupt.
 pub(super) fn read_committed(connection: &Connection) -> rusqlite::Result<Option<u64>> {
     let mut statement = connection.prepare("SELECT slot, crc FROM log_committed WHERE only = 1")?;
     let mut rows = statement.query([])?;
@@ -392,7 +392,7 @@ fn write_snapshot(writer: &mut Writer<'_>, snapshot: &Snapshot, state: &[u8]) ->
     writer.put(Table::Snapshot, &[bits(*slot), bits(*hash), ValueRef::Blob(&members), ValueRef::Blob(state)])
 }
 
-/// Where the state of the snapshot is; `None` without a snapshot, or if an earlier format has it in the row itself.
+/// The location of the snapshot's state; `None` without a snapshot, or if an earlier format has the state in the row.
 pub(super) fn state_location(connection: &Connection) -> rusqlite::Result<Option<Location>> {
     let state: Option<Vec<u8>> =
         connection.prepare_cached("SELECT state FROM snapshot")?.query_row([], |row| row.get(0)).optional()?;

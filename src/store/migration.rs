@@ -30,7 +30,7 @@ const COPY: &str = "node.db.migrating";
 /// The directory that keeps the original database, and the other files that its release needs.
 const ORIGINAL: &str = "before-upgrade";
 
-/// What to do with a database of an older format that is corrupt.
+/// The policy for a corrupt database of an older format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum IfCorrupt {
     /// Change nothing.
@@ -79,7 +79,8 @@ impl Migration<'_> {
             .and_then(|_| source.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(())))
             .and_then(|()| source.close().map_err(|(_, error)| error))
             .map_err(|error| format!("cannot checkpoint the original: {error}"))?;
-        // SQLite deletes the write-ahead log when the last connection closes. It must not meet the new database.
+        // SQLite deletes the WAL when the last connection closes. A leftover WAL must not be applied to the new
+        // database.
         if wal.exists() {
             return Err("another program has node.db open; close it and start again".to_owned());
         }
@@ -91,7 +92,7 @@ impl Migration<'_> {
         if let Some(table) = check::differing_table(source, &copy)? {
             return Ok(Err(format!("table {table} of the copy differs from the original")));
         }
-        Ok(match check::objection(source, &copy, self)? {
+        Ok(match check::mismatch(source, &copy, self)? {
             Some(why) if self.if_corrupt == IfCorrupt::Refuse => Err(why),
             _ => Ok(()),
         })
@@ -99,7 +100,7 @@ impl Migration<'_> {
 
     fn keep_original(&self) -> Result<(), StoreError> {
         let original = self.dir.join(ORIGINAL);
-        // An interrupted migration may have left one, and the older release may have run since.
+        // An interrupted migration may have left this directory, and the older release may have run since.
         remove_directory(&original).and_then(|()| fs::create_dir(&original)).map_err(io_error(&original))?;
         link_or_copy(&self.dir.join("node.db"), &original.join("node.db"))?;
         // State files are append-only, so a link keeps the state that the original references.

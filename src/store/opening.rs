@@ -28,7 +28,7 @@ use super::{StoreError, conversion, salvage, seal};
 /// An opened database.
 pub(super) struct Opening {
     pub(super) connection: Connection,
-    /// The damage that was found and repaired.
+    /// The corruption that was found and repaired.
     pub(super) notes: Vec<Finding>,
     /// Whether it was converted from an earlier format.
     pub(super) was_old: bool,
@@ -42,18 +42,18 @@ pub(super) enum Kind {
     Current,
     /// No tables yet.
     Empty,
-    /// This earlier format.
+    /// An older format, or an unknown one.
     Old(i64),
-    /// Damaged, with the reason.
-    Damaged(String),
+    /// Corrupt, with the reason.
+    Corrupt(String),
 }
 
-/// The most memory for SQLite's page cache: more than the pages of a batch. A running node reads little but what it has
-/// just written. If a batch exceeds the cache, SQLite writes the rest into the log before the commit, and ignores it
-/// without that commit.
+/// The size of SQLite's page cache: more than the pages of a batch. A running node reads little besides its recent
+/// writes. If a batch exceeds the cache, SQLite spills the rest to the WAL before the commit, and ignores it without
+/// that commit.
 const CACHE_KIB: i64 = 4 << 10;
 
-/// A second check, a salvage and then a conversion need no more than this.
+/// Enough rounds for a second check, a salvage and then a conversion.
 const ATTEMPTS: usize = 5;
 
 impl Opening {
@@ -65,14 +65,14 @@ impl Opening {
     ) -> Result<Self, StoreError> {
         let file = dir.join("node.db");
         let failed = |source| StoreError::Sqlite { file: file.clone(), source };
-        finish_exchange(dir)?;
+        finish_replacement(dir)?;
         if file.exists() {
-            // A file that may not be written is not damaged.
+            // Fails early, so that a read-only file is not mistaken for a corrupt one.
             File::options().write(true).open(&file).map_err(io_error(&file))?;
         }
         // One sequential read fills the system's cache many times faster than SQLite's reads of single pages. It must
         // precede the connection, because closing a file releases SQLite's locks on it.
-        _ = read_through(dir);
+        _ = read_all_files(dir);
         let (mut notes, mut was_old, mut is_new, mut is_readable) = (Vec::new(), false, false, false);
         for _ in 0..ATTEMPTS {
             let connection = open_database(&file).map_err(failed)?;
@@ -102,13 +102,13 @@ impl Opening {
                 Kind::Old(found) => {
                     return Err(StoreError::Format { file: file.clone(), found, expected: FORMAT });
                 }
-                Kind::Damaged(_) if !is_readable => {
-                    // SQLite reports the same when the disk does not answer.
+                Kind::Corrupt(_) if !is_readable => {
+                    // SQLite reports a failed read as corruption too.
                     drop(connection);
-                    read_through(dir)?;
+                    read_all_files(dir)?;
                     is_readable = true;
                 }
-                Kind::Damaged(why) => {
+                Kind::Corrupt(why) => {
                     _ = connection.close();
                     notes.push(salvage_from(dir, id, &why, if_corrupt)?);
                 }
@@ -118,8 +118,8 @@ impl Opening {
     }
 }
 
-/// The last page of a file that ends within it. SQLite's check reads the missing bytes as zeros, but a query of a long
-/// value fails with an I/O error.
+/// A truncated last page. SQLite's check reads the missing bytes as zeros, but a query of a long value fails with an
+/// I/O error.
 pub(super) struct PartialPage {
     page_bytes: u64,
 }
@@ -132,7 +132,7 @@ impl PartialPage {
         Ok((!length.is_multiple_of(page_bytes)).then_some(Self { page_bytes }))
     }
 
-    /// Fills it with zeros, so that the checksums find the damage.
+    /// Pads the page with zeros, so that the checksums detect the corruption.
     pub(super) fn pad(self, file: &Path) -> Result<(), StoreError> {
         let pad = |file: File| file.set_len(file.metadata()?.len().next_multiple_of(self.page_bytes));
         File::options().write(true).open(file).and_then(pad).map_err(io_error(file))
@@ -141,7 +141,7 @@ impl PartialPage {
 
 /// Reads all files of the database. If the disk fails to return a page, that page may still be intact, and readable
 /// later.
-fn read_through(dir: &Path) -> Result<(), StoreError> {
+fn read_all_files(dir: &Path) -> Result<(), StoreError> {
     for name in ["node.db", "node.db-wal"] {
         let file = dir.join(name);
         let read = File::open(&file)
@@ -155,7 +155,7 @@ fn read_through(dir: &Path) -> Result<(), StoreError> {
     Ok(())
 }
 
-/// Builds a new database from the readable rows of a damaged one, and keeps the damaged one beside it.
+/// Builds a new database from the readable rows of a corrupt one, and keeps the corrupt one beside it.
 fn salvage_from(dir: &Path, id: NodeId, why: &str, if_corrupt: IfCorrupt) -> Result<Finding, StoreError> {
     let file = dir.join("node.db");
     let found = salvage::Source::open(dir).map_err(|source| refusal(&file, source))?;
@@ -176,9 +176,9 @@ fn salvage_from(dir: &Path, id: NodeId, why: &str, if_corrupt: IfCorrupt) -> Res
         Ok(())
     })?;
     drop(found);
-    let aside = damaged_name(damaged_count(dir) + 1);
+    let aside = set_aside_name(set_aside_count(dir) + 1);
     fs::rename(&file, dir.join(&aside)).map_err(io_error(&file))?;
-    finish_exchange(dir)?;
+    finish_replacement(dir)?;
     let what = if is_read { "rebuilt from the readable rows" } else { "no row was readable" };
     let what = format!("{why}; {what}; the original is kept as {aside}");
     warn!("{}: {what}", file.display());
@@ -186,18 +186,17 @@ fn salvage_from(dir: &Path, id: NodeId, why: &str, if_corrupt: IfCorrupt) -> Res
     Ok(Finding { table: DATABASE, what, needs_peer: !is_read || is_old })
 }
 
-/// Classifies an error of SQLite: an error of the disk, or one that the store cannot repair.
+/// Wraps an SQLite error that prevents opening: an I/O error, or one that the store cannot repair.
 fn refusal(file: &Path, source: rusqlite::Error) -> StoreError {
     StoreError::Sqlite { file: file.to_owned(), source }
 }
 
-/// Whether an error of SQLite means a damaged file, and not an unreadable one.
-pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
+/// Whether an SQLite error means a corrupt file, and not an unreadable one.
+pub(super) fn is_corruption(error: &rusqlite::Error) -> bool {
     match error {
         rusqlite::Error::SqliteFailure(error, _) => matches!(
             error.code,
-            // A damaged header can claim that the file is read-only, or that its tables are described in another
-            // format.
+            // A corrupt header can claim that the file is read-only, or that its schema has another format.
             ErrorCode::DatabaseCorrupt
                 | ErrorCode::NotADatabase
                 | ErrorCode::ReadOnly
@@ -221,7 +220,7 @@ pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
 /// The file cannot be read.
 pub(super) fn examine(connection: &Connection) -> rusqlite::Result<Kind> {
     match classify(connection) {
-        Err(error) if is_damage(&error) => Ok(Kind::Damaged(error.to_string())),
+        Err(error) if is_corruption(&error) => Ok(Kind::Corrupt(error.to_string())),
         kind => kind,
     }
 }
@@ -230,7 +229,7 @@ fn classify(connection: &Connection) -> rusqlite::Result<Kind> {
     let tables = schema::description(connection)?;
     let encoding: String = connection.pragma_query_value(None, "encoding", |row| row.get(0))?;
     if encoding != "UTF-8" {
-        return Ok(Kind::Damaged(format!("its header declares the text encoding {encoding}")));
+        return Ok(Kind::Corrupt(format!("its header declares the text encoding {encoding}")));
     }
     connection.pragma_update(None, "journal_mode", "WAL")?;
     connection.pragma_update(None, "synchronous", "FULL")?;
@@ -242,10 +241,10 @@ fn classify(connection: &Connection) -> rusqlite::Result<Kind> {
     }
     let verdict: String = connection.pragma_query_value(None, "quick_check", |row| row.get(0))?;
     if verdict != "ok" {
-        return Ok(Kind::Damaged(verdict.lines().take(3).collect::<Vec<_>>().join("; ")));
+        return Ok(Kind::Corrupt(verdict.lines().take(3).collect::<Vec<_>>().join("; ")));
     }
     let is_expected = tables == schema::expected()?;
-    // The number in the header may be damaged, but the row of counts has a checksum.
+    // The format number in the header may be corrupt, but the `batches` row has a checksum.
     if is_expected && Counts::read(connection)?.is_some() {
         if found != FORMAT {
             connection.pragma_update(None, "user_version", FORMAT)?;
@@ -259,7 +258,7 @@ fn classify(connection: &Connection) -> rusqlite::Result<Kind> {
     } else if is_expected {
         Kind::Old(found)
     } else if found == FORMAT || found == 0 {
-        Kind::Damaged("unexpected schema".to_owned())
+        Kind::Corrupt("unexpected schema".to_owned())
     } else {
         Kind::Old(found)
     })
@@ -267,33 +266,33 @@ fn classify(connection: &Connection) -> rusqlite::Result<Kind> {
 
 fn check_owner(connection: &Connection, dir: &Path, id: NodeId) -> Result<(), StoreError> {
     let owner = loading::owner(connection).map_err(|source| refusal(&dir.join("node.db"), source))?;
-    is_ours(owner, dir, id)
+    ensure_owner(owner, dir, id)
 }
 
 fn check_owner_of_old(connection: &Connection, dir: &Path, id: NodeId) -> Result<(), StoreError> {
     let owner = conversion::owner(connection).map_err(|source| refusal(&dir.join("node.db"), source))?;
-    is_ours(owner, dir, id)
+    ensure_owner(owner, dir, id)
 }
 
-fn is_ours(owner: Option<u32>, dir: &Path, id: NodeId) -> Result<(), StoreError> {
+fn ensure_owner(owner: Option<u32>, dir: &Path, id: NodeId) -> Result<(), StoreError> {
     match owner {
         Some(owner) if owner != id.number() => Err(StoreError::Foreign { dir: dir.to_owned(), owner, id: id.number() }),
         _ => Ok(()),
     }
 }
 
-fn damaged_name(number: usize) -> String {
+fn set_aside_name(number: usize) -> String {
     format!("node.db.damaged-{number}")
 }
 
 /// How many corrupt databases have been set aside.
-fn damaged_count(dir: &Path) -> usize {
-    (1..).take_while(|number| dir.join(damaged_name(*number)).exists()).count()
+fn set_aside_count(dir: &Path) -> usize {
+    (1..).take_while(|number| dir.join(set_aside_name(*number)).exists()).count()
 }
 
 /// Puts a salvaged database in place if the corrupt one has been set aside, and deletes it otherwise: then it may be
 /// incomplete.
-fn finish_exchange(dir: &Path) -> Result<(), StoreError> {
+fn finish_replacement(dir: &Path) -> Result<(), StoreError> {
     let new = dir.join("node.db.new");
     if !new.exists() {
         return Ok(());
@@ -301,7 +300,7 @@ fn finish_exchange(dir: &Path) -> Result<(), StoreError> {
     if dir.join("node.db").exists() {
         return remove(&new);
     }
-    let aside = damaged_name(damaged_count(dir));
+    let aside = set_aside_name(set_aside_count(dir));
     for end in ["-wal", "-shm"] {
         let old = dir.join(format!("node.db{end}"));
         if old.exists() {
@@ -312,7 +311,7 @@ fn finish_exchange(dir: &Path) -> Result<(), StoreError> {
     sync_directory(dir)
 }
 
-/// The owner of the directory, by its database or its seal; `None` if neither tells.
+/// The owner of the directory, according to its database or its seal; `None` if neither names one.
 pub(super) fn owner(dir: &Path, connection: &Connection) -> rusqlite::Result<Option<u32>> {
     let of_seal = || seal::owner(&dir.join("seal")).map(NodeId::number);
     Ok(loading::owner(connection)?.or_else(of_seal))

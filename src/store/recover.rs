@@ -34,17 +34,17 @@ pub enum RecoverError {
     /// The system has no random numbers.
     #[error("cannot get a random number: {0}")]
     Random(getrandom::Error),
-    /// The directory or an option does not allow it.
+    /// The state of the directory or an option rules out the recovery.
     #[error("{0}")]
     Refused(String),
 }
 
-/// What a recovery would give up.
+/// The data loss that a forced recovery would accept.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Preview {
     /// The node that owns the directory.
     pub id: NodeId,
-    /// What would be lost or may be wrong afterwards, one sentence each; empty if there is nothing to give up.
+    /// The data that would be lost or may be wrong afterwards, one sentence each; empty if there is no loss.
     pub losses: Vec<String>,
 }
 
@@ -59,7 +59,7 @@ pub fn look(dir: &Path, seal_dir: Option<&Path>) -> Result<Preview, RecoverError
     Ok(Preview { id, losses: plan.losses().to_vec() })
 }
 
-/// The folder in the copy for a seal that is kept outside the node's directory.
+/// The subdirectory of the copy for a seal that is kept outside the node's directory.
 const SEALS: &str = "seals";
 
 /// Copies all files that hold the node's persistent state. Returns the copy, and its seal directory.
@@ -85,7 +85,7 @@ fn state_files(dir: &Path) -> Result<Vec<PathBuf>, StoreError> {
     Ok(files.into_iter().chain([dir.join("seal")]).filter(|file| file.exists()).collect())
 }
 
-/// Returns the copies.
+/// Copies the state files and the seal into `copy`, and returns the new paths.
 fn copy_state(dir: &Path, id: NodeId, seal_dir: Option<&Path>, copy: &Path) -> Result<Vec<PathBuf>, StoreError> {
     let mut files: Vec<_> =
         state_files(dir)?.into_iter().map(|file| (copy.join(file.file_name().unwrap_or_default()), file)).collect();
@@ -102,17 +102,17 @@ fn owner(dir: &Path, seal_dir: Option<&Path>) -> Result<NodeId, RecoverError> {
     verify(dir, seal_dir)?.id.ok_or_else(|| RecoverError::Nobodys(dir.to_owned()))
 }
 
-/// What to give up in a directory; the plan keeps it locked.
+/// A prepared forced recovery. It keeps the directory locked.
 #[derive(Debug)]
 pub struct Plan {
     id: NodeId,
     store: Sqlite,
-    resort: ForcedRecovery,
+    forced: ForcedRecovery,
     at: String,
 }
 
 impl Plan {
-    /// Examines a directory. New damage is noted as at a start; nothing is given up.
+    /// Examines a directory. New corruption is recorded as at a start; no data is discarded.
     ///
     /// # Errors
     /// The directory belongs to no node, is in use, or cannot be read.
@@ -123,8 +123,8 @@ impl Plan {
     fn open(dir: &Path, id: NodeId, seal_dir: Option<&Path>) -> Result<Self, RecoverError> {
         let mut store = Sqlite::open_migrating(dir, id, seal_dir, IfCorrupt::Migrate)?;
         let at = crate::local_time();
-        let resort = store.load()?.give_up(&at, getrandom::u64().map_err(RecoverError::Random)?);
-        Ok(Self { id, store, resort, at })
+        let forced = store.load()?.give_up(&at, getrandom::u64().map_err(RecoverError::Random)?);
+        Ok(Self { id, store, forced, at })
     }
 
     /// The node that owns the directory.
@@ -133,17 +133,17 @@ impl Plan {
         self.id
     }
 
-    /// What would be lost or may be wrong afterwards, one sentence each; empty if there is nothing to give up.
+    /// The data that would be lost or may be wrong afterwards, one sentence each; empty if there is no loss.
     #[must_use]
     pub fn losses(&self) -> &[String] {
-        &self.resort.losses
+        &self.forced.losses
     }
 
-    /// Gives up this data, and records that a person did so.
+    /// Accepts the losses, and records that an operator did so.
     ///
     /// # Errors
     /// The directory cannot be written.
     pub fn carry_out(mut self) -> Result<(), StoreError> {
-        self.store.write(&self.resort.records, &self.at, true)
+        self.store.write(&self.forced.records, &self.at, true)
     }
 }

@@ -12,18 +12,18 @@ use super::schema::{self, Table, as_flag, as_int, as_text, int, text};
 
 /// Writes one record, inside the transaction of its batch.
 pub(super) fn write(writer: &mut Writer<'_>, record: &Record) -> rusqlite::Result<()> {
-    let own = read_own(writer)?;
+    let own = read_own_boot_id(writer)?;
     match record {
-        Record::Start { life } => write_life(writer, *life, own.1),
-        // It has a file of its own.
+        Record::Start { life } => write_boot_id(writer, *life, own.1),
+        // Stored in the file `cluster`.
         Record::Cluster(_) => Ok(()),
-        Record::Found => write_life(writer, own.0, true),
-        Record::Renew { incarnation } => write_life(writer, BootId { incarnation: *incarnation, ..own.0 }, own.1),
-        Record::Forget { parts } => forget(writer, parts.iter().copied()),
+        Record::Found => write_boot_id(writer, own.0, true),
+        Record::Renew { incarnation } => write_boot_id(writer, BootId { incarnation: *incarnation, ..own.0 }, own.1),
+        Record::Forget { parts } => mark_lost(writer, parts.iter().copied()),
         Record::Recover { part } => {
             writer.remove(Table::Forgotten, &[text(part.name())])?;
-            drop_notes(writer.connection, *part)?;
-            write_life(writer, own.0, true)
+            delete_reports(writer.connection, *part)?;
+            write_boot_id(writer, own.0, true)
         }
         Record::Mark { what, at } => {
             let table = Corruption::BY_HAND.to_owned();
@@ -36,14 +36,14 @@ pub(super) fn write(writer: &mut Writer<'_>, record: &Record) -> rusqlite::Resul
     }
 }
 
-/// Marks these parts as forgotten.
-pub(super) fn forget(writer: &mut Writer<'_>, parts: impl IntoIterator<Item = Part>) -> rusqlite::Result<()> {
+/// Marks these parts as lost.
+pub(super) fn mark_lost(writer: &mut Writer<'_>, parts: impl IntoIterator<Item = Part>) -> rusqlite::Result<()> {
     parts.into_iter().try_for_each(|part| writer.put(Table::Forgotten, &[text(part.name())]))
 }
 
-/// Deletes the notes about a recovered part's tables. Notes about missing log entries are deleted when the entries are
-/// filled.
-fn drop_notes(connection: &Connection, part: Part) -> rusqlite::Result<()> {
+/// Deletes the corruption reports about a recovered part's tables. Reports of missing log entries are deleted when the
+/// gaps are filled.
+fn delete_reports(connection: &Connection, part: Part) -> rusqlite::Result<()> {
     let mut drop = connection.prepare_cached("DELETE FROM damage WHERE tbl = ?1")?;
     for table in Table::all().filter(|table| table.parts() == [part]) {
         drop.execute([table.name()])?;
@@ -53,7 +53,7 @@ fn drop_notes(connection: &Connection, part: Part) -> rusqlite::Result<()> {
     }
     let left: i64 = connection.query_row("SELECT count(*) FROM forgotten", [], |row| row.get(0))?;
     if left == 0 {
-        // With the last part recovered, the notes that put everything in doubt go too.
+        // With the last part recovered, the reports that affect all parts are deleted too.
         let all = Table::all().filter(|table| table.parts() == Part::ALL);
         for name in all.map(|table| table.name()).chain([DATABASE, super::cluster_file::FILE]) {
             drop.execute([name])?;
@@ -62,21 +62,21 @@ fn drop_notes(connection: &Connection, part: Part) -> rusqlite::Result<()> {
     Ok(())
 }
 
-/// The name under which damage of the whole file is noted.
+/// The table name in a report of corruption of the whole file.
 pub(super) const DATABASE: &str = "node.db";
 
-fn read_own(writer: &Writer<'_>) -> rusqlite::Result<(BootId, bool)> {
-    writer.only(Table::Life, parse_life).map(Option::unwrap_or_default)
+fn read_own_boot_id(writer: &Writer<'_>) -> rusqlite::Result<(BootId, bool)> {
+    writer.only(Table::Life, parse_boot_id).map(Option::unwrap_or_default)
 }
 
-pub(super) fn write_life(writer: &mut Writer<'_>, life: BootId, is_founded: bool) -> rusqlite::Result<()> {
+pub(super) fn write_boot_id(writer: &mut Writer<'_>, life: BootId, is_founded: bool) -> rusqlite::Result<()> {
     let BootId { incarnation, start, nonce, progress } = life;
     let [incarnation, start, nonce, progress] = [incarnation, start, nonce, progress].map(|number| number.to_string());
     let founded = int(i64::from(is_founded));
     writer.put(Table::Life, &[int(1), text(&incarnation), text(&start), text(&nonce), text(&progress), founded])
 }
 
-fn parse_life(row: &[ValueRef<'_>]) -> Option<(BootId, bool)> {
+fn parse_boot_id(row: &[ValueRef<'_>]) -> Option<(BootId, bool)> {
     let &[_, incarnation, start, nonce, progress, founded] = row else { return None };
     let number = |field| as_text(field)?.parse().ok();
     let life = BootId {
@@ -89,27 +89,27 @@ fn parse_life(row: &[ValueRef<'_>]) -> Option<(BootId, bool)> {
 }
 
 /// Loads the row of the node's own incarnation; `None` if it is not valid.
-pub(super) fn read_life(row: &[ValueRef<'_>], memory: &mut DurableState) -> Option<()> {
-    (memory.life, memory.is_founded) = parse_life(row)?;
+pub(super) fn read_boot_id(row: &[ValueRef<'_>], state: &mut DurableState) -> Option<()> {
+    (state.life, state.is_founded) = parse_boot_id(row)?;
     Some(())
 }
 
-/// Loads a row of a forgotten part; `None` if it is not valid.
-pub(super) fn read_forgotten(row: &[ValueRef<'_>], memory: &mut DurableState) -> Option<()> {
-    memory.forgotten.insert(as_text(*row.first()?)?.parse().ok()?);
+/// Loads the row of a lost part; `None` if it is not valid.
+pub(super) fn read_lost_part(row: &[ValueRef<'_>], state: &mut DurableState) -> Option<()> {
+    state.forgotten.insert(as_text(*row.first()?)?.parse().ok()?);
     Some(())
 }
 
 /// Loads a row of another node's incarnation; `None` if it is not valid.
-pub(super) fn read_heard(row: &[ValueRef<'_>], memory: &mut DurableState) -> Option<()> {
+pub(super) fn read_peer_state(row: &[ValueRef<'_>], state: &mut DurableState) -> Option<()> {
     let &[node, life, progress] = row else { return None };
     let node = NodeId::new(u32::try_from(as_int(node)?).ok()?)?;
     let heard = PeerState { life: as_text(life)?.parse().ok()?, progress: as_text(progress)?.parse().ok()? };
-    memory.heard.insert(node, heard);
+    state.heard.insert(node, heard);
     Some(())
 }
 
-/// Notes damage, unless the same note exists.
+/// Records a corruption report, unless the same one exists.
 pub(super) fn note(connection: &Connection, damage: &Corruption) -> rusqlite::Result<()> {
     let Corruption { table, what, at } = damage;
     let known: i64 =
@@ -123,19 +123,19 @@ pub(super) fn note(connection: &Connection, damage: &Corruption) -> rusqlite::Re
     Ok(())
 }
 
-/// The damage noted earlier, and the keys of notes that are damaged themselves.
-pub(super) fn read_notes(connection: &Connection) -> rusqlite::Result<(Vec<Corruption>, Vec<i64>)> {
+/// The corruption recorded earlier, and the keys of the reports that are themselves corrupt.
+pub(super) fn read_reports(connection: &Connection) -> rusqlite::Result<(Vec<Corruption>, Vec<i64>)> {
     let (mut damages, mut bad) = (Vec::new(), Vec::new());
     let mut statement = connection.prepare("SELECT seq, tbl, what, at, crc FROM damage ORDER BY seq")?;
     let mut rows = statement.query([])?;
     while let Some(row) = rows.next()? {
         let fields: Vec<ValueRef<'_>> = (0..4).map(|at| row.get_ref(at)).collect::<Result<_, _>>()?;
-        let is_whole = as_int(row.get_ref(4)?) == Some(i64::from(schema::checksum("damage", &fields)));
+        let is_intact = as_int(row.get_ref(4)?) == Some(i64::from(schema::checksum("damage", &fields)));
         let words = || {
             let word = |at: usize| as_text(fields[at]).map(str::to_owned);
             Some(Corruption { table: word(1)?, what: word(2)?, at: word(3)? })
         };
-        match words().filter(|_| is_whole) {
+        match words().filter(|_| is_intact) {
             Some(damage) => damages.push(damage),
             None => bad.extend(as_int(fields[0])),
         }

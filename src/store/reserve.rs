@@ -17,7 +17,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::{Errno, retry_on_intr};
 use synod_base::warn;
 
-/// How much the write-ahead log may grow until the next checkpoint, and the database with it.
+/// The size of the reserve: the possible growth of the WAL and the database until the next checkpoint.
 pub const BYTES: u64 = 8 << 20;
 const CHUNK: usize = 1 << 16;
 
@@ -29,13 +29,13 @@ pub(super) struct Reserve {
 }
 
 impl Reserve {
-    /// Opens the reserve, or creates it if there is space. If the disk has no space besides, it is given up at once.
+    /// Opens the reserve, or creates it if there is space. If the disk is otherwise full, releases it at once.
     pub(super) fn open(dir: &Path) -> Self {
         let path = dir.join("reserve");
         let is_held = fs::metadata(&path).is_ok_and(|file| file.len() == BYTES);
         let mut reserve = Self { path, is_held };
         if is_held && reserve.probe(0).is_some() {
-            reserve.spend();
+            reserve.release();
         } else {
             reserve.make();
         }
@@ -51,7 +51,7 @@ impl Reserve {
     }
 
     /// Deletes the reserve; `false` if there was none.
-    pub(super) fn spend(&mut self) -> bool {
+    pub(super) fn release(&mut self) -> bool {
         std::mem::take(&mut self.is_held) && fs::remove_file(&self.path).is_ok()
     }
 
@@ -88,8 +88,8 @@ impl Reserve {
         file.set_len(BYTES)
     }
 
-    /// Why the disk refuses to extend a file of this length; `None` if it does not, so that the error had another
-    /// cause.
+    /// Tries a write at this offset of a temporary file. Returns the error if the disk is out of space; otherwise the
+    /// caller's error had another cause.
     pub(super) fn probe(&self, length: u64) -> Option<io::Error> {
         let path = self.path.with_extension("probe");
         let probed = File::create(&path).and_then(|file| file.write_all_at(&[1; CHUNK], length));
@@ -110,15 +110,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_made_spent_and_made_again() {
+    fn reserve_is_created_released_and_recreated() {
         let dir = TempDir::new().unwrap();
         let length = || fs::metadata(dir.path().join("reserve")).map(|file| file.len()).ok();
         let mut reserve = Reserve::open(dir.path());
         assert!(reserve.is_held());
         assert_eq!(length(), Some(BYTES));
-        assert!(reserve.spend());
+        assert!(reserve.release());
         assert_eq!((length(), reserve.is_held()), (None, false));
-        assert!(!reserve.spend(), "it is gone");
+        assert!(!reserve.release(), "it is gone");
         // An incomplete file is no reserve.
         fs::write(dir.path().join("reserve"), "x").unwrap();
         assert!(Reserve::open(dir.path()).is_held());
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_takes_more_refuses_nothing() {
+    fn probe_succeeds_on_a_disk_with_free_space() {
         let dir = TempDir::new().unwrap();
         let reserve = Reserve::open(dir.path());
         assert!(reserve.probe(1 << 30).is_none());

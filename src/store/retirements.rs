@@ -10,7 +10,7 @@ use super::schema::{Table, as_text, int, text};
 
 const PROTOCOL: &str = "retired";
 
-/// Stores a prefix in place of the longer ones that begin with it.
+/// Stores a prefix, and deletes the longer ones that it covers.
 pub(super) fn write(writer: &mut Writer<'_>, prefix: &str) -> rusqlite::Result<()> {
     let query = "SELECT key FROM protocol_rows WHERE protocol = ?1 AND key > ?2 AND substr(key, 1, length(?2)) = ?2";
     let mut longer = writer.connection.prepare_cached(query)?;

@@ -25,20 +25,20 @@ use tempfile::TempDir;
 use super::schema::{self, Cell, FORMAT, OLDEST_FORMAT};
 use super::{conversion, loading};
 
-/// A damaged database.
+/// A corrupt database.
 pub(super) struct Source {
     connection: Connection,
     /// The format, and the tables with their `CREATE` statements; empty if nothing can be read.
     pub(super) format: i64,
     tables: Vec<(String, String)>,
-    /// The node that owns it, if a row tells.
+    /// The node that owns the database, if an intact row names it.
     pub(super) owner: Option<u32>,
     /// The copy's directory, if the source is a copy.
     _copy: Option<TempDir>,
 }
 
-/// The most bisections per table, so that a badly damaged table costs a bounded time.
-const MOST_PROBES: usize = 20_000;
+/// The most bisections per table, which bounds the time spent on a badly corrupted one.
+const MAX_PROBES: usize = 20_000;
 const PAGE: usize = 4096;
 
 impl Source {
@@ -46,7 +46,7 @@ impl Source {
     pub(super) fn open(dir: &Path) -> rusqlite::Result<Self> {
         let file = dir.join("node.db");
         let direct = Connection::open(&file)?;
-        // No checkpoint on close, so the damaged files stay as they are.
+        // No checkpoint on close, so the corrupt files stay unchanged.
         direct.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
         let expected = schema::expected()?;
         let format = direct.pragma_query_value(None, "user_version", |row| row.get(0)).unwrap_or(0);
@@ -81,7 +81,7 @@ impl Source {
     pub(super) fn copy(&self, new: &Connection) -> rusqlite::Result<bool> {
         let mut rows = 0;
         let mut read = Vec::new();
-        // Each of very many searches would else lock the files by itself.
+        // One transaction, or each of the many queries would lock the files again.
         let reading = self.connection.unchecked_transaction()?;
         for (name, _) in &self.tables {
             let found = Reader { connection: &self.connection, table: name }.rows();
@@ -103,7 +103,7 @@ impl Source {
         for (name, rows) in read {
             let Some(width) = rows.first().map(Vec::len) else { continue };
             let placeholders: Vec<String> = (1..=width).map(|at| format!("?{at}")).collect();
-            // A row that does not fit the table is damaged.
+            // A row that does not fit the table is corrupt.
             let mut insert =
                 new.prepare(&format!("INSERT OR IGNORE INTO {name} VALUES ({})", placeholders.join(", ")))?;
             for row in rows.iter().filter(|row| row.len() == width) {
@@ -123,7 +123,7 @@ impl Source {
     }
 }
 
-/// Reads a table around its damaged pages.
+/// Reads a table, skipping its corrupt pages.
 struct Reader<'a> {
     connection: &'a Connection,
     table: &'a str,
@@ -135,11 +135,11 @@ impl Reader<'_> {
         if columns.is_empty() {
             return Vec::new();
         }
-        let Some(key) = keys.first().filter(|_| keys.len() == 1 && self.counts_rows()) else {
+        let Some(key) = keys.first().filter(|_| keys.len() == 1 && self.has_rowid_key()) else {
             return self.read_from_both_ends(&keys);
         };
         let mut found = Vec::new();
-        let mut probes = MOST_PROBES;
+        let mut probes = MAX_PROBES;
         self.between(key, (i64::MIN, i64::MAX), &mut found, &mut probes);
         found
     }
@@ -157,8 +157,8 @@ impl Reader<'_> {
         (names, columns.into_iter().map(|(name, _)| name).collect())
     }
 
-    /// Whether the key is SQLite's row number.
-    fn counts_rows(&self) -> bool {
+    /// Whether the key is SQLite's `rowid`.
+    fn has_rowid_key(&self) -> bool {
         self.connection.prepare(&format!("SELECT rowid FROM {}", self.table)).is_ok()
     }
 
@@ -228,7 +228,7 @@ impl Reader<'_> {
     }
 }
 
-/// A copy whose description of the tables comes from a new database.
+/// A copy of the database with the schema pages of a new one.
 fn with_restored_schema(dir: &Path) -> Option<(Connection, TempDir)> {
     let copy = tempfile::Builder::new().prefix("salvage").tempdir_in(dir).ok()?;
     let template = copy.path().join("template.db");

@@ -54,7 +54,7 @@ const FIRST: &str = "
     );
 ";
 
-/// Those behind the tables of the protocols in the registry.
+/// The tables after those of the registered protocols.
 const LAST: &str = "
     CREATE TABLE life (
         only INTEGER PRIMARY KEY, incarnation TEXT NOT NULL, start TEXT NOT NULL, nonce TEXT NOT NULL,
@@ -123,7 +123,7 @@ pub(super) enum Table {
     LogEpoch,
     LogLost,
     Snapshot,
-    /// One of a protocol in the registry.
+    /// A table of a registered protocol.
     Protocol(&'static registry::state::Table),
     Life,
     Heard,
@@ -134,10 +134,10 @@ pub(super) enum Table {
 }
 
 impl Table {
-    /// Those before the tables of the protocols in the registry.
+    /// The tables before those of the registered protocols.
     const FIRST: [Self; 7] =
         [Self::Node, Self::Promised, Self::Accepted, Self::Decided, Self::LogEpoch, Self::LogLost, Self::Snapshot];
-    /// Those behind them.
+    /// The tables after them.
     const LAST: [Self; 6] =
         [Self::Life, Self::Heard, Self::Forgotten, Self::ProtocolRows, Self::Archive, Self::Cursors];
     pub(super) const COUNT: usize = Self::FIRST.len() + registry::TABLE_COUNT + Self::LAST.len();
@@ -146,7 +146,7 @@ impl Table {
         Self::FIRST.into_iter().chain(registry::tables().map(Self::Protocol)).chain(Self::LAST)
     }
 
-    /// Its place among all.
+    /// The table's position in [`Table::all`].
     pub(super) fn index(self) -> usize {
         Self::all().take_while(|table| *table != self).count()
     }
@@ -194,9 +194,9 @@ impl Table {
         self.columns().2
     }
 
-    /// The parts of the node's memory that are in doubt if this table is damaged. A lost snapshot can be fetched from
-    /// other nodes, so nothing is forgotten; `batches` repeats the content of `node`; and without the known
-    /// incarnations nothing is certain.
+    /// The parts of the state that count as lost if this table is corrupt. None for a snapshot, which peers can send
+    /// again, and for `node`, which `batches` duplicates. All for the incarnations, without which nothing can be
+    /// trusted.
     pub(super) const fn parts(self) -> &'static [Part] {
         match self {
             Self::Promised | Self::Accepted | Self::Decided | Self::Archive => &[Part::Single],
@@ -239,7 +239,7 @@ pub(super) struct Statements {
 static STATEMENTS: LazyLock<Vec<Statements>> = LazyLock::new(|| {
     let make = |table: Table| {
         let (name, columns, keys) = table.columns();
-        // `IS`, because a damaged key may be NULL.
+        // `IS`, because a corrupt key may be NULL.
         let key: Vec<String> = (0..keys).map(|at| format!("{} IS ?{}", columns[at], at + 1)).collect();
         let key = key.join(" AND ");
         let placeholders: Vec<String> = (1..=columns.len() + 1).map(|at| format!("?{at}")).collect();
@@ -254,7 +254,7 @@ static STATEMENTS: LazyLock<Vec<Statements>> = LazyLock::new(|| {
     Table::all().map(make).collect()
 });
 
-/// A field as it was read. Damaged text may not be UTF-8.
+/// An owned field value. Corrupt text may not be UTF-8.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Cell {
     Null,
@@ -318,7 +318,7 @@ pub(super) fn from_field(field: Field<'_>) -> ValueRef<'_> {
     }
 }
 
-/// A row as protocols know it; `None` if a field is of a kind that they do not save.
+/// A row as protocol fields; `None` if a value has a type that protocols do not store.
 pub(super) fn as_fields<'a>(row: &[ValueRef<'a>]) -> Option<Vec<Field<'a>>> {
     let field = |value: &ValueRef<'a>| match *value {
         ValueRef::Null => Some(Field::Null),
@@ -371,7 +371,7 @@ pub(super) const fn as_blob(value: ValueRef<'_>) -> Option<&[u8]> {
     if let ValueRef::Blob(bytes) = value { Some(bytes) } else { None }
 }
 
-/// Passes the bytes that encode a field to `take` in pieces; no two fields have the same encoding.
+/// Passes the encoding of a field to `take` in chunks; no two fields have the same encoding.
 fn feed(value: ValueRef<'_>, mut take: impl FnMut(&[u8])) {
     match value {
         ValueRef::Null => take(&[0xfb]),
@@ -398,7 +398,8 @@ fn feed(value: ValueRef<'_>, mut take: impl FnMut(&[u8])) {
 /// The suffix of an accepted ballot that was copied from another node.
 pub(super) const INHERITED: &str = " inherited";
 
-/// Hashes the encoding of a table's name and some fields. One call of `hash` is several times faster than one per piece.
+/// Hashes the encoding of a table's name and some fields. One call of `hash` is several times faster than one per
+/// chunk.
 pub(super) fn hash_row<'a, 'b: 'a, T>(
     table: &str,
     fields: impl IntoIterator<Item = &'a ValueRef<'b>>,

@@ -11,9 +11,9 @@
 //!   unless an unsynced batch has followed.
 //! - If the seal counts fewer, it is out of date and proves nothing.
 //!
-//! The seal also has the node's incarnation, so that a node whose directory was rolled back never takes one twice, and its
-//! generation, by which a restored directory distinguishes the seal of the former cluster from its own. The formats 1, 2 and 3 have
-//! 3, 8 and 10 numbers.
+//! The seal also has the node's incarnation, so that a node whose directory was rolled back never reuses one, and its
+//! generation, by which a restored directory distinguishes the seal of the former cluster from its own. The formats 1,
+//! 2 and 3 have 3, 8 and 10 numbers.
 //!
 //! Unsynced batches have a separate count: a machine crash may lose them, so their absence must not be reported as
 //! corruption.
@@ -102,8 +102,7 @@ impl SealRecord {
         (as_written == text).then_some((id, line))
     }
 
-    /// Whether it counts any batch.
-    pub(super) const fn counts(&self) -> bool {
+    pub(super) const fn has_batches(&self) -> bool {
         self.log > 0 || self.single > 0
     }
 }
@@ -113,9 +112,8 @@ impl SealRecord {
 pub(super) enum SealContent {
     /// The file is missing or empty.
     Missing,
-    /// The content.
     Valid(SealRecord),
-    /// The content is damaged.
+    /// The content is corrupt.
     Unreadable,
 }
 

@@ -26,24 +26,24 @@ use super::reserve::is_out_of_space;
 
 /// The length below which no new file is begun.
 const MIN_ROTATION_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 16 << 20 };
-/// A sync of the database may have to wait for what is written here, so that is synced in parts.
+/// The sync interval. A sync of the database may have to wait for this file's dirty pages, so they are kept few.
 const UNSYNCED_BYTES: usize = 4 << 20;
-/// The first bytes of a location. The text of a state, which earlier formats have in its place, begins otherwise.
+/// The first bytes of an encoded location. The inline state of earlier formats begins differently.
 const MAGIC: [u8; 4] = *b"SYF\x01";
 
-/// Where a state is.
+/// The location of a state: its file and its end in that file.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Location {
     /// The number of the file.
     number: u64,
     /// The end of the first whole state in this file; 0 if there is none yet.
     first_end: u64,
-    place: FilePosition,
+    position: FilePosition,
 }
 
 impl Location {
     pub(super) fn encode(self) -> Vec<u8> {
-        let Self { number, first_end, place: FilePosition { end, hash } } = self;
+        let Self { number, first_end, position: FilePosition { end, hash } } = self;
         let numbers = [number, first_end, end, hash].map(u64::to_le_bytes).concat();
         [&MAGIC[..], &numbers].concat()
     }
@@ -52,16 +52,16 @@ impl Location {
         let (numbers, rest) = bytes.strip_prefix(&MAGIC)?.as_chunks();
         let &[number, first_end, end, hash] = numbers else { return None };
         let [number, first_end, end, hash] = [number, first_end, end, hash].map(u64::from_le_bytes);
-        rest.is_empty().then_some(Self { number, first_end, place: FilePosition { end, hash } })
+        rest.is_empty().then_some(Self { number, first_end, position: FilePosition { end, hash } })
     }
 
-    /// Reads the state; `None` if it is damaged.
+    /// Reads the state; `None` if it is corrupt.
     ///
     /// # Errors
-    /// The disk does not return the file.
+    /// The file cannot be read.
     pub(super) fn read(self, dir: &Path) -> io::Result<Option<Services>> {
         let read = File::open(path(dir, self.number))
-            .and_then(|file| Services::read(BufReader::with_capacity(1 << 20, file), self.place));
+            .and_then(|file| Services::read(BufReader::with_capacity(1 << 20, file), self.position));
         match read {
             Ok(state) => Ok(Some(state)),
             Err(error) => match error.kind() {
@@ -76,7 +76,7 @@ fn path(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("state-{number}"))
 }
 
-/// All files of states in a directory, with their numbers.
+/// All state files in a directory, with their numbers.
 pub(super) fn files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(dir)? {
@@ -91,8 +91,8 @@ pub(super) fn files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
 #[derive(Debug)]
 pub(super) struct SnapshotFiles {
     dir: PathBuf,
-    /// The number of the file that the database names.
-    named: AtomicU64,
+    /// The number of the file that the database references.
+    referenced: AtomicU64,
     last: Mutex<Last>,
 }
 
@@ -107,19 +107,19 @@ struct Last {
 
 impl SnapshotFiles {
     pub(super) fn of(dir: &Path) -> Self {
-        Self { dir: dir.to_owned(), named: AtomicU64::new(0), last: Mutex::default() }
+        Self { dir: dir.to_owned(), referenced: AtomicU64::new(0), last: Mutex::default() }
     }
 
-    /// Makes the state on disk, unless it is the last one written. Returns where it is.
-    pub(super) fn keep(&self, state: &Services) -> Result<Location, StoreError> {
+    /// Writes a state durably, unless it is the last one written. Returns its location.
+    pub(super) fn persist(&self, state: &Services) -> Result<Location, StoreError> {
         let mut last = self.last.lock();
-        if last.file.is_some() && last.at.place.end > 0 && last.state == *state {
+        if last.file.is_some() && last.at.position.end > 0 && last.state == *state {
             return Ok(last.at);
         }
-        let named = self.named.load(Ordering::Relaxed);
-        let kept = last.write(&self.dir, named, state);
+        let referenced = self.referenced.load(Ordering::Relaxed);
+        let kept = last.write(&self.dir, referenced, state);
         if kept.as_ref().is_err_and(|error| !is_out_of_space(error)) {
-            // What the system could not write it may have dropped, so nothing more goes to that file.
+            // The kernel may have dropped the pages that it could not write, so this file is not appended to again.
             last.file = None;
         }
         let path = path(&self.dir, last.at.number);
@@ -129,30 +129,30 @@ impl SnapshotFiles {
         })
     }
 
-    /// The database names this state durably.
-    pub(super) fn name(&self, location: Location) {
-        self.named.store(location.number, Ordering::Relaxed);
+    /// Records that the database durably references this state.
+    pub(super) fn mark_referenced(&self, location: Location) {
+        self.referenced.store(location.number, Ordering::Relaxed);
     }
 
-    /// A loaded database names this state: the next one continues its file.
+    /// Continues the file of the state that a loaded database references.
     pub(super) fn resume(&self, location: Location, state: &Services) {
         let file = File::options().append(true).open(path(&self.dir, location.number)).ok();
         *self.last.lock() = Last { file, at: location, state: state.clone() };
-        self.name(location);
+        self.mark_referenced(location);
     }
 }
 
 impl Last {
-    fn write(&mut self, dir: &Path, named: u64, state: &Services) -> io::Result<Location> {
+    fn write(&mut self, dir: &Path, referenced: u64, state: &Services) -> io::Result<Location> {
         let files = files(dir)?;
-        for (_, old) in files.iter().filter(|(number, _)| *number < named) {
+        for (_, old) in files.iter().filter(|(number, _)| *number < referenced) {
             fs::remove_file(old)?;
         }
-        let Location { first_end, place, .. } = self.at;
-        // The parts of another node's state share nothing with what is here.
-        let is_over = first_end > 0 && (state.is_part() || place.end > MIN_ROTATION_BYTES.max(2 * first_end));
+        let Location { first_end, position, .. } = self.at;
+        // A partial state received from a peer shares nothing with this file's states.
+        let must_rotate = first_end > 0 && (state.is_part() || position.end > MIN_ROTATION_BYTES.max(2 * first_end));
         let file = match &mut self.file {
-            Some(file) if !is_over => file,
+            Some(file) if !must_rotate => file,
             file => {
                 let number = files.iter().map(|(number, _)| *number).max().unwrap_or(0) + 1;
                 let new = File::options().append(true).create_new(true).open(path(dir, number))?;
@@ -161,21 +161,21 @@ impl Last {
                 file.insert(new)
             }
         };
-        let Location { number, first_end, place } = self.at;
-        // After a crash a part of another state may follow.
-        file.set_len(place.end)?;
-        let written = state.write(&self.state, place, &mut PeriodicSync { file, unsynced: 0 });
-        let written = written.and_then(|place| file.sync_data().map(|()| place));
-        // On a full disk others need the space.
-        let place = written.inspect_err(|_| _ = file.set_len(place.end))?;
+        let Location { number, first_end, position } = self.at;
+        // A crash may have left a partial state after the end.
+        file.set_len(position.end)?;
+        let written = state.write(&self.state, position, &mut PeriodicSync { file, unsynced: 0 });
+        let written = written.and_then(|position| file.sync_data().map(|()| position));
+        // A failed write is truncated, to free the space on a full disk.
+        let position = written.inspect_err(|_| _ = file.set_len(position.end))?;
         let is_first = first_end == 0 && !state.is_part();
-        self.at = Location { number, first_end: if is_first { place.end } else { first_end }, place };
+        self.at = Location { number, first_end: if is_first { position.end } else { first_end }, position };
         self.state = state.clone();
         Ok(self.at)
     }
 }
 
-/// Syncs a file again and again while it is written.
+/// A writer that syncs its file after every [`UNSYNCED_BYTES`].
 struct PeriodicSync<'a> {
     file: &'a File,
     unsynced: usize,

@@ -57,7 +57,7 @@ use super::snapshot_files::{Location, SnapshotFiles};
 use super::{Decision, StateWriter, Store, StoreError, cluster_file, log_tables, quarantine, recovery_tables};
 use super::{restarts, retirements};
 
-/// After so many records the store begins a checkpoint even if the node is busy; after twice as many it waits for it.
+/// After this many records the store begins a checkpoint even if the node is busy; after twice as many it waits for it.
 /// The write-ahead log, then 8 MiB and at most 16 MiB long, is overwritten from its beginning: a sync of existing
 /// blocks costs half as much as one that extends the file.
 const CHECKPOINT_RECORDS: usize = 1024;
@@ -70,8 +70,8 @@ const BACKLOG_WARNING_RECORDS: usize = 16 * CHECKPOINT_RECORDS;
 /// How long a write waits for another process's write lock; rusqlite's default.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the next process waits for the directory: a stopping node closes its port before its store.
-const LOCK_PATIENCE: Duration = Duration::from_secs(3);
+/// How long to wait for the directory's lock: a stopping node closes its port before its store.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A node's database, locked for this process.
 #[derive(Debug)]
@@ -94,14 +94,14 @@ pub struct Sqlite {
     incarnation: u64,
     /// The number of synced batches with records of the log.
     log: u64,
-    /// The numbers of other batches, and the digests.
+    /// The other batch counts, and the digests.
     counts: Counts,
     /// The last slot of the log, and the hash of the chain up to there.
     end: (u64, u64),
     states: Arc<SnapshotFiles>,
-    /// The slot up to which entries are discarded, while rows of them are left.
-    forgotten: Option<u64>,
-    /// The damage found before the load.
+    /// The last compacted slot, while rows of compacted entries remain.
+    compacted: Option<u64>,
+    /// The corruption found while opening.
     notes: Vec<Finding>,
     is_loaded: bool,
     /// Whether the original of a migration is still kept.
@@ -139,7 +139,7 @@ impl Sqlite {
         if_corrupt: IfCorrupt,
     ) -> Result<Self, StoreError> {
         super::create_directory(dir).map_err(io_error(dir))?;
-        let lock = lock(dir, LOCK_PATIENCE)?;
+        let lock = lock(dir, LOCK_TIMEOUT)?;
         super::headroom::reclaim_inodes(dir);
         // First of all: on a full disk this frees the reserve, and SQLite needs space for its own files.
         let reserve = Reserve::open(dir);
@@ -153,12 +153,12 @@ impl Sqlite {
         connection.set_prepared_statement_cache_capacity(STATEMENTS);
         match found {
             SealContent::Unreadable => notes.push(Finding::repaired("seal", "the file is unreadable".to_owned())),
-            SealContent::Valid(line) if is_new && line.counts() => {
+            SealContent::Valid(line) if is_new && line.has_batches() => {
                 let what = "the file is missing, but the seal shows that it had data".to_owned();
                 notes.push(Finding::unrepaired(recovery_tables::DATABASE, what));
             }
             SealContent::Missing if !is_new && !was_old => {
-                if loading::counts_batches(&connection).map_err(failed)? {
+                if loading::has_synced_batches(&connection).map_err(failed)? {
                     warn!("{}: the seal is missing, so a rollback of node.db cannot be detected", dir.display());
                     notes.push(Finding::repaired("seal", "the file is missing".to_owned()));
                 }
@@ -181,7 +181,7 @@ impl Sqlite {
             counts: Counts::default(),
             end: (0, 0),
             states: Arc::new(SnapshotFiles::of(dir)),
-            forgotten: None,
+            compacted: None,
             notes,
             is_loaded: false,
             has_original: migration::has_original(dir),
@@ -211,7 +211,7 @@ impl Sqlite {
         let decisions =
             loading::decisions(&self.connection, self.counts.generation).map_err(|source| self.failed(source))?;
         let read = |[instance, value, at]: [String; 3]| {
-            // Damaged rows were noted when the store was loaded.
+            // Corrupt rows were reported when the store was loaded.
             Some(Decision { instance: instance.parse().ok()?, value: Value::new(&value), at })
         };
         Ok(decisions.into_iter().filter_map(read).collect())
@@ -228,19 +228,19 @@ impl Sqlite {
     /// Writes the records in one transaction. `BEGIN` and `COMMIT` are prepared once: parsing them each time took as
     /// long as writing a small batch.
     fn commit(&mut self, records: &[Record], at: &str, sync: bool, state: &[u8]) -> rusqlite::Result<()> {
-        let forgotten = records.iter().rev().find_map(|record| match record {
+        let compacted = records.iter().rev().find_map(|record| match record {
             Record::Log(Compact { through, .. }) => Some(Some(*through)),
-            // The rows are others now.
+            // These records replace the rows, which voids a pending deletion.
             Record::Log(log::state::Record::Install { .. } | log::state::Record::Restore { .. })
             | Record::Generation { .. } => Some(None),
             _ => None,
         });
-        let forgotten = forgotten.unwrap_or(self.forgotten);
+        let compacted = compacted.unwrap_or(self.compacted);
         let mut archived = Changes::of(&self.archive);
         let ((log, counts, end), is_more) = self.transact(|store| {
             let written = store.insert(records, at, sync, state, &mut archived)?;
-            let forget = |through| log_tables::forget(&store.connection, through);
-            Ok((written, forgotten.map_or(Ok(false), forget)?))
+            let delete = |through| log_tables::delete_compacted(&store.connection, through);
+            Ok((written, compacted.map_or(Ok(false), delete)?))
         })?;
         (self.log, self.counts, self.end) = (log, counts, end);
         for record in records {
@@ -251,22 +251,22 @@ impl Sqlite {
             }
         }
         self.archive.apply(counts.generation, archived);
-        self.forgotten = forgotten.filter(|_| is_more);
+        self.compacted = compacted.filter(|_| is_more);
         Ok(())
     }
 
-    /// Writes the state of the last snapshot among the records, if no other thread has. Returns where it is.
+    /// Writes the state of the last snapshot among the records, if no other thread has. Returns its location.
     fn write_state(&mut self, records: &[Record]) -> Result<Option<Location>, StoreError> {
         let last = records.iter().rev().find_map(|record| match record {
             Record::Log(record) => record.snapshot(),
             _ => None,
         });
         let Some(snapshot) = last else { return Ok(None) };
-        let kept = match self.states.keep(&snapshot.state) {
-            Err(StoreError::NoRoom { why, .. }) if self.reserve.spend() => {
+        let kept = match self.states.persist(&snapshot.state) {
+            Err(StoreError::NoRoom { why, .. }) if self.reserve.release() => {
                 warn!("{}: {why}: {DISK_LOW}", self.file.display());
                 self.is_disk_low = true;
-                self.states.keep(&snapshot.state)
+                self.states.persist(&snapshot.state)
             }
             kept => kept,
         };
@@ -281,7 +281,7 @@ impl Sqlite {
         });
         let Some(stored) = last else { return Ok(()) };
         match cluster_file::write(self.dir(), stored) {
-            Err(StoreError::NoRoom { why, .. }) if self.reserve.spend() => {
+            Err(StoreError::NoRoom { why, .. }) if self.reserve.release() => {
                 warn!("{}: {why}: {DISK_LOW}", self.file.display());
                 self.is_disk_low = true;
                 cluster_file::write(self.dir(), stored)
@@ -291,7 +291,7 @@ impl Sqlite {
     }
 
     fn transact<T>(&self, write: impl FnOnce(&Self) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
-        let perform = |words: &str| self.connection.prepare_cached(words)?.execute([]).map(|_| ());
+        let perform = |sql: &str| self.connection.prepare_cached(sql)?.execute([]).map(|_| ());
         // A transaction that has begun with a read does not wait for the write lock.
         perform("BEGIN IMMEDIATE")?;
         let written = write(self).and_then(|written| perform("COMMIT").map(|()| written));
@@ -310,7 +310,7 @@ impl Sqlite {
         state: &[u8],
         archived: &mut Changes,
     ) -> rusqlite::Result<(u64, Counts, (u64, u64))> {
-        let (of_log, others) = if sync { kinds(records) } else { (false, false) };
+        let (of_log, others) = if sync { batch_kinds(records) } else { (false, false) };
         let log = self.log + u64::from(of_log);
         let mut counts = Counts { single: self.counts.single + u64::from(others), ..self.counts };
         let mut end = self.end;
@@ -321,7 +321,7 @@ impl Sqlite {
                 Record::Registered(record) => record.write(&mut writer)?,
                 Record::Recovery(record) => {
                     recovery_tables::write(&mut writer, record)?;
-                    follow(&mut writer, record, log)?;
+                    apply_recovery(&mut writer, record, log)?;
                 }
                 Record::Inherit { instance, ballot, value } => {
                     let ballot = format!("{ballot}{INHERITED}");
@@ -360,7 +360,7 @@ impl Sqlite {
                         .try_for_each(|it| writer.clear(it))?;
                     archive::clear(&mut writer, archived)?;
                     log_tables::clear(&mut writer, proven, log)?;
-                    loading::write_own(&mut writer, self.id, (*generation, *followed))?;
+                    loading::write_node_row(&mut writer, self.id, (*generation, *followed))?;
                     (counts.generation, counts.followed, end) = (*generation, *followed, (0, 0));
                 }
             }
@@ -390,7 +390,7 @@ impl Sqlite {
     fn write_seal(&mut self) -> Result<(), StoreError> {
         let line = self.seal_record();
         match self.seal.write(&line) {
-            // An outdated seal reports no false damage, so a full disk is no error here.
+            // An outdated seal causes no false alarm, so a full disk is no error here.
             Err(StoreError::Io { source, .. }) if is_out_of_space(&source) => Ok(()),
             Err(error) => Err(error),
             Ok(()) => {
@@ -400,7 +400,7 @@ impl Sqlite {
         }
     }
 
-    /// Loads everything, and stores the damage found for the next start.
+    /// Loads everything, and records the corruption found for the next start.
     fn load_and_repair(&mut self) -> Result<Durable, StoreError> {
         let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref());
         let mut inspection = inspected.map_err(|source| self.failed(source))?;
@@ -414,7 +414,7 @@ impl Sqlite {
         (self.log, self.counts) = (inspection.batches, inspection.counts);
         self.incarnation = inspection.durable.recovery.life.incarnation;
         let at = crate::local_time();
-        if !inspection.is_whole() {
+        if !inspection.is_intact() {
             for Finding { table, what, .. } in &inspection.notes {
                 warn!("{}: corruption in {table}: {what}", self.file.display());
             }
@@ -426,7 +426,7 @@ impl Sqlite {
         }
         match cluster {
             Some(cluster) => inspection.durable.recovery.cluster = cluster,
-            // The database has the note now, and the peers have the content.
+            // The database has the corruption report now, and the peers have the content.
             None => {
                 let file = self.dir().join(cluster_file::FILE);
                 if !is_lost {
@@ -441,7 +441,7 @@ impl Sqlite {
         if let (Some(location), Some(snapshot)) = (location, &inspection.durable.log.snapshot) {
             self.states.resume(location, &snapshot.state);
         }
-        self.forgotten = None;
+        self.compacted = None;
         if self.sealed != Some(self.seal_record()) {
             self.write_seal()?;
             self.seal.sync()?;
@@ -451,10 +451,10 @@ impl Sqlite {
         inspection.durable.archive = Archive { loaded: inspection.catalog.summary, source: Some(self.archive()) };
         self.archive.load(self.counts.generation, std::mem::take(&mut inspection.catalog));
         self.is_loaded = true;
-        Ok(inspection.into_memory(&at))
+        Ok(inspection.into_durable(&at))
     }
 
-    /// Repairs the database inside a transaction, and sets aside what that removes.
+    /// Repairs the database inside a transaction, and quarantines the removed rows.
     fn repair(&self, inspection: &Inspection, at: &str) -> rusqlite::Result<(Counts, Catalog)> {
         let repaired = inspection.repair(&self.connection, at)?;
         let file = match quarantine::keep(self.dir(), &self.connection, inspection.is_snapshot_bad) {
@@ -481,8 +481,8 @@ impl Sqlite {
         Ok(())
     }
 
-    /// Copies the write-ahead log into the database. Data written without a sync are durable afterwards; if there is no
-    /// space for its content, or a reader needs it, the log stays.
+    /// Copies the WAL into the database. Data written without a sync is durable afterwards. The WAL stays if there is
+    /// no space for its content, or a reader needs it.
     fn checkpoint(&mut self) -> Result<(), StoreError> {
         if self.backlog.is_none() {
             self.since_checkpoint = 0;
@@ -510,13 +510,14 @@ impl Sqlite {
     fn run_checkpoint(&mut self) -> rusqlite::Result<()> {
         if self.backlog.is_none() {
             self.checkpointer.finish()?;
-            // This mode never waits. After a complete checkpoint the next write restarts the log.
+            // This mode never waits. After a complete checkpoint the next write restarts the WAL.
             if checkpointer::checkpoint(&self.connection, "PASSIVE")? {
                 return Ok(());
             }
             self.backlog = Some(0);
         }
-        // SQLite syncs the log only if it copies something. It holds no lock on this file that closing it could release.
+        // SQLite syncs the WAL only if it copies something. It holds no lock on this file that closing it could
+        // release.
         File::open(self.wal()).and_then(|wal| wal.sync_data()).map_err(|error| {
             rusqlite::Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_IOERR_FSYNC), Some(error.to_string()))
         })
@@ -544,7 +545,7 @@ impl Sqlite {
         if self.checkpointer.begin() { Ok(()) } else { self.truncate_wal() }
     }
 
-    /// Ends a backlog and frees its disk space, unless a reader is in the way.
+    /// Ends a backlog and frees its disk space, unless a reader blocks the checkpoint.
     fn truncate_wal(&mut self) -> rusqlite::Result<()> {
         self.connection.busy_timeout(Duration::ZERO)?;
         let truncated = checkpointer::checkpoint(&self.connection, "TRUNCATE");
@@ -565,7 +566,7 @@ impl Sqlite {
             let Err(source) = run(self) else { return Ok(()) };
             let Some(why) = self.out_of_space_reason(&source) else { return Err(self.failed(source)) };
             self.is_disk_low = true;
-            if !self.reserve.spend() {
+            if !self.reserve.release() {
                 return Err(StoreError::NoRoom { file: self.file.clone(), why });
             }
             warn!("{}: {why}: {DISK_LOW}", self.file.display());
@@ -591,7 +592,7 @@ impl Sqlite {
         self.checkpointer.is_busy()
     }
 
-    /// Simulates a disk with space for so many pages.
+    /// Simulates a disk with space for this many pages.
     #[cfg(test)]
     pub(super) fn limit_pages(&self, pages: Option<u32>) {
         let pages = pages.unwrap_or(u32::MAX - 1);
@@ -622,7 +623,7 @@ impl Sqlite {
         Ok(())
     }
 
-    /// Runs a checkpoint, and writes something that changes nothing.
+    /// Runs a checkpoint and a no-op update, to test whether writes succeed.
     fn try_to_write(&mut self) -> rusqlite::Result<()> {
         self.run_checkpoint()?;
         self.connection.prepare_cached("UPDATE batches SET single = single")?.execute([]).map(|_| ())
@@ -638,8 +639,9 @@ impl Store for Sqlite {
         if !self.is_loaded {
             self.load_and_repair()?;
         }
-        // The seal follows only synced batches, and its end of the log must stay true.
-        let sync = sync || kinds(records).0 || records.iter().any(|record| matches!(record, Record::Generation { .. }));
+        // The seal is updated only after synced batches, and its end of the log must stay correct.
+        let sync =
+            sync || batch_kinds(records).0 || records.iter().any(|record| matches!(record, Record::Generation { .. }));
         let mode = |connection: &Connection, mode: &str| -> rusqlite::Result<()> {
             connection.prepare_cached(&format!("PRAGMA synchronous={mode}"))?.execute([]).map(|_| ())
         };
@@ -651,7 +653,7 @@ impl Store for Sqlite {
             let state = location.map_or_else(Vec::new, Location::encode);
             self.with_reserve(|store| store.commit(records, at, sync, &state))?;
             if let Some(location) = location.filter(|_| sync) {
-                self.states.name(location);
+                self.states.mark_referenced(location);
             }
             Ok(())
         });
@@ -668,7 +670,7 @@ impl Store for Sqlite {
             self.discard_original_after_vote(records)?;
         }
         if self.is_disk_low && !was_disk_low {
-            // After a checkpoint SQLite overwrites the log from its beginning, and needs no more space for long.
+            // After a checkpoint SQLite overwrites the WAL from its beginning, so it needs no new space for a while.
             self.since_checkpoint = CHECKPOINT_RECORDS;
         }
         self.since_checkpoint += records.iter().map(weight).sum::<usize>();
@@ -699,7 +701,7 @@ impl Store for Sqlite {
 
     fn state_writer(&self) -> StateWriter {
         let states = self.states.clone();
-        Arc::new(move |state| states.keep(state).map(|_| ()))
+        Arc::new(move |state| states.persist(state).map(|_| ()))
     }
 
     fn is_short(&self) -> bool {
@@ -740,8 +742,8 @@ impl Store for Sqlite {
     }
 }
 
-/// Applies a recovery record to the tables, as [`Durable::apply`] does to the memory.
-fn follow(writer: &mut Writer<'_>, record: &recovery::Record, batch: u64) -> rusqlite::Result<()> {
+/// Applies a recovery record to the protocols' tables, as [`Durable::apply`] does in memory.
+fn apply_recovery(writer: &mut Writer<'_>, record: &recovery::Record, batch: u64) -> rusqlite::Result<()> {
     match record {
         recovery::Record::Found => log_tables::write_proven(writer, true, batch),
         recovery::Record::Forget { parts } => {
@@ -767,12 +769,12 @@ const fn is_vote(record: &Record) -> bool {
     )
 }
 
-/// What a full disk means for the node.
+/// The warning for a full disk.
 const DISK_LOW: &str = "disk space is low; this node rejects client writes until space is freed";
 
-/// Whether a synced batch counts for the log, and whether for the rest. Snapshots and commit indexes do not count:
-/// losing them does no harm.
-fn kinds(records: &[Record]) -> (bool, bool) {
+/// Whether a synced batch adds to the log's batch count, and whether to the other count. Snapshots and commit indexes
+/// do not count: losing them does no harm.
+fn batch_kinds(records: &[Record]) -> (bool, bool) {
     let counts = |record: &Record| match record {
         Record::Log(Append { entries, .. }) => !entries.is_empty(),
         Record::Log(log) => !matches!(log, Compact { .. } | Commit { .. }),

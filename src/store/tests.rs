@@ -1,5 +1,5 @@
 //! Both stores apply the same records in the same way; a directory that is in use or another node's is refused, and
-//! damage is reported.
+//! corruption is reported.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -39,7 +39,7 @@ fn id(number: u32) -> NodeId {
     NodeId::new(number).unwrap()
 }
 
-/// Loads a store's state, with its archive read into memory.
+/// Loads a store's state, including its archive.
 fn load_all(store: &mut Sqlite) -> Durable {
     let mut durable = store.load().unwrap();
     durable.load_archive();
@@ -47,7 +47,7 @@ fn load_all(store: &mut Sqlite) -> Durable {
     durable
 }
 
-/// The same for a directory of node 8000.
+/// Like [`load_all`], for a directory of node 8000.
 fn load_dir(dir: &Path) -> Durable {
     load_all(&mut Sqlite::open(dir, id(8000)).unwrap())
 }
@@ -56,7 +56,7 @@ fn is_archived(durable: &Durable, instance: &Instance) -> bool {
     durable.instances.get(instance).is_some_and(InstanceState::is_archived)
 }
 
-/// What a lab's reset adds to the count of restarts.
+/// The increment of the restart count for a lab reset.
 const RESET: u64 = 1 << 32;
 
 /// Records as a node writes them: promises only grow, an instance is decided once, and no vote follows its archiving.
@@ -94,7 +94,7 @@ fn history(choices: &[(u8, u8)]) -> Vec<Record> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
     #[test]
-    fn sqlite_and_memory_agree(choices in prop::collection::vec(any::<(u8, u8)>(), 0..60), batch in 1..10_usize, sync: bool) {
+    fn sqlite_and_in_memory_stores_agree(choices in prop::collection::vec(any::<(u8, u8)>(), 0..60), batch in 1..10_usize, sync: bool) {
         let dir = TempDir::new().unwrap();
         let mut memory = MemoryStore::default();
         let mut sqlite = Sqlite::open(dir.path(), id(8000)).unwrap();
@@ -113,7 +113,7 @@ proptest! {
 }
 
 #[test]
-fn overlays_are_kept_and_damaged_copies_dropped() {
+fn overlay_state_persists_and_corrupt_replicas_are_dropped() {
     use synod_protocol::overlay::{DurableState as Held, Item, Key, Namespace, Record as Overlay, Stamp, Version};
     let dir = TempDir::new().unwrap();
     let item = |key: &str, counter: u64, value: Option<&str>| {
@@ -143,7 +143,7 @@ fn overlays_are_kept_and_damaged_copies_dropped() {
     let held = sqlite.load().unwrap().registered.overlay;
     assert_eq!(held, memory.load().unwrap().registered.overlay);
     assert!(held.left && held.dht.len() == 3 && held.directory.len() == 1);
-    // A damaged copy is dropped; the others stay.
+    // A corrupt replica is dropped; the others stay.
     for change in ["value = '<int>9</int>'", "counter = 9", "node = 8004", "value = NULL"] {
         let change = format!("UPDATE overlay SET {change} WHERE shelf = 'dht' AND key = 'a'");
         Connection::open(dir.path().join("node.db")).unwrap().execute(&change, []).unwrap();
@@ -158,7 +158,7 @@ fn overlays_are_kept_and_damaged_copies_dropped() {
     assert!(sqlite.load().unwrap().recovery.forgotten.is_empty());
     Connection::open(dir.path().join("node.db")).unwrap().execute("UPDATE overlay_reserved SET upto = 1", []).unwrap();
     assert!(sqlite.load().unwrap().recovery.forgotten.contains(&Part::Overlay));
-    // A restart of the lab forgets them.
+    // A new generation deletes them.
     sqlite.write(&[Record::Generation { generation: 2, followed: false }], "now", true).unwrap();
     assert_eq!(sqlite.load().unwrap().registered.overlay, Held::default());
 }
@@ -195,7 +195,7 @@ fn another_nodes_directory_is_refused() {
 }
 
 /// Records of the protocols without a leader: a post, its deletion, the version vector, and a register.
-fn weak_records() -> Vec<Record> {
+fn leaderless_records() -> Vec<Record> {
     use synod_protocol::eventual::Eventual;
     use synod_protocol::eventual::state::{Operation, Record as Board, Stamp};
     use synod_protocol::register::state::{Record as Write, Timestamped};
@@ -225,7 +225,7 @@ fn weak_records() -> Vec<Record> {
 fn the_board_and_the_registers_are_kept() {
     let dir = TempDir::new().unwrap();
     let (mut memory, mut sqlite) = (MemoryStore::default(), Sqlite::open(dir.path(), id(8000)).unwrap());
-    for record in weak_records() {
+    for record in leaderless_records() {
         memory.write(std::slice::from_ref(&record), "now", true).unwrap();
         sqlite.write(&[record], "now", true).unwrap();
     }
@@ -240,9 +240,8 @@ fn the_board_and_the_registers_are_kept() {
     assert_eq!(again.load().unwrap().registered, Default::default());
 }
 
-/// A log with changed members, and a snapshot of it.
 #[test]
-fn rows_of_registered_protocols_are_kept_and_damage_to_them_is_a_loss_of_memory() {
+fn protocol_rows_persist_and_their_corruption_marks_all_parts_lost() {
     let change = |rows: &[(&str, Option<&str>)]| {
         let rows = rows.iter().map(|(key, text)| ((*key).into(), text.map(Into::into))).collect();
         Tpc::to_save(Change { protocol: "tpc", rows })
@@ -267,6 +266,7 @@ fn rows_of_registered_protocols_are_kept_and_damage_to_them_is_a_loss_of_memory(
     }
 }
 
+/// A log with changed members, and a snapshot of it.
 fn changed_members() -> Vec<Record> {
     let epoch = Ballot { round: 1, node: id(8000) };
     let members = |ids: &[u32]| {
@@ -289,7 +289,7 @@ fn changed_members() -> Vec<Record> {
 }
 
 #[test]
-fn the_members_are_there_again() {
+fn membership_survives_a_restart() {
     let dir = TempDir::new().unwrap();
     let (mut memory, mut sqlite) = (MemoryStore::default(), Sqlite::open(dir.path(), id(8000)).unwrap());
     memory.write(&changed_members(), "", true).unwrap();
@@ -302,7 +302,7 @@ fn the_members_are_there_again() {
 }
 
 #[test]
-fn other_members_put_under_a_snapshot_are_damage() {
+fn altered_snapshot_members_are_detected() {
     let dir = TempDir::new().unwrap();
     Sqlite::open(dir.path(), id(8000)).unwrap().write(&changed_members(), "", true).unwrap();
     let connection = Connection::open(dir.path().join("node.db")).unwrap();
@@ -356,8 +356,8 @@ fn corruption_that_looks_like_the_end_of_the_wal_is_detected() {
         let whole = Sqlite::open(whole.path(), id(8000)).unwrap().load().unwrap();
         assert!(whole.log.votes() && whole.recovery.damages.is_empty() && whole.log.promised.unwrap().round == 2);
 
-        let harmed = killed(dir.path());
-        let wal = harmed.path().join("node.db-wal");
+        let corrupted = killed(dir.path());
+        let wal = corrupted.path().join("node.db-wal");
         let mut bytes = std::fs::read(&wal).unwrap();
         let end = end_of_frames(&bytes);
         if is_cut {
@@ -366,24 +366,24 @@ fn corruption_that_looks_like_the_end_of_the_wal_is_detected() {
             bytes[end - 100] ^= 1;
         }
         std::fs::write(&wal, bytes).unwrap();
-        let mut store = Sqlite::open(harmed.path(), id(8000)).unwrap();
+        let mut store = Sqlite::open(corrupted.path(), id(8000)).unwrap();
         let durable = store.load().unwrap();
         assert!(durable.recovery.forgotten == [Part::Log].into() && !durable.log.proven, "{durable:?}");
-        // The next start still knows of the damage, and after the repair the database is intact again.
+        // The next start still reports the corruption, and after the repair the database is intact again.
         drop(store);
-        let mut store = Sqlite::open(harmed.path(), id(8000)).unwrap();
+        let mut store = Sqlite::open(corrupted.path(), id(8000)).unwrap();
         assert!(!store.load().unwrap().log.proven);
         let recovered = Record::Recovery(Recovery::Recover { part: Part::Log });
         store.write(&[log_promise(3), recovered, Record::Log(log::state::Record::Prove)], "now", true).unwrap();
         drop(store);
-        let repaired = Sqlite::open(harmed.path(), id(8000)).unwrap().load().unwrap();
+        let repaired = Sqlite::open(corrupted.path(), id(8000)).unwrap().load().unwrap();
         assert!(repaired.log.votes() && repaired.recovery.damages.is_empty(), "{repaired:?}");
         assert!(repaired.recovery.forgotten.is_empty());
     }
 }
 
 #[test]
-fn a_database_that_was_set_back_is_noticed() {
+fn rolled_back_database_is_detected() {
     let dir = TempDir::new().unwrap();
     let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
     store.write(&[single_promise(1)], "now", true).unwrap();
@@ -408,7 +408,7 @@ fn a_database_that_was_set_back_is_noticed() {
 }
 
 #[test]
-fn a_seal_that_is_behind_or_gone_accuses_nobody() {
+fn stale_or_missing_seal_marks_no_state_lost() {
     let dir = TempDir::new().unwrap();
     let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
     store.write(&[log_promise(1), single_promise(1)], "now", true).unwrap();
@@ -425,7 +425,7 @@ fn a_seal_that_is_behind_or_gone_accuses_nobody() {
 }
 
 /// How often the write-ahead log was restarted from its beginning.
-fn beginnings(dir: &Path) -> u32 {
+fn wal_restarts(dir: &Path) -> u32 {
     let wal = std::fs::read(dir.join("node.db-wal")).unwrap();
     u32::from_be_bytes(wal[12..16].try_into().unwrap())
 }
@@ -437,11 +437,11 @@ fn a_long_wal_is_checkpointed_in_the_background_and_restarted() {
     let records = values(64);
     store.write(&records, "now", true).unwrap();
     let written = store.load().unwrap();
-    let first = beginnings(dir.path());
+    let first = wal_restarts(dir.path());
     let deadline = Instant::now() + Duration::from_secs(60);
     let mut beside = 0;
-    while beginnings(dir.path()) < first + 3 {
-        assert!(Instant::now() < deadline, "after {} beginnings", beginnings(dir.path()) - first);
+    while wal_restarts(dir.path()) < first + 3 {
+        assert!(Instant::now() < deadline, "after {} beginnings", wal_restarts(dir.path()) - first);
         store.write(&records, "now", true).unwrap();
         if store.is_checkpointing() {
             // A process may be killed at any time.

@@ -31,11 +31,11 @@ pub struct Report {
     pub log: Option<Log>,
     /// The state of the seal, in words.
     pub seal: String,
-    /// New damage.
+    /// Newly found corruption.
     pub damages: Vec<String>,
-    /// Damage that was noted earlier and is not repaired yet.
+    /// Corruption that was recorded earlier and is not repaired yet.
     pub noted: Vec<Corruption>,
-    /// The parts of the memory that still have to be recovered.
+    /// The parts of the persistent state that still have to be recovered.
     pub forgotten: Vec<String>,
 }
 
@@ -46,7 +46,7 @@ pub struct Table {
     pub name: &'static str,
     /// How many rows it has.
     pub rows: u64,
-    /// The keys of the damaged rows.
+    /// The keys of the corrupt rows.
     pub damaged: Vec<String>,
     /// Whether the digest matches the rows; `None` for the log, which has a hash chain instead.
     pub is_digest_right: Option<bool>,
@@ -59,17 +59,17 @@ pub struct Log {
     pub base: u64,
     /// The last slot before the first missing entry.
     pub length: u64,
-    /// The last slot, damaged entries included.
+    /// The last slot, corrupt entries included.
     pub end: u64,
-    /// Which entries are missing.
+    /// The ranges of missing entries.
     pub missing: Vec<String>,
 }
 
 impl Report {
-    /// Whether there is no damage.
+    /// Whether the directory is intact.
     #[must_use]
     pub fn is_whole(&self) -> bool {
-        // Data that a person gave up are known to be lost, and count as no damage.
+        // A loss that an operator has accepted does not count as corruption.
         let is_open = |damage: &Corruption| damage.table != Corruption::BY_HAND;
         self.damages.is_empty() && !self.noted.iter().any(is_open) && self.forgotten.is_empty()
     }
@@ -78,7 +78,7 @@ impl Report {
 /// Why a directory cannot be examined.
 #[derive(Debug, thiserror::Error)]
 pub enum VerifyError {
-    /// There is no data of a node.
+    /// The directory has no node's data.
     #[error("{0} is not a data directory: it has neither node.db nor a seal")]
     NotANode(PathBuf),
     /// The directory cannot be read, or is in use.
@@ -128,7 +128,7 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     match kind {
         Kind::Current => {}
         Kind::Empty => report.damages.push("node.db is empty".to_owned()),
-        Kind::Damaged(why) => report.damages.push(format!("node.db: {why}")),
+        Kind::Corrupt(why) => report.damages.push(format!("node.db: {why}")),
         Kind::Old(found) if (OLDEST_FORMAT..FORMAT).contains(&found) => {
             report.older_format = Some(found);
             let new = Connection::open(copy.path().join("converted.db")).map_err(failed)?;
@@ -150,11 +150,11 @@ pub fn verify(dir: &Path, seal_dir: Option<&Path>) -> Result<Report, VerifyError
     }
     if found == SealContent::Missing
         && report.older_format.is_none()
-        && loading::counts_batches(&connection).map_err(failed)?
+        && loading::has_synced_batches(&connection).map_err(failed)?
     {
         report.damages.push("seal: the file is missing; if it is in another directory, pass --seal".to_owned());
     }
-    // Without an id no row fits, and the report says so.
+    // Without an ID the `node` row does not match, which the report shows.
     let id = report.id.or_else(|| NodeId::new(1)).ok_or_else(|| VerifyError::NotANode(dir.to_owned()))?;
     let inspection = Inspection::of(&connection, dir, id, found.record().as_ref()).map_err(failed)?;
     fill(&mut report, &inspection);
@@ -189,7 +189,7 @@ fn fill(report: &mut Report, inspection: &Inspection) {
             name: found.table.name(),
             rows: found.scan.rows,
             damaged: found.scan.bad.iter().map(|key| shown(key)).collect(),
-            is_digest_right: Some(found.is_right),
+            is_digest_right: Some(found.is_digest_valid),
         });
     }
     let damaged = inspection.log.bad.iter().map(ToString::to_string).collect();

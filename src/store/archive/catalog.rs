@@ -1,5 +1,5 @@
-//! What a store keeps in memory about its archive: a counting Bloom filter of fixed size, a digest per 256 values, and the
-//! names that `archive_names` still lacks.
+//! The in-memory catalog of the archive: a counting Bloom filter of fixed size, a digest per 256 values, and the names
+//! that `archive_names` still lacks.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,7 +12,7 @@ use super::{ArchiveReader, MAX_UNINDEXED};
 
 /// 8 MiB. Of the lookups of new instances, about one in a hundred reads the disk when the archive has a million values.
 const FILTER_WORDS: usize = 1 << 19;
-/// A counter has four bits, and stays at this value once it has reached it.
+/// The value at which a four-bit cell of the filter saturates.
 const SATURATED: u128 = 15;
 const VALUES_PER_DIGEST: u64 = 256;
 
@@ -25,7 +25,7 @@ pub(crate) struct Catalog {
     pub(super) bytes: u64,
     /// `archive_names` has the rows up to this number.
     indexed: u64,
-    /// The numbers of the later ones, by name.
+    /// The numbers of the later rows, by name.
     pub(super) unindexed: BTreeMap<String, u64>,
     /// The sum of hashes over the loaded rows of `archive_names`, less that over the same rows of `archive`.
     difference: u64,
@@ -43,7 +43,7 @@ impl fmt::Debug for Catalog {
 }
 
 impl Catalog {
-    /// Notes a row of `archive_names`.
+    /// Accounts for a row of `archive_names`.
     pub(super) fn expect(&mut self, number: u64, name: &[u8]) {
         self.indexed = self.indexed.max(number);
         self.difference = self.difference.wrapping_add(xxh3_64_with_seed(name, number));
@@ -64,7 +64,7 @@ impl Catalog {
     }
 
     /// Whether the loaded rows of the two tables agree.
-    pub(crate) const fn has_right_names(&self) -> bool {
+    pub(crate) const fn has_consistent_names(&self) -> bool {
         self.difference == 0 && !self.has_bad_name
     }
 
@@ -80,7 +80,7 @@ impl Catalog {
     }
 
     fn count(&mut self, name: &[u8], by: i128) {
-        let (word, shifts) = counters(name);
+        let (word, shifts) = cells(name);
         let Some(word) = self.filter.get_mut(word) else { return };
         for shift in shifts {
             if *word >> shift & SATURATED != SATURATED {
@@ -104,7 +104,7 @@ impl Catalog {
 
     /// `false` if the archive certainly lacks this instance.
     pub(super) fn may_contain(&self, name: &[u8]) -> bool {
-        let (word, shifts) = counters(name);
+        let (word, shifts) = cells(name);
         self.filter.get(word).is_some_and(|word| shifts.iter().all(|shift| word >> shift & SATURATED != 0))
     }
 
@@ -137,18 +137,18 @@ impl Catalog {
     }
 }
 
-/// The word of a name, and the positions of its four counters in it, so that a lookup reads one cache line.
-fn counters(name: &[u8]) -> (usize, [u64; 4]) {
+/// The filter word of a name, and the shifts of its four cells. They share a word, so a lookup reads one cache line.
+fn cells(name: &[u8]) -> (usize, [u64; 4]) {
     let hash = xxh3_64(name);
     ((hash >> 32) as usize % FILTER_WORDS, [0, 5, 10, 15].map(|shift| 4 * (hash >> shift & 31)))
 }
 
-/// What a transaction changes in the archive. The catalog follows after the commit.
+/// A transaction's changes to the archive. They are applied to the catalog after the commit.
 #[derive(Debug)]
 pub(crate) struct Changes {
     archive: Arc<ArchiveReader>,
     is_clearing: bool,
-    /// The highest number, and the highest in `archive_names`.
+    /// The highest number in `archive`; `indexed` is the highest in `archive_names`.
     last: u64,
     pub(super) indexed: u64,
     added: BTreeMap<String, u64>,

@@ -15,11 +15,11 @@ use synod_protocol::types::{Instance, Value};
 
 use super::{Catalog, Changes, indexed_number};
 use crate::Decision;
-use crate::digest::damaged;
+use crate::digest::corrupt_row;
 use crate::files::with_stable_plans;
 use crate::schema::{Table, as_bits, as_int, as_text};
 
-/// A read ends with this many rows, or with the one that takes it beyond this many bytes.
+/// A page has at most this many rows, and ends with the row that reaches `PAGE_BYTES`.
 const PAGE_ROWS: usize = 256;
 const PAGE_BYTES: usize = 1 << 20;
 
@@ -56,7 +56,7 @@ struct Stored {
 }
 
 impl ArchiveReader {
-    /// Some of the next decisions with their numbers, in that order; none only at the end, or after a failure.
+    /// The next page of decisions with their numbers, ascending; empty only at the end, or after a failure.
     #[must_use]
     pub fn decisions_after(&self, number: u64) -> Vec<(u64, Decision)> {
         let rows = self.numbered_after(number, PAGE_ROWS).into_iter();
@@ -122,7 +122,7 @@ impl ArchiveReader {
             let (mut rows, mut page, mut bytes) = (statement.query(params)?, Vec::new(), 0);
             while page.len() < most && bytes < PAGE_BYTES {
                 let Some(row) = rows.next()? else { break };
-                let stored = verified(row, generation).ok_or_else(|| damaged(Table::Archive.name()))?;
+                let stored = verified(row, generation).ok_or_else(|| corrupt_row(Table::Archive.name()))?;
                 bytes += stored.known.value.as_str().len();
                 page.push(stored);
             }
@@ -238,7 +238,7 @@ impl OwnedReader {
         *self.0.catalog.lock() = (generation, catalog);
     }
 
-    /// Follows a transaction that has committed.
+    /// Applies the changes of a committed transaction to the catalog.
     pub(crate) fn apply(&self, generation: u64, changes: Changes) {
         let mut catalog = self.0.catalog.lock();
         catalog.0 = generation;

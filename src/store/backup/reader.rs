@@ -15,13 +15,13 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::{BackupError, Contents, HEAD, Head, LEADERLESS, MAGIC, STATE, STDIO, StoredHead, VERSION, io_error};
 
-/// Takes the kind and the content of each chunk.
+/// A callback that receives the kind and the content of each chunk.
 type Visitor<'a> = dyn FnMut(u8, &[u8]) -> io::Result<()> + 'a;
 
-/// Says what a file is a backup of. This verifies its checksums, but does not load the state.
+/// Returns a backup's metadata. Verifies its checksums, but does not load the state.
 ///
 /// # Errors
-/// It is not a complete backup.
+/// The file is not a complete backup.
 pub fn look(path: &Path) -> Result<Head, BackupError> {
     scan(path, &mut |_, _| Ok(()))
 }
@@ -29,7 +29,7 @@ pub fn look(path: &Path) -> Result<Head, BackupError> {
 /// Like [`read_contents`], but returns only the state machine.
 ///
 /// # Errors
-/// It is not a backup, or it is corrupt.
+/// The file is not a backup, or is corrupt.
 pub fn read(path: &Path) -> Result<(Head, Services), BackupError> {
     read_contents(path).map(|contents| (contents.head, contents.state))
 }
@@ -37,7 +37,7 @@ pub fn read(path: &Path) -> Result<(Head, Services), BackupError> {
 /// Reads a backup, and checks all of it.
 ///
 /// # Errors
-/// It is not a backup, or it is corrupt.
+/// The file is not a backup, or is corrupt.
 pub fn read_contents(path: &Path) -> Result<Contents, BackupError> {
     read_all(path).map(|(contents, _)| contents)
 }

@@ -32,10 +32,10 @@ use crate::files::{create_directory, missing_ancestors, sync_directory};
 use crate::recovery_tables::DATABASE;
 use crate::sqlite::Sqlite;
 
-/// The records of the learned values by their time, which is that of the backup if it has no other.
+/// The records of the learned values, by time of learning; the backup's time is the default.
 type Decisions = BTreeMap<String, Vec<Record>>;
 
-/// How to restore.
+/// The options of a restore.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct RestoreOptions {
@@ -53,7 +53,7 @@ pub struct Restored {
     pub generation: u64,
     /// The number after which its revisions, tokens and IDs continue.
     pub revision: u64,
-    /// What the backup is of.
+    /// The backup's metadata.
     pub head: Head,
 }
 
@@ -86,7 +86,7 @@ pub fn restore_nodes(path: &Path, nodes: &[(NodeId, PathBuf)], random: u64) -> R
     restore_with(path, nodes, &RestoreOptions::default(), random).map(|restored| (restored.generation, restored.head))
 }
 
-/// The snapshot with which a new cluster begins, from the state that another one had at a time.
+/// The first snapshot of a new cluster, from the state that another cluster had at `time`.
 pub(crate) fn first_snapshot(mut state: Services, time: Timestamp, highest: Option<u64>) -> Result<Snapshot, String> {
     let (known, most, now) = (state.highest_number(), Services::MAX_FIRST_NUMBER - 1, crate::timestamp());
     let since = |time| u64::try_from(now.duration_since(time).as_millis()).unwrap_or(0);
@@ -132,13 +132,13 @@ pub fn restore_with(
     let snapshot = first_snapshot(state, head.time, options.highest).map_err(BackupError::Directories)?;
     let leaderless = leaderless::records(leaderless, first)
         .ok_or_else(|| BackupError::Damaged { file: path.to_owned(), what: "invalid instance name".to_owned() })?;
-    // Short enough to be typed. Not that of a cluster that began empty, and not the old cluster's own.
+    // Short enough to type. Differs from the generation of a cluster that began empty, and from the old cluster's.
     let mut generation = 2 + random % 1_000_000;
     if generation == head.generation {
         generation = if generation == 2 { 3 } else { generation - 1 };
     }
     let restored = Restored { generation, revision: snapshot.slot, head };
-    // All have accepted the same log, in an epoch of which none is the leader any more.
+    // All nodes have accepted the same log, in an epoch that no longer has a leader.
     let epoch = Ballot { round: head.at.epoch, node: first };
     let cluster = Cluster { initial: Members::new(members.iter().copied()), ..Cluster::default() };
     let mut records = vec![
@@ -183,7 +183,7 @@ fn fill(
     decisions: &Decisions,
     created: &mut Vec<PathBuf>,
 ) -> Result<(), BackupError> {
-    // Again, because two paths may name one directory.
+    // Checked again, because two paths may name one directory.
     check_empty(dir)?;
     let first_created = created.len();
     created.extend(missing_ancestors(dir).into_iter().rev().map(Path::to_owned));
@@ -209,12 +209,12 @@ fn fill(
         Ok(())
     };
     move_up().map_err(io_error(dir))?;
-    created[first_created..].iter().try_for_each(|path| give_to_parents_owner(path).map_err(io_error(path)))?;
+    created[first_created..].iter().try_for_each(|path| chown_like_parent(path).map_err(io_error(path)))?;
     Ok(sync_directory(dir)?)
 }
 
-/// Root restores for the owner of the directory, as whom the node runs.
-fn give_to_parents_owner(path: &Path) -> io::Result<()> {
+/// When run as root, gives a path to the owner of its parent directory, the user that runs the node.
+fn chown_like_parent(path: &Path) -> io::Result<()> {
     let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
     let owner = fs::metadata(parent.unwrap_or_else(|| Path::new(".")))?;
     if fs::symlink_metadata(path)?.uid() == 0 && owner.uid() != 0 {

@@ -13,8 +13,8 @@ use crate::sqlite::Sqlite;
 fn backup(dir: &Path, state: &Services) -> PathBuf {
     let (path, mut from) = (dir.join("backup"), Some(Vec::new()));
     let mut writer = Writer::create(&path).unwrap();
-    while let Some(place) = from {
-        let page = state.page(&place, 100).unwrap();
+    while let Some(offset) = from {
+        let page = state.page(&offset, 100).unwrap();
         writer.add(&page.rows).unwrap();
         from = page.next;
     }
@@ -31,7 +31,7 @@ fn apply(state: &mut Services, request: Option<RequestKey<'_>>, action: Action<'
 }
 
 #[test]
-fn a_file_holds_the_state() {
+fn backup_round_trips_the_state() {
     let (dir, state) = (TempDir::new().unwrap(), state("text"));
     let (head, found) = read(&backup(dir.path(), &state)).unwrap();
     assert_eq!((head.generation, head.at), (7, state.applied()));
@@ -42,26 +42,26 @@ fn a_file_holds_the_state() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(256))]
     #[test]
-    fn a_file_that_was_changed_anywhere_is_refused(place: usize, bend in 1..=255_u8) {
+    fn backup_with_any_byte_changed_is_rejected(offset: usize, mask in 1..=255_u8) {
         let dir = TempDir::new().unwrap();
         let path = backup(dir.path(), &state("text"));
         let whole = fs::read(&path).unwrap();
-        let place = place % whole.len();
-        let mut bent = whole.clone();
-        bent[place] ^= bend;
-        for (bytes, torn) in [(&bent[..], false), (&whole[..place], true), (&[&whole[..], b"x"].concat(), false)] {
+        let offset = offset % whole.len();
+        let mut flipped = whole.clone();
+        flipped[offset] ^= mask;
+        for (bytes, torn) in [(&flipped[..], false), (&whole[..offset], true), (&[&whole[..], b"x"].concat(), false)] {
             fs::write(&path, bytes).unwrap();
             let error = read(&path).unwrap_err();
-            let is_foreign = place <= MAGIC.len() && matches!(error, BackupError::Foreign(_));
-            let names_the_place = error.to_string().contains("byte");
-            prop_assert!(is_foreign || names_the_place, "{error}");
+            let is_foreign = offset <= MAGIC.len() && matches!(error, BackupError::Foreign(_));
+            let names_the_offset = error.to_string().contains("byte");
+            prop_assert!(is_foreign || names_the_offset, "{error}");
             prop_assert!(!torn || look(&path).is_err());
         }
     }
 }
 
 #[test]
-fn directories_of_a_new_cluster() {
+fn restore_creates_identical_directories_of_a_new_cluster() {
     let (dir, mut old) = (TempDir::new().unwrap(), state("text"));
     let once = Some(RequestKey { client: "c", sequence: 1 });
     let incr = || Action::KvIncr { key: "n", by: 1, fence: None };
@@ -73,19 +73,19 @@ fn directories_of_a_new_cluster() {
     let path = backup(dir.path(), &old);
     let dirs = [1, 2].map(|id| dir.path().join("new").join(id.to_string()));
     let (generation, ids) = restore(&path, &dirs, 5).unwrap();
-    let memories = dirs.iter().zip(&ids).map(|(dir, id)| Sqlite::open(dir, *id).unwrap().load().unwrap());
-    let memories: Vec<_> = memories.collect();
-    assert_eq!(memories[0], memories[1]);
-    let memory = &memories[0];
+    let states = dirs.iter().zip(&ids).map(|(dir, id)| Sqlite::open(dir, *id).unwrap().load().unwrap());
+    let states: Vec<_> = states.collect();
+    assert_eq!(states[0], states[1]);
+    let durable = &states[0];
     assert!(
-        (generation, memory.generation) == (6, 6) && memory.log.votes() && memory.recovery.damages.is_empty(),
-        "{memory:?}"
+        (generation, durable.generation) == (6, 6) && durable.log.votes() && durable.recovery.damages.is_empty(),
+        "{durable:?}"
     );
-    let mut new = memory.log.snapshot.clone().unwrap().state;
+    let mut new = durable.log.snapshot.clone().unwrap().state;
     assert_eq!(new.kv_list("", None, 100), old.kv_list("", None, 100));
     assert!(new.locks_list().is_empty());
     assert_eq!(apply(&mut new, once, incr()), done, "it was applied again");
-    // Again: they are not empty now.
+    // A second restore fails: the directories are not empty.
     let again = restore(&path, &dirs, 5).unwrap_err().to_string();
     assert!(again.contains("not empty"), "{again}");
     let twice = [dir.path().join("a/3"), dir.path().join("b/3")];
@@ -96,7 +96,7 @@ fn directories_of_a_new_cluster() {
 fn a_restore_that_fails_leaves_nothing() {
     let dir = TempDir::new().unwrap();
     let path = backup(dir.path(), &state("text"));
-    // The second directory cannot be made, which shows only after the first one has its name.
+    // Creating the second directory fails, but only after the first is complete.
     let link = dir.path().join("link");
     std::os::unix::fs::symlink("nowhere/at/all", &link).unwrap();
     let error = restore(&path, &[dir.path().join("new/1"), link.join("2")], 5).unwrap_err().to_string();

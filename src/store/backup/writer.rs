@@ -34,14 +34,14 @@ impl Writer {
     /// Begins a backup. The path may be [`STDIO`], a pipe or a symbolic link.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// The file cannot be written.
     pub fn create(path: &Path) -> Result<Self, BackupError> {
         let (file, rename) = open(path).map_err(io_error(path))?;
         let compressed = path.extension().is_some_and(|extension| extension == "gz").then(|| file.try_clone());
         let gzip =
             compressed.transpose().map_err(io_error(path))?.map(|file| GzEncoder::new(file, Compression::fast()));
         let now = crate::timestamp();
-        // In whole seconds, as the head has it.
+        // In whole seconds, the precision of the head.
         let time = Timestamp::from_second(now.as_second()).unwrap_or(now);
         let (path, end) = (path.to_owned(), FilePosition::default());
         Ok(Self { path, file, gzip, rename, time, end, has_leaderless: false, may_be_stale: false })
@@ -50,7 +50,7 @@ impl Writer {
     /// Adds the next rows of the state machine.
     ///
     /// # Errors
-    /// They cannot be written.
+    /// The file cannot be written.
     pub fn add(&mut self, rows: &[u8]) -> Result<(), BackupError> {
         self.write_chunk(STATE, rows)
     }
@@ -58,16 +58,16 @@ impl Writer {
     /// Adds the next rows of the leaderless state.
     ///
     /// # Errors
-    /// They cannot be written.
+    /// The file cannot be written.
     pub fn add_leaderless(&mut self, rows: &[u8]) -> Result<(), BackupError> {
         self.has_leaderless = true;
         self.write_chunk(LEADERLESS, rows)
     }
 
-    /// Ends the backup, which is of this generation and entry, and gives the file its name.
+    /// Completes the backup with its generation and last entry, and renames the file to its final name.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// The file cannot be written.
     pub fn finish(mut self, generation: u64, at: Position) -> Result<Head, BackupError> {
         let Self { time, has_leaderless, may_be_stale, .. } = self;
         let head: StoredHead = (generation, at, time.as_second(), has_leaderless, may_be_stale);
@@ -86,7 +86,7 @@ impl Writer {
 
     fn write_chunk(&mut self, kind: u8, content: &[u8]) -> Result<(), BackupError> {
         let out: &mut dyn Write = if let Some(gzip) = &mut self.gzip { gzip } else { &mut self.file };
-        // Not before there is content, so that a backup that cannot start writes nothing to a pipe.
+        // The magic is deferred to the first chunk, so that a backup that cannot start writes nothing to a pipe.
         if self.end.end == 0 {
             let start = [&MAGIC[..], &[VERSION]].concat();
             out.write_all(&start).map_err(io_error(&self.path))?;

@@ -51,12 +51,8 @@ fn has_equal_rows(source: &Connection, copy: &Connection, table: &str) -> rusqli
     }
 }
 
-/// Why a node that loads the copy would not have the source's state.
-pub(super) fn objection(
-    source: &Connection,
-    copy: &Connection,
-    of: &Migration<'_>,
-) -> rusqlite::Result<Option<String>> {
+/// The reason why a node that loads the copy would not have the source's state, if any.
+pub(super) fn mismatch(source: &Connection, copy: &Connection, of: &Migration<'_>) -> rusqlite::Result<Option<String>> {
     let loaded = Inspection::of(copy, of.dir, of.id, of.seal)?;
     if let Some(what) = loss(source, copy, &loaded)? {
         return Ok(Some(super::corrupt(&what)));
@@ -88,7 +84,7 @@ fn refused_write(log: &DurableState, most: KvUsed) -> Option<u64> {
     })
 }
 
-/// What the loaded copy lacks, compared with the source's entries, decisions and snapshot.
+/// Describes any entries, decisions or snapshot of the source that the loaded copy lacks.
 fn loss(source: &Connection, copy: &Connection, loaded: &Inspection) -> rusqlite::Result<Option<String>> {
     if let Some(note) = loaded.notes.iter().find(|note| note.needs_peer || !loaded.parts.is_empty()) {
         return Ok(Some(format!("{}: {}", note.table, note.what)));
@@ -108,7 +104,7 @@ fn loss(source: &Connection, copy: &Connection, loaded: &Inspection) -> rusqlite
 
 /// Whether the loaded log has the source's snapshot.
 fn has_snapshot(source: &Connection, log: &DurableState) -> rusqlite::Result<bool> {
-    // Longer than a location.
+    // 64 bytes are more than an encoded location.
     let head: Option<Vec<u8>> =
         source.query_row("SELECT substr(state, 1, 64) FROM snapshot", [], |row| row.get(0)).optional()?;
     Ok(match (head, &log.snapshot) {

@@ -1,5 +1,6 @@
-//! The way back from a lost majority: the best survivor becomes the only member of a new cluster, and the other nodes discard
-//! their state and join it. Both keep the former state in a directory `set-aside-N`, which the node never reads or deletes.
+//! Recovery from a lost majority: the most up-to-date survivor becomes the only member of a new cluster, and the other
+//! nodes discard their state and join it. Both keep the former state in a directory `set-aside-N`, which the node never
+//! reads or deletes.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -36,7 +37,7 @@ pub struct NewCluster {
     pub instances: u64,
     /// The number after which revisions, tokens and IDs continue.
     pub revision: u64,
-    /// What the node itself has lost, one sentence each.
+    /// The data that the node itself has lost, one sentence each.
     pub losses: Vec<String>,
 }
 

@@ -373,7 +373,7 @@ fn a_full_disk_leaves_the_catalog_unchanged() {
 }
 
 #[test]
-fn deleted_values_leave_the_same_digests_as_a_restart_finds() {
+fn digests_after_a_deletion_match_those_after_a_reload() {
     let dir = tempfile::tempdir().unwrap();
     let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
     let name = |number: u64| -> Instance { format!("{}/{number}", number % 3).parse().unwrap() };

@@ -1,4 +1,4 @@
-//! Three nodes with real databases in one thread, so that many kinds of damage can be tried with all protocols.
+//! Three nodes with real databases in one thread, so that many kinds of corruption can be tried with all protocols.
 //!
 //! The network is a queue without loss, time advances in ticks, and a node saves a step's records before it sends its
 //! messages.
@@ -29,16 +29,15 @@ pub(super) const NODES: usize = 3;
 /// Longer than an election and a recovery together.
 const SETTLE_TICKS: usize = 700;
 /// How many ticks a client waits.
-const PATIENCE: u64 = 100;
+const TIMEOUT_TICKS: u64 = 100;
 /// A limit on the steps for one input; no input needs as many.
-const RESTLESS: usize = 200_000;
+const MAX_DELIVERIES: usize = 200_000;
 
-/// The answer to a client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum ClientResponse {
     /// The value, if there is one.
     Value(Option<String>),
-    /// No usable answer.
+    /// The call failed.
     Refused(String),
 }
 
@@ -48,7 +47,7 @@ struct Node {
     store: Sqlite,
 }
 
-struct Flying {
+struct InFlight {
     from: NodeId,
     to: NodeId,
     generation: u64,
@@ -59,7 +58,7 @@ struct Flying {
 /// Three nodes.
 pub(super) struct Cluster {
     nodes: Vec<Node>,
-    flying: VecDeque<Flying>,
+    in_flight: VecDeque<InFlight>,
     requests: u64,
     events: Vec<Event>,
 }
@@ -98,7 +97,7 @@ impl Cluster {
             begin.iter().for_each(|record| durable.apply(record));
             nodes.push(Node { id, host: Host::new(id, members(), options(paxos), durable, random), store });
         }
-        Ok(Self { nodes, flying: VecDeque::new(), requests: 0, events: Vec::new() })
+        Ok(Self { nodes, in_flight: VecDeque::new(), requests: 0, events: Vec::new() })
     }
 
     fn step<T>(&mut self, at: usize, run: impl FnOnce(&mut Host, &mut Out) -> T) -> T {
@@ -120,7 +119,7 @@ impl Cluster {
                 Effect::Note(record) => records.push(record),
                 Effect::Send { to, message } => {
                     let (generation, identity) = (host.generation(), host.identity().clone());
-                    self.flying.push_back(Flying { from: *id, to, generation, identity, message });
+                    self.in_flight.push_back(InFlight { from: *id, to, generation, identity, message });
                 }
                 Effect::Notify(event) => self.events.push(event),
             }
@@ -132,8 +131,8 @@ impl Cluster {
     }
 
     fn deliver(&mut self) {
-        for _ in 0..RESTLESS {
-            let Some(Flying { from, to, generation, identity, message }) = self.flying.pop_front() else { return };
+        for _ in 0..MAX_DELIVERIES {
+            let Some(InFlight { from, to, generation, identity, message }) = self.in_flight.pop_front() else { return };
             let Some(at) = self.nodes.iter().position(|node| node.id == to) else { continue };
             let sender = Sender { from, generation: Some(generation), identity: Some(identity) };
             self.step(at, |host, out| host.on_message(sender, message, out));
@@ -159,7 +158,7 @@ impl Cluster {
         self.nodes.iter().any(leads) && self.nodes.iter().all(knows)
     }
 
-    /// Advances time until nothing is missing or the limit is reached. Returns the names of what is still missing.
+    /// Advances time until all nodes have recovered or the limit is reached. Returns the parts that are still missing.
     pub(super) fn settle(&mut self) -> Vec<String> {
         for _ in 0..SETTLE_TICKS {
             if self.is_settled() {
@@ -191,9 +190,9 @@ impl Cluster {
         self.requests += 1;
         let mine = RequestId(self.requests);
         self.events.clear();
-        self.step(at, |host, out| assert!(host.ask(mine, ask, PATIENCE, out)));
+        self.step(at, |host, out| assert!(host.ask(mine, ask, TIMEOUT_TICKS, out)));
         self.deliver();
-        for _ in 0..2 * PATIENCE {
+        for _ in 0..2 * TIMEOUT_TICKS {
             let end = self.events.iter().find_map(|event| match event {
                 Event::Done { request, done } if *request == mine => Some(done.clone()),
                 _ => None,
@@ -211,7 +210,7 @@ impl Cluster {
         self.nodes.iter().position(leads).unwrap_or(0)
     }
 
-    /// Proposes a value; returns what is chosen in the instance.
+    /// Proposes a value; returns the chosen one.
     pub(super) fn propose(&mut self, at: usize, instance: &str, value: &str) -> ClientResponse {
         let (instance, value) = (instance.parse().unwrap(), Value::new(value));
         match self.call(at, Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None })) {
@@ -251,7 +250,7 @@ impl Cluster {
     }
 
     /// Writes a key of the hash table, or reads it without a value.
-    pub(super) fn seek(&mut self, at: usize, key: &str, value: Option<&str>) -> ClientResponse {
+    pub(super) fn dht(&mut self, at: usize, key: &str, value: Option<&str>) -> ClientResponse {
         let key = Key::new(key).unwrap();
         let call = match value {
             Some(value) => overlay::Call::Set { key, value: Value::new(value) },
@@ -276,7 +275,7 @@ impl Cluster {
     }
 }
 
-/// What was written and acknowledged.
+/// The acknowledged writes.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Written {
     chosen: BTreeMap<String, String>,
@@ -286,8 +285,8 @@ pub(super) struct Written {
     posts: BTreeSet<String>,
 }
 
-/// The directories of three nodes at an earlier time and at the end, and what was written.
-pub(super) struct Beds {
+/// The directories of three nodes at an earlier time and at the end, and the acknowledged writes.
+pub(super) struct ClusterFixture {
     _root: TempDir,
     earlier: Vec<PathBuf>,
     last: Vec<PathBuf>,
@@ -295,7 +294,7 @@ pub(super) struct Beds {
     paxos: paxos::Options,
 }
 
-/// The newest file with states.
+/// The newest state file.
 fn state_file(dir: &Path) -> PathBuf {
     snapshot_files::files(dir).unwrap().into_iter().max().unwrap().1
 }
@@ -309,7 +308,7 @@ fn subdirectories(root: &Path, name: &str) -> Vec<PathBuf> {
     (0..NODES).map(|at| root.join(format!("{name}-{at}"))).collect()
 }
 
-impl Beds {
+impl ClusterFixture {
     /// Nodes that keep the state of all instances, as in a lab.
     pub(super) fn new() -> Self {
         Self::with(paxos::Options::default())
@@ -354,28 +353,28 @@ impl Beds {
     }
 }
 
-fn is_done(told: ClientResponse, what: &str) {
-    assert!(matches!(told, ClientResponse::Value(_)), "{what}: {told:?}");
+fn assert_succeeded(response: ClientResponse, what: &str) {
+    assert!(matches!(response, ClientResponse::Value(_)), "{what}: {response:?}");
 }
 
 fn write(cluster: &mut Cluster, written: &mut Written, time: usize) {
     let text = |name: &str| format!("<string>{name} {time} {}</string>", "x".repeat(150));
     for number in 0..5 {
         let (instance, value) = (format!("i{time}.{number}"), text("chosen"));
-        is_done(cluster.propose(number % NODES, &instance, &value), "propose");
+        assert_succeeded(cluster.propose(number % NODES, &instance, &value), "propose");
         written.chosen.insert(instance, value);
         let (name, value) = (format!("register {number}"), text("register"));
-        is_done(cluster.register(number % NODES, &name, Some(&value)), "write");
+        assert_succeeded(cluster.register(number % NODES, &name, Some(&value)), "write");
         written.registers.insert(name, value);
         let (key, value) = (format!("cell {number}"), text("cell"));
-        is_done(cluster.seek(number % NODES, &key, Some(&value)), "set");
+        assert_succeeded(cluster.dht(number % NODES, &key, Some(&value)), "set");
         written.cells.insert(key, value);
         let post = format!("post {time}.{number} {}", "y".repeat(80));
-        is_done(cluster.post(number % NODES, &post), "post");
+        assert_succeeded(cluster.post(number % NODES, &post), "post");
         written.posts.insert(post);
         for key in [format!("key {number}"), format!("key {time}.{number}")] {
             let value = text("value");
-            is_done(cluster.put(&key, &value), "put");
+            assert_succeeded(cluster.put(&key, &value), "put");
             written.keys.insert(key, value);
         }
     }
@@ -386,14 +385,14 @@ fn write(cluster: &mut Cluster, written: &mut Written, time: usize) {
 pub(super) enum End {
     /// All data can be read, and new data written.
     Repaired,
-    /// Some calls are refused; their names are known.
+    /// Some calls are refused, and the nodes report the reason.
     Refused,
 }
 
 /// Reads everything, writes everything, and reads it again. A wrong result is an error.
-fn read_and_write(cluster: &mut Cluster, beds: &Beds) -> Result<Vec<String>, String> {
+fn read_and_write(cluster: &mut Cluster, fixture: &ClusterFixture) -> Result<Vec<String>, String> {
     let mut refused = Vec::new();
-    let mut look = |what: String, told: ClientResponse, expected: Option<&String>| match told {
+    let mut look = |what: String, response: ClientResponse, expected: Option<&String>| match response {
         ClientResponse::Value(found) if found.as_ref() == expected => Ok(()),
         ClientResponse::Value(found) => Err(format!("{what}: {found:?} and not {expected:?}")),
         ClientResponse::Refused(why) => {
@@ -401,17 +400,17 @@ fn read_and_write(cluster: &mut Cluster, beds: &Beds) -> Result<Vec<String>, Str
             Ok(())
         }
     };
-    let mut written = beds.written.clone();
+    let mut written = fixture.written.clone();
     for round in 0..2 {
         for (number, (instance, value)) in written.chosen.iter().enumerate() {
-            let told = cluster.propose((number + round) % NODES, instance, "<string>another</string>");
-            look(instance.clone(), told, Some(value))?;
+            let response = cluster.propose((number + round) % NODES, instance, "<string>another</string>");
+            look(instance.clone(), response, Some(value))?;
         }
         for (number, (name, value)) in written.registers.iter().enumerate() {
             look(name.clone(), cluster.register((number + round) % NODES, name, None), Some(value))?;
         }
         for (number, (key, value)) in written.cells.iter().enumerate() {
-            look(key.clone(), cluster.seek((number + round) % NODES, key, None), Some(value))?;
+            look(key.clone(), cluster.dht((number + round) % NODES, key, None), Some(value))?;
         }
         let leader = cluster.leader();
         for (key, value) in &written.keys {
@@ -449,9 +448,9 @@ fn read_and_write(cluster: &mut Cluster, beds: &Beds) -> Result<Vec<String>, Str
         if missing.is_empty() {
             continue;
         }
-        // A board shows what it has; the node's status tells whether it may have forgotten something.
-        let is_said = cluster.nodes[at].host.memory_status().waits.contains_key(&Part::Board);
-        if !is_said {
+        // A board serves the posts that it has; the node's status must report that some may be lost.
+        let is_reported = cluster.nodes[at].host.memory_status().waits.contains_key(&Part::Board);
+        if !is_reported {
             return Err(format!("{}'s board has no {missing:?}", node_id(at)));
         }
         refused.push(format!("the board of {}", node_id(at)));
@@ -459,18 +458,21 @@ fn read_and_write(cluster: &mut Cluster, beds: &Beds) -> Result<Vec<String>, Str
     Ok(refused)
 }
 
-/// Damages copies of the directories, starts the nodes, and reads and writes everything.
-pub(super) fn try_harm(beds: &Beds, harm: impl FnOnce(&[PathBuf]) -> bool) -> Option<Result<End, String>> {
+/// Corrupts copies of the directories, starts the nodes, and reads and writes everything.
+pub(super) fn run_with_fault(
+    fixture: &ClusterFixture,
+    fault: impl FnOnce(&[PathBuf]) -> bool,
+) -> Option<Result<End, String>> {
     let root = TempDir::new().unwrap();
     let dirs = subdirectories(root.path(), "node");
-    beds.last.iter().zip(&dirs).for_each(|(from, to)| copy(from, to));
-    if !harm(&dirs) {
+    fixture.last.iter().zip(&dirs).for_each(|(from, to)| copy(from, to));
+    if !fault(&dirs) {
         return None;
     }
     // A node that refuses to start gives its reason, and leaves its directory unchanged.
-    let Ok(mut cluster) = Cluster::start(&dirs, false, beds.paxos) else { return Some(Ok(End::Refused)) };
+    let Ok(mut cluster) = Cluster::start(&dirs, false, fixture.paxos) else { return Some(Ok(End::Refused)) };
     let missing = cluster.settle();
-    let ended = read_and_write(&mut cluster, beds).and_then(|refused| match (refused.first(), missing.first()) {
+    let ended = read_and_write(&mut cluster, fixture).and_then(|refused| match (refused.first(), missing.first()) {
         (None, None) => Ok(End::Repaired),
         (_, Some(_)) => Ok(End::Refused),
         (Some(refused), None) => Err(format!("refused without a reason: {refused}")),

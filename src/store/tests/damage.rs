@@ -1,5 +1,5 @@
-//! Changes, deletes and rolls back each record of each table and each page: what the store then loads is correct, or
-//! reported as damaged.
+//! Changes, deletes and rolls back each record of each table and each page: the state that the store then loads is
+//! correct, or reported as corrupt.
 
 use std::fs;
 
@@ -13,8 +13,8 @@ use super::*;
 
 mod files;
 
-/// A directory, its files at an earlier time and at the end, and what was written.
-pub(super) struct Bed {
+/// A directory, its files at an earlier time and at the end, and the expected state.
+pub(super) struct Fixture {
     dir: TempDir,
     pub(super) earlier: TempDir,
     pub(super) last: TempDir,
@@ -119,55 +119,55 @@ fn log_records(time: u64, log: &log::state::DurableState) -> Vec<Vec<Record>> {
     batches.into_iter().map(wrap).collect()
 }
 
-impl Bed {
+impl Fixture {
     pub(super) fn new() -> Self {
         let new = || TempDir::new().unwrap();
-        let mut bed = Self { dir: new(), earlier: new(), last: new(), expected: Durable::empty() };
+        let mut fixture = Self { dir: new(), earlier: new(), last: new(), expected: Durable::empty() };
         for time in 1..=3 {
-            let mut store = Sqlite::open(bed.dir.path(), id(8000)).unwrap();
+            let mut store = Sqlite::open(fixture.dir.path(), id(8000)).unwrap();
             let mut batches = records(time);
-            batches.extend(log_records(time, &bed.expected.log));
+            batches.extend(log_records(time, &fixture.expected.log));
             for batch in batches {
-                batch.iter().for_each(|record| bed.expected.apply(record));
+                batch.iter().for_each(|record| fixture.expected.apply(record));
                 store.write(&batch, "now", true).unwrap();
             }
             let slot = 10 * time;
-            let hash = bed.expected.log.entries.hash_at(slot).unwrap();
+            let hash = fixture.expected.log.entries.hash_at(slot).unwrap();
             let state = state(&time.to_string().repeat(2000));
             let compact = LogRecord::Compact { snapshot: Snapshot { slot, hash, state, members: None }, through: 5 };
             for record in [compact, LogRecord::Commit { slot: slot + 5 }].map(Record::Log) {
-                bed.expected.apply(&record);
+                fixture.expected.apply(&record);
                 store.write(&[record], "now", true).unwrap();
             }
             store.idle().unwrap();
-            assert_eq!(load_all(&mut store), bed.expected);
+            assert_eq!(load_all(&mut store), fixture.expected);
             drop(store);
             if time == 2 {
-                copy(bed.dir.path(), bed.earlier.path());
+                copy(fixture.dir.path(), fixture.earlier.path());
             }
         }
-        copy(bed.dir.path(), bed.last.path());
-        bed
+        copy(fixture.dir.path(), fixture.last.path());
+        fixture
     }
 
     /// A copy of the directory with its final files.
-    pub(super) fn again(&self) -> TempDir {
+    pub(super) fn fresh_copy(&self) -> TempDir {
         let dir = TempDir::new().unwrap();
         copy(self.last.path(), dir.path());
         dir
     }
 
-    /// The memory after each of two starts.
+    /// Starts the store twice, checks the state each time, and returns the first.
     pub(super) fn load(&self, dir: &Path, what: &str) -> Durable {
         let report = verify::verify(dir, None).unwrap();
         let start = || load_all(&mut Sqlite::open(dir, id(8000)).unwrap_or_else(|error| panic!("{what}: {error}")));
         let found = start();
-        self.is_right_or_known(&found, what);
-        self.is_told(&found, what);
+        self.assert_intact_or_lost(&found, what);
+        self.assert_reported(&found, what);
         assert_eq!(report.is_whole(), found.recovery.damages.is_empty(), "{what}: {report} {:?}", found.recovery);
         let again = start();
-        self.is_right_or_known(&again, &format!("{what}, at the second start"));
-        // At the second start, damage that was reported once may be gone; the rest is the same, and nothing new
+        self.assert_intact_or_lost(&again, &format!("{what}, at the second start"));
+        // At the second start, corruption that was reported once may be gone; the rest is the same, and nothing new
         // appears.
         assert_eq!(again.recovery.forgotten, found.recovery.forgotten, "{what}");
         assert!(again.recovery.damages.iter().all(|damage| found.recovery.damages.contains(damage)), "{what}");
@@ -177,8 +177,8 @@ impl Bed {
         found
     }
 
-    /// All parts that are not marked as forgotten are intact.
-    fn is_right_or_known(&self, found: &Durable, what: &str) {
+    /// All parts that are not marked as lost are intact.
+    fn assert_intact_or_lost(&self, found: &Durable, what: &str) {
         let expected = &self.expected;
         let recovery = &found.recovery;
         let knows = |part| !recovery.forgotten.contains(&part);
@@ -236,8 +236,8 @@ impl Bed {
         assert!(recovery.is_founded, "{what}");
     }
 
-    /// The first start reports all damage.
-    fn is_told(&self, found: &Durable, what: &str) {
+    /// The first start reports all corruption.
+    fn assert_reported(&self, found: &Durable, what: &str) {
         let (expected, recovery) = (&self.expected, &found.recovery);
         let (mine, theirs) = (&found.log, &expected.log);
         let mut is_same = found.clone();
@@ -258,13 +258,13 @@ impl Bed {
 }
 
 #[test]
-fn what_was_not_damaged_is_whole() {
-    let bed = Bed::new();
-    let dir = bed.again();
-    assert_eq!(bed.load(dir.path(), "nothing"), bed.expected);
+fn intact_directory_loads_unchanged() {
+    let fixture = Fixture::new();
+    let dir = fixture.fresh_copy();
+    assert_eq!(fixture.load(dir.path(), "nothing"), fixture.expected);
 }
 
-/// Each table, the field to change, and the parts that are forgotten then.
+/// Each table, the field to change, and the parts that are then marked as lost.
 const TABLES: [(&str, &str, &[Part]); 17] = [
     ("promised", "ballot = '9.8000'", &[Part::Single]),
     ("accepted", "value = '<int>9</int>'", &[Part::Single]),
@@ -293,14 +293,14 @@ fn change(dir: &Path, statement: &str) -> usize {
 }
 
 #[test]
-fn a_changed_row_is_known() {
-    let bed = Bed::new();
+fn changed_row_is_detected() {
+    let fixture = Fixture::new();
     for (table, field, parts) in TABLES {
         for field in [field, "crc = crc + 1"] {
-            let dir = bed.again();
+            let dir = fixture.fresh_copy();
             let what = format!("UPDATE {table} SET {field}");
             assert!(change(dir.path(), &what) > 0, "{what}");
-            let found = bed.load(dir.path(), &what);
+            let found = fixture.load(dir.path(), &what);
             // The digest shows that some checksum is wrong, but not whose.
             let is_copy = table == "overlay" && field.starts_with("crc");
             let expected = if is_copy { &[Part::Overlay] } else { parts };
@@ -320,8 +320,8 @@ fn rows_of(file: &Path, table: &str) -> Vec<Vec<rusqlite::types::Value>> {
 }
 
 #[test]
-fn a_repair_sets_aside_every_row_that_it_removes() {
-    let bed = Bed::new();
+fn repair_quarantines_every_removed_row() {
+    let fixture = Fixture::new();
     let changes = TABLES.map(|(table, field, _)| format!("UPDATE {table} SET {field}"));
     let others = [
         "UPDATE log SET entries = x'00' WHERE first > 50",
@@ -329,12 +329,12 @@ fn a_repair_sets_aside_every_row_that_it_removes() {
         "UPDATE archive_names SET seq = seq + 1",
     ];
     for what in changes.iter().map(String::as_str).chain(others) {
-        let dir = bed.again();
+        let dir = fixture.fresh_copy();
         assert!(change(dir.path(), what) > 0, "{what}");
         let (database, quarantine) = (dir.path().join("node.db"), dir.path().join("quarantine-1.db"));
         let tables = schema::tables(&Connection::open(&database).unwrap()).unwrap();
         let before: Vec<_> = tables.iter().map(|table| rows_of(&database, table)).collect();
-        bed.load(dir.path(), what);
+        fixture.load(dir.path(), what);
         assert!(quarantine.exists(), "{what}");
         for (table, before) in tables.iter().zip(before) {
             let kept = [rows_of(&database, table), rows_of(&quarantine, table)].concat();
@@ -348,10 +348,10 @@ fn a_repair_sets_aside_every_row_that_it_removes() {
 }
 
 #[test]
-fn a_row_that_is_gone_is_known() {
-    let bed = Bed::new();
+fn deleted_row_is_detected() {
+    let fixture = Fixture::new();
     for (table, _, parts) in TABLES {
-        let dir = bed.again();
+        let dir = fixture.fresh_copy();
         let key = if ["promised", "accepted"].contains(&table) {
             "instance = 'i3'"
         } else if table == "register" {
@@ -363,7 +363,7 @@ fn a_row_that_is_gone_is_known() {
         };
         let what = format!("DELETE FROM {table} WHERE {key}");
         assert!(change(dir.path(), &what) > 0, "{what}");
-        let found = bed.load(dir.path(), &what);
+        let found = fixture.load(dir.path(), &what);
         let parts = if table == "overlay" { &[Part::Overlay] } else { parts };
         assert_eq!(found.recovery.forgotten, parts.iter().copied().collect(), "{what}: {:?}", found.recovery);
         assert!(!found.recovery.damages.is_empty(), "{what}");
@@ -371,15 +371,15 @@ fn a_row_that_is_gone_is_known() {
 }
 
 #[test]
-fn a_row_as_it_was_earlier_is_known() {
-    let bed = Bed::new();
-    let earlier = bed.earlier.path().join("node.db");
+fn stale_row_is_detected() {
+    let fixture = Fixture::new();
+    let earlier = fixture.earlier.path().join("node.db");
     for (table, _, parts) in TABLES {
         if ["decided", "archive", "eventual", "node"].contains(&table) {
             // The rows of these tables never change, so they have no stale version.
             continue;
         }
-        let dir = bed.again();
+        let dir = fixture.fresh_copy();
         let connection = Connection::open(dir.path().join("node.db")).unwrap();
         connection.execute("ATTACH ?1 AS earlier", [earlier.to_str().unwrap()]).unwrap();
         let changed = connection
@@ -390,7 +390,7 @@ fn a_row_as_it_was_earlier_is_known() {
             connection.execute("DELETE FROM snapshot WHERE slot <> (SELECT slot FROM earlier.snapshot)", []).unwrap();
         }
         drop(connection);
-        let found = bed.load(dir.path(), &format!("{table} as it was"));
+        let found = fixture.load(dir.path(), &format!("{table} as it was"));
         let parts = if table == "overlay" { &[Part::Overlay] } else { parts };
         assert_eq!(found.recovery.forgotten, parts.iter().copied().collect(), "{table}: {:?}", found.recovery);
         // An earlier commit index is correct, too.
@@ -399,13 +399,13 @@ fn a_row_as_it_was_earlier_is_known() {
 }
 
 /// Fills all gaps with the original entries, in two steps each.
-fn fill(bed: &Bed, dir: &Path) -> Durable {
+fn fill(fixture: &Fixture, dir: &Path) -> Durable {
     let mut store = Sqlite::open(dir, id(8000)).unwrap();
     let mut state = store.load().unwrap();
     while let Some(gap) = state.log.gaps.front() {
         let (after, through) = (state.log.length(), gap.through);
         let most = usize::try_from((through - after).div_ceil(2)).unwrap();
-        let entries = bed.expected.log.entries.page(after, most, usize::MAX);
+        let entries = fixture.expected.log.entries.page(after, most, usize::MAX);
         let record = Record::Log(LogRecord::Fill { after, entries });
         state.apply(&record);
         store.write(&[record], "now", true).unwrap();
@@ -415,9 +415,9 @@ fn fill(bed: &Bed, dir: &Path) -> Durable {
 }
 
 #[test]
-fn damaged_entries_are_gaps_and_can_be_filled() {
-    let bed = Bed::new();
-    let connection = Connection::open(bed.last.path().join("node.db")).unwrap();
+fn corrupt_entries_become_gaps_that_can_be_filled() {
+    let fixture = Fixture::new();
+    let connection = Connection::open(fixture.last.path().join("node.db")).unwrap();
     let mut statement = connection.prepare("SELECT first FROM log ORDER BY first").unwrap();
     let rows: Vec<i64> = statement.query_map([], |row| row.get(0)).unwrap().collect::<Result<_, _>>().unwrap();
     assert!(rows.len() > 10);
@@ -433,44 +433,44 @@ fn damaged_entries_are_gaps_and_can_be_filled() {
         for keys in
             [vec![first], vec![middle], vec![last], vec![middle, middle + 3], vec![first, middle, last], rows.clone()]
         {
-            let dir = bed.again();
+            let dir = fixture.fresh_copy();
             let keys: Vec<String> = keys.iter().map(ToString::to_string).collect();
             let what = format!("{change_of} first IN ({})", keys.join(", "));
             assert_eq!(change(dir.path(), &what), keys.len());
-            let found = bed.load(dir.path(), &what);
+            let found = fixture.load(dir.path(), &what);
             assert!(found.recovery.forgotten.is_empty() && found.log.proven, "{what}: {:?}", found.recovery);
             let is_covered = keys == [first.to_string()] && change_of.starts_with("DELETE");
             assert_eq!(found.recovery.damages.is_empty(), is_covered, "{what}");
-            let filled = fill(&bed, dir.path());
+            let filled = fill(&fixture, dir.path());
             assert!(filled.log.votes() && filled.recovery.damages.is_empty(), "{what}: {:?}", filled.recovery);
-            bed.is_right_or_known(&filled, &what);
-            assert_eq!(filled.log.end(), bed.expected.log.end(), "{what}");
+            fixture.assert_intact_or_lost(&filled, &what);
+            assert_eq!(filled.log.end(), fixture.expected.log.end(), "{what}");
         }
     }
     // If only a row's checksum or hashes are wrong, they follow from its entries.
     for field in ["crc = crc + 1", "hash = hash + 1", "before = 0", "batch = 0"] {
-        let dir = bed.again();
-        // For the first row, only the row itself tells the hash before it.
+        let dir = fixture.fresh_copy();
+        // The first row is exempt: no other row stores the hash before it.
         let what = format!("UPDATE log SET {field} WHERE first > {first}");
         assert!(change(dir.path(), &what) > 10);
-        let found = bed.load(dir.path(), &what);
+        let found = fixture.load(dir.path(), &what);
         assert!(found.log.votes() && found.recovery.forgotten.is_empty(), "{what}: {:?}", found.recovery);
     }
 }
 
 #[test]
-fn entries_of_an_earlier_time_are_not_believed() {
-    let bed = Bed::new();
-    let dir = bed.again();
+fn rolled_back_log_does_not_vote() {
+    let fixture = Fixture::new();
+    let dir = fixture.fresh_copy();
     let connection = Connection::open(dir.path().join("node.db")).unwrap();
-    let earlier = bed.earlier.path().join("node.db");
+    let earlier = fixture.earlier.path().join("node.db");
     connection.execute("ATTACH ?1 AS earlier", [earlier.to_str().unwrap()]).unwrap();
     connection.execute_batch("DELETE FROM log; INSERT INTO log SELECT * FROM earlier.log").unwrap();
     drop(connection);
-    let found = bed.load(dir.path(), "the log as it was");
+    let found = fixture.load(dir.path(), "the log as it was");
     assert!(!found.log.votes() && !found.recovery.damages.is_empty());
-    // The same without the seal: the row of the epoch tells the length of the log.
-    let dir = bed.again();
+    // The same without the seal: `log_epoch` records the length of the log.
+    let dir = fixture.fresh_copy();
     fs::remove_file(dir.path().join("seal")).unwrap();
     let connection = Connection::open(dir.path().join("node.db")).unwrap();
     connection.execute("ATTACH ?1 AS earlier", [earlier.to_str().unwrap()]).unwrap();
@@ -481,10 +481,10 @@ fn entries_of_an_earlier_time_are_not_believed() {
 }
 
 #[test]
-fn what_is_recovered_is_not_damaged_any_more() {
-    let bed = Bed::new();
+fn recovery_clears_the_corruption_reports() {
+    let fixture = Fixture::new();
     for (table, field, parts) in TABLES {
-        let dir = bed.again();
+        let dir = fixture.fresh_copy();
         change(dir.path(), &format!("UPDATE {table} SET {field}"));
         let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
         store.load().unwrap();
@@ -493,7 +493,7 @@ fn what_is_recovered_is_not_damaged_any_more() {
         }
         if table == "snapshot" || parts.contains(&Part::Log) {
             // The node takes over another node's log and votes again.
-            let log = &bed.expected.log;
+            let log = &fixture.expected.log;
             let snapshot = log.snapshot.clone().unwrap();
             let after = snapshot.slot;
             let entries = log.entries.page(after, usize::MAX, usize::MAX);
@@ -509,6 +509,6 @@ fn what_is_recovered_is_not_damaged_any_more() {
             found.recovery
         );
         assert!(found.log.votes(), "{table}");
-        assert_eq!(found.log.end(), bed.expected.log.end(), "{table}");
+        assert_eq!(found.log.end(), fixture.expected.log.end(), "{table}");
     }
 }

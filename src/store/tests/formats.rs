@@ -158,7 +158,7 @@ fn records(format: i64) -> Vec<Record> {
     if format == 2
         && let Some(Record::Log(log::state::Record::Compact { snapshot, .. })) = records.last_mut()
     {
-        // Format 2 knew only the founding members.
+        // Format 2 knew only the initial members.
         snapshot.members = None;
     }
     records.push(Record::Log(log::state::Record::Prove));
@@ -166,7 +166,7 @@ fn records(format: i64) -> Vec<Record> {
 }
 
 #[test]
-fn earlier_formats_are_taken_over() {
+fn earlier_formats_are_migrated() {
     for format in [2, 3, 4] {
         let dir = TempDir::new().unwrap();
         let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
@@ -178,8 +178,8 @@ fn earlier_formats_are_taken_over() {
         before.recovery.is_founded = true;
         let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
         assert_eq!(store.load().unwrap(), before, "format {format}");
-        // From now on the store can keep what the old format had no table for.
-        store.write(&weak_records(), "", true).unwrap();
+        // The migrated store accepts records for which the old format had no table.
+        store.write(&leaderless_records(), "", true).unwrap();
         let after = store.load().unwrap();
         assert_eq!((after.registered.eventual.entries.len(), after.registered.register.registers.len()), (2, 1));
         drop(store);
@@ -198,7 +198,7 @@ fn another_nodes_database_of_an_earlier_format_is_refused() {
 }
 
 #[test]
-fn a_format_of_the_future_is_refused() {
+fn newer_database_format_is_refused() {
     let dir = TempDir::new().unwrap();
     drop(Sqlite::open(dir.path(), id(8000)).unwrap());
     let connection = Connection::open(dir.path().join("node.db")).unwrap();

@@ -10,7 +10,7 @@ use super::super::memory::MemoryStore;
 use super::super::sqlite::Sqlite;
 use super::*;
 
-/// The next record that a node with this memory may write; `kind` and `size` select it.
+/// The next record that a node in this state may write; `kind` and `size` select it.
 fn next(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
     let log = &durable.log;
     let round = log.promised.map_or(1, |epoch| epoch.round + u64::from(size % 3));
@@ -69,7 +69,7 @@ fn next(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
             };
             return Some(Record::Recovery(record));
         }
-        12 => return weak_records().into_iter().nth(usize::from(size % 5)),
+        12 => return leaderless_records().into_iter().nth(usize::from(size % 5)),
         13 if size < 40 => {
             return Some(Record::Generation { generation: durable.generation + 1, followed: size.is_multiple_of(2) });
         }
@@ -128,7 +128,7 @@ proptest! {
                 let expected = memory.load().unwrap();
                 prop_assert_eq!(as_kept(load_all(&mut store), &expected), expected);
             } else if restarts >> (at % 16) & 3 == 2 {
-                // As SIGKILL leaves it.
+                // The files as SIGKILL leaves them.
                 let killed = killed(dir.path());
                 let expected = memory.load().unwrap();
                 let found = load_dir(killed.path());
@@ -177,7 +177,7 @@ fn any_wal_truncation_recovers_consistent_state() {
     assert!(ends.len() > 20, "{}", ends.len());
     for end in ends {
         std::fs::write(files.path().join("node.db-wal"), &wal[..end]).unwrap();
-        // The seal is as old as that, or older.
+        // Without the seal, which would be no newer than the truncated WAL.
         let cut = TempDir::new().unwrap();
         copy(files.path(), cut.path(), &["node.db", "node.db-wal"]);
         let durable = load_dir(cut.path());

@@ -1,5 +1,5 @@
-//! Damages every page of the database and every row of every table in every way, on one node, on two, and a different
-//! one on each of three. Then it reads and writes everything. Each result is correct, or refused by name.
+//! Corrupts every page of the database and every row of every table in every way, on one node, on two, and a different
+//! one on each of three. Then it reads and writes everything. Each result is correct, or refused with a reason.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,15 +8,15 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::Connection;
 
-use super::cluster::{Beds, End, NODES, try_harm};
+use super::cluster::{ClusterFixture, End, NODES, run_with_fault};
 
 const PAGE: usize = 4096;
 
-/// The nodes to damage, and the distance of each one's page or row from the first one's.
+/// The nodes to corrupt, and the distance of each one's page or row from the first one's.
 const PATTERNS: [(&str, &[(usize, usize)]); 3] =
     [("one node", &[(0, 0)]), ("two nodes", &[(0, 0), (1, 0)]), ("another on each", &[(0, 0), (1, 1), (2, 2)])];
 
-/// The number of cases by kind of damage and outcome.
+/// The number of cases by kind of corruption and outcome.
 #[derive(Default)]
 struct Tally {
     ends: BTreeMap<(String, End), usize>,
@@ -58,24 +58,24 @@ impl Tally {
 /// The control: a cluster that refuses everything would also give no wrong result.
 #[test]
 fn intact_directories_serve_everything() {
-    for beds in [Beds::new(), Beds::archiving()] {
-        assert_eq!(try_harm(&beds, |_| true), Some(Ok(End::Repaired)));
+    for fixture in [ClusterFixture::new(), ClusterFixture::archiving()] {
+        assert_eq!(run_with_fault(&fixture, |_| true), Some(Ok(End::Repaired)));
     }
 }
 
-/// The kinds of damage to a page.
+/// The kinds of corruption of a page or a row.
 #[derive(Debug, Clone, Copy)]
-enum Harm {
+enum Fault {
     Flipped,
     Zeroed,
-    PutBack,
-    Cut,
+    RolledBack,
+    Truncated,
 }
 
-const HARMS: [Harm; 4] = [Harm::Flipped, Harm::Zeroed, Harm::PutBack, Harm::Cut];
+const FAULTS: [Fault; 4] = [Fault::Flipped, Fault::Zeroed, Fault::RolledBack, Fault::Truncated];
 
-impl Harm {
-    /// Damages a page; `false` if that changes nothing.
+impl Fault {
+    /// Corrupts a page; `false` if that changes nothing.
     fn to_page(self, dir: &Path, page: usize, earlier: &Path) -> bool {
         let path = dir.join("node.db");
         let before = fs::read(&path).unwrap();
@@ -85,8 +85,8 @@ impl Harm {
             // At a different offset in each page.
             Self::Flipped => bytes[at + page * 1237 % PAGE] ^= 1 << (page % 8),
             Self::Zeroed => bytes[at..at + PAGE].fill(0),
-            Self::Cut => bytes.truncate(at),
-            Self::PutBack => match fs::read(earlier).unwrap().get(at..at + PAGE) {
+            Self::Truncated => bytes.truncate(at),
+            Self::RolledBack => match fs::read(earlier).unwrap().get(at..at + PAGE) {
                 Some(page) => bytes[at..at + PAGE].copy_from_slice(page),
                 None => return false,
             },
@@ -96,20 +96,20 @@ impl Harm {
     }
 }
 
-fn pages(beds: &Beds, harms: &[Harm]) -> Tally {
-    let count = |at| usize::try_from(fs::metadata(beds.databases(at).0).unwrap().len()).unwrap() / PAGE;
+fn pages(fixture: &ClusterFixture, faults: &[Fault]) -> Tally {
+    let count = |at| usize::try_from(fs::metadata(fixture.databases(at).0).unwrap().len()).unwrap() / PAGE;
     let mut tally = Tally::default();
     for page in 0..count(0) {
-        for harm in harms {
-            for (pattern, places) in PATTERNS {
-                let ended = try_harm(beds, |dirs| {
-                    let harm = |&(node, further): &(usize, usize)| {
+        for fault in faults {
+            for (pattern, targets) in PATTERNS {
+                let ended = run_with_fault(fixture, |dirs| {
+                    let fault = |&(node, further): &(usize, usize)| {
                         let page = (page + further) % count(node);
-                        harm.to_page(&dirs[node], page, &beds.databases(node).1)
+                        fault.to_page(&dirs[node], page, &fixture.databases(node).1)
                     };
-                    places.iter().map(harm).fold(false, |some, one| some | one)
+                    targets.iter().map(fault).fold(false, |some, one| some | one)
                 });
-                tally.count(format!("{harm:?} on {pattern}"), &format!("page {}", page + 1), ended);
+                tally.count(format!("{fault:?} on {pattern}"), &format!("page {}", page + 1), ended);
             }
         }
     }
@@ -118,43 +118,43 @@ fn pages(beds: &Beds, harms: &[Harm]) -> Tally {
 
 #[test]
 #[ignore = "slow"]
-fn pages_that_are_flipped_or_zeroed() {
-    pages(&Beds::new(), &HARMS[..2]).end("pages flipped or zeroed", 120);
+fn flipped_or_zeroed_pages_give_no_wrong_result() {
+    pages(&ClusterFixture::new(), &FAULTS[..2]).end("pages flipped or zeroed", 120);
 }
 
 #[test]
 #[ignore = "slow"]
-fn pages_that_are_put_back_or_cut() {
-    pages(&Beds::new(), &HARMS[2..]).end("pages put back or cut", 120);
+fn stale_or_truncated_pages_give_no_wrong_result() {
+    pages(&ClusterFixture::new(), &FAULTS[2..]).end("pages put back or cut", 120);
 }
 
-/// The state of the snapshot: the entries before it are gone.
+/// The entries before the snapshot are compacted, so replay cannot rebuild its state.
 #[test]
 #[ignore = "slow"]
-fn states_that_are_damaged() {
-    let beds = Beds::new();
+fn corrupt_state_files_give_no_wrong_result() {
+    let fixture = ClusterFixture::new();
     let mut tally = Tally::default();
-    let length = usize::try_from(fs::metadata(beds.states(0).0).unwrap().len()).unwrap();
+    let length = usize::try_from(fs::metadata(fixture.states(0).0).unwrap().len()).unwrap();
     for at in (0..length).step_by(length / 6) {
-        for harm in HARMS {
-            for (pattern, places) in PATTERNS {
-                let ended = try_harm(&beds, |dirs| {
-                    for (node, further) in places {
-                        let (last, earlier) = beds.states(*node);
+        for fault in FAULTS {
+            for (pattern, targets) in PATTERNS {
+                let ended = run_with_fault(&fixture, |dirs| {
+                    for (node, further) in targets {
+                        let (last, earlier) = fixture.states(*node);
                         let file = dirs[*node].join(last.file_name().unwrap());
                         let mut bytes = fs::read(&file).unwrap();
                         let at = (at + further * 100) % bytes.len();
-                        match harm {
-                            Harm::Flipped => bytes[at] ^= 1 << (at % 8),
-                            Harm::Zeroed => bytes[at..].fill(0),
-                            Harm::Cut => bytes.truncate(at),
-                            Harm::PutBack => bytes = fs::read(earlier).unwrap(),
+                        match fault {
+                            Fault::Flipped => bytes[at] ^= 1 << (at % 8),
+                            Fault::Zeroed => bytes[at..].fill(0),
+                            Fault::Truncated => bytes.truncate(at),
+                            Fault::RolledBack => bytes = fs::read(earlier).unwrap(),
                         }
                         fs::write(&file, bytes).unwrap();
                     }
                     true
                 });
-                tally.count(format!("{harm:?} on {pattern}"), &format!("byte {at}"), ended);
+                tally.count(format!("{fault:?} on {pattern}"), &format!("byte {at}"), ended);
             }
         }
     }
@@ -192,16 +192,16 @@ impl Table {
         statement.query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect()
     }
 
-    fn harm(&self, harm: Harm, dir: &Path, row: &str, earlier: &Path) -> bool {
+    fn fault(&self, fault: Fault, dir: &Path, row: &str, earlier: &Path) -> bool {
         let connection = Connection::open(dir.join("node.db")).unwrap();
         let name = &self.name;
         let first = &self.others[0];
-        let words = match harm {
-            Harm::Flipped => format!(
+        let words = match fault {
+            Fault::Flipped => format!(
                 "UPDATE {name} SET {first} = CASE typeof({first}) WHEN 'integer' THEN {first} + 1 WHEN 'blob' THEN x'00' \
                  WHEN 'null' THEN 'x' ELSE {first} || '1' END WHERE {row}"
             ),
-            Harm::Zeroed => {
+            Fault::Zeroed => {
                 let zero = |column: &String| {
                     format!(
                         "{column} = CASE typeof({column}) WHEN 'integer' THEN 0 WHEN 'blob' THEN zeroblob(length({column})) ELSE '' END"
@@ -210,8 +210,8 @@ impl Table {
                 let zeros: Vec<String> = self.others.iter().map(zero).collect();
                 format!("UPDATE {name} SET {} WHERE {row}", zeros.join(", "))
             }
-            Harm::Cut => format!("DELETE FROM {name} WHERE {row}"),
-            Harm::PutBack => {
+            Fault::Truncated => format!("DELETE FROM {name} WHERE {row}"),
+            Fault::RolledBack => {
                 connection.execute("ATTACH ?1 AS earlier", [earlier.to_str().unwrap()]).unwrap();
                 let same = self.key.iter().chain(&self.others).map(|column| format!("mine.{column} IS old.{column}"));
                 let same: Vec<String> = same.collect();
@@ -226,24 +226,24 @@ impl Table {
     }
 }
 
-fn rows(beds: &Beds, harms: &[Harm], is_wanted: fn(&str) -> bool) -> Tally {
+fn rows(fixture: &ClusterFixture, faults: &[Fault], is_wanted: fn(&str) -> bool) -> Tally {
     let mut tally = Tally::default();
-    for table in tables(&beds.databases(0).0).into_iter().filter(|table| is_wanted(&table.name)) {
-        let rows: Vec<Vec<String>> = (0..NODES).map(|at| table.rows(&beds.databases(at).0)).collect();
+    for table in tables(&fixture.databases(0).0).into_iter().filter(|table| is_wanted(&table.name)) {
+        let rows: Vec<Vec<String>> = (0..NODES).map(|at| table.rows(&fixture.databases(at).0)).collect();
         for number in 0..rows[0].len() {
-            for harm in harms {
-                for (pattern, places) in PATTERNS {
-                    let ended = try_harm(beds, |dirs: &[PathBuf]| {
-                        let harm = |&(node, further): &(usize, usize)| {
+            for fault in faults {
+                for (pattern, targets) in PATTERNS {
+                    let ended = run_with_fault(fixture, |dirs: &[PathBuf]| {
+                        let fault = |&(node, further): &(usize, usize)| {
                             let Some(row) = rows[node].get((number + further) % rows[node].len().max(1)) else {
                                 return false;
                             };
-                            table.harm(*harm, &dirs[node], row, &beds.databases(node).1)
+                            table.fault(*fault, &dirs[node], row, &fixture.databases(node).1)
                         };
-                        places.iter().map(harm).fold(false, |some, one| some | one)
+                        targets.iter().map(fault).fold(false, |some, one| some | one)
                     });
                     let what = format!("{} {}", table.name, rows[0][number]);
-                    tally.count(format!("{harm:?} on {pattern}"), &what, ended);
+                    tally.count(format!("{fault:?} on {pattern}"), &what, ended);
                 }
             }
         }
@@ -253,32 +253,32 @@ fn rows(beds: &Beds, harms: &[Harm], is_wanted: fn(&str) -> bool) -> Tally {
 
 #[test]
 #[ignore = "slow"]
-fn rows_that_are_changed_or_zeroed() {
-    rows(&Beds::new(), &HARMS[..2], |_| true).end("rows changed or zeroed", 300);
+fn changed_or_zeroed_rows_give_no_wrong_result() {
+    rows(&ClusterFixture::new(), &FAULTS[..2], |_| true).end("rows changed or zeroed", 300);
 }
 
 #[test]
 #[ignore = "slow"]
-fn rows_that_are_put_back_or_gone() {
-    rows(&Beds::new(), &HARMS[2..], |_| true).end("rows put back or gone", 250);
+fn stale_or_deleted_rows_give_no_wrong_result() {
+    rows(&ClusterFixture::new(), &FAULTS[2..], |_| true).end("rows put back or gone", 250);
 }
 
 #[test]
 #[ignore = "slow"]
-fn pages_of_nodes_with_an_archive() {
-    pages(&Beds::archiving(), &HARMS).end("pages with an archive", 240);
+fn corrupt_pages_with_an_archive_give_no_wrong_result() {
+    pages(&ClusterFixture::archiving(), &FAULTS).end("pages with an archive", 240);
 }
 
 #[test]
 #[ignore = "slow"]
-fn rows_of_the_archive() {
-    rows(&Beds::archiving(), &HARMS, |table| table == "archive").end("rows of the archive", 135);
+fn corrupt_archive_rows_give_no_wrong_result() {
+    rows(&ClusterFixture::archiving(), &FAULTS, |table| table == "archive").end("rows of the archive", 135);
 }
 
 #[test]
 #[ignore = "slow"]
 fn rows_of_names_and_cursors_are_always_repaired() {
-    let tally = rows(&Beds::archiving(), &HARMS, |table| ["archive_names", "cursors"].contains(&table));
+    let tally = rows(&ClusterFixture::archiving(), &FAULTS, |table| ["archive_names", "cursors"].contains(&table));
     tally.end("rows of names and cursors", 110);
     assert!(tally.ends.keys().all(|(_, end)| *end == End::Repaired));
 }

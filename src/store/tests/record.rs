@@ -72,7 +72,7 @@ fn records(format: i64) -> Vec<Record> {
         Record::Decide { instance, ballot, value: value.clone() },
         Record::Inherit { instance: inherited, ballot, value },
     ]);
-    for more in [changed_members(), weak_records(), overlay_records(), recovery_records()] {
+    for more in [changed_members(), leaderless_records(), overlay_records(), recovery_records()] {
         records.extend(more);
     }
     records
@@ -98,11 +98,11 @@ fn write(dir: &Path, records: &[Record]) {
     );
     drop(connection);
     Sqlite::open(dir, id(8000)).unwrap().load().unwrap();
-    date_notes(&Connection::open(dir.join("node.db")).unwrap());
+    fix_report_times(&Connection::open(dir.join("node.db")).unwrap());
 }
 
-/// Replaces the time in the notes of damage with a fixed one.
-fn date_notes(connection: &Connection) {
+/// Replaces the time in the corruption reports with a fixed one.
+fn fix_report_times(connection: &Connection) {
     let mut statement = connection.prepare("SELECT seq, tbl, what FROM damage").unwrap();
     let notes = statement.query_map([], |row| Ok((row.get(0)?, row.get(1)?, row.get(2)?))).unwrap();
     let notes: Vec<(i64, String, String)> = notes.collect::<Result<_, _>>().unwrap();
@@ -181,7 +181,7 @@ fn databases_are_written_and_read_as_recorded() {
     write(dir.path(), &records(FORMAT));
     let (sql, empty) = dump(dir.path());
     golden(&format!("node_{FORMAT}.sql"), &sql);
-    // Format 5 did not have this table, and comes to the same.
+    // Format 5 did not have this table, so it must be empty for all formats to load the same state.
     assert_eq!(empty, ["protocol_rows"]);
     for format in 5..=FORMAT {
         let written = TempDir::new().unwrap();

@@ -279,7 +279,7 @@ fn the_seal_reveals_missing_entries_although_an_unsynced_batch_followed_it() {
     for record in [LogRecord::Prove, begin, append, LogRecord::Promise { epoch: epoch(2) }] {
         store.write(&[Record::Log(record)], "now", true).unwrap();
     }
-    store.write(&[any_note()], "now", false).unwrap();
+    store.write(&[digest_changing_record()], "now", false).unwrap();
     drop(store);
 
     Connection::open(dir.path().join("node.db")).unwrap().execute("DELETE FROM log WHERE first > 1", []).unwrap();
@@ -304,7 +304,7 @@ fn a_database_that_ends_within_a_long_row_loses_only_that_entry() {
 #[test]
 fn replaced_entries_are_not_committed_if_the_epoch_is_stale_too() {
     let dir = with_replaced_entry();
-    open(dir.path()).0.write(&[any_note()], "now", false).unwrap();
+    open(dir.path()).0.write(&[digest_changing_record()], "now", false).unwrap();
 
     let database = Connection::open(dir.path().join("node.db")).unwrap();
     database.execute("ATTACH ?1 AS old", [dir.path().join("old.db").to_str()]).unwrap();
@@ -329,12 +329,12 @@ fn the_batch_of_a_repair_still_counts_after_its_row_is_compacted() {
     write(LogRecord::Fill { after: 1, entries: entry(2) });
     let snapshot = Snapshot { slot: 3, hash: entry(3)[0].hash, state: Default::default(), members: None };
     write(LogRecord::Compact { snapshot, through: 3 });
-    open(dir.path()).0.write(&[any_note()], "now", false).unwrap();
+    open(dir.path()).0.write(&[digest_changing_record()], "now", false).unwrap();
     assert!(verify::verify(dir.path(), None).unwrap().is_whole());
 }
 
 /// A record that changes a digest.
-fn any_note() -> Record {
+fn digest_changing_record() -> Record {
     Record::Recovery(Recovery::Hear { node: id(8001), heard: Default::default() })
 }
 

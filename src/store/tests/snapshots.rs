@@ -1,4 +1,4 @@
-//! The states of snapshots, in their files.
+//! The snapshot state files.
 
 use synod_protocol::log::entries::Entries;
 use synod_protocol::log::state::Record as LogRecord;
@@ -8,7 +8,7 @@ use synod_protocol::service::command::{Action, Command as ServiceCommand};
 use synod_protocol::service::reply::Position;
 use synod_protocol::service::snapshot::Builder;
 
-use super::damage::Bed;
+use super::damage::Fixture;
 use super::*;
 
 const ENTRIES: u64 = 40;
@@ -73,7 +73,7 @@ fn a_crash_leaves_the_old_state_or_the_new_one() {
 
 /// A transaction that deleted all at once would make clients wait.
 #[test]
-fn discarded_entries_go_a_few_at_a_time() {
+fn compacted_rows_are_deleted_incrementally() {
     let dir = TempDir::new().unwrap();
     let (mut store, entries) = filled(dir.path());
     let reader = Connection::open(dir.path().join("node.db")).unwrap();
@@ -91,38 +91,38 @@ fn discarded_entries_go_a_few_at_a_time() {
     assert_eq!((log.entries.base(), log.length()), (30, ENTRIES));
 }
 
-/// The snapshot's row is whole then, but its state is not.
+/// The snapshot's row stays intact; only its state file is corrupted.
 #[test]
-fn a_state_that_is_not_what_was_written_is_known() {
-    let bed = Bed::new();
+fn corrupt_state_file_is_detected() {
+    let fixture = Fixture::new();
     let file = |dir: &Path| snapshot_files::files(dir).unwrap().into_iter().max().unwrap().1;
-    let whole = std::fs::read(file(bed.last.path())).unwrap();
-    let earlier = std::fs::read(file(bed.earlier.path())).unwrap();
+    let whole = std::fs::read(file(fixture.last.path())).unwrap();
+    let earlier = std::fs::read(file(fixture.earlier.path())).unwrap();
     let flipped = (0..whole.len()).step_by(499).map(|at| {
         let mut bytes = whole.clone();
         bytes[at] ^= 1 << (at % 8);
         (format!("byte {at}"), bytes)
     });
-    let mut harms: Vec<_> = flipped.collect();
-    harms.push(("nothing left".to_owned(), Vec::new()));
-    harms.push(("cut".to_owned(), whole[..whole.len() - 1].to_vec()));
-    harms.push(("as it was earlier".to_owned(), earlier));
-    for (what, bytes) in harms {
-        let dir = bed.again();
+    let mut faults: Vec<_> = flipped.collect();
+    faults.push(("nothing left".to_owned(), Vec::new()));
+    faults.push(("cut".to_owned(), whole[..whole.len() - 1].to_vec()));
+    faults.push(("as it was earlier".to_owned(), earlier));
+    for (what, bytes) in faults {
+        let dir = fixture.fresh_copy();
         std::fs::write(file(dir.path()), bytes).unwrap();
-        let found = bed.load(dir.path(), &what);
+        let found = fixture.load(dir.path(), &what);
         assert!(found.log.snapshot.is_none() && !found.log.votes(), "{what}: {:?}", found.recovery);
     }
-    let dir = bed.again();
+    let dir = fixture.fresh_copy();
     std::fs::remove_file(file(dir.path())).unwrap();
-    assert!(!bed.load(dir.path(), "no file").log.votes());
-    // What a crash leaves behind the state is none of it.
-    let dir = bed.again();
+    assert!(!fixture.load(dir.path(), "no file").log.votes());
+    // Bytes that a crash leaves after the state are ignored.
+    let dir = fixture.fresh_copy();
     std::fs::write(file(dir.path()), [&whole[..], b"a part of another"].concat()).unwrap();
-    assert_eq!(bed.load(dir.path(), "more"), bed.expected);
+    assert_eq!(fixture.load(dir.path(), "more"), fixture.expected);
 }
 
-/// The state after so many puts, for the same number of keys.
+/// A state with this many keys, one put each.
 fn large_state(keys: u64) -> Services {
     let mut services = Services::default();
     for counter in 1..=keys {
@@ -134,9 +134,9 @@ fn large_state(keys: u64) -> Services {
     services
 }
 
-/// The rows of another node's snapshot are written while others arrive. So the record that takes it over need not wait.
+/// A peer's snapshot is written while its chunks arrive, so the record that installs it has little left to write.
 #[test]
-fn a_state_whose_parts_came_before_is_written_quickly() {
+fn installing_a_streamed_snapshot_writes_only_the_remainder() {
     let dir = TempDir::new().unwrap();
     let (mut store, entries) = filled(dir.path());
     write(&mut store, LogRecord::Compact { snapshot: snapshot(&entries, 9, &"old".repeat(500)), through: 0 });

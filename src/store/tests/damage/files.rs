@@ -1,4 +1,4 @@
-//! Damages, cuts, exchanges and removes the files of a store: pages of the database, the database and the seal.
+//! Corrupts, truncates, replaces and removes the files of a store: pages of the database, the database and the seal.
 
 use std::path::PathBuf;
 
@@ -6,31 +6,31 @@ use super::*;
 
 const PAGE: usize = 4096;
 
-/// Damages each page of the database in turn, and starts the store.
-fn with_each_page(bed: &Bed, what: &str, harm: impl Fn(usize, &mut Vec<u8>)) {
-    let whole = fs::read(bed.last.path().join("node.db")).unwrap();
+/// Corrupts each page of the database in turn, and starts the store.
+fn with_each_page(fixture: &Fixture, what: &str, fault: impl Fn(usize, &mut Vec<u8>)) {
+    let whole = fs::read(fixture.last.path().join("node.db")).unwrap();
     for page in 0..whole.len() / PAGE {
-        let dir = bed.again();
+        let dir = fixture.fresh_copy();
         let mut bytes = whole.clone();
-        harm(page * PAGE, &mut bytes);
+        fault(page * PAGE, &mut bytes);
         if bytes != whole {
             fs::write(dir.path().join("node.db"), bytes).unwrap();
-            bed.load(dir.path(), &format!("page {}: {what}", page + 1));
+            fixture.load(dir.path(), &format!("page {}: {what}", page + 1));
         }
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_page_of_zeros_is_known() {
-    with_each_page(&Bed::new(), "zeros", |at, bytes| bytes[at..at + PAGE].fill(0));
+fn zeroed_page_is_detected() {
+    with_each_page(&Fixture::new(), "zeros", |at, bytes| bytes[at..at + PAGE].fill(0));
 }
 
 #[test]
-fn a_page_as_it_was_earlier_is_known() {
-    let bed = Bed::new();
-    let earlier = fs::read(bed.earlier.path().join("node.db")).unwrap();
-    with_each_page(&bed, "as it was", |at, bytes| {
+fn stale_page_is_detected() {
+    let fixture = Fixture::new();
+    let earlier = fs::read(fixture.earlier.path().join("node.db")).unwrap();
+    with_each_page(&fixture, "as it was", |at, bytes| {
         if let Some(page) = earlier.get(at..at + PAGE) {
             bytes[at..at + PAGE].copy_from_slice(page);
         }
@@ -39,86 +39,86 @@ fn a_page_as_it_was_earlier_is_known() {
 
 #[test]
 #[ignore = "slow"]
-fn a_flipped_bit_is_known() {
-    let bed = Bed::new();
+fn flipped_bit_in_any_page_is_detected() {
+    let fixture = Fixture::new();
     for (at, bit) in
         [(0, 0), (3, 1), (5, 2), (9, 0), (19, 1), (60, 2), (100, 0), (107, 3), (1500, 4), (2900, 0), (4090, 6)]
     {
-        with_each_page(&bed, &format!("bit {bit} of byte {at}"), |page, bytes| bytes[page + at] ^= 1 << bit);
+        with_each_page(&fixture, &format!("bit {bit} of byte {at}"), |page, bytes| bytes[page + at] ^= 1 << bit);
     }
 }
 
 #[test]
-fn a_database_that_was_cut_is_known() {
-    let bed = Bed::new();
-    let whole = fs::read(bed.last.path().join("node.db")).unwrap();
+fn truncated_database_is_detected() {
+    let fixture = Fixture::new();
+    let whole = fs::read(fixture.last.path().join("node.db")).unwrap();
     for keep in [0, 1, 100, PAGE, PAGE + 1, 3 * PAGE, whole.len() / 2, whole.len() - PAGE, whole.len() - 1] {
-        let dir = bed.again();
+        let dir = fixture.fresh_copy();
         fs::write(dir.path().join("node.db"), &whole[..keep]).unwrap();
-        bed.load(dir.path(), &format!("{keep} bytes"));
+        fixture.load(dir.path(), &format!("{keep} bytes"));
     }
 }
 
 #[test]
-fn a_database_without_its_first_page_is_read_all_the_same() {
-    let bed = Bed::new();
-    let dir = bed.again();
+fn database_with_a_corrupt_first_page_is_salvaged() {
+    let fixture = Fixture::new();
+    let dir = fixture.fresh_copy();
     let mut bytes = fs::read(dir.path().join("node.db")).unwrap();
     bytes[..PAGE].fill(0x55);
     fs::write(dir.path().join("node.db"), bytes).unwrap();
-    let mut found = bed.load(dir.path(), "no first page");
+    let mut found = fixture.load(dir.path(), "no first page");
     assert!(found.recovery.damages[0].what.contains("node.db.damaged-1"), "{:?}", found.recovery);
     assert!(dir.path().join("node.db.damaged-1").exists());
     found.recovery.damages.clear();
-    assert_eq!(found, bed.expected);
+    assert_eq!(found, fixture.expected);
 }
 
 #[test]
-fn an_older_database_and_an_older_seal() {
-    let bed = Bed::new();
+fn stale_database_is_detected_and_stale_seal_is_harmless() {
+    let fixture = Fixture::new();
     let put =
         |from: &TempDir, dir: &TempDir, name: &str| fs::copy(from.path().join(name), dir.path().join(name)).unwrap();
-    let dir = bed.again();
-    put(&bed.earlier, &dir, "node.db");
-    let found = bed.load(dir.path(), "an older database");
+    let dir = fixture.fresh_copy();
+    put(&fixture.earlier, &dir, "node.db");
+    let found = fixture.load(dir.path(), "an older database");
     assert_eq!(found.recovery.forgotten, Part::ALL.into());
     // An outdated seal is harmless.
-    let dir = bed.again();
-    put(&bed.earlier, &dir, "seal");
-    assert_eq!(bed.load(dir.path(), "an older seal"), bed.expected);
+    let dir = fixture.fresh_copy();
+    put(&fixture.earlier, &dir, "seal");
+    assert_eq!(fixture.load(dir.path(), "an older seal"), fixture.expected);
 }
 
 #[test]
-fn files_that_are_gone() {
-    let bed = Bed::new();
-    let dir = bed.again();
+fn missing_database_or_seal_is_detected() {
+    let fixture = Fixture::new();
+    let dir = fixture.fresh_copy();
     fs::remove_file(dir.path().join("node.db")).unwrap();
-    let found = bed.load(dir.path(), "no database");
+    let found = fixture.load(dir.path(), "no database");
     assert!(found.recovery.forgotten == Part::ALL.into() && found.recovery.is_founded);
-    let dir = bed.again();
+    let dir = fixture.fresh_copy();
     fs::remove_file(dir.path().join("seal")).unwrap();
     let mut found = load_dir(dir.path());
     assert_eq!(found.recovery.damages[0].table, "seal");
     found.recovery.damages.clear();
-    assert_eq!(found, bed.expected);
+    assert_eq!(found, fixture.expected);
     // The same without the seal: then the length of the log is unknown.
-    let dir = bed.again();
+    let dir = fixture.fresh_copy();
     fs::remove_file(dir.path().join("seal")).unwrap();
     change(dir.path(), "UPDATE log SET entries = x'', hash = 0 WHERE first = (SELECT max(first) FROM log)");
-    let found = bed.load_unsealed(dir.path());
+    let found = fixture.load_unsealed(dir.path());
     assert_eq!(found.recovery.forgotten, [Part::Log].into(), "{:?}", found.recovery);
 }
 
-impl Bed {
+impl Fixture {
     fn load_unsealed(&self, dir: &Path) -> Durable {
         let found = load_dir(dir);
-        self.is_right_or_known(&found, "without a seal");
+        self.assert_intact_or_lost(&found, "without a seal");
         found
     }
 }
 
 #[test]
-fn a_file_that_is_no_database_is_kept_aside_and_everything_is_forgotten() {
+fn non_database_file_is_set_aside_and_all_parts_are_lost() {
     let dir = TempDir::new().unwrap();
     let text = "not a database, but long enough to look like one? ".repeat(50);
     fs::write(dir.path().join("node.db"), &text).unwrap();
@@ -133,9 +133,9 @@ fn a_file_that_is_no_database_is_kept_aside_and_everything_is_forgotten() {
 }
 
 #[test]
-fn another_nodes_damaged_directory_is_refused() {
-    let bed = Bed::new();
-    let dir = bed.again();
+fn another_nodes_corrupt_directory_is_refused() {
+    let fixture = Fixture::new();
+    let dir = fixture.fresh_copy();
     let mut bytes = fs::read(dir.path().join("node.db")).unwrap();
     bytes[..PAGE].fill(0);
     fs::write(dir.path().join("node.db"), &bytes).unwrap();
@@ -151,36 +151,36 @@ fn another_nodes_damaged_directory_is_refused() {
 }
 
 #[test]
-fn the_seal_can_be_elsewhere() {
-    let bed = Bed::new();
-    let (dir, elsewhere) = (bed.again(), TempDir::new().unwrap());
+fn external_seal_detects_a_rollback_of_the_directory() {
+    let fixture = Fixture::new();
+    let (dir, elsewhere) = (fixture.fresh_copy(), TempDir::new().unwrap());
     let open = || Sqlite::open_with(dir.path(), id(8000), Some(elsewhere.path())).unwrap();
     let mut store = open();
-    assert_eq!(load_all(&mut store), bed.expected);
+    assert_eq!(load_all(&mut store), fixture.expected);
     store.write(&[single_promise(9)], "now", true).unwrap();
     drop(store);
     assert!(elsewhere.path().join("seal-8000").exists());
     // The whole directory is rolled back, but the seal is not.
-    copy(bed.last.path(), dir.path());
+    copy(fixture.last.path(), dir.path());
     assert_eq!(open().load().unwrap().recovery.forgotten, Part::ALL.into());
 }
 
 #[test]
-fn an_exchange_that_was_interrupted_is_ended() {
-    let bed = Bed::new();
-    let dir = bed.again();
+fn interrupted_database_replacement_is_completed_or_undone() {
+    let fixture = Fixture::new();
+    let dir = fixture.fresh_copy();
     let at = |name: &str| -> PathBuf { dir.path().join(name) };
     // The new database is not complete while the old one exists.
     fs::write(at("node.db.new"), "half").unwrap();
-    assert_eq!(bed.load(dir.path(), "half a database"), bed.expected);
+    assert_eq!(fixture.load(dir.path(), "half a database"), fixture.expected);
     assert!(!at("node.db.new").exists());
     fs::rename(at("node.db"), at("node.db.new")).unwrap();
     fs::write(at("node.db-wal"), "of the old one").unwrap();
-    assert_eq!(load_dir(dir.path()), bed.expected);
+    assert_eq!(load_dir(dir.path()), fixture.expected);
 }
 
 #[test]
-fn what_is_no_nodes_directory_is_said() {
+fn verify_distinguishes_non_node_busy_intact_and_corrupt_directories() {
     let dir = TempDir::new().unwrap();
     assert!(matches!(verify::verify(dir.path(), None), Err(verify::VerifyError::NotANode(_))));
     // A directory that cannot be read may belong to any node.
