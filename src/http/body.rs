@@ -12,7 +12,7 @@ const MAX_TRAILER_LINE: usize = 1 << 10;
 /// The most bytes of all trailer fields together.
 const MAX_TRAILERS: usize = 8 << 10;
 
-/// How the end of a body is known.
+/// The way in which a request delimits its body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Framing {
     /// The request has no body: it announces neither a length nor chunks.
@@ -45,7 +45,7 @@ fn content_length(digits: &[u8], max_bytes: usize) -> Result<usize, Refusal> {
     if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
         return Err(Refusal::new(400, "Content-Length is not a number"));
     }
-    // A number beyond 64 bits saturates, and is above the limit all the same.
+    // A number beyond 64 bits saturates, and so still exceeds the limit.
     let add = |sum: u64, digit: &u8| sum.saturating_mul(10).saturating_add(u64::from(digit - b'0'));
     let length = usize::try_from(digits.iter().fold(0, add)).unwrap_or(usize::MAX);
     if length > max_bytes { Err(TOO_LARGE) } else { Ok(length) }
@@ -53,9 +53,9 @@ fn content_length(digits: &[u8], max_bytes: usize) -> Result<usize, Refusal> {
 
 const TOO_LARGE: Refusal = Refusal { status: 413, why: "the body is too large" };
 
-/// Collects one body from the pieces in which it arrives.
+/// An incremental decoder of one body.
 ///
-/// Invariant: the body never outgrows `max_bytes`, and its allocation never outgrows twice what has arrived.
+/// Invariant: the body never exceeds `max_bytes`, and its allocation never exceeds twice the bytes received.
 #[derive(Debug)]
 pub(super) struct BodyDecoder {
     state: State,
@@ -189,19 +189,19 @@ mod tests {
 
     const MAX: usize = 100;
 
-    /// Feeds `input` in pieces of every size, and checks that all give the same result. `Ok` holds the body and the
+    /// Feeds `input` in reads of every size, and checks that all give the same result. `Ok` holds the body and the
     /// unused rest, or `None` if the body is not complete.
     fn collect(framing: Framing, input: &str) -> Result<Option<(String, String)>, u16> {
-        let run = |piece: usize| {
+        let run = |read_size: usize| {
             let (mut decoder, mut body, mut used) = (BodyDecoder::new(framing, MAX), Vec::new(), 0);
-            for end in (0..input.len()).step_by(piece).chain([input.len()]) {
+            for end in (0..input.len()).step_by(read_size).chain([input.len()]) {
                 used += decoder.feed(&input.as_bytes()[used..end.max(used)], &mut body).map_err(|r| r.status)?;
             }
             Ok(decoder.done().then(|| (String::from_utf8(body).unwrap(), input[used..].to_owned())))
         };
         let whole = run(input.len().max(1));
-        for piece in 1..input.len() {
-            assert_eq!(run(piece), whole, "{input:?} in pieces of {piece}");
+        for read_size in 1..input.len() {
+            assert_eq!(run(read_size), whole, "{input:?} in pieces of {read_size}");
         }
         whole
     }
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_length_takes_exactly_its_bytes() {
+    fn content_length_consumes_exactly_its_bytes() {
         assert_eq!(collect(Framing::Length(3), "abcdef"), complete("abc", "def"));
         assert_eq!(collect(Framing::Length(7), "abcdef"), Ok(None));
         assert_eq!(collect(Framing::Absent, "abc"), complete("", "abc"));
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_announced_is_not_allocated() {
+    fn declared_length_is_not_preallocated() {
         let (mut decoder, mut body) = (BodyDecoder::new(Framing::Length(1 << 30), 1 << 30), Vec::new());
         decoder.feed(&[0; 1000], &mut body).unwrap();
         assert!(body.capacity() <= 2000, "{}", body.capacity());

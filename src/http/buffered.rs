@@ -14,9 +14,9 @@ use super::tls::client_name;
 /// The size of a read buffer, in bytes. Most calls fit into it.
 const BUFFER_BYTES: usize = 4 << 10;
 /// A connection frees an output buffer above this size between calls, in bytes.
-const KEPT_BYTES: usize = 16 << 10;
-/// The longest timeout: a clock cannot hold every `Duration`.
-const LONGEST: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+const MAX_IDLE_BUFFER_BYTES: usize = 16 << 10;
+/// The longest timeout: adding a larger `Duration` to an `Instant` may overflow.
+const MAX_TIMEOUT: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 
 /// The moment `timeout` from now.
 pub(super) fn deadline(timeout: Duration) -> Instant {
@@ -25,16 +25,16 @@ pub(super) fn deadline(timeout: Duration) -> Instant {
 
 /// The moment `timeout` after `start`.
 pub(super) fn after(start: Instant, timeout: Duration) -> Instant {
-    start + timeout.min(LONGEST)
+    start + timeout.min(MAX_TIMEOUT)
 }
 
-/// Why a read or a write has ended without success.
+/// The failure of a read or a write.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SocketError {
-    /// The client has ended its side of the connection.
+    /// The client has closed its side of the connection.
     #[error("connection closed by peer")]
     Closed,
-    /// The client has sent no more bytes yet, or takes none at the moment.
+    /// No input is available, or the send buffer is full.
     #[error("operation would block")]
     WouldBlock,
     /// The connection is broken.
@@ -51,7 +51,7 @@ impl From<io::Error> for SocketError {
     }
 }
 
-/// A socket, with or without TLS; the bytes that were read from it and not yet used; and the bytes to send.
+/// A socket, with or without TLS, and its input and output buffers.
 pub(super) struct BufferedSocket {
     socket: Socket,
     session: Option<Arc<Session>>,
@@ -65,7 +65,7 @@ pub(super) struct BufferedSocket {
 }
 
 impl BufferedSocket {
-    /// Takes over a new, non-blocking socket.
+    /// Wraps a new, non-blocking socket.
     pub(super) const fn new(stream: Arc<TcpStream>, session: Option<Arc<Session>>) -> Self {
         let socket = Socket { stream, is_drained: false };
         Self { socket, session, buffer: Vec::new(), start: 0, end: 0, out: Vec::new(), sent: 0 }
@@ -97,12 +97,12 @@ impl BufferedSocket {
         self.socket.stream.as_raw_fd()
     }
 
-    /// The bytes that have arrived and are not used yet.
+    /// The received bytes that are not consumed yet.
     pub(super) fn arrived(&self) -> &[u8] {
         &self.buffer[self.start..self.end]
     }
 
-    /// Whether a read would return at once, be it with the end of the connection.
+    /// Whether a read would return at once, if only with end of file.
     pub(super) fn has_more(&self) -> bool {
         self.has_buffered_input() || is_readable(&self.socket.stream)
     }
@@ -112,12 +112,12 @@ impl BufferedSocket {
         !self.arrived().is_empty() || self.session.as_ref().is_some_and(|session| session.is_readable())
     }
 
-    /// Whether all bytes that have come are used. What comes later is an event for the poller.
+    /// Whether all received bytes are consumed, so that further input causes a poller event.
     pub(super) fn is_drained(&self) -> bool {
         self.socket.is_drained && !self.has_buffered_input()
     }
 
-    /// Marks the first `count` bytes of [`BufferedSocket::arrived`] as used.
+    /// Consumes the first `count` bytes of [`BufferedSocket::arrived`].
     pub(super) fn consume(&mut self, count: usize) {
         debug_assert!(count <= self.end - self.start);
         self.start += count;
@@ -126,17 +126,17 @@ impl BufferedSocket {
         }
     }
 
-    /// Frees what a large call has allocated.
+    /// Frees the buffers that a large call has grown.
     pub(super) fn shrink(&mut self) {
         if self.buffer.len() > BUFFER_BYTES && self.start == self.end {
             self.buffer = Vec::new();
         }
-        if self.out.capacity() > KEPT_BYTES && !self.has_unsent() {
+        if self.out.capacity() > MAX_IDLE_BUFFER_BYTES && !self.has_unsent() {
             (self.out, self.sent) = (Vec::new(), 0);
         }
     }
 
-    /// Frees all buffers without content, before the connection waits in the poller.
+    /// Frees the empty buffers, before the connection is parked.
     pub(super) fn free(&mut self) {
         if self.start == self.end {
             self.buffer = Vec::new();
@@ -202,7 +202,7 @@ impl BufferedSocket {
         Ok(count)
     }
 
-    /// Sends all bytes, however long that takes up to `timeout`: for a thread that stays with its connection.
+    /// Sends all queued bytes, blocking for up to `timeout`. For a thread that is dedicated to its connection.
     pub(super) fn flush_within(&mut self, timeout: Duration) -> Result<(), SocketError> {
         let end = deadline(timeout);
         while self.has_unsent() {
@@ -215,11 +215,10 @@ impl BufferedSocket {
         Ok(())
     }
 
-    /// Ends the server's side of the connection. The caller then discards what it reads until the client has ended its
-    /// own side.
+    /// Half-closes the connection. The caller then discards input until the client has closed its own side.
     ///
-    /// If the server closed the connection at once, the kernel would answer bytes that are still on their way with a
-    /// reset, and the client's kernel could then discard the last reply.
+    /// After a full close the kernel would respond to bytes still in flight with a reset, and the client's kernel could
+    /// then discard the last reply.
     pub(super) fn end(&mut self) -> io::Result<()> {
         self.close_session();
         (self.start, self.end) = (0, 0);
@@ -251,7 +250,7 @@ impl Drop for BufferedSocket {
 /// The reading side of a non-blocking socket.
 struct Socket {
     stream: Arc<TcpStream>,
-    /// Whether the last read has taken all bytes that had come.
+    /// Whether the last read emptied the socket's receive buffer.
     is_drained: bool,
 }
 

@@ -28,27 +28,26 @@ use super::socket::INLINE_WAIT;
 use super::{Options, RefusalForm, Request, STREAM_POLL_INTERVAL, Service, Stream};
 
 /// A connection frees a body buffer above this size between calls, in bytes.
-const KEPT_BYTES: usize = 16 << 10;
-/// A client that has sent or taken so many bytes is fast enough that a thread waits for more.
+const MAX_IDLE_BUFFER_BYTES: usize = 16 << 10;
+/// After transferring this many bytes a client counts as fast, and its thread waits for more.
 const FAST_BYTES: u64 = 16 << 10;
-/// At most so many connections have a thread of their own. With more, it costs less to hand the calls of many to a few
-/// threads.
+/// The most connections with a dedicated thread. Beyond that, sharing a few threads is cheaper.
 const MAX_DEDICATED_THREADS: usize = 32;
 /// How long a thread waits for a peer's next request. It spans two heartbeats, so that each wakes only one thread.
 const PEER_WAIT: Duration = Duration::from_millis(110);
 /// How long the server keeps reading from a client after its last reply.
 const LINGER: Duration = Duration::from_secs(1);
-/// The same during a shutdown: long enough for a call that crosses the server's last reply on the way.
+/// [`LINGER`] during a shutdown: long enough for a request that races with the server's last reply.
 const LINGER_AT_CLOSING: Duration = Duration::from_millis(100);
-/// During a shutdown the server waits so long for the next call of a client that has called before.
-const LAST_CALL: Duration = Duration::from_millis(50);
+/// The idle timeout during a shutdown.
+const IDLE_TIMEOUT_AT_CLOSING: Duration = Duration::from_millis(50);
 
 /// The state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// The TLS handshake is not complete.
     Handshake,
-    /// No byte of the next request has come.
+    /// No byte of the next request has arrived.
     Idle,
     /// The head of a request is incomplete.
     Head,
@@ -56,9 +55,9 @@ enum Phase {
     Body,
     /// Another thread has to reply.
     Deferred,
-    /// A reply is not sent completely.
+    /// A reply is being sent.
     Reply,
-    /// The server has ended its side, and waits for the client's end.
+    /// The server has half-closed the connection, and waits for the client to close it.
     Ended,
 }
 
@@ -79,22 +78,22 @@ pub(super) struct Connection {
     service: Arc<dyn Service>,
     reply_sender: Arc<ReplySender>,
     phase: Phase,
-    /// When the phase began, and how many bytes have come or gone in it.
+    /// The start of the phase; `io_bytes` counts the bytes received or sent since.
     began: Instant,
-    moved: u64,
-    /// When the client has been too slow for too long: each byte puts this off, see [`Connection::is_late`].
-    credit: Instant,
-    /// How many bytes of the phase have been credited.
+    io_bytes: u64,
+    /// The deadline for a slow client. Each byte extends it: see [`Connection::is_late`].
+    slow_deadline: Instant,
+    /// The bytes of the phase that have already extended `slow_deadline`.
     credited: u64,
     /// The request whose body is incomplete, and its body. The body is kept for its allocation.
     incoming: Option<Incoming>,
     body: Vec<u8>,
     reply_options: ReplyOptions,
-    /// The form of refusals for the path of the request.
+    /// The formatter of refusals for the request's path.
     refusal_form: RefusalForm,
     /// The number of requests so far.
     calls: u64,
-    /// Present while a thread stays with the connection, because its client calls again as soon as it is answered.
+    /// Present while a thread is dedicated to the connection, because its client sends requests back to back.
     dedicated_thread: Option<Arc<()>>,
     /// When the connection was given to the poller.
     parked: Instant,
@@ -105,15 +104,15 @@ pub(super) struct Connection {
     slot: ConnectionSlot,
 }
 
-/// Why a thread stops serving a connection, or serves it differently.
+/// The reason why a thread leaves the normal sequence of phases.
 enum Halt {
-    /// The connection has to wait.
+    /// The connection would block, and must be parked.
     Wait,
-    /// The server tells the client why it refuses the request, and closes the connection.
+    /// The server sends the refusal, and closes the connection.
     Refused(Refusal),
     /// The server closes the connection between two requests, without a reply.
     Close,
-    /// The client is gone.
+    /// The client has disconnected, or must be dropped at once.
     Gone,
 }
 
@@ -124,7 +123,7 @@ impl From<Refusal> for Halt {
 }
 
 impl Connection {
-    /// Takes over a new socket.
+    /// Creates the connection for an accepted socket.
     ///
     /// # Errors
     ///
@@ -151,8 +150,8 @@ impl Connection {
             reply_sender,
             phase,
             began: now,
-            moved: 0,
-            credit: now,
+            io_bytes: 0,
+            slow_deadline: now,
             credited: 0,
             incoming: None,
             body: Vec::new(),
@@ -187,12 +186,12 @@ impl Connection {
         self.phase == Phase::Deferred
     }
 
-    /// Whether the connection waits for its client to take bytes.
+    /// Whether output is waiting for the socket to become writable.
     pub(super) fn has_unsent(&self) -> bool {
         self.socket.has_unsent()
     }
 
-    /// Frees the buffers without content, before the connection waits in the poller.
+    /// Frees the empty buffers and the dedicated thread, before the connection is parked.
     pub(super) fn rest(&mut self) {
         self.socket.free();
         if self.phase != Phase::Body {
@@ -202,36 +201,36 @@ impl Connection {
         self.parked = Instant::now();
     }
 
-    /// Notes the end of the wait. Returns whether a thread stays with the connection from now on: the client is quick,
-    /// and few others have such a thread. Each of these has a clone of `dedicated_threads`.
+    /// Unparks the connection. Returns whether it gets a dedicated thread: its client is quick, and few others have
+    /// one. Each such connection holds a clone of `dedicated_threads`.
     pub(super) fn resume(&mut self, dedicated_threads: &Arc<()>) -> bool {
         let began = if self.phase == Phase::Idle { self.began } else { self.parked };
         let is_quick = self.calls > 0 && began.elapsed() < self.inline_wait();
-        let has_one = is_quick && Arc::strong_count(dedicated_threads) <= MAX_DEDICATED_THREADS;
-        self.dedicated_thread = has_one.then(|| Arc::clone(dedicated_threads));
-        has_one
+        let is_dedicated = is_quick && Arc::strong_count(dedicated_threads) <= MAX_DEDICATED_THREADS;
+        self.dedicated_thread = is_dedicated.then(|| Arc::clone(dedicated_threads));
+        is_dedicated
     }
 
-    /// Notes that the deferred reply was sent. Returns whether the connection can wait for the next call at once.
+    /// Records that the deferred reply was sent. Returns whether the connection can stay parked for the next request.
     pub(super) fn has_replied(&mut self) -> bool {
         let can_wait = self.reply_options.keep_alive && self.socket.is_drained();
         self.enter(if can_wait { Phase::Idle } else { Phase::Reply });
         can_wait
     }
 
-    /// Whether the connection has a slot that another one could have.
+    /// Whether the connection counts against the connection limit.
     pub(super) fn holds_slot(&self) -> bool {
         self.slot.kind() != SlotKind::Closing
     }
 
-    /// Leaves the connection's slot to others, because it ends with its next reply. Returns `false` if it cannot.
+    /// Frees the connection's slot, and makes the next reply its last. Returns `false` if too many are closing already.
     pub(super) fn release_slot(&mut self) -> bool {
-        let leaves = self.slot.release_slot();
-        self.reply_options.keep_alive &= !leaves;
-        leaves
+        let released = self.slot.release_slot();
+        self.reply_options.keep_alive &= !released;
+        released
     }
 
-    /// For how long the connection may wait, and when it has to be evicted.
+    /// The connection's deadline and eviction rank.
     pub(super) fn park_info(&self) -> ParkInfo {
         let rank = match self.phase {
             Phase::Ended => Some(EvictionRank::Ended(self.began)),
@@ -239,19 +238,19 @@ impl Connection {
             Phase::Deferred if !self.reply_sender.can_hurry() => None,
             Phase::Deferred | Phase::Idle => Some(EvictionRank::Idle(self.began)),
             Phase::Handshake | Phase::Head | Phase::Body | Phase::Reply => {
-                Some(EvictionRank::Idle(self.credit.checked_sub(self.options.slow_grace).unwrap_or(self.began)))
+                Some(EvictionRank::Idle(self.slow_deadline.checked_sub(self.options.slow_grace).unwrap_or(self.began)))
             }
         };
         ParkInfo { due: self.due(), rank, address: counted_address(self.peer.ip()) }
     }
 
-    /// The end of the phase, if nothing else ends it.
+    /// The deadline of the current phase.
     fn due(&self) -> Instant {
         let options = &self.options;
         let is_closing = self.slot.shutdown_signal().is_raised();
         let timeout = match self.phase {
-            Phase::Idle if is_closing => LAST_CALL.min(options.idle_timeout),
-            Phase::Handshake if is_closing && self.moved == 0 => Duration::ZERO,
+            Phase::Idle if is_closing => IDLE_TIMEOUT_AT_CLOSING.min(options.idle_timeout),
+            Phase::Handshake if is_closing && self.io_bytes == 0 => Duration::ZERO,
             Phase::Ended if is_closing => LINGER_AT_CLOSING,
             Phase::Idle => options.idle_timeout,
             Phase::Handshake => options.head_deadline,
@@ -262,21 +261,21 @@ impl Connection {
             Phase::Deferred => Duration::MAX,
         };
         let due = buffered::after(self.began, timeout);
-        if matches!(self.phase, Phase::Head | Phase::Body | Phase::Reply) { due.min(self.credit) } else { due }
+        if matches!(self.phase, Phase::Head | Phase::Body | Phase::Reply) { due.min(self.slow_deadline) } else { due }
     }
 
-    /// Whether the phase has taken too long. Each byte that has come or gone gives the client a millisecond more, but it
-    /// never has more than the grace: so it cannot pause for long after a quick start.
+    /// Whether the phase has timed out. Each byte transferred earns the client a millisecond, but never more than
+    /// `slow_grace` in advance, so it cannot pause for long after a quick start.
     fn is_late(&mut self) -> bool {
         let now = Instant::now();
-        let earned = Duration::from_millis(self.moved - self.credited);
-        self.credited = self.moved;
-        self.credit = (self.credit + earned).min(buffered::after(now, self.options.slow_grace));
+        let earned = Duration::from_millis(self.io_bytes - self.credited);
+        self.credited = self.io_bytes;
+        self.slow_deadline = (self.slow_deadline + earned).min(buffered::after(now, self.options.slow_grace));
         now >= self.due()
     }
 
-    /// What follows if the phase takes too long.
-    fn late(&self) -> Halt {
+    /// The outcome of a timeout in the current phase.
+    fn on_timeout(&self) -> Halt {
         match self.phase {
             Phase::Handshake | Phase::Idle => Halt::Close,
             Phase::Head => Refusal::new(408, "timed out reading the request headers").into(),
@@ -287,11 +286,11 @@ impl Connection {
     }
 
     fn enter(&mut self, phase: Phase) {
-        (self.phase, self.began, self.moved, self.credited) = (phase, Instant::now(), 0, 0);
-        self.credit = buffered::after(self.began, self.options.slow_grace);
+        (self.phase, self.began, self.io_bytes, self.credited) = (phase, Instant::now(), 0, 0);
+        self.slow_deadline = buffered::after(self.began, self.options.slow_grace);
     }
 
-    /// Serves the connection until it ends, or until it has to wait: then this returns it.
+    /// Serves the connection until it ends or would block. In the latter case returns it, to be parked.
     pub(super) fn serve(mut self: Box<Self>) -> Option<Box<Self>> {
         loop {
             match self.advance() {
@@ -308,7 +307,7 @@ impl Connection {
 
     fn advance(&mut self) -> Result<(), Halt> {
         match self.phase {
-            Phase::Handshake => self.secure(),
+            Phase::Handshake => self.handshake(),
             Phase::Idle => {
                 if self.socket.arrived().is_empty() {
                     self.fill()?;
@@ -336,10 +335,10 @@ impl Connection {
         if awaits_peer { PEER_WAIT } else { INLINE_WAIT }
     }
 
-    /// The timeout of a read or write. A thread waits once for a client that was quick until now, and goes on while
-    /// many bytes come or go.
+    /// The timeout of a read or write. A dedicated thread waits for the first bytes of a phase, and again once the
+    /// client has proved fast.
     fn timeout(&self) -> Duration {
-        let waits = self.dedicated_thread.is_some() && (self.moved == 0 || self.moved >= FAST_BYTES);
+        let waits = self.dedicated_thread.is_some() && (self.io_bytes == 0 || self.io_bytes >= FAST_BYTES);
         if waits { self.inline_wait() } else { Duration::ZERO }
     }
 
@@ -347,12 +346,12 @@ impl Connection {
     fn fill(&mut self) -> Result<(), Halt> {
         self.flush()?;
         // A client that sends byte by byte does not extend the phase.
-        if self.moved > 0 && self.is_late() {
-            return Err(self.late());
+        if self.io_bytes > 0 && self.is_late() {
+            return Err(self.on_timeout());
         }
         match self.socket.fill(self.timeout()) {
             Ok(count) => {
-                self.moved += count as u64;
+                self.io_bytes += count as u64;
                 Ok(())
             }
             Err(SocketError::WouldBlock) => Err(self.wait()),
@@ -363,14 +362,14 @@ impl Connection {
         }
     }
 
-    /// Sends all bytes that are to be sent.
+    /// Sends all queued bytes.
     fn flush(&mut self) -> Result<(), Halt> {
         while self.socket.has_unsent() {
-            if self.moved > 0 && self.is_late() {
-                return Err(self.late());
+            if self.io_bytes > 0 && self.is_late() {
+                return Err(self.on_timeout());
             }
             match self.socket.flush(self.timeout()) {
-                Ok(count) => self.moved += count as u64,
+                Ok(count) => self.io_bytes += count as u64,
                 Err(SocketError::WouldBlock) => return Err(self.wait()),
                 Err(error) => {
                     synod_base::debug!("http: cannot send the response to {}: {error}", self.peer);
@@ -381,17 +380,17 @@ impl Connection {
         Ok(())
     }
 
-    /// The client is not ready: the connection waits, unless it has waited long enough.
+    /// Handles a socket that would block: the connection is parked, unless the phase has timed out.
     fn wait(&mut self) -> Halt {
         self.dedicated_thread = None;
-        if self.is_late() { self.late() } else { Halt::Wait }
+        if self.is_late() { self.on_timeout() } else { Halt::Wait }
     }
 
     /// Continues the TLS handshake.
-    fn secure(&mut self) -> Result<(), Halt> {
-        if self.moved == 0 && self.socket.has_more() {
+    fn handshake(&mut self) -> Result<(), Halt> {
+        if self.io_bytes == 0 && self.socket.has_more() {
             // From the first byte on, a shutdown does not close the connection at once.
-            self.moved = 1;
+            self.io_bytes = 1;
         }
         match self.socket.handshake() {
             Ok(name) => {
@@ -442,18 +441,18 @@ impl Connection {
         self.answer(&head, &plan)
     }
 
-    /// Asks the service for its reply, and sends it.
+    /// Calls the service, and sends its reply.
     fn answer(&mut self, head: &Head, plan: &Plan) -> Result<(), Halt> {
-        let is_old = head.version < (1, 1);
-        self.reply_options = ReplyOptions { is_old, keep_alive: plan.keep_alive, gzip: false, ..self.reply_options };
+        let is_http10 = head.version < (1, 1);
+        self.reply_options = ReplyOptions { is_http10, keep_alive: plan.keep_alive, gzip: false, ..self.reply_options };
         // A slot reserved for nodes serves any other client only once.
         let is_reserved = self.slot.kind() == SlotKind::Reserved;
         let is_direct = plan.keep_alive
-            && !is_old
+            && !is_http10
             && !self.reply_options.head_only
             && !self.socket.has_buffered_input()
             && (!is_reserved || self.is_node);
-        let (mut reply, survived) = self.ask(head, is_direct);
+        let (mut reply, survived) = self.call_service(head, is_direct);
         self.reply_options.keep_alive &= survived && (!is_reserved || self.is_node);
         self.reply_options.gzip = gzip::is_accepted(head.headers());
         // Also if the service has panicked after it had deferred its reply.
@@ -470,8 +469,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Asks the service for its reply. The second result is `false` if the service panicked.
-    fn ask(&mut self, head: &Head, is_direct: bool) -> (Reply, bool) {
+    /// Calls the service. The second result is `false` if it panicked.
+    fn call_service(&mut self, head: &Head, is_direct: bool) -> (Reply, bool) {
         let method = match &head.method {
             Method::Options => {
                 return (Reply::new(204_u16, "", "").with_header("Allow", ALLOW), true);
@@ -496,7 +495,7 @@ impl Connection {
                     "http: the service panicked [{id}], {} {}: {}",
                     head.method,
                     head.path,
-                    message(&*cause)
+                    panic_message(&*cause)
                 );
                 (Reply::text(500_u16, format!("internal error; see {id} in the diagnostic log\n")), false)
             }
@@ -506,7 +505,7 @@ impl Connection {
     /// Waits for the deferred reply, and sends it if the other thread has not done so.
     fn wait_for_reply(&mut self) -> Result<(), Halt> {
         if self.dedicated_thread.is_some()
-            && self.reply_options.is_simple()
+            && self.reply_options.allows_direct_send()
             && self.reply_sender.is_pending()
             && !self.socket.has_buffered_input()
         {
@@ -537,13 +536,13 @@ impl Connection {
         }
     }
 
-    /// Prints a reply, which is then sent.
+    /// Serialises a reply into the output buffer.
     fn reply(&mut self, mut reply: Reply) {
         reply.negotiate_encoding(|| self.reply_options.gzip);
-        // A server that shuts down still answers the requests that have arrived.
+        // During a shutdown the server still responds to the requests that have arrived.
         self.reply_options.keep_alive &= !self.slot.shutdown_signal().is_raised() || self.socket.has_more();
-        let ReplyOptions { is_old, head_only, .. } = self.reply_options;
-        let (version, connection) = (HTTPVersion(1, (!is_old).into()), self.reply_options.connection());
+        let ReplyOptions { is_http10, head_only, .. } = self.reply_options;
+        let (version, connection) = (HTTPVersion(1, (!is_http10).into()), self.reply_options.connection());
         self.socket.queue(|out| reply.print(version, connection, !head_only, out));
         self.enter(Phase::Reply);
     }
@@ -558,52 +557,52 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends a reply without a length, which ends with the connection. The thread stays with it.
+    /// Sends a reply without a length, which ends with the connection. This occupies the thread until then.
     fn send_streaming(&mut self, reply: Reply, version: HTTPVersion, mut stream: Box<dyn Stream>) -> Halt {
-        self.socket.queue(|out| reply.print_endless(version, out));
+        self.socket.queue(|out| reply.print_stream_head(version, out));
         let timeout = self.options.write_deadline;
         if self.socket.flush_within(timeout).is_err() {
             return Halt::Gone;
         }
         while !self.reply_options.head_only && !self.slot.shutdown_signal().is_raised() {
             // Unwind safe: nothing uses the stream after a panic.
-            let Ok(piece) = panic::catch_unwind(AssertUnwindSafe(|| stream.next())) else {
+            let Ok(chunk) = panic::catch_unwind(AssertUnwindSafe(|| stream.next())) else {
                 synod_base::error!("http: the stream to {} panicked; closing it", self.peer);
                 break;
             };
-            let Some(piece) = piece else { break };
-            self.socket.queue(|out| out.extend_from_slice(&piece));
+            let Some(chunk) = chunk else { break };
+            self.socket.queue(|out| out.extend_from_slice(&chunk));
             if let Err(error) = self.socket.flush_within(timeout) {
                 synod_base::debug!("http: cannot write to the stream to {}: {error}", self.peer);
                 return Halt::Gone;
             }
             match self.slot.shutdown_signal().wait(self.socket.stream().as_fd(), STREAM_POLL_INTERVAL) {
                 Ok(Wait::Late) => {}
-                // The client has ended its side, or sends another request: a stream is always the last reply.
+                // The client has closed its side, or sends another request: a stream is always the last reply.
                 Ok(Wait::Ready | Wait::Shutdown) | Err(_) => break,
             }
         }
         Halt::Close
     }
 
-    /// Prints a refusal. When it is sent, the connection is closed.
+    /// Queues a refusal, after which the connection is closed.
     pub(super) fn refuse(&mut self, refusal: Refusal) {
         synod_base::debug!("http: rejected a request from {}: {} {}", self.peer, refusal.status, refusal.why);
         self.reply_options = ReplyOptions { head_only: self.reply_options.head_only, ..REFUSAL };
         self.reply(refusal.reply(self.refusal_form));
     }
 
-    /// Frees what a large request has allocated.
+    /// Frees the buffers that a large request has grown.
     fn shrink(&mut self) {
         self.socket.shrink();
-        if self.body.capacity() > KEPT_BYTES {
+        if self.body.capacity() > MAX_IDLE_BUFFER_BYTES {
             self.body = Vec::new();
         }
     }
 }
 
 /// The text of a panic, if it has one.
-fn message(cause: &(dyn Any + Send)) -> &str {
+fn panic_message(cause: &(dyn Any + Send)) -> &str {
     let text = cause.downcast_ref::<&str>().copied();
     text.or_else(|| cause.downcast_ref::<String>().map(String::as_str)).unwrap_or("no panic message")
 }

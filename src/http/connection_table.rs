@@ -10,7 +10,7 @@ use crate::sync::{Condvar, Instant, Mutex, TcpStream};
 
 /// The most slots reserved for other nodes of the cluster.
 const MAX_RESERVED: usize = 64;
-/// There is one such slot for so many others, if that is fewer.
+/// The number of general slots per reserved slot, and per closing slot.
 const RESERVED_SHARE: usize = 16;
 /// At least and at most this many connections above the cap stay open until they have read their last reply, such as a
 /// 503. The server closes further ones at once.
@@ -32,7 +32,7 @@ fn closing_slots(max_served: usize) -> usize {
 
 /// All connections of a server.
 ///
-/// Invariant: a connection is in the table exactly as long as its [`ConnectionSlot`] lives.
+/// Invariant: a connection is in the table exactly as long as its [`ConnectionSlot`] exists.
 pub(super) struct ConnectionTable {
     max_served: usize,
     state: Mutex<State>,
@@ -45,7 +45,7 @@ pub(super) struct ConnectionTable {
 struct State {
     next_id: u64,
     served: usize,
-    /// How many connections are at their last reply.
+    /// The number of connections in closing slots.
     closing: usize,
     entries: HashMap<u64, Entry>,
     /// How many connections each address has. Loopback does not count: many clients call from there.
@@ -62,7 +62,7 @@ struct Entry {
 /// The kind of slot that a connection takes in the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SlotKind {
-    /// Any client may have it.
+    /// Open to any client.
     General,
     /// Reserved for the other nodes of the cluster.
     Reserved,
@@ -70,7 +70,7 @@ pub(super) enum SlotKind {
     Closing,
 }
 
-/// Why there is no slot.
+/// The limit that refused a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Full {
     /// All slots of this kind are taken.
@@ -84,7 +84,7 @@ impl ConnectionTable {
         Ok(Self { max_served, state: Mutex::default(), freed: Condvar::new(), shutdown_signal: ShutdownSignal::new()? })
     }
 
-    /// Enters a connection from `address`, if there is a free slot of this kind.
+    /// Adds a connection from `address`, if there is a free slot of this kind.
     pub(super) fn admit(
         self: &Arc<Self>,
         stream: &Arc<TcpStream>,
@@ -116,8 +116,7 @@ impl ConnectionTable {
         Ok(ConnectionSlot { connections: Arc::clone(self), id, kind })
     }
 
-    /// Waits until few enough connections are at their last reply, if too many are. Returns whether it has waited for that,
-    /// and not in vain.
+    /// Waits until `end` for a free closing slot. Returns `true` only if all were taken and one has become free.
     pub(super) fn wait_for_closing_slot(&self, end: Instant) -> bool {
         let (mut state, most) = (self.state.lock(), closing_slots(self.max_served));
         let is_full = state.closing >= most;
@@ -162,7 +161,7 @@ impl ConnectionTable {
     }
 }
 
-/// The address by which a client's connections are counted; `None` for loopback, behind which there are many clients.
+/// The key of the per-address limit; `None` for loopback, which many clients share.
 pub(super) fn counted_address(address: IpAddr) -> Option<IpAddr> {
     let address = address.to_canonical();
     (!address.is_loopback()).then_some(address)
@@ -176,18 +175,16 @@ pub(super) struct ConnectionSlot {
 }
 
 impl ConnectionSlot {
-    /// The number of the connection since the server started, for the log.
+    /// The number of the connection since the server started, for the diagnostic log.
     pub(super) fn id(&self) -> u64 {
         self.id
     }
 
-    /// The kind of slot that the connection has.
     pub(super) fn kind(&self) -> SlotKind {
         self.kind
     }
 
-    /// Leaves the slot to others, because the next reply is the last. Returns `false` if too many connections are at
-    /// their last reply already.
+    /// Moves the connection to a closing slot, because its next reply is the last. Returns `false` if none is free.
     pub(super) fn release_slot(&mut self) -> bool {
         let mut state = self.connections.state.lock();
         if self.kind == SlotKind::Closing || state.closing >= closing_slots(self.connections.max_served) {

@@ -17,30 +17,29 @@ thread_local! {
     static CURRENT_CALL: RefCell<Option<CurrentCall>> = const { RefCell::new(None) };
 }
 
-/// Notes that this thread serves a call from now on.
+/// Sets this thread's current call.
 pub(super) fn begin(reply_sender: Arc<ReplySender>, is_node: bool) {
     CURRENT_CALL.set(Some(CurrentCall { reply_sender, is_node }));
 }
 
-/// Notes the end of the call. Returns whether its client is another node of the cluster.
+/// Clears this thread's current call. Returns whether its client is another node of the cluster.
 pub(super) fn end() -> bool {
     CURRENT_CALL.take().is_some_and(|served| served.is_node)
 }
 
-/// Whether the client of the call that this thread serves has ended its connection, so that it will not read the
-/// answer. A client that ends only its own side counts as gone, too, as with a [`Stream`](super::Stream).
+/// Whether the client of this thread's current call has disconnected, so that it will not read the reply. A half-close
+/// counts too, as with a [`Stream`](super::Stream).
 #[doc(hidden)]
 pub fn caller_is_gone() -> bool {
     CURRENT_CALL.with_borrow(|served| {
         let Some(CurrentCall { reply_sender, .. }) = served else { return false };
         let socket = reply_sender.socket();
-        // Readable can mean the end, an error, or a request that comes too early.
+        // Readable can mean end of file, an error, or a pipelined request.
         is_readable(socket) && !socket.peek(&mut [0]).is_ok_and(|count| count > 0)
     })
 }
 
-/// Notes that the client of the call that this thread serves is another node of the cluster. Its connection is never
-/// evicted.
+/// Marks the client of this thread's current call as another node of the cluster. Its connection is never evicted.
 #[doc(hidden)]
 pub fn caller_is_a_node() {
     CURRENT_CALL.with_borrow_mut(|served| served.iter_mut().for_each(|served| served.is_node = true));
@@ -52,7 +51,7 @@ pub fn is_peer_connection() -> bool {
     CURRENT_CALL.with_borrow(|served| served.as_ref().is_some_and(|served| served.is_node))
 }
 
-/// Runs something that blocks this thread. If the thread serves a call, another one serves further calls meanwhile.
+/// Runs a blocking operation. If this thread belongs to the pool, another one serves further calls meanwhile.
 #[doc(hidden)]
 pub fn while_blocked<T>(run: impl FnOnce() -> T) -> T {
     let reply_sender =

@@ -33,7 +33,7 @@ pub(super) struct ReplySender {
     session: Option<Arc<Session>>,
     poller: Arc<Poller>,
     state: Mutex<ReplyState>,
-    /// Whether the deferred reply can come early.
+    /// Whether the server can request an early reply, as for a long poll.
     can_hurry: AtomicBool,
     /// Notified when the deferred reply is no longer awaited.
     finished: Condvar,
@@ -47,15 +47,15 @@ pub(super) enum ReplyState {
     Deferred(Deferral),
     /// The connection must send this reply itself.
     Ready(Reply),
-    /// The connection must send these bytes, the rest of the reply as it goes over the wire.
+    /// The connection must send these bytes, the encoded remainder of the reply.
     Rest(Vec<u8>),
     /// The reply was sent.
     Sent,
-    /// The client did not take the reply or has gone, so the connection is over.
+    /// The send failed or the client has disconnected, so the connection must be closed.
     Failed,
 }
 
-/// What is known of the request whose reply is deferred.
+/// The state of a request whose reply is deferred.
 pub(super) struct Deferral {
     /// Whether the client accepts compression.
     gzip: bool,
@@ -63,11 +63,11 @@ pub(super) struct Deferral {
     is_direct: bool,
     /// Whether the connection waits in the poller.
     is_parked: bool,
-    /// Whether the client has ended its connection.
+    /// Whether the client has disconnected.
     is_gone: bool,
-    /// What to do when the client has ended its connection.
+    /// The callback for a disconnect of the client.
     if_gone: Option<IfGone>,
-    /// Asks for an early reply, if the call can have one.
+    /// The callback that requests an early reply, if the call supports one.
     hurry: Option<Hurry>,
 }
 
@@ -85,7 +85,7 @@ impl Deferral {
 pub struct DeferredReply {
     /// `None` once the reply is sent.
     reply_sender: Option<Arc<ReplySender>>,
-    /// What brings the reply into the form that the client wants.
+    /// The conversion of the reply into the client's format.
     rewrite: Option<fn(Reply) -> Reply>,
 }
 
@@ -99,7 +99,6 @@ impl ReplySender {
         &self.stream
     }
 
-    /// The poller of the connection.
     pub(super) const fn poller(&self) -> &Arc<Poller> {
         &self.poller
     }
@@ -131,8 +130,7 @@ impl ReplySender {
         (!is_awaited(&mut state)).then(|| mem::replace(&mut *state, ReplyState::NotDeferred))
     }
 
-    /// Notes that the connection will be in the poller when the guard is dropped; `None` if there is no reply to wait
-    /// for any more.
+    /// Marks the connection as parked; the caller parks it before dropping the guard. `None` if no reply is pending.
     pub(super) fn park(&self) -> Option<MutexGuard<'_, ReplyState>> {
         let mut state = self.state.lock();
         let ReplyState::Deferred(deferral) = &mut *state else { return None };
@@ -140,7 +138,8 @@ impl ReplySender {
         Some(state)
     }
 
-    /// Notes that the client has ended its connection. If the call has asked for that, the connection is over.
+    /// Records that the client has disconnected. If the call has an `if_gone` callback, runs it and closes the
+    /// connection.
     pub(super) fn client_is_gone(self: &Arc<Self>) {
         let mut state = self.state.lock();
         let ReplyState::Deferred(deferral) = &mut *state else { return };
@@ -148,16 +147,15 @@ impl ReplySender {
         let if_gone = deferral.if_gone.take();
         drop(state);
         if let Some(if_gone) = if_gone {
-            self.give_up(if_gone);
+            self.abandon(if_gone);
         }
     }
 
-    /// Whether the deferred reply can come early.
     pub(super) fn can_hurry(&self) -> bool {
         self.can_hurry.load(Ordering::SeqCst)
     }
 
-    /// Asks for the deferred reply now. The connection must send it, because it is the last one and has to say so.
+    /// Requests the deferred reply now. The connection must send it itself, to add `Connection: close`.
     pub(super) fn hurry(&self) {
         let mut state = self.state.lock();
         let ReplyState::Deferred(deferral) = &mut *state else { return };
@@ -167,7 +165,7 @@ impl ReplySender {
         hurry.into_iter().for_each(|hurry| self.poller.spawn_blocking(hurry));
     }
 
-    fn give_up(self: &Arc<Self>, if_gone: IfGone) {
+    fn abandon(self: &Arc<Self>, if_gone: IfGone) {
         let reply_sender = Arc::clone(self);
         self.poller.spawn_blocking(move || {
             if_gone();
@@ -199,14 +197,14 @@ impl ReplySender {
         self.deliver(reply, false);
     }
 
-    /// `is_worker` if this thread has time to compress the reply, so that no thread of the pool has to.
+    /// Sends the reply, or hands it to the connection. With `is_worker` this thread compresses it instead of the pool.
     fn deliver(self: Arc<Self>, mut reply: Reply, is_worker: bool) {
         let (gzip, is_direct) = match &*self.state.lock() {
             ReplyState::Deferred(deferral) => (deferral.gzip, deferral.is_direct),
             // The client has gone.
             _ => return,
         };
-        // During a shutdown the reply may be the last on its connection, and has to say so.
+        // During a shutdown the reply may be the last on its connection, and then needs `Connection: close`.
         if !is_direct || self.poller.is_closing() {
             return self.finish(ReplyState::Ready(reply));
         }
@@ -229,8 +227,7 @@ impl ReplySender {
         }
     }
 
-    /// Makes the bytes and sends them in a thread of the pool, as long as the client takes them without a pause. The
-    /// connection sends the rest.
+    /// Produces the bytes and sends them in a pool thread, until the client stalls. The connection sends the rest.
     fn send_from_pool(self: Arc<Self>, bytes: impl FnOnce(&Self) -> Vec<u8> + Send + 'static) {
         let poller = Arc::clone(&self.poller);
         poller.spawn_blocking(move || {
@@ -246,7 +243,7 @@ impl ReplySender {
         });
     }
 
-    /// The reply as it goes over the wire.
+    /// Serialises the reply, and encrypts it if the connection uses TLS.
     fn encode(&self, reply: Reply) -> Vec<u8> {
         const HEAD_BYTES: usize = 256;
         let mut bytes = Vec::with_capacity(HEAD_BYTES + reply.body.len());
@@ -270,7 +267,7 @@ impl DeferredReply {
         match self.rewrite {
             None => reply_sender.reply(reply),
             Some(rewrite) if reply.body.len() <= gzip::WORTHWHILE_BYTES => reply_sender.reply(rewrite(reply)),
-            // That takes a while, and the thread that has the answer may be needed by others.
+            // Rewriting a large body is slow, and the calling thread may have other work.
             Some(rewrite) => {
                 let poller = Arc::clone(&reply_sender.poller);
                 poller.spawn_blocking(move || reply_sender.reply(rewrite(reply)));
@@ -288,14 +285,14 @@ impl DeferredReply {
         reply_sender.deliver(reply, true);
     }
 
-    /// Has this function rewrite the reply before it is sent.
+    /// Sets a function that rewrites the reply before it is sent.
     #[doc(hidden)]
     pub fn rewritten_by(mut self, rewrite: fn(Reply) -> Reply) -> Self {
         self.rewrite = Some(rewrite);
         self
     }
 
-    /// Calls `if_gone` if the client ends its connection before the reply is sent. Then there will be no reply.
+    /// Calls `if_gone` if the client disconnects before the reply is sent. The reply is then discarded.
     #[doc(hidden)]
     pub fn if_gone(&self, if_gone: IfGone) {
         let Some(reply_sender) = &self.reply_sender else { return };
@@ -303,13 +300,13 @@ impl DeferredReply {
         let ReplyState::Deferred(deferral) = &mut *state else { return };
         if deferral.is_gone {
             drop(state);
-            reply_sender.give_up(if_gone);
+            reply_sender.abandon(if_gone);
         } else {
             deferral.if_gone = Some(if_gone);
         }
     }
 
-    /// Lets the server call `hurry` when it needs the slot of the connection: then the reply has to come soon.
+    /// Sets a callback that the server runs when it evicts the connection; the reply must then follow soon.
     #[doc(hidden)]
     pub fn if_hurried(&self, hurry: Hurry) {
         let Some(reply_sender) = &self.reply_sender else { return };

@@ -4,16 +4,16 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::connection_table::extra_slots;
 
-/// The most connections, however many descriptors there are: each costs some memory.
+/// The most connections, however many descriptors there are, to bound memory use.
 const MAX_CONNECTIONS: usize = 32 << 10;
-/// How many descriptors are left to the store, to connections to other nodes and to what else the process opens.
+/// The bounds on the descriptors left for the store, connections to peers and other files.
 const MIN_LEFT: usize = 64;
 const MAX_LEFT: usize = 1024;
 /// The highest soft limit to ask for. macOS reports an unlimited hard limit, but only guarantees `OPEN_MAX`.
 const MAX_SOFT_LIMIT: Option<u64> = if cfg!(target_vendor = "apple") { Some(10_240) } else { None };
 
 /// Raises the soft limit of open descriptors to the hard limit, and returns how many connections a server can have
-/// within it. One line in the log says both.
+/// within it. Logs both numbers.
 pub fn raise_limit() -> usize {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     let wanted = soft_limit(current, maximum, MAX_SOFT_LIMIT);
@@ -36,8 +36,8 @@ fn soft_limit(current: Option<u64>, hard: Option<u64>, cap: Option<u64>) -> Opti
     Some(hard.into_iter().chain(cap).min()?.max(current?))
 }
 
-/// An eighth of the descriptors is left for other uses, but at most half. Of the others some are for the connections that a
-/// full server takes beyond its limit.
+/// The connection limit for a descriptor limit. An eighth of the descriptors, within bounds and at most half, is left
+/// for other uses. The rest also has to cover the reserved and closing slots.
 fn connections_within(limit: usize) -> usize {
     let left = (limit / 8).clamp(MIN_LEFT, MAX_LEFT).min(limit / 2);
     let open = limit - left;

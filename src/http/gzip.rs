@@ -29,9 +29,9 @@ pub(super) fn is_coded(headers: Headers<'_>) -> Result<bool, Refusal> {
 pub(super) fn decode(coded: &[u8], plain: &mut Vec<u8>, max_bytes: usize) -> Result<(), Refusal> {
     let mut decoder = GzDecoder::new(coded);
     plain.clear();
-    let mut piece = vec![0; 8 << 10];
+    let mut buffer = vec![0; 8 << 10];
     loop {
-        match decoder.read(&mut piece) {
+        match decoder.read(&mut buffer) {
             Ok(0) if decoder.get_ref().is_empty() => return Ok(()),
             Ok(0) => return Err(Refusal::new(400, "trailing data after the gzip body")),
             Ok(count) if plain.len() + count > max_bytes => {
@@ -43,7 +43,7 @@ pub(super) fn decode(coded: &[u8], plain: &mut Vec<u8>, max_bytes: usize) -> Res
                     // The allocation doubles as the body grows, but never exceeds the limit.
                     plain.reserve_exact(plain.len().max(count).min(max_bytes - plain.len()));
                 }
-                plain.extend_from_slice(&piece[..count]);
+                plain.extend_from_slice(&buffer[..count]);
             }
             Err(_) => return Err(Refusal::new(400, "the gzip body is corrupt")),
         }
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_encoded_is_decoded() {
+    fn gzip_encoding_round_trips() {
         let plain = b"<value><string>x</string></value>".repeat(1000);
         let coded = encode(&plain).unwrap();
         let mut body = Vec::new();
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_and_every_addition_is_noticed() {
+    fn truncated_extended_or_corrupt_gzip_is_refused() {
         let (coded, mut body) = (gzipped(b"some text, some text, some more text"), Vec::new());
         for end in 0..coded.len() {
             let refused = decode(&coded[..end], &mut body, 100).map_err(|r| r.status);
@@ -181,15 +181,15 @@ mod tests {
         for tail in [&b"\0"[..], b"garbage", &coded] {
             assert_eq!(decode(&[&coded, tail].concat(), &mut body, 100).map_err(|r| r.status), Err(400), "{tail:?}");
         }
-        let mut damaged = coded.clone();
-        let at = damaged.len() - 6;
-        damaged[at] ^= 1;
-        assert_eq!(decode(&damaged, &mut body, 100).map_err(|r| r.status), Err(400), "the checksum");
+        let mut corrupt = coded.clone();
+        let at = corrupt.len() - 6;
+        corrupt[at] ^= 1;
+        assert_eq!(decode(&corrupt, &mut body, 100).map_err(|r| r.status), Err(400), "the checksum");
         assert_eq!(decode(b"no gzip at all", &mut body, 100).map_err(|r| r.status), Err(400));
     }
 
     #[test]
-    fn a_bomb_is_not_unpacked() {
+    fn decompression_bomb_stops_at_the_limit() {
         let (bomb, mut body) = (gzipped(&vec![0; 8 << 20]), Vec::new());
         assert_eq!(decode(&bomb, &mut body, 1 << 20).map_err(|r| r.status), Err(413));
         assert!(body.capacity() <= 1 << 20, "{}", body.capacity());

@@ -18,14 +18,14 @@ pub(super) struct Head {
     authority: Option<String>,
     /// The path, without scheme, authority and query.
     pub(super) path: String,
-    /// What follows the `?`; empty if there is none.
+    /// The query without the `?`; empty if there is none.
     pub(super) query: String,
     pub(super) version: HTTPVersion,
     text: Vec<u8>,
     fields: Vec<Field>,
 }
 
-/// What the connection does next with a request whose head passed the checks.
+/// The framing and connection handling of a request whose head passed the checks.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Plan {
     pub(super) framing: Framing,
@@ -41,7 +41,7 @@ impl Head {
     /// Parses the head at the start of `bytes`; `None` if its end has not arrived yet.
     pub(super) fn parse(bytes: &[u8], options: &Options) -> Result<Option<Self>, Refusal> {
         let too_large = Refusal::new(431, "the request headers are too large");
-        // On the heap: the pages of a large stack stay allocated for as long as the connection's thread lives.
+        // On the heap: the pages of a large stack stay allocated until the thread exits.
         let mut slots = Box::new_uninit_slice(options.max_headers);
         let mut parsed = httparse::Request::new(&mut []);
         let len = match parsed.parse_with_uninit_headers(bytes, &mut slots) {
@@ -72,9 +72,9 @@ impl Head {
         Headers { text: &self.text, fields: &self.fields }
     }
 
-    /// Checks whether the server takes the request, and how its body will arrive. The order of the checks: the framing,
-    /// without which the rest of the stream cannot be read; the caller; the method and the path. `takes` says which
-    /// paths accept a POST.
+    /// Validates the request, and determines how its body will arrive. The order of the checks: the framing, without
+    /// which the rest of the stream cannot be read; the caller; the method and the path. `takes` selects the paths that
+    /// accept a POST.
     pub(super) fn plan(&self, options: &Options, takes: impl Fn(&str) -> bool) -> Result<Plan, Refusal> {
         let headers = self.headers();
         let host = self.host()?;
@@ -85,7 +85,8 @@ impl Head {
             Method::Post if !takes(&self.path) => {
                 return Err(Refusal::new(404, "no such POST endpoint; send calls to / or /RPC2"));
             }
-            // Elsewhere a request without both has an empty body (RFC 9112, 6.3), but no XML-RPC call is empty.
+            // Elsewhere a request with neither a length nor chunks has an empty body (RFC 9112, 6.3), but no XML-RPC
+            // call is empty.
             Method::Post if framing == Framing::Absent && is_for_calls(&self.path) => {
                 return Err(Refusal::new(411, "Content-Length or chunked encoding required"));
             }
@@ -117,7 +118,7 @@ impl Head {
     }
 }
 
-/// Refuses requests from pages of other sites in a browser on this machine or network.
+/// Refuses cross-site and DNS rebinding requests from a browser on this machine or network.
 ///
 /// A page can make its browser POST here, but it cannot hide its `Origin`. A page whose name was rebound to this
 /// server's address sends that name: as `Host`, or in the request's target, which then counts instead of `Host` (RFC
@@ -158,7 +159,7 @@ fn guard_against_browsers(
     Ok(())
 }
 
-/// Whether a `Host` names this server, without asking a name server.
+/// Whether a `Host` names this server. Uses no DNS lookup.
 fn is_own_name(name: &str, options: &Options) -> bool {
     let bracketed = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
     let address: Option<IpAddr> = match bracketed {
@@ -254,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_head_is_taken_apart() {
+    fn head_is_parsed_once_complete() {
         let text = b"\r\nGET /a?b HTTP/1.0\r\nX-One:  1 \r\nEmpty:\r\nx-one: 2\r\n\r\nrest";
         for end in 0..text.len() - 4 {
             assert!(Head::parse(&text[..end], &Options::default()).unwrap().is_none(), "{end}");
@@ -315,7 +316,7 @@ mod tests {
 
     /// Host names are case-insensitive and may end with a dot, in requests and in an operator's options.
     #[test]
-    fn one_name_has_several_forms() {
+    fn host_names_ignore_case_and_a_trailing_dot() {
         let names = Names::new(|name| ["joined", "Dotted."].iter().any(|known| known.eq_ignore_ascii_case(name)));
         let allowed_hosts = vec!["vm".to_owned(), "Node1.Example.".to_owned()];
         let options = Options { allowed_hosts, names: Some(names), ..Options::default() };
@@ -349,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_on_loopback_answers_to_no_other_address() {
+    fn loopback_server_refuses_other_ip_hosts() {
         let options = Options { loopback_only: true, ..Options::default() };
         for (name, is_own) in [
             ("localhost", true),
@@ -367,13 +368,13 @@ mod tests {
     }
 
     #[test]
-    fn only_paths_that_take_calls_are_posted_to() {
+    fn post_to_an_unknown_path_is_404() {
         assert_eq!(plan("POST /x HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1\r\n\r\n"), Err(404));
         assert!(plan("GET /x HTTP/1.1\r\nHost: localhost\r\n\r\n").is_ok());
     }
 
     #[test]
-    fn pages_of_other_sites_are_kept_out() {
+    fn cross_origin_posts_are_refused() {
         for (host, origin) in [
             ("localhost:1", "http://localhost:1"),
             ("localhost:1", "HTTP://LocalHost:1"),
@@ -437,7 +438,7 @@ mod tests {
         }
     }
 
-    /// The target counts instead of `Host`, and neither excuses the other.
+    /// A foreign name in either the target or `Host` is refused, whatever the other one is.
     #[test]
     fn both_the_target_and_the_host_must_be_own() {
         let head = |target: &str, rest: &str| format!("POST {target} HTTP/1.1\r\nContent-Length: 1\r\n{rest}\r\n");
@@ -468,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn a_server_on_loopback_takes_no_target_elsewhere() {
+    fn loopback_server_refuses_other_ip_targets() {
         let options = Options { loopback_only: true, ..Options::default() };
         for (target, is_own) in [("127.0.0.1", true), ("localhost", true), ("192.168.0.7", false), ("8.8.8.8", false)] {
             let head = format!("GET http://{target}/ HTTP/1.1\r\nHost: localhost\r\n\r\n");

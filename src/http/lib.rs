@@ -149,27 +149,27 @@ pub use self::socket::{configure as configure_socket, receive_within, send_now, 
 pub use self::tls::{OF_SERVER, ServerCertificate, TlsError};
 pub use crate::compat::in_root::*;
 
-/// How long the accept thread pauses after an error that may pass, such as too many open descriptors.
+/// How long the accept thread pauses after a transient error, such as too many open descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-/// How long the accept thread waits for calls that are answered early, and leave their slots to others.
+/// How long the accept thread waits for evicted long polls to reply and free their slots.
 const EVICTION_WAIT: Duration = Duration::from_millis(50);
 /// During a shutdown the accept thread accepts connections for at most this long, even if the backlog does not become
 /// empty.
-const SWEEP: Duration = Duration::from_millis(50);
+const BACKLOG_DRAIN_TIMEOUT: Duration = Duration::from_millis(50);
 /// How long [`Server::close`] waits for threads whose sockets it has just shut down. They need microseconds, unless
 /// they are in the service.
-const SETTLE: Duration = Duration::from_millis(250);
+const FORCED_CLOSE_TIMEOUT: Duration = Duration::from_millis(250);
 
 /// The length of the queue of connections that wait to be accepted; the kernel may allow fewer.
 const BACKLOG: i32 = 4096;
-/// How often a connection asks its [`Stream`] for the next piece.
+/// The interval at which a connection polls its [`Stream`].
 const STREAM_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The limits of a [`Server`].
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The most connections served at once. For a further one another connection is evicted. If none can, the server
-    /// answers 503, and closes it. Up to 64 further slots are reserved for other nodes.
+    /// The most connections served at once. A further one evicts another. If none can be evicted, the server responds
+    /// with 503, and closes it. Up to 64 further slots are reserved for other nodes.
     pub max_connections: usize,
     /// From the first byte of a request to the end of its head; then 408, and the connection is closed. Also from the
     /// start of a connection to the end of the TLS handshake; then the connection is closed.
@@ -178,8 +178,7 @@ pub struct Options {
     pub body_deadline: Duration,
     /// For one whole reply, however many writes it takes; then the connection is closed.
     pub write_deadline: Duration,
-    /// How long a client may send or take less than 1,000 bytes a second. After that a head, a body or a reply ends as
-    /// by its deadline.
+    /// How long a client may transfer less than 1,000 bytes a second. After that the head, body or reply times out.
     pub slow_grace: Duration,
     /// How long a connection may wait for the first byte of a request, the first request included; then it is closed.
     pub idle_timeout: Duration,
@@ -189,8 +188,8 @@ pub struct Options {
     pub max_headers: usize,
     /// The most bytes of a body without the framing of chunks, before and after it is decoded; above it 413.
     pub max_body_bytes: usize,
-    /// Names by which clients may call, besides `localhost` and every IP literal. The server answers any other `Host`
-    /// with 403. Otherwise a page whose name was rebound to the server's address could call it from a browser.
+    /// Host names by which clients may call, besides `localhost` and every IP literal. The server refuses any other
+    /// `Host` with 403. Otherwise a page whose name was rebound to the server's address could call it from a browser.
     pub allowed_hosts: Vec<String>,
     /// Further such names, at which a reverse proxy may terminate TLS: their pages may post with an `https` origin.
     pub proxy_hosts: Vec<String>,
@@ -244,25 +243,25 @@ impl std::fmt::Debug for Names {
     }
 }
 
-/// Answers the requests. Many threads call it at once.
+/// The request handler. Many threads call it at once.
 pub trait Service: Send + Sync + 'static {
-    /// Answers one request: a POST to a path that takes one, or a GET of any path.
+    /// Handles one request: a POST to a path that accepts one, or a GET of any path.
     ///
-    /// After a panic the server answers 500, logs the panic, and closes this connection only.
+    /// After a panic the server responds with 500, logs the panic, and closes this connection only.
     fn answer(&self, request: &Request<'_>) -> Reply;
 
-    /// Whether a path takes POSTs. The server answers 404 for other paths, before it reads the body.
+    /// Whether a path accepts POSTs. The server responds with 404 for other paths, before it reads the body.
     fn takes(&self, path: &str) -> bool {
         is_for_calls(path)
     }
 
-    /// The form in which the server refuses requests to this path by itself.
+    /// The formatter for the server's own refusals of requests to this path.
     fn refusal_form(&self, _path: &str) -> RefusalForm {
         Reply::line
     }
 }
 
-/// Makes the reply of a refusal from a status and what the client did.
+/// Builds the reply of a refusal from its status and its reason.
 pub type RefusalForm = fn(u16, &str) -> Reply;
 
 /// Whether a path takes XML-RPC calls: `/` and `/RPC2`, with any number of slashes around them, as clients make them
@@ -276,12 +275,11 @@ pub fn is_rpc2(path: &str) -> bool {
     path.starts_with('/') && path.trim_matches('/') == "RPC2"
 }
 
-/// A reply without a known end: the body comes piece by piece. The connection asks for the next piece ten times a
-/// second.
+/// A reply body of unknown length. The connection polls for the next chunk ten times a second.
 pub trait Stream: Send {
     /// The bytes that are ready, possibly none. `None` ends the reply and its connection.
     ///
-    /// It must not block: meanwhile the connection would notice neither the client's end nor a shutdown.
+    /// It must not block: meanwhile the connection would notice neither a disconnect nor a shutdown.
     fn next(&mut self) -> Option<Vec<u8>>;
 }
 
@@ -300,11 +298,11 @@ pub struct Request<'a> {
     pub body: &'a [u8],
     /// The client's address.
     pub peer: SocketAddr,
-    /// The name in the client's certificate, if it has shown one.
+    /// The name in the client's certificate, if it presented one.
     pub certified: Option<&'a str>,
     /// Sends a deferred reply.
     reply_sender: &'a Arc<ReplySender>,
-    /// Whether any thread may send it.
+    /// Whether any thread may write the reply to the socket.
     is_direct: bool,
 }
 
@@ -359,7 +357,7 @@ impl Server {
     }
 
     /// Stops accepting, closes the connections without a call in flight, and waits up to `grace` for the calls in
-    /// flight. It answers the last call of each connection with `Connection: close`. Then it shuts down the remaining
+    /// flight. The last response on each connection has `Connection: close`. Then it shuts down the remaining
     /// connections.
     ///
     /// A call is in flight from its first byte on, read or not. If clients keep idle connections open, this takes up to
@@ -377,7 +375,7 @@ impl Server {
         self.poller.end();
         if !self.connections.wait_until_empty(end) {
             self.connections.shut_all();
-            if !self.connections.wait_until_empty(buffered::deadline(SETTLE)) {
+            if !self.connections.wait_until_empty(buffered::deadline(FORCED_CLOSE_TIMEOUT)) {
                 synod_base::warn!("http: closed {} with calls still running", self.local_addr);
             }
         }
@@ -406,7 +404,7 @@ impl Acceptor {
         let mut end = None;
         loop {
             if self.connections.shutdown_signal().is_raised()
-                && Instant::now() > *end.get_or_insert_with(|| buffered::deadline(SWEEP))
+                && Instant::now() > *end.get_or_insert_with(|| buffered::deadline(BACKLOG_DRAIN_TIMEOUT))
             {
                 return;
             }

@@ -61,8 +61,8 @@ impl Listener {
     pub(super) fn accept(&self) -> io::Result<(TcpStream, SocketAddr)> {
         match self {
             Self::Tcp(listener) => listener.accept(),
-            // What the server does with a stream (read, write, shut down, wait with a timeout) is the same for both kinds.
-            // So one type serves for both; only `configure` has to know that there is no TCP behind it.
+            // Reads, writes, shutdown and polling are the same for both kinds of stream, so `TcpStream` serves for
+            // both; only `configure` distinguishes them.
             Self::Unix(listener) => listener.accept().map(|(stream, _)| (OwnedFd::from(stream).into(), LOCAL)),
         }
     }

@@ -5,32 +5,32 @@ use std::net::IpAddr;
 
 use crate::sync::Instant;
 
-/// How early a connection has to be evicted: the lowest first.
+/// A connection's position in the eviction order: the lowest is evicted first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EvictionRank {
-    /// The server has ended the connection at this time, and waits for the client's end.
+    /// The server half-closed the connection at this time, and waits for the client to close it.
     Ended(Instant),
-    /// No call is on its way since this time, or only one that waits for a change: that is answered early. Or the client
-    /// sends a call or takes a reply, and began so late if it is fast: the slower it is, the earlier is this time.
+    /// The connection has been idle, or in a long poll, since this time. During a transfer it is the time up to which
+    /// the client has kept the minimum rate: the slower the client, the earlier.
     Idle(Instant),
 }
 
-/// What the poller has to know of a connection that waits.
+/// The deadline and eviction data of a parked connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ParkInfo {
-    /// When the connection continues even if nothing has happened.
+    /// The time at which the connection resumes even without an event.
     pub(super) due: Instant,
     /// `None` if the connection is never evicted.
     pub(super) rank: Option<EvictionRank>,
-    /// The client's address; `None` for loopback, behind which there are many clients.
+    /// The client's address; `None` for loopback, which many clients share.
     pub(super) address: Option<IpAddr>,
 }
 
-/// The connections that wait, by their ids.
+/// The parked connections, by ID.
 pub(super) struct Parked<C> {
     connections: HashMap<u64, (C, ParkInfo)>,
     due: BTreeSet<(Instant, u64)>,
-    /// Those that can be evicted, by their addresses.
+    /// The evictable connections, by address.
     ranks: HashMap<Option<IpAddr>, BTreeSet<(EvictionRank, u64)>>,
 }
 
@@ -71,13 +71,13 @@ impl<C> Parked<C> {
         self.connections.keys().copied().collect()
     }
 
-    /// The earliest deadline, and whose it is.
+    /// The earliest deadline, and its connection's ID.
     pub(super) fn next_due(&self) -> Option<(Instant, u64)> {
         self.due.first().copied()
     }
 
-    /// The connection that has to be evicted: of the address that holds the most, the one with the lowest rank. All
-    /// clients on loopback count as addresses of their own. With `only`, a connection of that address.
+    /// The next connection to evict: the lowest-ranked of the address with the most connections. Each loopback client
+    /// counts as a separate address. `only` restricts the choice to one address.
     pub(super) fn eviction_candidate(&self, only: Option<IpAddr>) -> Option<u64> {
         if only.is_some() {
             return self.ranks.get(&only)?.first().map(|(_, id)| *id);
@@ -97,7 +97,7 @@ mod tests {
 
     use super::*;
 
-    /// Which of these go, in order. Each is an address (0 for loopback) and a rank.
+    /// The eviction order of these connections, each an address (0 for loopback) and a rank.
     fn order(connections: &[(u8, EvictionRank)]) -> Vec<u64> {
         let mut parked = Parked::default();
         for (id, (address, rank)) in (0..).zip(connections) {
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn the_longest_idle_goes_first() {
+    fn eviction_order_is_half_closed_then_longest_idle() {
         let start = Instant::now();
         let at = |s| start + Duration::from_secs(s);
         let ranks = [
@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn the_address_that_holds_the_most_goes_first() {
+    fn address_with_the_most_connections_is_evicted_first() {
         let start = Instant::now();
         let idle = |s| EvictionRank::Idle(start + Duration::from_secs(s));
         let of_one = [(1, idle(5)), (1, idle(6)), (1, idle(7))];

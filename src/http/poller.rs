@@ -26,24 +26,24 @@ const TICK: Duration = Duration::from_millis(1);
 /// How often it checks during a shutdown whether all connections have ended.
 const TICK_AT_CLOSING: Duration = Duration::from_millis(10);
 
-/// The connections that wait, and the threads for those that do not.
+/// The parked connections, and the thread pool for the active ones.
 pub(super) struct Poller {
     watcher: Arc<Watcher>,
     pool: Arc<Pool>,
     connections: Arc<ConnectionTable>,
-    /// Each connection with a thread of its own holds a clone, so that their number is known.
+    /// Each connection with a dedicated thread holds a clone, so the reference count gives their number.
     dedicated_threads: Arc<()>,
-    /// Whether no further connection will come.
-    has_all: AtomicBool,
+    /// Whether the server has stopped accepting connections.
+    has_stopped_accepting: AtomicBool,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
     parked: Parked<Box<Connection>>,
-    /// The watched sockets, and what has happened to them since their connections were last served.
+    /// The registered sockets, and their events since their connections were last served.
     watched: HashMap<u64, Readiness>,
-    /// Until when the poller sleeps, if nothing happens.
+    /// The time at which the poller wakes without an event.
     sleeps_until: Option<Instant>,
 }
 
@@ -63,7 +63,7 @@ impl Poller {
             pool: Arc::default(),
             connections,
             dedicated_threads: Arc::default(),
-            has_all: AtomicBool::new(false),
+            has_stopped_accepting: AtomicBool::new(false),
             state: Mutex::default(),
         });
         let own = Arc::clone(&poller);
@@ -71,7 +71,7 @@ impl Poller {
         Ok(poller)
     }
 
-    /// Whether the server shuts down.
+    /// Whether the server is shutting down.
     pub(super) fn is_closing(&self) -> bool {
         self.connections.shutdown_signal().is_raised()
     }
@@ -81,9 +81,9 @@ impl Poller {
         self.watcher.wake();
     }
 
-    /// Ends the poller's thread as soon as no connection is left, because no further one will come.
+    /// Ends the poller's thread as soon as no connection is left. Called after the last accept.
     pub(super) fn end(&self) {
-        self.has_all.store(true, Ordering::SeqCst);
+        self.has_stopped_accepting.store(true, Ordering::SeqCst);
         self.wake();
     }
 
@@ -119,16 +119,16 @@ impl Poller {
         self.pool.spawn_blocking(Box::new(job));
     }
 
-    /// Runs something that blocks this thread of the pool, and lets another thread work meanwhile.
+    /// Runs a blocking operation in this pool thread, and lets another thread work meanwhile.
     pub(super) fn while_blocked<T>(&self, run: impl FnOnce() -> T) -> T {
         self.pool.while_blocked(run)
     }
 
-    /// Keeps a connection until something happens to it.
+    /// Parks a connection until an event, its deferred reply or its deadline.
     pub(super) fn park(self: &Arc<Self>, mut connection: Box<Connection>) {
         connection.rest();
         let reply_sender = Arc::clone(connection.reply_sender());
-        // While this guard lives, no reply can arrive; the next one finds the connection parked.
+        // The guard blocks the deferred reply until the connection is parked.
         let guard = connection.is_deferred().then(|| reply_sender.park());
         if matches!(guard, Some(None)) {
             return self.serve(connection);
@@ -159,7 +159,7 @@ impl Poller {
         }
     }
 
-    /// Continues a connection which has to send its deferred reply itself, or a part of it.
+    /// Resumes a connection that must send its deferred reply, or the remainder, itself.
     pub(super) fn continue_with(self: &Arc<Self>, id: u64) {
         let connection = self.state.lock().take(id);
         if let Some(connection) = connection {
@@ -167,7 +167,8 @@ impl Poller {
         }
     }
 
-    /// Lets a connection wait for the next call, because its deferred reply was sent. That needs no thread of the pool.
+    /// Keeps a connection parked for the next request after its deferred reply was sent, if possible without a pool
+    /// thread.
     pub(super) fn has_replied(self: &Arc<Self>, id: u64) {
         let mut state = self.state.lock();
         let Some(mut connection) = state.parked.remove(id) else { return };
@@ -184,13 +185,13 @@ impl Poller {
         self.serve(connection);
     }
 
-    /// Notes that a connection has ended.
+    /// Removes the readiness state of a closed connection.
     fn close(&self, id: u64) {
         self.state.lock().watched.remove(&id);
     }
 
-    /// Evicts a connection for a new one, see [`Parked::eviction_candidate`]: closes it, or leaves its slot and ends it with
-    /// an early reply, if its call waits for a change. Returns `false` if there is none.
+    /// Evicts a connection for a new one, see [`Parked::eviction_candidate`]: closes it, or, in a long poll, frees its
+    /// slot and requests an early reply. Returns `false` if none can be evicted.
     pub(super) fn evict(&self, only: Option<IpAddr>) -> bool {
         let mut has_closed = false;
         loop {
@@ -216,7 +217,7 @@ impl Poller {
         }
     }
 
-    /// Notes that a connection can be evicted now, if it waits.
+    /// Recomputes the eviction rank of a connection, if it is parked.
     pub(super) fn reconsider(&self, id: u64) {
         let mut state = self.state.lock();
         if let Some(connection) = state.parked.remove(id) {
@@ -231,7 +232,7 @@ impl Poller {
             let readiness = events.wait(timeout);
             self.state.lock().sleeps_until = None;
             match readiness {
-                Ok(readiness) => readiness.for_each(|event| self.take_event(&event)),
+                Ok(readiness) => readiness.for_each(|event| self.on_event(&event)),
                 Err(error) => {
                     synod_base::error!("http: cannot poll the connections: {error}");
                     thread::sleep(TICK_AT_CLOSING);
@@ -242,7 +243,7 @@ impl Poller {
                     self.hurry();
                 }
                 was_closing = true;
-                if self.has_all.load(Ordering::SeqCst) && self.connections.is_empty() {
+                if self.has_stopped_accepting.load(Ordering::SeqCst) && self.connections.is_empty() {
                     return self.pool.end();
                 }
             }
@@ -269,7 +270,7 @@ impl Poller {
         until.map(|until| until.saturating_duration_since(now))
     }
 
-    fn take_event(self: &Arc<Self>, event: &Event) {
+    fn on_event(self: &Arc<Self>, event: &Event) {
         let mut state = self.state.lock();
         let Some(readiness) = state.watched.get_mut(&event.id) else { return };
         readiness.is_readable |= event.readiness.is_readable;
@@ -277,7 +278,7 @@ impl Poller {
         readiness.is_read_closed |= event.readiness.is_read_closed;
         let Some(connection) = state.parked.get(event.id) else { return };
         if connection.is_deferred() {
-            // A further call has to wait. If the client is gone, the call may want to know.
+            // A pipelined request has to wait, but the pending call is notified of a disconnect.
             let reply_sender = event.readiness.is_read_closed.then(|| Arc::clone(connection.reply_sender()));
             drop(state);
             if let Some(reply_sender) = reply_sender {
@@ -292,7 +293,7 @@ impl Poller {
         }
     }
 
-    /// Continues the connections whose deadlines have passed.
+    /// Resumes the connections whose deadlines have passed.
     fn expire(self: &Arc<Self>) {
         loop {
             let mut state = self.state.lock();
@@ -304,7 +305,7 @@ impl Poller {
         }
     }
 
-    /// Brings the deadlines forward, because the server shuts down.
+    /// Recomputes all deadlines, which a shutdown shortens.
     fn hurry(&self) {
         let mut state = self.state.lock();
         for id in state.parked.ids() {
@@ -316,14 +317,14 @@ impl Poller {
 }
 
 impl State {
-    /// Whether something has happened for which a connection waits. A deferred reply is not among that.
+    /// Whether a connection's socket is ready for its next read or write. Never while its reply is deferred.
     fn can_continue(&self, connection: &Connection) -> bool {
         let Some(readiness) = self.watched.get(&connection.id()) else { return false };
         let can_move = if connection.has_unsent() { readiness.is_writable } else { readiness.is_readable };
         can_move && !connection.is_deferred()
     }
 
-    /// Notes that a connection will look at its socket itself. That a client has ended its side stays true.
+    /// Clears the events of a connection that is about to use its socket. A half-close by the client stays recorded.
     fn clear_readiness(&mut self, id: u64) {
         if let Some(readiness) = self.watched.get_mut(&id) {
             let is_read_closed = readiness.is_read_closed;
@@ -331,7 +332,7 @@ impl State {
         }
     }
 
-    /// Adds a connection that waits. Returns whether the poller has to wake, because it would sleep for too long.
+    /// Parks a connection. Returns whether the poller must be woken, because it would sleep past the deadline.
     ///
     /// If a shutdown begins now, either the deadline is early already, or [`Poller::hurry`] sees the connection.
     fn insert(&mut self, connection: Box<Connection>) -> bool {
@@ -340,7 +341,7 @@ impl State {
         self.sleeps_until.is_some_and(|until| park_info.due < until)
     }
 
-    /// Takes a connection out, because it continues.
+    /// Unparks a connection.
     fn take(&mut self, id: u64) -> Option<Box<Connection>> {
         let connection = self.parked.remove(id)?;
         self.clear_readiness(id);

@@ -14,26 +14,26 @@ use crate::sync::{Condvar, Instant, Mutex, MutexGuard, thread};
 
 /// The most threads. As many calls can block at once; further ones wait.
 const MAX_THREADS: usize = 1024;
-/// So many threads work at once as long as they make progress.
+/// The number of working threads while none is blocked.
 const WORKERS: usize = 4;
 /// The most threads that start at once when all others are blocked.
-const MORE_THREADS: usize = 32;
+const MAX_GROWTH: usize = 32;
 /// After this time without progress all threads count as blocked.
 const STALL: Duration = Duration::from_millis(1);
-/// How long a thread without work stays.
+/// How long an idle thread waits before it exits.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(3);
 
 struct Job {
     run: Box<dyn FnOnce() + Send>,
-    /// Whether the job has a thread beside the [`WORKERS`].
+    /// Whether the job's thread is in addition to the [`WORKERS`].
     is_blocking: bool,
 }
 
-/// The threads and the jobs that wait for one.
+/// The threads and the job queue.
 #[derive(Default)]
 pub(super) struct Pool {
     state: Mutex<State>,
-    /// Notified when an idle thread is called, and at the end.
+    /// Notified to wake an idle thread, and at shutdown.
     work: Condvar,
 }
 
@@ -41,28 +41,28 @@ pub(super) struct Pool {
 struct State {
     jobs: VecDeque<Job>,
     threads: usize,
-    /// How many threads wait to be called.
+    /// The number of idle threads.
     idle: usize,
-    /// How many threads have been called and have not noticed it yet.
-    called: usize,
-    /// How many threads run a job aside or are blocked.
+    /// The number of wake-ups that no thread has consumed yet.
+    wakeups: usize,
+    /// The number of threads that run a blocking job or are blocked.
     blocking: usize,
     /// The number of the next thread.
     next_thread: u64,
-    /// When a thread took a job, or the first job had to wait, or [`Pool::grow_if_stalled`] called threads.
+    /// The last time that a thread took a job, the first job was queued, or [`Pool::grow_if_stalled`] added threads.
     last_progress: Option<Instant>,
     has_ended: bool,
 }
 
 impl Pool {
-    /// Runs a job in one of the few threads. Returns whether it has to wait for that, so that [`Pool::grow_if_stalled`] must be
+    /// Runs a job in one of the [`WORKERS`]. Returns whether it is queued, so that [`Pool::grow_if_stalled`] must be
     /// called soon.
     #[must_use]
     pub(super) fn run(self: &Arc<Self>, run: Box<dyn FnOnce() + Send>) -> bool {
         let mut state = self.state.lock();
         state.jobs.push_back(Job { run, is_blocking: false });
         if state.threads - state.idle < WORKERS + state.blocking {
-            self.call(&mut state);
+            self.wake_or_spawn(&mut state);
             return false;
         }
         if state.jobs.len() == 1 {
@@ -71,14 +71,14 @@ impl Pool {
         true
     }
 
-    /// Runs a job that will block, in a thread beside the few.
+    /// Runs a job that will block, in an additional thread.
     pub(super) fn spawn_blocking(self: &Arc<Self>, run: Box<dyn FnOnce() + Send>) {
         let mut state = self.state.lock();
         state.jobs.push_front(Job { run, is_blocking: true });
-        self.call(&mut state);
+        self.wake_or_spawn(&mut state);
     }
 
-    /// Runs something that blocks the job of this thread, and lets another thread work meanwhile.
+    /// Runs a blocking operation within a job, and lets another thread work meanwhile.
     pub(super) fn while_blocked<T>(self: &Arc<Self>, run: impl FnOnce() -> T) -> T {
         struct Blocked<'a>(&'a Pool);
         impl Drop for Blocked<'_> {
@@ -90,21 +90,21 @@ impl Pool {
         state.blocking += 1;
         let _blocked = Blocked(self);
         if !state.jobs.is_empty() {
-            self.call(&mut state);
+            self.wake_or_spawn(&mut state);
         }
         drop(state);
         run()
     }
 
-    /// Calls more threads if jobs wait and no thread has taken one for a while. Returns whether jobs wait, so that this
-    /// must be called again soon.
+    /// Adds threads if jobs are queued and no thread has taken one for a while. Returns whether jobs are queued, so
+    /// that this must be called again soon.
     pub(super) fn grow_if_stalled(self: &Arc<Self>) -> bool {
         let mut state = self.state.lock();
         let waiting = state.jobs.len();
         if waiting > 0 && state.last_progress.is_none_or(|last| last.elapsed() >= STALL) {
             state.last_progress = Some(Instant::now());
-            for _ in 0..waiting.min(MORE_THREADS) {
-                self.call(&mut state);
+            for _ in 0..waiting.min(MAX_GROWTH) {
+                self.wake_or_spawn(&mut state);
             }
         }
         waiting > 0
@@ -116,11 +116,11 @@ impl Pool {
         self.work.notify_all();
     }
 
-    /// Calls an idle thread, or starts another one.
-    fn call(self: &Arc<Self>, state: &mut State) {
+    /// Wakes an idle thread, or starts another one.
+    fn wake_or_spawn(self: &Arc<Self>, state: &mut State) {
         if state.idle > 0 {
             state.idle -= 1;
-            state.called += 1;
+            state.wakeups += 1;
             self.work.notify_one();
             return;
         }
@@ -137,7 +137,7 @@ impl Pool {
             Err(error) => {
                 synod_base::warn!("http: cannot start a thread: {error}");
                 if state.threads == 0 {
-                    // No thread will ever take these jobs, which closes their connections.
+                    // No thread will ever take these jobs; dropping them closes their connections.
                     state.jobs.clear();
                 }
             }
@@ -159,13 +159,13 @@ impl Pool {
                 state.blocking -= usize::from(is_blocking);
             }
             state.idle += 1;
-            self.work.wait_while_for(&mut state, |state| state.called == 0 && !state.has_ended, IDLE_TIMEOUT);
-            if state.called == 0 {
+            self.work.wait_while_for(&mut state, |state| state.wakeups == 0 && !state.has_ended, IDLE_TIMEOUT);
+            if state.wakeups == 0 {
                 state.idle -= 1;
                 state.threads -= 1;
                 return;
             }
-            state.called -= 1;
+            state.wakeups -= 1;
         }
     }
 }

@@ -16,16 +16,16 @@ use super::{RefusalForm, Stream};
 
 /// The `Server` header.
 const SERVER: &str = concat!("synod/", env!("CARGO_PKG_VERSION"));
-/// The methods that the server accepts; it answers any other with 405.
+/// The methods that the server accepts; it refuses any other with 405.
 pub(super) const ALLOW: &str = "GET, HEAD, POST, OPTIONS";
 /// How long a refused client should wait when the server is full, in seconds.
 const RETRY_AFTER_S: &str = "1";
 
-/// What the reply to the current request must look like.
+/// The protocol options of the reply to the current request.
 #[derive(Clone, Copy)]
 pub(super) struct ReplyOptions {
-    /// With HTTP/1.0 a connection that stays open has to be announced.
-    pub(super) is_old: bool,
+    /// Whether the request was HTTP/1.0, where keep-alive has to be announced.
+    pub(super) is_http10: bool,
     /// Whether the request was a HEAD, so that its reply has no body.
     pub(super) head_only: bool,
     /// Whether the connection stays open after the reply.
@@ -34,19 +34,19 @@ pub(super) struct ReplyOptions {
     pub(super) gzip: bool,
 }
 
-/// The form of a refusal.
+/// The options of a refusal.
 pub(super) const REFUSAL: ReplyOptions =
-    ReplyOptions { is_old: false, head_only: false, keep_alive: false, gzip: false };
+    ReplyOptions { is_http10: false, head_only: false, keep_alive: false, gzip: false };
 
 impl ReplyOptions {
-    /// Whether any thread may have sent the reply.
-    pub(super) const fn is_simple(self) -> bool {
-        self.keep_alive && !self.is_old && !self.head_only
+    /// Whether any thread may write the reply to the socket.
+    pub(super) const fn allows_direct_send(self) -> bool {
+        self.keep_alive && !self.is_http10 && !self.head_only
     }
 
     /// The `Connection` header, if there has to be one.
     pub(super) const fn connection(self) -> Option<&'static str> {
-        match (self.keep_alive, self.is_old) {
+        match (self.keep_alive, self.is_http10) {
             (false, _) => Some("close"),
             (true, true) => Some("keep-alive"),
             (true, false) => None,
@@ -54,7 +54,7 @@ impl ReplyOptions {
     }
 }
 
-/// The answer to one request.
+/// The response to one request.
 pub struct Reply {
     /// The status code.
     pub status: StatusCode,
@@ -85,7 +85,7 @@ impl Reply {
         Self::new(StatusCode(200), "text/xml; charset=utf-8", body)
     }
 
-    /// A plain text for people.
+    /// A plain-text reply.
     pub fn text(status: impl Into<StatusCode>, text: impl Into<String>) -> Self {
         Self::new(status, "text/plain; charset=utf-8", text.into())
     }
@@ -107,7 +107,7 @@ impl Reply {
         }
     }
 
-    /// 200 with the pieces of `stream` as the body. The connection ends with it.
+    /// 200 with the chunks of `stream` as the body. The connection ends with it.
     pub fn stream(content_type: &'static str, stream: Box<dyn Stream>) -> Self {
         Self { stream: Some(stream), ..Self::new(200_u16, content_type, "") }
     }
@@ -135,8 +135,8 @@ impl Reply {
         self.headers.iter().find(|(own, _)| own.eq_ignore_ascii_case(name)).map(|(_, value)| value.as_str())
     }
 
-    /// Compresses a large body if the client accepts gzip. In either case `Vary` tells caches that the reply depends on
-    /// the request's `Accept-Encoding`.
+    /// Compresses a large body if the client accepts gzip. In either case `Vary` informs caches that the reply depends
+    /// on the request's `Accept-Encoding`.
     pub(super) fn negotiate_encoding(&mut self, accepts_gzip: impl FnOnce() -> bool) {
         if self.body.len() <= gzip::WORTHWHILE_BYTES || !self.has_body() {
             return;
@@ -171,13 +171,12 @@ impl Reply {
     }
 
     /// Appends the head of a reply whose body ends with the connection.
-    pub(super) fn print_endless(self, version: HTTPVersion, out: &mut Vec<u8>) {
+    pub(super) fn print_stream_head(self, version: HTTPVersion, out: &mut Vec<u8>) {
         self.print_head(version, false, out);
         out.extend_from_slice(b"Connection: close\r\n\r\n");
     }
 
-    /// Appends the head without the empty line at its end, and returns the body. `with_length` says whether the head
-    /// has a `Content-Length`.
+    /// Appends the head without the empty line at its end, and returns the body. `with_length` adds a `Content-Length`.
     fn print_head(self, version: HTTPVersion, with_length: bool, out: &mut Vec<u8>) -> Vec<u8> {
         let Self { status, content_type, body, headers, .. } = self;
         let (reason, date) = (status.default_reason_phrase(), HttpDate::from(SystemTime::now()));
@@ -197,12 +196,11 @@ impl Reply {
     }
 }
 
-/// Why the server does not pass a request to the service. The server sends this to the client, and closes the
-/// connection.
+/// The server's rejection of a request that does not reach the service. The connection is closed after it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Refusal {
     pub(super) status: u16,
-    /// What the client did, in a few words.
+    /// The reason, in a few words.
     pub(super) why: &'static str,
 }
 
@@ -211,7 +209,7 @@ impl Refusal {
         Self { status, why }
     }
 
-    /// What the client gets.
+    /// The reply to the client.
     pub(super) fn reply(self, form: RefusalForm) -> Reply {
         let reply = form(self.status, self.why);
         match self.status {

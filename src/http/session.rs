@@ -63,7 +63,7 @@ impl Session {
         self.0.lock().connection.peer_certificates()?.first().cloned()
     }
 
-    /// The records for `plaintext`, after those that the session itself has to send.
+    /// Encrypts `plaintext` into TLS records, after any pending records of the session itself.
     pub fn encrypt(&self, plaintext: &[u8]) -> Vec<u8> {
         let connection = &mut self.0.lock().connection;
         let mut chunks = plaintext.chunks(RECORD_BYTES);

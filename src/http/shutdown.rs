@@ -14,17 +14,17 @@ use crate::sync::{AtomicBool, Mutex};
 ///
 /// It is a pipe without any data. Raising the signal closes the writing end, which wakes all threads that poll the
 /// reading end, now and later. Shutting down the sockets would also wake their readers. But a socket whose reading side
-/// was shut down answers later bytes with a reset, and the client could lose the last reply.
+/// was shut down responds to later bytes with a reset, and the client could lose the last reply.
 pub(super) struct ShutdownSignal {
     is_raised: AtomicBool,
     reader: PipeReader,
     writer: Mutex<Option<PipeWriter>>,
 }
 
-/// Why a wait has ended.
+/// The outcome of a wait.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Wait {
-    /// The socket is readable; this includes its end and errors. It takes precedence over the signal.
+    /// The socket is readable, which includes end of file and errors. It takes precedence over the signal.
     Ready,
     /// The shutdown signal was raised.
     Shutdown,

@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 
-/// How long a thread waits at a busy connection before it leaves the connection to the poller: a client that calls
-/// again within this time wakes only one thread.
+/// How long a thread waits on a busy connection before it parks it: a client that calls again within this time wakes
+/// only one thread.
 pub(super) const INLINE_WAIT: Duration = Duration::from_millis(10);
-/// For how long a thread of the pool sends the rest of a reply to a client that takes it without a pause.
+/// The longest that a pool thread sends the rest of a reply to a client that reads without a pause.
 const LONGEST_SEND: Duration = Duration::from_millis(100);
 
 /// Prepares a connected socket for the other functions of this module.
@@ -100,7 +100,7 @@ mod tests {
     use super::super::Listener;
     use super::*;
 
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     /// The server's end and the client's end of a connection.
     fn accepted() -> (TcpStream, TcpStream) {
@@ -124,7 +124,7 @@ mod tests {
             total += sent;
         }
         let reader = thread::spawn(move || io::copy(&mut client, &mut io::sink()).unwrap());
-        let sent = send_within(&server, &chunk, PATIENCE).unwrap();
+        let sent = send_within(&server, &chunk, TIMEOUT).unwrap();
         assert!(sent > 0);
         server.shutdown(Shutdown::Write).unwrap();
         assert_eq!(reader.join().unwrap(), (total + sent) as u64);
@@ -137,9 +137,9 @@ mod tests {
         assert!(!is_readable(&server));
         assert_eq!(receive_within(&server, &mut buffer, INLINE_WAIT).unwrap_err().kind(), ErrorKind::WouldBlock);
         client.write_all(b"x").unwrap();
-        assert_eq!(receive_within(&server, &mut buffer, PATIENCE).unwrap(), 1);
+        assert_eq!(receive_within(&server, &mut buffer, TIMEOUT).unwrap(), 1);
         drop(client);
-        assert_eq!(receive_within(&server, &mut buffer, PATIENCE).unwrap(), 0);
+        assert_eq!(receive_within(&server, &mut buffer, TIMEOUT).unwrap(), 0);
         assert!(is_readable(&server));
     }
 }

@@ -13,21 +13,15 @@ use tiny_http::Method;
 
 use super::{DeferredReply, Options, Reply, Request, Server, Service, caller_is_a_node};
 
-/// Shutdown.
 mod closing;
-/// Deferred replies.
 mod deferred;
-/// What happens when the server is full, and to clients that are slow.
 mod full;
-/// Gzipped bodies in both directions.
 mod gzip;
-/// Streams.
 mod stream;
-/// TLS.
 mod tls;
 
 /// A test that waits longer than this has failed.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// A deadline that a test must not reach.
 const LONG: Duration = Duration::from_secs(60);
 /// A deadline that a test must reach.
@@ -37,10 +31,10 @@ const IDLE: Duration = Duration::from_millis(1500);
 
 /// A service that returns the body of the request. Some paths and bodies make it misbehave.
 struct Echo {
-    /// A call with the body `wait` reports here, and blocks until `go_on` receives something.
+    /// A call with the body `wait` reports here, and blocks until `resume` receives something.
     entered: Sender<()>,
-    go_on: Mutex<Receiver<()>>,
-    /// Takes the deferred replies to calls with the body `later`.
+    resume: Mutex<Receiver<()>>,
+    /// The channel for the deferred replies to calls with the body `later`.
     deferred: Sender<DeferredReply>,
 }
 
@@ -58,7 +52,7 @@ impl Service for Echo {
             (_, _, b"large") => Reply::xml(vec![b'x'; 64 << 20]),
             (_, _, b"wait") => {
                 self.entered.send(()).unwrap();
-                self.go_on.lock().recv().unwrap();
+                self.resume.lock().recv().unwrap();
                 Reply::xml("waited")
             }
             (_, _, b"later") => {
@@ -79,21 +73,21 @@ impl Service for Echo {
 struct Fixture {
     server: Server,
     entered: Receiver<()>,
-    go_on: Sender<()>,
+    resume: Sender<()>,
     deferred: Receiver<DeferredReply>,
     service: Weak<Echo>,
 }
 
 fn open(options: Options) -> Fixture {
-    let ((entered_in, entered), (go_on, go_on_out)) = (channel(), channel());
+    let ((entered_in, entered), (resume, resume_out)) = (channel(), channel());
     let (deferred_in, deferred) = channel();
-    let service = Arc::new(Echo { entered: entered_in, go_on: Mutex::new(go_on_out), deferred: deferred_in });
+    let service = Arc::new(Echo { entered: entered_in, resume: Mutex::new(resume_out), deferred: deferred_in });
     let weak = Arc::downgrade(&service);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    Fixture { server: Server::open(listener, options, service).unwrap(), entered, go_on, deferred, service: weak }
+    Fixture { server: Server::open(listener, options, service).unwrap(), entered, resume, deferred, service: weak }
 }
 
-fn patient() -> Options {
+fn long_deadlines() -> Options {
     Options {
         head_deadline: LONG,
         body_deadline: LONG,
@@ -121,9 +115,9 @@ impl Fixture {
     }
 }
 
-fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
-    while !is_so() {
+fn wait_until(what: &str, mut condition: impl FnMut() -> bool) {
+    let end = Instant::now() + TIMEOUT;
+    while !condition() {
         assert!(Instant::now() < end, "waited in vain for {what}");
         thread::sleep(Duration::from_millis(2));
     }
@@ -131,12 +125,12 @@ fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
 
 struct Client {
     stream: TcpStream,
-    /// Bytes that were read, but that no test has asked for.
-    ahead: Vec<u8>,
+    /// Received bytes that the test has not consumed yet.
+    unread: Vec<u8>,
 }
 
 #[derive(Debug)]
-struct Answer {
+struct Response {
     status: u16,
     head: String,
     body: String,
@@ -145,11 +139,11 @@ struct Answer {
 impl Client {
     fn to(addr: SocketAddr) -> Self {
         let stream = TcpStream::connect(addr).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
-        stream.set_write_timeout(Some(PATIENCE)).unwrap();
-        // What a test has written must be at the server: Nagle's algorithm would keep a second call back for a while.
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        stream.set_write_timeout(Some(TIMEOUT)).unwrap();
+        // A test's writes must reach the server at once: Nagle's algorithm would delay a second call.
         stream.set_nodelay(true).unwrap();
-        Self { stream, ahead: Vec::new() }
+        Self { stream, unread: Vec::new() }
     }
 
     fn send(&mut self, bytes: impl AsRef<[u8]>) {
@@ -158,46 +152,46 @@ impl Client {
 
     fn call(&mut self, body: &str) -> (u16, String) {
         self.send(post(body));
-        let answer = self.answer(true);
+        let answer = self.response(true);
         (answer.status, answer.body)
     }
 
     /// Reads more bytes; returns `false` at the end of the connection.
     fn more(&mut self) -> io::Result<bool> {
-        let mut piece = [0; 4096];
-        let count = self.stream.read(&mut piece)?;
-        self.ahead.extend_from_slice(&piece[..count]);
+        let mut chunk = [0; 4096];
+        let count = self.stream.read(&mut chunk)?;
+        self.unread.extend_from_slice(&chunk[..count]);
         Ok(count > 0)
     }
 
-    /// Reads the next answer.
-    fn answer(&mut self, with_body: bool) -> Answer {
-        let (head, body) = self.raw_answer(with_body);
+    /// Reads the next response.
+    fn response(&mut self, with_body: bool) -> Response {
+        let (head, body) = self.raw_response(with_body);
         let status = head.split(' ').nth(1).unwrap().parse().unwrap();
-        Answer { status, head, body: String::from_utf8(body).unwrap() }
+        Response { status, head, body: String::from_utf8(body).unwrap() }
     }
 
-    /// Reads the head and the body of the next answer, the body by its `Content-Length`.
-    fn raw_answer(&mut self, with_body: bool) -> (String, Vec<u8>) {
+    /// Reads the head and the body of the next response, the body by its `Content-Length`.
+    fn raw_response(&mut self, with_body: bool) -> (String, Vec<u8>) {
         let end = loop {
-            match self.ahead.windows(4).position(|window| window == b"\r\n\r\n") {
+            match self.unread.windows(4).position(|window| window == b"\r\n\r\n") {
                 Some(end) => break end + 4,
-                None => assert!(self.more().unwrap(), "closed in a head: {:?}", String::from_utf8_lossy(&self.ahead)),
+                None => assert!(self.more().unwrap(), "closed in a head: {:?}", String::from_utf8_lossy(&self.unread)),
             }
         };
-        let head = String::from_utf8(self.ahead.drain(..end).collect()).unwrap();
+        let head = String::from_utf8(self.unread.drain(..end).collect()).unwrap();
         let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: "));
         let length = if with_body { length.map_or(0, |length| length.parse().unwrap()) } else { 0 };
-        while self.ahead.len() < length {
+        while self.unread.len() < length {
             assert!(self.more().unwrap(), "closed in a body");
         }
-        (head, self.ahead.drain(..length).collect())
+        (head, self.unread.drain(..length).collect())
     }
 
     /// Waits for the end of the connection, which may be a reset. Fails if any bytes come before.
-    fn closed(&mut self) {
+    fn assert_closed(&mut self) {
         match self.more() {
-            Ok(more) => assert!(!more, "open, and says {:?}", String::from_utf8_lossy(&self.ahead)),
+            Ok(more) => assert!(!more, "open, and says {:?}", String::from_utf8_lossy(&self.unread)),
             Err(error) => assert_eq!(error.kind(), ErrorKind::ConnectionReset),
         }
     }
@@ -209,18 +203,18 @@ fn post(body: &str) -> String {
 
 /// Sends each request on a new connection, and checks the status and whether the connection stays open.
 fn check(rows: &[(&str, u16, bool)]) {
-    let fixture = open(patient());
+    let fixture = open(long_deadlines());
     for (request, status, stays) in rows {
         let mut client = fixture.connect();
         client.send(request.replace('\n', "\r\n"));
-        let answer = client.answer(!request.starts_with("HEAD"));
+        let answer = client.response(!request.starts_with("HEAD"));
         assert_eq!(answer.status, *status, "{request:?}: {answer:?}");
         assert_eq!(!answer.head.contains("Connection: close"), *stays, "{request:?}: {answer:?}");
         assert_eq!(answer.head.contains("Allow: GET, HEAD, POST, OPTIONS"), matches!(status, 204 | 405), "{request:?}");
         if *stays {
             assert_eq!(client.call("again"), (200, "again".to_owned()), "{request:?}");
         } else {
-            client.closed();
+            client.assert_closed();
         }
     }
 }
@@ -275,7 +269,7 @@ fn lengths_and_encodings() {
 }
 
 #[test]
-fn heads_and_browsers() {
+fn malformed_oversized_and_cross_site_heads_are_refused() {
     let many = format!("GET / HTTP/1.1\nHost: localhost\n{}\n", "a: b\n".repeat(10_000));
     let endless = format!("GET / HTTP/1.1\nHost: localhost\nX: {}", "a".repeat(100_000));
     check(&[
@@ -294,28 +288,28 @@ fn heads_and_browsers() {
 
 #[test]
 fn the_reply_to_a_head_request_has_a_length_and_no_body() {
-    let fixture = open(patient());
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     client.send("HEAD / HTTP/1.1\r\nHost: localhost\r\n\r\nGET / HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    let head = client.answer(false);
+    let head = client.response(false);
     assert!(head.head.contains("Content-Length: 8\r\n"), "{head:?}");
-    assert_eq!(client.answer(true).body, "the page");
+    assert_eq!(client.response(true).body, "the page");
 }
 
 #[test]
 fn a_request_may_come_byte_by_byte() {
-    let fixture = open(patient());
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     client.stream.set_nodelay(true).unwrap();
     for byte in "POST / HTTP/1.1\r\nHost: [::1]\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nhi\r\n0\r\n\r\n".bytes() {
         client.send([byte]);
     }
-    assert_eq!(client.answer(true).body, "hi");
+    assert_eq!(client.response(true).body, "hi");
 }
 
 #[test]
-fn large_bodies_come_and_go_whole() {
-    let fixture = open(patient());
+fn large_bodies_are_echoed_intact() {
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     let body = "0123456789abcdef".repeat((4 << 20) / 16);
     assert_eq!(client.call(&body), (200, body.clone()));
@@ -326,86 +320,86 @@ fn large_bodies_come_and_go_whole() {
         client.send("\r\n");
     }
     client.send("0\r\n\r\n");
-    assert_eq!(client.answer(true).body, body);
+    assert_eq!(client.response(true).body, body);
     assert_eq!(client.call("small again").0, 200);
 }
 
 #[test]
-fn a_client_that_sends_too_much_can_still_read_why() {
-    let fixture = open(patient());
+fn client_with_an_oversized_body_receives_the_refusal() {
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     client.send("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5000000\r\n\r\n");
     client.send(vec![b'x'; 5_000_000]);
-    assert_eq!(client.answer(true).status, 413);
+    assert_eq!(client.response(true).status, 413);
 
     let mut client = fixture.connect();
     client.send("POST / HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: chunked\r\n\r\n1;");
     client.send(vec![b'x'; 5_000_000]);
-    assert_eq!(client.answer(true).status, 400);
+    assert_eq!(client.response(true).status, 400);
 }
 
 #[test]
-fn a_client_that_expects_100_is_told_to_continue() {
-    let fixture = open(patient());
+fn expect_header_gets_100_continue() {
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     let head = "POST / HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length:";
     client.send(format!("{head} 2\r\n\r\n"));
-    assert_eq!(client.answer(false).head, "HTTP/1.1 100 Continue\r\n\r\n");
+    assert_eq!(client.response(false).head, "HTTP/1.1 100 Continue\r\n\r\n");
     client.send("hi");
-    assert_eq!(client.answer(true).body, "hi");
+    assert_eq!(client.response(true).body, "hi");
     client.send(format!("{head} 5000000\r\n\r\n"));
-    assert_eq!(client.answer(true).status, 413);
+    assert_eq!(client.response(true).status, 413);
 }
 
 #[test]
 fn a_body_that_ends_too_early_is_400() {
-    let fixture = open(patient());
+    let fixture = open(long_deadlines());
     for framing in ["Content-Length: 5\r\n\r\nhe", "Transfer-Encoding: chunked\r\n\r\n5\r\nhe"] {
         let mut client = fixture.connect();
         client.send(format!("POST / HTTP/1.1\r\nHost: localhost\r\n{framing}"));
         client.stream.shutdown(Shutdown::Write).unwrap();
-        assert_eq!(client.answer(true).status, 400);
-        client.closed();
+        assert_eq!(client.response(true).status, 400);
+        client.assert_closed();
     }
     fixture.wait_for_connections(0);
 }
 
 #[test]
-fn silence_in_a_body_is_408_at_the_deadline() {
-    let fixture = open(Options { body_deadline: SHORT, ..patient() });
+fn stalled_body_is_408_at_the_deadline() {
+    let fixture = open(Options { body_deadline: SHORT, ..long_deadlines() });
     let mut client = fixture.connect();
     client.send("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5\r\n\r\nhe");
-    assert_eq!(client.answer(true).status, 408);
-    client.closed();
+    assert_eq!(client.response(true).status, 408);
+    client.assert_closed();
     drop(client);
     fixture.wait_for_connections(0);
 }
 
 #[test]
 fn a_trickled_head_is_408_at_the_deadline() {
-    let fixture = open(Options { head_deadline: SHORT, ..patient() });
+    let fixture = open(Options { head_deadline: SHORT, ..long_deadlines() });
     let mut client = fixture.connect();
     client.stream.set_read_timeout(Some(Duration::from_millis(5))).unwrap();
     client.send("GET / HTTP/1.1\r\nX: ");
-    // Each read waits 5 ms. It succeeds with the first bytes of the answer.
+    // Each read waits 5 ms. It succeeds with the first bytes of the response.
     wait_until("an answer to an endless head", || client.stream.write_all(b"a").is_err() || client.more().is_ok());
-    client.stream.set_read_timeout(Some(PATIENCE)).unwrap();
-    assert_eq!(client.answer(true).status, 408);
+    client.stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    assert_eq!(client.response(true).status, 408);
     drop(client);
     fixture.wait_for_connections(0);
 }
 
 #[test]
-fn an_idle_connection_is_closed_without_a_word() {
-    let fixture = open(Options { idle_timeout: IDLE, ..patient() });
-    fixture.connect().closed();
-    fixture.connect_and_call().closed();
+fn idle_connection_is_closed_without_a_response() {
+    let fixture = open(Options { idle_timeout: IDLE, ..long_deadlines() });
+    fixture.connect().assert_closed();
+    fixture.connect_and_call().assert_closed();
     fixture.wait_for_connections(0);
 }
 
 #[test]
 fn a_client_that_never_reads_is_dropped() {
-    let fixture = open(Options { write_deadline: SHORT, ..patient() });
+    let fixture = open(Options { write_deadline: SHORT, ..long_deadlines() });
     let mut client = fixture.connect_and_call();
     client.send(post("large"));
     fixture.wait_for_connections(0);
@@ -413,7 +407,7 @@ fn a_client_that_never_reads_is_dropped() {
 
 #[test]
 fn a_client_that_reads_a_little_now_and_then_is_dropped() {
-    let fixture = open(Options { write_deadline: SHORT, ..patient() });
+    let fixture = open(Options { write_deadline: SHORT, ..long_deadlines() });
     let mut client = fixture.connect_and_call();
     client.send(post("large"));
     wait_until("the write deadline", || {
@@ -425,7 +419,7 @@ fn a_client_that_reads_a_little_now_and_then_is_dropped() {
 #[test]
 fn pipelined_calls_are_answered_in_order() {
     const CALLS: usize = 10_000;
-    let fixture = open(patient());
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     let mut writer = client.stream.try_clone().unwrap();
     let sender = thread::spawn(move || {
@@ -433,26 +427,26 @@ fn pipelined_calls_are_answered_in_order() {
         writer.write_all(calls.as_bytes()).unwrap();
     });
     for n in 0..CALLS {
-        assert_eq!(client.answer(true).body, n.to_string());
+        assert_eq!(client.response(true).body, n.to_string());
     }
     sender.join().unwrap();
 }
 
 #[test]
 fn eight_connects_at_once_are_all_answered() {
-    let fixture = open(patient());
+    let fixture = open(long_deadlines());
     for _ in 0..20 {
         let mut clients: Vec<Client> = (0..8).map(|_| fixture.connect()).collect();
         clients.iter_mut().for_each(|client| client.send(post("hello")));
         for client in &mut clients {
-            assert_eq!(client.answer(true).body, "hello");
+            assert_eq!(client.response(true).body, "hello");
         }
     }
 }
 
 #[test]
 fn idle_connections_do_not_keep_others_out() {
-    let fixture = open(patient());
+    let fixture = open(long_deadlines());
     let idle: Vec<Client> = (0..1_000).map(|_| fixture.connect()).collect();
     let mut client = fixture.connect_and_call();
     fixture.wait_for_connections(1_001);
@@ -462,13 +456,13 @@ fn idle_connections_do_not_keep_others_out() {
 }
 
 #[test]
-fn a_panic_costs_one_connection() {
-    let fixture = open(patient());
+fn service_panic_closes_only_its_connection() {
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     client.send(post("panic"));
-    let answer = client.answer(true);
+    let answer = client.response(true);
     assert_eq!((answer.status, answer.body.as_str()), (500, "internal error; see 0-1 in the diagnostic log\n"));
-    client.closed();
+    client.assert_closed();
     fixture.connect_and_call();
     fixture.wait_for_connections(0);
 }

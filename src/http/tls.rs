@@ -17,11 +17,11 @@ use x509_parser::parse_x509_certificate;
 use x509_parser::time::ASN1Time;
 use x509_parser::x509::X509Version;
 
-/// What stands before the name of a client whose certificate is also one for a server, as those of nodes are. So a node
+/// The prefix of a client's name if its certificate is also a server certificate, as those of nodes are. So a node
 /// cannot call as a user who has the same name. No user of HTTP Basic has a colon in the name.
 pub const OF_SERVER: &str = "node:";
 
-/// Why the files of a TLS server cannot be used. Every text names the file.
+/// Why the files of a TLS server cannot be used. Every message names the file.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// The file cannot be read.
@@ -32,12 +32,12 @@ pub enum TlsError {
         /// The system's error.
         source: io::Error,
     },
-    /// The file is not PEM, or its PEM is damaged.
+    /// The file is not PEM, or its PEM is malformed.
     #[error("{}: malformed PEM: {source}", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// The damage.
+        /// The parser's error.
         source: pem::Error,
     },
     /// The file does not hold a certificate or a key, as it should.
@@ -130,7 +130,7 @@ struct Inner {
     loaded: RwLock<Loaded>,
 }
 
-/// Where the certificates and the key are.
+/// The paths of the certificates and the key.
 struct Files {
     certificates: PathBuf,
     key: PathBuf,
@@ -138,7 +138,7 @@ struct Files {
     client_authorities: Option<PathBuf>,
 }
 
-/// What was in the files.
+/// The parsed content of the files.
 struct Loaded {
     config: Arc<ServerConfig>,
     certificate: CertificateDer<'static>,
@@ -219,7 +219,7 @@ impl ServerCertificate {
         self.0.loaded.write().set_authorities(authorities.iter().map(|der| der.to_vec().into()).collect());
     }
 
-    /// Checks whether the certificate is valid now. The server shows it in any case, and clients decide.
+    /// Checks whether the certificate is valid now. The server presents it in any case, and clients decide.
     ///
     /// # Errors
     ///
@@ -269,8 +269,8 @@ impl Loaded {
         let chain = certificates(&files.certificates)?;
         let key = private_key(&files.key)?;
         let (certificate, intermediates) = (chain[0].clone(), chain[1..].to_vec());
-        let damaged = |_| TlsError::Form { path: files.certificates.clone(), what: "malformed first certificate" };
-        let (_, parsed) = parse_x509_certificate(&certificate).map_err(damaged)?;
+        let malformed = |_| TlsError::Form { path: files.certificates.clone(), what: "malformed first certificate" };
+        let (_, parsed) = parse_x509_certificate(&certificate).map_err(malformed)?;
         if let Some(what) = (parsed.version() != X509Version::V3).then_some(TOO_OLD) {
             return Err(TlsError::Form { path: files.certificates.clone(), what });
         }
@@ -316,7 +316,7 @@ fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let bytes = read(path)?;
     let form = |what| TlsError::Form { path: path.to_owned(), what };
-    // First, because an encrypted key in the old format would look damaged below.
+    // First, because an encrypted key in the old format would look malformed below.
     if let Some(what) = encrypted(&bytes) {
         return Err(form(what));
     }
@@ -392,8 +392,8 @@ fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
         .map_err(|source| TlsError::Unreadable { path: path.to_owned(), source })
 }
 
-/// The common name in a client's certificate. A certificate with several has none that counts. The name in the
-/// certificate of a server follows [`OF_SERVER`].
+/// The common name in a client's certificate; `None` unless there is exactly one. The name in a server certificate gets
+/// the prefix [`OF_SERVER`].
 pub(super) fn client_name(certificate: &[u8]) -> Option<Arc<str>> {
     let (_, certificate) = parse_x509_certificate(certificate).ok()?;
     let mut names = certificate.subject().iter_common_name();

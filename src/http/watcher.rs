@@ -18,27 +18,26 @@ pub(super) struct Watcher {
     waker: Waker,
 }
 
-/// What happens to the watched sockets. It belongs to the poller's thread.
+/// The source of socket events, owned by the poller's thread.
 pub(super) struct Events {
     poll: Poll,
     events: mio::Events,
 }
 
-/// Something has happened to a watched socket.
+/// A readiness event of a watched socket.
 pub(super) struct Event {
-    /// The id of the connection.
     pub(super) id: u64,
     pub(super) readiness: Readiness,
 }
 
-/// What has happened to a socket.
+/// The readiness flags of a socket.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Readiness {
-    /// Bytes have come, or the connection has ended.
+    /// Input has arrived, or the connection has ended.
     pub(super) is_readable: bool,
-    /// The socket takes bytes again, or the connection has ended.
+    /// The send buffer has space again, or the connection has ended.
     pub(super) is_writable: bool,
-    /// The client has ended its side.
+    /// The client has closed its side.
     pub(super) is_read_closed: bool,
 }
 
@@ -50,15 +49,15 @@ impl Watcher {
         Ok((Self { registry, waker }, Events { poll, events: mio::Events::with_capacity(EVENTS) }))
     }
 
-    /// Watches the socket of a connection until it is closed. What has already happened to it is an event, too. After
-    /// that there is an event only when something new happens: bytes that were left unread cause none.
+    /// Registers a connection's socket until it is closed. Its current readiness is an event, too. Later events are
+    /// edge-triggered: bytes that were left unread cause none.
     pub(super) fn watch(&self, id: u64, descriptor: RawFd) -> io::Result<()> {
         // Ids are counted from 0, so they fit.
         let token = Token(id as usize);
         self.registry.register(&mut SourceFd(&descriptor), token, Interest::READABLE | Interest::WRITABLE)
     }
 
-    /// Stops watching an open socket.
+    /// Deregisters an open socket.
     pub(super) fn forget(&self, descriptor: RawFd) {
         if let Err(error) = self.registry.deregister(&mut SourceFd(&descriptor)) {
             synod_base::debug!("http: cannot deregister a socket: {error}");
@@ -74,7 +73,7 @@ impl Watcher {
 }
 
 impl Events {
-    /// Waits until something happens or `timeout` has passed, and returns what has happened.
+    /// Waits for events, for up to `timeout`.
     pub(super) fn wait(&mut self, timeout: Option<Duration>) -> io::Result<impl Iterator<Item = Event>> {
         match self.poll.poll(&mut self.events, timeout) {
             Err(error) if error.kind() != ErrorKind::Interrupted => return Err(error),

@@ -1,9 +1,9 @@
-//! Who is evicted when the server is full, and how slow a client may be.
+//! Eviction from a full server, and the limits on slow clients.
 
 use super::*;
 
 fn small(max_connections: usize) -> Options {
-    Options { max_connections, ..patient() }
+    Options { max_connections, ..long_deadlines() }
 }
 
 impl Fixture {
@@ -13,14 +13,14 @@ impl Fixture {
         wait_until("room", || {
             let mut client = self.connect();
             client.send(post("hello"));
-            let is_served = client.answer(true).status == 200;
+            let is_served = client.response(true).status == 200;
             served = Some(client).filter(|_| is_served);
             is_served
         });
         served.unwrap()
     }
 
-    /// A client has its reply a moment before its connection waits, and only a connection that waits is evicted.
+    /// Waits for parked connections: a client has its reply just before its connection is parked, and so evictable.
     fn wait_for_parked(&self, count: usize) {
         wait_until(&format!("{count} connections that wait"), || self.server.poller.parked() == count);
     }
@@ -29,7 +29,7 @@ impl Fixture {
     fn connect_and_wait(&self) -> (Client, DeferredReply) {
         let mut client = self.connect();
         client.send(post("later"));
-        (client, self.deferred.recv_timeout(PATIENCE).expect("a deferred reply"))
+        (client, self.deferred.recv_timeout(TIMEOUT).expect("a deferred reply"))
     }
 }
 
@@ -44,7 +44,7 @@ fn the_longest_idle_is_evicted() {
     assert_eq!(first.call("not idle any more").0, 200);
     fixture.wait_for_parked(3);
     let mut fourth = fixture.connect_and_evict();
-    second.closed();
+    second.assert_closed();
     for client in [&mut first, &mut third, &mut fourth] {
         assert_eq!(client.call("still here").0, 200);
     }
@@ -57,14 +57,14 @@ fn the_slowest_is_evicted_when_none_is_idle() {
     let [mut slow, mut fast] = [1, 2].map(|count| {
         let mut client = fixture.connect();
         client.send(head);
-        assert_eq!(client.answer(false).status, 100);
+        assert_eq!(client.response(false).status, 100);
         fixture.wait_for_parked(count);
         client
     });
     fixture.connect_and_evict();
-    slow.closed();
+    slow.assert_closed();
     fast.send("hi");
-    assert_eq!(fast.answer(true).body, "hi");
+    assert_eq!(fast.response(true).body, "hi");
 }
 
 #[test]
@@ -74,15 +74,15 @@ fn running_calls_are_not_evicted_and_the_rest_is_503() {
     let (mut second, other) = fixture.connect_and_wait();
     for _ in 0..100 {
         let mut third = fixture.connect();
-        let answer = third.answer(true);
+        let answer = third.response(true);
         assert_eq!(answer.status, 503);
         assert!(answer.head.contains("Retry-After: 1\r\n"), "{answer:?}");
-        third.closed();
+        third.assert_closed();
     }
     assert_eq!(fixture.server.connections(), 2);
     deferred.send(Reply::xml("first"));
     other.send(Reply::xml("second"));
-    assert_eq!((first.answer(true).body, second.answer(true).body), ("first".to_owned(), "second".to_owned()));
+    assert_eq!((first.response(true).body, second.response(true).body), ("first".to_owned(), "second".to_owned()));
     fixture.connect_and_evict();
 }
 
@@ -94,29 +94,29 @@ fn an_evicted_watch_gets_an_early_reply() {
     deferred.if_hurried(Box::new(move || hurry.send(()).unwrap()));
     let (_second, _other) = fixture.connect_and_wait();
     let mut third = fixture.connect_and_evict();
-    is_hurried.recv_timeout(PATIENCE).expect("word that the place is needed");
+    is_hurried.recv_timeout(TIMEOUT).expect("word that the place is needed");
     deferred.send(Reply::xml("nothing yet"));
-    let answer = first.answer(true);
+    let answer = first.response(true);
     assert!(answer.body == "nothing yet" && answer.head.contains("Connection: close"), "{answer:?}");
-    first.closed();
+    first.assert_closed();
     assert_eq!(third.call("still here").0, 200);
 }
 
-/// Beside 32 slots two are kept for other nodes.
+/// A server with 32 slots reserves two more for peers.
 #[test]
 fn peers_get_reserved_slots_and_keep_them() {
     let fixture = open(small(32));
     let running: Vec<_> = (0..32).map(|_| fixture.connect_and_wait()).collect();
     let mut node = fixture.connect();
     assert_eq!(node.call("from a node").0, 200);
-    // Any other client gets one answer.
+    // Any other client gets one response.
     for _ in 0..3 {
         let mut client = fixture.connect();
         client.send(post("hello"));
-        let answer = client.answer(true);
+        let answer = client.response(true);
         assert_eq!(answer.status, 200);
         assert!(answer.head.contains("Connection: close"), "{answer:?}");
-        client.closed();
+        client.assert_closed();
         drop(client);
         fixture.wait_for_connections(33);
     }
@@ -131,22 +131,22 @@ fn peers_get_reserved_slots_and_keep_them() {
 #[test]
 fn a_client_that_sends_too_slowly_is_refused() {
     // The deadlines are far away.
-    let fixture = open(Options { slow_grace: SHORT, ..patient() });
+    let fixture = open(Options { slow_grace: SHORT, ..long_deadlines() });
     for (begin, status) in
         [("GET / HTTP/1.1\r\nX: ", 408), ("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 5000\r\n\r\n", 408)]
     {
         let mut client = fixture.connect();
         client.send(begin);
-        assert_eq!(client.answer(true).status, status, "{begin}");
-        client.closed();
+        assert_eq!(client.response(true).status, status, "{begin}");
+        client.assert_closed();
     }
 }
 
 #[test]
 fn a_client_that_reads_too_slowly_is_dropped() {
-    let fixture = open(Options { slow_grace: SHORT, ..patient() });
+    let fixture = open(Options { slow_grace: SHORT, ..long_deadlines() });
     let mut client = fixture.connect();
     client.send(post("large"));
-    // The little that the sockets' buffers take earns it some seconds at most.
+    // The few bytes that fit into the socket buffers earn the client some seconds at most.
     fixture.wait_for_connections(0);
 }

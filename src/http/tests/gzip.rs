@@ -40,41 +40,41 @@ fn gzipped_calls() {
         ("br", good.clone(), 415),
         ("gzip, gzip", good.clone(), 415),
     ] {
-        let fixture = open(patient());
+        let fixture = open(long_deadlines());
         let mut client = fixture.connect();
         client.send(coded_post(coding, &body));
-        let answer = client.answer(true);
+        let answer = client.response(true);
         assert_eq!(answer.status, status, "{coding} {} bytes: {answer:?}", body.len());
         if status == 200 {
             assert_eq!((answer.body.as_str(), client.call("plain again").0), ("hello", 200));
         } else {
             assert_eq!(answer.head.contains("Accept-Encoding: gzip\r\n"), status == 415, "{answer:?}");
-            client.closed();
+            client.assert_closed();
         }
     }
 }
 
 #[test]
 fn gzip_in_chunks_and_up_to_the_limit() {
-    let fixture = open(patient());
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     let coded = gzipped(b"hello");
     client.send("POST / HTTP/1.1\r\nHost: localhost\r\nContent-Encoding: gzip\r\nTransfer-Encoding: chunked\r\n\r\n");
-    for piece in coded.chunks(7) {
-        client.send(format!("{:x}\r\n", piece.len()));
-        client.send(piece);
+    for chunk in coded.chunks(7) {
+        client.send(format!("{:x}\r\n", chunk.len()));
+        client.send(chunk);
         client.send("\r\n");
     }
     client.send("0\r\n\r\n");
-    assert_eq!(client.answer(true).body, "hello");
+    assert_eq!(client.response(true).body, "hello");
     let largest = "x".repeat(Options::default().max_body_bytes);
     client.send(coded_post("gzip", &gzipped(largest.as_bytes())));
-    assert!(client.answer(true).body == largest);
+    assert!(client.response(true).body == largest);
 }
 
 #[test]
-fn large_replies_are_gzipped_for_those_who_ask() {
-    let fixture = open(patient());
+fn large_replies_are_gzipped_if_accepted() {
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     let (small, large) = ("x".repeat(1_400), "x".repeat(1_401));
     for (accept, body, coded) in [
@@ -89,7 +89,7 @@ fn large_replies_are_gzipped_for_those_who_ask() {
         client.send(format!(
             "POST / HTTP/1.1\r\nHost: localhost\r\nAccept-Encoding: {accept}\r\nContent-Length: {length}\r\n\r\n{body}"
         ));
-        let (head, bytes) = client.raw_answer(true);
+        let (head, bytes) = client.raw_response(true);
         assert!(head.starts_with("HTTP/1.1 200"), "{head}");
         assert_eq!(head.contains("Content-Encoding: gzip\r\n"), coded, "{accept:?}: {head}");
         assert_eq!(head.contains("Vary: Accept-Encoding\r\n"), body == &large, "{accept:?}: {head}");

@@ -1,9 +1,9 @@
-//! Streams: replies that come piece by piece.
+//! Streaming replies.
 
 use super::super::Stream;
 use super::*;
 
-/// Counts from 1 to `last`, or without end. Every other piece is empty.
+/// Counts from 1 to `last`, or without end. Every other chunk is empty.
 struct Count {
     next: u32,
     last: Option<u32>,
@@ -41,38 +41,38 @@ impl Stream for Panic {
 }
 
 impl Client {
-    fn ask_for_stream(&mut self, query: &str) {
+    fn request_stream(&mut self, query: &str) {
         self.send(format!("GET /stream?{query} HTTP/1.1\r\nHost: localhost\r\n\r\n"));
     }
 
     fn read_until(&mut self, text: &str) {
-        while !String::from_utf8_lossy(&self.ahead).contains(text) {
-            assert!(self.more().unwrap(), "ended before {text:?}: {:?}", String::from_utf8_lossy(&self.ahead));
+        while !String::from_utf8_lossy(&self.unread).contains(text) {
+            assert!(self.more().unwrap(), "ended before {text:?}: {:?}", String::from_utf8_lossy(&self.unread));
         }
     }
 }
 
 #[test]
 fn a_stream_has_no_length_and_ends_with_its_connection() {
-    let fixture = open(patient());
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
-    client.ask_for_stream("3");
-    let answer = client.answer(true);
+    client.request_stream("3");
+    let answer = client.response(true);
     assert_eq!(answer.status, 200);
     assert!(answer.head.contains("Content-Type: text/event-stream"), "{answer:?}");
     assert!(answer.head.contains("X-Query: 3"), "{answer:?}");
     assert!(answer.head.contains("Connection: close"), "{answer:?}");
     assert!(!answer.head.contains("Content-Length") && !answer.head.contains("chunked"), "{answer:?}");
     client.read_until("1\n2\n3\n");
-    client.ahead.clear();
-    client.closed();
+    client.unread.clear();
+    client.assert_closed();
 }
 
 #[test]
 fn a_stream_whose_client_leaves_frees_its_slot() {
-    let fixture = open(patient());
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
-    client.ask_for_stream("for-ever");
+    client.request_stream("for-ever");
     client.read_until("3\n");
     drop(client);
     fixture.wait_for_connections(0);
@@ -80,30 +80,30 @@ fn a_stream_whose_client_leaves_frees_its_slot() {
 
 #[test]
 fn a_stream_ends_when_the_server_closes() {
-    let fixture = open(patient());
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
-    client.ask_for_stream("for-ever");
+    client.request_stream("for-ever");
     client.read_until("2\n");
-    fixture.server.close(PATIENCE);
+    fixture.server.close(TIMEOUT);
     assert_eq!(fixture.server.connections(), 0);
     while client.more().unwrap() {}
 }
 
 #[test]
-fn the_head_of_a_stream_can_be_asked_for_alone() {
-    let fixture = open(patient());
+fn head_request_for_a_stream_gets_no_body() {
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     client.send("HEAD /stream HTTP/1.1\r\nHost: localhost\r\n\r\n");
-    assert_eq!(client.answer(false).status, 200);
-    client.closed();
+    assert_eq!(client.response(false).status, 200);
+    client.assert_closed();
 }
 
 #[test]
-fn a_stream_that_panics_costs_its_connection_only() {
-    let fixture = open(patient());
+fn stream_panic_closes_only_its_connection() {
+    let fixture = open(long_deadlines());
     let mut client = fixture.connect();
-    client.ask_for_stream("panic");
-    assert_eq!(client.answer(false).status, 200);
-    client.closed();
+    client.request_stream("panic");
+    assert_eq!(client.response(false).status, 200);
+    client.assert_closed();
     fixture.connect_and_call();
 }

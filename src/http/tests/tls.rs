@@ -43,7 +43,7 @@ impl Files {
     }
 
     fn options(&self) -> Options {
-        Options { tls: Some(self.certified()), ..patient() }
+        Options { tls: Some(self.certified()), ..long_deadlines() }
     }
 
     fn client(&self, version: &'static rustls::SupportedProtocolVersion, certified: bool) -> ClientConfig {
@@ -70,7 +70,7 @@ fn connect(addr: SocketAddr, config: ClientConfig) -> Stream {
     StreamOwned::new(ClientConnection::new(Arc::new(config), name).unwrap(), Client::to(addr).stream)
 }
 
-/// Reads one answer: its status and its body.
+/// Reads one response: its status and its body.
 fn answer(stream: &mut Stream) -> (u16, String) {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
@@ -86,7 +86,7 @@ fn answer(stream: &mut Stream) -> (u16, String) {
 }
 
 #[test]
-fn calls_come_and_go_as_in_the_clear() {
+fn tls_serves_large_and_pipelined_calls() {
     let files = Files::make();
     let fixture = open(files.options());
     for version in [&rustls::version::TLS12, &rustls::version::TLS13] {
@@ -99,8 +99,8 @@ fn calls_come_and_go_as_in_the_clear() {
         let calls: String = (0..1_000).map(|n| post(&n.to_string())).collect();
         let mut sent = calls.as_bytes();
         for n in 0..1_000 {
-            if let Some((piece, rest)) = sent.split_at_checked(20_000.min(sent.len())) {
-                stream.write_all(piece).unwrap();
+            if let Some((chunk, rest)) = sent.split_at_checked(20_000.min(sent.len())) {
+                stream.write_all(chunk).unwrap();
                 sent = rest;
             }
             assert_eq!(answer(&mut stream), (200, n.to_string()));
@@ -123,7 +123,7 @@ fn deferred_replies_of_any_size_stay_in_order_across_key_updates() {
     let mut stream = connect(fixture.server.local_addr(), files.client(&rustls::version::TLS13, false));
     for bytes in [1, 20_000_000, 1, 16 << 10, 1] {
         stream.write_all(post("later").as_bytes()).unwrap();
-        let deferred = fixture.deferred.recv_timeout(PATIENCE).unwrap();
+        let deferred = fixture.deferred.recv_timeout(TIMEOUT).unwrap();
         stream.conn.refresh_traffic_keys().unwrap();
         stream.write_all(post("next").as_bytes()).unwrap();
         deferred.send(Reply::xml("x".repeat(bytes)));
@@ -133,7 +133,7 @@ fn deferred_replies_of_any_size_stay_in_order_across_key_updates() {
 }
 
 #[test]
-fn closing_says_farewell() {
+fn shutdown_sends_close_notify() {
     let files = Files::make();
     let fixture = open(files.options());
     let addr = fixture.server.local_addr();
@@ -146,9 +146,9 @@ fn closing_says_farewell() {
     // In one TLS record, which the session already holds when the server reads the first call.
     busy.write_all([post("second"), post("third")].concat().as_bytes()).unwrap();
     thread::scope(|scope| {
-        let closing = scope.spawn(|| fixture.server.close(PATIENCE));
+        let closing = scope.spawn(|| fixture.server.close(TIMEOUT));
         assert_eq!(idle.read(&mut [0]).unwrap(), 0);
-        fixture.go_on.send(()).unwrap();
+        fixture.resume.send(()).unwrap();
         for body in ["waited", "second", "third"] {
             assert_eq!(answer(&mut busy), (200, body.to_owned()));
         }
@@ -158,12 +158,12 @@ fn closing_says_farewell() {
 }
 
 #[test]
-fn who_speaks_no_tls_hears_an_alert_and_the_end() {
+fn plaintext_client_gets_a_tls_alert_and_eof() {
     let fixture = open(Files::make().options());
     let mut client = fixture.connect();
     client.send(post(&"x".repeat(100_000)));
     while client.more().unwrap() {}
-    assert_eq!(client.ahead.first(), Some(&21), "an alert: {:?}", client.ahead);
+    assert_eq!(client.unread.first(), Some(&21), "an alert: {:?}", client.unread);
     drop(client);
     fixture.wait_for_connections(0);
 }
@@ -180,8 +180,8 @@ fn a_handshake_ends_by_its_deadline() {
     wait_until("the end of a trickled handshake", || {
         trickling.stream.write_all(&[0]).is_err() || fixture.server.connections() == 0
     });
-    silent.closed();
-    slow.closed();
+    silent.assert_closed();
+    slow.assert_closed();
     fixture.wait_for_connections(0);
 }
 
@@ -193,7 +193,7 @@ fn clients_may_show_a_certificate() {
         &files.path("server.key"),
         &files.path("ca.pem"),
     );
-    let fixture = open(Options { tls: Some(certified.unwrap()), ..patient() });
+    let fixture = open(Options { tls: Some(certified.unwrap()), ..long_deadlines() });
     let addr = fixture.server.local_addr();
     let mut known = connect(addr, files.client(&rustls::version::TLS13, true));
     known.write_all(post("hello").as_bytes()).unwrap();
@@ -204,7 +204,7 @@ fn clients_may_show_a_certificate() {
 }
 
 #[test]
-fn what_is_wrong_with_a_file_is_said() {
+fn tls_file_errors_name_the_file_and_the_cause() {
     let files = Files::make();
     let (certificate, key, client_key) = (files.path("server.pem"), files.path("server.key"), files.path("client.key"));
     fs::write(files.path("empty"), "").unwrap();
@@ -228,9 +228,9 @@ fn what_is_wrong_with_a_file_is_said() {
     assert!(authority.to_string().contains(key.to_str().unwrap()), "{authority}");
 }
 
-/// As OpenSSL makes it if it is told no more than to sign.
+/// OpenSSL creates such a certificate when it signs without extensions.
 #[test]
-fn a_certificate_of_version_1_is_refused_with_what_to_do() {
+fn version_1_certificate_is_refused_with_advice() {
     let made = |name: &str| synod_testkit::root().join("tests/certificates").join(name);
     let node = ServerCertificate::read(&made("version-1.pem"), &made("ecdsa.key")).unwrap_err().to_string();
     assert!(node.contains("-extfile") && node.contains("subjectAltName"), "{node}");
@@ -260,12 +260,12 @@ fn all_kinds_of_keys_and_all_forms_of_files_are_served() {
 }
 
 #[test]
-fn a_certificate_counts_only_in_its_time() {
+fn certificate_outside_its_validity_period_is_refused() {
     let files = Files::make();
     let good = files.certified();
     let key = KeyPair::generate().unwrap();
     fs::write(files.path("server.key"), key.serialize_pem()).unwrap();
-    for (begins, expires, says) in [
+    for (begins, expires, message) in [
         (2001, 2002, "the certificate expired on 2002-01-01"),
         (4000, 4001, "the certificate is not valid until 4000-01-01"),
     ] {
@@ -273,8 +273,8 @@ fn a_certificate_counts_only_in_its_time() {
         (params.not_before, params.not_after) = (date_time_ymd(begins, 1, 1), date_time_ymd(expires, 1, 1));
         fs::write(files.path("server.pem"), params.self_signed(&key).unwrap().pem()).unwrap();
         let error = files.certified().check().unwrap_err().to_string();
-        assert!(error.contains(says) && error.contains("server.pem"), "{error}");
-        // It never takes the place of a good one.
+        assert!(error.contains(message) && error.contains("server.pem"), "{error}");
+        // A reload never replaces a valid certificate with an invalid one.
         assert_eq!(good.reload().unwrap_err().to_string(), error);
         assert!(good.check().is_ok());
     }
@@ -284,7 +284,7 @@ fn a_certificate_counts_only_in_its_time() {
 fn new_connections_get_a_certificate_that_was_read_again() {
     let (files, others) = (Files::make(), Files::make());
     let certified = files.certified();
-    let fixture = open(Options { tls: Some(certified.clone()), ..patient() });
+    let fixture = open(Options { tls: Some(certified.clone()), ..long_deadlines() });
     let addr = fixture.server.local_addr();
     let say = |stream: &mut Stream| {
         stream.write_all(post("hello").as_bytes())?;
