@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_longer_than_a_bound_is_above_it() {
+    fn histogram_bucket_bounds_are_inclusive() {
         let mut histogram = Histogram::default();
         for micros in [0, 125, 126, 250, 1000, 1001, 10_000_000] {
             histogram.observe(Duration::from_micros(micros));

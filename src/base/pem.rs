@@ -76,7 +76,7 @@ pub fn not_a_certificate(bytes: &[u8]) -> Option<&'static str> {
     other_form(bytes, CERTIFICATES)
 }
 
-/// The same for a file without a private key.
+/// The advice for a file without a private key in PEM, if it holds one of the unsuitable forms.
 #[must_use]
 pub fn not_a_key(bytes: &[u8]) -> Option<&'static str> {
     other_form(bytes, KEYS)

@@ -9,7 +9,7 @@ pub use std::{thread, thread_local};
 
 pub use parking_lot::{Condvar, Mutex, MutexGuard};
 
-/// Whether a race is planted here at present: literally `false`, except in `tests/threads`, which must find it.
+/// Whether a deliberate race is enabled here: literally `false`, except in `tests/threads`, which must find it.
 #[macro_export]
 macro_rules! race {
     ($name:ident) => {

@@ -23,7 +23,7 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
 /// Like [`read`], with another size limit.
 ///
 /// # Errors
-/// The same.
+/// As for [`read`].
 pub fn read_up_to(path: impl AsRef<Path>, max_bytes: u64) -> io::Result<String> {
     read_from_up_to(open(path.as_ref(), max_bytes)?, max_bytes)
 }
@@ -31,7 +31,7 @@ pub fn read_up_to(path: impl AsRef<Path>, max_bytes: u64) -> io::Result<String> 
 /// Like [`read`], from any source.
 ///
 /// # Errors
-/// The same.
+/// As for [`read`].
 pub fn read_from(source: impl Read) -> io::Result<String> {
     read_from_up_to(source, MAX_BYTES)
 }
@@ -39,7 +39,7 @@ pub fn read_from(source: impl Read) -> io::Result<String> {
 /// Like [`read_from`], with another size limit.
 ///
 /// # Errors
-/// The same.
+/// As for [`read`].
 pub fn read_from_up_to(source: impl Read, max_bytes: u64) -> io::Result<String> {
     String::from_utf8(read_bytes(source, max_bytes)?).map_err(|error| {
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
@@ -83,7 +83,7 @@ fn read_bytes(source: impl Read, max_bytes: u64) -> io::Result<Vec<u8>> {
         return Err(too_large(max_bytes));
     }
     read?;
-    // Concatenated files, such as a certificate chain, have a mark at the start of each.
+    // Concatenated files, such as a certificate chain, have a byte order mark at the start of each.
     let (mut from, mut to) = (0, 0);
     while from < bytes.len() {
         let rest = &bytes[from..];
@@ -119,11 +119,11 @@ struct Decoder<R> {
 #[derive(Clone, Copy)]
 enum Encoding {
     Utf8,
-    /// With the byte order of a code unit.
+    /// UTF-16, with the decoder of a code unit in its byte order.
     Utf16(fn([u8; 2]) -> u16),
 }
 
-/// What follows the decoded text.
+/// The state of the input after the decoded text.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Open,

@@ -125,9 +125,9 @@ impl<'a, 'de> Members<'a, 'de> {
         }
     }
 
-    /// Adds the last name to the error of its value.
+    /// Adds the current member's name to an error in its value.
     #[cold]
-    fn name_in(&self, error: DecodeError) -> DecodeError {
+    fn with_member_name(&self, error: DecodeError) -> DecodeError {
         let name = match self {
             Self::Tokens(tokens) => tokens.pull.names.get(tokens.last).map(|name| &**name),
             Self::Held { last, .. } => last.as_ref().map(|(name, _)| name.as_str()),
@@ -138,7 +138,7 @@ impl<'a, 'de> Members<'a, 'de> {
     /// Skips the members that are left, and consumes the end tags.
     pub(super) fn end(&mut self) -> Result<(), DecodeError> {
         while self.next_name()?.is_some() {
-            self.value()?.skip().map_err(|error| self.name_in(error))?;
+            self.value()?.skip().map_err(|error| self.with_member_name(error))?;
         }
         let Self::Tokens(MemberTokens { pull, first, .. }) = self else { return Ok(()) };
         pull.names.truncate(*first);
@@ -157,26 +157,26 @@ impl<'de> MapAccess<'de> for Members<'_, 'de> {
         }
     }
 
-    /// One copy for each type, and not for each member of each struct.
+    /// Not inlined, so that there is one copy per type, and not per member of each struct.
     #[inline(never)]
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, DecodeError> {
-        seed.deserialize(self.value()?).map_err(|error| self.name_in(error))
+        seed.deserialize(self.value()?).map_err(|error| self.with_member_name(error))
     }
 }
 
 /// Up to this number, names are compared one by one to find a duplicate; beyond it a set is used.
-const FEW: usize = 16;
+const MAX_LINEAR_NAMES: usize = 16;
 
 /// The members of a struct whose `<struct>` is consumed.
 pub(super) struct MemberTokens<'a, 'de> {
     pull: &'a mut Pull<'de>,
     /// The index of this struct's first name in [`Pull::names`].
     first: usize,
-    /// That of its last one. A nested struct that fails leaves its names behind it.
+    /// The index of its last name. A nested struct that fails leaves its own names after that.
     last: usize,
-    /// All names, once there are more than [`FEW`].
+    /// All names, once there are more than [`MAX_LINEAR_NAMES`].
     many: Option<HashSet<Cow<'de, str>>>,
-    /// The value, if it stands before the member's name.
+    /// The value, if it precedes the member's name.
     early: Option<Value>,
     /// Whether a `</member>` is due.
     is_open: bool,
@@ -194,7 +194,7 @@ impl<'de> MemberTokens<'_, 'de> {
             return Ok(None);
         }
         let name = self.name()?;
-        self.remember(name)?;
+        self.record_name(name)?;
         Ok(self.pull.names.last().map(|name| match name {
             Cow::Borrowed(name) => Key::Borrowed(name),
             Cow::Owned(name) => Key::Copied(name),
@@ -220,9 +220,9 @@ impl<'de> MemberTokens<'_, 'de> {
         }
     }
 
-    fn remember(&mut self, name: Cow<'de, str>) -> Result<(), DecodeError> {
+    fn record_name(&mut self, name: Cow<'de, str>) -> Result<(), DecodeError> {
         let names = &self.pull.names[self.first..];
-        let fresh = if names.len() < FEW {
+        let fresh = if names.len() < MAX_LINEAR_NAMES {
             !names.contains(&name)
         } else {
             self.many.get_or_insert_with(|| names.iter().cloned().collect()).insert(name.clone())
@@ -239,7 +239,7 @@ impl<'de> MemberTokens<'_, 'de> {
 /// The name of a member: a string, or a type that serde makes from one.
 #[derive(Clone, Copy)]
 enum Key<'a, 'de> {
-    /// It stands so in the document.
+    /// A name that is borrowed from the document.
     Borrowed(&'de str),
     Copied(&'a str),
 }

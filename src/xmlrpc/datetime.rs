@@ -8,7 +8,7 @@ use serde::ser::{Serialize, Serializer};
 
 use super::error::DecodeError;
 
-/// The serde name by which the codec tells a date from a string.
+/// The serde name by which the codec distinguishes a date from a string.
 pub(super) const DATE_TIME: &str = "$synod::xmlrpc::DateTime";
 
 /// A date and a time of day, of the proleptic Gregorian calendar.
@@ -54,7 +54,7 @@ impl FromStr for DateTime {
     }
 }
 
-/// Names every accepted form; a test parses them.
+/// The error message, which lists every accepted form; a test parses them.
 const FORMS: &str = "invalid date: expected 19980717T14:08:55, 1998-07-17T14:08:55, 1998-07-17 14:08:55, \
     19980717T140855, 19980717T14:08, 19980717T24:00:00; optional fraction: .5, ,5; optional zone: \
     Z, +02:00, +0200, +02";

@@ -24,12 +24,12 @@ pub(super) enum Opened<'a, 'de> {
     Typed(&'a mut Pull<'de>, Type),
     /// A value without a type tag is a string; its end tag is consumed already.
     Untyped(Cow<'de, str>),
-    /// It was read before. Its content is taken.
+    /// An already parsed value, whose content is moved out.
     Held(&'a mut Value),
 }
 
 impl<'a, 'de> Opened<'a, 'de> {
-    /// Call this when `<value>` was the last token.
+    /// Opens the value whose `<value>` was the last token.
     pub(super) fn read(pull: &'a mut Pull<'de>) -> Result<Self, DecodeError> {
         pull.count_value()?;
         if pull.opens_short("<string>") {
@@ -74,7 +74,7 @@ impl<'a, 'de> Opened<'a, 'de> {
     }
 
     /// An integer, which may also be a decimal string or a whole double: many clients can send numbers beyond 32 bits
-    /// in no other way, and answers contain these forms.
+    /// in no other way, and responses contain these forms.
     fn long(self) -> Result<i64, DecodeError> {
         match self.kind() {
             Type::String => parse_int(&self.string()?),

@@ -53,7 +53,7 @@ impl<'de> Call<'de> {
     ///
     /// # Errors
     ///
-    /// `InvalidParams` if the document is an XML-RPC call, but its parameters do not fit `T`; else what is wrong with
+    /// `InvalidParams` if the document is an XML-RPC call, but its parameters do not fit `T`; otherwise the error in
     /// the document.
     pub fn params<T: Deserialize<'de>>(self) -> Result<T, DecodeError> {
         self.params_seed(PhantomData)
@@ -66,9 +66,9 @@ impl<'de> Call<'de> {
     ///
     /// Those of [`params`](Self::params), and the seed's own.
     pub fn params_seed<S: DeserializeSeed<'de>>(mut self, seed: S) -> Result<S::Value, DecodeError> {
-        self.read(seed).map_err(|wrong| {
+        self.read(seed).map_err(|first| {
             let (text, limits) = self.pull.source();
-            worse(wrong, || Self::parse(text, limits)?.read(PhantomData::<IgnoredAny>))
+            prefer_document_error(first, || Self::parse(text, limits)?.read(PhantomData::<IgnoredAny>))
         })
     }
 
@@ -76,7 +76,7 @@ impl<'de> Call<'de> {
     ///
     /// # Errors
     ///
-    /// What is wrong with the document.
+    /// The document is not a valid call.
     pub fn skip(self) -> Result<(), DecodeError> {
         self.params::<IgnoredAny>().map(drop)
     }
@@ -100,21 +100,21 @@ impl<'de> Call<'de> {
 ///
 /// # Errors
 ///
-/// What is wrong with the document, or `InvalidParams` if the result is not a `T`.
+/// The document is not a valid response, or the result is not a `T` (`InvalidParams`).
 pub fn from_response<T: DeserializeOwned>(body: &[u8], limits: &Limits) -> Result<Result<T, Fault>, DecodeError> {
     let text = text(body, limits)?;
-    response(&text, limits).map_err(|wrong| worse(wrong, || response::<IgnoredAny>(&text, limits)))
+    response(&text, limits).map_err(|first| prefer_document_error(first, || response::<IgnoredAny>(&text, limits)))
 }
 
 /// Selects the error to report: a document that is no valid XML-RPC must not be reported as a wrong type, even if the
-/// type error comes first. So `again` reads the whole document without types.
-fn worse<T>(wrong: DecodeError, again: impl FnOnce() -> Result<T, DecodeError>) -> DecodeError {
-    if wrong.kind() != DecodeErrorKind::InvalidParams {
-        return wrong;
+/// type error comes first. So `reparse` reads the whole document without types.
+fn prefer_document_error<T>(first: DecodeError, reparse: impl FnOnce() -> Result<T, DecodeError>) -> DecodeError {
+    if first.kind() != DecodeErrorKind::InvalidParams {
+        return first;
     }
-    match again() {
+    match reparse() {
         Err(error) if error.kind() != DecodeErrorKind::InvalidParams => error,
-        _ => wrong,
+        _ => first,
     }
 }
 

@@ -21,7 +21,7 @@ pub fn to_call<P: Serialize + ?Sized>(method: &str, params: &P, out: &mut Vec<u8
     if !is_method_name(method) {
         return Err(EncodeError::Method(method.to_owned()));
     }
-    whole(out, false, |encoder| {
+    write_or_roll_back(out, false, |encoder| {
         encoder.out.extend_from_slice(DECLARATION);
         encoder.out.extend_from_slice(b"<methodCall><methodName>");
         encoder.out.extend_from_slice(method.as_bytes());
@@ -53,7 +53,7 @@ pub fn to_response_with_nil<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>)
 }
 
 fn response<T: Serialize + ?Sized>(value: &T, nil: bool, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-    whole(out, nil, |encoder| {
+    write_or_roll_back(out, nil, |encoder| {
         encoder.out.extend_from_slice(DECLARATION);
         encoder.out.extend_from_slice(b"<methodResponse><params><param><value>");
         value.serialize(Inner::new(encoder))?;
@@ -63,7 +63,7 @@ fn response<T: Serialize + ?Sized>(value: &T, nil: bool, out: &mut Vec<u8>) -> R
 }
 
 /// A response whose only result is an array written element by element. An element that cannot be written, or is too
-/// long, leaves nothing in the output, and another one can take its place.
+/// long, leaves nothing in the output, so the caller can write a substitute.
 #[derive(Debug)]
 pub struct ArrayResponse<'o> {
     out: &'o mut Vec<u8>,
@@ -136,7 +136,7 @@ pub fn to_fault(fault: &Fault, out: &mut Vec<u8>) {
 ///
 /// Doubles and strings that cannot be sent, and values that nest too deeply.
 pub fn to_fragment(value: &Value) -> Result<String, EncodeError> {
-    // Room for the tags, and for a text that needs no escapes: most values then take one allocation.
+    // Capacity for the tags, and for a string that needs no escapes: most values then take one allocation.
     let text = if let Value::String(text) = value { text.len() } else { 0 };
     fragment(value, 32 + text)
 }
@@ -154,15 +154,15 @@ pub fn to_value<T: Serialize + ?Sized>(value: &T) -> Result<Value, EncodeError> 
     value_from_fragment(&text, &limits).map_err(|error| EncodeError::Fragment(error.message().to_owned()))
 }
 
-fn fragment<T: Serialize + ?Sized>(value: &T, room: usize) -> Result<String, EncodeError> {
-    let mut out = Vec::with_capacity(room);
+fn fragment<T: Serialize + ?Sized>(value: &T, capacity: usize) -> Result<String, EncodeError> {
+    let mut out = Vec::with_capacity(capacity);
     value.serialize(Inner::new(&mut Encoder::new(&mut out, true)))?;
     // The output is always UTF-8, but there is no reason to panic if it were not.
     String::from_utf8(out).map_err(|error| EncodeError::Fragment(error.to_string()))
 }
 
 /// Runs `write`, and removes its output if it fails.
-fn whole(
+fn write_or_roll_back(
     out: &mut Vec<u8>,
     nil: bool,
     write: impl FnOnce(&mut Encoder<'_>) -> Result<(), EncodeError>,

@@ -15,7 +15,7 @@ pub struct Fault {
     /// protocols.
     #[serde(rename = "faultCode")]
     pub code: i32,
-    /// For people; clients use the code.
+    /// A human-readable message; clients use the code.
     #[serde(rename = "faultString")]
     pub string: String,
 }
@@ -50,7 +50,7 @@ impl DecodeErrorKind {
 
 /// Why and where a message could not be read.
 ///
-/// It is one pointer wide, because it is the other half of every result on the hot path.
+/// It is one pointer wide, because it is the error type of every `Result` on the hot path.
 #[derive(Debug)]
 pub struct DecodeError(Box<Reason>);
 
@@ -97,11 +97,11 @@ impl DecodeError {
         Self::params(format!("expected {expected}, found {found}"))
     }
 
-    /// Adds where a wrong value stands. Errors of other kinds concern the whole message and stay unchanged.
+    /// Prefixes the location of an invalid value. Errors of other kinds concern the whole message and stay unchanged.
     #[cold]
-    pub(super) fn within(mut self, place: impl Display) -> Self {
+    pub(super) fn within(mut self, location: impl Display) -> Self {
         if self.0.kind == DecodeErrorKind::InvalidParams {
-            self.0.message = format!("{place}: {}", self.0.message);
+            self.0.message = format!("{location}: {}", self.0.message);
         }
         self
     }

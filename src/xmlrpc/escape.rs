@@ -56,8 +56,8 @@ const SPECIAL: [bool; 256] = {
 /// The first special byte.
 #[inline]
 fn special(bytes: &[u8]) -> Option<usize> {
-    let start = pass::<16>(bytes, is_special);
-    let start = start + pass::<8>(&bytes[start..], is_special);
+    let start = skip_clean_chunks::<16>(bytes, is_special);
+    let start = start + skip_clean_chunks::<8>(&bytes[start..], is_special);
     bytes[start..].iter().position(|&byte| SPECIAL[usize::from(byte)]).map(|at| start + at)
 }
 
@@ -101,14 +101,14 @@ fn push_escaped(out: &mut Vec<u8>, text: &str, replacement: Option<&str>) -> Res
 /// The index of the first byte for which `wanted` holds.
 #[inline]
 fn position(bytes: &[u8], wanted: impl Fn(u8) -> bool + Copy) -> Option<usize> {
-    let start = pass::<16>(bytes, wanted);
+    let start = skip_clean_chunks::<16>(bytes, wanted);
     bytes[start..].iter().position(|&byte| wanted(byte)).map(|at| start + at)
 }
 
 /// The length of the leading whole chunks without a wanted byte. It tests a chunk without branches, so that the
 /// compiler uses vector instructions.
 #[inline]
-fn pass<const N: usize>(bytes: &[u8], wanted: impl Fn(u8) -> bool) -> usize {
+fn skip_clean_chunks<const N: usize>(bytes: &[u8], wanted: impl Fn(u8) -> bool) -> usize {
     let (chunks, _) = bytes.as_chunks::<N>();
     let clean = |chunk: &&[u8; N]| !chunk.iter().fold(false, |found, &byte| found | wanted(byte));
     N * chunks.iter().take_while(clean).count()
@@ -138,7 +138,7 @@ pub(super) fn push_int(out: &mut Vec<u8>, number: i64) {
 
 /// Appends a double with the fewest digits that read back equal, without an exponent but with a decimal point: `1.0`.
 pub(super) fn push_f64(out: &mut Vec<u8>, number: f64) {
-    if !push_few_digits(out, number) {
+    if !push_short_decimal(out, number) {
         push_double(out, number);
     }
 }
@@ -157,11 +157,11 @@ fn push_double(out: &mut Vec<u8>, number: impl Display) {
     }
 }
 
-/// The same for a number with up to three decimals, in a fifth of the time; `false` if `number` is not one.
+/// The fast path for a number with up to three decimals, five times as fast; `false` for any other number.
 ///
 /// No two decimals of up to 15 digits read as the same double. So if the integer `thousandths` divided by 1000 equals
 /// `number` (the division rounds as parsing does), then these are its shortest digits.
-fn push_few_digits(out: &mut Vec<u8>, number: f64) -> bool {
+fn push_short_decimal(out: &mut Vec<u8>, number: f64) -> bool {
     let thousandths = number * 1000.0;
     let exact = thousandths.abs() < 1e15 && thousandths.fract() == 0.0 && thousandths / 1000.0 == number;
     if !exact || (number == 0.0 && number.is_sign_negative()) {

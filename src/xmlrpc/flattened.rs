@@ -70,12 +70,12 @@ macro_rules! __flattened {
 #[doc(hidden)]
 pub use __flattened as flattened;
 
-/// What [`flattened`] defines.
+/// A struct defined by [`flattened`].
 #[doc(hidden)]
 pub trait Flattened<'de>: Sized {
     /// The struct's own members.
     type Own: Deserialize<'de>;
-    /// The others.
+    /// The inlined members.
     type Rest: Deserialize<'de>;
 
     fn join(own: Self::Own, rest: Self::Rest) -> Self;

@@ -46,7 +46,7 @@ pub fn to_json(value: &Value) -> Vec<u8> {
 /// keeps its point, and a struct that looks like bytes or a date gets the member `"struct": null`.
 pub fn to_json_preserving(value: &Value, members: &[&str]) -> Vec<u8> {
     // All names of members are strings, so this cannot fail.
-    serde_json::to_vec(&Shown { value, preserved: members, is_exact: false }).unwrap_or_default()
+    serde_json::to_vec(&JsonView { value, preserved: members, is_exact: false }).unwrap_or_default()
 }
 
 /// Reads a value from its JSON form. An outermost object is a struct in any case. It does not count for the depth: in a
@@ -75,7 +75,7 @@ pub fn from_json(body: &[u8], limits: &Limits) -> Result<Value, DecodeError> {
 }
 
 #[derive(Clone, Copy)]
-struct Shown<'a> {
+struct JsonView<'a> {
     value: &'a Value,
     /// The names of the members whose content is written exactly.
     preserved: &'a [&'a str],
@@ -83,7 +83,7 @@ struct Shown<'a> {
     is_exact: bool,
 }
 
-impl Serialize for Shown<'_> {
+impl Serialize for JsonView<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.value {
             // A node writes its own integers beyond 32 bits as doubles, see `WithI8`.
@@ -157,7 +157,7 @@ impl<'de> Visitor<'de> for Nested<'_> {
     }
 
     fn visit_u64<E: de::Error>(self, number: u64) -> Result<Value, E> {
-        // `long_integer` refuses those beyond.
+        // `long_integer` refuses numbers beyond `i64`.
         Ok(Value::Int(i64::try_from(number).unwrap_or(i64::MAX)))
     }
 
@@ -166,7 +166,7 @@ impl<'de> Visitor<'de> for Nested<'_> {
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<Value, E> {
-        checked(text)?;
+        check_characters(text)?;
         Ok(Value::String(text.to_owned()))
     }
 
@@ -185,11 +185,11 @@ impl<'de> Visitor<'de> for Nested<'_> {
     fn visit_map<A: MapAccess<'de>>(self, mut members: A) -> Result<Value, A::Error> {
         let mut map = BTreeMap::new();
         while let Some(name) = members.next_key::<String>()? {
-            checked(&name)?;
+            check_characters(&name)?;
             match map.entry(name) {
-                Entry::Vacant(place) => _ = place.insert(members.next_value_seed(Inner(self))?),
-                Entry::Occupied(place) => {
-                    let name = place.key().escape_debug().to_string();
+                Entry::Vacant(entry) => _ = entry.insert(members.next_value_seed(Inner(self))?),
+                Entry::Occupied(entry) => {
+                    let name = entry.key().escape_debug().to_string();
                     return Err(de::Error::custom(format!("duplicate member '{name}'")));
                 }
             }
@@ -209,7 +209,7 @@ impl<'de> DeserializeSeed<'de> for Inner<'_> {
     }
 }
 
-/// What an object is: a struct, unless it has the form of a type that JSON lacks.
+/// Converts an object to a struct, unless it has the form of a type that JSON lacks.
 fn typed<E: de::Error>(mut members: BTreeMap<String, Value>) -> Result<Value, E> {
     match (type_tag(&members), members.len()) {
         (Some((BASE64, text)), 1) => {
@@ -231,8 +231,8 @@ fn type_tag(members: &BTreeMap<String, Value>) -> Option<(&'static str, &str)> {
     })
 }
 
-/// An escape can stand for a character that no answer in XML could carry.
-fn checked<E: de::Error>(text: &str) -> Result<(), E> {
+/// Refuses characters that a JSON escape can express but an XML response cannot carry.
+fn check_characters<E: de::Error>(text: &str) -> Result<(), E> {
     match illegal_char(text) {
         None => Ok(()),
         Some(c) => Err(E::custom(format!(
@@ -249,7 +249,7 @@ fn long_integer(text: &str) -> Option<&str> {
     while at < bytes.len() {
         match bytes[at] {
             b'"' => is_in_string = !is_in_string,
-            // The character behind it may be a quote.
+            // Skips the escaped character, which may be a quote.
             b'\\' => at += 1,
             b'-' | b'0'..=b'9' if !is_in_string => {
                 let is_part = |byte: &&u8| matches!(byte, b'-' | b'+' | b'.' | b'e' | b'E' | b'0'..=b'9');
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn values_come_back() {
+    fn values_round_trip_through_json() {
         let date = Value::DateTime("19980717T14:08:55".parse().unwrap());
         let members =
             BTreeMap::from([("base64".to_owned(), 5.into()), ("ü\"\\".to_owned(), Value::Base64(vec![0, 255]))]);
@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_hostile_is_refused() {
+    fn invalid_or_oversized_json_is_refused() {
         let nested = |depth: usize| format!("{}{}", "[".repeat(depth), "]".repeat(depth));
         assert!(read(&nested(65)).is_ok(), "64 levels in the list of parameters");
         let many = format!("[{}0]", "0,".repeat(100_000));

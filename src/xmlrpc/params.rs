@@ -27,13 +27,13 @@ enum Source<'a, 'de> {
     Held(slice::IterMut<'a, Value>),
 }
 
-/// The whole list as serde reads it. However it is read, it is consumed to its end, and surplus parameters are an
+/// The deserializer of the whole parameter list. It always consumes the list to its end, and surplus parameters are an
 /// error.
 pub(super) struct Params<'a, 'de> {
     source: Source<'a, 'de>,
     /// Parameters received so far.
-    came: usize,
-    /// How many the type expects; `None` for any number.
+    received: usize,
+    /// The number that the type expects; `None` for any number.
     wanted: Option<usize>,
     /// Parameters passed on so far, missing ones included.
     given: usize,
@@ -47,7 +47,7 @@ impl<'a, 'de> Params<'a, 'de> {
     }
 
     const fn new(source: Source<'a, 'de>, ended: bool) -> Self {
-        Self { source, came: 0, wanted: None, given: 0, ended }
+        Self { source, received: 0, wanted: None, given: 0, ended }
     }
 
     fn visit<V: Visitor<'de>>(&mut self, wanted: Option<usize>, visitor: V) -> Result<V::Value, DecodeError> {
@@ -63,7 +63,7 @@ impl<'a, 'de> Params<'a, 'de> {
             _ if self.ended => None,
             Source::Held(rest) => rest.next().map(Opened::Held),
             Source::Tokens(pull) => {
-                if self.came > 0 {
+                if self.received > 0 {
                     pull.close()?;
                 }
                 if pull.next_is(Tag::Param, "<param>")? {
@@ -75,7 +75,7 @@ impl<'a, 'de> Params<'a, 'de> {
             }
         };
         self.ended = next.is_none();
-        self.came += usize::from(next.is_some());
+        self.received += usize::from(next.is_some());
         Ok(next)
     }
 
@@ -87,12 +87,12 @@ impl<'a, 'de> Params<'a, 'de> {
     }
 
     fn finish(&mut self) -> Result<(), DecodeError> {
-        let taken = self.came;
+        let taken = self.received;
         self.skip_rest()?;
-        if self.came > taken {
+        if self.received > taken {
             return Err(DecodeError::params(format!(
                 "too many parameters: expected at most {taken}, got {}",
-                self.came
+                self.received
             )));
         }
         Ok(())
@@ -102,7 +102,7 @@ impl<'a, 'de> Params<'a, 'de> {
 impl<'de> SeqAccess<'de> for Params<'_, 'de> {
     type Error = DecodeError;
 
-    /// One copy for each type, and not for each parameter of each method.
+    /// Not inlined, so that there is one copy per type, and not per parameter of each method.
     #[inline(never)]
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, DecodeError> {
         if self.wanted.is_some_and(|wanted| self.given >= wanted) {
@@ -119,7 +119,7 @@ impl<'de> SeqAccess<'de> for Params<'_, 'de> {
         if self.wanted.is_none() {
             return Ok(None);
         }
-        seed.deserialize(Missing { number, came: self.came }).map(Some)
+        seed.deserialize(Missing { number, received: self.received }).map(Some)
     }
 }
 
@@ -184,7 +184,7 @@ impl<'de> Deserializer<'de> for &mut Params<'_, 'de> {
 struct Missing {
     /// Its position, from 1.
     number: usize,
-    came: usize,
+    received: usize,
 }
 
 impl<'de> Deserializer<'de> for Missing {
@@ -192,7 +192,7 @@ impl<'de> Deserializer<'de> for Missing {
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
         let expected: &dyn Expected = &visitor;
-        Err(DecodeError::params(format!("parameter {} ({expected}) is missing: {} given", self.number, self.came)))
+        Err(DecodeError::params(format!("parameter {} ({expected}) is missing: {} given", self.number, self.received)))
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {

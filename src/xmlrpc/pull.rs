@@ -2,7 +2,7 @@
 //!
 //! Nearly every document consists of tags without attributes and text without references. [`Pull::token`] splits these
 //! itself, with a few comparisons each. All other markup is left to quick-xml, one event at a time, in
-//! [`Pull::unusual`]. This module also performs the well-formedness checks that quick-xml leaves to its caller: end
+//! [`Pull::slow_token`]. This module also performs the well-formedness checks that quick-xml leaves to its caller: end
 //! tags match, there is one root and no text outside it, no DOCTYPE, and only the five predefined entities and valid
 //! character references. A test compares the tokens with those of quick-xml alone.
 
@@ -83,7 +83,7 @@ pub(super) enum Token<'de> {
 /// An element that is open.
 struct Element<'de> {
     name: &'de [u8],
-    /// What [`short_name`] makes of its name; 0 if that is not known.
+    /// The name packed by [`short_name`]; 0 if it is not known.
     word: u64,
 }
 
@@ -99,9 +99,9 @@ pub(super) struct Pull<'de> {
     next: usize,
     /// The open elements, the innermost last.
     open: Vec<Element<'de>>,
-    /// An empty tag was returned as opened; its close is still to come.
+    /// Whether an empty-element tag was returned as `Open`, and its `Close` is still due.
     empty: bool,
-    rooted: bool,
+    has_root: bool,
     /// The number of open arrays and structs.
     depth: usize,
     /// The number of values opened so far.
@@ -122,7 +122,7 @@ impl<'de> Pull<'de> {
             next: 0,
             open: Vec::with_capacity(16),
             empty: false,
-            rooted: false,
+            has_root: false,
             depth: 0,
             values: 0,
             names: Vec::new(),
@@ -157,8 +157,8 @@ impl<'de> Pull<'de> {
         Some(Some(tag))
     }
 
-    /// Consumes this short start tag if it comes next, within the root. Where the grammar says which tag is due, that is one
-    /// comparison with a constant, and a branch of its own that the processor predicts.
+    /// Consumes this short start tag if it comes next, within the root. Where the grammar determines the next tag, this
+    /// is one comparison with a constant, and a separate branch that the processor predicts.
     #[inline(always)]
     pub(super) fn opens_short(&mut self, markup: &str) -> bool {
         let rest = self.text.as_bytes().get(self.next..).filter(|rest| rest.starts_with(markup.as_bytes()));
@@ -169,7 +169,7 @@ impl<'de> Pull<'de> {
         true
     }
 
-    /// Consumes all up to the end of the short end tag of the innermost element, if that tag begins at this offset.
+    /// Consumes the input through the short end tag of the innermost element, if that tag begins at this offset.
     #[inline(always)]
     fn closes_short(&mut self, at: usize) -> bool {
         let Some([b'<', b'/', rest @ ..]) = self.text.as_bytes().get(at..) else { return false };
@@ -196,12 +196,12 @@ impl<'de> Pull<'de> {
                         self.next = self.at + name.len() + if empty { 3 } else { 2 };
                         return self.opened(name, empty);
                     }
-                    if let Some(token) = self.unusual()? {
+                    if let Some(token) = self.slow_token()? {
                         return Ok(token);
                     }
                 }
                 [b'&', ..] => {
-                    if let Some(token) = self.unusual()? {
+                    if let Some(token) = self.slow_token()? {
                         return Ok(token);
                     }
                 }
@@ -213,7 +213,7 @@ impl<'de> Pull<'de> {
                         return Ok(Token::Text(text));
                     }
                     if !is_white(text) {
-                        return Err(self.stray());
+                        return Err(self.stray_text());
                     }
                 }
             }
@@ -241,10 +241,10 @@ impl<'de> Pull<'de> {
 
     fn opened(&mut self, name: &'de str, empty: bool) -> Result<Token<'de>, DecodeError> {
         if self.open.is_empty() {
-            if self.rooted {
+            if self.has_root {
                 return Err(DecodeError::not_well_formed("a second root element"));
             }
-            self.rooted = true;
+            self.has_root = true;
         }
         self.open.push(Element { name: name.as_bytes(), word: 0 });
         self.empty = empty;
@@ -253,7 +253,7 @@ impl<'de> Pull<'de> {
 
     /// Lets quick-xml read the markup or reference that begins here. `None` if it produces no token.
     #[cold]
-    fn unusual(&mut self) -> Result<Option<Token<'de>>, DecodeError> {
+    fn slow_token(&mut self) -> Result<Option<Token<'de>>, DecodeError> {
         let mut reader = Reader::from_str(&self.text[self.at..]);
         let config = reader.config_mut();
         config.check_comments = true;
@@ -282,12 +282,12 @@ impl<'de> Pull<'de> {
             Event::Decl(_) if self.at == 0 => Ok(None),
             Event::Decl(_) => Err(DecodeError::not_well_formed("the XML declaration must come first")),
             Event::DocType(_) => Err(DecodeError::not_well_formed("a DOCTYPE is not allowed")),
-            _ => Err(self.stray()),
+            _ => Err(self.stray_text()),
         }
     }
 
     fn ended(&self) -> Result<Token<'de>, DecodeError> {
-        if !self.rooted {
+        if !self.has_root {
             return Err(DecodeError::not_well_formed("the document is empty"));
         }
         if !self.open.is_empty() {
@@ -297,8 +297,8 @@ impl<'de> Pull<'de> {
     }
 
     #[cold]
-    fn stray(&self) -> DecodeError {
-        DecodeError::not_well_formed(if self.rooted {
+    fn stray_text(&self) -> DecodeError {
+        DecodeError::not_well_formed(if self.has_root {
             "text after the root element"
         } else {
             "text before the root element; not XML"
@@ -311,14 +311,14 @@ impl<'de> Pull<'de> {
         let mut text = Cow::Borrowed("");
         loop {
             match self.token()? {
-                Token::Text(piece) => {
-                    let returns = self.has_return && piece.contains('\r');
+                Token::Text(chunk) => {
+                    let returns = self.has_return && chunk.contains('\r');
                     if text.is_empty() && !returns {
-                        text = Cow::Borrowed(piece);
+                        text = Cow::Borrowed(chunk);
                     } else if returns {
-                        text.to_mut().push_str(&piece.replace("\r\n", "\n").replace('\r', "\n"));
+                        text.to_mut().push_str(&chunk.replace("\r\n", "\n").replace('\r', "\n"));
                     } else {
-                        text.to_mut().push_str(piece);
+                        text.to_mut().push_str(chunk);
                     }
                 }
                 Token::Char(c) => text.to_mut().push(c),
@@ -332,7 +332,7 @@ impl<'de> Pull<'de> {
     /// The text of an element without child elements; consumes its end tag.
     #[inline]
     pub(super) fn text(&mut self) -> Result<Cow<'de, str>, DecodeError> {
-        // Most texts are in one piece, and stay as they are.
+        // Most text is a single token, and can be borrowed unchanged.
         let (text, begin) = (self.text, self.next);
         let end = begin + memchr2(b'<', b'&', &text.as_bytes()[begin..]).unwrap_or(0);
         if !self.has_return && self.closes_short(end) {
@@ -410,7 +410,7 @@ impl<'de> Pull<'de> {
         }
     }
 
-    /// Consumes what may follow the root element.
+    /// Consumes the white space, comments and processing instructions after the root element.
     pub(super) fn end(&mut self) -> Result<(), DecodeError> {
         loop {
             if let Token::End = self.token()? {
@@ -432,12 +432,12 @@ impl<'de> Pull<'de> {
         Ok(())
     }
 
-    /// An array or struct begins.
+    /// Enters an array or a struct.
     pub(super) fn descend(&mut self) {
         self.depth += 1;
     }
 
-    /// It has ended.
+    /// Leaves an array or a struct.
     pub(super) fn ascend(&mut self) {
         self.depth -= 1;
     }
@@ -456,14 +456,15 @@ impl<'de> Pull<'de> {
     }
 }
 
-/// What stands before a `>` among the first eight bytes. Its word has these bytes and the `>`, and is compared in one step.
+/// A tag name whose `>` is within the first eight bytes. Name and `>` are packed into one word, for a single
+/// comparison.
 #[inline]
 fn short_name(rest: &[u8]) -> Option<Element<'_>> {
     const fn each(byte: u8) -> u64 {
         u64::from_le_bytes([byte; 8])
     }
     let word = u64::from_le_bytes(*rest.first_chunk()?);
-    // The lowest bit of `ends` is the highest one of the first `>`: only from a byte that is 0 does the subtraction borrow.
+    // The lowest set bit of `ends` is the top bit of the first `>`: the subtraction borrows only from a zero byte.
     let others = word ^ each(b'>');
     let ends = others.wrapping_sub(each(1)) & !others & each(0x80);
     let through = ends ^ ends.checked_sub(1)?;

@@ -64,7 +64,7 @@ pub(super) fn parse_base64(text: &str) -> Result<Vec<u8>, DecodeError> {
     BASE64.decode(text).or_else(packed).map_err(|error| DecodeError::params(format!("invalid base64: {error}")))
 }
 
-/// The beginning of a text in quotes, for messages.
+/// The beginning of a string in quotes, for messages.
 fn clip(text: &str) -> String {
     const LENGTH: usize = 40;
     let mut clipped: String = text.chars().take(LENGTH).collect();

@@ -17,7 +17,7 @@ use super::wide::{I8, push_narrow, rewrite};
 
 type Written = Result<(), EncodeError>;
 
-/// The output, and what it may contain.
+/// The output buffer and the encoding options.
 pub(super) struct Encoder<'o> {
     pub(super) out: &'o mut Vec<u8>,
     nil: bool,
@@ -310,10 +310,10 @@ impl<'e, 'o> Serializer for Inner<'e, 'o> {
     }
 }
 
-/// Escapes what a value displays.
+/// A writer that escapes a value's `Display` output.
 struct DisplayedText<'o> {
     out: &'o mut Vec<u8>,
-    /// Why nothing more can be written.
+    /// The result of the last write, since `fmt::Error` carries no cause.
     written: Written,
 }
 
@@ -387,7 +387,7 @@ pub(super) struct Members<'e, 'o> {
 }
 
 impl Members<'_, '_> {
-    /// Writes what precedes a member's name.
+    /// Writes the opening tags of a member and its name.
     fn begin(&mut self) {
         self.start = self.encoder.out.len();
         self.encoder.out.extend_from_slice(b"<member><name>");

@@ -10,17 +10,17 @@ use super::error::DecodeError;
 use super::flattened::FLATTENED;
 use super::wide;
 
-/// A type, as far as its reader tells of it.
+/// A type's XML-RPC structure, as far as its `Deserialize` implementation reveals it.
 ///
-/// A reader that wants a value of its own form, such as a text with a point, may stop at the one that it gets here. Then
-/// the types of what follows are not known, but the names are.
+/// An implementation that validates its input, such as a string in a special format, may reject the probe's sample
+/// value. The types of the later members are then unknown, but their names are known.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Shape {
     /// Any type, or one that is not known.
     Any,
     /// `<boolean>`.
     Boolean,
-    /// `<int>`, or what stands for one beyond 32 bits.
+    /// `<int>`, or its substitute beyond 32 bits.
     Int,
     /// `<double>`.
     Double,
@@ -30,9 +30,9 @@ pub enum Shape {
     DateTime,
     /// `<base64>`.
     Base64,
-    /// One of these texts.
+    /// One of these strings.
     OneOf(&'static [&'static str]),
-    /// What may be missing.
+    /// An optional value.
     Optional(Box<Self>),
     /// An array of any length, whose elements have one type.
     Array(Box<Self>),
@@ -45,7 +45,7 @@ pub enum Shape {
 }
 
 impl Shape {
-    /// The shape of what `read` reads.
+    /// The shape of the type that `read` deserializes.
     pub fn of<T>(read: impl FnOnce(Probe<'_>) -> Result<T, DecodeError>) -> Self {
         let mut shape = Self::Any;
         // The value is of no use, and an error only ends the search.
@@ -54,11 +54,11 @@ impl Shape {
     }
 }
 
-/// A source of values that notes which types it is asked for.
+/// A deserializer that supplies sample values, and records the requested types.
 #[derive(Debug)]
 pub struct Probe<'a>(&'a mut Shape);
 
-/// Gives a value of a fixed type, and notes the type.
+/// Generates methods that supply a sample scalar and record its type.
 macro_rules! scalars {
     ($($shape:ident: $visit:ident($value:expr) for $($read:ident)+;)+) => {$($(
         fn $read<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
@@ -77,7 +77,7 @@ impl<'de> Deserializer<'de> for Probe<'_> {
         Int: visit_u64(1) for deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128 deserialize_u8
             deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128;
         Double: visit_f64(1.0) for deserialize_f32 deserialize_f64;
-        // A text that is a name, a number and a ballot.
+        // A string that is valid as a name, a number and a ballot.
         String: visit_str("1.1") for deserialize_str deserialize_string deserialize_identifier;
         String: visit_char('1') for deserialize_char;
         Base64: visit_bytes(&[]) for deserialize_bytes deserialize_byte_buf;
@@ -233,13 +233,13 @@ mod tests {
     }
 
     flattened! {
-        /// Some members of its own, and those of another struct.
+        /// A struct with its own members and flattened ones.
         #[derive(Debug, PartialEq)]
         pub(super) struct Row {
-            /// Its own.
+            /// A member before the flattened ones.
             pub name: String,
             flat about: About,
-            /// Its own, too.
+            /// A member after them.
             pub last: Option<bool>,
         }
     }
@@ -267,7 +267,7 @@ mod tests {
         any: Value,
     }
 
-    /// Takes no value that a probe gives.
+    /// A type that rejects the probe's sample value.
     struct Odd;
 
     impl<'de> Deserialize<'de> for Odd {
@@ -278,7 +278,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_tells_its_shape() {
+    fn probe_derives_the_shape_of_a_struct() {
         let pair = Shape::Tuple(vec![Shape::Int, Shape::Double]);
         let rest = vec![("bytes", Shape::Base64), ("date", Shape::DateTime), ("any", Shape::Any)];
         let members = vec![
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_struct_tells_the_members_of_another_one_among_its_own() {
+    fn shape_includes_flattened_members() {
         let optional = |shape| Shape::Optional(Box::new(shape));
         let members = vec![
             ("name", Shape::String),

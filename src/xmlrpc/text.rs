@@ -98,7 +98,7 @@ fn latin1(bytes: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// Whether it is the name of a method: `A-Za-z0-9_.:/`, at least one.
+/// Whether this is a valid method name: one or more of `A-Za-z0-9_.:/`.
 pub(super) fn is_method_name(name: &str) -> bool {
     !name.is_empty()
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'.' | b':' | b'/'))

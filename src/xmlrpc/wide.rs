@@ -26,7 +26,7 @@ const EXACT: i64 = 1 << 53;
 /// Where integers beyond 32 bits are written as `<i8>`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum I8 {
-    /// Everywhere: between programs that know it.
+    /// Everywhere: for programs that support the extension.
     Everywhere,
     /// Only in a [`Fragment`](super::Fragment), which keeps the types that its author chose.
     InFragments,
@@ -122,7 +122,7 @@ impl AnyU64 for Option<u64> {
     const NAME: &'static str = "$synod::xmlrpc::any_u64::Option";
 }
 
-/// The shape of what [`any_u64`] reads under this name.
+/// The shape of the type that [`any_u64`] reads under this name.
 pub(super) fn shape_named(name: &str) -> Option<Shape> {
     match name {
         <u64 as AnyU64>::NAME => Some(Shape::Int),
@@ -135,7 +135,7 @@ pub(super) fn shape_named(name: &str) -> Option<Shape> {
 ///
 /// # Errors
 ///
-/// It has none of these forms, or is negative.
+/// The value has none of these forms, or is negative.
 pub fn any_u64<'de, D: Deserializer<'de>, T: AnyU64>(deserializer: D) -> Result<T, D::Error> {
     struct AnyVisitor<T>(PhantomData<T>);
     impl<'de, T: AnyU64> Visitor<'de> for AnyVisitor<T> {

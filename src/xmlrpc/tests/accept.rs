@@ -126,7 +126,7 @@ fn dates() {
 }
 
 #[test]
-fn a_fault_about_a_date_names_only_what_is_read() {
+fn date_fault_lists_only_accepted_forms() {
     let fault = "yesterday".parse::<DateTime>().unwrap_err();
     let mut forms = fault.message().strip_prefix("invalid date: expected ").unwrap().split("; ");
     let mut next = |before: &str| forms.next().unwrap().strip_prefix(before).unwrap().split(", ").collect::<Vec<_>>();
@@ -143,7 +143,7 @@ fn a_fault_about_a_date_names_only_what_is_read() {
 }
 
 #[test]
-fn types_of_vendors() {
+fn vendor_types_are_accepted_or_named_in_the_fault() {
     let date = || Value::DateTime("19980717T14:08:55.5+02:00".parse().unwrap());
     check(&[
         ("<ex:dateTime>1998-07-17T14:08:55.500+02:00</ex:dateTime>", date()),
@@ -236,7 +236,7 @@ fn names_and_params() {
 }
 
 #[test]
-fn around_the_root() {
+fn prolog_and_trailing_comments_are_accepted() {
     let call = call_with("<value>x</value>");
     for body in [
         format!("<?xml version=\"1.0\"?>{call}"),

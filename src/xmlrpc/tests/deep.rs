@@ -58,7 +58,7 @@ fn deep_documents_are_refused_at_once() {
 }
 
 #[test]
-fn what_is_read_at_the_limit_is_written_again() {
+fn value_at_the_depth_limit_round_trips() {
     on_a_small_stack(|| {
         for (open, close) in [NESTS[0], ("<value><struct><member><name>a</name>", "</member></struct></value>")] {
             let nested = |levels: usize, inner: &str| {
@@ -96,7 +96,7 @@ fn deep_values_drop_and_are_not_written() {
 }
 
 #[test]
-fn wide_values_drop_in_no_time() {
+fn wide_nested_values_can_be_dropped() {
     let wide = Value::Array((0..1000).map(|_| Value::Array(vec![arrays(3), structs(3)])).collect());
     drop(Value::Array(vec![wide.clone(), wide]));
 }

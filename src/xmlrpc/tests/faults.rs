@@ -72,7 +72,7 @@ fn not_well_formed() {
 }
 
 #[test]
-fn what_is_no_xml_rpc_is_told_before_a_wrong_type() {
+fn document_errors_take_precedence_over_type_errors() {
     let body = call_with("<value><int>x</int></value>");
     check(-32602, &[&body]);
     check(-32700, &[&body[..body.len() - 3], &format!("{body}x")]);

@@ -51,7 +51,7 @@ fn missing_and_extra() {
 }
 
 #[test]
-fn an_array_is_not_so_forgiving() {
+fn nested_tuple_needs_its_exact_length() {
     let short = "<array><data><value><int>1</int></value></data></array>";
     check::<((i32, Option<i32>),)>(&[short], Err("parameter 1: invalid length 1, expected a tuple of size 2"));
     check::<((),)>(&[short], Err("parameter 1: expected nil, found <array>"));
@@ -60,7 +60,7 @@ fn an_array_is_not_so_forgiving() {
 }
 
 #[test]
-fn types_and_places() {
+fn type_errors_name_the_parameter_and_member() {
     check::<(i32, String)>(&[ONE, ONE], Err("parameter 2: expected a string, found <int>"));
     check::<(i32,)>(&["1"], Err("parameter 1: expected an integer, found <string>"));
     check::<(i32,)>(&["<double>1.0</double>"], Err("parameter 1: expected an integer, found <double>"));
@@ -77,7 +77,7 @@ fn types_and_places() {
 }
 
 #[test]
-fn numbers_that_clients_cannot_send_otherwise() {
+fn wide_integers_are_accepted_as_strings_and_doubles() {
     check::<(i64, u64)>(&["12345678901", "<string> +12 </string>"], Ok((12_345_678_901, 12)));
     check::<(i64,)>(&["x"], Err("parameter 1: expected an integer, found \"x\""));
     check::<(u64,)>(&["-1"], Err("parameter 1: expected u64, found integer `-1`"));
@@ -92,7 +92,7 @@ fn numbers_that_clients_cannot_send_otherwise() {
 }
 
 #[test]
-fn a_seed_that_reads_nothing_leaves_a_checked_document() {
+fn document_is_validated_even_if_the_seed_reads_nothing() {
     struct Nothing;
     impl<'de> DeserializeSeed<'de> for Nothing {
         type Value = ();

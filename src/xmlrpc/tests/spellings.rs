@@ -29,13 +29,13 @@ impl<'a> Speller<'a> {
         usize::from(*self.choices.next().unwrap()) % below
     }
 
-    /// What may stand between tags.
+    /// Ignorable markup between tags.
     fn gap(&mut self) -> &'static str {
         self.pick(&["", "", " ", "\n\t", "\r\n", "<!-- <int> -->", "<?pi > ?>", "&#32;"])
     }
 
-    /// What may stand within the text of a number.
-    fn crack(&mut self) -> &'static str {
+    /// Ignorable markup within text.
+    fn filler(&mut self) -> &'static str {
         self.pick(&["", "", "<!-- 7 -->", "<?pi 7?>"])
     }
 
@@ -56,7 +56,7 @@ impl<'a> Speller<'a> {
         let digits = number.unsigned_abs().to_string();
         let (head, tail) = digits.split_at(digits.len() / 2);
         let text =
-            [self.pick(&["", " ", "\r\n"]), sign, zeros, head, self.crack(), tail, self.pick(&["", "\t"])].concat();
+            [self.pick(&["", " ", "\r\n"]), sign, zeros, head, self.filler(), tail, self.pick(&["", "\t"])].concat();
         let names = ["int", "i1", "i2", "i4", "i8", "biginteger", "ex:i1", "ex:i2", "ex:i8", "x:biginteger"];
         self.element(&names, &text)
     }
@@ -66,7 +66,7 @@ impl<'a> Speller<'a> {
         self.element(&["double", "ex:float", "y:float"], &text)
     }
 
-    /// A text in pieces of every possible kind.
+    /// A string with its characters spelled in every possible way.
     fn text(&mut self, text: &str) -> String {
         let mut out = String::new();
         for c in text.chars() {
@@ -82,7 +82,7 @@ impl<'a> Speller<'a> {
                 (_, '>') => out += "&gt;",
                 _ => out.push(c),
             }
-            out += self.crack();
+            out += self.filler();
         }
         out
     }
@@ -297,7 +297,7 @@ fn likely_value() -> impl Strategy<Value = Value> {
 }
 
 /// Contents of a value, some of them invalid.
-const DOUBTFUL: [&str; 16] = [
+const EDGE_CASES: [&str; 16] = [
     "<int>x</int>",
     "<int/>",
     "<int>9223372036854775808</int>",
@@ -353,8 +353,8 @@ proptest! {
 }
 
 #[test]
-fn types_agree_with_values_also_on_what_is_wrong() {
-    for inner in DOUBTFUL {
+fn typed_and_untyped_reads_agree_on_invalid_input() {
+    for inner in EDGE_CASES {
         agree_on_all_types(&call_with(&format!("<value>{inner}</value>")));
         let value = format!("<value>{inner}</value>");
         agree_on_all_types(&call_with(&format!("<value><array><data>{value}</data></array></value>")));
@@ -364,7 +364,7 @@ fn types_agree_with_values_also_on_what_is_wrong() {
 }
 
 #[test]
-fn the_types_do_agree_on_something() {
+fn typed_and_untyped_reads_both_accept_valid_input() {
     let point = "<struct><member><value>5</value><name>x</name></member></struct>";
     let body = call_with(&format!("<value>{point}</value>"));
     assert_eq!(agree::<Point>(&body), Some(Point { x: 5, y: None, z: 0 }));

@@ -10,47 +10,47 @@ use quick_xml::events::Event;
 use super::pull::{Pull, Tag, Token};
 use super::*;
 
-/// A piece of a document. Adjacent texts are joined, because their boundaries do not matter.
+/// A normalized token. Adjacent text is joined, because its boundaries do not matter.
 #[derive(Debug, PartialEq)]
-enum Piece {
+enum Item {
     Open,
     Close,
     Text(String),
 }
 
-fn push_text(pieces: &mut Vec<Piece>, more: &str) {
-    match pieces.last_mut() {
-        Some(Piece::Text(text)) => text.push_str(more),
+fn push_text(items: &mut Vec<Item>, more: &str) {
+    match items.last_mut() {
+        Some(Item::Text(text)) => text.push_str(more),
         _ if more.is_empty() => {}
-        _ => pieces.push(Piece::Text(more.to_owned())),
+        _ => items.push(Item::Text(more.to_owned())),
     }
 }
 
-/// Our pieces, and whether the document is well formed.
-fn ours(document: &str) -> (Vec<Piece>, bool) {
+/// The tokens of `pull.rs`, and whether the document is well formed.
+fn ours(document: &str) -> (Vec<Item>, bool) {
     let mut pull = Pull::new(document, &Limits::default());
-    let mut pieces = Vec::new();
+    let mut items = Vec::new();
     loop {
         match pull.token() {
-            Ok(Token::Open(_)) => pieces.push(Piece::Open),
-            Ok(Token::Close) => pieces.push(Piece::Close),
-            Ok(Token::Text(text)) => push_text(&mut pieces, text),
-            Ok(Token::Char(c)) => push_text(&mut pieces, c.encode_utf8(&mut [0; 4])),
-            Ok(Token::End) => return (pieces, true),
-            Err(_) => return (pieces, false),
+            Ok(Token::Open(_)) => items.push(Item::Open),
+            Ok(Token::Close) => items.push(Item::Close),
+            Ok(Token::Text(text)) => push_text(&mut items, text),
+            Ok(Token::Char(c)) => push_text(&mut items, c.encode_utf8(&mut [0; 4])),
+            Ok(Token::End) => return (items, true),
+            Err(_) => return (items, false),
         }
     }
 }
 
-/// The pieces of quick-xml alone, with all its checks and the rules about the root. `None` for documents that it does
+/// The tokens of quick-xml alone, with all its checks and the rules about the root. `None` for documents that it does
 /// not check: with declarations, document types or references.
-fn theirs(document: &str) -> Option<(Vec<Piece>, bool)> {
+fn theirs(document: &str) -> Option<(Vec<Item>, bool)> {
     let mut reader = Reader::from_str(document);
     reader.config_mut().check_comments = true;
-    let mut pieces = Vec::new();
+    let mut items = Vec::new();
     let (mut open, mut rooted) = (0, false);
     loop {
-        let Ok(event) = reader.read_event() else { return Some((pieces, false)) };
+        let Ok(event) = reader.read_event() else { return Some((items, false)) };
         if open == 0 {
             let stray = match &event {
                 Event::Start(_) | Event::Empty(_) => std::mem::replace(&mut rooted, true),
@@ -59,23 +59,23 @@ fn theirs(document: &str) -> Option<(Vec<Piece>, bool)> {
                 _ => false,
             };
             if stray {
-                return Some((pieces, false));
+                return Some((items, false));
             }
         }
         match event {
             Event::Start(_) => {
                 open += 1;
-                pieces.push(Piece::Open);
+                items.push(Item::Open);
             }
-            Event::Empty(_) => pieces.extend([Piece::Open, Piece::Close]),
+            Event::Empty(_) => items.extend([Item::Open, Item::Close]),
             Event::End(_) => {
                 open -= 1;
-                pieces.push(Piece::Close);
+                items.push(Item::Close);
             }
-            Event::Text(text) if open > 0 => push_text(&mut pieces, &text),
-            Event::CData(text) => push_text(&mut pieces, &text),
+            Event::Text(text) if open > 0 => push_text(&mut items, &text),
+            Event::CData(text) => push_text(&mut items, &text),
             Event::Text(_) | Event::Comment(_) | Event::PI(_) => {}
-            Event::Eof => return Some((pieces, rooted && open == 0)),
+            Event::Eof => return Some((items, rooted && open == 0)),
             Event::Decl(_) | Event::DocType(_) | Event::GeneralRef(_) => return None,
         }
     }
@@ -85,13 +85,13 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
     #[test]
-    fn tokens_are_those_of_quick_xml(pieces in vec(prop::sample::select(vec![
+    fn tokens_are_those_of_quick_xml(items in vec(prop::sample::select(vec![
         "<a>", "</a>", "<a>", "</a>", "<a/>", "<b>", "</b>", "<a >", "</a >", "<a x='>'>", "<a x=\"/>\"/>", "<a\n/>", "<ns:a-b.c_1>",
         "</ns:a-b.c_1>", "<é>", "</é>", "<a", "</a", "</", "<", ">", "/>", "/", "'", "\"", "text", " ", "\r\n", "ü", "<!-- c -->",
         "<!-- -- -->", "<![CDATA[", "]]>", "<![CDATA[x]]>", "<?pi ?>", "<?", "?>", "<!", "<1>", "<>", "</>", "<a<b>", "<a'>", "</a'>",
         "<int>", "</int>", "<int></int>", "<int/>", "</int >", "</in>", "<boolean>", "</boolean>", "</booleans>", "<i4>?</i8>",
     ]), 0..14)) {
-        for document in [pieces.concat(), format!("<params>{}</params> ", pieces.concat())] {
+        for document in [items.concat(), format!("<params>{}</params> ", items.concat())] {
             if let Some(theirs) = theirs(&document) {
                 prop_assert_eq!(ours(&document), theirs, "{}", document);
             }
@@ -99,7 +99,7 @@ proptest! {
     }
 }
 
-/// What a step of the grammar reads: by its shortcut for plain markup, or from the tokens alone.
+/// Runs one step of the grammar, by its fast path for plain markup or from the tokens alone, and returns its result.
 fn step(pull: &mut Pull<'_>, step: u8, has_shortcuts: bool) -> Result<String, DecodeError> {
     let is_value = |pull: &mut Pull<'_>| match pull.tag()? {
         Some(tag) if tag != Tag::Value => Err(pull.unexpected("<value>")),
@@ -124,17 +124,17 @@ fn step(pull: &mut Pull<'_>, step: u8, has_shortcuts: bool) -> Result<String, De
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(3000))]
 
-    /// Before each token, every step is tried; what is left to read afterwards must be equal, too.
+    /// Before each token, every step is tried; the remaining tokens must be equal, too.
     #[test]
-    fn shortcuts_read_what_the_tokens_say(pieces in vec(prop::sample::select(vec![
+    fn fast_paths_match_the_tokenizer(items in vec(prop::sample::select(vec![
         "<value>", "</value>", "<value>", "</value>", "<value/>", "<value >", "</value >", "<values>", "<name>", "</name>", "<name/>",
         "text", " ", "\r\n", "ü", "&amp;", "<!-- c -->", "<![CDATA[x]]>", "<", "</",
     ]), 0..10)) {
-        let document = pieces.concat();
-        for (before, tried) in (0..=pieces.len()).flat_map(|before| (0..4).map(move |tried| (before, tried))) {
+        let document = items.concat();
+        for (before, tried) in (0..=items.len()).flat_map(|before| (0..4).map(move |tried| (before, tried))) {
             let read = |has_shortcuts| {
                 let mut pull = Pull::new(&document, &Limits::default());
-                let steps = iter::repeat_n(4, before).chain([tried]).chain(iter::repeat_n(4, pieces.len()));
+                let steps = iter::repeat_n(4, before).chain([tried]).chain(iter::repeat_n(4, items.len()));
                 let mut steps = steps.map(|next| step(&mut pull, next, has_shortcuts).map_err(|error| error.to_string()));
                 let mut read = Vec::new();
                 while read.last().is_none_or(Result::is_ok) && let Some(next) = steps.next() {
@@ -148,7 +148,7 @@ proptest! {
 }
 
 #[test]
-fn a_name_that_holds_the_end_of_a_tag_is_never_closed() {
+fn tag_name_containing_a_closing_bracket_never_matches() {
     let document = "<a'><a x='>'></a'><a>";
     assert_eq!(Some(ours(document)), theirs(document));
 }

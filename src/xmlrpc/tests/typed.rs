@@ -102,7 +102,7 @@ fn typed_and_untyped_agree() {
 }
 
 #[test]
-fn unknown_members_are_passed_over() {
+fn unknown_struct_members_are_skipped() {
     #[derive(Debug, PartialEq, Deserialize)]
     struct Small {
         b: i32,

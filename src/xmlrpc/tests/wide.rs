@@ -1,4 +1,4 @@
-//! Answers without `<i8>`: the forms that replace it, and that they are read back.
+//! Responses without `<i8>`: the forms that replace it, and that they are read back.
 
 use std::collections::BTreeMap;
 
@@ -40,7 +40,7 @@ fn integers_beyond_32_bits() {
 }
 
 #[test]
-fn a_fragment_keeps_all_else() {
+fn rewriting_i8_leaves_the_rest_of_a_fragment_unchanged() {
     let text = "<i8>5000000000</i8> & </i8><i8>";
     let inner = Value::Array(vec![Value::Int(1 << 40), text.into(), Value::Int(7), Value::Int(-(1 << 40))]);
     let value = Value::Struct([(text.to_owned(), inner), ("b".to_owned(), Value::Int(i64::MAX))].into());
@@ -53,7 +53,7 @@ fn a_fragment_keeps_all_else() {
 }
 
 #[test]
-fn it_ends_where_it_is_said() {
+fn with_i8_applies_only_to_its_wrapped_value() {
     let long = 1_u64 << 40;
     let text = written(I8::Everywhere, (long, WithI8(I8::InFragments, (long, Some(long))), long));
     let (i8, double) = ("<value><i8>1099511627776</i8></value>", "<value><double>1099511627776.0</double></value>");
@@ -79,7 +79,7 @@ struct Flat {
 }
 
 #[test]
-fn types_read_them_also_out_of_buffers() {
+fn wide_integers_round_trip_in_flattened_structs() {
     for number in [0, 1 << 31, 1 << 53, (1 << 53) + 1, i64::MAX as u64] {
         for sometimes in [None, Some(number)] {
             let inner = Flat { always: number, sometimes };
