@@ -19,11 +19,11 @@ use crate::api::{ProcessState, RestartOptions, Restarted, Status};
 use crate::rpc::client::CallError;
 use crate::rpc::xray::acceptors;
 
-/// How long the nodes may take for a step.
-const PATIENCE: Duration = Duration::from_secs(10);
-/// How long to wait for what need not happen, such as the end of an election.
-const MOMENT: Duration = Duration::from_secs(2);
-/// The first and the longest pause between two looks at the nodes.
+/// The timeout of one step.
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout for optional conditions, such as the end of an election.
+const BRIEF_TIMEOUT: Duration = Duration::from_secs(2);
+/// The initial and the maximum polling interval.
 const POLL: [Duration; 2] = [Duration::from_micros(300), Duration::from_millis(4)];
 
 /// A way to call the nodes of a lab.
@@ -31,17 +31,17 @@ pub trait Nodes: Sync {
     /// The members and the other nodes that a restart must reach, in ascending order.
     fn all(&self) -> Vec<NodeId>;
 
-    /// Calls a method. None takes longer than the start of a node.
+    /// Calls a method. The slowest one waits for a node to start.
     ///
     /// # Errors
     /// Those of any client; [`CallError::Unreachable`] means that the node is down.
     fn call<P: Serialize, T: DeserializeOwned>(&self, node: NodeId, method: &str, params: &P) -> Result<T, CallError>;
 }
 
-/// Why something was not done. The texts are for people, and say what to do.
+/// Why a lab operation failed. The messages are for users, and include the remedy.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The request does not fit the cluster.
+    /// The request is invalid for this cluster.
     #[error("{0}")]
     Usage(String),
     /// The state of the lab does not allow it.
@@ -50,28 +50,28 @@ pub enum Error {
     /// Too few nodes are up; nothing was done.
     #[error("{0}")]
     Unavailable(String),
-    /// It has begun, and did not end.
+    /// The operation started, and its outcome is unknown.
     #[error("{0}")]
     Unknown(String),
-    /// The call of a node failed.
+    /// A call to a node failed.
     #[error("node {0}: {1}")]
     Call(NodeId, #[source] CallError),
 }
 
-/// What a restart deletes.
+/// The state that a restart deletes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// What was promised, accepted and decided. Keys, files, boards and locks stay.
+    /// The promises, accepted values and learned values of Paxos. Keys, files, boards and locks are kept.
     Agreement,
-    /// Everything.
+    /// All state.
     All,
 }
 
-/// Restarts all nodes that are up; the others follow when they are started. Returns a line for each node, and a last one
-/// that sums up.
+/// Restarts all nodes that are up; the others follow when they are started. Returns a line for each node, and a summary
+/// line.
 ///
 /// # Errors
-/// No node is up, or one refuses or does not answer; the others are restarted all the same.
+/// No node is up, or one refuses or does not respond; the others are still restarted.
 pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     let options = RestartOptions { all: scope == Scope::All };
     let restarted: BTreeMap<NodeId, Restarted> = call_all(nodes, "restart", &(options,))?;
@@ -80,8 +80,8 @@ pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     }
     settled(nodes)?;
     if scope == Scope::Agreement {
-        // Without a leader the restart is done all the same.
-        poll(MOMENT, || Ok(has_elected(&statuses(nodes)?).then_some(())))?;
+        // The restart succeeds even if no leader is elected.
+        poll(BRIEF_TIMEOUT, || Ok(has_elected(&statuses(nodes)?).then_some(())))?;
     }
     let line = |node: NodeId| match restarted.get(&node) {
         Some(answer) => answer.message.clone(),
@@ -99,52 +99,52 @@ pub(crate) fn end_faults(nodes: &impl Nodes) -> Result<(), Error> {
     ["lab.link.heal", "lab.gate.clear"].into_iter().try_for_each(call)
 }
 
-/// Has the nodes' parent kill a node. Returns a sentence for people.
+/// Kills a node through the lab's parent process. Returns a message for the user.
 ///
 /// # Errors
-/// The node is down, or the last one that is up; or neither a shell nor `synod up` has started the nodes.
+/// The node is down, or is the last one up; or the nodes were not started by a shell or `synod up`.
 pub fn crash(nodes: &impl Nodes, node: NodeId) -> Result<String, Error> {
-    ask_parent(nodes, "lab.node.crash", node).map(|()| crashed(node))
+    call_parent(nodes, "lab.node.crash", node).map(|()| crashed(node))
 }
 
-/// Has the nodes' parent start a node, and waits until that answers. Returns a sentence for people.
+/// Starts a node through the lab's parent process, and waits until the node responds. Returns a message for the user.
 ///
 /// # Errors
 /// The node is up or does not start, no other node is up, or neither a shell nor `synod up` has started the nodes.
 pub fn start(nodes: &impl Nodes, node: NodeId) -> Result<String, Error> {
-    ask_parent(nodes, "lab.node.start", node).map(|()| started(nodes, node))
+    call_parent(nodes, "lab.node.start", node).map(|()| started(nodes, node))
 }
 
-/// What to say of a node that was killed.
+/// The message that reports a killed node.
 #[must_use]
 pub fn crashed(node: NodeId) -> String {
     format!("Node {node} was killed. Its promises and accepted values are durable.")
 }
 
-/// What to say of a node that was started again. It first gives the node a moment to hear of a restart that it has missed,
-/// because until then it answers with the old decision.
+/// The message that reports a started node. First waits briefly for the node to learn of any restart that it has
+/// missed, because until then it returns the old chosen value.
 #[must_use]
 pub fn started(nodes: &impl Nodes, node: NodeId) -> String {
-    // A node that is cut off hears nothing, and is up all the same.
-    _ = poll(MOMENT, || Ok(have_same_restart(&statuses(nodes)?).then_some(())));
+    // A partitioned node never learns of it, but is still up.
+    _ = poll(BRIEF_TIMEOUT, || Ok(have_same_restart(&statuses(nodes)?).then_some(())));
     format!("Node {node} is up again.")
 }
 
-fn ask_parent(nodes: &impl Nodes, method: &str, node: NodeId) -> Result<(), Error> {
+fn call_parent(nodes: &impl Nodes, method: &str, node: NodeId) -> Result<(), Error> {
     let mut all = nodes.all();
-    // The node itself comes last: once it is killed, it cannot answer.
-    all.sort_by_key(|asked| *asked == node);
-    for asked in all {
-        match nodes.call::<_, ProcessState>(asked, method, &(node,)) {
+    // Try the target node last: once it is killed, it cannot respond.
+    all.sort_by_key(|via| *via == node);
+    for via in all {
+        match nodes.call::<_, ProcessState>(via, method, &(node,)) {
             Err(CallError::Unreachable(_)) => {}
-            answer => return answer.map(|_| ()).map_err(|error| Error::Call(asked, error)),
+            answer => return answer.map(|_| ()).map_err(|error| Error::Call(via, error)),
         }
     }
     let text = "unavailable: no node is reachable; nothing was done; only the shell that launched them can start one";
     Err(Error::Unavailable(text.to_owned()))
 }
 
-/// Calls all nodes at once, and returns the answers of those that are up.
+/// Calls all nodes concurrently, and returns the responses of those that are up.
 fn call_all<T: DeserializeOwned + Send>(
     nodes: &impl Nodes,
     method: &str,
@@ -168,10 +168,10 @@ fn statuses(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
     call_all(nodes, "status", &(Instance::default(),))
 }
 
-/// The same, once the acceptors have heard of each other's restarts and resets.
+/// Like [`statuses`], but waits until the acceptors agree on the last restart and reset.
 fn settled(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
     let text = "timed out waiting for the last restart or reset to reach all nodes; run 'restart'";
-    poll(PATIENCE, || Ok(Some(statuses(nodes)?).filter(have_same_restart)))?
+    poll(STEP_TIMEOUT, || Ok(Some(statuses(nodes)?).filter(have_same_restart)))?
         .ok_or_else(|| Error::Unknown(text.to_owned()))
 }
 
@@ -182,18 +182,18 @@ fn have_same_restart(statuses: &BTreeMap<NodeId, Status>) -> bool {
     counts.collect::<BTreeSet<_>>().len() <= 1
 }
 
-/// Whether all nodes that hear a majority name one leader.
+/// Whether all nodes that reach a majority report the same leader.
 fn has_elected(statuses: &BTreeMap<NodeId, Status>) -> bool {
     let voters = statuses.values().filter_map(|status| status.log.as_ref()).filter(|log| log.eligible);
     let leaders: BTreeSet<_> = voters.map(|log| log.leader.zip(log.epoch)).collect();
     leaders.len() <= 1 && !leaders.contains(&None)
 }
 
-/// Looks until there is a result; `None` if the time is up.
-fn poll<T>(patience: Duration, mut look: impl FnMut() -> Result<Option<T>, Error>) -> Result<Option<T>, Error> {
-    let (deadline, [mut pause, longest]) = (Instant::now() + patience, POLL);
+/// Polls until there is a result; `None` on timeout.
+fn poll<T>(timeout: Duration, mut check: impl FnMut() -> Result<Option<T>, Error>) -> Result<Option<T>, Error> {
+    let (deadline, [mut pause, longest]) = (Instant::now() + timeout, POLL);
     loop {
-        let found = look()?;
+        let found = check()?;
         if found.is_some() || Instant::now() > deadline {
             return Ok(found);
         }

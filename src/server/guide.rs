@@ -108,13 +108,13 @@ pub fn sections() -> impl Iterator<Item = (&'static str, &'static [Chapter])> {
     CHAPTERS.chunk_by(|chapter, next| chapter.section == next.section).map(|chapters| (chapters[0].section, chapters))
 }
 
-/// The chapter of a name, in any case.
+/// Looks up a chapter by name, ignoring case.
 #[must_use]
 pub fn chapter(name: &str) -> Option<&'static Chapter> {
     CHAPTERS.iter().find(|chapter| chapter.name.eq_ignore_ascii_case(name))
 }
 
-/// The glossary's spelling and definition of a term, which may be in any case and in the plural.
+/// The glossary's spelling and definition of a term. Ignores case, and accepts plurals.
 #[must_use]
 pub fn term(name: &str) -> Option<(&'static str, &'static str)> {
     let name = name.to_lowercase();
@@ -129,19 +129,19 @@ pub fn terms() -> impl Iterator<Item = (&'static str, &'static str)> {
 }
 
 impl Chapter {
-    /// The title, with which the text begins.
+    /// The title, which is the first line of the text.
     #[must_use]
     pub fn title(&self) -> &'static str {
         self.markdown.lines().next().unwrap_or_default().trim_start_matches("# ")
     }
 
-    /// The text as a terminal shows it. Ends in a line feed.
+    /// The text rendered for a terminal. Ends in a line feed.
     #[must_use]
     pub fn in_terminal(&self) -> String {
         terminal::draw(self.parse())
     }
 
-    /// The text, taken apart, without the comments that say where a table comes from.
+    /// The Markdown events of the text, without the comments that mark generated tables.
     pub(crate) fn parse(&self) -> impl Iterator<Item = Event<'static>> + use<> {
         let is_comment = |event: &Event<'_>| match event {
             Event::Start(Tag::HtmlBlock) | Event::End(TagEnd::HtmlBlock) => true,

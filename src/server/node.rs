@@ -53,28 +53,28 @@ use synod_store::StoreError;
 pub use self::disk_space::FreeSpace;
 pub use crate::compat::in_node::*;
 
-/// What takes the driver's messages to the other nodes. No call blocks.
+/// Carries the driver's messages to the other nodes. No call blocks.
 pub(crate) trait Transport: Send + Sync {
-    /// Sends a message, unless the lab holds it.
+    /// Sends a message, unless a lab gate holds it.
     fn send(&self, outgoing: Outgoing);
 
-    /// Returns a message of the node to itself, unless the lab holds it.
+    /// Passes a loopback message through the lab's gates; `None` if a gate holds it.
     fn admit(&self, outgoing: Outgoing) -> Option<Outgoing>;
 
     /// Sends the messages that were held or delayed until now. The driver calls this at every tick.
     fn release_due(&self);
 
-    /// Takes the nodes that this one has something to say to, and their addresses.
+    /// Sets the peers and their addresses.
     fn set_peers(&self, addresses: BTreeMap<NodeId, Arc<str>>);
 
     /// The typical round trip to each peer that responds.
     fn round_trips(&self) -> BTreeMap<NodeId, Duration>;
 
-    /// What the lab does to an answer to this node.
-    fn fate(&self, to: NodeId) -> FaultAction;
+    /// The injected link fault, if any, for a response to `to`.
+    fn link_fault(&self, to: NodeId) -> FaultAction;
 
-    /// Ends all faults of the lab, and drops what they held.
-    fn end_faults(&self);
+    /// Clears all injected faults, and drops the held and delayed messages.
+    fn clear_faults(&self);
 }
 
 /// Why a node did not start, or stopped.
@@ -86,15 +86,15 @@ pub enum NodeError {
     /// The store cannot be read or written.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The system refused a thread, a file or a socket.
+    /// The operating system could not provide a thread, a file or a socket.
     #[error("{doing}: {source}")]
     Io {
-        /// What the node was doing.
+        /// The operation that failed.
         doing: &'static str,
         /// The system's error.
         source: io::Error,
     },
-    /// A thread panicked. This is a bug; the log says more.
+    /// A thread panicked. This is a bug; the diagnostic log has the details.
     #[error("the node's driver panicked; this is a bug; see the diagnostic log")]
     Panicked,
 }

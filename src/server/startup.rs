@@ -33,33 +33,33 @@ use crate::rpc::handle::Handle;
 use crate::rpc::http::{self, Server};
 use crate::web::{LocalWeb, Web};
 
-/// How long a stopping node waits for the calls in flight. The longest deadline of a call would keep the shell waiting,
-/// so the clients of unfinished calls learn that the node stopped.
+/// How long a stopping node waits for the calls in flight. Waiting for the longest deadline would block the shell, so
+/// unfinished calls fail with the fault that the node stopped.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// The most connections of the Unix socket: local programs are few.
-const MAX_LOCAL: usize = 256;
+/// The maximum number of Unix socket connections; local clients are few.
+const MAX_LOCAL_CONNECTIONS: usize = 256;
 
 /// The configuration of a node.
 #[derive(Debug)]
 pub struct Settings {
     /// The node's id.
     pub id: NodeId,
-    /// The contacts and where they listen, as `HOST:PORT`; this node too, unless it joins. At bootstrap they become the
+    /// The contacts and their addresses, as `HOST:PORT`; this node too, unless it joins. At bootstrap they become the
     /// initial members.
     pub members: BTreeMap<NodeId, String>,
-    /// Whether the node joins a cluster that exists. It does not count itself as a member until the log says so.
+    /// Whether the node joins an existing cluster. It counts itself as a member only once the log lists it.
     pub join: bool,
     /// Whether the cluster is new, so that an empty directory is expected. Otherwise a node with an empty directory
-    /// asks its peers whether it ever had a memory.
+    /// checks with its peers whether it has lost state.
     pub new: bool,
-    /// The generation in which a node without a memory begins, if not the first; see [`synod_protocol::host`].
+    /// The initial generation of a node without state, if not the first; see [`synod_protocol::host`].
     pub generation: Option<u64>,
-    /// The directory of the node's state.
+    /// The data directory.
     pub data: PathBuf,
     /// The directory of the node's seal, if it is not `data`.
     pub seal: Option<PathBuf>,
-    /// Whether the node is a lab node: it can be restarted and gated, and takes messages of guests.
+    /// Whether the node is a lab node, which allows restarts and fault injection, and accepts messages from guests.
     pub lab: bool,
     /// The process that started the lab, if it kills and starts nodes on request.
     pub parent: Option<Parent>,
@@ -73,7 +73,7 @@ pub struct Settings {
     pub open_metrics: bool,
     /// The node's certificate, if it listens with TLS. Clients may call the node by the names in it.
     pub tls: Option<http::ServerCertificate>,
-    /// The address that the node was told to listen on, as `HOST:PORT`: clients may call the node by this name, too.
+    /// The configured listen address, as `HOST:PORT`. Clients may call the node by this name, too.
     pub listen: Option<String>,
     /// Further names by which clients may call the node, without a port: those of a load balancer, for example.
     pub hosts: Vec<String>,
@@ -135,7 +135,7 @@ pub enum DecidedFormat {
 pub struct Node {
     handle: Arc<Handle>,
     server: Server,
-    /// The server on the Unix socket. The file lives until no call comes from there any more.
+    /// The server on the Unix socket. The socket file is kept until that server has closed.
     local: Mutex<Option<(Server, SocketFile)>>,
     driver: Mutex<Option<JoinHandle<Result<(), NodeError>>>>,
 }
@@ -144,7 +144,7 @@ impl Node {
     /// Starts a node on a socket that already listens.
     ///
     /// # Errors
-    /// The settings contradict each other, the state cannot be read, or the system refuses a thread.
+    /// The settings contradict each other, the state cannot be read, or a thread cannot be started.
     pub fn start(settings: Settings, listener: TcpListener) -> Result<Self, NodeError> {
         Self::start_with_lessons(settings, listener, None)
     }
@@ -205,9 +205,9 @@ impl Node {
         // Clients may call the node by every name that an operator has given it, even after the start.
         let (known, tls) = (Arc::clone(&handle), handle.tls.clone());
         let names = http::Names::new(move |name| {
-            let is_it = |address: &str| host_of(address).is_some_and(|host| host.eq_ignore_ascii_case(name));
-            known.peers.own_address().is_some_and(|own| is_it(&own))
-                || known.peers.addresses().values().any(|address| is_it(address))
+            let has_name = |address: &str| host_of(address).is_some_and(|host| host.eq_ignore_ascii_case(name));
+            known.peers.own_address().is_some_and(|own| has_name(&own))
+                || known.peers.addresses().values().any(|address| has_name(address))
                 || known.tls.as_ref().is_some_and(|certified| certified.names(name))
         });
         let options = http::Options {
@@ -220,7 +220,8 @@ impl Node {
             max_connections: http::raise_limit(),
             ..http::Options::default()
         };
-        let plain = http::Options { tls: None, loopback_only: true, max_connections: MAX_LOCAL, ..options.clone() };
+        let plain =
+            http::Options { tls: None, loopback_only: true, max_connections: MAX_LOCAL_CONNECTIONS, ..options.clone() };
         let open_local = |socket: LocalSocket| {
             let (listener, file) = socket.into_parts();
             Server::open(listener, plain, Arc::new(LocalWeb(Arc::clone(&web)))).map(|server| (server, file))
@@ -236,7 +237,7 @@ impl Node {
         self.handle.node_info.address
     }
 
-    /// Who may call the node.
+    /// The node's access control.
     #[must_use]
     pub fn access(&self) -> &Access {
         &self.handle.access
@@ -260,14 +261,14 @@ impl Node {
         shutdown::retire(&self.handle);
     }
 
-    /// Stops the node: it takes no new calls, answers those in flight, and writes what was decided. A second call does
-    /// nothing.
+    /// Stops the node: it accepts no new calls, completes those in flight, and persists the learned values. A second
+    /// call does nothing.
     ///
     /// # Errors
     /// The error that had already ended the node, if there was one.
     pub fn stop(&self) -> Result<(), NodeError> {
         let Some(driver) = self.driver.lock().take() else { return Ok(()) };
-        // A driver that has ended answers no call, so there is nothing to wait for.
+        // A stopped driver completes no call, so there is nothing to wait for.
         let grace = if driver.is_finished() { Duration::ZERO } else { GRACE };
         let local = self.local.lock().take();
         local.iter().for_each(|(server, _)| server.close(grace));

@@ -132,9 +132,9 @@ impl http::Service for Web {
         }
         let authorization = request.headers.value("Authorization");
         match self.nodes.handle.access.check(authorization, request.certified, request.peer.ip()) {
-            Ok(known) => self.answer_authenticated(request, known),
+            Ok(principal) => self.answer_authenticated(request, principal),
             Err(denied) => {
-                self.nodes.handle.refusals.stranger(request.peer.ip());
+                self.nodes.handle.refusals.unauthenticated(request.peer.ip());
                 match (denied, request.certified) {
                     (Denied::NotInFile, Some(name)) => not_in_file(request, name),
                     _ => denial(denied, self.nodes.handle.tls.is_some(), self.refusal_form(request.path)),
@@ -184,25 +184,25 @@ impl Web {
         node != handle.node_info.id.to_string() && !(is_foreign && request.method == Method::Post)
     }
 
-    /// Answers a client that the node knows.
-    fn answer_authenticated(&self, request: &Request<'_>, known: Principal) -> Reply {
+    /// Handles a request of an authenticated client.
+    fn answer_authenticated(&self, request: &Request<'_>, principal: Principal) -> Reply {
         if request.method == Method::Post && is_for_calls(request.path) {
             let cluster = request.headers.value(cluster_id::HEADER);
-            return self.service.answer(request.body, &known, cluster, &|| Some(request.defer()));
+            return self.service.answer(request.body, &principal, cluster, &|| Some(request.defer()));
         }
         if request.method == Method::Post
             && let Some(method) = method_of(request.path)
         {
-            return self.service.answer_json(method, request, &known);
+            return self.service.answer_json(method, request, &principal);
         }
         let authorization = request.headers.value("Authorization").map(str::to_owned);
         let authorization =
             authorization.or_else(|| request.certified.and_then(|user| self.nodes.handle.access.header_for(user)));
-        let caller = Caller { known, authorization };
-        let reply = if !caller.known.grant.includes(Role::Reader) {
+        let caller = Caller { principal, authorization };
+        let reply = if !caller.principal.grant.includes(Role::Reader) {
             refusal(request, 403, "This page needs a user's credentials, not the cluster secret.")
-        } else if caller.known.rules.is_some() {
-            // Parts of it are kept, and shown to several users.
+        } else if caller.principal.rules.is_some() {
+            // Parts of the page are cached, and shared between users.
             refusal(request, 403, "This page shows all data, so users with access rules cannot open it; use the API.")
         } else if let Some(reply) = self.lessons_for(&caller).and_then(|lessons| lessons.respond(request)) {
             reply
@@ -215,7 +215,7 @@ impl Web {
     }
 
     /// # Errors
-    /// The system gives no random numbers.
+    /// The system's random number generator fails.
     pub(crate) fn new(
         handle: Arc<Handle>,
         calling: &Calling,
@@ -232,7 +232,7 @@ impl Web {
     }
 
     fn lessons_for(&self, caller: &Caller) -> Option<&dyn Lessons> {
-        self.lessons.as_deref().filter(|_| caller.known.grant.includes(Role::Admin))
+        self.lessons.as_deref().filter(|_| caller.principal.grant.includes(Role::Admin))
     }
 
     fn site(&self, caller: &Caller) -> Site {
@@ -244,7 +244,7 @@ impl Web {
             return refusal(request, 400, "Invalid query string.");
         };
         let path = match request.path {
-            "/" if self.nodes.handle.node_info.lab && caller.known.grant.includes(Role::Admin) => page::STAGE,
+            "/" if self.nodes.handle.node_info.lab && caller.principal.grant.includes(Role::Admin) => page::STAGE,
             "/" => page::DASHBOARD,
             path => path,
         };
@@ -282,7 +282,7 @@ impl Web {
             return refusal(request, 400, "Invalid instance name.");
         };
         let topic = topic(query, self.nodes.handle.node_info.lab);
-        let has_stage = page.path == page::STAGE && caller.known.grant.includes(Panel::Stage.role());
+        let has_stage = page.path == page::STAGE && caller.principal.grant.includes(Panel::Stage.role());
         let run = has_stage.then(|| self.runs.lock().last(&self.nodes, caller, topic, instance.as_ref()));
         let step = query.value("step").and_then(|step| step.parse::<usize>().ok()?.checked_sub(1));
         let selection = run.as_deref().map(|run| Selection { run, topic, step });
@@ -291,8 +291,13 @@ impl Web {
             Ok(view) => {
                 let token = self.token.as_str();
                 let site = self.site(caller);
-                let context =
-                    page::Context { after: &after, pinned: instance.as_ref(), token, grant: caller.known.grant, site };
+                let context = page::Context {
+                    after: &after,
+                    pinned: instance.as_ref(),
+                    token,
+                    grant: caller.principal.grant,
+                    site,
+                };
                 html::reply(200, page::live(page, selection.as_ref(), &view, &context))
             }
             Err(fault) => refusal(request, status_of(&fault), &fault.string),
@@ -301,7 +306,7 @@ impl Web {
 
     /// The run for the stage, unless the client has this version of it.
     fn run(&self, request: &Request<'_>, caller: &Caller, query: &Form) -> Reply {
-        if !caller.known.grant.includes(Panel::Stage.role()) {
+        if !caller.principal.grant.includes(Panel::Stage.role()) {
             return refusal(request, 403, "Only administrators can see the nodes' messages.");
         }
         let instance = query.value("instance").and_then(|name| name.parse().ok());
@@ -317,8 +322,8 @@ impl Web {
         }
     }
 
-    /// Passes on the result of a form that may have changed other nodes, so that the next page asks them again.
-    fn expiring<T>(&self, result: T) -> T {
+    /// Expires the cached views after a form that may have changed other nodes, and returns the form's `result`.
+    fn expire_views<T>(&self, result: T) -> T {
         self.live_view.expire();
         self.runs.lock().expire();
         result
@@ -335,11 +340,11 @@ impl Web {
         }
     }
 
-    /// One panel for the instance that the client asks for.
+    /// One panel, for the requested instance.
     fn panel(&self, path: &str, caller: &Caller, query: &Form) -> Option<Reply> {
         let name = path.strip_prefix("/panel/")?;
         let panel = Panel::ALL.into_iter().find(|panel| panel.name() == name)?;
-        if !caller.known.grant.includes(panel.role()) {
+        if !caller.principal.grant.includes(panel.role()) {
             return Some(Reply::text(403_u16, "Only administrators can see this panel.\n"));
         }
         let instance = query.value("instance").and_then(|name| name.parse().ok());
@@ -366,7 +371,7 @@ impl Web {
     }
 }
 
-/// The kind of operation that a query asks the stage to show. Only a lab has the views of the other topics.
+/// The topic that a query selects for the stage. Only a lab has the views of the other topics.
 fn topic(query: &Form, is_lab: bool) -> Topic {
     match query.value("show") {
         Some("replication") => Topic::Replication,
@@ -377,7 +382,7 @@ fn topic(query: &Form, is_lab: bool) -> Topic {
     }
 }
 
-/// The answer to a caller with a good certificate for a name that the credentials file does not have.
+/// The response to a caller whose valid certificate names a user that is not in the credentials file.
 fn not_in_file(request: &Request<'_>, name: &str) -> Reply {
     let escaped = escape_controls(name);
     let (name, word) = (name.escape_debug(), shell_word(&escaped));
@@ -397,10 +402,10 @@ fn not_in_file(request: &Request<'_>, name: &str) -> Reply {
     with_security_headers(refusal(request, 403, &why))
 }
 
-/// The answer to a caller whom the node does not know, or whose secret it did not check.
+/// The response to a caller whose authentication failed or was throttled.
 fn denial(denied: Denied, is_tls: bool, form: RefusalForm) -> Reply {
     let later = |status: u16, text: &str, after: Duration| {
-        // In whole seconds, and never too early.
+        // Rounded up to whole seconds.
         let seconds = after.as_secs() + u64::from(after.subsec_nanos() > 0);
         form(status, text).with_header("Retry-After", &seconds.to_string())
     };
@@ -423,7 +428,7 @@ fn denial(denied: Denied, is_tls: bool, form: RefusalForm) -> Reply {
     }
 }
 
-/// Adds the security headers of every answer to a browser.
+/// Adds the security headers that every response to a browser needs.
 #[must_use]
 pub fn with_security_headers(reply: Reply) -> Reply {
     let reply =
@@ -447,7 +452,7 @@ fn refusal(request: &Request<'_>, status: u16, why: &str) -> Reply {
 }
 
 fn json(status: u16, value: &impl serde::Serialize) -> Reply {
-    // All names in these values are texts, so encoding them cannot fail.
+    // All keys in these values are strings, so encoding cannot fail.
     Reply::new(status, "application/json", serde_json::to_vec(value).unwrap_or_default())
 }
 

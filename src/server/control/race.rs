@@ -28,11 +28,11 @@ use synod_lab::trace::Trace;
 use synod_protocol::types::{Instance, NodeId, Value};
 use synod_protocol::values::shown;
 
-use super::{Error, Nodes, PATIENCE, call_all, poll, settled, statuses};
+use super::{Error, Nodes, STEP_TIMEOUT, call_all, poll, settled, statuses};
 use crate::api::{GateRow, InstanceRow, LinkRow, Status};
 use crate::rpc::xray;
 
-/// The most rounds of a livelock that ends by itself.
+/// The maximum number of rounds of a finite livelock.
 pub const MAX_ROUNDS: u32 = 50;
 
 /// Which race is played.
@@ -40,7 +40,7 @@ pub const MAX_ROUNDS: u32 = 50;
 pub enum Case {
     /// One proposer, alone.
     Single,
-    /// The first value is chosen before the second proposer comes.
+    /// The first value is chosen before the second proposer starts.
     AWins,
     /// The first value is not chosen, but the second proposer sees it.
     BWins,
@@ -53,7 +53,7 @@ pub enum Case {
 /// How long a livelock lasts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Rounds {
-    /// For so many refused ballots: 1 to [`MAX_ROUNDS`].
+    /// For this number of rejected ballots: 1 to [`MAX_ROUNDS`].
     Count(u32),
     /// As long as [`Observer::wants_another_round`].
     Forever,
@@ -62,7 +62,7 @@ pub enum Rounds {
 /// A race to be played.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Race {
-    /// Which one.
+    /// The case to play.
     pub case: Case,
     /// The nodes that propose, in the order in which they begin. [`Case::Single`] uses only the first.
     pub proposers: [NodeId; 2],
@@ -70,20 +70,20 @@ pub struct Race {
     pub values: [Value; 2],
 }
 
-/// Follows a race while it runs. `()` is the observer that only wants the result.
+/// Receives a race's progress while it runs. `()` ignores it.
 pub trait Observer {
-    /// Takes the line that reports a reset of the instance `default`, before the narration begins.
+    /// Receives the line that reports a reset of the instance `default`, before the narration begins.
     fn instance_reset(&mut self, _line: &str) {}
 
-    /// Takes the next line of the narration.
+    /// Receives the next line of the narration.
     fn told(&mut self, _line: &str) {}
 
-    /// Whether to give the race up.
+    /// Whether to abort the race.
     fn is_interrupted(&self) -> bool {
         false
     }
 
-    /// Whether a livelock of [`Rounds::Forever`] goes on. It may take up to ten seconds to answer.
+    /// Whether a livelock of [`Rounds::Forever`] continues. This may block for up to ten seconds.
     fn wants_another_round(&mut self) -> bool {
         false
     }
@@ -91,14 +91,14 @@ pub trait Observer {
 
 impl Observer for () {}
 
-/// A race that has ended: all nodes that are up have decided the value, and have written their files.
+/// A finished race: all nodes that are up have learned the value, and have written their decided files.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Played {
-    /// What happened, in a few sentences.
+    /// The narration, in a few sentences.
     pub narration: Vec<Line>,
-    /// What the proposers answered, in the order in which they did.
+    /// The proposers' responses, in order.
     pub answers: Vec<Answer>,
-    /// The chosen value, as it is shown to people.
+    /// The chosen value, formatted for display.
     pub value: String,
     /// The chosen value, with its type.
     pub chosen: Value,
@@ -113,20 +113,20 @@ pub struct Played {
 pub struct Line {
     /// The sentences.
     pub text: String,
-    /// They are true once so many events of the trace have happened.
+    /// The number of trace events after which the sentences are true.
     pub events: usize,
 }
 
-/// What a proposer answers its client.
+/// A proposer's response to its client.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Answer {
     /// The proposer.
     pub node: NodeId,
-    /// The chosen value, as it is shown to people.
+    /// The chosen value, formatted for display.
     pub value: String,
     /// The ballot in which the proposer learned it: `2.8001`.
     pub ballot: String,
-    /// Whether it is the value that this proposer was asked for.
+    /// Whether it is the value that this proposer's client proposed.
     pub yours: bool,
 }
 
@@ -184,7 +184,7 @@ impl Race {
         let mut schedule = Schedule::begin(nodes, observer, self.running(), &acceptors)?;
         let chosen = cases::play(self, &acceptors, &mut schedule)?;
         schedule.deliver_the_rest()?;
-        wait_until_all_know(nodes, &acceptors, chosen)?;
+        wait_until_all_learned(nodes, &acceptors, chosen)?;
         let (trace, narration) = schedule.end()?;
         let (value, answers) = (shown(chosen), trace.events.iter().filter(|event| order::is_answer(event)));
         let answers = answers.filter_map(|event| {
@@ -286,10 +286,10 @@ fn check_network(nodes: &impl Nodes, disturbs: fn(&LinkRow) -> bool) -> Result<(
 
 /// The status of each acceptor that is up, once all of them vote.
 fn voting_statuses(nodes: &impl Nodes, acceptors: &Acceptors) -> Result<BTreeMap<NodeId, Status>, Error> {
-    // A node that has just been started may still ask the others whether it has forgotten something.
+    // A node that has just started may still be checking with its peers whether it has lost state.
     let votes = |status: &Status| status.memory.forgotten.is_empty() && status.memory.blank_until.is_empty();
     let all_vote = |all: &BTreeMap<NodeId, Status>| acceptors.up.iter().filter_map(|node| all.get(node)).all(votes);
-    let mut statuses = poll(PATIENCE, || Ok(Some(settled(nodes)?).filter(all_vote)))?.ok_or_else(|| {
+    let mut statuses = poll(STEP_TIMEOUT, || Ok(Some(settled(nodes)?).filter(all_vote)))?.ok_or_else(|| {
         Error::Unavailable("a node is recovering lost state and cannot vote yet; see 'status'".to_owned())
     })?;
     statuses.retain(|node, _| acceptors.up.contains(node));
@@ -324,16 +324,16 @@ fn reset_if_used(
     Ok(())
 }
 
-fn wait_until_all_know(nodes: &impl Nodes, acceptors: &Acceptors, chosen: &Value) -> Result<(), Error> {
+fn wait_until_all_learned(nodes: &impl Nodes, acceptors: &Acceptors, chosen: &Value) -> Result<(), Error> {
     for &node in &acceptors.up {
-        let decided = poll(PATIENCE, || {
+        let decided = poll(STEP_TIMEOUT, || {
             let status = nodes.call(node, "status", &(Instance::default(),));
             let status: Status = status.map_err(|error| Error::Call(node, error))?;
             let has_written = status.counters.get("files_pending") == Some(&0);
             Ok(row(&status).and_then(|row| row.value.clone()).filter(|_| has_written))
         })?;
         let decided =
-            decided.ok_or_else(|| in_vain(&format!("node {node} to learn the value and write its decided file")))?;
+            decided.ok_or_else(|| timed_out(&format!("node {node} to learn the value and write its decided file")))?;
         if decided != *chosen {
             let text =
                 format!("node {node} learned '{}', but this race should choose '{}'", shown(&decided), shown(chosen));
@@ -347,7 +347,7 @@ fn row(status: &Status) -> Option<&InstanceRow> {
     status.instances.first().filter(|row| row.instance == Instance::default())
 }
 
-fn in_vain(what: &str) -> Error {
+fn timed_out(what: &str) -> Error {
     Error::Unknown(format!("timed out waiting for {what}; the gates are open again; try again"))
 }
 

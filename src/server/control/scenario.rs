@@ -1,4 +1,4 @@
-//! Scenarios: short stories about the topics beside Basic Paxos, played on the real nodes of a lab.
+//! Scenarios: scripted demonstrations of the topics other than Basic Paxos, played on the real nodes of a lab.
 //!
 //! A scenario acts as the clients and as the network. It waits for the nodes after each action, and its captions report what it
 //! then observes. The result is a trace; see [`synod_lab::topics`].
@@ -45,9 +45,9 @@ pub static SCENARIOS: [Scenario; 16] = [
     scenario(Topic::Bully, "bully-crash", "The coordinator crashes", bully::crash),
     scenario(Topic::Bully, "bully-return", "The coordinator returns", bully::comeback),
     scenario(Topic::Bully, "bully-partition", "A partition", bully::partition),
-    scenario(Topic::Board, "board-concurrent", "Concurrent posts", boards::strong_concurrent),
-    scenario(Topic::Board, "board-conflict", "Modify against delete", boards::strong_conflict),
-    scenario(Topic::Board, "board-partition", "Partition and heal", boards::strong_partition),
+    scenario(Topic::Board, "board-concurrent", "Concurrent posts", boards::replicated_concurrent),
+    scenario(Topic::Board, "board-conflict", "Modify against delete", boards::replicated_conflict),
+    scenario(Topic::Board, "board-partition", "Partition and heal", boards::replicated_partition),
     scenario(Topic::Eventual, "eventual-concurrent", "Concurrent posts", boards::eventual_concurrent),
     scenario(Topic::Eventual, "eventual-conflict", "Modify against delete", boards::eventual_conflict),
     scenario(Topic::Eventual, "eventual-partition", "Partition and heal", boards::eventual_partition),

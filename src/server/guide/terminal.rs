@@ -3,7 +3,7 @@
 use pulldown_cmark::{Event, HeadingLevel, Tag, TagEnd};
 use synod_lab::explain::{WIDTH, wrap};
 
-/// The width of the lines; code keeps its own.
+/// The line width; code blocks are not wrapped.
 pub(super) const COLUMNS: usize = WIDTH - 1;
 
 /// Writes the text of a chapter. Ends in a line feed.
@@ -21,7 +21,7 @@ struct Renderer {
     /// The text of the open block, such as a paragraph or a cell.
     block: String,
     is_code: bool,
-    /// The open lists, one within the other, each with the number of its next item, if it has numbers.
+    /// The stack of open lists, each with the number of its next item if it is ordered.
     lists: Vec<Option<u64>>,
     /// The indent of each open list item.
     indents: Vec<usize>,
@@ -46,7 +46,7 @@ impl Renderer {
                     self.line(if line.is_empty() { "" } else { "    " }, line);
                 }
             }
-            // The first cell of a row names what the others are about, so it stands out without marks.
+            // A row's first cell is its heading, so code in it needs no quotes.
             Event::Code(code) if self.is_row && self.cells.is_empty() => self.block.push_str(&code),
             Event::Code(code) => self.block.extend(["'", &*code, "'"]),
             Event::Text(text) => self.block.push_str(&text),
@@ -129,13 +129,13 @@ impl Renderer {
         self.blank_line();
     }
 
-    /// A row becomes a paragraph for its first cell, and further in one for each other.
+    /// Renders a row as a paragraph for its first cell, and an indented one for each other cell.
     fn row(&mut self) {
         self.is_row = false;
         let cells = std::mem::take(&mut self.cells);
         for (at, cell) in cells.iter().enumerate().filter(|(_, cell)| !cell.is_empty()) {
             let text = match self.heads.get(at) {
-                // With two columns it is clear what the second one says.
+                // With two columns, the second needs no label.
                 Some(head) if at > 0 && cells.len() > 2 && !head.is_empty() => format!("{head}: {cell}"),
                 _ => cell.clone(),
             };
@@ -165,7 +165,7 @@ impl Renderer {
         self.text.extend([before, line, "\n"]);
     }
 
-    /// An empty line, if there is none yet; within lists there is none.
+    /// Ends with one blank line, except within lists.
     fn blank_line(&mut self) {
         if self.lists.is_empty() && !self.text.ends_with("\n\n") {
             self.text.push('\n');

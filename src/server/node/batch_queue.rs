@@ -28,8 +28,8 @@ struct State {
 }
 
 impl BatchQueue {
-    /// Appends a call, and returns whether the caller must wake the driver. If the driver has ended, this drops the
-    /// call and with it the sender for its answer, so the client's thread learns that no answer will come.
+    /// Appends a call, and returns whether the caller must wake the driver. If the driver has stopped, this drops the
+    /// call and its response channel, so the client stops waiting.
     #[must_use]
     pub(crate) fn push(&self, input: Input) -> bool {
         let mut state = self.state.lock();
@@ -52,7 +52,7 @@ impl BatchQueue {
         state.listening
     }
 
-    /// Drops all calls, those in the queue and those to come: the driver has ended.
+    /// Drops all queued and future calls, because the driver has stopped.
     pub(crate) fn close(&self) {
         let mut state = self.state.lock();
         state.closed = true;
@@ -60,18 +60,18 @@ impl BatchQueue {
     }
 }
 
-/// The queues, and why this node refuses some calls.
+/// The batch queues, and the state that the driver publishes to the HTTP threads.
 #[derive(Default)]
 pub(crate) struct BatchQueues {
     /// Clients' commands, which wait while the leader's last batch is not yet accepted.
     pub(crate) commands: BatchQueue,
-    /// Clients' linearizable reads, which wait while a round of confirmations is under way.
+    /// Clients' linearizable reads, which wait while a confirmation round is running.
     pub(crate) reads: BatchQueue,
     /// Clients' proposals, which wait while the first ballots of earlier ones are in flight.
     pub(crate) proposals: BatchQueue,
-    /// What this node may have forgotten, in words, as long as it therefore abstains from a protocol.
-    pub(crate) missing: Mutex<Option<Arc<str>>>,
-    /// What an operator must solve.
+    /// A description of this node's lost state, while that keeps it from voting in a protocol.
+    pub(crate) lost_state: Mutex<Option<Arc<str>>>,
+    /// Problems that need an operator.
     pub(crate) problems: Mutex<Vec<Problem>>,
     /// The cluster's ID, once this node knows it.
     pub(crate) cluster_id: Mutex<Option<Arc<str>>>,

@@ -18,9 +18,9 @@ use super::driver::{Driver, TurnOutcome};
 use super::input::Input;
 use crate::sync::{Condvar, Mutex, race, thread_local};
 
-/// The most inputs in one turn, so that the answer to the first is not delayed without bound.
+/// The maximum number of inputs per turn, which bounds the latency of the first.
 const MAX_BATCH: usize = 1024;
-/// The most turns that a thread runs for its own input: one for the input, and one for inputs that came meanwhile.
+/// The maximum number of turns that a sender runs: one for its input, and one for inputs that arrived meanwhile.
 const TURNS: usize = 2;
 
 thread_local! {
@@ -33,7 +33,7 @@ thread_local! {
 pub(crate) struct CombiningQueue {
     queue: Mutex<Queue>,
     /// Notified when the driver's own thread must take over or end.
-    summons: Condvar,
+    wakeup: Condvar,
     /// The driver; `None` before it begins and after it has ended. Only the driver's own thread blocks on this lock;
     /// all other threads only try it.
     driver: Mutex<Option<Box<Driver>>>,
@@ -42,14 +42,14 @@ pub(crate) struct CombiningQueue {
 #[derive(Default)]
 struct Queue {
     inputs: VecDeque<Input>,
-    summoned: bool,
+    must_wake: bool,
     /// Whether the driver has ended; the queue then refuses every input.
     closed: bool,
     /// Why the driver ended. [`CombiningQueue::run`] takes and returns it.
     outcome: Option<Result<(), NodeError>>,
 }
 
-/// The driver has ended. The input was dropped, and with it the sender for its answer, so the receiver is disconnected.
+/// The driver has stopped. The input was dropped with its response channel, so the receiver is disconnected.
 #[derive(Debug)]
 pub(crate) struct Ended;
 
@@ -69,28 +69,26 @@ impl CombiningQueue {
         Ok(())
     }
 
-    /// Adds all inputs that `bring` sends, and runs the driver only after the last of them, so that one turn handles
-    /// them all.
-    pub(crate) fn together<T>(&self, bring: impl FnOnce() -> T) -> T {
-        struct Apart;
-        impl Drop for Apart {
+    /// Queues all inputs that `enqueue` sends and only then runs the driver, so that one turn handles them all.
+    pub(crate) fn together<T>(&self, enqueue: impl FnOnce() -> T) -> T {
+        struct ResetOnDrop;
+        impl Drop for ResetOnDrop {
             fn drop(&mut self) {
                 TOGETHER.set(false);
             }
         }
         TOGETHER.set(true);
-        let apart = Apart;
-        let brought = bring();
-        drop(apart);
+        let reset = ResetOnDrop;
+        let result = enqueue();
+        drop(reset);
         self.drive();
-        brought
+        result
     }
 
     /// Runs the driver, unless another thread does.
     fn drive(&self) {
         for _ in 0..TURNS {
-            // The thread that holds the driver looks into the queue once more after it has released the driver, and
-            // finds the input.
+            // The current holder rechecks the queue after releasing the driver, and finds the input.
             let Some(mut driver) = self.driver.try_lock() else { return };
             let after = self.turn(&mut driver);
             drop(driver);
@@ -98,8 +96,8 @@ impl CombiningQueue {
                 return;
             }
         }
-        self.queue.lock().summoned = true;
-        self.summons.notify_one();
+        self.queue.lock().must_wake = true;
+        self.wakeup.notify_one();
     }
 
     /// Runs the driver in its own thread until [`Input::Stop`], or until the store fails.
@@ -114,12 +112,12 @@ impl CombiningQueue {
             };
             let mut queue = self.queue.lock();
             let Some(next_tick) = next_tick else { return queue.outcome.take().unwrap_or(Err(NodeError::Panicked)) };
-            while queue.inputs.is_empty() && !queue.summoned {
-                if self.summons.wait_until(&mut queue, next_tick).timed_out() {
+            while queue.inputs.is_empty() && !queue.must_wake {
+                if self.wakeup.wait_until(&mut queue, next_tick).timed_out() {
                     break;
                 }
             }
-            queue.summoned = false;
+            queue.must_wake = false;
         }
     }
 
@@ -139,11 +137,11 @@ impl CombiningQueue {
         };
         let left = {
             let mut queue = self.queue.lock();
-            (queue.closed, queue.summoned, queue.outcome) = (true, true, Some(outcome));
+            (queue.closed, queue.must_wake, queue.outcome) = (true, true, Some(outcome));
             std::mem::take(&mut queue.inputs)
         };
         drop((left, driver));
-        self.summons.notify_one();
+        self.wakeup.notify_one();
         None
     }
 

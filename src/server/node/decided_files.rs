@@ -37,25 +37,25 @@ const RETRY: Duration = Duration::from_millis(200);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// How many files the rebuild handles after each job, so that it finishes under load.
 const REBUILD_STEPS: usize = 8;
-/// The most files in the queue if the archive has their values too; a value counts once more per [`FILE_BYTES`].
+/// The queue limit for files whose values are also in the archive. A value counts once more per [`FILE_BYTES`].
 const MAX_QUEUED: usize = 8192;
 const FILE_BYTES: usize = 1024;
 
-/// What the driver hands over after a batch.
+/// The file writer's work for one batch.
 pub(crate) struct Job {
-    /// The changes of files, in order.
+    /// The file changes, in order.
     pub(crate) tasks: Vec<Task>,
     /// Runs after the tasks, and responds to the clients of the batch.
     pub(crate) then: Box<dyn FnOnce() + Send>,
 }
 
-/// A job, and the archive's numbers of its values.
+/// A job, and the archive sequence numbers of its values.
 type Numbered = (Job, Range<u64>);
 
 pub(crate) enum Task {
     Write(Decision),
     Remove(Instance),
-    /// Removes files in the background. The instances are in order, and are never written again.
+    /// Removes files in the background. The instances are sorted, and are never written again.
     Retire(Vec<Instance>),
     Clear,
 }
@@ -99,7 +99,7 @@ struct Shared {
     pending: AtomicUsize,
     /// How many retired instances may still have a file.
     retired: AtomicUsize,
-    /// The numbers of the archived values whose files the thread still has to check.
+    /// The sequence numbers of the archived values whose files are still unchecked.
     unchecked: Mutex<Range<u64>>,
     stop_at: OnceLock<Instant>,
     /// Whether the last write failed.
@@ -182,7 +182,7 @@ struct WriterThread {
     page: VecDeque<(u64, Decision)>,
     shared: Arc<Shared>,
     journal: Option<Journal>,
-    /// The retired instances whose files are still there.
+    /// The retired instances whose files still exist.
     retired: VecDeque<Instance>,
     warned_at: Option<Instant>,
 }
@@ -226,12 +226,12 @@ impl WriterThread {
         while self.step() {}
     }
 
-    /// Does a little background work, and returns whether it did.
+    /// Does one unit of background work. Returns whether it made progress.
     fn step(&mut self) -> bool {
         !self.must_stop() && (self.remove_retired() || self.retry_one() || self.check_archived() || self.step_rebuild())
     }
 
-    /// Skips the values that the journal has, and repairs the one file beside it.
+    /// Skips the values that are already in the journal, and repairs the file of the instance `default`.
     fn resume_journal(&mut self) {
         let (Some(journal), Some(archive)) = (&self.journal, self.shared.archive.clone()) else { return };
         let end = self.shared.unchecked.lock().end;
@@ -303,7 +303,7 @@ impl WriterThread {
         true
     }
 
-    /// Drops the pending writes of these instances, which are in order.
+    /// Drops the pending writes of these instances, which must be sorted.
     fn cancel(&mut self, instances: &[Instance]) {
         if let Some(rebuild) = &mut self.rebuild {
             instances.iter().for_each(|instance| rebuild.skip(instance));
@@ -353,7 +353,8 @@ impl WriterThread {
         is_written
     }
 
-    /// Checks the file of the next unchecked value of the archive, or appends a page to the journal. Returns whether it did.
+    /// Checks the file of the next unchecked archived value, or appends a page to the journal. Returns whether it made
+    /// progress.
     fn check_archived(&mut self) -> bool {
         let unchecked = self.shared.unchecked.lock().clone();
         if unchecked.is_empty() || !self.backlog.is_empty() && self.shared.pending.load(Ordering::Relaxed) > MAX_QUEUED
@@ -380,7 +381,7 @@ impl WriterThread {
         true
     }
 
-    /// Advances the rebuild by one file, and returns whether it did.
+    /// Advances the rebuild by one file. Returns whether it made progress.
     fn step_rebuild(&mut self) -> bool {
         let Some(stepped) = self.rebuild.as_mut().map(Rebuild::step) else { return false };
         let has_stepped = self.succeeded(stepped);
@@ -464,7 +465,7 @@ mod tests {
     }
 
     #[test]
-    fn files_beyond_the_queue_come_from_the_archive() {
+    fn queue_overflow_is_written_from_the_archive() {
         let dir = tempfile::tempdir().unwrap();
         let mut store = Sqlite::open(dir.path(), NodeId::new(1).unwrap()).unwrap();
         let archive = Some(store.archive());

@@ -5,15 +5,15 @@ use std::path::Path;
 
 use rustix::fs::statvfs;
 
-/// A disk with less free space than this is nearly full, and so is one of which less than a tenth is free.
+/// A disk is nearly full if less than this, or less than a tenth of it, is free.
 const LOW_BYTES: u64 = 1_000_000_000;
 
 /// The free space on the disk with a node's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FreeSpace {
-    /// The bytes that are free for the node.
+    /// The bytes available to the node.
     pub free: u64,
-    /// The bytes of the whole disk.
+    /// The disk's capacity in bytes.
     pub size: u64,
 }
 
@@ -21,14 +21,14 @@ impl FreeSpace {
     /// The free space on the disk with this directory.
     ///
     /// # Errors
-    /// The system does not tell.
+    /// `statvfs` fails.
     pub fn on_disk_of(dir: &Path) -> io::Result<Self> {
         let disk = statvfs(dir)?;
         let bytes = |blocks: u64| blocks.saturating_mul(disk.f_frsize);
         Ok(Self { free: bytes(disk.f_bavail), size: bytes(disk.f_blocks) })
     }
 
-    /// What is left, if the disk is nearly full.
+    /// A warning with the remaining space, if the disk is nearly full.
     #[must_use]
     pub fn alarm(self) -> Option<String> {
         let Self { free, size } = self;

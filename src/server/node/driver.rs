@@ -58,26 +58,25 @@ use super::{NodeError, Transport};
 
 /// The length of a tick.
 pub const TICK: Duration = Duration::from_millis(10);
-/// After a stall the driver makes up for at most this many ticks and forgets the others. The only effect is that
-/// deadlines last longer.
+/// After a stall the driver catches up on at most this many ticks and skips the rest, which only extends deadlines.
 const MAX_LATE_TICKS: u32 = 5;
-/// After this many ticks without an input the store may checkpoint its log.
+/// After this many ticks without an input the store may checkpoint its WAL.
 const IDLE_TICKS: u32 = 50;
-/// How often the driver updates the text about what this node may have forgotten, in ticks.
-const MISSING_TICKS: u64 = 20;
-/// The time between two questions to the store.
+/// How often the driver refreshes the description of this node's lost state.
+const LOST_STATE_REFRESH_TICKS: u64 = 20;
+/// The interval between checks for free disk space.
 const DISK_RETRY: Duration = Duration::from_secs(1);
-/// What a peer or a guest reads whose message this node ignores.
+/// The reason returned to senders while the disk is full.
 const IGNORED: &str = "this node's disk is full; it ignores all messages until space is freed";
 
-/// What the thread that ran a turn does next.
+/// The next step for the thread that ran a turn.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TurnOutcome {
-    /// It runs another turn: a queue holds calls that the driver can use.
+    /// Run another turn: a queue holds calls that the driver can use.
     More,
-    /// It waits for the next input or tick.
+    /// Wait for the next input or tick.
     Wait,
-    /// It ends the driver.
+    /// Stop the driver.
     Stop,
 }
 
@@ -88,9 +87,8 @@ pub(crate) struct Driver {
     peers: Arc<dyn Transport>,
     file_writer: FileWriter,
     snapshot_writer: SnapshotWriter,
-    /// The clients whose calls are under way.
+    /// The callbacks of the client calls in flight.
     waiting: BTreeMap<RequestId, Completion>,
-    /// How much space the disk has.
     disk_space: DiskSpace,
     watches: Watches,
     clocks: Clocks,
@@ -103,25 +101,23 @@ pub(crate) struct Driver {
     idle_ticks: u32,
     out: Out,
     actions: Vec<Action>,
-    /// Records that the next transaction writes, and the decided files that follow them. Notes wait here for the next
-    /// save or tick.
+    /// Records for the next transaction, and the decided files to write after it. Notes (records that need no sync)
+    /// wait here for the next save or tick.
     records: Vec<Record>,
     tasks: Vec<Task>,
     counters: Counters,
     commit_stall: CommitStall,
     /// The last known leader and its epoch.
     leader: Option<(NodeId, Ballot)>,
-    /// Whether keys and values had nearly reached a limit after the last turn.
+    /// Whether the key-value store was near a limit after the last turn.
     nearly_full: bool,
-    /// What the log tells an operator.
     reports: Reports,
-    /// How long the last syncs took.
+    /// The latency of recent syncs.
     syncs: LatencyEstimator,
-    /// The cluster ID that callers see.
+    /// The cluster ID last published to the HTTP threads.
     cluster_id: Option<ClusterId>,
 }
 
-/// How much space the disk has.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum DiskSpace {
     /// The store has reported no shortage.
@@ -138,7 +134,7 @@ impl DiskSpace {
         matches!(self, Self::Exhausted { .. })
     }
 
-    const fn shown(self) -> Option<&'static str> {
+    const fn label(self) -> Option<&'static str> {
         match self {
             Self::Enough => None,
             Self::Reserve { .. } => Some("reserve"),
@@ -183,8 +179,8 @@ impl Driver {
             waiting: BTreeMap::new(),
             disk_space: DiskSpace::default(),
             watches: Watches::default(),
-            // Random: an answer that a peer sends to a call from before a restart must not match a call from after it.
-            // The shift leaves at least half of the range of an XML-RPC integer to count up.
+            // Random, so that a late response to a request from before a restart matches no new request. The shift
+            // leaves at least half of the range of an XML-RPC integer to count up.
             next_request: first_request >> 2,
             now_ticks: 0,
             began: clock::now(),
@@ -224,7 +220,7 @@ impl Driver {
         &self.host
     }
 
-    /// Whether a full disk makes it ignore all messages.
+    /// Whether the disk is full, so that the node ignores all messages.
     pub(crate) const fn ignores_messages(&self) -> bool {
         self.disk_space.is_exhausted()
     }
@@ -255,7 +251,7 @@ impl Driver {
         let before = self.now_ticks;
         self.now_ticks += u64::from(due);
         if !self.disk_space.is_exhausted() {
-            self.pass(due);
+            self.advance(due);
         }
         self.publish_cluster_id();
         self.store.check_reads().inspect_err(|error| warn!("stopping after a storage failure: {error}"))?;
@@ -264,11 +260,11 @@ impl Driver {
         if let Some(due) = self.host.strong_mut().and_then(Strong::take_due) {
             self.snapshot_writer.write(due, self.store.state_writer());
         }
-        self.note_leader();
-        self.note_usage();
-        self.watches.look(&mut self.host, self.now_ticks, due > 0);
-        if before / MISSING_TICKS != self.now_ticks / MISSING_TICKS {
-            *self.batch_queues.missing.lock() = RecoveryStatus::of(&self.host).missing(&self.host);
+        self.count_leader_change();
+        self.warn_if_nearly_full();
+        self.watches.poll(&mut self.host, self.now_ticks, due > 0);
+        if before / LOST_STATE_REFRESH_TICKS != self.now_ticks / LOST_STATE_REFRESH_TICKS {
+            *self.batch_queues.lost_state.lock() = RecoveryStatus::of(&self.host).describe_lost_state(&self.host);
         }
         if due > 0 {
             self.reports.observe(&self.host);
@@ -301,7 +297,7 @@ impl Driver {
     }
 
     /// Passes the ticks to the protocols, and ends the batch.
-    fn pass(&mut self, ticks: u32) {
+    fn advance(&mut self, ticks: u32) {
         if ticks > 0 {
             let (round_trips, sync) = (self.peers.round_trips(), self.syncs.typical());
             let latency =
@@ -315,15 +311,15 @@ impl Driver {
             self.collect(None);
             self.tracer.observe(&mut self.clocks, &self.host);
         }
-        // Twice: the answer of this node's own acceptor to the first messages may release more.
+        // Twice, because the local acceptor's responses to the first flush may release more messages.
         for _ in 0..2 {
             self.host.flush(&mut self.out);
             self.collect(None);
         }
     }
 
-    /// The driver can use commands unless the log is still writing a batch, and reads unless it is still confirming, and
-    /// proposals unless a batch of them is in flight; at a tick it takes all. See [`super::batch_queue`].
+    /// The queues to drain: commands unless the log is writing a batch, reads unless a confirmation round is running,
+    /// and proposals unless a batch of them is in flight. A tick drains all. See [`super::batch_queue`].
     fn demand(&self, ticked: bool) -> Demand {
         let log = self.host.strong().map(Strong::log);
         let commands = ticked || !log.is_some_and(Log::is_writing);
@@ -366,7 +362,7 @@ impl Driver {
             Input::Watch { topic, watch, deadline_ticks } => self.watch(topic, watch, deadline_ticks),
             Input::Restart { all, reply } => {
                 // Held and delayed messages belong to the experiment that ends here.
-                self.peers.end_faults();
+                self.peers.clear_faults();
                 self.tracer.restarted(&mut self.clocks, all);
                 let restart = if all { Host::restart } else { Host::restart_agreement };
                 restart(&mut self.host, &mut self.out);
@@ -391,7 +387,7 @@ impl Driver {
         }
     }
 
-    /// Makes a snapshot valid whose state is on disk.
+    /// Installs a snapshot once its state is on disk.
     fn finish_snapshot(&mut self, written: Option<Box<Due>>) {
         let Some(strong) = self.host.strong_mut() else { return };
         let Some(due) = written else {
@@ -399,17 +395,17 @@ impl Driver {
             return self.enter_disk_low();
         };
         let old = strong.log().memory().snapshot.clone();
-        let forgotten = strong.snapshot_written(*due, &mut self.out);
+        let compacted = strong.snapshot_written(*due, &mut self.out);
         let slot = |snapshot: &Option<Snapshot>| snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         let new = slot(&strong.log().memory().snapshot);
         if new > slot(&old) {
             self.reports.snapshot_written(new);
         }
-        self.snapshot_writer.free(old, forgotten);
+        self.snapshot_writer.free(old, compacted);
         self.collect(None);
     }
 
-    /// Starts a client's call under a new request number.
+    /// Starts a client's call under a new request ID.
     fn ask(&mut self, ask: Ask, deadline_ticks: u64, end: Completion) {
         self.next_request += 1;
         let request = RequestId(self.next_request);
@@ -419,7 +415,7 @@ impl Driver {
         }
         self.waiting.insert(request, end);
         if !self.host.ask(request, ask, deadline_ticks, &mut self.out) {
-            // Dropping the sender tells the client that there is no answer.
+            // Dropping the callback notifies the client that no response will come.
             self.waiting.remove(&request);
         }
         self.collect(None);
@@ -429,7 +425,7 @@ impl Driver {
         self.watches.add(topic, self.now_ticks.saturating_add(deadline_ticks), watch);
     }
 
-    /// Handles one message, and advances the logical clocks by those of its sender.
+    /// Handles one message, and merges the sender's logical clocks.
     fn receive(&mut self, arrival: Arrival, reply: Option<Responder<PeerResponse>>) {
         let Arrival { sender, message, clock } = arrival;
         self.counters.messages_in += 1;
@@ -449,7 +445,7 @@ impl Driver {
     }
 
     /// Counts a change of the leader or of its epoch.
-    fn note_leader(&mut self) {
+    fn count_leader_change(&mut self) {
         let leader = self.host.strong().and_then(Strong::leader);
         if leader.is_some() && leader != self.leader {
             self.leader = leader;
@@ -457,11 +453,11 @@ impl Driver {
         }
     }
 
-    /// Warns when keys and values nearly reach a limit, and not again until they were below.
-    fn note_usage(&mut self) {
+    /// Warns once each time the key-value store gets near a limit.
+    fn warn_if_nearly_full(&mut self) {
         let usage = self.host.strong().map(|strong| strong.services().kv_usage()).unwrap_or_default();
         let was_nearly_full = std::mem::replace(&mut self.nearly_full, usage.is_alarming());
-        // This runs in each turn, so it makes no text in vain.
+        // This runs in every turn, so the warning is formatted only when needed.
         if self.nearly_full
             && !was_nearly_full
             && let Some(alarm) = usage.alarm()
@@ -470,14 +466,12 @@ impl Driver {
         }
     }
 
-    /// Turns the effects of one step into actions. The first message to the caller becomes the answer to its call.
-    /// Messages of the node to itself are handled at once.
+    /// Turns the effects of one step into actions. The first message to the caller becomes the response to its call.
+    /// Loopback messages are handled immediately.
     fn collect(&mut self, mut caller: Option<(NodeId, Responder<PeerResponse>)>) {
         let me = self.host.id();
-        let mut own = VecDeque::new();
-        let (generation, clock, fate) = (self.host.generation(), self.clocks.now().clone(), FaultAction::Passes);
-        let identity = self.host.identity().clone();
-        let mut reaction = PeerResponse { from: me, identity, generation, clock, message: None, ignored: None, fate };
+        let mut loopback = VecDeque::new();
+        let mut response = self.empty_response();
         loop {
             for effect in self.out.drain() {
                 match effect {
@@ -494,8 +488,7 @@ impl Driver {
                         self.actions.push(Action::Note(record));
                     }
                     Effect::Send { to, message } => {
-                        // A message of the node to itself belongs to the event that caused it, so it gets no stamp of
-                        // its own.
+                        // A loopback message belongs to the event that caused it, so it gets no timestamp.
                         let clock = if to == me { Stamp::default() } else { self.clocks.tick() };
                         let (generation, identity) = (self.host.generation(), self.host.identity().clone());
                         let outgoing = Outgoing { to, generation, identity, clock, message };
@@ -503,18 +496,18 @@ impl Driver {
                             self.tracer.sent(me, &outgoing.clock, to, &outgoing.message);
                         }
                         if to == me {
-                            own.extend(self.peers.admit(outgoing));
-                        } else if reaction.message.is_none() && caller.as_ref().is_some_and(|(from, _)| *from == to) {
-                            (reaction.message, reaction.clock) = (Some(outgoing.message), outgoing.clock);
+                            loopback.extend(self.peers.admit(outgoing));
+                        } else if response.message.is_none() && caller.as_ref().is_some_and(|(from, _)| *from == to) {
+                            (response.message, response.clock) = (Some(outgoing.message), outgoing.clock);
                         } else {
                             self.actions.push(Action::Send(outgoing));
                         }
                     }
                     Effect::Notify(event @ Event::Ignored { reason, .. }) => {
                         self.tracer.notified(&mut self.clocks, &event);
-                        reaction.ignored = Some(reason);
+                        response.ignored = Some(reason);
                     }
-                    // At once: messages of this same step may go to the new peers.
+                    // Applied immediately, because messages of this step may go to the new peers.
                     Effect::Notify(event @ Event::Correspondents { .. }) => {
                         self.tracer.notified(&mut self.clocks, &event);
                         if let Event::Correspondents { addresses } = event {
@@ -530,7 +523,7 @@ impl Driver {
                     }
                 }
             }
-            let Some(outgoing) = own.pop_front() else { break };
+            let Some(outgoing) = loopback.pop_front() else { break };
             let sender = Sender { from: me, generation: Some(outgoing.generation), identity: None };
             self.host.on_message(sender, outgoing.message, &mut self.out);
         }
@@ -538,7 +531,7 @@ impl Driver {
             self.tracer.observe(&mut self.clocks, &self.host);
         }
         if let Some((from, reply)) = caller.take() {
-            self.actions.push(Action::React(from, reply, reaction));
+            self.actions.push(Action::Respond(from, reply, response));
         }
     }
 
@@ -561,7 +554,7 @@ impl Driver {
             }
             Event::Decided { instance, value, .. } => {
                 counters.decisions += 1;
-                // The time is that of the transaction.
+                // `perform` fills in the time of the transaction.
                 actions.push(Action::Write(Task::Write(Decision { instance, value, at: String::new() })));
             }
             Event::Restarted { generation } => {
@@ -578,9 +571,14 @@ impl Driver {
         }
     }
 
-    /// Carries out the actions of a batch. Messages and results of calls that precede the first save leave at once,
-    /// messages first. Then one transaction writes all records, and the other messages and answers follow. Last come
-    /// the decided files, and the clients that wait for them. Lines of the journal are collected until the next tick.
+    /// Carries out the actions of a batch, in this order:
+    ///
+    /// 1. the messages, and then the results, that precede the first save;
+    /// 2. one transaction with all records;
+    /// 3. the remaining messages and responses;
+    /// 4. the decided files, and the responses that wait for them.
+    ///
+    /// Journal lines are buffered until the next tick.
     fn perform(&mut self, ticked: bool) -> Result<(), StoreError> {
         let is_time_for_notes = ticked && !(self.records.is_empty() && self.tasks.is_empty());
         if self.actions.is_empty() && !is_time_for_notes {
@@ -608,19 +606,20 @@ impl Driver {
                 action @ Action::End(_, Done::Chosen(_)) if has_file => last.push(action),
                 action @ Action::Then(_) => last.push(action),
                 Action::Send(outgoing) if !saves => self.send(outgoing),
-                // What a status shows must be on disk, notes included: it is never less after a crash.
+                // A status reports only state on disk, notes included, so that a crash never takes it back.
                 action @ Action::Status { .. } => {
                     urgent = true;
                     later.push(action);
                 }
-                // A look is not early: it would show the effects of the whole batch, saved or not. A confirmed read
+                // A local read never runs early: it would expose the unsaved effects of the batch. A confirmed read
                 // waits for the save of the commands that were appended with it.
                 action @ Action::End(..) if !saves => early.push(action),
                 action => later.push(action),
             }
         }
         self.actions = actions;
-        // A result rests on the peers' votes. After a crash this node must still know their progress, to notice a rollback.
+        // A result depends on the peers' votes. Their progress must survive a crash, so that this node can detect a
+        // rollback.
         let has_progress = !early.is_empty() && self.records.iter().any(is_progress);
         urgent |= has_progress;
         if self.has_applied_unsaved_entries() || has_progress && !(saves && self.write_progress()?) {
@@ -650,8 +649,7 @@ impl Driver {
                     return self.reload_after_failed_save(later, &error);
                 }
                 Err(error) => {
-                    // The clients that wait learn that the node stopped: a record that was not written is never
-                    // acknowledged.
+                    // Waiting clients see that the node stopped: an unwritten record is never acknowledged.
                     warn!("stopping after a storage failure: {error}");
                     return Err(error);
                 }
@@ -664,20 +662,21 @@ impl Driver {
             }
         }
         later.into_iter().for_each(|action| self.act(action));
-        // After the answers, because the log may be slow.
+        // After the responses, because the diagnostic log may be slow.
         self.reports.synced(took);
         let hands_over = ticked || writes && has_file || !last.is_empty();
         let tasks = if hands_over { std::mem::take(&mut self.tasks) } else { Vec::new() };
         if tasks.is_empty() {
             last.into_iter().for_each(|action| self.act(action));
         } else {
-            let answer = move || last.into_iter().for_each(answer_without_host);
+            let answer = move || last.into_iter().for_each(respond_without_host);
             self.file_writer.hand_over(Job { tasks, then: Box::new(answer) });
         }
         Ok(())
     }
 
-    /// Writes the peers' progress ahead of a batch, so that results need not wait for its sync. Returns whether it has.
+    /// Writes the peers' progress ahead of a batch, so that results need not wait for its sync. Returns whether it was
+    /// written.
     fn write_progress(&mut self) -> Result<bool, StoreError> {
         let leading = self.records.iter().take_while(|record| is_progress(record)).count();
         if leading == self.records.len() || self.records[leading..].iter().any(is_progress) {
@@ -688,13 +687,13 @@ impl Driver {
                 self.records.drain(..leading);
                 Ok(true)
             }
-            // The write of the whole batch handles that.
+            // The write of the whole batch handles a full disk.
             Err(StoreError::NoRoom { .. }) => Ok(false),
             Err(error) => Err(error),
         }
     }
 
-    /// Adds this node's mode and progress to a message that leaves, and so after the saves that it depends on.
+    /// Adds this node's mode and progress at send time, which is after the saves that the message depends on.
     fn with_progress(&self, mut identity: Arc<Identity>) -> Arc<Identity> {
         let own = Arc::make_mut(&mut identity);
         (own.progress, own.is_lab) = (Some(self.store.progress()), self.host.is_lab());
@@ -718,12 +717,12 @@ impl Driver {
     fn act(&mut self, action: Action) {
         match action {
             Action::Send(outgoing) => self.send(outgoing),
-            Action::React(to, caller, reaction) => {
-                let fate = self.peers.fate(to);
-                if let (FaultAction::Lost, Some(message)) = (fate, &reaction.message) {
-                    self.tracer.lost(self.host.id(), &reaction.clock, to, message);
+            Action::Respond(to, caller, response) => {
+                let link_fault = self.peers.link_fault(to);
+                if let (FaultAction::Lost, Some(message)) = (link_fault, &response.message) {
+                    self.tracer.lost(self.host.id(), &response.clock, to, message);
                 }
-                caller(PeerResponse { fate, identity: self.with_progress(reaction.identity), ..reaction });
+                caller(PeerResponse { link_fault, identity: self.with_progress(response.identity), ..response });
             }
             Action::End(end, done) => end(Some(&self.host), done),
             Action::Look(look) => look(&self.host),
@@ -735,14 +734,14 @@ impl Driver {
 
     fn send_status(&self, from: Option<&Instance>, limit: usize, reply: &SyncSender<status::Snapshot>) {
         let snapshot = self.snapshot(from, limit);
-        // After a failed read it is incomplete, and the next turn stops the node.
+        // After a failed read the status is incomplete, and the next turn stops the node.
         if !self.host.paxos().has_read_failed() {
-            // The client may have gone.
+            // The client may have disconnected.
             _ = reply.send(snapshot);
         }
     }
 
-    /// The state now, with at most `limit` instances, beginning with `from`.
+    /// The current status, with at most `limit` instances, starting at `from`.
     fn snapshot(&self, from: Option<&Instance>, limit: usize) -> status::Snapshot {
         let paxos = self.host.paxos();
         let instances = paxos.states_from(from.map_or(Unbounded, |from| Included(from.as_str()))).take(limit);
@@ -768,7 +767,7 @@ impl Driver {
             are_files_paused: self.file_writer.is_failing(),
             decided_total: paxos.decided_count(),
             ballots_running: paxos.running(),
-            disk: self.disk_space.shown(),
+            disk: self.disk_space.label(),
             files_pending: self.file_writer.pending() + self.tasks.len(),
             counters: self.counters,
             members: self.host.strong().map_or_else(
@@ -796,8 +795,8 @@ impl Driver {
         }
     }
 
-    /// Goes back to the state on disk after a save failed. Nothing of the batch was saved, so no `actions` that depend
-    /// on it may take effect.
+    /// Reverts to the durable state after a failed save. Nothing of the batch was saved, so none of its `actions` may
+    /// take effect.
     fn reload_after_failed_save(&mut self, actions: Vec<Action>, error: &StoreError) -> Result<(), StoreError> {
         warn!("ignoring all messages until disk space is freed: {error}");
         // The driver relies on this state from now on, so it must be synced.
@@ -807,7 +806,7 @@ impl Driver {
         let reached = self.host.on_disk_full(durable, &mut self.out);
         self.records.clear();
         self.tasks.clear();
-        // The writer reads the values that were saved before from the archive.
+        // An empty job makes the writer fetch the previously saved values from the archive.
         self.file_writer.hand_over(Job { tasks: Vec::new(), then: Box::new(|| ()) });
         self.disk_space = DiskSpace::Exhausted { next_try: clock::now() + DISK_RETRY };
         self.collect(None);
@@ -823,10 +822,10 @@ impl Driver {
         Ok(())
     }
 
-    /// Drops the effect of an action that waited for the failed save, and tells its client what is known of the call.
+    /// Cancels an action that depended on the failed save, and reports the known outcome to its client.
     fn withhold(&self, action: Action, reached: u64) {
         match action {
-            Action::React(_, caller, _) => caller(self.ignored()),
+            Action::Respond(_, caller, _) => caller(self.ignored()),
             Action::End(end, done) => end(Some(&self.host), done.withheld(&self.host, reached)),
             Action::Look(look) => look(&self.host),
             Action::Status { from, limit, reply } => self.send_status(from.as_ref(), limit, &reply),
@@ -835,19 +834,16 @@ impl Driver {
         }
     }
 
-    /// The answer to a message that this node ignores.
-    fn ignored(&self) -> PeerResponse {
+    /// A response with this node's current identity and clocks, and no message.
+    fn empty_response(&self) -> PeerResponse {
         let (generation, clock) = (self.host.generation(), self.clocks.now().clone());
-        let (from, identity) = (self.host.id(), self.host.identity().clone());
-        PeerResponse {
-            from,
-            identity,
-            generation,
-            clock,
-            message: None,
-            ignored: Some(IGNORED),
-            fate: FaultAction::Passes,
-        }
+        let (from, identity, link_fault) = (self.host.id(), self.host.identity().clone(), FaultAction::Passes);
+        PeerResponse { from, identity, generation, clock, message: None, ignored: None, link_fault }
+    }
+
+    /// The response to a message that is ignored because the disk is full.
+    fn ignored(&self) -> PeerResponse {
+        PeerResponse { ignored: Some(IGNORED), ..self.empty_response() }
     }
 
     /// Handles an input while nothing can be saved.
@@ -870,7 +866,7 @@ impl Driver {
         self.disk_space = DiskSpace::Reserve { next_try: clock::now() + DISK_RETRY };
     }
 
-    /// Asks the store whether the disk has become full, or has space again.
+    /// Checks whether the disk has become full, or has free space again.
     fn check_disk_space(&mut self) -> Result<(), StoreError> {
         match self.disk_space {
             DiskSpace::Enough if self.store.is_short() => self.enter_disk_low(),
@@ -895,8 +891,8 @@ const fn is_progress(record: &Record) -> bool {
     matches!(record, Record::Recovery(RecoveryRecord::Hear { .. }))
 }
 
-/// Answers a client that waited for the decided files. The file writer's thread runs this, without access to the host.
-fn answer_without_host(action: Action) {
+/// Responds to a client that waited for the decided files. Runs on the file writer's thread, without the host.
+fn respond_without_host(action: Action) {
     match action {
         Action::End(end, done) => end(None, done),
         Action::Then(then) => then(true),
@@ -904,7 +900,7 @@ fn answer_without_host(action: Action) {
     }
 }
 
-/// Drops the calls in the batch queues, so that their clients learn that there will be no answer.
+/// Drops the calls in the batch queues, so that their clients stop waiting.
 impl Drop for Driver {
     fn drop(&mut self) {
         self.batch_queues.close();

@@ -17,18 +17,18 @@ use synod_protocol::{Message, Out, Record};
 use super::decided_files::Task;
 use super::status::Snapshot;
 
-/// Passes an answer to the thread or connection that waits for it. It must not block.
+/// Passes a response to the waiting thread or connection. It must not block.
 pub(crate) type Responder<T> = Box<dyn FnOnce(T) + Send>;
-/// Passes the result of an [`Ask`] to its client. The host shows the state at that moment; it is absent for
-/// [`Done::Chosen`] when the answer had to wait for the decided files.
+/// Passes the result of an [`Ask`] to its client, with the current state. The host is absent for [`Done::Chosen`] if
+/// the response had to wait for the decided files.
 pub(crate) type Completion = Box<dyn FnOnce(Option<&Host>, Done) + Send>;
-/// Reads the protocols' state when all of it is saved, and answers the client.
+/// Reads the protocols' state once all of it is durable, and responds to the client.
 pub(crate) type ReadFn = Box<dyn FnOnce(&Host) + Send>;
-/// Checks whether the change that a client waits for has happened, and if so answers and returns `true`. The second
-/// argument says that this is the last check: then it answers in any case.
+/// Checks for the change that a client awaits, and if it has happened responds and returns `true`. The second argument
+/// marks the last check, which always responds.
 pub(crate) type Watch = Box<dyn FnMut(&Host, bool) -> bool + Send>;
-/// Changes the protocols at once, or gets `None` if the disk is too full to save the change. The function that it
-/// returns answers the client, and learns whether all effects of the batch were saved.
+/// Mutates the protocols' state, or gets `None` if the disk is full. The returned callback responds to the client; its
+/// argument is whether the batch was persisted.
 pub(crate) type MutateFn = Box<dyn FnOnce(Option<(&mut Host, &mut Out)>) -> Responder<bool> + Send>;
 
 /// An input of the driver.
@@ -43,50 +43,49 @@ pub(crate) enum Input {
     Watch { topic: Topic, watch: Watch, deadline_ticks: u64 },
     /// A peer's process has ended.
     Disconnected(NodeId),
-    /// The state of the snapshot that was due is on disk; `None` if there was no space for it.
+    /// The snapshot writer has finished; `None` if the disk was full.
     StateWritten(Option<Box<Due>>),
-    /// A peer's or a guest's message as a call: the sender waits for this node's answer.
+    /// A peer's or a guest's message, whose sender waits for the response.
     Call { sender: Sender, message: Message, clock: Option<Stamp>, reply: Responder<PeerResponse> },
-    /// Messages without a waiting sender: peers' answers to this node's calls, and what this node sent to itself and a
-    /// gate released.
+    /// Messages that need no response: peers' responses, and loopback messages that a gate released.
     Arrived(Vec<Arrival>),
-    /// A batch queue holds a call that the driver can use.
+    /// Wakes the driver: a batch queue holds a call that it can use.
     Waiting,
-    /// Forgets the single decisions, or all. `reply` gets the generation, or `None` if the disk is too full to save that.
+    /// Deletes the Paxos instances, or `all` state. `reply` gets the generation, or `None` if the disk is full.
     Restart { all: bool, reply: Responder<Option<u64>> },
-    /// Deletes the instance `default`. `reply` gets the number of resets, or `None` if the disk is too full to save that.
+    /// Deletes the instance `default`. `reply` gets the number of resets, or `None` if the disk is full.
     Reset { reply: Responder<Option<u64>> },
-    /// Asks for the node's state, with at most `limit` instances, beginning with `from`.
+    /// Requests the node's status, with at most `limit` instances, starting at `from`.
     Status { from: Option<Instance>, limit: usize, reply: SyncSender<Snapshot> },
-    /// The last input: the driver writes what is left, and ends.
+    /// The last input: the driver flushes pending writes and stops.
     Stop,
 }
 
-/// What the receiver of a message answers to the sender that waits.
+/// A node's response to a peer's or a guest's message.
 #[derive(Debug)]
 pub(crate) struct PeerResponse {
-    /// The receiver.
+    /// The responding node.
     pub(crate) from: NodeId,
-    /// Its incarnation, its start and its cluster.
+    /// Its incarnation, boot count and cluster.
     pub(crate) identity: Arc<Identity>,
-    /// The receiver's generation.
+    /// Its generation.
     pub(crate) generation: u64,
-    /// The receiver's logical clocks.
+    /// Its logical clocks.
     pub(crate) clock: Stamp,
     /// The message addressed to the sender, if there is one.
     pub(crate) message: Option<Message>,
-    /// Why the receiver ignored the message, if it did.
+    /// Why the request was ignored, if it was.
     pub(crate) ignored: Option<&'static str>,
-    /// Whether the link to the sender passes, delays or loses this answer.
-    pub(crate) fate: FaultAction,
+    /// The injected link fault, if any, for this response.
+    pub(crate) link_fault: FaultAction,
 }
 
-/// What the driver does after it has stepped the protocols, in order.
+/// An effect that the driver carries out after stepping the protocols.
 pub(super) enum Action {
     Save(Record),
     Note(Record),
     Send(Outgoing),
-    React(NodeId, Responder<PeerResponse>, PeerResponse),
+    Respond(NodeId, Responder<PeerResponse>, PeerResponse),
     Write(Task),
     End(Completion, Done),
     Look(ReadFn),
@@ -95,6 +94,6 @@ pub(super) enum Action {
         limit: usize,
         reply: SyncSender<Snapshot>,
     },
-    /// Learns whether the batch was saved. Runs after the file writer has handled the batch's decided files.
+    /// A callback that gets whether the batch was persisted. Runs after the batch's decided files are written.
     Then(Responder<bool>),
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The last few samples.
+/// A ring buffer of recent samples.
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct LatencyEstimator {
     samples: [Duration; 5],
@@ -15,7 +15,7 @@ impl LatencyEstimator {
         self.next = (self.next + 1) % self.samples.len();
     }
 
-    /// The second highest sample: one stall does not count, and two slow calls do.
+    /// The second highest sample, which ignores a single outlier.
     pub(crate) fn typical(&self) -> Duration {
         let mut sorted = self.samples;
         sorted.sort_unstable();

@@ -10,13 +10,13 @@ pub struct RateLimiter {
 }
 
 impl RateLimiter {
-    /// Allows the first line at once.
+    /// A limiter that allows its first line immediately.
     #[must_use]
     pub const fn new(interval: Duration) -> Self {
         Self { interval, last: None }
     }
 
-    /// Whether the line may be written now. If so, no other one may until the interval has passed.
+    /// Whether a line may be logged now. If so, this starts a new interval.
     pub fn allows(&mut self, now: Instant) -> bool {
         let is_free = self.last.is_none_or(|last| now.saturating_duration_since(last) >= self.interval);
         if is_free {
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_line_in_an_interval() {
+    fn allows_one_line_per_interval() {
         let (mut limiter, start) = (RateLimiter::default(), Instant::now());
         let allowed = [0, 1, 999, 1000, 1001, 1999, 2500, 3499, 3500]
             .map(|ms| (ms, limiter.allows(start + Duration::from_millis(ms))))

@@ -21,14 +21,14 @@ const SLOW_SYNC: Duration = Duration::from_millis(100);
 
 type Addresses = BTreeMap<NodeId, Arc<str>>;
 
-/// What was reported last, and when.
+/// The last logged states, and a rate limiter for each kind of line.
 #[derive(Default)]
 pub(super) struct Reports {
     leader: Option<(NodeId, Ballot)>,
     members: Addresses,
     later_generation: Option<u64>,
     foreign: Option<(NodeId, Cluster)>,
-    foreign_heard: RateLimiter,
+    foreign_seen: RateLimiter,
     leader_found: RateLimiter,
     leader_lost: RateLimiter,
     members_changed: RateLimiter,
@@ -37,7 +37,7 @@ pub(super) struct Reports {
 }
 
 impl Reports {
-    /// Reports another leader and other members, and that the other nodes have left this one behind.
+    /// Logs changes of leader and membership, and peers in a later generation or another cluster.
     pub(super) fn observe(&mut self, host: &Host) {
         if let Some(later) = host.later_generation().filter(|later| self.later_generation != Some(*later)) {
             warn!("{}", left_behind(host.id(), host.generation(), later));
@@ -45,13 +45,13 @@ impl Reports {
         }
         if let Some((node, theirs)) = host.foreign()
             && host.foreign() != self.foreign.as_ref()
-            && self.foreign_heard.allows(Instant::now())
+            && self.foreign_seen.allows(Instant::now())
         {
             warn!(
                 "node {node} belongs to another cluster ({}) than this node ({}) and is ignored; correct its address, \
                  or wipe the data directory of the node in the wrong cluster and start it with --join, not --new",
-                described(theirs),
-                described(host.cluster())
+                describe_cluster(theirs),
+                describe_cluster(host.cluster())
             );
             self.foreign = host.foreign().cloned();
         }
@@ -64,7 +64,7 @@ impl Reports {
                 self.leader = strong.leader();
             }
         }
-        // The first members are those that the node was started with.
+        // The initial membership is not a change.
         if self.members.is_empty() {
             self.members.clone_from(members);
         } else if *members != self.members && self.members_changed.allows(now) {
@@ -73,14 +73,14 @@ impl Reports {
         }
     }
 
-    /// Reports a snapshot that covers the log up to this slot.
+    /// Logs a snapshot up to the log index `slot`.
     pub(super) fn snapshot_written(&mut self, slot: u64) {
         if self.snapshot.allows(Instant::now()) {
             info!("wrote a snapshot up to log index {slot}");
         }
     }
 
-    /// Reports a synced transaction if it was slow.
+    /// Logs a synced transaction if it was slow.
     pub(super) fn synced(&mut self, took: Duration) {
         if took > SLOW_SYNC && self.slow_sync.allows(Instant::now()) {
             info!("slow disk: a synced write took {} ms and delayed clients", took.as_millis());
@@ -88,7 +88,7 @@ impl Reports {
     }
 }
 
-/// Reports the problems that are new, and that none is left.
+/// Logs new problems, and the return to normal service.
 pub(super) fn problems(before: &[Problem], now: &[Problem]) {
     for Problem { what, refuses, .. } in now.iter().filter(|problem| !before.contains(problem)) {
         if *refuses {
@@ -102,19 +102,19 @@ pub(super) fn problems(before: &[Problem], now: &[Problem]) {
     }
 }
 
-fn described(cluster: &Cluster) -> String {
+fn describe_cluster(cluster: &Cluster) -> String {
     let initial: Vec<String> =
         cluster.initial.iter().flat_map(|initial| initial.iter()).map(|node| node.to_string()).collect();
     let id = cluster.id.map_or_else(|| "no ID yet".to_owned(), |id| format!("ID {id}"));
     if initial.is_empty() { id } else { format!("{id}, initial members {}", initial.join(", ")) }
 }
 
-/// Who leads now; or why the node that did does no longer, as far as this node knows.
+/// Describes the current leader, or why the previous one was lost.
 fn leader_line(strong: &Strong, me: NodeId, before: Option<(NodeId, Ballot)>) -> String {
     let members = strong.log().membership().addresses();
     if let Some((leader, epoch)) = strong.leader() {
         let whose = if leader == me { " (this node)" } else { "" };
-        return format!("{}{whose} is the leader in epoch {}", named(leader, members), epoch.round);
+        return format!("{}{whose} is the leader in epoch {}", describe_node(leader, members), epoch.round);
     }
     let Some((leader, _)) = before else { return "no leader is known".to_owned() };
     let status = strong.bully().status();
@@ -125,25 +125,25 @@ fn leader_line(strong: &Strong, me: NodeId, before: Option<(NodeId, Ballot)>) ->
     } else {
         "it is unreachable"
     };
-    format!("no leader is known: the leader was {}, but {why}", named(leader, members))
+    format!("no leader is known: the leader was {}, but {why}", describe_node(leader, members))
 }
 
 /// The differences between two memberships.
 fn changes(before: &Addresses, now: &Addresses) -> String {
     let added = now.iter().filter_map(|(node, address)| match before.get(node) {
-        None => Some(format!("{} was added", named(*node, now))),
+        None => Some(format!("{} was added", describe_node(*node, now))),
         Some(old) if old != address => Some(format!("node {node} moved from {old} to {address}")),
         Some(_) => None,
     });
     let removed = before
         .keys()
         .filter(|node| !now.contains_key(node))
-        .map(|node| format!("{} was removed", named(*node, before)));
+        .map(|node| format!("{} was removed", describe_node(*node, before)));
     added.chain(removed).collect::<Vec<_>>().join(", ")
 }
 
 /// A node with its address, if that is known.
-fn named(node: NodeId, addresses: &Addresses) -> String {
+fn describe_node(node: NodeId, addresses: &Addresses) -> String {
     addresses.get(&node).map_or_else(|| format!("node {node}"), |address| format!("node {node} at {address}"))
 }
 
@@ -152,18 +152,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn changes_of_the_members_name_node_and_address() {
+    fn membership_changes_name_node_and_address() {
         let members = |all: &[(u32, &str)]| -> Addresses {
             all.iter().map(|(id, address)| (NodeId::new(*id).unwrap(), Arc::from(*address))).collect()
         };
         let before = members(&[(1, "a:1"), (2, "b:2"), (3, "c:3")]);
-        for (now, said) in [
+        for (now, expected) in [
             (members(&[(1, "a:1"), (2, "b:2"), (3, "c:3"), (4, "d:4")]), "node 4 at d:4 was added"),
             (members(&[(1, "a:1"), (3, "c:3")]), "node 2 at b:2 was removed"),
             (members(&[(1, "a:1"), (2, "x:2"), (3, "c:3")]), "node 2 moved from b:2 to x:2"),
             (members(&[(1, "a:1"), (2, "b:2"), (4, "d:4")]), "node 4 at d:4 was added, node 3 at c:3 was removed"),
         ] {
-            assert_eq!(changes(&before, &now), said);
+            assert_eq!(changes(&before, &now), expected);
         }
     }
 }

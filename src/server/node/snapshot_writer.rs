@@ -17,17 +17,17 @@ use synod_store::{StateWriter, StoreError};
 use super::combining_queue::CombiningQueue;
 use super::input::Input;
 
-/// How far these threads stand back: they get a tenth of what the others get.
+/// The nice value of snapshot threads, which gives them about a tenth of a normal thread's CPU share.
 #[cfg(target_os = "linux")]
 const NICENESS: i32 = 10;
 
-/// Work for which no client waits.
+/// Background work that no client waits for.
 pub type Job = Box<dyn FnOnce() + Send>;
 
 /// Starts a job in the background.
 pub(crate) type Spawn = Box<dyn Fn(Job) -> io::Result<()> + Send>;
 
-/// The driver's end.
+/// The driver's handle for writing snapshots in the background.
 pub(crate) struct SnapshotWriter {
     spawn: Spawn,
     inputs: Arc<CombiningQueue>,
@@ -59,10 +59,10 @@ impl SnapshotWriter {
         }
     }
 
-    /// Drops the last copy of an old state, and the entries since: this visits all that has changed, and clients would
-    /// wait for it.
+    /// Drops an old snapshot and the compacted entries in the background. That takes time proportional to the changes
+    /// since the snapshot, and would delay clients.
     pub(crate) fn free(&self, old: Option<Snapshot>, entries: Compacted) {
-        // Without a thread the closure is dropped here, and the copy with it.
+        // If the spawn fails, the closure and its data are dropped here.
         _ = (self.spawn)(Box::new(move || drop((old, entries))));
     }
 }

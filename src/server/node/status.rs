@@ -43,7 +43,7 @@ pub struct Snapshot {
     pub retired_prefixes: usize,
     /// Whether decided files or the journal cannot be written, for example because only the disk's reserve is left.
     pub are_files_paused: bool,
-    /// The number of decided instances.
+    /// The number of instances with a learned value.
     pub decided_total: usize,
     /// The number of ballots that this node's proposer is running.
     pub ballots_running: usize,
@@ -51,13 +51,13 @@ pub struct Snapshot {
     pub disk: Option<&'static str>,
     /// The number of decided files that still have to be written; an unfinished rebuild counts as one.
     pub files_pending: usize,
-    /// What the node has counted since its process started.
+    /// The statistics since the process started.
     pub counters: Counters,
-    /// The members according to the log, and where they listen.
+    /// The members and their addresses, according to the replicated log.
     pub members: BTreeMap<NodeId, Arc<str>>,
-    /// The acceptors of single values and registers, in order.
+    /// The acceptors of Paxos instances and registers, sorted.
     pub founders: Vec<NodeId>,
-    /// What the node knows of its cluster.
+    /// The node's view of its cluster.
     pub cluster: Cluster,
     /// Whether the acceptors are still catching up with the members.
     pub handoff: bool,
@@ -67,9 +67,9 @@ pub struct Snapshot {
     pub strong: Option<StrongStatus>,
     /// The larger of its read and write quorums; absent in a node without registers.
     pub register_quorum: Option<usize>,
-    /// What the node remembers, and what it may have forgotten.
+    /// The progress of recovery from lost state.
     pub memory: RecoveryStatus,
-    /// What an operator must solve.
+    /// Problems that need an operator.
     pub problems: Vec<Problem>,
     /// The logical clocks.
     pub clock: Stamp,
@@ -77,58 +77,58 @@ pub struct Snapshot {
     pub commit_stall: Duration,
 }
 
-/// What a node remembers, and what it may have forgotten: see [`synod_protocol::recovery`].
+/// The state that a node may have lost, and the progress of its recovery: see [`synod_protocol::recovery`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecoveryStatus {
-    /// The number of times that the node has lost its memory, or a part of it.
+    /// How often the node has lost some or all of its persistent state.
     pub incarnation: u64,
-    /// The number of times that the node was started on this memory.
+    /// How often the node has booted in this incarnation.
     pub start: u64,
-    /// Whether the node remembers everything that it ever promised and accepted. If not, it abstains from the protocols
-    /// whose state it may have forgotten.
+    /// Whether all of the node's promises and votes are intact. If not, it does not vote in the protocols whose state
+    /// it may have lost.
     pub whole: bool,
-    /// The parts that it may have forgotten, and the members whose answers it needs.
+    /// The parts of its state that it may have lost, and the members that must respond.
     pub forgotten: Vec<ForgottenRow>,
-    /// The damaged entries of the log, which another node must supply.
+    /// The corrupt log entries, which another node must supply.
     pub gaps: Vec<GapRow>,
-    /// Damaged records that are not repaired, and data that an operator gave up.
+    /// Corrupt records that are not repaired, and data given up by a forced recovery.
     pub damage: Vec<DamageRow>,
-    /// The members that have not yet said whether they have a memory, while this node does not know whether its cluster
-    /// is new.
+    /// The members that have not yet reported whether they have state, while this node does not know whether its
+    /// cluster is new.
     pub blank_until: Vec<NodeId>,
     /// The epoch of a leader that lacked entries that are committed here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub alarm: Option<Ballot>,
 }
 
-/// A part of a node's memory that it may have forgotten.
+/// A part of its persistent state that a node may have lost.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForgottenRow {
     /// `single`, `log`, `register`, `board` or `overlay`.
     pub part: String,
-    /// The members that have not yet sent what they know of this part.
+    /// The members that have not yet sent their state of this part.
     pub waits_for: Vec<NodeId>,
     /// The number of members that must send it.
     pub needed: u64,
 }
 
-/// Entries that are damaged.
+/// A range of corrupt log entries.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GapRow {
-    /// The first slot.
+    /// The first log index.
     pub first: u64,
-    /// The last slot.
+    /// The last log index.
     pub last: u64,
 }
 
-/// A record that was found damaged.
+/// A corrupt record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DamageRow {
     /// The table, the file, or `recover` for data that an operator gave up.
     pub table: String,
-    /// Which records.
+    /// A description of the affected records.
     pub what: String,
-    /// The local time at which that was found.
+    /// The local time of detection.
     pub at: String,
 }
 
@@ -170,9 +170,8 @@ impl RecoveryStatus {
         }
     }
 
-    /// What this node may have forgotten and what an operator can do about it, for clients whose calls it therefore
-    /// refuses.
-    pub(super) fn missing(&self, host: &Host) -> Option<Arc<str>> {
+    /// Describes this node's lost state and the remedy, for the faults of the calls that it rejects.
+    pub(super) fn describe_lost_state(&self, host: &Host) -> Option<Arc<str>> {
         let me = host.id();
         if let Some(later) = host.later_generation() {
             return Some(left_behind(me, host.generation(), later).into());
@@ -214,7 +213,7 @@ impl RecoveryStatus {
     }
 }
 
-/// Why a node that knows nothing yet hears no other node in this generation, and what an operator can do about it.
+/// Explains why a node without state is cut off from peers in a later generation, and the remedy.
 pub(super) fn left_behind(me: NodeId, generation: u64, later: u64) -> String {
     format!(
         "{me} has no state and is in generation {generation}, but other nodes are in generation {later} because their \
@@ -222,7 +221,7 @@ pub(super) fn left_behind(me: NodeId, generation: u64, later: u64) -> String {
     )
 }
 
-/// What a node knows of one instance.
+/// A node's state of one Paxos instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InstanceStatus {
     /// The name of the instance.
@@ -233,7 +232,7 @@ pub struct InstanceStatus {
     pub proposing: Option<Ballot>,
 }
 
-/// Counters since the process started.
+/// Statistics since the process started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counters {
     /// Messages received from peers and guests.
@@ -242,7 +241,7 @@ pub struct Counters {
     pub proposals: u64,
     /// Ballots started.
     pub ballots: u64,
-    /// Instances that this node learned to be decided.
+    /// Chosen values that this node has learned.
     pub decisions: u64,
     /// Transactions written.
     pub batches: u64,

@@ -1,4 +1,4 @@
-//! The driver of a cluster of one node, with a store that fails on demand.
+//! Tests of the driver in a single-node cluster, with a store that fails on demand.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ use super::{NodeError, Transport};
 use crate::rpc::client::Calling;
 use crate::rpc::peers::Peers;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How the store behaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,14 +44,14 @@ enum Mode {
     Fails,
 }
 
-struct Fickle {
+struct FaultyStore {
     memory: MemoryStore,
     mode: Arc<Mutex<Mode>>,
     /// Whether a write failed for lack of disk space, and no space has been found since.
     is_short: bool,
 }
 
-impl Store for Fickle {
+impl Store for FaultyStore {
     fn load(&mut self) -> Result<Durable, StoreError> {
         self.memory.load()
     }
@@ -88,8 +88,8 @@ impl Store for Fickle {
     }
 }
 
-/// A cluster of one node, which leads.
-struct Alone {
+/// A single-node cluster.
+struct SingleNode {
     mode: Arc<Mutex<Mode>>,
     inputs: Arc<CombiningQueue>,
     batch_queues: Arc<BatchQueues>,
@@ -97,34 +97,34 @@ struct Alone {
     _dir: TempDir,
 }
 
-impl Alone {
+impl SingleNode {
     fn start() -> Self {
         let (id, dir) = (NodeId::new(8000).unwrap(), TempDir::new().unwrap());
         let mode = Arc::new(Mutex::new(Mode::Works));
-        let mut store = Fickle { memory: MemoryStore::default(), mode: mode.clone(), is_short: false };
+        let mut store = FaultyStore { memory: MemoryStore::default(), mode: mode.clone(), is_short: false };
         store.write(&[Record::Log(LogRecord::Prove)], "", true).unwrap();
         let options = host::Options { strong: Some(strong::Options::default()), ..host::Options::default() };
         let host = Host::new(id, Members::new([id]).unwrap(), options, store.load().unwrap(), 1);
         let inputs = Arc::new(CombiningQueue::default());
         let ring = Arc::new(Ring::new(false));
         let peers =
-            Peers::start(id, &BTreeMap::new(), &Calling::plain(PATIENCE), inputs.clone(), (1, ring.clone()), true);
+            Peers::start(id, &BTreeMap::new(), &Calling::plain(TIMEOUT), inputs.clone(), (1, ring.clone()), true);
         let file_writer =
             FileWriter::start(DecidedFiles::open(dir.path()).unwrap(), Stored::default(), "files".to_owned()).unwrap();
         // The rebuild of an empty directory counts as a pending file.
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while file_writer.pending() > 0 {
             assert!(Instant::now() < deadline, "the rebuild did not finish");
             thread::sleep(Duration::from_millis(1));
         }
         let batch_queues = Arc::new(BatchQueues::default());
         let helpers = (file_writer, SnapshotWriter::new(in_threads(id), inputs.clone()));
-        let ways: (_, Arc<dyn Transport>) = (batch_queues.clone(), Arc::new(peers.unwrap()));
-        let driver = Driver::new(host, Box::new(store), ways, helpers, (1, ring));
+        let channels: (_, Arc<dyn Transport>) = (batch_queues.clone(), Arc::new(peers.unwrap()));
+        let driver = Driver::new(host, Box::new(store), channels, helpers, (1, ring));
         let drives = inputs.clone();
-        let alone = Self { mode, inputs, batch_queues, thread: thread::spawn(move || drives.run(driver)), _dir: dir };
-        until("it to lead", || alone.look(|strong| strong.log().leads().is_some()).recv().unwrap());
-        alone
+        let single = Self { mode, inputs, batch_queues, thread: thread::spawn(move || drives.run(driver)), _dir: dir };
+        wait_until("it to lead", || single.look(|strong| strong.log().leads().is_some()).recv().unwrap());
+        single
     }
 
     /// Reads the state of election, log and services.
@@ -135,7 +135,7 @@ impl Alone {
         answer
     }
 
-    /// Blocks the driver until the test sends something, so that all inputs until then are in one batch.
+    /// Blocks the driver until the test signals the returned channel, so that all inputs until then form one batch.
     fn hold(&self) -> Sender<()> {
         let ((open, gate), (entered, entrance)) = (channel::<()>(), channel());
         let look = Box::new(move |_: &Host| {
@@ -177,148 +177,148 @@ impl Alone {
 }
 
 #[track_caller]
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
+fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let deadline = Instant::now() + TIMEOUT;
     while !holds() {
         assert!(Instant::now() < deadline, "waited in vain for {what}");
     }
 }
 
 #[test]
-fn a_look_sees_nothing_that_is_not_saved() {
-    let alone = Alone::start();
-    let open = alone.hold();
-    let (read, put) = (alone.has_key(), alone.put());
+fn local_read_never_sees_unsaved_state() {
+    let single = SingleNode::start();
+    let open = single.hold();
+    let (read, put) = (single.has_key(), single.put());
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
     let ask = Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
-    alone.inputs.send(Input::Ask { ask, deadline_ticks: 500, end: Box::new(|_, _| ()) }).unwrap();
+    single.inputs.send(Input::Ask { ask, deadline_ticks: 500, end: Box::new(|_, _| ()) }).unwrap();
     let (reply, status) = sync_channel(1);
-    alone.inputs.send(Input::Status { from: None, limit: 9, reply }).unwrap();
-    *alone.mode.lock() = Mode::Fails;
+    single.inputs.send(Input::Status { from: None, limit: 9, reply }).unwrap();
+    *single.mode.lock() = Mode::Fails;
     open.send(()).unwrap();
-    assert!(alone.thread.join().unwrap().is_err());
-    assert_eq!(put.recv_timeout(PATIENCE), Err(RecvTimeoutError::Disconnected), "nothing was saved");
-    assert_ne!(read.recv_timeout(PATIENCE), Ok(true), "it was seen, and is not there");
-    assert_eq!(status.recv_timeout(PATIENCE), Err(RecvTimeoutError::Disconnected), "a promise that is not on disk");
+    assert!(single.thread.join().unwrap().is_err());
+    assert_eq!(put.recv_timeout(TIMEOUT), Err(RecvTimeoutError::Disconnected), "nothing was saved");
+    assert_ne!(read.recv_timeout(TIMEOUT), Ok(true), "it was seen, and is not there");
+    assert_eq!(status.recv_timeout(TIMEOUT), Err(RecvTimeoutError::Disconnected), "a promise that is not on disk");
 }
 
 #[test]
-fn a_read_with_a_staleness_bound_sees_nothing_that_is_not_saved() {
-    let alone = Alone::start();
-    alone.read().unwrap();
-    let (open, (reply, seen)) = (alone.hold(), sync_channel(1));
+fn bounded_stale_read_never_sees_unsaved_state() {
+    let single = SingleNode::start();
+    single.read().unwrap();
+    let (open, (reply, seen)) = (single.hold(), sync_channel(1));
     let has_key = |host: &Host| host.strong().unwrap().services().kv_get("k").is_some();
     let end: Completion = Box::new(move |host, _| _ = reply.send(host.is_some_and(has_key)));
-    alone.inputs.send(Input::Ask { ask: Ask::ReadWithin(60_000), deadline_ticks: 500, end }).unwrap();
-    let put = alone.put();
-    *alone.mode.lock() = Mode::DiskFull;
+    single.inputs.send(Input::Ask { ask: Ask::ReadWithin(60_000), deadline_ticks: 500, end }).unwrap();
+    let put = single.put();
+    *single.mode.lock() = Mode::DiskFull;
     open.send(()).unwrap();
     assert_eq!(put.recv().unwrap(), Err(Failure::NoRoom { node: NodeId::new(8000).unwrap() }));
     assert_eq!(seen.recv(), Ok(false));
-    alone.inputs.send(Input::Stop).unwrap();
-    alone.thread.join().unwrap().unwrap();
+    single.inputs.send(Input::Stop).unwrap();
+    single.thread.join().unwrap().unwrap();
 }
 
 #[test]
-fn whoever_brings_an_input_drives() {
-    let alone = Alone::start();
+fn sending_thread_runs_the_driver() {
+    let single = SingleNode::start();
     let me = thread::current().id();
     // The driver's own thread may run the turn instead, because a tick is due.
-    until("a turn in this thread", || alone.look(|_| thread::current().id()).recv().unwrap() == me);
-    alone.inputs.send(Input::Stop).unwrap();
-    alone.thread.join().unwrap().unwrap();
-    assert!(alone.inputs.send(Input::Waiting).is_err());
+    wait_until("a turn in this thread", || single.look(|_| thread::current().id()).recv().unwrap() == me);
+    single.inputs.send(Input::Stop).unwrap();
+    single.thread.join().unwrap().unwrap();
+    assert!(single.inputs.send(Input::Waiting).is_err());
 }
 
 #[test]
-fn what_is_brought_together_is_done_in_one_turn() {
-    let alone = Alone::start();
+fn inputs_sent_together_share_one_turn() {
+    let single = SingleNode::start();
     let batches = || {
         let (reply, status) = sync_channel(1);
-        alone.inputs.send(Input::Status { from: None, limit: 0, reply }).unwrap();
-        status.recv_timeout(PATIENCE).unwrap().counters.batches
+        single.inputs.send(Input::Status { from: None, limit: 0, reply }).unwrap();
+        status.recv_timeout(TIMEOUT).unwrap().counters.batches
     };
     // A tick may come in between, and take the puts that are already there.
-    until("twenty puts in one batch", || {
+    wait_until("twenty puts in one batch", || {
         let before = batches();
-        let answers = alone.inputs.together(|| [(); 20].map(|()| alone.put()));
-        answers.into_iter().for_each(|answer| drop(answer.recv_timeout(PATIENCE).unwrap().unwrap()));
+        let answers = single.inputs.together(|| [(); 20].map(|()| single.put()));
+        answers.into_iter().for_each(|answer| drop(answer.recv_timeout(TIMEOUT).unwrap().unwrap()));
         batches() == before + 1
     });
-    alone.inputs.send(Input::Stop).unwrap();
-    alone.thread.join().unwrap().unwrap();
+    single.inputs.send(Input::Stop).unwrap();
+    single.thread.join().unwrap().unwrap();
 }
 
 #[test]
-fn what_comes_while_somebody_drives_is_done_all_the_same() {
-    let alone = Alone::start();
-    let open = alone.hold();
-    let answers: Vec<_> = (0..3000).map(|number| alone.look(move |_| number)).collect();
+fn inputs_queued_while_driver_is_busy_are_processed() {
+    let single = SingleNode::start();
+    let open = single.hold();
+    let answers: Vec<_> = (0..3000).map(|number| single.look(move |_| number)).collect();
     open.send(()).unwrap();
     // There are more inputs than one turn takes, and no input follows that could start another turn.
     for (number, answer) in answers.into_iter().enumerate() {
-        assert_eq!(answer.recv_timeout(PATIENCE), Ok(number));
+        assert_eq!(answer.recv_timeout(TIMEOUT), Ok(number));
     }
-    alone.inputs.send(Input::Stop).unwrap();
-    alone.thread.join().unwrap().unwrap();
+    single.inputs.send(Input::Stop).unwrap();
+    single.thread.join().unwrap().unwrap();
 }
 
 #[test]
-fn a_driver_that_panics_ends_wherever_it_does() {
-    let alone = Alone::start();
-    let open = alone.hold();
-    let put = alone.put();
-    drop(alone.look(|_| panic!("on purpose")));
+fn driver_panic_on_any_thread_stops_the_node() {
+    let single = SingleNode::start();
+    let open = single.hold();
+    let put = single.put();
+    drop(single.look(|_| panic!("on purpose")));
     open.send(()).unwrap();
-    assert!(matches!(alone.thread.join().unwrap(), Err(NodeError::Panicked)));
-    assert_eq!(put.recv_timeout(PATIENCE), Err(RecvTimeoutError::Disconnected));
-    assert!(alone.inputs.send(Input::Waiting).is_err());
+    assert!(matches!(single.thread.join().unwrap(), Err(NodeError::Panicked)));
+    assert_eq!(put.recv_timeout(TIMEOUT), Err(RecvTimeoutError::Disconnected));
+    assert!(single.inputs.send(Input::Waiting).is_err());
 }
 
 #[test]
-fn a_file_is_counted_as_soon_as_its_decision_is_seen() {
-    let alone = Alone::start();
-    let open = alone.hold();
+fn decided_file_is_pending_once_decision_is_visible() {
+    let single = SingleNode::start();
+    let open = single.hold();
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
     let ask = Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
-    alone.inputs.send(Input::Ask { ask, deadline_ticks: 500, end: Box::new(|_, _| ()) }).unwrap();
+    single.inputs.send(Input::Ask { ask, deadline_ticks: 500, end: Box::new(|_, _| ()) }).unwrap();
     let (reply, status) = sync_channel(1);
-    alone.inputs.send(Input::Status { from: None, limit: 9, reply }).unwrap();
+    single.inputs.send(Input::Status { from: None, limit: 9, reply }).unwrap();
     open.send(()).unwrap();
-    let seen = status.recv_timeout(PATIENCE).unwrap();
+    let seen = status.recv_timeout(TIMEOUT).unwrap();
     assert_eq!((seen.decided_total, seen.files_pending), (1, 1), "decided in this batch, and not written yet");
-    alone.inputs.send(Input::Stop).unwrap();
-    alone.thread.join().unwrap().unwrap();
+    single.inputs.send(Input::Stop).unwrap();
+    single.thread.join().unwrap().unwrap();
 }
 
 #[test]
-fn what_cannot_be_saved_is_refused_for_certain_until_there_is_room() {
-    let alone = Alone::start();
+fn writes_fail_definitely_while_disk_is_full() {
+    let single = SingleNode::start();
     let node = NodeId::new(8000).unwrap();
-    *alone.mode.lock() = Mode::DiskFull;
+    *single.mode.lock() = Mode::DiskFull;
     for _ in 0..3 {
-        assert_eq!(alone.put().recv().unwrap(), Err(Failure::NoRoom { node }));
-        assert!(!alone.has_key().recv().unwrap());
+        assert_eq!(single.put().recv().unwrap(), Err(Failure::NoRoom { node }));
+        assert!(!single.has_key().recv().unwrap());
     }
-    *alone.mode.lock() = Mode::Works;
-    until("room to be found", || alone.put().recv().unwrap().is_ok());
-    assert!(alone.has_key().recv().unwrap());
+    *single.mode.lock() = Mode::Works;
+    wait_until("room to be found", || single.put().recv().unwrap().is_ok());
+    assert!(single.has_key().recv().unwrap());
     // Now the save fails before the driver knows that the disk is full, and the batch holds more than one call.
-    let open = alone.hold();
-    let puts = [alone.put(), alone.put()];
-    let seen = alone.look(|strong| strong.services().kv_get("k").map(|entry| entry.version));
-    *alone.mode.lock() = Mode::DiskFull;
+    let open = single.hold();
+    let puts = [single.put(), single.put()];
+    let seen = single.look(|strong| strong.services().kv_get("k").map(|entry| entry.version));
+    *single.mode.lock() = Mode::DiskFull;
     open.send(()).unwrap();
     for put in puts {
         assert_eq!(put.recv().unwrap(), Err(Failure::NoRoom { node }));
     }
-    let before = alone.look(|strong| strong.services().kv_get("k").map(|entry| entry.version)).recv().unwrap();
+    let before = single.look(|strong| strong.services().kv_get("k").map(|entry| entry.version)).recv().unwrap();
     assert_eq!(seen.recv().unwrap(), before, "the state that is on disk");
-    assert_eq!(alone.read(), Err(Failure::NoRoom { node }));
-    *alone.mode.lock() = Mode::Works;
-    until("room to be found", || alone.put().recv().unwrap().is_ok());
-    alone.inputs.send(Input::Stop).unwrap();
-    alone.thread.join().unwrap().unwrap();
+    assert_eq!(single.read(), Err(Failure::NoRoom { node }));
+    *single.mode.lock() = Mode::Works;
+    wait_until("room to be found", || single.put().recv().unwrap().is_ok());
+    single.inputs.send(Input::Stop).unwrap();
+    single.thread.join().unwrap().unwrap();
 }
 
 fn call() -> (Input, Receiver<()>) {
@@ -327,7 +327,7 @@ fn call() -> (Input, Receiver<()>) {
 }
 
 #[test]
-fn only_the_first_call_wakes_a_driver_that_listens() {
+fn only_first_queued_call_wakes_the_driver() {
     let queue = BatchQueue::default();
     assert!(!queue.push(call().0), "nobody listens yet");
     assert!(!queue.listen(), "one waits already");
@@ -340,7 +340,7 @@ fn only_the_first_call_wakes_a_driver_that_listens() {
 }
 
 #[test]
-fn whoever_waits_hears_that_the_driver_has_ended() {
+fn closing_batch_queue_disconnects_waiting_clients() {
     let queue = BatchQueue::default();
     let (before, answer_before) = call();
     assert!(!queue.push(before));

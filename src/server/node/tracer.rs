@@ -19,7 +19,7 @@ use synod_protocol::{Event, Message, Record};
 #[derive(Debug)]
 pub(super) struct Tracer {
     ring: Arc<Ring>,
-    /// The state and the epoch of the election when the tracer last looked.
+    /// The last observed election state and epoch.
     view: Option<(State, Option<Ballot>)>,
     elected: Option<NodeId>,
 }
@@ -41,8 +41,7 @@ impl Tracer {
         self.record(clocks, Kind::Save, || record.about());
     }
 
-    /// Records an event that the protocols report. Of finished clients' calls it records only proposals: the others are
-    /// too many.
+    /// Records a protocol event. Completed client calls are too frequent to record, except for proposals.
     pub(super) fn notified(&self, clocks: &mut Clocks, event: &Event) {
         if !matches!(event, Event::Done { done, .. } if !matches!(done, Done::Chosen(_))) {
             self.record(clocks, Kind::Tell, || event.about());
@@ -55,17 +54,17 @@ impl Tracer {
         self.ring.message(Kind::Receive, clocks.now(), id, from, message);
     }
 
-    /// Records that a message leaves with this stamp.
+    /// Records the sending of a message.
     pub(super) fn sent(&self, me: NodeId, stamp: &Stamp, to: NodeId, message: &Message) {
         self.ring.message(Kind::Send, stamp, Some(MessageId::of(me, stamp)), to, message);
     }
 
-    /// Records that the link loses an answer that was to travel back with a call.
+    /// Records a response dropped by a link fault.
     pub(super) fn lost(&self, me: NodeId, stamp: &Stamp, to: NodeId, message: &Message) {
         self.ring.message(Kind::Lose, stamp, Some(MessageId::of(me, stamp)), to, message);
     }
 
-    /// Records a `restart`. If that clears `all` data, the scenarios' replays go too.
+    /// Records a `restart`. With `all`, also clears the scenario replays.
     pub(super) fn restarted(&self, clocks: &mut Clocks, all: bool) {
         self.record(clocks, Kind::Restart, || Description::text("restart requested"));
         if all {
@@ -78,7 +77,7 @@ impl Tracer {
         self.ring.topics().is_watched()
     }
 
-    /// Records a change of the node's part in the election, and in a lab the state that results.
+    /// Records a change of the node's election role, and in a lab the resulting state.
     pub(super) fn observe(&mut self, clocks: &mut Clocks, host: &Host) {
         let Some(strong) = host.strong().filter(|_| self.ring.is_on()) else { return };
         let before = (self.view, self.elected);
@@ -115,7 +114,7 @@ impl Tracer {
     }
 }
 
-/// Whether a message may change the node's part in the election.
+/// Whether a message may change the node's election role.
 pub(super) const fn concerns_leader(message: &Message) -> bool {
     match message {
         Message::Bully(_) => true,

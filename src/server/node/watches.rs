@@ -16,23 +16,21 @@ use synod_protocol::strong::Strong;
 
 use super::input::Watch;
 
-/// After so many ticks a call is checked even if nothing has happened: a node that takes over a snapshot does not learn
-/// what has changed.
+/// A call is rechecked at this interval even without a notice, because installing a snapshot produces no notices.
 const RECHECK_TICKS: u64 = 100;
 /// How long one turn runs queued checks. The rest waits for the next turn, at the latest one tick later.
 const SLICE: Duration = Duration::from_millis(5);
 
-/// The calls that wait.
 #[derive(Default)]
 pub(super) struct Watches {
     next_id: u64,
     waiting: BTreeMap<u64, Waiting>,
-    /// The next tick at which each call is checked in any case.
+    /// The tick and ID of each call's next unconditional check.
     due: BTreeSet<(u64, u64)>,
     topics: Topics,
     /// The calls to be checked, in order.
     queue: VecDeque<u64>,
-    /// How many changes the calls have seen of the protocols that have no leader.
+    /// The change count of the leaderless protocols at the last poll.
     changes: u64,
 }
 
@@ -40,14 +38,14 @@ struct Waiting {
     topic: Topic,
     /// The tick of the last check.
     last_tick: u64,
-    /// Its tick in [`Watches::due`]; `None` until the first check, which also adds it to the topics.
+    /// The call's tick in [`Watches::due`]; `None` until the first check, which also adds the call to the topics.
     due: Option<u64>,
-    /// While it is queued: the last slot whose changes did not concern it.
+    /// While the call is queued: the last log index known not to affect it.
     queued: Option<u64>,
     watch: Watch,
 }
 
-/// The calls that wait for each topic.
+/// The IDs of the waiting calls, by topic.
 #[derive(Default)]
 struct Topics {
     keys: BTreeMap<String, BTreeSet<u64>>,
@@ -75,32 +73,26 @@ impl Topics {
     }
 
     fn remove(&mut self, topic: &Topic, id: u64) {
-        let (map, names) = match topic {
-            Topic::Keys(prefixes) => (&mut self.keys, prefixes.as_slice()),
-            Topic::Lock(name) => (&mut self.locks, std::slice::from_ref(name)),
-            Topic::Instance(name) => (&mut self.instances, &[name.to_string()][..]),
-            Topic::Board | Topic::Registry | Topic::Leader => {
-                let ids = match topic {
-                    Topic::Board => &mut self.board,
-                    Topic::Registry => &mut self.registry,
-                    _ => &mut self.leader,
-                };
-                ids.remove(&id);
-                return;
-            }
-        };
-        for name in names {
+        let remove_from = |map: &mut BTreeMap<String, BTreeSet<u64>>, name: &str| {
             if let Some(ids) = map.get_mut(name) {
                 ids.remove(&id);
                 if ids.is_empty() {
                     map.remove(name);
                 }
             }
+        };
+        match topic {
+            Topic::Keys(prefixes) => prefixes.iter().for_each(|prefix| remove_from(&mut self.keys, prefix)),
+            Topic::Lock(name) => remove_from(&mut self.locks, name),
+            Topic::Instance(name) => remove_from(&mut self.instances, name.as_str()),
+            Topic::Board => _ = self.board.remove(&id),
+            Topic::Registry => _ = self.registry.remove(&id),
+            Topic::Leader => _ = self.leader.remove(&id),
         }
     }
 
-    /// The calls that these changes concern.
-    fn concerned(&self, notices: impl Iterator<Item = Notice>) -> BTreeSet<u64> {
+    /// The IDs of the calls that these changes affect.
+    fn affected(&self, notices: impl Iterator<Item = Notice>) -> BTreeSet<u64> {
         let (mut ids, mut added) = (BTreeSet::new(), BTreeSet::new());
         // Each topic once, however many changes it has.
         let mut add = |topic: &BTreeSet<u64>| {
@@ -142,18 +134,18 @@ impl Watches {
         }
     }
 
-    /// Runs the checks of the calls that are new or that a change concerns. At a tick it also runs those that are due.
-    pub(super) fn look(&mut self, host: &mut Host, now_ticks: u64, ticked: bool) {
+    /// Checks the calls that are new or affected by a change, and at a tick also those that are due.
+    pub(super) fn poll(&mut self, host: &mut Host, now_ticks: u64, ticked: bool) {
         let changes = host.changes();
         let merged = mem::replace(&mut self.changes, changes) != changes;
         let quiet = host.strong().map_or(0, Strong::reported_through);
-        let mut ids = host.strong_mut().map(|strong| self.topics.concerned(strong.take_changes())).unwrap_or_default();
+        let mut ids = host.strong_mut().map(|strong| self.topics.affected(strong.take_changes())).unwrap_or_default();
         if merged {
             ids.extend(&self.topics.registry);
         }
-        // These are few, and wait for a moment only.
+        // Calls that wait for a leader are few and brief, so every turn checks them.
         ids.extend(&self.topics.leader);
-        // The other calls have missed nothing in this turn either.
+        // No change of this turn affects the remaining calls.
         let reported = host.strong().map_or(0, Strong::reported_through);
         let due = self.due.range(..=(now_ticks, u64::MAX)).take_while(|_| ticked).map(|(_, id)| (*id, reported));
         for (id, quiet) in ids.into_iter().map(|id| (id, quiet)).chain(due) {
@@ -166,13 +158,13 @@ impl Watches {
     }
 
     fn check_queued(&mut self, host: &mut Host, now_ticks: u64) {
-        let mut began = None;
+        let mut started = None;
         while let Some(id) = self.queue.pop_front() {
-            let began = *began.get_or_insert_with(clock::now);
+            let started = *started.get_or_insert_with(clock::now);
             let quiet = self.waiting.get_mut(&id).and_then(|waiting| waiting.queued.take()).unwrap_or(0);
             host.strong_mut().into_iter().for_each(|strong| strong.set_quiet_through(quiet));
             self.check(id, host, now_ticks);
-            if clock::since(began) >= SLICE {
+            if clock::since(started) >= SLICE {
                 return;
             }
         }
@@ -210,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_change_concerns_those_who_wait_for_its_topic() {
+    fn change_affects_only_watches_of_its_topic() {
         let keys = |prefix: &str| Topic::Keys(vec![prefix.to_owned()]);
         let lock = |name: &str| Topic::Lock(name.to_owned());
         let waiting =
@@ -219,18 +211,18 @@ mod tests {
         for (id, topic) in (0..).zip(&waiting) {
             topics.insert(topic, id);
         }
-        let concerned = |topics: &Topics, notice: Notice| Vec::from_iter(topics.concerned([notice].into_iter()));
+        let affected = |topics: &Topics, notice: Notice| Vec::from_iter(topics.affected([notice].into_iter()));
         let key = |key: &str| Notice::Kv { key: Arc::from(key) };
-        assert_eq!(concerned(&topics, key("ä/b")), [0, 2]);
-        assert_eq!(concerned(&topics, key("ä/bcd")), [0, 2, 3]);
-        assert_eq!(concerned(&topics, key("b")), [0]);
-        assert_eq!(concerned(&topics, Notice::Board), [4]);
+        assert_eq!(affected(&topics, key("ä/b")), [0, 2]);
+        assert_eq!(affected(&topics, key("ä/bcd")), [0, 2, 3]);
+        assert_eq!(affected(&topics, key("b")), [0]);
+        assert_eq!(affected(&topics, Notice::Board), [4]);
         let ended = Notice::Lock { name: Arc::from("a"), owner: Arc::from("b"), standing: LockStatus::Without };
-        assert_eq!(concerned(&topics, ended.clone()), [5]);
+        assert_eq!(affected(&topics, ended.clone()), [5]);
         for (id, topic) in (0..).zip(&waiting) {
             topics.remove(topic, id);
         }
-        assert!(concerned(&topics, ended).is_empty());
+        assert!(affected(&topics, ended).is_empty());
         assert!(topics.keys.is_empty() && topics.locks.is_empty() && topics.registry.is_empty());
     }
 }

@@ -14,44 +14,45 @@ fn calls() -> Vec<Message> {
     [samples::paxos(), samples::others()].concat()
 }
 
-/// Pairs of a message and the answer to it.
-fn answers() -> Vec<(Message, Message)> {
+/// Pairs of a request and its response.
+fn responses() -> Vec<(Message, Message)> {
     let others = samples::others();
-    // Which message the others answer does not show in them. One for each method: the rest is as in the call.
-    let asked = others[0].clone();
+    // These responses do not depend on their request. One per method suffices: the encoding is that of the request.
+    let request = others[0].clone();
     let mut known = BTreeSet::new();
     let others = others.into_iter().filter(|message| known.insert(name(message)));
-    samples::paxos_answers().into_iter().chain(others.map(|answer| (asked.clone(), answer))).collect()
+    samples::paxos_responses().into_iter().chain(others.map(|response| (request.clone(), response))).collect()
 }
 
 #[test]
-fn calls_between_nodes_are_what_they_were() {
+fn peer_requests_match_golden_file() {
     let mut text = String::new();
     let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
     for message in calls() {
         let count = counts.entry(name(&message)).or_default();
         *count += 1;
-        writeln!(text, "== {} {count}\n{}", name(&message), exchange::sent(&[message])).unwrap();
+        writeln!(text, "== {} {count}\n{}", name(&message), exchange::encode_request(&[message])).unwrap();
     }
-    writeln!(text, "== three at once\n{}", exchange::sent(&calls()[..3])).unwrap();
+    writeln!(text, "== three at once\n{}", exchange::encode_request(&calls()[..3])).unwrap();
     golden("messages.xml", &text);
 }
 
 #[test]
-fn calls_between_nodes_are_heard_as_they_were_said() {
-    let speaker = "8000 to 8001, generation 3, clock 17 8000:12,8001:4, identity 0.3.4711.120 8002:8589934599";
+fn peer_requests_round_trip() {
+    let sender = "8000 to 8001, generation 3, clock 17 8000:12,8001:4, identity 0.3.4711.120 8002:8589934599";
     for message in calls() {
-        let body = exchange::sent(std::slice::from_ref(&message));
-        assert_eq!(exchange::heard(&body), Ok((message, speaker.to_owned())), "{body}");
+        let body = exchange::encode_request(std::slice::from_ref(&message));
+        assert_eq!(exchange::decode_request(&body), Ok((message, sender.to_owned())), "{body}");
     }
 }
 
 #[test]
-fn answers_between_nodes_are_what_they_were() {
+fn peer_responses_match_golden_file() {
     let mut text = String::new();
-    for (asked, answer) in answers() {
-        let what = format!("{} to {}", name(&answer), name(&asked));
-        writeln!(text, "== {what}\n{}", exchange::answered(vec![(asked, Outcome::Says(answer))])).unwrap();
+    for (request, response) in responses() {
+        let what = format!("{} to {}", name(&response), name(&request));
+        writeln!(text, "== {what}\n{}", exchange::encode_response(vec![(request, Outcome::Responds(response))]))
+            .unwrap();
     }
     let prepare = samples::paxos().swap_remove(0);
     let others = [
@@ -61,28 +62,28 @@ fn answers_between_nodes_are_what_they_were() {
         ("lost", Outcome::Lost),
     ];
     for (what, outcome) in others {
-        writeln!(text, "== {what}\n{}", exchange::answered(vec![(prepare.clone(), outcome)])).unwrap();
+        writeln!(text, "== {what}\n{}", exchange::encode_response(vec![(prepare.clone(), outcome)])).unwrap();
     }
-    writeln!(text, "== three at once\n{}", exchange::answered(three_at_once())).unwrap();
+    writeln!(text, "== three at once\n{}", exchange::encode_response(batch_of_three())).unwrap();
     golden("answers.xml", &text);
 }
 
-fn three_at_once() -> Vec<(Message, Outcome)> {
-    answers().into_iter().take(3).map(|(asked, answer)| (asked, Outcome::Says(answer))).collect()
+fn batch_of_three() -> Vec<(Message, Outcome)> {
+    responses().into_iter().take(3).map(|(request, response)| (request, Outcome::Responds(response))).collect()
 }
 
 #[test]
-fn answers_between_nodes_are_understood_as_they_were_meant() {
-    for (asked, answer) in answers() {
-        let body = exchange::answered(vec![(asked.clone(), Outcome::Says(answer.clone()))]);
-        // That a Commit was heard changes nothing, so it is not told to the protocol.
-        let is_told = !matches!(asked, Message::Paxos(Paxos::Commit { .. }));
-        let expected: Vec<Message> = is_told.then_some(answer).into_iter().collect();
-        assert_eq!(exchange::understood(&[asked], &body), expected, "{body}");
+fn peer_responses_round_trip() {
+    for (request, response) in responses() {
+        let body = exchange::encode_response(vec![(request.clone(), Outcome::Responds(response.clone()))]);
+        // The response to a Commit changes nothing, so the protocol does not receive it.
+        let is_delivered = !matches!(request, Message::Paxos(Paxos::Commit { .. }));
+        let expected: Vec<Message> = is_delivered.then_some(response).into_iter().collect();
+        assert_eq!(exchange::decode_response(&[request], &body), expected, "{body}");
     }
-    let (asked, expected): (Vec<Message>, Vec<Message>) = answers().into_iter().take(3).unzip();
-    assert_eq!(exchange::understood(&asked, &exchange::answered(three_at_once())), expected);
-    // Who lives in a later generation says only that.
-    let body = exchange::answered(vec![(asked[0].clone(), Outcome::Ignores)]);
-    assert_eq!(exchange::understood(&asked[..1], &body), [Message::Elsewhere]);
+    let (request, expected): (Vec<Message>, Vec<Message>) = responses().into_iter().take(3).unzip();
+    assert_eq!(exchange::decode_response(&request, &exchange::encode_response(batch_of_three())), expected);
+    // A node in a later generation reports only that fact.
+    let body = exchange::encode_response(vec![(request[0].clone(), Outcome::Ignores)]);
+    assert_eq!(exchange::decode_response(&request[..1], &body), [Message::Elsewhere]);
 }

@@ -6,8 +6,8 @@ use synod_testkit::golden;
 
 use crate::rpc::exchange;
 
-/// All that is told of a method.
-fn told(method: &str) -> String {
+/// A method's role, signatures and help.
+fn describe(method: &str) -> String {
     let mut text = format!("== {method}\nfor {}\n", exchange::callers(method));
     for types in exchange::signatures(method) {
         let (result, parameters) = types.split_first().unwrap();
@@ -17,8 +17,8 @@ fn told(method: &str) -> String {
 }
 
 #[test]
-fn methods_and_faults_are_what_they_were() {
-    let mut text: String = exchange::methods().into_iter().map(told).collect();
+fn methods_and_faults_match_golden_file() {
+    let mut text: String = exchange::methods().into_iter().map(describe).collect();
     writeln!(text, "== capabilities\n{}\n", exchange::capabilities()).unwrap();
     text.push_str("== faults\n");
     for (code, name, is_definite, meaning) in exchange::faults() {

@@ -22,23 +22,23 @@ fn members(members: &[(&str, &str)]) -> String {
     format!("<struct>{}</struct>", members.iter().map(member).collect::<String>())
 }
 
-/// An envelope without all that may be absent, and with this.
+/// An envelope with only the required members and `more`.
 fn envelope(more: &[(&str, &str)]) -> String {
     let least = [("from", "<int>8000</int>"), ("to", "<int>8001</int>"), ("generation", "<int>1</int>")];
     members(&[&least, more].concat())
 }
 
-/// What a node makes of a call. A message that is heard is shown as this version says it. Of a fault only the code counts:
-/// its words are for people.
+/// How a node decodes a call. An accepted message is shown as this version encodes it. Only a fault's code is shown,
+/// since its text is not an interface.
 fn outcome(body: &str) -> String {
-    match exchange::heard(body) {
+    match exchange::decode_request(body) {
         Err(code) => format!("refused with fault {code}"),
-        Ok((message, speaker)) => format!("accepted from {speaker}, as\n{}", exchange::sent(&[message])),
+        Ok((message, sender)) => format!("accepted from {sender}, as\n{}", exchange::encode_request(&[message])),
     }
 }
 
-/// About single-decree Paxos, which guests may speak, too.
-fn about_paxos() -> Vec<(&'static str, String)> {
+/// The cases for single-decree Paxos, whose messages guests may send too.
+fn paxos_cases() -> Vec<(&'static str, String)> {
     let (plain, instance) = (envelope(&[]), "<string>default</string>");
     let strange = envelope(&[("colour", "<string>red</string>")]);
     let nowhere = members(&[("from", "<int>8000</int>"), ("generation", "<int>1</int>")]);
@@ -65,9 +65,9 @@ fn about_paxos() -> Vec<(&'static str, String)> {
     ]
 }
 
-fn about_others() -> Vec<(&'static str, String)> {
+fn other_cases() -> Vec<(&'static str, String)> {
     let plain = envelope(&[]);
-    let said = |method: &str, fields: &[(&str, &str)]| call(method, &[&members(fields), &plain]);
+    let message = |method: &str, fields: &[(&str, &str)]| call(method, &[&members(fields), &plain]);
     let (epoch, round) = (("epoch", BALLOT), ("round", FIVE));
     let rubbish = [epoch, ("after", FIVE), ("hash", FIVE), ("committed", FIVE), ("entries", "<base64>AAAA</base64>")];
     let find = |more: &[(&str, &str)]| {
@@ -78,38 +78,38 @@ fn about_others() -> Vec<(&'static str, String)> {
     let rank = members(&[("counter", FIVE), ("id", "<int>8000</int>")]);
     let election = members(&[("rank", &rank), ("number", FIVE)]);
     vec![
-        ("all members", said("log.confirm", &[epoch, round])),
-        ("an unknown member", said("log.confirm", &[epoch, round, ("colour", FIVE)])),
-        ("a member of another message", said("log.confirm", &[epoch, round, ("slot", FIVE)])),
-        ("a member is missing", said("log.confirm", &[epoch])),
-        ("a member of the wrong type", said("log.confirm", &[epoch, ("round", "<boolean>1</boolean>")])),
-        ("a number as text", said("log.confirm", &[epoch, ("round", "<string>5</string>")])),
-        ("a negative number", said("log.confirm", &[epoch, ("round", "<int>-5</int>")])),
+        ("all members", message("log.confirm", &[epoch, round])),
+        ("an unknown member", message("log.confirm", &[epoch, round, ("colour", FIVE)])),
+        ("a member of another message", message("log.confirm", &[epoch, round, ("slot", FIVE)])),
+        ("a member is missing", message("log.confirm", &[epoch])),
+        ("a member of the wrong type", message("log.confirm", &[epoch, ("round", "<boolean>1</boolean>")])),
+        ("a number as text", message("log.confirm", &[epoch, ("round", "<string>5</string>")])),
+        ("a negative number", message("log.confirm", &[epoch, ("round", "<int>-5</int>")])),
         ("no struct", call("log.confirm", &[FIVE, &plain])),
         ("no envelope", call("log.confirm", &[&members(&[epoch, round])])),
-        ("entries that are none", said("log.accept", &rubbish)),
-        ("a member is missing further in", said("bully.election", &[("election", &election)])),
-        ("an overlay's message", said("dht.message", &[("dht", &find(&[("key", "<string>k</string>")]))])),
-        ("an overlay's message without its key", said("dht.message", &[("dht", &find(&[]))])),
-        ("an overlay's message of no known kind", said("dht.message", &[("dht", &unknown)])),
-        ("an unknown part of the state", said("recovery.inquire", &[("part", "<string>all</string>")])),
-        ("an unknown method", said("log.guess", &[epoch])),
+        ("entries that are none", message("log.accept", &rubbish)),
+        ("a member is missing further in", message("bully.election", &[("election", &election)])),
+        ("an overlay's message", message("dht.message", &[("dht", &find(&[("key", "<string>k</string>")]))])),
+        ("an overlay's message without its key", message("dht.message", &[("dht", &find(&[]))])),
+        ("an overlay's message of no known kind", message("dht.message", &[("dht", &unknown)])),
+        ("an unknown part of the state", message("recovery.inquire", &[("part", "<string>all</string>")])),
+        ("an unknown method", message("log.guess", &[epoch])),
     ]
 }
 
 #[test]
-fn odd_messages_are_taken_as_they_were() {
+fn unusual_messages_match_golden_file() {
     let mut text = String::new();
-    for (what, body) in about_paxos().into_iter().chain(about_others()) {
+    for (what, body) in paxos_cases().into_iter().chain(other_cases()) {
         writeln!(text, "== {what}\n{body}\n{}\n", outcome(&body)).unwrap();
     }
     golden("odd_messages.txt", &text);
 }
 
 #[test]
-fn what_lacks_its_members_is_no_message() {
+fn message_without_members_is_rejected() {
     for method in Message::methods().filter(|method| *method != "recovery.blank") {
         let body = call(method, &[&members(&[]), &envelope(&[])]);
-        assert!(exchange::heard(&body).is_err(), "{method}");
+        assert!(exchange::decode_request(&body).is_err(), "{method}");
     }
 }

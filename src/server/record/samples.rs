@@ -55,7 +55,7 @@ fn batch() -> Paxos {
     ]))
 }
 
-/// The messages of single-decree Paxos that are calls.
+/// The request messages of single-decree Paxos.
 pub(crate) fn paxos() -> Vec<Message> {
     let (instance, ballot, value) = (Instance::default(), ballot(), value());
     let named: Instance = "a name".parse().unwrap();
@@ -82,8 +82,8 @@ fn chosen_and_query() -> Paxos {
     ]))
 }
 
-/// The answers of single-decree Paxos, each to a message that it may follow.
-pub(crate) fn paxos_answers() -> Vec<(Message, Message)> {
+/// The response messages of single-decree Paxos, each paired with a matching request.
+pub(crate) fn paxos_responses() -> Vec<(Message, Message)> {
     let (instance, ballot, value) = (Instance::default(), ballot(), value());
     let promised = Ballot { round: 9, node: node() };
     let prepare = Paxos::Prepare { instance: instance.clone(), ballot };
@@ -114,13 +114,13 @@ pub(crate) fn paxos_answers() -> Vec<(Message, Message)> {
             ])),
         ),
     ];
-    pairs.map(|(asked, answer)| (asked.into(), answer.into())).into()
+    pairs.map(|(request, response)| (request.into(), response.into())).into()
 }
 
-/// All messages but those of single-decree Paxos. Each may travel as a call, and as the answer to one.
+/// All messages except those of single-decree Paxos. Each can be sent as a request and as a response.
 pub(crate) fn others() -> Vec<Message> {
     let overlays = [overlays::dht(), overlays::flood(), overlays::index()].concat().into_iter();
-    let others = [bully(), eventual(), log(), log_pieces(), recovery(), register(), calls()].concat();
+    let others = [bully(), eventual(), log(), log_chunks(), recovery(), register(), calls()].concat();
     others.into_iter().chain(overlays.map(|message: overlay::Message| message.into())).collect()
 }
 
@@ -192,7 +192,7 @@ fn members() -> Option<Arc<Membership>> {
     Membership::new([(node(), Arc::from("127.0.0.1:8000"))].into()).map(Arc::new)
 }
 
-/// One of each kind.
+/// One log entry of each kind.
 fn entries() -> Vec<Entry> {
     let noop = Entry::after(3, ballot(), Command::Noop);
     let service = Entry::after(noop.hash, ballot(), Command::Service(Arc::from(&b"\0\xffabc"[..])));
@@ -225,7 +225,7 @@ fn log() -> Vec<Message> {
     messages.map(Message::from).into()
 }
 
-fn log_pieces() -> Vec<Message> {
+fn log_chunks() -> Vec<Message> {
     let (epoch, hash, offset, total, slot) = (Some(ballot()), u64::MAX - 5, 7, 900, 12);
     let piece = |members| Piece::Snapshot { slot, hash, offset, total, bytes: vec![0, 255], members };
     let rows = |members, next| Piece::Rows { slot, hash, offset, rows: vec![0, 255], next, members };
@@ -247,18 +247,17 @@ fn log_pieces() -> Vec<Message> {
 fn recovery() -> Vec<Message> {
     let life = BootId { incarnation: 5 << 32, start: 3, nonce: u64::MAX >> 1, progress: 900 };
     let (incarnation, ballot) = (life.incarnation, ballot());
-    let told = |part, page| {
-        Recovery::Told(InquiryResponse {
-            is_salvaged: false,
-            retired: Vec::new(),
-            part,
-            incarnation,
-            after: None,
-            page,
-            learned: None,
-            referral: None,
-        })
+    let response = |part, page| InquiryResponse {
+        is_salvaged: false,
+        retired: Vec::new(),
+        part,
+        incarnation,
+        after: None,
+        page,
+        learned: None,
+        referral: None,
     };
+    let told = |part, page| Recovery::Told(response(part, page));
     let held = Timestamped { timestamp: Timestamp { counter: 3, node: node() }, value: value() };
     let (accepted, decided) = (Some((ballot, value())), Some((ballot, value())));
     let known = InstanceState { promised: Some(ballot), accepted, is_inherited: false, decided };
@@ -268,16 +267,7 @@ fn recovery() -> Vec<Message> {
     let holds = Holding { accepted: None, length: 0, committed: 0 };
     let no_log = message::Log { promised: None, holds, hash: 0, members: None, previous: None };
     let last = Page::Single { rows: vec![], more: false };
-    let last = InquiryResponse {
-        is_salvaged: false,
-        retired: Vec::new(),
-        part: Part::Single,
-        incarnation,
-        after: Some("x".into()),
-        page: Some(last),
-        learned: None,
-        referral: None,
-    };
+    let last = InquiryResponse { after: Some("x".into()), ..response(Part::Single, Some(last)) };
     let referral = Some(Box::new(message::Referral { members: members(), initial: members(), is_unused: false }));
     let messages = [
         Recovery::Blank,
@@ -305,16 +295,7 @@ fn recovery() -> Vec<Message> {
         told(Part::Log, Some(Page::Log(Box::new(no_log)))),
         told(Part::Board, Some(Page::Nothing)),
         told(Part::Overlay, None),
-        Recovery::Told(InquiryResponse {
-            is_salvaged: false,
-            retired: Vec::new(),
-            part: Part::Log,
-            incarnation,
-            after: None,
-            page: None,
-            learned: None,
-            referral,
-        }),
+        Recovery::Told(InquiryResponse { referral, ..response(Part::Log, None) }),
         Recovery::Inquire(Inquiry {
             part: Part::Single,
             incarnation,
@@ -322,16 +303,7 @@ fn recovery() -> Vec<Message> {
             learn: Some(Box::default()),
             is_forced: true,
         }),
-        Recovery::Told(InquiryResponse {
-            is_salvaged: false,
-            retired: Vec::new(),
-            part: Part::Single,
-            incarnation,
-            after: None,
-            page: None,
-            learned: Some(Box::default()),
-            referral: None,
-        }),
+        Recovery::Told(InquiryResponse { learned: Some(Box::default()), ..response(Part::Single, None) }),
     ];
     messages.map(Message::from).into()
 }
@@ -349,7 +321,7 @@ fn register() -> Vec<Message> {
     messages.map(Message::from).into()
 }
 
-/// Clients' calls on their way to the leader, and back.
+/// Client calls forwarded to the leader, and their results.
 fn calls() -> Vec<Message> {
     let (id, node) = (1 << 50, node());
     let reasons = [

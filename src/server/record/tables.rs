@@ -20,7 +20,7 @@ use crate::node::status::STATUS_BYTES;
 use crate::rpc::methods::{METHODS, Method};
 
 #[test]
-fn tables_say_what_the_definitions_say() {
+fn doc_tables_match_the_definitions() {
     golden_tables("src/", |path, _| match path {
         "src/server/guide.rs" => chapters(),
         "src/server/rpc/methods.rs" => methods(),
@@ -39,7 +39,7 @@ fn chapters() -> String {
     format!("| section | chapters |\n|---|---|\n{}", guide::sections().map(row).collect::<String>())
 }
 
-/// All but the messages that only nodes send, those without a family first.
+/// The table of all methods except peer messages, with the unprefixed ones first.
 fn methods() -> String {
     let mut methods: Vec<_> = METHODS.iter().filter(|method| !method.help.starts_with("For nodes")).collect();
     methods.sort_by_key(|method| method.name.split_once('.').map(|(family, _)| family));
@@ -50,14 +50,13 @@ fn methods() -> String {
             (_, false) => " Administrators only.",
             (_, true) => " Administrators and lab nodes only.",
         };
-        format!("| `{}({})` | {}.{whose} |\n", method.name, method.usage, beginning(method.help))
+        format!("| `{}({})` | {}.{whose} |\n", method.name, method.usage, first_clause(method.help))
     };
     format!("| method | what it does |\n|---|---|\n{}", methods.iter().map(row).collect::<String>())
 }
 
-/// The first statement of a text: what follows gives details. It ends where a colon, a semicolon or a full stop does,
-/// outside of parentheses.
-fn beginning(help: &str) -> &str {
+/// The first clause of a help string: up to the first colon, semicolon or full stop outside parentheses.
+fn first_clause(help: &str) -> &str {
     let mut depth = 0;
     for (at, c) in help.char_indices() {
         match c {
@@ -115,7 +114,7 @@ fn limits() -> String {
         ("keys, unless `kv.set_limits` sets another limit", both(keys, kv_bytes)),
         ("a transaction, and what it reads", format!("{}, and {}", bytes(txn::MOST_BYTES), bytes(Limits::PAGE_BYTES))),
         ("comparisons in a transaction, and operations in each branch", count(txn::MOST)),
-        ("key history, unless `kv.set_limits` sets another limit", kept(HistoryLimits::default())),
+        ("key history, unless `kv.set_limits` sets another limit", history_limits(HistoryLimits::default())),
         ("a post, or one append to a file", bytes(text_bytes)),
         ("posts on the board", both(posts, board_bytes)),
         ("a file", bytes(file_bytes)),
@@ -163,11 +162,11 @@ fn parameter_limits() -> String {
     format!("| methods | parameter, option or member | at most | fault |\n|---|---|---|---|\n{rows}")
 }
 
-fn kept(HistoryLimits { history_ms, history_bytes }: HistoryLimits) -> String {
+fn history_limits(HistoryLimits { history_ms, history_bytes }: HistoryLimits) -> String {
     format!("{}, and {} minutes", bytes(history_bytes), history_ms / 60_000)
 }
 
-/// With the largest unit in which it is a whole number.
+/// Formats a size in the largest unit that divides it.
 fn bytes(number: impl TryInto<u64>) -> String {
     let number = number.try_into().unwrap_or(u64::MAX);
     match number {
@@ -178,7 +177,7 @@ fn bytes(number: impl TryInto<u64>) -> String {
     }
 }
 
-/// With commas between thousands.
+/// Formats a number with thousands separators.
 fn count(number: impl TryInto<u64>) -> String {
     let digits = number.try_into().unwrap_or(u64::MAX).to_string();
     let groups: Vec<&str> =

@@ -66,12 +66,12 @@ pub use crate::compat::in_rpc_access::*; // public for compatibility: see `compa
 
 /// The name under which nodes call each other.
 pub const NODE_NAME: &str = "synod-node";
-/// What stands before a user's name when a node calls another one for that user. With its slash it begins the name of no
-/// credentials.
-const FOR_USER: &str = "synod-node/";
-/// The name of the callers behind a Unix socket. With its space it is the name of no credentials.
+/// The prefix of a user's name when a node calls on that user's behalf. No user name can start with it, because of the
+/// slash.
+const ON_BEHALF_PREFIX: &str = "synod-node/";
+/// The name of Unix socket clients. No user can have it, because of the space.
 const LOCAL_NAME: &str = "unix socket";
-/// The node ignores a longer header: it holds no valid credentials.
+/// A longer `Authorization` header cannot be valid, and is ignored.
 const MAX_HEADER_BYTES: usize = 1024;
 const MIN_CLUSTER_SECRET_BYTES: usize = 16;
 
@@ -103,7 +103,7 @@ impl Grant {
     }
 }
 
-/// A caller whose credentials were checked.
+/// An authenticated caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal {
     /// The methods that the caller may call.
@@ -148,22 +148,22 @@ impl Principal {
         self.proof != Proof::Permanent
     }
 
-    /// What methods learn of the caller.
+    /// The caller, as methods see it.
     pub(super) fn caller(&self) -> Caller<'_> {
         Caller { name: self.name.as_deref(), rules: self.rules.as_ref() }
     }
 }
 
-/// Why a caller is not served.
+/// Why authentication failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Denied {
     /// The caller gave no credentials, or wrong ones.
     Unknown,
-    /// The caller's certificate is good, but the credentials file does not have the name in it.
+    /// The caller's certificate is valid, but its name is not in the credentials file.
     NotInFile,
-    /// Too many other callers wait for their secrets to be checked. This one was not checked.
+    /// The verification queue is full. The secret was not checked.
     Busy,
-    /// Too many wrong secrets came from the caller's address. This one was not checked, and none will be for this time.
+    /// The caller's address is throttled for this long after too many wrong secrets. The secret was not checked.
     PutOff(Duration),
 }
 
@@ -223,21 +223,21 @@ impl Secret {
 pub struct Access {
     /// The credentials file.
     file: Option<PathBuf>,
-    callers: RwLock<Arc<Callers>>,
+    users: RwLock<Arc<Users>>,
     cluster: Option<Secret>,
     hashing: Hashing,
 }
 
-/// The content of a credentials file, and what the node has learned since it read that.
+/// The users of a credentials file, with a cache of verified secrets.
 #[derive(Debug, Default)]
-struct Callers {
+struct Users {
     entries: Entries,
-    /// The secrets that were correct. No caller holds the lock for longer than a look-up.
+    /// The verified secrets, by user. The lock is held only for a lookup.
     verified: RwLock<BTreeMap<String, Secret>>,
 }
 
-impl Callers {
-    /// The callers in a file.
+impl Users {
+    /// Reads the users from a file.
     ///
     /// # Errors
     /// The file cannot be read, an entry in it is invalid, or it has none: that would look like a node without
@@ -251,9 +251,9 @@ impl Callers {
         Ok(Self { entries, verified: RwLock::default() })
     }
 
-    /// The caller whose hash is computed for an unknown name: always the same one, so that the time does not tell that the
-    /// name is unknown. `None` if there are no callers.
-    fn in_place_of(&self, name: &str) -> Option<&Entry> {
+    /// The entry to hash against for an unknown name: always the same one, so that timing does not reveal that the name
+    /// is unknown. `None` if there are no users.
+    fn decoy_for(&self, name: &str) -> Option<&Entry> {
         let count = u64::try_from(self.entries.len()).ok()?;
         let at = xxh64(name.as_bytes(), 0).checked_rem(count)?;
         self.entries.values().nth(usize::try_from(at).ok()?)
@@ -264,11 +264,11 @@ impl Access {
     /// Grants every caller all roles.
     #[must_use]
     pub fn open() -> Self {
-        Self::of(None, Callers::default(), None)
+        Self::of(None, Users::default(), None)
     }
 
-    fn of(file: Option<PathBuf>, callers: Callers, cluster: Option<Secret>) -> Self {
-        Self { file, callers: RwLock::new(Arc::new(callers)), cluster, hashing: Hashing::default() }
+    fn of(file: Option<PathBuf>, users: Users, cluster: Option<Secret>) -> Self {
+        Self { file, users: RwLock::new(Arc::new(users)), cluster, hashing: Hashing::default() }
     }
 
     /// Reads the credentials file, if there is one, and adds the cluster's secret.
@@ -276,43 +276,42 @@ impl Access {
     /// # Errors
     /// The file cannot be read, or an entry in it is invalid.
     pub fn load(credentials: Option<&Path>, cluster: Option<Secret>) -> Result<Self, AccessError> {
-        let callers = match credentials {
-            Some(path) => Callers::read(path)?,
+        let users = match credentials {
+            Some(path) => Users::read(path)?,
             None if cluster.is_none() => return Ok(Self::open()),
-            None => Callers::default(),
+            None => Users::default(),
         };
-        Ok(Self::of(credentials.map(Path::to_owned), callers, cluster))
+        Ok(Self::of(credentials.map(Path::to_owned), users, cluster))
     }
 
-    /// Reads the credentials file again, and returns the number of callers in it. From now on only these are served;
-    /// the cluster's secret stays the same. Without a credentials file this does nothing, and returns `None`.
+    /// Reloads the credentials file, and returns the number of users. Only these are served from now on; the cluster
+    /// secret stays the same. Without a credentials file this does nothing, and returns `None`.
     ///
     /// # Errors
     /// The file cannot be read, or an entry in it is invalid; then the callers stay the same.
     pub fn reload(&self) -> Result<Option<usize>, AccessError> {
         let Some(file) = &self.file else { return Ok(None) };
-        let new = Callers::read(file)?;
+        let new = Users::read(file)?;
         let count = new.entries.len();
-        let mut callers = self.callers.write();
-        for (name, secret) in &*callers.verified.read() {
-            let hash = |callers: &Callers| callers.entries.get(name).map(|entry| entry.secret.clone());
-            // A caller whose entry is the same needs no new check.
-            if hash(&new) == hash(&callers) {
+        let mut users = self.users.write();
+        for (name, secret) in &*users.verified.read() {
+            let hash = |users: &Users| users.entries.get(name).map(|entry| entry.secret.clone());
+            // Keep the cached secret of a user whose hash is unchanged.
+            if hash(&new) == hash(&users) {
                 new.verified.write().insert(name.clone(), secret.clone());
             }
         }
-        *callers = Arc::new(new);
+        *users = Arc::new(new);
         Ok(Some(count))
     }
 
     /// Whether every caller has all roles.
     #[must_use]
     pub fn is_open(&self) -> bool {
-        self.cluster.is_none() && self.callers.read().entries.is_empty()
+        self.cluster.is_none() && self.users.read().entries.is_empty()
     }
 
-    /// The caller with this `Authorization` header, or without one with this name in its certificate, who calls from this
-    /// address.
+    /// Authenticates a client by its `Authorization` header, or else by the name in its certificate.
     ///
     /// # Errors
     /// The header is missing or wrong, or its secret cannot be checked now.
@@ -326,11 +325,11 @@ impl Access {
             return Ok(Principal::permanent(Grant::All, None, from));
         }
         if let (None, Some(name)) = (authorization, certified) {
-            return self.named(name, from);
+            return self.certified_user(name, from);
         }
         let (name, secret) = authorization.and_then(credentials).ok_or(Denied::Unknown)?;
-        if let Some(user) = name.strip_prefix(FOR_USER) {
-            return self.node(&secret).and_then(|_| self.named(user, from));
+        if let Some(user) = name.strip_prefix(ON_BEHALF_PREFIX) {
+            return self.node(&secret).and_then(|_| self.certified_user(user, from));
         }
         if name == NODE_NAME {
             return Ok(Principal::permanent(Grant::Role(self.node(&secret)?), Some(NODE_NAME), from));
@@ -345,27 +344,27 @@ impl Access {
         if !known.is_revocable() {
             return Some(known.clone());
         }
-        let (name, callers) = (known.name.as_ref()?, self.callers.read());
+        let (name, users) = (known.name.as_ref()?, self.users.read());
         let is_valid = |entry: &&Entry| known.proof == Proof::Certificate || known.proof == Proof::secret_of(entry);
-        let entry = callers.entries.get(&**name).filter(is_valid)?;
+        let entry = users.entries.get(&**name).filter(is_valid)?;
         Some(Principal::of_entry(Arc::clone(name), entry, known.from, known.proof))
     }
 
-    /// The caller of this name, of which something else than a secret has convinced the node.
-    fn named(&self, name: &str, from: IpAddr) -> Result<Principal, Denied> {
-        let callers = self.callers.read();
-        // The cluster's secret alone makes a node.
-        let entry = callers.entries.get(name).filter(|_| name != NODE_NAME).ok_or(Denied::NotInFile)?;
+    /// Looks up a user that was authenticated by a certificate, here or on the calling node.
+    fn certified_user(&self, name: &str, from: IpAddr) -> Result<Principal, Denied> {
+        let users = self.users.read();
+        // Only the cluster secret authenticates a node.
+        let entry = users.entries.get(name).filter(|_| name != NODE_NAME).ok_or(Denied::NotInFile)?;
         Ok(Principal::of_entry(Arc::from(name), entry, from, Proof::Certificate))
     }
 
-    /// The `Authorization` header with which this node calls another one for a user who has shown a certificate.
+    /// The `Authorization` header for calling another node on behalf of a user who presented a certificate.
     #[must_use]
     pub fn header_for(&self, user: &str) -> Option<String> {
-        self.cluster.as_ref().map(|secret| basic(&format!("{FOR_USER}{user}"), secret.first()))
+        self.cluster.as_ref().map(|secret| basic(&format!("{ON_BEHALF_PREFIX}{user}"), secret.first()))
     }
 
-    /// The caller behind the node's Unix socket: the mode of the file has decided who may call.
+    /// A client of the node's Unix socket, whose file mode controls access.
     #[must_use]
     pub fn local(&self, from: IpAddr) -> Principal {
         if self.is_open() {
@@ -374,7 +373,7 @@ impl Access {
         Principal::permanent(Grant::Role(Role::Admin), Some(LOCAL_NAME), from)
     }
 
-    /// How often secrets were checked and refused.
+    /// The authentication statistics.
     #[must_use]
     pub fn counts(&self) -> Counts {
         self.hashing.counts()
@@ -389,21 +388,21 @@ impl Access {
     }
 
     fn caller(&self, name: &str, secret: &str, from: IpAddr) -> Result<Principal, Denied> {
-        let callers = Arc::clone(&self.callers.read());
-        let entry = callers.entries.get(name);
-        let is_verified = callers.verified.read().get(name).is_some_and(|known| known.equals(secret));
+        let users = Arc::clone(&self.users.read());
+        let entry = users.entries.get(name);
+        let is_verified = users.verified.read().get(name).is_some_and(|known| known.equals(secret));
         if !is_verified {
-            let Some(compared) = entry.or_else(|| callers.in_place_of(name)) else {
+            let Some(compared) = entry.or_else(|| users.decoy_for(name)) else {
                 self.hashing.count_wrong();
                 return Err(Denied::Unknown);
             };
             let text = &compared.secret;
             let hash = PasswordHash::new(text).map_err(|_| Denied::Unknown)?;
             let verify = |memory: &mut Vec<_>| hashing::is_hash_of(&hash, secret, memory) && entry.is_some();
-            // Calls share a check by this key: by the name alone, one could share that of a secret that was replaced.
+            // The key includes the hash, so that a call cannot share a check against a replaced secret.
             let key = format!("{name}\n{text}");
             while_blocked(|| self.hashing.check(from, &key, secret, verify))?;
-            callers.verified.write().insert(name.to_owned(), Secret(secret.to_owned()));
+            users.verified.write().insert(name.to_owned(), Secret(secret.to_owned()));
         }
         entry
             .map(|entry| Principal::of_entry(Arc::from(name), entry, from, Proof::secret_of(entry)))
@@ -429,16 +428,16 @@ mod tests {
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
     pub(super) fn added(path: &Path, name: &str, role: Role) -> Result<String, AccessError> {
-        let mut told = String::new();
+        let mut shown = String::new();
         add(path, name, Some(role), None, false, |secret| {
-            told = secret.to_owned();
+            shown = secret.to_owned();
             Ok(())
         })
-        .map(|()| told)
+        .map(|()| shown)
     }
 
     #[test]
-    fn roles_include_what_they_should() {
+    fn grants_follow_the_role_hierarchy() {
         use Role::{Admin, Client, Peer, Reader};
         for (grant, may, may_not) in [
             (Grant::All, &[Peer, Reader, Client, Admin][..], &[][..]),
@@ -453,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_right_secret_opens() {
+    fn only_the_correct_secret_authenticates() {
         let dir = tempfile::TempDir::new().unwrap();
         let (file, cluster) = (dir.path().join("credentials.toml"), dir.path().join("cluster.secret"));
         let secret = added(&file, "alice", Role::Client).unwrap();
@@ -488,7 +487,7 @@ mod tests {
     }
 
     #[test]
-    fn a_certificate_names_a_caller_of_the_file_if_no_secret_does() {
+    fn certificate_authenticates_user_unless_a_secret_is_sent() {
         let dir = tempfile::TempDir::new().unwrap();
         let file = dir.path().join("credentials.toml");
         let alice = added(&file, "alice", Role::Client).unwrap();
@@ -523,7 +522,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_is_read_again() {
+    fn reload_applies_changes_and_rejects_invalid_files() {
         let dir = tempfile::TempDir::new().unwrap();
         let (file, cluster) = (dir.path().join("credentials.toml"), dir.path().join("cluster.secret"));
         let [alice, bob] = ["alice", "bob"].map(|name| added(&file, name, Role::Client).unwrap());
@@ -556,9 +555,9 @@ mod tests {
         assert_eq!(Access::open().reload().unwrap(), None);
     }
 
-    /// While a hash is computed, and from an address that is put off.
+    /// Both during a hash computation and from a throttled address.
     #[test]
-    fn known_callers_and_nodes_wait_for_no_hash() {
+    fn cached_users_and_peers_never_wait_for_a_hash() {
         let dir = tempfile::TempDir::new().unwrap();
         let (file, cluster) = (dir.path().join("credentials.toml"), dir.path().join("cluster.secret"));
         let secret = added(&file, "alice", Role::Client).unwrap();

@@ -31,10 +31,10 @@ use crate::node::rate_limiter::RateLimiter;
 
 /// The target of all lines.
 const TARGET: &str = "audit";
-/// The most names in one line.
+/// The maximum number of objects in one record.
 const MAX_OBJECTS: usize = 16;
 
-/// One line.
+/// One audit record.
 #[derive(Debug, Serialize)]
 struct Entry {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -53,22 +53,21 @@ struct Entry {
 
 impl Entry {
     fn write(&self) {
-        // All names in it are texts, so encoding it cannot fail.
+        // All keys are strings, so encoding cannot fail.
         info!(target: TARGET, "{}", serde_json::to_string(self).unwrap_or_default());
     }
 }
 
-/// An administrator's call that is under way. It gets its line when it ends; if it is dropped before, its outcome is
-/// unknown.
+/// An administrator's call in flight. It is logged when it ends, or with an unknown outcome if it is dropped first.
 #[derive(Debug)]
 pub(super) struct AuditedCall(Option<Entry>);
 
 impl AuditedCall {
-    pub(super) fn new(known: &Principal, method: &'static str, objects: Option<Vec<Object<'_>>>) -> Self {
-        Self(Some(entry(known, method, objects)))
+    pub(super) fn new(principal: &Principal, method: &'static str, objects: Option<Vec<Object<'_>>>) -> Self {
+        Self(Some(entry(principal, method, objects)))
     }
 
-    /// Writes the line for this outcome.
+    /// Logs the call with this outcome.
     pub(super) fn end<T>(mut self, outcome: &Result<T, Fault>) {
         let Some(mut entry) = self.0.take() else { return };
         entry.outcome = match outcome {
@@ -87,10 +86,10 @@ impl Drop for AuditedCall {
     }
 }
 
-fn entry(known: &Principal, method: &'static str, objects: Option<Vec<Object<'_>>>) -> Entry {
+fn entry(principal: &Principal, method: &'static str, objects: Option<Vec<Object<'_>>>) -> Entry {
     Entry {
-        caller: known.name.clone(),
-        address: known.from,
+        caller: principal.name.clone(),
+        address: principal.from,
         method: Some(method),
         objects: objects.unwrap_or_default().iter().take(MAX_OBJECTS).map(ToString::to_string).collect(),
         outcome: "unknown",
@@ -99,7 +98,7 @@ fn entry(known: &Principal, method: &'static str, objects: Option<Vec<Object<'_>
     }
 }
 
-/// The refusals of a node.
+/// Logs refused calls, with a rate limit for unauthenticated clients.
 #[derive(Debug, Default)]
 pub(crate) struct Refusals(Mutex<UnauthenticatedClients>);
 
@@ -110,19 +109,19 @@ struct UnauthenticatedClients {
 }
 
 impl Refusals {
-    /// Writes the line of a call that is refused with this fault.
+    /// Logs a call that was refused with this fault.
     pub(super) fn call(
         &self,
-        known: &Principal,
+        principal: &Principal,
         method: &'static str,
         objects: Option<Vec<Object<'_>>>,
         fault: &Fault,
     ) {
-        self.write(Entry { outcome: "refused", fault: Some(fault.code), ..entry(known, method, objects) });
+        self.write(Entry { outcome: "refused", fault: Some(fault.code), ..entry(principal, method, objects) });
     }
 
-    /// Writes the line of a caller whom the node does not serve, and whose call it has not read.
-    pub(crate) fn stranger(&self, address: IpAddr) {
+    /// Logs a client that was refused before its call was read.
+    pub(crate) fn unauthenticated(&self, address: IpAddr) {
         let (caller, method, objects, fault, unlogged) = (None, None, Vec::new(), None, None);
         self.write(Entry { caller, address, method, objects, outcome: "refused", fault, unlogged });
     }

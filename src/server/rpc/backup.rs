@@ -103,31 +103,31 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
     handle.look(Box::new(move |host| _ = sender.send((host.acceptors().clone(), LocalPage::of(host, &cursor)))));
     let (acceptors, (own, mut supplement)) = own.recv().map_err(|_| stopped())?;
     let nodes = acceptors.nodes();
-    let responses = ask_peers(handle, nodes.others(me), &from);
-    let (mut pages, mut heard) = (Vec::new(), Tally::default());
+    let responses = call_peers(handle, nodes.others(me), &from);
+    let (mut pages, mut responded) = (Vec::new(), Tally::default());
     if let Some(page) = own.page {
         pages.push(page);
-        heard.add(me);
+        responded.add(me);
     }
     let (mut deadline, mut outdated) = (Instant::now() + PEER_TIMEOUT, Vec::new());
     loop {
-        if heard.is_quorum(&acceptors) {
-            let awaits_more = heard.missing(&nodes).iter().any(|node| !late.contains(&node.number()));
+        if responded.is_quorum(&acceptors) {
+            let awaits_more = responded.missing(&nodes).iter().any(|node| !late.contains(&node.number()));
             deadline = deadline.min(Instant::now() + if awaits_more { STRAGGLER_WAIT } else { Duration::ZERO });
         }
         match responses.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
             Ok((node, Ok((LocalPage { view, page: Some(page) }, theirs)))) if view == own.view => {
                 supplement.retired.extend(theirs.retired);
                 pages.push(page);
-                heard.add(node);
+                responded.add(node);
             }
             Ok((node, Err(CallError::Fault(fault)))) if fault.code == NO_METHOD => outdated.push(node),
             Ok(_) => {}
             Err(_) => break,
         }
     }
-    let late: Vec<u32> = heard.missing(&nodes).iter().map(|node| node.number()).collect();
-    if !heard.is_quorum(&acceptors) {
+    let late: Vec<u32> = responded.missing(&nodes).iter().map(|node| node.number()).collect();
+    if !responded.is_quorum(&acceptors) {
         let mut upgraded = Tally::default();
         nodes.iter().filter(|node| !outdated.contains(node)).for_each(|node| upgraded.add(node));
         return Err(match outdated.first().filter(|_| !upgraded.is_quorum(&acceptors)) {
@@ -147,7 +147,7 @@ fn collect(handle: &Handle, cursor: Cursor) -> Result<LeaderlessChunk, Fault> {
 }
 
 /// Calls these nodes in parallel. The channel closes when all calls have ended.
-fn ask_peers(handle: &Handle, nodes: impl Iterator<Item = NodeId>, from: &Bytes) -> Receiver<(NodeId, PeerPage)> {
+fn call_peers(handle: &Handle, nodes: impl Iterator<Item = NodeId>, from: &Bytes) -> Receiver<(NodeId, PeerPage)> {
     let ((sender, responses), addresses) = (channel(), handle.peers.addresses());
     for node in nodes {
         let Some(address) = addresses.get(&node) else { continue };

@@ -10,7 +10,7 @@ use synod_protocol::faults::TOO_LARGE;
 use synod_protocol::mutant;
 use synod_xmlrpc::Fault;
 
-use super::multicall::too_much;
+use super::multicall::result_omitted;
 use super::run::Outcome;
 
 /// The budget in multiples of the response's limit, so that small results still fit after a few that did not.
@@ -35,21 +35,9 @@ impl Budget {
         self.left.load(Ordering::Relaxed) == 0
     }
 
-    /// Charges a result, or replaces it with a fault if it is too large.
-    pub(super) fn charge(&self, outcome: Outcome) -> Outcome {
-        if mutant!(MulticallUnbounded) {
-            return outcome;
-        }
-        let result = outcome?;
-        let size = result.size_within(self.left.load(Ordering::Relaxed).max(SMALL_BYTES));
-        let rest = |left: usize| Some(size.map_or(0, |size| left.saturating_sub(size)));
-        _ = self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, rest);
-        size.map(|_| result).ok_or_else(|| self.omitted())
-    }
-
     /// The fault in place of a result.
     pub(super) fn omitted(&self) -> Fault {
-        too_much(self.output_bytes)
+        result_omitted(self.output_bytes)
     }
 }
 
@@ -57,4 +45,20 @@ impl Budget {
 pub(super) fn not_started() -> Fault {
     TOO_LARGE
         .fault("the earlier calls of this multicall reached its limits; nothing was done; send fewer calls at once")
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Budget {
+    /// Charges a result to the budget, or replaces it with a fault if it does not fit.
+    pub(super) fn charge(&self, outcome: Outcome) -> Outcome {
+        let result = match outcome {
+            Ok(result) if !mutant!(MulticallUnbounded) => result,
+            uncharged => return uncharged,
+        };
+        let size = result.size_within(self.left.load(Ordering::Relaxed).max(SMALL_BYTES));
+        let rest = |left: usize| Some(size.map_or(0, |size| left.saturating_sub(size)));
+        _ = self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, rest);
+        size.map(|_| result).ok_or_else(|| self.omitted())
+    }
 }

@@ -87,7 +87,7 @@ pub(super) fn check_agreement(handle: &Handle, method: &str) -> Result<(), Fault
 }
 
 /// Whether a node without an ID must refuse the method, because it would execute it in whichever cluster it ends up in.
-/// A lab node that was partitioned from its start still shows what a minority of acceptors does.
+/// A lab node that was partitioned since its start still serves the acceptor methods, to demonstrate a minority.
 fn needs_id(method: &str, is_lab: bool) -> bool {
     let is_in = |prefixes: &[&str]| prefixes.iter().any(|prefix| method.starts_with(prefix));
     is_in(&LOG_METHODS) || (!is_lab && is_in(&ACCEPTOR_METHODS))

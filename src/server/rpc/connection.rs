@@ -25,7 +25,7 @@ use rustls::ClientConfig;
 use serde::Serialize;
 use synod_base::{clock, debug, warn};
 use synod_lab::links::{Late, Links};
-use synod_lab::trace::Kind as Happening;
+use synod_lab::trace::Kind as TraceKind;
 use synod_lab::trace::MessageId;
 use synod_lab::trace::ring::Ring;
 use synod_protocol::Message;
@@ -38,7 +38,7 @@ use synod_protocol::restart_count::RestartCount;
 use synod_protocol::types::NodeId;
 use synod_xmlrpc::{EncodeError, Fault, to_call};
 
-use self::http::{Answers, NoAnswer};
+use self::http::{ReadError, ResponseReader};
 use self::queue::SendQueue;
 pub(super) use self::reachability::Reachability;
 use self::stream::Stream;
@@ -47,11 +47,11 @@ use super::wire::{self, Envelope, Item};
 use crate::node::combining_queue::{CombiningQueue, Ended};
 use crate::node::input::Input;
 
-/// After how long a refused message is sent again, and how many are in a row.
-const REPEAT_DELAY: Duration = Duration::from_millis(20);
-const MAX_REPEATS: u32 = 256;
+/// The delay before a refused message is resent, and the maximum number of consecutive resends.
+const RESEND_DELAY: Duration = Duration::from_millis(20);
+const MAX_RESENDS: u32 = 256;
 
-/// What all connections of a node share.
+/// The state shared by all connections of a node.
 #[derive(Clone)]
 pub(super) struct Shared {
     pub(super) me: NodeId,
@@ -68,8 +68,8 @@ pub(super) struct PeerConnection {
     peer: Arc<Reachability>,
     state: Mutex<State>,
     /// Notified when the connection's thread must connect or end.
-    filled: Condvar,
-    /// How many refused messages were repeated since the peer last took one.
+    wakeup: Condvar,
+    /// The number of resends since the peer last accepted a message.
     repeats: AtomicU32,
     /// Whether another node has responded on this stream, for example because it has inherited the peer's IP address.
     is_misdirected: AtomicBool,
@@ -80,21 +80,20 @@ struct State {
     messages: SendQueue,
     /// Whether the queued messages must be sent now, although they are only Commits.
     due: bool,
-    /// Whether the first call from the queue repeats one that had no answer.
-    again: bool,
+    /// Whether the next request is a retry of one that got no response.
+    is_retry: bool,
     closed: bool,
     stream: Option<Arc<Stream>>,
     /// The start of every request on the stream.
     head: String,
-    /// The call that is under way.
-    asked: Option<Asked>,
+    in_flight: Option<InFlightRequest>,
 }
 
-/// A call that is under way.
-struct Asked {
+/// A request that awaits its response.
+struct InFlightRequest {
     messages: Vec<Outgoing>,
     since: Instant,
-    again: bool,
+    is_retry: bool,
 }
 
 impl State {
@@ -106,21 +105,21 @@ impl State {
 
     /// Whether a request for the same data is queued or in flight.
     fn has_pending(&self, Outgoing { message, generation, .. }: &Outgoing) -> bool {
-        let mut pending = self.asked.iter().flat_map(|asked| &asked.messages).chain(self.messages.iter());
-        // The first test saves the search for all other messages.
+        let mut pending = self.in_flight.iter().flat_map(|request| &request.messages).chain(self.messages.iter());
+        // The first test skips the search for messages that are never deduplicated.
         message.repeats(message)
             && pending.any(|earlier| earlier.generation == *generation && message.repeats(&earlier.message))
     }
 
     fn can_call(&self) -> bool {
-        self.asked.is_none() && self.is_ready()
+        self.in_flight.is_none() && self.is_ready()
     }
 
     /// Takes the messages of the next call out of the queue.
-    fn take(&mut self) -> Asked {
+    fn take(&mut self) -> InFlightRequest {
         self.due = false;
-        let again = std::mem::take(&mut self.again);
-        Asked { messages: self.messages.take_batch(), since: clock::now(), again }
+        let is_retry = std::mem::take(&mut self.is_retry);
+        InFlightRequest { messages: self.messages.take_batch(), since: clock::now(), is_retry }
     }
 }
 
@@ -134,8 +133,8 @@ struct MultiItem<'a> {
 
 impl PeerConnection {
     pub(super) fn new(shared: Shared, peer: Arc<Reachability>) -> Self {
-        let (state, filled, repeats, is_misdirected) = Default::default();
-        Self { shared, peer, state, filled, repeats, is_misdirected }
+        let (state, wakeup, repeats, is_misdirected) = Default::default();
+        Self { shared, peer, state, wakeup, repeats, is_misdirected }
     }
 
     /// Sends a message, or queues it. It never blocks.
@@ -145,7 +144,7 @@ impl PeerConnection {
             return;
         }
         state.messages.push(outgoing);
-        self.proceed(state);
+        self.send_next(state);
     }
 
     /// Sends queued Commits, too. The driver calls this at every tick.
@@ -153,27 +152,27 @@ impl PeerConnection {
         let mut state = self.state.lock();
         if !state.messages.is_empty() {
             state.due = true;
-            self.proceed(state);
+            self.send_next(state);
         }
     }
 
-    /// Stops sending. A call that is under way gets no answer.
+    /// Stops sending. A request in flight gets no response.
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
         state.closed = true;
         if let Some(stream) = &state.stream {
             stream.shut_down();
         }
-        self.filled.notify_one();
+        self.wakeup.notify_one();
     }
 
-    /// Makes the next call, if there is a message to send and no call is under way.
-    fn proceed(&self, mut state: MutexGuard<'_, State>) {
+    /// Sends the next request, if a message is ready and none is in flight.
+    fn send_next(&self, mut state: MutexGuard<'_, State>) {
         if !state.can_call() {
             return;
         }
         let Some(stream) = state.stream.clone() else {
-            self.filled.notify_one();
+            self.wakeup.notify_one();
             return;
         };
         if let Some(body) = self.begin_call(&mut state) {
@@ -183,32 +182,32 @@ impl PeerConnection {
 
     /// Moves queued messages into a pending call, and returns its body.
     fn begin_call(&self, state: &mut State) -> Option<Vec<u8>> {
-        let asked = state.take();
-        let mut body = Vec::with_capacity(512 * asked.messages.len());
-        if let Err(error) = self.encode(&asked.messages, &mut body) {
+        let request = state.take();
+        let mut body = Vec::with_capacity(512 * request.messages.len());
+        if let Err(error) = self.encode(&request.messages, &mut body) {
             warn!("cannot encode a message to {}: {error}", self.peer.peer());
             return None;
         }
         self.peer.traffic().sent.fetch_add(body.len() as u64, Ordering::Relaxed);
-        state.asked = Some(asked);
+        state.in_flight = Some(request);
         Some(body)
     }
 
     /// The loop of the connection's thread. It ends when the connection is closed or the driver has ended.
     pub(super) fn run(&self) {
-        let mut thread = Thread { connection: self, doubtful: false };
-        while thread.waits() {
-            let goes_on = match self.connect() {
+        let mut thread = Thread { connection: self, must_probe: false };
+        while thread.wait_for_work() {
+            let result = match self.connect() {
                 Ok(stream) => thread.serve(&Arc::new(stream)),
                 Err(error) => thread.cannot_connect(error),
             };
-            if goes_on.is_err() {
+            if result.is_err() {
                 return;
             }
         }
     }
 
-    /// Connects to the first of the peer's addresses that accepts and, with TLS, shows the right certificate.
+    /// Connects to the first of the peer's addresses that accepts and, with TLS, presents the right certificate.
     fn connect(&self) -> io::Result<Stream> {
         let mut errors = Vec::new();
         for address in self.peer.resolve()?.iter() {
@@ -221,7 +220,7 @@ impl PeerConnection {
                 Err(error) => errors.push(error),
             }
         }
-        // A rejected certificate says more than an address on which the peer does not listen.
+        // A rejected certificate is more informative than a refused connection.
         let error = errors.into_iter().max_by_key(|error| error.kind() == ErrorKind::InvalidData);
         Err(error.unwrap_or_else(|| ErrorKind::NotFound.into()))
     }
@@ -229,7 +228,7 @@ impl PeerConnection {
     /// Whether a message about a forwarded call is queued, or not yet acknowledged.
     pub(super) fn has_unsent_results(&self) -> bool {
         let state = self.state.lock();
-        let pending = state.asked.iter().flat_map(|asked| &asked.messages);
+        let pending = state.in_flight.iter().flat_map(|request| &request.messages);
         state.messages.iter().chain(pending).any(|outgoing| matches!(outgoing.message, Message::Strong(_)))
     }
 
@@ -247,34 +246,21 @@ impl PeerConnection {
     fn call<'a>(&self, outgoing: &'a Outgoing) -> Option<(&'static str, wire::Params<'a>)> {
         let Outgoing { generation, clock, identity, .. } = outgoing;
         let (generation, clock, life) = (*generation, Some(clock.clone()), Some(identity.clone()));
-        let (from, to, cluster, alone) =
-            (self.shared.me, self.peer.peer(), wire::cluster_of(identity), identity.lacks_contacts);
-        wire::call(
-            &outgoing.message,
-            Envelope {
-                from,
-                to,
-                generation,
-                clock,
-                life,
-                cluster,
-                alone,
-                progress: identity.progress,
-                lab: identity.is_lab,
-            },
-        )
+        let (from, to, cluster) = (self.shared.me, self.peer.peer(), wire::cluster_of(identity));
+        let (alone, progress, lab) = (identity.lacks_contacts, identity.progress, identity.is_lab);
+        wire::call(&outgoing.message, Envelope { from, to, generation, clock, life, cluster, alone, progress, lab })
     }
 
-    /// The peer's messages in the answer to a call.
-    pub(super) fn decode(&self, asked: &[Outgoing], body: &[u8]) -> Result<Vec<Arrival>, CallError> {
-        let answers: Vec<Result<Answer, Fault>> = match asked {
+    /// Decodes the peer's messages from the response to `requests`.
+    pub(super) fn decode(&self, requests: &[Outgoing], body: &[u8]) -> Result<Vec<Arrival>, CallError> {
+        let answers: Vec<Result<Answer, Fault>> = match requests {
             [_] => vec![decode(body)?],
             _ => decode::<Vec<Item>>(body)??.into_iter().map(|item| item.0).collect(),
         };
         let mut arrived = Vec::with_capacity(answers.len());
-        for (asked, answer) in asked.iter().zip(answers) {
+        for (request, answer) in requests.iter().zip(answers) {
             match answer {
-                Ok(answer) => arrived.extend(self.understand(asked, answer)),
+                Ok(answer) => arrived.extend(self.arrival_of(request, answer)),
                 Err(fault) => {
                     debug!("{} refused a message: {fault}", self.peer.peer());
                     self.is_misdirected.fetch_or(fault.code == IGNORED.code, Ordering::Relaxed);
@@ -284,9 +270,10 @@ impl PeerConnection {
         Ok(arrived)
     }
 
-    /// The answer to one message, as a message of the peer. If the answer says only that the peer lives in another
-    /// generation, view or cluster, that is a message, too. If the peer's link delays the answer, it is kept until the delay is over.
-    fn understand(&self, asked: &Outgoing, mut answer: Answer) -> Option<Arrival> {
+    /// Converts the response to one message into a message from the peer. A response that only reveals another
+    /// generation, view or cluster becomes [`Message::Elsewhere`]. If the peer's link delays the response, it is
+    /// postponed.
+    fn arrival_of(&self, request: &Outgoing, mut answer: Answer) -> Option<Arrival> {
         let (generation, clock) = (answer.generation?, answer.clock.take());
         if answer.from.is_some_and(|from| from != self.peer.peer()) {
             return None;
@@ -297,15 +284,15 @@ impl PeerConnection {
         if let Some(reason) = &answer.ignored {
             debug!("{} ignored a message: {reason}", self.peer.peer());
         }
-        let ours = RestartCount::from(asked.identity.restarts);
+        let ours = RestartCount::from(request.identity.restarts);
         let is_news = |theirs: &Arc<Identity>| {
             RestartCount::from(theirs.restarts) > ours
-                || answer.ignored.is_some() && theirs.cluster != asked.identity.cluster
+                || answer.ignored.is_some() && theirs.cluster != request.identity.cluster
         };
         let elsewhere =
-            (generation != asked.generation || identity.as_ref().is_some_and(is_news)).then_some(Message::Elsewhere);
-        let message = answer.understood(&asked.message).or(elsewhere);
-        self.repeat_if_refused(asked, message.as_ref());
+            (generation != request.generation || identity.as_ref().is_some_and(is_news)).then_some(Message::Elsewhere);
+        let message = answer.understood(&request.message).or(elsewhere);
+        self.resend_if_refused(request, message.as_ref());
         let message = message?;
         let sender = Sender { from: self.peer.peer(), generation: Some(generation), identity };
         let arrival = Arrival { sender, message, clock };
@@ -316,22 +303,23 @@ impl PeerConnection {
         None
     }
 
-    /// A peer refuses a new process until it has probed its address. The message, perhaps a client's write, is sent again then.
-    fn repeat_if_refused(&self, asked: &Outgoing, response: Option<&Message>) {
-        if asked.message.is_upkeep() || once(std::slice::from_ref(asked)) {
+    /// A peer refuses a new process until it has probed its address. The message, perhaps a client's write, is resent
+    /// after a delay.
+    fn resend_if_refused(&self, request: &Outgoing, response: Option<&Message>) {
+        if request.message.is_upkeep() || forbids_retry(std::slice::from_ref(request)) {
             return;
         }
         if !matches!(response, Some(Message::Recovery(Recovery::Refused { .. }))) {
             self.repeats.store(0, Ordering::Relaxed);
-        } else if self.repeats.fetch_add(1, Ordering::Relaxed) < MAX_REPEATS {
-            _ = self.shared.links.postpone(Late::Leaves(asked.clone()), REPEAT_DELAY);
+        } else if self.repeats.fetch_add(1, Ordering::Relaxed) < MAX_RESENDS {
+            _ = self.shared.links.postpone(Late::Leaves(request.clone()), RESEND_DELAY);
         }
     }
 
-    /// Fails if the answer to the call under way has taken too long.
-    fn may_wait(&self) -> io::Result<()> {
-        match &self.state.lock().asked {
-            Some(asked) if clock::since(asked.since) > PEER_TIMEOUT => {
+    /// Fails if the request in flight has timed out.
+    fn check_timeout(&self) -> io::Result<()> {
+        match &self.state.lock().in_flight {
+            Some(request) if clock::since(request.since) > PEER_TIMEOUT => {
                 Err(io::Error::new(ErrorKind::TimedOut, "timed out"))
             }
             _ => Ok(()),
@@ -340,26 +328,26 @@ impl PeerConnection {
 }
 
 /// Whether one of the messages must not be sent twice.
-fn once(messages: &[Outgoing]) -> bool {
+fn forbids_retry(messages: &[Outgoing]) -> bool {
     messages.iter().any(|outgoing| matches!(&outgoing.message, Message::Strong(call) if call.is_sent_once()))
 }
 
 /// The state of the connection's thread.
 struct Thread<'a> {
     connection: &'a PeerConnection,
-    /// Whether a connection ended after it had been used, so that the peer may be down.
-    doubtful: bool,
+    /// Whether a used connection has ended, so that the thread reconnects to detect a crashed peer.
+    must_probe: bool,
 }
 
 impl Thread<'_> {
     /// Waits until the thread must connect. Returns `false` once the connection is closed.
-    fn waits(&self) -> bool {
+    fn wait_for_work(&self) -> bool {
         let mut state = self.connection.state.lock();
-        self.connection.filled.wait_while(&mut state, |state| !state.is_ready() && !state.closed && !self.doubtful);
+        self.connection.wakeup.wait_while(&mut state, |state| !state.is_ready() && !state.closed && !self.must_probe);
         !state.closed
     }
 
-    /// Reads the answers on a TCP connection until it ends.
+    /// Reads responses from a stream until it ends.
     fn serve(&mut self, stream: &Arc<Stream>) -> Result<(), Ended> {
         let connection = self.connection;
         {
@@ -369,101 +357,106 @@ impl Thread<'_> {
             }
             state.head = http::request_head(&stream.host, connection.shared.calling.authorization.as_deref());
             state.stream = Some(stream.clone());
-            connection.proceed(state);
+            connection.send_next(state);
         }
-        let (mut answers, mut is_used) = (Answers::new(), false);
-        let no_answer = loop {
-            let answer = match answers.next(&**stream, || connection.may_wait()) {
+        let (mut answers, mut is_used) = (ResponseReader::new(), false);
+        let read_error = loop {
+            let answer = match answers.next(&**stream, || connection.check_timeout()) {
                 Ok(answer) => answer,
-                Err(no_answer) => break no_answer,
+                Err(read_error) => break read_error,
             };
             let mut state = connection.state.lock();
-            let Some(asked) = state.asked.take() else { break NoAnswer::Garbled("no request was pending".to_owned()) };
+            let Some(request) = state.in_flight.take() else {
+                break ReadError::Garbled("no request was pending".to_owned());
+            };
             if answer.is_last {
                 state.stream = None;
             }
-            // Sends the next call before it handles this answer, which may take a while.
-            connection.proceed(state);
+            // Send the next request before handling this response, which may take a while.
+            connection.send_next(state);
             is_used = true;
-            self.on_response(&asked, &answer.body)?;
+            self.on_response(&request, &answer.body)?;
             if connection.is_misdirected.swap(false, Ordering::Relaxed) {
-                break NoAnswer::Broken(io::Error::other("a node with another ID listens at this address"));
+                break ReadError::Broken(io::Error::other("a node with another ID listens at this address"));
             }
             if answer.is_last {
-                break NoAnswer::Closed(io::Error::other("the peer closed the connection"));
+                break ReadError::Closed(io::Error::other("the peer closed the connection"));
             }
         };
         stream.shut_down();
-        self.has_ended(no_answer, is_used)
+        self.on_stream_end(read_error, is_used)
     }
 
-    fn on_response(&mut self, asked: &Asked, body: &[u8]) -> Result<(), Ended> {
-        let (peer, round_trip) = (&self.connection.peer, clock::since(asked.since));
+    fn on_response(&mut self, request: &InFlightRequest, body: &[u8]) -> Result<(), Ended> {
+        let (peer, round_trip) = (&self.connection.peer, clock::since(request.since));
         peer.traffic().received.fetch_add(body.len() as u64, Ordering::Relaxed);
         peer.traffic().round_trips.lock().observe(round_trip);
         peer.note_round_trip(round_trip);
-        match self.connection.decode(&asked.messages, body) {
+        match self.connection.decode(&request.messages, body) {
             Ok(arrived) => self.deliver(arrived),
-            Err(error) => self.fails(&asked.messages, &error),
+            Err(error) => self.on_failure(&request.messages, &error),
         }
     }
 
-    fn has_ended(&mut self, no_answer: NoAnswer, is_used: bool) -> Result<(), Ended> {
-        let asked = {
+    fn on_stream_end(&mut self, read_error: ReadError, is_used: bool) -> Result<(), Ended> {
+        let request = {
             let mut state = self.connection.state.lock();
             state.stream = None;
-            match state.asked.take() {
+            match state.in_flight.take() {
                 // The peer's server may have closed an idle connection. The call is repeated once, unless one of its
                 // messages must not be sent twice.
-                Some(asked) if matches!(no_answer, NoAnswer::Closed(_)) && !asked.again && !once(&asked.messages) => {
-                    state.messages.put_back(asked.messages);
-                    (state.again, state.due) = (true, true);
+                Some(request)
+                    if matches!(read_error, ReadError::Closed(_))
+                        && !request.is_retry
+                        && !forbids_retry(&request.messages) =>
+                {
+                    state.messages.put_back(request.messages);
+                    (state.is_retry, state.due) = (true, true);
                     return Ok(());
                 }
-                asked => asked,
+                request => request,
             }
         };
-        self.doubtful = is_used;
-        match (asked, no_answer) {
-            (None, NoAnswer::Closed(_)) => Ok(()),
-            (asked, no_answer) => {
-                let error = match no_answer {
-                    NoAnswer::Garbled(why) => CallError::Garbled(why),
-                    NoAnswer::Closed(error) | NoAnswer::Broken(error) => CallError::NoAnswer(error.into()),
+        self.must_probe = is_used;
+        match (request, read_error) {
+            (None, ReadError::Closed(_)) => Ok(()),
+            (request, read_error) => {
+                let error = match read_error {
+                    ReadError::Garbled(why) => CallError::Garbled(why),
+                    ReadError::Closed(error) | ReadError::Broken(error) => CallError::NoAnswer(error.into()),
                 };
-                self.fails(&asked.map_or_else(Vec::new, |asked| asked.messages), &error)
+                self.on_failure(&request.map_or_else(Vec::new, |request| request.messages), &error)
             }
         }
     }
 
     fn cannot_connect(&mut self, error: io::Error) -> Result<(), Ended> {
-        self.doubtful = false;
-        let asked = self.connection.state.lock().take();
-        self.fails(&asked.messages, &CallError::Unreachable(error.into()))
+        self.must_probe = false;
+        let request = self.connection.state.lock().take();
+        self.on_failure(&request.messages, &CallError::Unreachable(error.into()))
     }
 
     fn deliver(&mut self, arrived: Vec<Arrival>) -> Result<(), Ended> {
         let PeerConnection { shared, peer, .. } = self.connection;
         if !self.connection.is_misdirected.load(Ordering::Relaxed) {
-            peer.answers();
+            peer.on_response();
         }
         if arrived.is_empty() { Ok(()) } else { shared.inputs.send(Input::Arrived(arrived)) }
     }
 
-    fn fails(&mut self, messages: &[Outgoing], error: &CallError) -> Result<(), Ended> {
+    fn on_failure(&mut self, messages: &[Outgoing], error: &CallError) -> Result<(), Ended> {
         let PeerConnection { shared, peer, .. } = self.connection;
         peer.traffic().failures.fetch_add(1, Ordering::Relaxed);
         // A connection that this node has closed fails, too.
         if !self.connection.state.lock().closed {
-            peer.fails(error);
+            peer.on_failure(error);
         }
         if !error.is_refused() {
             return Ok(());
         }
-        // The peer refused the connection, so these messages are lost. If a call was sent and had no answer, its
-        // messages may have arrived.
+        // The peer refused the connection, so these messages are lost. After any other failure they may have arrived.
         for Outgoing { clock, message, .. } in messages {
-            shared.ring.message(Happening::Lose, clock, Some(MessageId::of(shared.me, clock)), peer.peer(), message);
+            shared.ring.message(TraceKind::Lose, clock, Some(MessageId::of(shared.me, clock)), peer.peer(), message);
         }
         // The peer's process has ended. The driver learns this at once instead of after a timeout.
         shared.inputs.send(Input::Disconnected(peer.peer()))

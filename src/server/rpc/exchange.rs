@@ -20,22 +20,22 @@ use super::client::Calling;
 use super::connection::{PeerConnection, Reachability, Shared};
 use super::methods::{METHODS, Method, Request};
 use super::run::Answer;
-use super::service::reacted;
+use super::service::wire_response;
 use super::wire::Envelope;
 use super::{multicall, system};
 use crate::node::input::PeerResponse;
 
-/// What the receiver of a message does.
+/// How the receiver handles a message.
 pub(crate) enum Outcome {
-    /// It answers with this message.
-    Says(Message),
-    /// It answers nothing.
+    /// It responds with this message.
+    Responds(Message),
+    /// It sends an empty response.
     Silent,
-    /// It lives in a later generation, and ignores the message.
+    /// It is in a later generation, and ignores the message.
     Ignores,
-    /// It answers nothing, and its link delays that.
+    /// It sends an empty response, which its link delays.
     Late,
-    /// Its link loses the answer.
+    /// Its link drops the response.
     Lost,
 }
 
@@ -72,7 +72,7 @@ fn string(body: Vec<u8>) -> String {
 }
 
 /// The method of a message, or the message's own name if several messages share a method; `answer` for a message that
-/// is only ever an answer.
+/// is only ever a response.
 pub(crate) fn name(message: &Message) -> &'static str {
     match message {
         Message::Registered(registry::Message::Overlay(message)) => message.name(),
@@ -81,18 +81,17 @@ pub(crate) fn name(message: &Message) -> &'static str {
 }
 
 /// The body of the call in which 8000 sends these messages to 8001.
-pub(crate) fn sent(messages: &[Message]) -> String {
+pub(crate) fn encode_request(messages: &[Message]) -> String {
     let messages: Vec<Outgoing> = messages.iter().map(outgoing).collect();
     let mut body = Vec::new();
     connection().encode(&messages, &mut body).unwrap();
     string(body)
 }
 
-/// The message that a node reads from such a body, with a description of the sender; or the code of the fault that it
-/// answers.
-pub(crate) fn heard(body: &str) -> Result<(Message, String), i32> {
+/// Decodes a call's body into the message and a description of its sender, or the fault code that a node returns.
+pub(crate) fn decode_request(body: &str) -> Result<(Message, String), i32> {
     match request(body).map_err(|fault| fault.code)? {
-        Request::Message { message, envelope } => Ok((message, speaker(envelope))),
+        Request::Message { message, envelope } => Ok((message, describe_sender(envelope))),
         request => panic!("{request:?} is not a message"),
     }
 }
@@ -105,18 +104,19 @@ fn request(body: &str) -> Result<Request, Fault> {
     Ok(method.arguments(call, &body, &limits)?)
 }
 
-fn speaker(envelope: Option<Envelope>) -> String {
+fn describe_sender(envelope: Option<Envelope>) -> String {
     let Some(Envelope { from, to, generation, clock, life, .. }) = envelope else { return "a guest".to_owned() };
     let clock = clock.map_or_else(String::new, |clock| format!(", clock {clock}"));
     let life = life.map_or_else(String::new, |life| format!(", identity {life}"));
     format!("{from} to {to}, generation {generation}{clock}{life}")
 }
 
-/// The body of the answer to the call with these messages, given the outcome of each.
-pub(crate) fn answered(asked: Vec<(Message, Outcome)>) -> String {
-    let is_one = asked.len() == 1;
-    let mut results =
-        asked.into_iter().map(|(asked, outcome)| reacted(answer::refusal(&asked), true, reaction(outcome)).unwrap());
+/// The body of the response to these messages, given the outcome of each.
+pub(crate) fn encode_response(requests: Vec<(Message, Outcome)>) -> String {
+    let is_one = requests.len() == 1;
+    let mut results = requests
+        .into_iter()
+        .map(|(requests, outcome)| wire_response(answer::refusal(&requests), true, response(outcome)).unwrap());
     let mut body = Vec::new();
     match results.next() {
         Some(answer) if is_one => answer.respond(I8::Everywhere, &mut body).unwrap(),
@@ -128,9 +128,9 @@ pub(crate) fn answered(asked: Vec<(Message, Outcome)>) -> String {
     string(body)
 }
 
-fn reaction(outcome: Outcome) -> PeerResponse {
-    let (message, ignored, fate) = match outcome {
-        Outcome::Says(message) => (Some(message), None, FaultAction::Passes),
+fn response(outcome: Outcome) -> PeerResponse {
+    let (message, ignored, link_fault) = match outcome {
+        Outcome::Responds(message) => (Some(message), None, FaultAction::Passes),
         Outcome::Silent => (None, None, FaultAction::Passes),
         Outcome::Ignores => (None, Some("why"), FaultAction::Passes),
         Outcome::Late => (None, None, FaultAction::Late(Duration::from_millis(250))),
@@ -139,13 +139,13 @@ fn reaction(outcome: Outcome) -> PeerResponse {
     let generation = if ignored.is_some() { 4 } else { 3 };
     let identity = Arc::new("0.1.4712.90".parse().unwrap());
     let clock = "18 8000:12,8001:5".parse().unwrap();
-    PeerResponse { from: id(8001), identity, generation, clock, message, ignored, fate }
+    PeerResponse { from: id(8001), identity, generation, clock, message, ignored, link_fault }
 }
 
-/// The messages that 8000 reads from the answer to the messages `asked`.
-pub(crate) fn understood(asked: &[Message], body: &str) -> Vec<Message> {
-    let asked: Vec<Outgoing> = asked.iter().map(outgoing).collect();
-    let arrived = connection().decode(&asked, body.as_bytes()).unwrap();
+/// The messages that 8000 decodes from the response to `requests`.
+pub(crate) fn decode_response(requests: &[Message], body: &str) -> Vec<Message> {
+    let requests: Vec<Outgoing> = requests.iter().map(outgoing).collect();
+    let arrived = connection().decode(&requests, body.as_bytes()).unwrap();
     arrived.into_iter().map(|arrival| arrival.message).collect()
 }
 
@@ -176,7 +176,7 @@ pub(crate) fn faults() -> Vec<(i32, &'static str, bool, &'static str)> {
     FAULTS.into_iter().map(|FaultKind { code, name, definite, meaning }| (code, name, definite, meaning)).collect()
 }
 
-/// The body of the answer to `system.getCapabilities`.
+/// The body of the response to `system.getCapabilities`.
 pub(crate) fn capabilities() -> String {
     let mut body = Vec::new();
     to_response(&system::capabilities(), &mut body).unwrap();

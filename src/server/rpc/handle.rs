@@ -27,38 +27,37 @@ use crate::node::input::{Completion, Input, PeerResponse, ReadFn, Responder, Wat
 use crate::node::rate_limiter::RateLimiter;
 use crate::node::status::Snapshot;
 
-/// A node's identity, its shared parts, and the queues to its driver. Each method hands the driver a request together
-/// with a function that takes the answer. If the driver has ended, or ends first, it drops that function, and the
-/// thread that waits for the answer learns of it.
+/// A node's identity, its shared state, and the queues to its driver. Each method sends the driver a request with a
+/// callback for the result. A driver that stops drops the callback, which wakes the waiting thread.
 #[doc(hidden)]
 pub struct Handle {
     pub(crate) node_info: NodeInfo,
     pub(crate) access: Access,
     pub(crate) since: Instant,
-    /// The directory of the node's state.
+    /// The data directory.
     pub(crate) data: PathBuf,
-    /// The directory of its seal, if that is another one.
+    /// The seal's directory, if it differs from the data directory.
     pub(crate) seal: Option<PathBuf>,
     pub(crate) archive: Arc<synod_store::ArchiveReader>,
     pub(crate) peers: Arc<Peers>,
     /// The process that started the lab, if it takes requests.
     pub(crate) parent: Option<Parent>,
-    /// The node's last events.
+    /// The trace of recent events.
     pub(crate) ring: Arc<Ring>,
     pub(crate) inputs: Arc<CombiningQueue>,
     pub(crate) batch_queues: Arc<BatchQueues>,
     pub(crate) in_flight: Arc<InFlight>,
-    /// The certificate that the node shows, if it listens with TLS.
+    /// The server certificate, if the node listens with TLS.
     pub(crate) tls: Option<ServerCertificate>,
     /// The audit log of refused calls.
     pub(crate) refusals: Refusals,
-    /// Keeps the lines about slow calls from filling the log.
+    /// Rate-limits the log lines about slow calls.
     pub(crate) slow_calls: Mutex<RateLimiter>,
-    /// The request IDs for calls that wait without one.
+    /// Request IDs for waiting calls whose clients supplied none.
     pub(crate) slots: Arc<Mutex<Slots>>,
 }
 
-/// Ends a call that waits for a change before its time.
+/// Ends a long poll before its deadline.
 #[derive(Default)]
 pub(crate) struct EarlyEnd(Mutex<Waiting>);
 
@@ -66,12 +65,12 @@ pub(crate) struct EarlyEnd(Mutex<Waiting>);
 struct Waiting {
     /// Whether the next check is the last one.
     is_due: bool,
-    /// `None` before the call waits, and when it is over.
+    /// `None` before the poll starts and after it ends.
     watch: Option<Watch>,
 }
 
 impl EarlyEnd {
-    /// What the driver gets in place of this watch.
+    /// Stores the watch, and returns a proxy for the driver.
     fn share(self: &Arc<Self>, watch: Watch) -> Watch {
         self.0.lock().watch = Some(watch);
         let end = Arc::clone(self);
@@ -100,13 +99,12 @@ impl Handle {
         self.batch_queues.cluster_id.lock().clone()
     }
 
-    /// Hands over a message of a peer or of a guest. `reply` takes this node's answer.
+    /// Submits a peer's or a guest's message. `reply` gets this node's response.
     pub(crate) fn message(&self, Arrival { sender, message, clock }: Arrival, reply: Responder<PeerResponse>) {
         _ = self.inputs.send(Input::Call { sender, message, clock, reply });
     }
 
-    /// Starts a call that involves other nodes. The driver runs `end` with its result, or drops `end` when it ends
-    /// itself.
+    /// Starts a call that involves other nodes. The driver runs `end` with the result, or drops it on stopping.
     pub(crate) fn ask(&self, ask: Ask, deadline_ticks: u64, end: Completion) {
         let queue = match ask {
             Ask::Command { .. } => Some(&self.batch_queues.commands),
@@ -125,13 +123,13 @@ impl Handle {
         }
     }
 
-    /// Runs `look` on the protocols' state when all of it is saved.
+    /// Runs `look` on the protocols' state once all of it is durable.
     pub(crate) fn look(&self, look: ReadFn) {
         _ = self.inputs.send(Input::Look(look));
     }
 
-    /// Runs `act` on the protocols. `then` gets the result when everything that followed from it is saved, or `None` if
-    /// the disk is too full to save it.
+    /// Runs `act` on the protocols. `then` gets the result once all its effects are durable, or `None` if the disk is
+    /// full.
     pub(crate) fn act<T: Send + 'static>(
         &self,
         act: impl FnOnce(&mut Host, &mut Out) -> T + Send + 'static,
@@ -144,8 +142,8 @@ impl Handle {
         _ = self.inputs.send(Input::Act(Box::new(act)));
     }
 
-    /// Runs `look` after every change of the topic until it returns a result, or until `deadline_ticks` have passed. The second
-    /// argument of `look` tells it that this is its last run. [`Handle::hurry`] with the same `end` brings that forward.
+    /// Runs `look` after every change of the topic until it returns a result, or until `deadline_ticks` have passed.
+    /// Its second argument marks the last run, which [`Handle::hurry`] with the same `end` triggers early.
     pub(crate) fn watch<T: Send + 'static>(
         &self,
         end: &Arc<EarlyEnd>,
@@ -168,12 +166,12 @@ impl Handle {
         _ = self.inputs.send(Input::Watch { topic, watch, deadline_ticks });
     }
 
-    /// Ends the watch with this end.
+    /// Runs the last check of a long poll now.
     pub(crate) fn hurry(&self, end: Arc<EarlyEnd>) {
         self.look(Box::new(move |host| end.now(host)));
     }
 
-    /// Forgets the single decisions, or all. `reply` gets the generation, or `None` if the disk is full.
+    /// Deletes the Paxos instances, or `all` state. `reply` gets the generation, or `None` if the disk is full.
     pub(crate) fn restart(&self, all: bool, reply: Responder<Option<u64>>) {
         _ = self.inputs.send(Input::Restart { all, reply });
     }
@@ -183,20 +181,20 @@ impl Handle {
         _ = self.inputs.send(Input::Reset { reply });
     }
 
-    /// Asks for the node's state, with at most `limit` instances, beginning with `from`.
+    /// Requests the node's status, with at most `limit` instances, starting at `from`.
     pub(crate) fn status(&self, from: Option<Instance>, limit: usize) -> Receiver<Snapshot> {
         let (reply, answer) = sync_channel(1);
         _ = self.inputs.send(Input::Status { from, limit, reply });
         answer
     }
 
-    /// What this node may have forgotten, in words, as long as it therefore abstains from a protocol.
-    pub(crate) fn missing(&self) -> Option<Arc<str>> {
-        self.batch_queues.missing.lock().clone()
+    /// A description of this node's lost state, while that keeps it from voting in a protocol.
+    pub(crate) fn lost_state(&self) -> Option<Arc<str>> {
+        self.batch_queues.lost_state.lock().clone()
     }
 
-    /// Sends all inputs that `bring` makes, so that one turn of the driver handles them.
-    pub(crate) fn together<T>(&self, bring: impl FnOnce() -> T) -> T {
-        self.inputs.together(bring)
+    /// Queues all inputs that `enqueue` sends, so that one turn of the driver handles them.
+    pub(crate) fn together<T>(&self, enqueue: impl FnOnce() -> T) -> T {
+        self.inputs.together(enqueue)
     }
 }

@@ -19,7 +19,7 @@ pub(super) struct Admitted(Arc<InFlight>);
 impl InFlight {
     /// Returns `None` once the node drains.
     pub(super) fn admit(self: &Arc<Self>, method: &str) -> Option<Admitted> {
-        // It is counted first, so that either it sees the flag, or the draining thread sees the call.
+        // Count first, so that either this call sees the flag, or the draining thread sees the call.
         self.calls.fetch_add(1, SeqCst);
         let admitted = Admitted(Arc::clone(self));
         (!self.is_draining() || DISCOVERY.contains(&method)).then_some(admitted)

@@ -14,38 +14,38 @@ use super::http::{DeferredReply, Reply, Request};
 use super::methods::Method;
 use super::problem::{problem, with_status};
 
-/// The beginning of the paths that take calls with JSON.
+/// The path prefix of JSON calls.
 pub(super) const PATH: &str = "/v1/";
-/// The path of the description of all methods.
+/// The path of the OpenAPI document.
 pub(crate) const OPENAPI: &str = "/v1/openapi.json";
-/// The members of results that hold a client's value. Elsewhere a whole double is one of the node's own integers.
+/// The result members that hold a client's value. Elsewhere an integral double is a node-generated integer.
 const STORED: [&str; 3] = ["value", "accepted_value", "address"];
 
-/// The method that a path names; there may be none of this name.
+/// The method name in a path. The method may not exist.
 pub(crate) fn method_of(path: &str) -> Option<&str> {
     path.strip_prefix(PATH)
 }
 
-/// Refuses a call that is not declared as JSON. A page of another site can send only other types without asking this node
-/// first. A call without a body needs no type; if a page sends it, its `Origin` tells, as for calls with XML.
-pub(super) fn refused(request: &Request<'_>) -> Option<Reply> {
+/// Refuses a call that is not declared as JSON: a cross-origin page can send only other types without a CORS preflight.
+/// A call without a body needs no type; there the `Origin` check applies, as for XML-RPC calls.
+pub(super) fn check_content_type(request: &Request<'_>) -> Option<Reply> {
     let Some(media) = request.headers.value("Content-Type") else {
-        return (!request.body.is_empty()).then(untyped);
+        return (!request.body.is_empty()).then(unsupported_media_type);
     };
     let media = media.split(';').next().unwrap_or_default();
-    (!media.trim().eq_ignore_ascii_case("application/json")).then(untyped)
+    (!media.trim().eq_ignore_ascii_case("application/json")).then(unsupported_media_type)
 }
 
-fn untyped() -> Reply {
+fn unsupported_media_type() -> Reply {
     unread(415, "a call needs the header Content-Type: application/json; nothing was done")
 }
 
-/// The refusal of a call that was not read.
+/// The reply to a call that is refused before parsing.
 pub(crate) fn unread(status: u16, why: &str) -> Reply {
     with_status(status, &Fault { code: -32600, string: why.to_owned() })
 }
 
-/// Reads the parameters of a call in their order. An empty body has none.
+/// Parses the parameters of a call into positional order. An empty body has none.
 pub(super) fn parameters(method: &Method, body: &[u8], limits: &Limits) -> Result<Vec<Value>, Fault> {
     if body.trim_ascii().is_empty() {
         return Ok(Vec::new());
@@ -58,9 +58,9 @@ pub(super) fn parameters(method: &Method, body: &[u8], limits: &Limits) -> Resul
                 Fault { code: -32602, string }
             };
             let mut values = Vec::new();
-            let places =
+            let slots =
                 method.parameters.iter().flat_map(|parameter| parameter.names().map(move |name| (parameter, name)));
-            for (parameter, name) in places {
+            for (parameter, name) in slots {
                 match named.remove(name) {
                     None if !parameter.is_optional => {
                         return Err(invalid(format!("missing parameter '{name}'")));
@@ -81,23 +81,23 @@ pub(super) fn parameters(method: &Method, body: &[u8], limits: &Limits) -> Resul
     }
 }
 
-/// Defers the reply to a request, and has it rewritten.
+/// Defers the reply to a request, which is converted to JSON when it is sent.
 pub(super) fn defer(request: &Request<'_>, i8: I8) -> (DeferredReply, Reply) {
     let (deferred, placeholder) = request.defer();
-    (deferred.rewritten_by(rewriter(i8)), placeholder)
+    (deferred.rewritten_by(converter(i8)), placeholder)
 }
 
-/// Converts an XML-RPC reply that was written with this setting. Without `<i8>`, stored integers are doubles, too.
-pub(super) fn rewriter(i8: I8) -> fn(Reply) -> Reply {
-    if i8 == I8::Nowhere { |reply| rewritten(reply, &[]) } else { |reply| rewritten(reply, &STORED) }
+/// The converter to JSON for a reply encoded with `i8`. Without `<i8>`, stored integers are doubles, too.
+pub(super) fn converter(i8: I8) -> fn(Reply) -> Reply {
+    if i8 == I8::Nowhere { |reply| to_json(reply, &[]) } else { |reply| to_json(reply, &STORED) }
 }
 
-/// The JSON form of an XML-RPC reply, in which the content of these members keeps its exact types.
-fn rewritten(reply: Reply, preserved: &[&str]) -> Reply {
+/// Converts an XML-RPC reply to JSON. The `preserved` members keep their exact types.
+fn to_json(reply: Reply, preserved: &[&str]) -> Reply {
     if reply.status != StatusCode(200) {
         return reply;
     }
-    // The node wrote it itself.
+    // The node's own output needs no size limit.
     let limits = Limits { body_bytes: usize::MAX, ..Limits::RESPONSE };
     let json = match xmlrpc::from_response::<Value>(&reply.body, &limits) {
         Ok(Ok(value)) => Reply::new(200_u16, "application/json", xmlrpc::to_json_preserving(&value, preserved)),

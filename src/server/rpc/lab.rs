@@ -27,10 +27,10 @@ use super::run::stopped;
 
 const MAX_GATE_TTL: Duration = Duration::from_secs(600);
 const DEFAULT_GATE_TTL_MS: u32 = 30_000;
-/// The longest duration of a link's fault, and the duration if the caller gives none.
+/// The maximum duration of a link fault.
 pub const MAX_TTL: Duration = Duration::from_secs(3600);
 const DEFAULT_TTL_MS: u32 = 300_000;
-/// The most events in one answer of `lab.trace`.
+/// The maximum number of events in one result of `lab.trace`.
 pub const MAX_EVENTS: u32 = 1000;
 
 methods! {
@@ -194,13 +194,13 @@ method! {
 pub struct NextRow {
     /// Whether any gate holds a message.
     pub held: bool,
-    /// The kind of the message that is held the longest.
+    /// The kind of the oldest held message.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
     /// Its receiver.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<NodeId>,
-    /// For how long it is held, in milliseconds.
+    /// How long it has been held, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waiting_ms: Option<u64>,
 }
@@ -229,7 +229,7 @@ impl Method for LinkCut {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<LinkRow>>, Fault> {
-        handle.peers.links().cut(self.to, checked(handle, self.to, self.ttl_ms)?);
+        handle.peers.links().cut(self.to, checked_ttl(handle, self.to, self.ttl_ms)?);
         links(handle)
     }
 }
@@ -248,7 +248,7 @@ impl Method for LinkDelay {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<LinkRow>>, Fault> {
-        let (ttl, delay) = (checked(handle, self.to, self.ttl_ms)?, Duration::from_millis(self.delay_ms.into()));
+        let (ttl, delay) = (checked_ttl(handle, self.to, self.ttl_ms)?, Duration::from_millis(self.delay_ms.into()));
         if delay > MAX_DELAY {
             return Err(
                 BAD_OPTION.fault(format!("delay_ms must be at most {}; nothing was done", MAX_DELAY.as_millis()))
@@ -269,7 +269,7 @@ impl Method for LinkDrop {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Vec<LinkRow>>, Fault> {
-        let ttl = checked(handle, self.to, self.ttl_ms)?;
+        let ttl = checked_ttl(handle, self.to, self.ttl_ms)?;
         let percent = u8::try_from(self.percent).ok().filter(|percent| *percent <= 100);
         let percent = percent.ok_or_else(|| BAD_OPTION.fault("percent must be at most 100; nothing was done"))?;
         handle.peers.links().lose(self.to, percent, ttl);
@@ -293,7 +293,7 @@ impl Method for LinkHeal {
     type Node = Arc<Handle>;
 
     fn start(self, handle: &Arc<Handle>, _: &Caller<'_>) -> Result<Plan<Healed>, Fault> {
-        self.to.map_or(Ok(()), |to| is_other(handle, to))?;
+        self.to.map_or(Ok(()), |to| check_is_peer(handle, to))?;
         Ok(Plan::Answer(Ok(Healed { healed: handle.peers.links().heal(self.to) as u64 })))
     }
 }
@@ -317,12 +317,12 @@ pub struct LinkRow {
     /// The percentage of messages that are lost.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drop_percent: Option<u32>,
-    /// The time until the last of these faults ends by itself, in milliseconds.
+    /// The time until the last of these faults expires, in milliseconds.
     pub ttl_ms: u64,
 }
 
 impl LinkRow {
-    /// What is wrong with the link, in words.
+    /// A description of the link's faults.
     #[must_use]
     pub fn fault(&self) -> String {
         if self.cut {
@@ -334,14 +334,14 @@ impl LinkRow {
     }
 }
 
-/// Links that fail alike, for people: a partition is one group.
+/// Links with the same fault, grouped for display: a partition is one group.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LinkGroup {
     /// Such as `8000 and 8001 ↔ 8002`.
     pub links: String,
     /// See [`LinkRow::fault`].
     pub fault: String,
-    /// The time until the last of them works again, in milliseconds.
+    /// The time until the last of their faults expires, in milliseconds.
     pub ttl_ms: u64,
 }
 
@@ -396,8 +396,8 @@ impl Method for LinkList {
     }
 }
 
-fn checked(handle: &Handle, to: NodeId, ttl_ms: Option<u32>) -> Result<Duration, Fault> {
-    is_other(handle, to)?;
+fn checked_ttl(handle: &Handle, to: NodeId, ttl_ms: Option<u32>) -> Result<Duration, Fault> {
+    check_is_peer(handle, to)?;
     let ttl = Duration::from_millis(ttl_ms.unwrap_or(DEFAULT_TTL_MS).into());
     if ttl > MAX_TTL {
         return Err(BAD_OPTION.fault(format!("ttl_ms must be at most {}; nothing was done", MAX_TTL.as_millis())));
@@ -405,7 +405,7 @@ fn checked(handle: &Handle, to: NodeId, ttl_ms: Option<u32>) -> Result<Duration,
     Ok(ttl)
 }
 
-fn is_other(handle: &Handle, to: NodeId) -> Result<(), Fault> {
+fn check_is_peer(handle: &Handle, to: NodeId) -> Result<(), Fault> {
     if to == handle.node_info.id {
         return Err(NO_LINK.fault(format!("{to} is this node, which has no link to itself; nothing was done")));
     }
@@ -460,7 +460,7 @@ pub struct TracePage {
     pub on: bool,
     /// The `since` of the next call.
     pub next: u64,
-    /// The number of the next event to come.
+    /// The sequence number of the next event to be recorded.
     pub last: u64,
     /// The number of requested events that are no longer kept.
     pub lost: u64,
@@ -512,7 +512,7 @@ method! {
 /// The result of `lab.trace.clear`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cleared {
-    /// The number of the next event to come.
+    /// The sequence number of the next event to be recorded.
     pub next: u64,
 }
 

@@ -39,7 +39,7 @@ use super::wire::Envelope;
 pub use crate::compat::in_rpc_methods::*;
 use crate::rpc::handle::Handle;
 
-/// Declares the lists of methods. The flag says whether a number of the node's own in their answers may exceed 32 bits.
+/// Declares the method lists. The flag marks lists whose results may contain node-generated integers beyond 32 bits.
 macro_rules! registry {
     ($($List:ident: $has_long_numbers:literal;)+) => {
         /// A call of a method, with its parameters.
@@ -50,7 +50,7 @@ macro_rules! registry {
         }
 
         impl Call {
-            /// All methods, each with the number of its list and its own number in that list.
+            /// All methods, each with the index of its list and its index in that list.
             fn all() -> Vec<(usize, usize, bool, &'static Entry)> {
                 let lists = [$((<$List as Methods>::all(), $has_long_numbers),)+];
                 let rows = |(list, (entries, has_long_numbers)): (usize, (Vec<&'static Entry>, bool))| {
@@ -76,14 +76,14 @@ macro_rules! registry {
                 }
             }
 
-            /// The names that the call concerns; `None` if that is more than rules can name.
+            /// The objects that the call accesses; `None` if access rules cannot express them.
             pub(super) fn objects(&self) -> Option<Vec<Object<'_>>> {
                 match self {
                     $(Self::$List(method) => method.objects(),)+
                 }
             }
 
-            /// Whether a thread must check if the caller has gone.
+            /// Whether the call is cancelled when its client disconnects.
             pub(super) fn is_given_up(&self) -> bool {
                 match self {
                     $(Self::$List(method) => method.is_given_up(),)+
@@ -153,7 +153,7 @@ pub struct Method {
     pub signatures: Vec<Vec<&'static str>>,
     /// The parameters, as a user writes them.
     pub usage: String,
-    /// What it does and returns.
+    /// The description of its effect and result.
     pub help: &'static str,
     /// Whether only a lab node serves it.
     pub lab: bool,
@@ -163,7 +163,7 @@ pub struct Method {
     pub(super) is_audited: bool,
     /// The parameters, in order.
     pub parameters: &'static [Parameter],
-    /// What is known of its types.
+    /// The shapes of its parameters and result.
     pub(super) shapes: fn() -> Shapes,
     has_long_numbers: bool,
     decoder: Decoder,
@@ -172,9 +172,9 @@ pub struct Method {
 /// How the arguments of a method are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Decoder {
-    /// By the definition of the method: the number of its list, and its own number in that list.
+    /// By the method's definition, given as the index of its list and its index in that list.
     Defined(usize, usize),
-    /// As a message of another node.
+    /// As a peer message.
     Message,
     /// By the module for `system.multicall`.
     Multicall,
@@ -227,17 +227,17 @@ const fn parameter(name: &'static str, types: &'static [&'static str]) -> Parame
     Parameter { name, places: 1, types, is_optional: false }
 }
 
-/// A call whose arguments have been read.
+/// A decoded call.
 #[derive(Debug)]
 pub(super) enum Request {
     /// A call of a method.
     Call(Call),
-    /// A message of another node, or of a guest, who sends no envelope.
+    /// A peer's message, or a guest's, which has no envelope.
     Message { message: Message, envelope: Option<Envelope> },
 }
 
 impl Request {
-    /// The names that the call concerns; `None` if that is more than rules can name.
+    /// The objects that the call accesses; `None` if access rules cannot express them.
     pub(super) fn objects(&self) -> Option<Vec<Object<'_>>> {
         match self {
             Self::Call(call) => call.objects(),
@@ -276,13 +276,13 @@ impl Method {
         }
     }
 
-    /// The method of a name.
+    /// Looks up a method by name.
     #[must_use]
     pub fn named(name: &str) -> Option<&'static Self> {
         METHODS.binary_search_by(|method| method.name.cmp(name)).ok().map(|at| &METHODS[at])
     }
 
-    /// The method of a name, or the fault for an unknown one.
+    /// Looks up a method by name, or returns the fault for an unknown method.
     pub(super) fn known(name: &str) -> Result<&'static Self, Fault> {
         Self::named(name).ok_or_else(|| Fault {
             code: -32601,
@@ -327,7 +327,7 @@ impl Method {
         )
     }
 
-    /// What the method does, and where it is served.
+    /// The method's description, with a note if it is lab-only.
     pub(super) fn about(&self) -> String {
         format!("{}{}", self.help, if self.lab { " Lab nodes only." } else { "" })
     }
@@ -347,8 +347,8 @@ impl Method {
     }
 }
 
-/// Reads the arguments of one method in a single pass. A message between nodes that cannot be read so must be read again
-/// with [`Arguments`], which names an invalid envelope before a missing member.
+/// Decodes the arguments of one method in a single pass. If that fails for a peer message, decode it again with
+/// [`Arguments`], which reports an invalid envelope before a missing member.
 pub(super) struct InOnePass(pub(super) &'static Method);
 
 impl<'de> DeserializeSeed<'de> for InOnePass {

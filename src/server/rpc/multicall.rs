@@ -21,12 +21,12 @@ use super::run::{Outcome, cannot_encode};
 /// The limits of one `system.multicall`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Limits {
-    /// The most calls. With more, the node does nothing. Default 1,000.
+    /// The maximum number of calls. A longer multicall is rejected as a whole. Default 1,000.
     pub(super) calls: usize,
-    /// The most bytes of all results together; faults, which are short, do not count. A result that would exceed it is
-    /// left out. Default 4 MiB. See also [`Budget`](super::budget::Budget).
+    /// The maximum total size of the results; faults, which are short, do not count. A result that would exceed it is
+    /// omitted. Default 4 MiB. See also [`Budget`](super::budget::Budget).
     pub(super) output_bytes: usize,
-    /// The most calls in flight whose results come from other nodes: see [`OneCall::fetches_values`]. Default 16.
+    /// The maximum number of remote reads in flight: see [`OneCall::fetches_values`]. Default 16.
     pub(super) fetches: usize,
 }
 
@@ -52,7 +52,7 @@ pub(super) fn read(
 /// Reads the calls of a multicall from its parameters.
 pub(super) fn from_values(params: Vec<Value>, max_calls: usize) -> Result<Vec<Result<OneCall, Fault>>, Fault> {
     let (calls,): (Vec<Value>,) = xmlrpc::from_params(params, PhantomData)?;
-    at_most(max_calls, calls.into_iter().map(one_of_many).collect())
+    at_most(max_calls, calls.into_iter().map(call_from_value).collect())
 }
 
 fn at_most<T>(max_calls: usize, calls: Vec<T>) -> Result<Vec<T>, Fault> {
@@ -63,35 +63,35 @@ fn at_most<T>(max_calls: usize, calls: Vec<T>) -> Result<Vec<T>, Fault> {
     Ok(calls)
 }
 
-/// Writes the results in order. It takes each result only when its turn comes, and does not keep it, so the size of the
-/// response is bounded.
+/// Writes the results in order. Each is fetched lazily and dropped once written, so the size of the response is
+/// bounded.
 pub(super) fn write(
     results: impl Iterator<Item = (I8, Outcome)>,
     output_bytes: usize,
     out: &mut Vec<u8>,
 ) -> Result<(), Fault> {
     let mut response = ArrayResponse::begin(out);
-    let mut room = output_bytes;
+    let mut remaining = output_bytes;
     for (i8, result) in results {
         let fault = match result {
-            Ok(result) => match result.push(i8, room, &mut response) {
+            Ok(result) => match result.push(i8, remaining, &mut response) {
                 Ok(Some(taken)) => {
-                    room -= taken;
+                    remaining -= taken;
                     continue;
                 }
-                Ok(None) => too_much(output_bytes),
+                Ok(None) => result_omitted(output_bytes),
                 Err(error) => cannot_encode(error),
             },
             Err(fault) => fault,
         };
-        response.push(&Failed { code: fault.code, string: text_of(&fault) }).map_err(cannot_encode)?;
+        response.push(&Failed { code: fault.code, string: xml_safe(&fault) }).map_err(cannot_encode)?;
     }
     response.end();
     Ok(())
 }
 
 /// An internal error rather than a definite fault: the call had its effect, and only its result is missing.
-pub(super) fn too_much(output_bytes: usize) -> Fault {
+pub(super) fn result_omitted(output_bytes: usize) -> Fault {
     let string = format!(
         "the call was executed, but its result was omitted: the results of a multicall are limited to {output_bytes} \
          bytes in total; send fewer calls at once"
@@ -100,10 +100,10 @@ pub(super) fn too_much(output_bytes: usize) -> Fault {
 }
 
 /// Replaces the characters that XML cannot contain, so that every fault can be sent.
-fn text_of(fault: &Fault) -> Cow<'_, str> {
-    let is_odd = |c: char| (c < ' ' && !matches!(c, '\t' | '\n' | '\r')) || matches!(c, '\u{fffe}' | '\u{ffff}');
-    if fault.string.contains(is_odd) {
-        Cow::Owned(fault.string.replace(is_odd, "\u{fffd}"))
+fn xml_safe(fault: &Fault) -> Cow<'_, str> {
+    let is_illegal = |c: char| (c < ' ' && !matches!(c, '\t' | '\n' | '\r')) || matches!(c, '\u{fffe}' | '\u{ffff}');
+    if fault.string.contains(is_illegal) {
+        Cow::Owned(fault.string.replace(is_illegal, "\u{fffd}"))
     } else {
         Cow::Borrowed(&fault.string)
     }
@@ -125,12 +125,12 @@ pub(super) struct OneCall {
 }
 
 impl OneCall {
-    /// Whether other nodes may send stored values for the result. Those take memory before any budget can count them.
+    /// Whether other nodes may send stored values for the result. Those are allocated before any budget can count them.
     pub(super) fn fetches_values(&self) -> bool {
         match &self.request {
             Request::Call(methods::Call::TxnMethods(TxnMethods::Transact(txn))) => txn.has_gets(),
             Request::Call(call @ methods::Call::ProtocolMethods(_)) => {
-                // Not flooding: a miss takes its whole timeout there, which each group would wait for.
+                // Flooding lookups are exempt: a miss takes the whole timeout, which every group would wait for.
                 let is_remote = |space| matches!(space, Space::Register | Space::Dht | Space::Index);
                 call.objects().iter().flatten().any(|object| object.usage == Use::Read && is_remote(object.space))
             }
@@ -140,7 +140,7 @@ impl OneCall {
 }
 
 /// Reads a call from an untyped value. An invalid call gets its own fault.
-fn one_of_many(mut call: Value) -> Result<OneCall, Fault> {
+fn call_from_value(mut call: Value) -> Result<OneCall, Fault> {
     let invalid = |text: &str| Fault { code: -32600, string: text.to_owned() };
     let Value::Struct(members) = &mut call else {
         return Err(invalid("a call in a multicall is not a struct"));
@@ -241,7 +241,7 @@ impl<'de, A: SeqAccess<'de>> Deserializer<'de> for Arguments<A> {
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
-        visitor.visit_seq(Filled { items: self.0, left: len })
+        visitor.visit_seq(Padded { items: self.0, left: len })
     }
 
     forward_to_deserialize_any! {
@@ -250,30 +250,30 @@ impl<'de, A: SeqAccess<'de>> Deserializer<'de> for Arguments<A> {
     }
 }
 
-/// Exactly `left` arguments: those in the array, and then missing ones.
-struct Filled<A> {
+/// Yields exactly `left` arguments, padding the array with [`Missing`].
+struct Padded<A> {
     items: A,
     left: usize,
 }
 
-impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Filled<A> {
+impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Padded<A> {
     type Error = A::Error;
 
-    /// One copy for each type, and not for each parameter of each method.
+    /// Not inlined, so that there is one copy per type instead of one per parameter of each method.
     #[inline(never)]
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
         let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
         self.left = left;
         let mut seed = Some(seed);
-        let came = self.items.next_element_seed(Lent(&mut seed))?;
-        match (came, seed) {
+        let element = self.items.next_element_seed(Lent(&mut seed))?;
+        match (element, seed) {
             (None, Some(seed)) => seed.deserialize(Missing(PhantomData)).map(Some),
-            (came, _) => Ok(came),
+            (element, _) => Ok(element),
         }
     }
 }
 
-/// Passes a seed on, and leaves it in place if there is no element.
+/// Lends a seed, so that its owner keeps it if the sequence has no further element.
 struct Lent<'a, S>(&'a mut Option<S>);
 
 impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Lent<'_, S> {
@@ -334,11 +334,11 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_above_the_limit_is_left_out_and_the_rest_stays() {
+    fn only_results_over_the_limit_are_omitted() {
         let long = || Value::from("x".repeat(100));
         let results = || vec![Ok(1.into()), Ok(long()), Ok(2.into()), Ok(long()), Ok(3.into())];
         assert_eq!(written(results(), usize::MAX).len(), 5);
-        // A number takes some 70 bytes, the long text some 170.
+        // A number takes about 70 bytes, the long string about 170.
         let found = written(results(), 450);
         let rest = [&found[0], &found[1], &found[2], &found[4]];
         assert_eq!(rest, [&good(1.into()), &good(long()), &good(2.into()), &good(3.into())]);
@@ -364,28 +364,28 @@ mod tests {
     }
 
     #[test]
-    fn calls_are_read_straight_from_the_text_whether_or_not_they_have_options() {
+    fn typed_decoding_accepts_calls_with_and_without_options() {
         let options = || WriteOptions { deadline_ms: Some(7), ..WriteOptions::default() };
-        let straight = |text: &str| Call::parse(text, &xmlrpc::Limits::default()).unwrap().params_seed(Calls);
-        let read = straight(&text(("a", 1), ("b", "two", options()))).unwrap();
+        let read_typed = |text: &str| Call::parse(text, &xmlrpc::Limits::default()).unwrap().params_seed(Calls);
+        let read = read_typed(&text(("a", 1), ("b", "two", options()))).unwrap();
         let read: Vec<String> = read.into_iter().map(|call| format!("{:?}", call.unwrap().request)).collect();
         assert!(read[0].contains("\"a\"") && read[0].contains("deadline_ms: None"), "{}", read[0]);
         assert!(read[1].contains("\"b\"") && read[1].contains("deadline_ms: Some(7)"), "{}", read[1]);
-        // One argument too few, or one too many: when the node reads the calls again, only that call gets a fault.
+        // With one argument too few or too many, the untyped fallback fails only that call.
         for odd in [text(("a",), ("b", 2)), text(("a", 1, options(), 4), ("b", 2))] {
-            assert!(straight(&odd).is_err(), "{odd}");
+            assert!(read_typed(&odd).is_err(), "{odd}");
             let limits = xmlrpc::Limits::default();
-            let again = read_again(&odd, &limits);
+            let again = read_with_fallback(&odd, &limits);
             assert_eq!(again.iter().map(Result::is_ok).collect::<Vec<_>>(), [false, true]);
         }
     }
 
-    fn read_again(text: &str, limits: &xmlrpc::Limits) -> Vec<Result<OneCall, Fault>> {
+    fn read_with_fallback(text: &str, limits: &xmlrpc::Limits) -> Vec<Result<OneCall, Fault>> {
         read(Call::parse(text, limits).unwrap(), text, limits, 10).unwrap()
     }
 
     #[test]
-    fn an_item_that_cannot_be_sent_fails_alone() {
+    fn unencodable_result_fails_only_its_call() {
         let odd = Fault { code: 7, string: "a\u{1}b\u{ffff}".to_owned() };
         let deep = (0..63).fold(Value::Int(1), |inner, _| Value::Array(vec![inner]));
         let found = written(vec![Ok(Value::Nil), Ok(Value::Double(f64::NAN)), Ok(deep), Err(odd), Ok(1.into())], 1000);

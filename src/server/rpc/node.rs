@@ -48,7 +48,7 @@ method! {
     public "status" as AskStatus(instance: Option<InstanceName>; options: AnswerOptions) -> Status
 }
 
-/// The name of an instance, or an empty text for none. A client that gives options must give a first argument, too, and
+/// An instance name, or the empty string for none. A client that passes options must also pass the first argument, and
 /// many clients have no nil.
 #[derive(Debug)]
 pub(crate) struct InstanceName(Option<Instance>);
@@ -71,7 +71,8 @@ pub struct Status {
     pub address: String,
     /// The members according to the node's log.
     pub members: Vec<Member>,
-    /// The acceptors of single values and registers, which follow the members. Empty while the node does not know them.
+    /// The acceptors of Paxos instances and registers, which follow the members. Empty while the node does not know
+    /// them.
     #[serde(default)]
     pub founders: Vec<NodeId>,
     /// Whether the acceptors are still catching up with the members.
@@ -83,7 +84,7 @@ pub struct Status {
     /// The members with which the cluster was bootstrapped; empty until the node knows them.
     #[serde(default)]
     pub initial_members: Vec<NodeId>,
-    /// The members whose start options name no other node, as far as this node has heard.
+    /// The members whose start options name no other node, as far as this node knows.
     #[serde(default)]
     pub members_without_contacts: Vec<NodeId>,
     /// `lab` or `service`.
@@ -110,7 +111,7 @@ pub struct Status {
     /// The size of the learned values, and its limit. Absent before version 0.3.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance_bytes: Option<ByteUsage>,
-    /// Counters, by name.
+    /// Statistics, by name.
     pub counters: BTreeMap<String, u64>,
     /// The state of election, log and services.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -118,7 +119,7 @@ pub struct Status {
     /// The larger of its read and write quorums; absent in a node without registers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub register_quorum: Option<u64>,
-    /// What the node remembers, and what it may have forgotten.
+    /// The progress of recovery from lost state.
     #[serde(default)]
     pub memory: RecoveryStatus,
     /// The logical clocks.
@@ -126,13 +127,13 @@ pub struct Status {
     /// The versions of the stored formats that the node reads and writes. Empty before version 0.2.0.
     #[serde(default)]
     pub formats: BTreeMap<String, Versions>,
-    /// What an operator must solve.
+    /// Problems that need an operator.
     #[serde(default)]
     pub problems: Vec<Problem>,
     /// The data directory. Absent before version 0.3.0, and for a user with access rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_dir: Option<String>,
-    /// The directory of the seal, if that is another one.
+    /// The seal's directory, if it differs from the data directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seal_dir: Option<String>,
 }
@@ -154,12 +155,12 @@ impl From<&Stamp> for ClockRow {
     }
 }
 
-/// What a node knows of one instance.
+/// A node's state of one Paxos instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct InstanceRow {
     /// The name of the instance.
     pub instance: Instance,
-    /// Whether the node knows the decision.
+    /// Whether the node has learned the chosen value.
     pub decided: bool,
     /// The ballot that this node's proposer is running.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -173,10 +174,10 @@ pub struct InstanceRow {
     /// The value that it accepted in that ballot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub accepted_value: Option<Value>,
-    /// The ballot in which the value was decided, as the node learned it.
+    /// The ballot in which the value was chosen, as the node learned it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ballot: Option<Ballot>,
-    /// The decided value.
+    /// The chosen value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
 }
@@ -192,7 +193,7 @@ impl Method for AskStatus {
         Ok(Plan::Wait(Box::new(move || {
             let status = status(&handle, snapshot.recv().map_err(|_| stopped())?);
             Ok(match rules {
-                Some(rules) => status.within(&rules),
+                Some(rules) => status.redacted(&rules),
                 None => status,
             })
         })))
@@ -214,14 +215,14 @@ impl Status {
             .chain(self.instance_bytes.and_then(ByteUsage::alarm))
     }
 
-    /// As much of it as a caller with these rules may see.
-    fn within(mut self, rules: &[Rule]) -> Self {
+    /// Redacts the status for a caller with these access rules.
+    fn redacted(mut self, rules: &[Rule]) -> Self {
         let may_see = |name: &str| {
             let object = Object { space: Space::Instance, name: name.into(), usage: Use::Read };
             rules.iter().any(|rule| rule.allows(&object))
         };
         self.instances.retain(|row| may_see(row.instance.as_str()));
-        // Damaged records are told by their names.
+        // The reports of corrupt records contain their names.
         self.memory.damage.clear();
         self.problems
             .iter_mut()
@@ -327,9 +328,9 @@ impl Options for RestartOptions {}
 /// The result of `restart`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Restarted {
-    /// The node's generation, which is a new one if all was wiped.
+    /// The node's generation, which increases if `all` was set.
     pub generation: u64,
-    /// A sentence for people.
+    /// A human-readable confirmation.
     pub message: String,
 }
 

@@ -104,7 +104,7 @@ fn listed(slots: &[ParameterSlot]) -> Json {
     list
 }
 
-/// The schema of a parameter: by its declared types, or by its shape if that tells more.
+/// The schema of a parameter, from its declared types, or from its shape if that is more specific.
 fn schema_of(parameter: &Parameter, shape: Option<&Shape>) -> Json {
     match (parameter.types, shape) {
         (["struct" | "array"], Some(shape)) if *shape != Shape::Any => schema_of_shape(shape, false),
@@ -113,7 +113,7 @@ fn schema_of(parameter: &Parameter, shape: Option<&Shape>) -> Json {
     }
 }
 
-/// The schema of a shape. In an answer all members are there but those that are optional.
+/// The schema of a shape. In a result, all members except the optional ones are required.
 fn schema_of_shape(shape: &Shape, is_answer: bool) -> Json {
     let inner = |shape: &Shape| schema_of_shape(shape, is_answer);
     match shape {

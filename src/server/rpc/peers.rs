@@ -10,7 +10,7 @@ use parking_lot::{Mutex, RwLock};
 use synod_base::{debug, info, warn};
 use synod_lab::gates::Gates;
 use synod_lab::links::{FaultAction, Late, Links};
-use synod_lab::trace::Kind as Happening;
+use synod_lab::trace::Kind as TraceKind;
 use synod_lab::trace::MessageId;
 use synod_lab::trace::ring::Ring;
 use synod_protocol::Message;
@@ -27,11 +27,11 @@ use crate::node::Transport;
 use crate::node::combining_queue::CombiningQueue;
 use crate::node::input::Input;
 
-/// The connections to all peers of a node, and the gates and links before them.
+/// The connections to all peers of a node, behind the lab's gates and link faults.
 pub(crate) struct Peers {
     shared: Shared,
     gates: Gates,
-    /// The other nodes in the start options, and where they listen.
+    /// The other nodes in the start options, and their addresses.
     contacts: BTreeMap<NodeId, String>,
     /// The address of this node in the list of members; `None` until the node has seen it there.
     own: RwLock<Option<Arc<str>>>,
@@ -44,8 +44,8 @@ pub(crate) struct Peers {
 /// The connections to one peer.
 struct Connections {
     peer: Arc<Reachability>,
-    /// For the messages of elections. On the other connection a heartbeat may wait behind a megabyte of the log, and
-    /// the followers would replace a leader that is only busy.
+    /// Reserved for election messages. On the other connection a heartbeat may wait behind a megabyte of log entries,
+    /// and the followers would replace a leader that is only busy.
     elections: Arc<PeerConnection>,
     others: Arc<PeerConnection>,
 }
@@ -125,7 +125,7 @@ impl Peers {
         node == self.shared.me || self.connections.read().contains_key(&node)
     }
 
-    /// The nodes that this node has connections to, and where they listen.
+    /// The peers and their addresses.
     pub(crate) fn addresses(&self) -> BTreeMap<NodeId, String> {
         self.connections.read().iter().map(|(&peer, connection)| (peer, connection.peer.address().to_owned())).collect()
     }
@@ -140,12 +140,12 @@ impl Peers {
         &self.shared.calling
     }
 
-    /// The counters of the connections to each peer.
+    /// The traffic statistics of each peer.
     pub(crate) fn traffic(&self) -> BTreeMap<NodeId, Arc<Traffic>> {
         self.connections.read().iter().map(|(&peer, connection)| (peer, connection.peer.traffic().clone())).collect()
     }
 
-    /// A timeout that also leaves room for this many round trips to the slowest peer.
+    /// Extends a timeout by `count` round trips to the slowest peer.
     pub(crate) fn after_round_trips(&self, count: u32, timeout: Duration) -> Duration {
         timeout + count * self.round_trips().into_values().max().unwrap_or_default()
     }
@@ -165,18 +165,18 @@ impl Peers {
         &self.shared.links
     }
 
-    /// Sends the messages that a gate has released. Messages of the node to itself go to the driver.
+    /// Sends the messages that a gate has released. Loopback messages go to the driver.
     pub(crate) fn release(&self, released: Vec<Outgoing>) {
         let (own, others): (Vec<_>, Vec<_>) = released.into_iter().partition(|outgoing| outgoing.to == self.shared.me);
         for outgoing in others {
-            self.befalls(Happening::Release, &outgoing);
+            self.trace(TraceKind::Release, &outgoing);
             self.transmit(outgoing);
         }
-        let said = |Outgoing { generation, identity, clock, message, .. }: Outgoing| {
+        let to_arrival = |Outgoing { generation, identity, clock, message, .. }: Outgoing| {
             let sender = Sender { from: self.shared.me, generation: Some(generation), identity: Some(identity) };
             Arrival { sender, message, clock: Some(clock) }
         };
-        self.arrive(own.into_iter().map(said).collect());
+        self.arrive(own.into_iter().map(to_arrival).collect());
     }
 
     fn arrive(&self, messages: Vec<Arrival>) {
@@ -190,7 +190,7 @@ impl Peers {
     fn transmit(&self, outgoing: Outgoing) {
         match self.links().fate(outgoing.to) {
             FaultAction::Passes => self.enqueue(outgoing),
-            FaultAction::Lost => self.befalls(Happening::Lose, &outgoing),
+            FaultAction::Lost => self.trace(TraceKind::Lose, &outgoing),
             FaultAction::Late(delay) => {
                 let to = outgoing.to;
                 if !self.links().postpone(Late::Leaves(outgoing), delay) {
@@ -211,9 +211,8 @@ impl Peers {
         }
     }
 
-    /// Records in the trace that a message is held, released or lost. Messages of the node to itself have no stamp, and
-    /// are not recorded.
-    fn befalls(&self, what: Happening, outgoing: &Outgoing) {
+    /// Traces that a message is held, released or lost. Loopback messages have no timestamp, and are not traced.
+    fn trace(&self, what: TraceKind, outgoing: &Outgoing) {
         if outgoing.to != self.shared.me {
             let Outgoing { to, clock, message, .. } = outgoing;
             self.shared.ring.message(what, clock, Some(MessageId::of(self.shared.me, clock)), *to, message);
@@ -222,7 +221,7 @@ impl Peers {
 
     fn enqueue(&self, outgoing: Outgoing) {
         if outgoing.kind() == Kind::Answer {
-            // An answer travels back with the call that asked for it. No call of the peer is waiting for this one.
+            // A response can only be returned on its request's connection, and no request is pending.
             debug!("dropped a response to {}: no request is pending", outgoing.to);
             return;
         }
@@ -241,10 +240,10 @@ impl Transport for Peers {
         }
     }
 
-    /// Passes a message through the gates, and returns it unless a gate holds it. The driver uses this for messages of
-    /// the node to itself.
+    /// Passes a message through the gates, and returns it unless a gate holds it. The driver uses this for loopback
+    /// messages.
     fn admit(&self, outgoing: Outgoing) -> Option<Outgoing> {
-        self.gates.admit(outgoing, |held| self.befalls(Happening::Hold, held))
+        self.gates.admit(outgoing, |held| self.trace(TraceKind::Hold, held))
     }
 
     /// Sends the messages of expired gates, the delayed messages whose delay is over, and the queued Commits. The
@@ -301,11 +300,11 @@ impl Transport for Peers {
         self.connections.read().iter().filter_map(of).collect()
     }
 
-    fn fate(&self, to: NodeId) -> FaultAction {
+    fn link_fault(&self, to: NodeId) -> FaultAction {
         self.links().fate(to)
     }
 
-    fn end_faults(&self) {
+    fn clear_faults(&self) {
         drop(self.gates().open_all());
         self.links().forget();
     }
@@ -324,9 +323,9 @@ mod tests {
 
     use super::*;
 
-    /// A follower that is busy with a part of the log must hear that its leader lives.
+    /// A follower that is busy receiving log entries must still get its leader's heartbeats.
     #[test]
-    fn messages_of_elections_do_not_wait_for_the_log() {
+    fn election_messages_do_not_queue_behind_log_messages() {
         let [me, peer] = [8000, 8001].map(|id| NodeId::new(id).unwrap());
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addresses = [(peer, listener.local_addr().unwrap().to_string())].into();
@@ -336,19 +335,19 @@ mod tests {
             let (identity, clock) = (Arc::default(), Stamp::default());
             peers.send(Outgoing { to: peer, generation: 1, identity, clock, message });
         };
-        // The peer begins to read a call on each connection, and answers none.
-        let (tell, heard) = channel();
+        // The peer starts to read a request on each connection, and never responds.
+        let (sender, accepted) = channel();
         thread::spawn(move || {
             for mut stream in listener.incoming().map_while(Result::ok) {
                 stream.read_exact(&mut [0]).unwrap();
-                _ = tell.send(stream);
+                _ = sender.send(stream);
             }
         });
         send(Message::Log(log::Message::Prepare { epoch: Ballot { round: 1, node: me } }));
-        let _first = heard.recv_timeout(Duration::from_secs(60)).expect("the log's message");
+        let _first = accepted.recv_timeout(Duration::from_secs(60)).expect("the log's message");
         let rank = Rank { epoch: None, counter: 0, id: me };
         send(Message::Bully(bully::Message::Election(Election { rank, number: 1, forced: false })));
-        heard.recv_timeout(Duration::from_secs(60)).expect("a message of the election beside it");
+        accepted.recv_timeout(Duration::from_secs(60)).expect("a message of the election beside it");
         peers.stop();
     }
 }

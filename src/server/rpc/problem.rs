@@ -6,7 +6,7 @@ use synod_xmlrpc::Fault;
 
 use super::http::Reply;
 
-/// The codes that all XML-RPC servers share.
+/// Standard XML-RPC fault codes.
 const NO_METHOD: i32 = -32601;
 const INTERNAL: i32 = -32603;
 
@@ -38,7 +38,7 @@ pub(crate) fn problem(fault: &Fault) -> Reply {
     with_status(status_of(fault), fault)
 }
 
-/// The same with a status that does not follow from the fault.
+/// Like [`problem`], with an explicit HTTP status.
 pub(super) fn with_status(status: u16, fault: &Fault) -> Reply {
     let kind = FaultKind::of_code(fault.code);
     let mut reply = Reply::new(status, "application/problem+json", "");
@@ -48,7 +48,7 @@ pub(super) fn with_status(status: u16, fault: &Fault) -> Reply {
         "status": status,
         "detail": fault.string,
         "code": fault.code,
-        // The shared codes are for calls that were not begun, but for this one.
+        // The standard codes mean that the call never started, except for the internal error.
         "definite": kind.map_or(fault.code < 0 && fault.code != INTERNAL, |kind| kind.definite),
     });
     reply.body = details.to_string().into_bytes();
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_status_says_whether_it_may_have_been_done() {
+    fn indefinite_faults_map_to_5xx_statuses() {
         for kind in FAULTS {
             let status = status_of(&kind.fault("x"));
             assert_ne!(status, 500, "{}", kind.name);

@@ -15,8 +15,8 @@ use crate::rpc::http::Session;
 use crate::rpc::reply_head::{MAX_REPLY_BYTES, ReplyHead};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Enough for most replies; it grows for a longer one, and stays so.
-const BUFFER: usize = 4 << 10;
+/// The initial buffer size. The buffer grows for a longer reply, and never shrinks.
+const BUFFER_BYTES: usize = 4 << 10;
 
 /// The head of a request, including its empty line. Each header is `Name: value`; none is added.
 pub fn request_head(method: &str, path: &str, headers: &[&str]) -> String {
@@ -35,14 +35,14 @@ pub struct RawReply<'a> {
     pub body: &'a [u8],
 }
 
-/// A keep-alive connection, with at most one call under way.
+/// A keep-alive connection, with at most one call in flight.
 #[derive(Debug)]
 pub struct RawConnection {
     stream: TcpStream,
     /// Wrapped, because this public type is unwind safe.
     session: Option<AssertUnwindSafe<Box<Session>>>,
     buffer: Vec<u8>,
-    /// Whether the node said that it closes the connection.
+    /// Whether the last reply had `Connection: close`.
     closing: bool,
 }
 
@@ -54,7 +54,7 @@ impl RawConnection {
         Self::of(stream, timeout)
     }
 
-    /// The same through a Unix socket.
+    /// Like [`Self::open`], for a Unix socket.
     pub fn open_socket(path: &Path, timeout: Duration) -> io::Result<Self> {
         Self::of(open_socket(path)?, timeout)
     }
@@ -62,7 +62,7 @@ impl RawConnection {
     fn of(stream: TcpStream, timeout: Duration) -> io::Result<Self> {
         stream.set_read_timeout(Some(timeout))?;
         stream.set_write_timeout(Some(timeout))?;
-        Ok(Self { stream, session: None, buffer: vec![0; BUFFER], closing: false })
+        Ok(Self { stream, session: None, buffer: vec![0; BUFFER_BYTES], closing: false })
     }
 
     /// Makes the TLS handshake with `HOST:PORT`, if these options use TLS.
@@ -74,15 +74,15 @@ impl RawConnection {
         Ok(self)
     }
 
-    /// Whether there will be no answer to a further call.
+    /// Whether the server closes the connection, so that a further call would get no reply.
     pub const fn is_closing(&self) -> bool {
         self.closing
     }
 
-    /// Sends a whole request. One reply is to be received before the next.
+    /// Sends a whole request. Receive its reply before sending the next.
     ///
-    /// After an error, of this or of [`Self::receive`], the connection is of no use: an answer may still come, to the
-    /// wrong call.
+    /// Discard the connection after an error here or in [`Self::receive`]: a late reply would be matched to the wrong
+    /// call.
     pub fn send(&mut self, request: &[u8]) -> io::Result<()> {
         match &self.session {
             Some(session) => self.stream.write_all(&session.encrypt(request)),
@@ -128,7 +128,7 @@ impl RawConnection {
         self.stream
     }
 
-    /// Reads what there is behind what is there already.
+    /// Reads into the buffer after its first `filled` bytes.
     fn read(&mut self, filled: usize) -> io::Result<usize> {
         if filled == self.buffer.len() {
             if filled >= MAX_REPLY_BYTES {
@@ -158,8 +158,8 @@ mod tests {
 
     use super::*;
 
-    /// Sends the parts of a reply one after the other, and gives what the client made of them.
-    fn exchanged(parts: &[&[u8]]) -> Result<(Vec<u8>, bool), String> {
+    /// Sends a reply in these parts, and returns the body and closing flag that the client parsed.
+    fn exchange(parts: &[&[u8]]) -> Result<(Vec<u8>, bool), String> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         thread::scope(|scope| {
@@ -168,7 +168,7 @@ mod tests {
                 stream.set_nodelay(true).unwrap();
                 let mut request = [0; 7];
                 stream.read_exact(&mut request).unwrap();
-                // The client may have seen enough before the last part.
+                // The client may close before the last part.
                 parts.iter().for_each(|part| _ = stream.write_all(part));
             });
             let mut connection = RawConnection::open(address, Duration::from_secs(30)).unwrap();
@@ -182,32 +182,33 @@ mod tests {
     }
 
     #[test]
-    fn a_reply_may_come_in_pieces() {
+    fn fragmented_reply_is_reassembled() {
         let parts: [&[u8]; 4] = [b"HTTP/1.1 200 OK\r\nContent-", b"Length: 4\r\n", b"\r\nfo", b"ur"];
-        assert_eq!(exchanged(&parts), Ok((b"four".to_vec(), false)));
+        assert_eq!(exchange(&parts), Ok((b"four".to_vec(), false)));
     }
 
     #[test]
     fn the_buffer_grows_for_a_long_head_and_a_long_body() {
-        let filler = format!("HTTP/1.1 200 OK\r\nX: {}\r\nContent-Length: 100000\r\n\r\n", "y".repeat(2 * BUFFER));
+        let filler =
+            format!("HTTP/1.1 200 OK\r\nX: {}\r\nContent-Length: 100000\r\n\r\n", "y".repeat(2 * BUFFER_BYTES));
         let body = vec![b'z'; 100_000];
-        assert_eq!(exchanged(&[filler.as_bytes(), &body]), Ok((body, false)));
+        assert_eq!(exchange(&[filler.as_bytes(), &body]), Ok((body, false)));
     }
 
     #[test]
-    fn a_node_that_closes_says_so() {
+    fn connection_close_header_is_reported() {
         let reply = b"HTTP/1.1 200 OK\r\nConnection: close\r\ncontent-length: 0\r\n\r\n";
-        assert_eq!(exchanged(&[reply]), Ok((Vec::new(), true)));
+        assert_eq!(exchange(&[reply]), Ok((Vec::new(), true)));
     }
 
     #[test]
     fn a_204_needs_no_length() {
-        assert_eq!(exchanged(&[b"HTTP/1.1 204 No Content\r\n\r\n"]), Err("HTTP 204: ".to_owned()));
+        assert_eq!(exchange(&[b"HTTP/1.1 204 No Content\r\n\r\n"]), Err("HTTP 204: ".to_owned()));
     }
 
     #[test]
-    fn what_is_no_good_reply_is_an_error() {
-        let refused = exchanged(&[b"HTTP/1.1 503 Busy\r\nContent-Length: 5\r\n\r\nfull\n"]);
+    fn failed_or_malformed_reply_is_an_error() {
+        let refused = exchange(&[b"HTTP/1.1 503 Busy\r\nContent-Length: 5\r\n\r\nfull\n"]);
         assert_eq!(refused, Err("HTTP 503: full".to_owned()));
         for reply in [
             &b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\nfo"[..],
@@ -218,7 +219,7 @@ mod tests {
             b"SSH-2.0-OpenSSH\r\n",
             b"",
         ] {
-            assert!(exchanged(&[reply]).is_err(), "{}", String::from_utf8_lossy(reply));
+            assert!(exchange(&[reply]).is_err(), "{}", String::from_utf8_lossy(reply));
         }
     }
 }

@@ -1,10 +1,9 @@
 //! Parses the head of an HTTP response from a node, for peer connections and the benchmark's clients.
 
-/// The longest body of a reply, in bytes. It is larger than the longest call, because a reply can contain values from
-/// several calls, with more XML around them.
+/// The maximum size of a reply's body. It exceeds that of a call, because a reply can contain values from several
+/// calls, with more XML around them.
 pub const MAX_REPLY_BYTES: usize = 16 << 20;
 const MAX_HEADERS: usize = 64;
-/// The longest head, in bytes.
 const MAX_HEAD_BYTES: usize = 16 << 10;
 
 /// The parsed head of a reply.
@@ -24,7 +23,7 @@ impl ReplyHead {
     /// Parses the head at the start of `bytes`; returns `None` if it is incomplete.
     ///
     /// # Errors
-    /// No node's server writes such a head. The text says why, in a few words.
+    /// The head is malformed or unsupported. The string is a short reason.
     pub fn parse(bytes: &[u8]) -> Result<Option<Self>, String> {
         let mut headers = [httparse::EMPTY_HEADER; MAX_HEADERS];
         let mut response = httparse::Response::new(&mut headers);

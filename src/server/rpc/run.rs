@@ -29,19 +29,19 @@ use super::in_flight::Admitted;
 use super::{cluster_id, encoders, size};
 use crate::rpc::handle::Handle;
 
-/// How often a waiting thread checks whether its caller has gone.
-const GLANCE: Duration = Duration::from_millis(200);
+/// How often a waiting thread checks whether its client has disconnected.
+const DISCONNECT_POLL: Duration = Duration::from_millis(200);
 /// A call that takes longer is reported in the log.
 const SLOW_CALL: Duration = Duration::from_secs(1);
-/// The driver does not encode a client's answer that is larger.
+/// A client's result above this size is encoded by the [`encoders`] instead of the driver.
 const INLINE_BYTES: usize = 16 << 10;
 
-/// An answer whose type only its method knows.
+/// A type-erased result of a method.
 pub(super) trait Answer: Send {
-    /// Appends the answer to `out` as the response to a call.
+    /// Appends the result to `out` as an XML-RPC response.
     fn respond(&self, i8: I8, out: &mut Vec<u8>) -> Result<(), EncodeError>;
 
-    /// Appends the answer as an element of a response, if it takes at most `bytes`: see [`ArrayResponse::push_within`].
+    /// Appends the result to a multicall's response, if it takes at most `bytes`: see [`ArrayResponse::push_within`].
     fn push(&self, i8: I8, bytes: usize, response: &mut ArrayResponse<'_>) -> Result<Option<usize>, EncodeError>;
 
     /// The approximate encoded size; `None` if it is above `max`.
@@ -69,35 +69,35 @@ pub(super) type Outcome = Result<Box<dyn Answer>, Fault>;
 pub(super) enum Started {
     /// The reply is deferred, and the driver sends it. The service returns this placeholder.
     Deferred(Reply),
-    /// A thread must wait for the answer.
+    /// A thread must wait for the result.
     Waits(Waiter),
 }
 
-/// The receiver of an answer, for a thread that waits.
+/// The handle on which a thread waits for a result.
 pub(super) struct Waiter {
     answer: Receiver<Sent>,
-    /// What to do when the caller has gone, if the thread checks that.
-    if_gone: Option<Arc<Mutex<Option<IfGone>>>>,
+    /// The cancellation to run if the client disconnects; `None` if the thread does not check for that.
+    on_disconnect: Option<Arc<Mutex<Option<OnDisconnect>>>>,
 }
 
-/// A message to a thread that waits.
+/// A message to a [`Waiter`].
 enum Sent {
     Answer(Outcome),
-    /// The thread must compute the answer itself with this function, which takes a while.
+    /// The waiting thread must compute the result itself with this blocking function.
     Run(Box<dyn FnOnce() -> Outcome + Send>),
 }
 
-/// What the node does when the caller has gone.
-type IfGone = Box<dyn FnOnce() -> Plan<()> + Send>;
+/// Cancels a call whose client has disconnected.
+type OnDisconnect = Box<dyn FnOnce() -> Plan<()> + Send>;
 
-/// The receiver of an answer. If it is dropped without an answer, the caller learns that the node stopped.
+/// The destination of a result. If it is dropped without one, the caller gets the fault that the node stopped.
 pub(super) struct Recipient {
-    caller: Option<To>,
-    /// The client's call, unless it waits for a change: then it takes as long as the client wants.
+    caller: Option<Destination>,
+    /// Times the call. `None` for a long poll, which takes as long as the client wants.
     call: Option<Timed>,
-    /// The call as the audit log has it, if that has it. In a box, because few calls are, and all are moved often.
-    act: Option<Box<AuditedCall>>,
-    /// Checked again before the answer is delivered.
+    /// The audit record, if the call is audited. Boxed, because few calls are, and recipients are moved often.
+    audit: Option<Box<AuditedCall>>,
+    /// Checked again before the result is delivered.
     permit: Option<Box<Permit>>,
     /// Present if the call is part of a multicall.
     share: Option<Share>,
@@ -119,7 +119,7 @@ impl Share {
     }
 }
 
-/// A client's call, and when it came.
+/// A client's call and its start time.
 struct Timed {
     method: &'static str,
     since: Instant,
@@ -136,70 +136,66 @@ impl Timed {
     }
 }
 
-enum To {
+enum Destination {
     Connection(DeferredReply, I8),
-    Thread(Sender<Sent>, Option<Arc<Mutex<Option<IfGone>>>>),
-    /// The answer is dropped.
+    Thread(Sender<Sent>, Option<Arc<Mutex<Option<OnDisconnect>>>>),
+    /// The result is discarded.
     NoCaller,
 }
 
 impl Recipient {
-    /// Marks the caller as another node, or not.
+    const fn new(to: Destination) -> Self {
+        Self { caller: Some(to), call: None, audit: None, permit: None, share: None, is_peer: false }
+    }
+
+    /// Sets whether the caller is a peer.
     pub(super) const fn of_peer(mut self, is_peer: bool) -> Self {
         self.is_peer = is_peer;
         self
     }
 
-    /// The client of a connection whose reply is deferred.
+    /// A recipient that sends a deferred reply.
     pub(super) const fn connection(deferred: DeferredReply, i8: I8) -> Self {
-        Self {
-            caller: Some(To::Connection(deferred, i8)),
-            call: None,
-            act: None,
-            permit: None,
-            share: None,
-            is_peer: false,
-        }
+        Self::new(Destination::Connection(deferred, i8))
     }
 
-    /// No caller: the answer is dropped.
-    const fn nobody() -> Self {
-        Self { caller: Some(To::NoCaller), call: None, act: None, permit: None, share: None, is_peer: false }
+    /// A recipient that discards the result.
+    const fn discard() -> Self {
+        Self::new(Destination::NoCaller)
     }
 
-    /// A thread that waits for the answer.
-    pub(super) fn thread(looks: bool) -> (Self, Waiter) {
-        let ((sender, answer), if_gone) = (oneshot::channel(), looks.then(Arc::default));
-        let caller = Some(To::Thread(sender, if_gone.clone()));
-        (Self { caller, call: None, act: None, permit: None, share: None, is_peer: false }, Waiter { answer, if_gone })
+    /// A recipient that wakes a waiting thread.
+    pub(super) fn thread(detects_disconnect: bool) -> (Self, Waiter) {
+        let ((sender, answer), on_disconnect) = (oneshot::channel(), detects_disconnect.then(Arc::default));
+        (Self::new(Destination::Thread(sender, on_disconnect.clone())), Waiter { answer, on_disconnect })
     }
 
-    /// The same recipient, of an answer to this method.
-    fn of(
+    /// Attaches a client call's timing, audit record, permit and budget.
+    fn for_call(
         mut self,
         method: &'static str,
         admitted: Admitted,
-        act: Option<AuditedCall>,
+        audit: Option<AuditedCall>,
         permit: Option<Box<Permit>>,
         share: Option<Share>,
     ) -> Self {
         self.call = Some(Timed { method, since: Instant::now(), _admitted: admitted });
-        self.act = act.map(Box::new);
+        self.audit = audit.map(Box::new);
         self.permit = permit;
         self.share = share;
         self
     }
 
-    /// Runs the next step of a method, unless its multicall has no room for the result.
+    /// Runs the next step of a method, unless it is a read whose multicall has spent its budget.
     fn step(&self, step: impl FnOnce() -> Plan<Box<dyn Answer>>) -> Plan<Box<dyn Answer>> {
         self.share.as_ref().and_then(Share::skip).map_or_else(|| guarded(step), |fault| Plan::Answer(Err(fault)))
     }
 
-    /// Delivers an answer, without waiting for the client.
+    /// Delivers a result, without waiting for the client.
     pub(super) fn answer(mut self, handle: &Handle, answer: Outcome) {
-        let answer = answer.map_err(|fault| with_what_is_missing(handle, with_link_advice(handle, fault)));
-        if let Some(act) = self.act.take() {
-            act.end(&answer);
+        let answer = answer.map_err(|fault| with_recovery_advice(handle, with_link_advice(handle, fault)));
+        if let Some(audit) = self.audit.take() {
+            audit.end(&answer);
         }
         let answer = self.permit.take().map_or(Ok(()), |permit| permit.check(&handle.access)).and(answer);
         let answer = match &self.share {
@@ -207,7 +203,7 @@ impl Recipient {
             None => answer,
         };
         match self.caller.take() {
-            Some(To::Connection(deferred, i8)) => {
+            Some(Destination::Connection(deferred, i8)) => {
                 // Responses to peers must not queue behind those to clients.
                 let is_client = !self.is_peer;
                 let is_large =
@@ -215,14 +211,14 @@ impl Recipient {
                 let cluster = if is_client { handle.cluster_id() } else { None };
                 let reply = move || cluster_id::with_id(encode(i8, answer), cluster.as_deref());
                 if is_large {
-                    encoders::spawn(move || contain(|| deferred.send_from_worker(reply())));
+                    encoders::spawn(move || log_panic(|| deferred.send_from_worker(reply())));
                 } else {
-                    contain(|| deferred.send(reply()));
+                    log_panic(|| deferred.send(reply()));
                 }
             }
             // The waiting thread may have given up.
-            Some(To::Thread(waiter, _)) => _ = waiter.send(Sent::Answer(answer)),
-            Some(To::NoCaller) | None => {}
+            Some(Destination::Thread(waiter, _)) => _ = waiter.send(Sent::Answer(answer)),
+            Some(Destination::NoCaller) | None => {}
         }
         // Last, because the log may be slow.
         if let Some(call) = self.call.take() {
@@ -233,7 +229,7 @@ impl Recipient {
 
 impl Drop for Recipient {
     fn drop(&mut self) {
-        if let Some(To::Connection(deferred, i8)) = self.caller.take() {
+        if let Some(Destination::Connection(deferred, i8)) = self.caller.take() {
             deferred.send(encode(i8, Err(stopped())));
         }
     }
@@ -241,14 +237,14 @@ impl Drop for Recipient {
 
 /// Logs a panic while a reply is sent. Unwind safe: nothing of the call is used after a panic, and dropping its
 /// [`DeferredReply`] sends a reply in any case.
-fn contain(send: impl FnOnce()) {
+fn log_panic(send: impl FnOnce()) {
     if let Err(cause) = panic::catch_unwind(AssertUnwindSafe(send)) {
-        error!("sending a response panicked: {}; this is a bug", words_of(&*cause));
+        error!("sending a response panicked: {}; this is a bug", panic_message(&*cause));
     }
 }
 
 fn encode(i8: I8, answer: Outcome) -> Reply {
-    // Room for most answers, and a size of which the allocator still keeps some for each thread.
+    // Fits most responses, and is small enough for the allocator's thread cache.
     let mut out = Vec::with_capacity(1000);
     let encoded = answer.and_then(|answer| answer.respond(i8, &mut out).map_err(cannot_encode));
     if let Err(fault) = encoded {
@@ -267,26 +263,26 @@ pub(super) struct Start<'a> {
     pub(super) method: &'static str,
     pub(super) admitted: Admitted,
     pub(super) i8: I8,
-    /// Whether the call ends when its caller has gone.
+    /// Whether the call is cancelled when its client disconnects.
     pub(super) is_given_up: bool,
-    /// The call as the audit log has it, if that has it.
-    pub(super) act: Option<AuditedCall>,
+    /// The audit record, if the call is audited.
+    pub(super) audit: Option<AuditedCall>,
     pub(super) permit: Option<Box<Permit>>,
     pub(super) share: Option<Share>,
     pub(super) defer: Defer<'a>,
 }
 
 impl Start<'_> {
-    /// Who gets the answer. Only the reply to a call that takes a while is deferred.
-    fn recipient(self, takes_a_while: bool) -> (Recipient, Started) {
-        let (recipient, started) = match takes_a_while.then(self.defer).flatten() {
+    /// Creates the recipient of the result. Only a slow call defers its reply.
+    fn recipient(self, is_slow: bool) -> (Recipient, Started) {
+        let (recipient, started) = match is_slow.then(self.defer).flatten() {
             Some((deferred, reply)) => (Recipient::connection(deferred, self.i8), Started::Deferred(reply)),
             None => {
                 let (recipient, waiter) = Recipient::thread(self.is_given_up);
                 (recipient, Started::Waits(waiter))
             }
         };
-        (recipient.of(self.method, self.admitted, self.act, self.permit, self.share), started)
+        (recipient.for_call(self.method, self.admitted, self.audit, self.permit, self.share), started)
     }
 }
 
@@ -297,12 +293,12 @@ impl Runner for Start<'_> {
         let (handle, plan) = (self.handle, plan.map_or_else(|fault| Plan::Answer(Err(fault)), boxed));
         let (recipient, started) =
             self.recipient(matches!(plan, Plan::Ask { .. } | Plan::Watch { .. } | Plan::WithSlot(_)));
-        carry_out(handle, plan, recipient);
+        execute(handle, plan, recipient);
         started
     }
 }
 
-/// The same plan with its answer in a box, so that the compiler copies only this for each type of answer.
+/// Erases a plan's result type, so that only this function is monomorphized per type.
 fn boxed<A: Answer + 'static>(plan: Plan<A>) -> Plan<Box<dyn Answer>> {
     match plan {
         Plan::Answer(answer) => Plan::Answer(outcome(answer)),
@@ -342,66 +338,65 @@ pub(super) fn outcome(answer: Result<impl Answer + 'static, Fault>) -> Outcome {
     Ok(Box::new(answer?))
 }
 
-/// Carries out a plan step by step. The thread that runs the driver carries out the steps that follow the driver's
-/// answers.
-fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient) {
+/// Executes a plan step by step. Steps that follow a result from the driver run on the driver's current thread.
+fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient) {
     let own = Arc::clone(handle);
     match plan {
         Plan::Answer(answer) => to.answer(handle, answer),
         Plan::Ask { ask, deadline_ticks, then } => {
-            // What follows a proposal only formats the chosen value.
+            // The step after a proposal only formats the chosen value.
             if let (Ask::Propose(_), Some(share)) = (&ask, &mut to.share) {
                 share.is_read = true;
             }
             handle.ask(
                 ask,
                 deadline_ticks,
-                Box::new(move |host, done| carry_out(&own, to.step(|| then(host, done)), to)),
+                Box::new(move |host, done| execute(&own, to.step(|| then(host, done)), to)),
             );
         }
         Plan::Act { act, disk_full_result } => {
-            // The result is charged at once, because it is delivered only after all acts of the batch have run.
+            // The result is charged at once, because it is delivered only after all mutations of the batch have run.
             let share = to.share.take();
             let act = move |host: &mut _, out: &mut _| match share {
                 None => act(host, out),
                 Some(share) if share.budget.is_spent() => Err(share.skip().unwrap_or_else(not_started)),
                 Some(share) => share.budget.charge(act(host, out)),
             };
-            let then = move |done: Option<_>| carry_out(&own, done.map_or(*disk_full_result, Plan::Answer), to);
+            let then = move |done: Option<_>| execute(&own, done.map_or(*disk_full_result, Plan::Answer), to);
             handle.act(act, Box::new(then));
         }
         Plan::Look(look) => {
-            handle.look(Box::new(move |host| carry_out(&own, to.step(|| Plan::Answer(look(host))), to)));
+            handle.look(Box::new(move |host| execute(&own, to.step(|| Plan::Answer(look(host))), to)));
         }
         Plan::WithSlot(then) => {
             let slot = handle.slots.lock().take(Box::new({
                 let slots = Arc::clone(&handle.slots);
                 move |slot| slots.lock().release(slot)
             }));
-            carry_out(handle, then(slot), to);
+            execute(handle, then(slot), to);
         }
         Plan::Watch { topic, ticks, watcher } => {
             to.call = None;
             // The driver checks the watcher, and the thread that notices a disconnect cancels it.
             let is_cancellable = watcher.is_cancellable();
             let watcher = Arc::new(Mutex::new(watcher));
-            let if_gone = is_cancellable.then(|| -> IfGone {
+            let on_disconnect = is_cancellable.then(|| -> OnDisconnect {
                 let watcher = Arc::clone(&watcher);
                 Box::new(move || watcher.lock().cancel())
             });
-            match (&to.caller, if_gone) {
-                (Some(To::Thread(_, Some(place))), if_gone) => *place.lock() = if_gone,
-                (Some(To::Connection(deferred, _)), Some(if_gone)) => {
+            match (&to.caller, on_disconnect) {
+                (Some(Destination::Thread(_, Some(slot))), on_disconnect) => *slot.lock() = on_disconnect,
+                (Some(Destination::Connection(deferred, _)), Some(on_disconnect)) => {
                     let own = Arc::clone(handle);
                     deferred.if_gone(Box::new(move || {
                         debug!("a waiting client disconnected from {}", own.node_info.id);
-                        carry_out(&own, boxed(if_gone()), Recipient::nobody());
+                        execute(&own, boxed(on_disconnect()), Recipient::discard());
                     }));
                 }
                 _ => {}
             }
             let end = Arc::default();
-            if let Some(To::Connection(deferred, _)) = to.caller.as_ref().filter(|_| topic.is_followed()) {
+            if let Some(Destination::Connection(deferred, _)) = to.caller.as_ref().filter(|_| topic.is_followed()) {
                 let (own, end) = (Arc::clone(handle), Arc::clone(&end));
                 deferred.if_hurried(Box::new(move || own.hurry(end)));
             }
@@ -410,18 +405,18 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
                 Some(fault) => Some(Plan::Answer(Err(fault))),
                 None => watcher.lock().check(host, last),
             };
-            handle.watch(&end, topic, ticks, look, Box::new(move |plan| carry_out(&own, plan, to)));
+            handle.watch(&end, topic, ticks, look, Box::new(move |plan| execute(&own, plan, to)));
         }
         Plan::Beside(side, next) => {
-            carry_out(handle, boxed(*side), Recipient::nobody());
-            carry_out(handle, *next, to);
+            execute(handle, boxed(*side), Recipient::discard());
+            execute(handle, *next, to);
         }
         Plan::Wait(run) => match to.caller.take() {
-            Some(To::Thread(waiter, _)) => {
-                let (act, share) = (to.act.take(), to.share.take());
+            Some(Destination::Thread(waiter, _)) => {
+                let (audit, share) = (to.audit.take(), to.share.take());
                 let run = move || {
                     let answer = share.as_ref().and_then(Share::skip).map_or_else(run, Err);
-                    act.into_iter().for_each(|act| act.end(&answer));
+                    audit.into_iter().for_each(|audit| audit.end(&answer));
                     match share {
                         Some(share) => share.budget.charge(answer),
                         None => answer,
@@ -441,15 +436,15 @@ fn carry_out(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipien
 /// only reads the protocols' state.
 fn guarded<A>(run: impl FnOnce() -> Plan<A>) -> Plan<A> {
     panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|cause| {
-        error!("a call panicked: {}; this is a bug", words_of(&*cause));
+        error!("a call panicked: {}; this is a bug", panic_message(&*cause));
         let string = "internal error; outcome unknown; see the diagnostic log".to_owned();
         Plan::Answer(Err(Fault { code: -32603, string }))
     })
 }
 
-pub(super) fn words_of(cause: &(dyn Any + Send)) -> &str {
-    let said = cause.downcast_ref::<&str>().copied();
-    said.or_else(|| cause.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
+pub(super) fn panic_message(cause: &(dyn Any + Send)) -> &str {
+    let message = cause.downcast_ref::<&str>().copied();
+    message.or_else(|| cause.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
 }
 
 impl Waiter {
@@ -460,15 +455,15 @@ impl Waiter {
 
     /// Cancels the call, if it can be cancelled, because its client has disconnected.
     pub(super) fn abandon(&self, handle: &Arc<Handle>) {
-        self.if_gone.iter().for_each(|if_gone| cancel(if_gone, handle));
+        self.on_disconnect.iter().for_each(|on_disconnect| cancel(on_disconnect, handle));
     }
 
-    /// Waits for the answer. The driver answers every call by its deadline, or drops the sender when it ends.
+    /// Waits for the result. The driver completes every call by its deadline, or drops the sender when it stops.
     pub(super) fn wait(self, handle: &Arc<Handle>) -> Outcome {
         let sent = match self.answer.try_recv() {
             Ok(sent) => sent,
-            Err(_) => match &self.if_gone {
-                Some(if_gone) => while_blocked(|| wait_and_look(&self.answer, if_gone, handle))?,
+            Err(_) => match &self.on_disconnect {
+                Some(on_disconnect) => while_blocked(|| wait_or_cancel(&self.answer, on_disconnect, handle))?,
                 None => while_blocked(|| self.answer.recv()).map_err(|_| stopped())?,
             },
         };
@@ -479,25 +474,25 @@ impl Waiter {
     }
 }
 
-fn cancel(if_gone: &Mutex<Option<IfGone>>, handle: &Arc<Handle>) {
-    let if_gone = if_gone.lock().take();
+fn cancel(on_disconnect: &Mutex<Option<OnDisconnect>>, handle: &Arc<Handle>) {
+    let on_disconnect = on_disconnect.lock().take();
     debug!("a waiting client disconnected from {}", handle.node_info.id);
-    if_gone.into_iter().for_each(|plan| carry_out(handle, boxed(plan()), Recipient::nobody()));
+    on_disconnect.into_iter().for_each(|plan| execute(handle, boxed(plan()), Recipient::discard()));
 }
 
-fn wait_and_look(
+fn wait_or_cancel(
     answer: &Receiver<Sent>,
-    if_gone: &Mutex<Option<IfGone>>,
+    on_disconnect: &Mutex<Option<OnDisconnect>>,
     handle: &Arc<Handle>,
 ) -> Result<Sent, Fault> {
     loop {
-        match answer.recv_timeout(GLANCE) {
+        match answer.recv_timeout(DISCONNECT_POLL) {
             Ok(sent) => return Ok(sent),
             Err(RecvTimeoutError::Disconnected) => return Err(stopped()),
             Err(RecvTimeoutError::Timeout) => {}
         }
-        if if_gone.lock().is_some() && caller_is_gone() {
-            cancel(if_gone, handle);
+        if on_disconnect.lock().is_some() && caller_is_gone() {
+            cancel(on_disconnect, handle);
             return Err(UNKNOWN.fault("outcome unknown: the client disconnected and was removed from the wait queue"));
         }
     }
@@ -515,7 +510,7 @@ fn with_link_advice(handle: &Handle, fault: Fault) -> Fault {
     let heal = format!("{} is cut off from {}: 'heal' the partition", handle.node_info.id, cut.join(", "));
     let string = match fault.string.rsplit_once(START_NODES).filter(|_| fault.code == UNAVAILABLE.code) {
         Some((before, after)) if is_cut_off => format!("{before}{heal}{after}"),
-        // Only the sender knows that a link is faulty, so links to this node may be.
+        // Only the sender knows of a link fault, so incoming links may still be faulty.
         Some((before, after)) => format!("{before}start any crashed nodes, 'heal' any faulty links{after}"),
         None if is_cut_off => format!("{}; {heal}", fault.string),
         None => return fault,
@@ -523,11 +518,10 @@ fn with_link_advice(handle: &Handle, fault: Fault) -> Fault {
     Fault { string, ..fault }
 }
 
-/// If this node may have forgotten something, it refuses many calls for that reason. Then the fault also says what is
-/// missing and what an operator can do.
-fn with_what_is_missing(handle: &Handle, fault: Fault) -> Fault {
-    let for_it = [UNAVAILABLE, NOT_REACHED, NOT_NOW].iter().any(|kind| kind.code == fault.code);
-    match handle.missing().filter(|_| for_it) {
+/// A recovering node rejects many calls. Extends their faults with a description of the lost state and the remedy.
+fn with_recovery_advice(handle: &Handle, fault: Fault) -> Fault {
+    let may_be_related = [UNAVAILABLE, NOT_REACHED, NOT_NOW].iter().any(|kind| kind.code == fault.code);
+    match handle.lost_state().filter(|_| may_be_related) {
         Some(missing) => Fault { string: format!("{}; {missing}", fault.string), ..fault },
         None => fault,
     }

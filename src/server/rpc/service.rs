@@ -27,7 +27,7 @@ use super::json;
 use super::methods::{Method, Request};
 use super::multicall::{self, OneCall};
 use super::problem::problem;
-use super::run::{Defer, Outcome, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, words_of};
+use super::run::{Defer, Outcome, Recipient, Share, Start, Started, Waiter, cannot_encode, outcome, panic_message};
 use super::wire;
 use crate::node::input::PeerResponse;
 use crate::rpc::handle::Handle;
@@ -37,7 +37,7 @@ use synod_client::node::IS_STOPPING;
 const LARGE_REQUEST_BYTES: usize = 64 << 10;
 
 /// Held while a large request is decoded and validated.
-type Turn<'a> = Option<MutexGuard<'a, ()>>;
+type DecoderGuard<'a> = Option<MutexGuard<'a, ()>>;
 
 /// The XML-RPC service of a node.
 pub(crate) struct Service {
@@ -46,13 +46,13 @@ pub(crate) struct Service {
     multicall: multicall::Limits,
     /// The number of calls that have panicked.
     panics: AtomicU64,
-    /// The lock of a [`Turn`].
+    /// The lock of a [`DecoderGuard`].
     decoder: Mutex<()>,
 }
 
-/// A message that the driver may handle.
+/// A validated message for the driver.
 struct PeerMessage {
-    said: Arrival,
+    arrival: Arrival,
     refusal: Refusal,
     is_peer: bool,
 }
@@ -94,24 +94,24 @@ impl PendingCall {
 
 impl Service {
     pub(crate) fn new(handle: Arc<Handle>) -> Self {
-        let limits = if synod_protocol::mutant!(NoDepthHeadroom) { Limits::default() } else { Limits::CALL };
+        let limits = call_limits();
         Self { handle, limits, multicall: Default::default(), panics: AtomicU64::new(0), decoder: Mutex::new(()) }
     }
 
-    /// Answers the body of a POST with the body of the response. Errors are XML-RPC faults, too.
-    pub(crate) fn call(&self, body: &[u8], known: &Principal) -> Vec<u8> {
-        self.answer(body, known, None, &|| None).body
+    /// Handles the body of a POST, and returns the body of the response. Errors are XML-RPC faults, too.
+    pub(crate) fn call(&self, body: &[u8], auth: &Principal) -> Vec<u8> {
+        self.answer(body, auth, None, &|| None).body
     }
 
-    /// The same, for a caller whose reply can be deferred. Then this returns the placeholder, and the driver sends the
-    /// reply. `cluster` is the ID of the cluster that the caller expects.
-    pub(crate) fn answer(&self, body: &[u8], known: &Principal, cluster: Option<&str>, defer: Defer<'_>) -> Reply {
-        self.reply(self.begin(body, known, cluster, defer))
+    /// Like [`Self::call`], but may defer the reply: then this returns the placeholder, and the driver sends the reply.
+    /// `cluster` is the cluster ID that the caller expects.
+    pub(crate) fn answer(&self, body: &[u8], auth: &Principal, cluster: Option<&str>, defer: Defer<'_>) -> Reply {
+        self.reply(self.begin(body, auth, cluster, defer))
     }
 
     /// Parses a request and starts its calls.
-    pub(crate) fn begin(&self, body: &[u8], known: &Principal, cluster: Option<&str>, defer: Defer<'_>) -> PendingCall {
-        PendingCall(guarded(&self.panics, || self.try_begin(body, known, cluster, defer)))
+    pub(crate) fn begin(&self, body: &[u8], auth: &Principal, cluster: Option<&str>, defer: Defer<'_>) -> PendingCall {
+        PendingCall(guarded(&self.panics, || self.try_begin(body, auth, cluster, defer)))
     }
 
     /// Waits for the results of a request, unless its reply is deferred.
@@ -128,51 +128,53 @@ impl Service {
         self.with_cluster_id(Reply::xml(out))
     }
 
-    /// Answers a call with JSON.
-    pub(crate) fn answer_json(&self, method: &str, request: &http::Request<'_>, known: &Principal) -> Reply {
-        if let Some(refusal) = json::refused(request) {
+    /// Handles a JSON call.
+    pub(crate) fn answer_json(&self, method: &str, request: &http::Request<'_>, auth: &Principal) -> Reply {
+        if let Some(refusal) = json::check_content_type(request) {
             return refusal;
         }
         let (mut out, mut i8) = (Vec::new(), I8::InFragments);
         let answered = guarded(&self.panics, || {
             let method = Method::known(method)?;
             cluster_id::check(&self.handle, method.name, request.headers.value(cluster_id::HEADER))?;
-            let turn = self.turn_to_decode(request.body, known);
+            let guard = self.lock_decoder(request.body, auth);
             let params = json::parameters(method, request.body, &self.limits)?;
             if method.is_multicall() {
                 let calls = multicall::from_values(params, self.multicall.calls)?;
                 if calls.iter().flatten().any(|call| call.request.i8() == I8::Nowhere) {
                     i8 = I8::Nowhere;
                 }
-                return self.finish(self.many(calls, known, turn), &mut out);
+                return self.finish(self.start_multicall(calls, auth, guard), &mut out);
             }
             let arguments = method.read_values(params)?;
             i8 = arguments.i8();
-            let started =
-                self.ending(turn, || self.start(method, arguments, known, None, &|| Some(json::defer(request, i8))))?;
+            let started = self.start_and_unlock(guard, || {
+                self.start(method, arguments, auth, None, &|| Some(json::defer(request, i8)))
+            })?;
             self.finish(Begun::One(i8, started), &mut out)
         });
         match answered {
             Ok(Some(deferred)) => deferred,
-            Ok(None) => self.with_cluster_id(json::rewriter(i8)(Reply::xml(out))),
+            Ok(None) => self.with_cluster_id(json::converter(i8)(Reply::xml(out))),
             Err(fault) => self.with_cluster_id(problem(&fault)),
         }
     }
 
-    /// A request of many small structs takes up to 35 MiB until it is rejected, in blocks that the allocator cannot return
-    /// to the system. A peer does not wait, once its secret or an earlier message has identified it.
-    fn turn_to_decode(&self, body: &[u8], known: &Principal) -> Turn<'_> {
-        let waits = body.len() > LARGE_REQUEST_BYTES && known.grant != Grant::Role(Role::Peer) && !is_peer_connection();
+    /// Serializes the decoding of large requests: one with many small structs takes up to 35 MiB until it is rejected,
+    /// in blocks that the allocator cannot return to the system. A peer is exempt, once its secret or an earlier
+    /// message has identified it.
+    fn lock_decoder(&self, body: &[u8], auth: &Principal) -> DecoderGuard<'_> {
+        let waits = body.len() > LARGE_REQUEST_BYTES && auth.grant != Grant::Role(Role::Peer) && !is_peer_connection();
         waits.then(|| self.decoder.try_lock().unwrap_or_else(|| while_blocked(|| self.decoder.lock())))
     }
 
-    /// Starts a call, and ends its turn before this thread runs the driver, which may wait for the disk.
-    fn ending<T>(&self, turn: Turn<'_>, start: impl FnOnce() -> T) -> T {
-        if turn.is_none() {
+    /// Starts a call, and releases the decoder lock before this thread runs the driver, which may wait for the disk.
+    fn start_and_unlock<T>(&self, guard: DecoderGuard<'_>, start: impl FnOnce() -> T) -> T {
+        if guard.is_none() {
             return start();
         }
         self.handle.together(|| {
-            let _turn = turn;
+            let _guard = guard;
             start()
         })
     }
@@ -184,7 +186,7 @@ impl Service {
     fn try_begin(
         &self,
         body: &[u8],
-        known: &Principal,
+        auth: &Principal,
         cluster: Option<&str>,
         defer: Defer<'_>,
     ) -> Result<Begun, Fault> {
@@ -198,13 +200,13 @@ impl Service {
             }
         };
         cluster_id::check(&self.handle, method.name, cluster)?;
-        let turn = self.turn_to_decode(body, known);
+        let guard = self.lock_decoder(body, auth);
         if method.is_multicall() {
             let calls = multicall::read(call, &text, &self.limits, self.multicall.calls)?;
-            return Ok(self.many(calls, known, turn));
+            return Ok(self.start_multicall(calls, auth, guard));
         }
         let request = method.arguments(call, &text, &self.limits)?;
-        Ok(Begun::One(request.i8(), self.ending(turn, || self.start(method, request, known, None, defer))?))
+        Ok(Begun::One(request.i8(), self.start_and_unlock(guard, || self.start(method, request, auth, None, defer))?))
     }
 
     /// Waits for the results and writes the response, or returns the placeholder of a deferred reply.
@@ -215,7 +217,8 @@ impl Service {
                 waiter.wait(&self.handle)?.respond(i8, out).map_err(cannot_encode)?
             }
             Begun::Many(mut calls) => {
-                // When the driver has answered the last call it has answered the others, so this thread wakes once.
+                // The driver completes the calls in order, so waiting for the last one first wakes this thread only
+                // once.
                 let last = calls.pop().map(|call| self.wait(call));
                 let results = calls.into_iter().map(|call| self.wait(call)).chain(last);
                 multicall::write(results, self.multicall.output_bytes, out)?;
@@ -233,8 +236,13 @@ impl Service {
 
     /// Starts the calls of a multicall together, so that the driver takes them in one batch.
     ///
-    /// Only calls that fetch values from other nodes are started in groups, each when the previous one is answered.
-    fn many(&self, calls: Vec<Result<OneCall, Fault>>, known: &Principal, mut turn: Turn<'_>) -> Begun {
+    /// Only calls that fetch values from other nodes start in groups, each after the previous one has completed.
+    fn start_multicall(
+        &self,
+        calls: Vec<Result<OneCall, Fault>>,
+        auth: &Principal,
+        mut guard: DecoderGuard<'_>,
+    ) -> Begun {
         let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), clock::now());
         let start = |call: Result<OneCall, Fault>, fetches: bool| {
             let OneCall { method, request } = call?;
@@ -243,7 +251,7 @@ impl Service {
             }
             let (i8, share) =
                 (request.i8(), Share { budget: Arc::clone(&budget), is_read: method.role == Role::Reader });
-            match guarded(&self.panics, || self.start(method, request, known, Some(share), &|| None))? {
+            match guarded(&self.panics, || self.start(method, request, auth, Some(share), &|| None))? {
                 Started::Waits(waiter) => Ok(Progress::Running(i8, waiter)),
                 // The calls of a multicall never defer their replies.
                 Started::Deferred(_) => Err(super::run::stopped()),
@@ -263,7 +271,7 @@ impl Service {
                         start(call, fetches).unwrap_or_else(|fault| Progress::Done(I8::InFragments, Err(fault))),
                     ));
                 }
-                turn = None;
+                guard = None;
             });
             if !calls.as_slice().is_empty() {
                 for index in group {
@@ -275,10 +283,10 @@ impl Service {
         Begun::Many(started.into_iter().flatten().collect())
     }
 
-    /// Checks that the caller may make this call, and that this node serves the method. Every call comes by here: single
-    /// ones, those of a multicall and those of the page.
-    fn permit(&self, method: &Method, request: &Request, known: &Principal) -> Result<(), Fault> {
-        if !known.grant.includes(method.role) {
+    /// Checks that the caller may make this call, and that this node serves the method. Every call passes through here,
+    /// including those of multicalls and of the web page.
+    fn authorize(&self, method: &Method, request: &Request, auth: &Principal) -> Result<(), Fault> {
+        if !auth.grant.includes(method.role) {
             let role = format!("{:?}", method.role).to_lowercase();
             let text = format!("forbidden: {} requires the role {role}; nothing was done", method.name);
             return Err(FORBIDDEN.fault(text));
@@ -288,12 +296,12 @@ impl Service {
                 format!("{} needs a lab node, but {} is a production node", method.name, self.handle.node_info.id);
             return Err(NOT_A_LAB.fault(text));
         }
-        if matches!(request, Request::Message { envelope: Some(_), .. }) && !known.grant.is_node() {
+        if matches!(request, Request::Message { envelope: Some(_), .. }) && !auth.grant.is_node() {
             return Err(
                 FORBIDDEN.fault("forbidden: only nodes of the cluster may send peer messages; nothing was done")
             );
         }
-        let (Some(rules), Some(name)) = (&known.rules, &known.name) else { return Ok(()) };
+        let (Some(rules), Some(name)) = (&auth.rules, &auth.name) else { return Ok(()) };
         acl::check(rules, name, method.name, request.objects().as_deref())
             .map_err(|why| FORBIDDEN.fault(format!("forbidden: {why}; nothing was done")))
     }
@@ -302,12 +310,12 @@ impl Service {
         &self,
         method: &Method,
         request: Request,
-        known: &Principal,
+        auth: &Principal,
         share: Option<Share>,
         defer: Defer<'_>,
     ) -> Result<Started, Fault> {
-        self.permit(method, &request, known)
-            .inspect_err(|fault| self.handle.refusals.call(known, method.name, request.objects(), fault))?;
+        self.authorize(method, &request, auth)
+            .inspect_err(|fault| self.handle.refusals.call(auth, method.name, request.objects(), fault))?;
         let i8 = request.i8();
         match request {
             Request::Call(call) => {
@@ -316,15 +324,15 @@ impl Service {
                     UNAVAILABLE.fault(format!("unavailable: {id} {IS_STOPPING}"))
                 })?;
                 cluster_id::check_agreement(&self.handle, method.name)?;
-                let act = method.is_audited.then(|| AuditedCall::new(known, method.name, call.objects()));
+                let audit = method.is_audited.then(|| AuditedCall::new(auth, method.name, call.objects()));
                 let is_given_up = call.is_given_up();
-                let permit = Permit::new(known, method.role, || call.objects());
+                let permit = Permit::new(auth, method.role, || call.objects());
                 let (handle, method) = (&self.handle, method.name);
-                let start = Start { handle, method, admitted, i8, is_given_up, act, permit, share, defer };
-                Ok(call.start(&self.handle, &known.caller(), start))
+                let start = Start { handle, method, admitted, i8, is_given_up, audit, permit, share, defer };
+                Ok(call.start(&self.handle, &auth.caller(), start))
             }
             Request::Message { message, envelope } => {
-                let PeerMessage { said, refusal, is_peer } = self.heard(message, envelope)?;
+                let PeerMessage { arrival, refusal, is_peer } = self.validate_message(message, envelope)?;
                 if is_peer {
                     caller_is_a_node();
                 }
@@ -338,15 +346,16 @@ impl Service {
                     }
                 };
                 let handle = Arc::clone(&self.handle);
-                let answer = move |reaction| recipient.answer(&handle, outcome(reacted(refusal, is_peer, reaction)));
-                self.handle.message(said, Box::new(answer));
+                let answer =
+                    move |response| recipient.answer(&handle, outcome(wire_response(refusal, is_peer, response)));
+                self.handle.message(arrival, Box::new(answer));
                 Ok(started)
             }
         }
     }
 
     /// Checks that this node may handle a message from this sender.
-    fn heard(&self, message: Message, envelope: Option<wire::Envelope>) -> Result<PeerMessage, Fault> {
+    fn validate_message(&self, message: Message, envelope: Option<wire::Envelope>) -> Result<PeerMessage, Fault> {
         if let Message::Paxos(message) = &message {
             message.value().map_or(Ok(()), |value| check_size(value, "nothing was done"))?;
         }
@@ -370,48 +379,55 @@ impl Service {
             }
         };
         let refusal = answer::refusal(&message);
-        Ok(PeerMessage { said: Arrival { sender, message, clock }, refusal, is_peer })
+        Ok(PeerMessage { arrival: Arrival { sender, message, clock }, refusal, is_peer })
     }
 }
 
-/// The answer to a message. A guest gets a fault if the message was ignored; a peer gets this node's generation, and
-/// continues.
-pub(super) fn reacted(refusal: Refusal, is_peer: bool, reaction: PeerResponse) -> Result<Answer, Fault> {
-    if let (None, Some(reason), false) = (&reaction.message, reaction.ignored, is_peer) {
+/// Builds the wire response to a message. If the message was ignored, a guest gets a fault; a peer gets this node's
+/// generation, and continues.
+pub(super) fn wire_response(refusal: Refusal, is_peer: bool, response: PeerResponse) -> Result<Answer, Fault> {
+    if let (None, Some(reason), false) = (&response.message, response.ignored, is_peer) {
         return Err(IGNORED.fault(format!("ignored: {reason}; nothing was changed")));
     }
-    let mut answer = reaction.message.as_ref().map(Answer::of).unwrap_or_default();
-    if reaction.ignored.is_none() {
+    let mut answer = response.message.as_ref().map(Answer::of).unwrap_or_default();
+    if response.ignored.is_none() {
         refusal(&mut answer);
     }
     answer.instance.take_if(|_| !is_peer);
     if is_peer {
-        answer.generation = Some(reaction.generation);
-        answer.clock = Some(reaction.clock);
-        (answer.from, answer.cluster) = (Some(reaction.from), wire::cluster_of(&reaction.identity));
-        answer.lab = reaction.identity.is_lab;
-        (answer.progress, answer.life) = (reaction.identity.progress, Some(reaction.identity));
-        answer.ignored = reaction.ignored.map(str::to_owned);
-        match reaction.fate {
+        answer.generation = Some(response.generation);
+        answer.clock = Some(response.clock);
+        (answer.from, answer.cluster) = (Some(response.from), wire::cluster_of(&response.identity));
+        answer.lab = response.identity.is_lab;
+        (answer.progress, answer.life) = (response.identity.progress, Some(response.identity));
+        answer.ignored = response.ignored.map(str::to_owned);
+        match response.link_fault {
             FaultAction::Passes => {}
             FaultAction::Late(delay) => answer.late_ms = Some(u32::try_from(delay.as_millis()).unwrap_or(u32::MAX)),
-            // Without a generation the peer reads no answer from this.
+            // The peer discards a response without a generation.
             FaultAction::Lost => answer = Answer::default(),
         }
     }
     Ok(answer)
 }
 
-/// Turns a panic into a fault, so that a bug costs only one call. The text of the panic goes only to the log; the fault
-/// contains a number that finds it there. Unwind safe: the calls of a node share only the driver's queue and data
-/// behind locks, which a panic does not leave half changed.
+/// Turns a panic into a fault, so that a bug fails only one call. The panic message goes only to the diagnostic log;
+/// the fault has an ID to search for. Unwind safe: calls share only the driver's queue and data behind locks, which a
+/// panic leaves consistent.
 fn guarded<T>(panics: &AtomicU64, run: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|cause| {
         let id = panics.fetch_add(1, Ordering::Relaxed) + 1;
-        error!("a call panicked [panic-{id}]: {}; this is a bug", words_of(&*cause));
+        error!("a call panicked [panic-{id}]: {}; this is a bug", panic_message(&*cause));
         let string = format!("internal error; outcome unknown; see panic-{id} in the diagnostic log");
         Err(Fault { code: -32603, string })
     })
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// The decoding limits for calls. They leave enough depth to nest any valid value in a multicall or a peer message.
+fn call_limits() -> Limits {
+    if !synod_protocol::mutant!(NoDepthHeadroom) { Limits::CALL } else { Limits::default() }
 }
 
 #[cfg(test)]
@@ -421,7 +437,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_panic_is_a_fault_that_tells_nothing_but_where_to_look() {
+    fn panic_becomes_fault_with_only_a_log_reference() {
         let panics = AtomicU64::new(0);
         for id in 1..3 {
             let fault = guarded(&panics, || -> Result<(), Fault> { panic!("a secret") }).unwrap_err();

@@ -14,18 +14,18 @@ const MEMBER_BYTES: usize = 30;
 
 /// The approximate XML-RPC size of a value, without escapes; `None` if it is above `max`.
 pub(super) fn within(value: &impl Serialize, max: usize) -> Option<usize> {
-    let mut counter = Counter { left: max };
-    value.serialize(&mut counter).ok().map(|()| max - counter.left)
+    let mut estimator = SizeEstimator { left: max };
+    value.serialize(&mut estimator).ok().map(|()| max - estimator.left)
 }
 
-struct Counter {
+struct SizeEstimator {
     left: usize,
 }
 
 /// The error means that the bound is exceeded.
 type Counted = Result<(), fmt::Error>;
 
-impl Counter {
+impl SizeEstimator {
     fn add(&mut self, bytes: usize) -> Counted {
         self.left = self.left.checked_sub(bytes).ok_or(fmt::Error)?;
         Ok(())
@@ -49,7 +49,7 @@ macro_rules! containers {
     )+};
 }
 
-impl Serializer for &mut Counter {
+impl Serializer for &mut SizeEstimator {
     type Ok = ();
     type Error = fmt::Error;
     type SerializeSeq = Self;
@@ -104,7 +104,7 @@ impl Serializer for &mut Counter {
 
 macro_rules! compounds {
     ($($Trait:ident: $($method:ident($($name:ident)?)),+;)+) => {$(
-        impl ser::$Trait for &mut Counter {
+        impl ser::$Trait for &mut SizeEstimator {
             type Ok = ();
             type Error = fmt::Error;
 

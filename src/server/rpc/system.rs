@@ -14,7 +14,7 @@ use crate::rpc::handle::Handle;
 const PROTOCOL_VERSION: i32 = 1;
 
 methods! {
-    /// The methods by which a node tells what it is; `super::methods` has those that describe its methods.
+    /// The methods that describe the server; `super::methods` has the introspection methods.
     SystemMethods for Arc<Handle>: AskVersion, Faults, GetCapabilities
 }
 
@@ -31,7 +31,7 @@ pub struct Version {
     pub synod: String,
     /// The version of the messages between nodes.
     pub protocol: i32,
-    /// The id of the process that answered. A program that has started a node checks by it that this node answers.
+    /// The ID of the responding process. A launcher uses it to verify that it has reached the node that it started.
     pub process: u32,
 }
 
@@ -82,7 +82,7 @@ method! {
     public "system.getCapabilities" as GetCapabilities() -> BTreeMap<String, Capability>
 }
 
-/// A specification that a node keeps to.
+/// A specification that a node implements.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Capability {
     #[serde(rename = "specUrl")]
@@ -91,8 +91,8 @@ pub struct Capability {
     version: i32,
 }
 
-/// The specifications that a node keeps to. The nil extension is not among them: only optional parameters may be nil,
-/// and values and answers never contain it.
+/// The specifications that a node implements. The nil extension is not among them: only optional parameters may be nil,
+/// and values and results never contain it.
 pub(super) fn capabilities() -> BTreeMap<String, Capability> {
     let rows = [
         ("xmlrpc", "http://www.xmlrpc.com/spec", 1),

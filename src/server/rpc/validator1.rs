@@ -22,7 +22,7 @@ methods! {
 
 type Members = BTreeMap<String, Value>;
 
-/// The answer of a test, in the types that its caller used.
+/// The result of a test, in the types that its caller used.
 type Answer = Result<Plan<types::Value>, Fault>;
 
 fn answer(value: impl Into<Value>) -> Answer {
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn as_published() {
+    fn results_match_the_specification() {
         let array = [stooges(1, 2, 3), stooges(4, 5, -6)].map(Value::Struct);
         assert_eq!(sum_of_curlies(&array), Ok(-3));
         let counts = record(&[
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_a_fault() {
+    fn invalid_arguments_return_faults() {
         assert!(sum_of_curlies(&[Value::Int(1)]).is_err());
         assert!(sum_of_stooges(&record(&[("moe", 1.into())])).is_err());
         assert!(sum_of_stooges(&stooges(i64::MAX, 1, 0)).is_err());

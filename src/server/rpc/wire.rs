@@ -32,11 +32,11 @@ pub struct Envelope {
     /// The sender's logical clocks when it sent the message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clock: Option<Stamp>,
-    /// The sender's incarnation and start, and the incarnations of other nodes that it knows. A node of an earlier
-    /// version leaves it out.
+    /// The sender's incarnation and boot count, and the incarnations of other nodes that it knows. Earlier releases
+    /// omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub life: Option<Arc<Identity>>,
-    /// What the sender knows of its cluster. A node of an earlier release leaves it out.
+    /// The sender's view of its cluster. Earlier releases omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<Cluster>,
     /// Whether the sender's start options name no other node.
@@ -57,14 +57,14 @@ impl Envelope {
         self.clone().into_sender()
     }
 
-    /// The same without copying.
+    /// Like [`Self::sender`], without copying.
     pub(super) fn into_sender(self) -> Sender {
         let Self { from, generation, life, cluster, alone, progress, lab, .. } = self;
         Sender { from, generation: Some(generation), identity: identity(life, cluster, alone, progress, lab) }
     }
 }
 
-/// Puts together the parts of an identity, which travel as separate members.
+/// Reassembles an identity, whose parts are separate members on the wire.
 pub(super) fn identity(
     life: Option<Arc<Identity>>,
     cluster: Option<Cluster>,
@@ -79,7 +79,7 @@ pub(super) fn identity(
     Some(identity)
 }
 
-/// The member `cluster` of an envelope or an answer.
+/// The member `cluster` of an envelope or a response.
 pub(super) fn cluster_of(identity: &Identity) -> Option<Cluster> {
     Some(identity.cluster.clone()).filter(|cluster| *cluster != Cluster::default())
 }
@@ -92,7 +92,7 @@ pub(super) enum Params<'a> {
     Members(Members<'a>, Envelope),
 }
 
-/// The method and the parameters of a message; `None` for one that is an answer.
+/// The method and the parameters of a request message; `None` for a response message.
 pub(super) fn call(message: &Message, envelope: Envelope) -> Option<(&'static str, Params<'_>)> {
     let method = message.method()?;
     let params = match message {

@@ -7,12 +7,12 @@ use synod_protocol::types::{Instance, NodeId};
 use super::lab::LinkRow;
 use super::node::Status;
 
-/// What one node has answered.
+/// One node's responses.
 #[derive(Debug, Clone, Copy)]
 pub struct Report<'a> {
-    /// The answer of `status`.
+    /// The result of `status`.
     pub status: &'a Status,
-    /// The answer of `lab.link.list`. Without it, as in service, the heartbeats tell which links work.
+    /// The result of `lab.link.list`. Without it, as in production, link health is inferred from the heartbeats.
     pub links: Option<&'a [LinkRow]>,
 }
 
@@ -40,8 +40,8 @@ pub fn observe(reports: &[Report<'_>], instance: &Instance) -> Cluster {
     cluster
 }
 
-/// The acceptors of single values and registers, according to the node with the newest log that knows them. A node that
-/// was removed or is behind may still report earlier ones.
+/// The acceptors of Paxos instances and registers, according to the most up-to-date node that knows them. A removed or
+/// lagging node may still report an earlier set.
 pub(crate) fn acceptors<'a>(statuses: impl Iterator<Item = &'a Status>) -> &'a [NodeId] {
     let knowing = statuses.filter(|status| !status.founders.is_empty());
     let newest = knowing.max_by_key(|status| (status.generation, status.log.as_ref().map(|log| log.committed)));

@@ -33,7 +33,7 @@ use crate::rpc::audit::Refusals;
 use crate::rpc::handle::Handle;
 use crate::rpc::peers::Peers;
 
-/// What the simulator replaces, besides the [clocks](synod_base::clock).
+/// The dependencies that the simulator replaces, besides the [clocks](synod_base::clock).
 pub(super) struct Platform<'a> {
     pub(super) random: &'a mut dyn FnMut() -> io::Result<u64>,
     /// Wraps the store for the driver.
@@ -53,7 +53,7 @@ pub(super) fn assemble(
 ) -> Result<(Arc<Handle>, Driver), NodeError> {
     let Settings { id, members, join, new, generation, data, seal, lab, parent, .. } = settings;
     let Settings { trace, decided_files, access, tls, calling, paxos, strong, .. } = settings;
-    // For a node with state the list is only addresses. An empty one must say that it does not bootstrap.
+    // A node with state uses the list only for addresses. An empty node needs `--join` to skip the bootstrap.
     let join = join || !new && !members.contains_key(&id) && data.join("node.db").exists();
     let members: BTreeMap<NodeId, String> =
         members.into_iter().filter(|(member, _)| !(join && *member == id)).collect();
@@ -70,19 +70,19 @@ pub(super) fn assemble(
     let mut store = Sqlite::open_with(&data, id, seal.as_deref())?;
     let mut durable = store.load()?;
     identity::check_restored(&data, &durable, &contacts)?;
-    let mut begun = entry(generation, &durable, &data)?;
-    begun.iter().for_each(|record| durable.apply(record));
+    let mut records = generation_records(generation, &durable, &data)?;
+    records.iter().for_each(|record| durable.apply(record));
     let was_empty = durable.recovery.is_empty();
     let mut random = || (platform.random)().map_err(io("generating a random number"));
-    let beginning = StartContext { is_new: new, joins: join, progress: store.progress(), random: random()? };
-    let begins = durable.begin(beginning);
-    begins.iter().for_each(|record| durable.apply(record));
-    begun.extend(begins);
+    let context = StartContext { is_new: new, joins: join, progress: store.progress(), random: random()? };
+    let boot_records = durable.begin(context);
+    boot_records.iter().for_each(|record| durable.apply(record));
+    records.extend(boot_records);
     let start = identity::Start { contacts: &contacts, joins: join, was_empty };
-    begun.extend(identity::at_start(&data, &durable, start)?.inspect(|record| durable.apply(record)));
-    begun.extend(durable.archiving().filter(|_| paxos.archive && !lab).inspect(|record| durable.apply(record)));
-    store.write(&begun, "", true)?;
-    let contacts = identity::without_claim(id, contacts, &durable);
+    records.extend(identity::at_start(&data, &durable, start)?.inspect(|record| durable.apply(record)));
+    records.extend(durable.archiving().filter(|_| paxos.archive && !lab).inspect(|record| durable.apply(record)));
+    store.write(&records, "", true)?;
+    let contacts = identity::without_self_if_joined(id, contacts, &durable);
     debug!("node {id}: generation {}, {} instances", durable.generation, durable.instances.len());
     let file_writer = if decided_files {
         let dir = data.join("decided");
@@ -113,9 +113,9 @@ pub(super) fn assemble(
     let peers = Arc::new(peers.map_err(io("starting the peer connection threads"))?);
     let helpers = (file_writer, SnapshotWriter::new(platform.spawn, inputs.clone()));
     let batch_queues = Arc::new(BatchQueues::default());
-    let ways = (batch_queues.clone(), (platform.transport)(peers.clone()));
+    let channels = (batch_queues.clone(), (platform.transport)(peers.clone()));
     let archive = store.archive();
-    let driver = Driver::new(host, (platform.store)(store), ways, helpers, (random()?, ring.clone()));
+    let driver = Driver::new(host, (platform.store)(store), channels, helpers, (random()?, ring.clone()));
     let since = Instant::now();
     let node_info = NodeInfo { id, process: random()?, address, lab };
     let handle = Arc::new(Handle {
@@ -139,8 +139,8 @@ pub(super) fn assemble(
     Ok((handle, driver))
 }
 
-/// What has a node without a memory begin in this generation; nothing if it is there already.
-fn entry(generation: Option<u64>, durable: &Durable, data: &Path) -> Result<Vec<Record>, NodeError> {
+/// The records that start a node without state in `generation`; none if it is already in it.
+fn generation_records(generation: Option<u64>, durable: &Durable, data: &Path) -> Result<Vec<Record>, NodeError> {
     let Some(generation) = generation.filter(|generation| *generation != durable.generation) else {
         return Ok(Vec::new());
     };

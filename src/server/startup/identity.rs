@@ -41,16 +41,16 @@ pub(super) fn check_restored(dir: &Path, durable: &Durable, contacts: &Membershi
     )))
 }
 
-/// The record that updates the stored identity, if that is needed. `durable` has the other records of the start.
+/// The record that updates the stored cluster identity, if needed. `durable` includes the other startup records.
 pub(super) fn at_start(dir: &Path, durable: &Durable, start: Start<'_>) -> Result<Option<Record>, NodeError> {
     let (recovery, listed) = (&durable.recovery, Some(start.contacts.members().clone()).filter(|_| !start.joins));
-    // What an emptied database has left behind is void.
+    // Ignore any identity left over from before the database was emptied.
     let mut stored = if start.was_empty { Stored::default() } else { recovery.cluster.clone() };
 
     if recovery.is_founded && start.was_empty {
         stored.cluster.initial = listed;
     } else if stored.cluster.initial.is_none() && recovery.is_founded {
-        // A directory of an earlier release. The list of a node that has lost state proves nothing.
+        // A directory of an earlier release. The member list of a node that has lost state cannot be trusted.
         let trusted = listed.filter(|_| recovery.forgotten.is_empty());
         stored.cluster.initial = legacy_members(dir)?.unwrap_or(trusted);
     }
@@ -66,7 +66,7 @@ pub(super) fn at_start(dir: &Path, durable: &Durable, start: Start<'_>) -> Resul
 
 /// The contacts, without the node itself if it holds intact state and yet does not know the initial members. It joined with an
 /// earlier release, and must not count itself among them.
-pub(super) fn without_claim(id: NodeId, contacts: Membership, durable: &Durable) -> Membership {
+pub(super) fn without_self_if_joined(id: NodeId, contacts: Membership, durable: &Durable) -> Membership {
     let recovery = &durable.recovery;
     let has_joined = recovery.is_founded && recovery.forgotten.is_empty() && recovery.cluster.cluster.initial.is_none();
     contacts.after(&Change::Remove { node: id }).ok().filter(|_| has_joined).unwrap_or(contacts)
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_list_counts_only_if_nothing_better_is_known() {
+    fn stored_initial_members_override_the_start_options() {
         let mut known = Durable::default();
         known.recovery.cluster.cluster = "- 7,8".parse().unwrap();
         assert_eq!(initial(known, Some("3\n"), false), "- 7,8");

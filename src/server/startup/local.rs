@@ -11,14 +11,14 @@ use std::path::{Path, PathBuf};
 
 use crate::node::NodeError;
 
-/// A Unix socket that listens. Dropping it removes its file.
+/// A listening Unix socket. Dropping it removes its file.
 #[derive(Debug)]
 pub struct LocalSocket {
     listener: UnixListener,
     file: SocketFile,
 }
 
-/// By what a file is known again: its file system, its number, and when it was made, since numbers are used again.
+/// Identifies a file: its device, inode and modification time, since inodes are reused.
 type Identity = (u64, u64, i64, i64);
 
 /// The file of a Unix socket.
@@ -29,10 +29,10 @@ pub(super) struct SocketFile {
 }
 
 impl LocalSocket {
-    /// Listens on a Unix socket whose file has this mode. A file that a dead process has left behind is replaced.
+    /// Listens on a Unix socket whose file has this mode. Replaces a stale socket file.
     ///
     /// # Errors
-    /// Another process listens there, the path is taken by something else, or the system refuses it.
+    /// Another process listens there, the path is not a socket, or a system call fails.
     pub fn bind(path: &Path, mode: u32) -> Result<Self, NodeError> {
         let refused = |error: io::Error| {
             let path = path.display();
@@ -44,7 +44,7 @@ impl LocalSocket {
         let listener = UnixListener::bind(path).map_err(refused)?;
         let file = SocketFile { path: path.to_owned(), identity: identity(&fs::metadata(path).map_err(refused)?) };
         fs::set_permissions(path, Permissions::from_mode(mode)).map_err(refused)?;
-        // Until now the file had the mode that the process gives to all files: who came in by that has to come again.
+        // Until now the file had the default mode, so drop any client that has already connected.
         listener.set_nonblocking(true).map_err(refused)?;
         while listener.accept().is_ok() {}
         Ok(Self { listener, file })
@@ -64,7 +64,7 @@ fn remove_stale(path: &Path) -> Result<(), NodeError> {
         Ok(found) if !found.file_type().is_socket() => {
             return refused("exists and is not a socket; choose another path with --listen unix:PATH".to_owned());
         }
-        // What else is wrong with the path shows itself when the socket is bound.
+        // `bind` reports any other problem with the path.
         _ => {}
     }
     match UnixStream::connect(path) {
@@ -82,7 +82,7 @@ fn identity(file: &Metadata) -> Identity {
 
 impl Drop for SocketFile {
     fn drop(&mut self) {
-        // Another process may have put its own socket there meanwhile.
+        // Another process may have replaced the socket.
         if fs::symlink_metadata(&self.path).is_ok_and(|file| identity(&file) == self.identity)
             && let Err(error) = fs::remove_file(&self.path)
         {
@@ -96,14 +96,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_a_dead_process_left_is_replaced() {
+    fn only_a_stale_socket_file_is_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("socket");
         let why = |path: &Path| LocalSocket::bind(path, 0o600).unwrap_err().to_string();
         let first = LocalSocket::bind(&path, 0o640).unwrap();
         assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o640);
         assert!(why(&path).contains("in use by another process"));
-        // A process that is killed removes nothing.
+        // A killed process leaves its socket file behind.
         let (listener, file) = first.into_parts();
         drop(listener);
         std::mem::forget(file);

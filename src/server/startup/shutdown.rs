@@ -1,4 +1,4 @@
-//! What a node completes before a planned stop, while its peers can still reach it.
+//! Graceful shutdown: the steps that a node completes while its peers can still reach it.
 
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
@@ -19,7 +19,7 @@ pub(super) fn drain(handle: &Handle) {
     wait_until(handle, DEFAULT_DEADLINE, || handle.in_flight.is_empty());
 }
 
-/// Starts a leadership transfer if the node leads. The receiver learns whether it does.
+/// Starts a leadership transfer if the node leads. The returned channel reports whether a transfer started.
 pub(super) fn start_transfer(handle: &Handle) -> Receiver<bool> {
     let (sender, has_started) = sync_channel(1);
     let report = move |started: Option<bool>| _ = sender.send(started == Some(true));

@@ -1,7 +1,7 @@
 //! A node without threads or sockets, which the simulator steps in virtual time ([`synod_base::clock`]).
 //!
-//! It is assembled by the same code as [`super::Node`]. The caller does what that node's threads do: it carries request
-//! and response bodies, runs the driver's turns, and runs background jobs.
+//! It is assembled by the same code as [`super::Node`]. The caller replaces that node's threads: it carries request and
+//! response bodies, runs the driver's turns, and runs background jobs.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -102,7 +102,7 @@ impl SteppedNode {
         _ = self.handle.inputs.send(Input::Arrived(vec![arrival]));
     }
 
-    /// The caller has closed its connection.
+    /// Cancels a call whose client has disconnected.
     pub fn hang_up(&self, call: PendingCall) {
         call.abandon(&self.handle);
     }
@@ -168,8 +168,8 @@ impl Drop for SteppedNode {
 /// The driver's messages with their times; `None` is the flush at a tick.
 type Outbox = Arc<Mutex<VecDeque<(Instant, Option<Outgoing>)>>>;
 
-/// A turn runs at once, although its sync takes virtual time. This keeps the messages that follow the sync from leaving
-/// before it is over.
+/// Holds each message until its virtual send time. A turn runs instantly although its sync takes virtual time, and the
+/// messages that follow the sync must not leave before it ends.
 struct TimedTransport {
     peers: Arc<Peers>,
     outbox: Outbox,
@@ -196,12 +196,12 @@ impl Transport for TimedTransport {
         self.peers.round_trips()
     }
 
-    fn fate(&self, to: NodeId) -> FaultAction {
-        self.peers.fate(to)
+    fn link_fault(&self, to: NodeId) -> FaultAction {
+        self.peers.link_fault(to)
     }
 
-    fn end_faults(&self) {
-        self.peers.end_faults();
+    fn clear_faults(&self) {
+        self.peers.clear_faults();
     }
 }
 
@@ -214,7 +214,7 @@ mod tests {
     use crate::node::driver::TICK;
 
     #[test]
-    fn a_watch_that_times_out_in_the_turn_of_a_compaction_has_missed_nothing() {
+    fn watch_timing_out_in_a_compaction_turn_misses_no_change() {
         let (id, dir) = (NodeId::new(1).unwrap(), tempfile::tempdir().unwrap());
         let settings = Settings::new(id, [(id, "node:1".to_owned())].into(), dir.path().to_owned());
         clock::set_virtual_time(Some(Duration::ZERO));

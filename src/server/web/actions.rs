@@ -27,7 +27,7 @@ use crate::rpc::client::CallError;
 use crate::rpc::http::{Reply, Request};
 use crate::rpc::problem::status_of;
 
-/// How long a browser waits until this node has applied what the browser wrote.
+/// How long a request waits for this node to apply the request's own write.
 const CATCH_UP_MS: i32 = 2000;
 
 const FORM: &str = "application/x-www-form-urlencoded";
@@ -41,7 +41,7 @@ pub(super) enum Route<'a> {
     Post(Board, &'a str),
     /// A proposal.
     Propose,
-    /// A fault of a lab's links, or an election; a crash, a start or a restart.
+    /// A lab control: a link fault, an election, a crash, a start or a restart.
     Lab,
     /// A race in a lab.
     Race,
@@ -86,7 +86,7 @@ impl Board {
     }
 }
 
-/// The id of a post: a number on the strong board, `clock.server` on the eventual one.
+/// The ID of a post: a number on the replicated board, `clock.server` on the eventual one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 enum PostId {
@@ -118,14 +118,14 @@ impl fmt::Display for PostId {
     }
 }
 
-/// The members of a board's answer to a new post that are used here.
+/// The used members of the result of `board.*.post`.
 #[derive(Deserialize)]
 struct Posted {
     id: PostId,
     counter: Option<u64>,
 }
 
-/// The members of a board's answer to a change that are used here.
+/// The used members of the result of `board.*.modify` and `board.*.delete`.
 #[derive(Deserialize)]
 struct Changed {
     counter: Option<u64>,
@@ -231,9 +231,9 @@ fn dispatch(web: &Web, request: &Request<'_>, caller: &Caller) -> Result<Success
     match Route::of(request.path) {
         Some(Route::Board(board)) => post(web, caller, board, &form),
         Some(Route::Post(board, id)) => change(web, caller, (board, id), &form),
-        Some(Route::Propose) => web.expiring(propose(web, caller, &form)),
-        Some(Route::Lab) => web.expiring(lab(&web.nodes, caller, &form)),
-        Some(Route::Race) => web.expiring(race(web, caller, &form)),
+        Some(Route::Propose) => web.expire_views(propose(web, caller, &form)),
+        Some(Route::Lab) => web.expire_views(lab(&web.nodes, caller, &form)),
+        Some(Route::Race) => web.expire_views(race(web, caller, &form)),
         Some(Route::Overlay) => overlay(web, caller, &form),
         None => Err(Failure { status: 404, why: "This path accepts no forms.".to_owned() }),
     }
@@ -268,7 +268,7 @@ fn call_board<T: DeserializeOwned>(
         return Ok(web.nodes.call_local(caller, method, params)?);
     }
     let node = node(&web.nodes, form, "on")?;
-    web.expiring(web.nodes.call_long(node, caller, method, params)).map_err(|error| match error {
+    web.expire_views(web.nodes.call_long(node, caller, method, params)).map_err(|error| match error {
         CallError::Fault(fault) => Failure::from(fault),
         error => control::Error::Call(node, error).into(),
     })
@@ -312,7 +312,7 @@ fn propose(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> 
     outcome(&value, proposed).map(on_stage)
 }
 
-/// The node's message if the user's value was chosen. Otherwise that message would read like a success.
+/// The node's message if the user's value was chosen. Otherwise a 409, because that message would read like a success.
 fn outcome(wanted: &Value, proposed: Proposed) -> Result<String, Failure> {
     if proposed.outcome == Whose::Yours {
         return Ok(proposed.message);
@@ -358,7 +358,7 @@ fn value(form: &Form, field: &str) -> Result<Value, Failure> {
     Ok(Value::new(&fragment))
 }
 
-/// Returns a number if the text is the usual form of one, and the text otherwise.
+/// Parses a canonical integer as a number, and anything else as a string.
 fn parse_value(text: &str) -> xmlrpc::Value {
     let number = text.parse::<i64>().ok().filter(|number| number.to_string() == text);
     number.map_or_else(|| xmlrpc::Value::String(text.to_owned()), xmlrpc::Value::Int)
@@ -377,12 +377,12 @@ impl Call {
     }
 }
 
-/// Plays a race from its beginning, or lets one node propose to the acceptors as they are.
+/// Plays a scenario or a race, or lets one node propose without resetting the acceptors.
 fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
     let nodes = &*web.nodes;
     require_lab_admin(nodes, caller)?;
     let busy = || Failure { status: 409, why: "Another race is running; try again in a moment.".to_owned() };
-    let _alone = web.race_lock.try_lock().ok_or_else(busy)?;
+    let _race_guard = web.race_lock.try_lock().ok_or_else(busy)?;
     if let Some(name) = form.value("scenario") {
         return scenario(nodes, caller, name);
     }
@@ -400,7 +400,7 @@ fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
         outcome(&wanted, proposed.map_err(|error| control::Error::Call(first, error))?)?
     } else {
         let race = Race { case, proposers: [first, node(nodes, form, "p2")?], values: [wanted, value(form, "v2")?] };
-        // What would stop the race must be found before anything is changed.
+        // Validate the race before changing anything.
         race.check_nodes(&(nodes, caller))?;
         control::end_faults(&(nodes, caller))?;
         format!("The race chose '{}'.", race.play(&(nodes, caller), &mut notice)?.value)
@@ -425,7 +425,7 @@ impl Observer for ResetNotice {
     }
 }
 
-/// Carries out a form about nodes or links.
+/// Handles a form about nodes or links.
 fn lab(nodes: &Nodes, caller: &Caller, form: &Form) -> Result<Success, Failure> {
     require_lab_admin(nodes, caller)?;
     let lab = (nodes, caller);
@@ -547,7 +547,7 @@ fn call_all(nodes: &Nodes, caller: &Caller, calls: Vec<Call>) -> Result<(), Fail
     let mut failed = Vec::new();
     let mut unreachable = BTreeSet::new();
     for Call { node, method, params } in &calls {
-        // A node that did not answer gets no further calls.
+        // A node that did not respond gets no further calls.
         if unreachable.contains(node) {
             continue;
         }
@@ -573,7 +573,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_are_routes() {
+    fn form_paths_parse_to_routes() {
         for (path, route) in [
             ("/board", Some(Route::Board(Board::Strong))),
             ("/board/", Some(Route::Board(Board::Strong))),

@@ -127,7 +127,7 @@ pub struct Card<'a> {
     pub cells: Cells,
     /// A further CSS class.
     pub class: &'static str,
-    /// What a fault means for it.
+    /// A short note on a fault, such as `cut off`.
     pub note: &'static str,
     /// The value that a client has asked it to propose.
     pub wants: Option<&'a str>,
@@ -191,7 +191,7 @@ impl Render for Card<'_> {
     }
 }
 
-/// The persistent state of an acceptor, compared with that of a step earlier.
+/// The fields of an acceptor's persistent state, with the changes since `before` marked.
 #[must_use]
 pub fn acceptor_fields(now: &Cells, before: &Cells) -> Vec<Field> {
     let field = |name, draw: fn(&str) -> Markup, now: &Option<String>, before: &Option<String>| Field {
@@ -225,7 +225,7 @@ pub fn ballot(text: &str) -> Markup {
     }
 }
 
-/// A sentence in which the ballots of these nodes are drawn as such.
+/// Renders a sentence, with the ballots of these nodes styled as by [`ballot`].
 #[must_use]
 pub fn prose(text: &str, nodes: &[u32]) -> Markup {
     html! {

@@ -2,7 +2,6 @@
 
 use percent_encoding::percent_decode;
 
-/// The most fields of a form.
 const MAX_FIELDS: usize = 32;
 
 /// The fields of a form or of a query, in order.
@@ -24,8 +23,8 @@ impl Form {
     /// Reads `a=1&b=2`. A field without `=` is empty.
     ///
     /// # Errors
-    /// The form has too many fields, has a field twice, or is not in UTF-8. It is refused because the user's meaning
-    /// would be unclear, and a text with replacement characters is not what the user wrote.
+    /// The form has too many fields, has a duplicate field, or is not UTF-8. Accepting it would mean guessing the
+    /// user's intent, or altering the input with replacement characters.
     pub(super) fn read(bytes: &[u8]) -> Result<Self, FormError> {
         let mut fields: Vec<(String, String)> = Vec::new();
         for pair in bytes.split(|&byte| byte == b'&').filter(|pair| !pair.is_empty()) {
@@ -52,7 +51,7 @@ impl Form {
 fn decoded(bytes: &[u8]) -> Result<String, FormError> {
     let spaced: Vec<u8> = bytes.iter().map(|&byte| if byte == b'+' { b' ' } else { byte }).collect();
     let text = percent_decode(&spaced).decode_utf8().map_err(|_| FormError::NotUtf8)?;
-    // Browsers send every line end of a text area as CR LF.
+    // Browsers send every newline of a `textarea` as CR LF.
     Ok(text.replace("\r\n", "\n"))
 }
 
@@ -68,7 +67,7 @@ mod tests {
     }
 
     #[test]
-    fn forms_as_browsers_send_them() {
+    fn browser_encoded_forms_are_decoded() {
         let pairs = |pairs: &[(&str, &str)]| -> Result<Vec<(String, String)>, FormError> {
             Ok(pairs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect())
         };

@@ -19,7 +19,7 @@ const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
 const READ_ROUND_TRIPS: u32 = 6;
 /// No node is ready once the leader has had pending entries for this long without committing one.
 const MAX_COMMIT_STALL: Duration = Duration::from_secs(3);
-/// The query with which a follower asks the leader for [`Snapshot::commit_stall`], in milliseconds.
+/// The query by which a follower requests the leader's [`Snapshot::commit_stall`], in milliseconds.
 const STALL_QUERY: &str = "stalled_ms";
 
 pub(super) fn answer(nodes: &Nodes, request: &Request<'_>) -> Option<Reply> {
@@ -41,8 +41,8 @@ pub(super) fn answer(nodes: &Nodes, request: &Request<'_>) -> Option<Reply> {
     Some(reply.with_header("Cache-Control", "no-store"))
 }
 
-/// The node is ready if its memory is complete, it knows the leader, it has applied all committed entries that it knows
-/// of, it can confirm a linearizable read, and the leader can commit.
+/// The node is ready if its persistent state is intact, it knows the leader, it has applied all committed entries that
+/// it knows of, it can confirm a linearizable read, and the leader can commit.
 fn is_ready(nodes: &Nodes) -> Result<(), String> {
     let handle = &nodes.handle;
     if handle.in_flight.is_draining() {
@@ -63,8 +63,8 @@ fn is_ready(nodes: &Nodes) -> Result<(), String> {
     if log.applied < log.committed {
         return Err(format!("catching up: {} of {} committed entries are applied", log.applied, log.committed));
     }
-    // Knowing the leader is not enough, because the connection to it may be broken. A linearizable read needs an answer
-    // from the leader.
+    // Knowing the leader is not enough, because the connection to it may be broken. A linearizable read needs a
+    // response from the leader.
     let timeout = handle.peers.after_round_trips(READ_ROUND_TRIPS, DRIVER_TIMEOUT);
     let ticks = (timeout.as_millis() / TICK.as_millis()) as u64;
     let (sender, answer) = sync_channel(1);

@@ -37,9 +37,9 @@ const MAX_AGE: Duration = Duration::from_millis(100);
 const MAX_PEER_AGE: Duration = Duration::from_millis(400);
 /// The maximum age of the view of the other nodes when a page is opened. If it is older, the page waits for a new one.
 const MAX_PEER_AGE_ON_LOAD: Duration = Duration::from_secs(2);
-/// The most open streams. Each holds a thread of the HTTP server, which has a thousand.
+/// The maximum number of open streams. Each holds one of the HTTP server's thousand threads.
 const MAX_STREAMS: usize = 64;
-/// The longest duration of a stream. Then the page opens another, and gets the changes that it has not seen.
+/// The maximum duration of a stream. Then the page reconnects, and gets the changes that it has missed.
 const MAX_STREAM_DURATION: Duration = Duration::from_secs(600);
 /// After this long without an event a stream sends an empty comment, which keeps its connection open.
 const KEEP_ALIVE: Duration = Duration::from_secs(15);
@@ -48,7 +48,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 pub(super) struct LiveView {
     nodes: Arc<Nodes>,
     token: String,
-    /// A random id of this start of the node.
+    /// A random ID of this process.
     boot_id: String,
     /// Locked while a request refreshes the view.
     refresh_state: Mutex<RefreshState>,
@@ -63,7 +63,7 @@ pub(super) struct LiveView {
 #[derive(Default)]
 struct RefreshState {
     at: BTreeMap<bool, Instant>,
-    /// The services' state, and the position in the log at which it was read.
+    /// The services' state, and the version at which it was read.
     services: Option<(StateVersion, Arc<Services>)>,
     eventual: Option<Eventual>,
     /// The instances at the last refresh, to find the one that has changed.
@@ -71,7 +71,7 @@ struct RefreshState {
     current: Instance,
 }
 
-/// Generation, last applied entry and state hash. While they stay the same, the services' state does, too.
+/// The generation, applied index and state hash, which identify the services' state.
 type StateVersion = (u64, u64, String);
 
 #[derive(Default)]
@@ -80,8 +80,8 @@ struct Panels {
     all: BTreeMap<Panel, (u64, Arc<str>)>,
 }
 
-/// The answers of the other nodes, and their times.
-#[derive(Default)]
+/// The last responses of the other nodes, and when they were fetched.
+#[derive(Clone, Default)]
 struct Peers {
     at: Option<Instant>,
     statuses: BTreeMap<NodeId, Option<Status>>,
@@ -107,13 +107,13 @@ pub(super) struct Updates {
 /// New events of the [`TraceFeed`]. Empty unless an administrator requests them.
 #[derive(Serialize)]
 struct Trace {
-    /// Identifies the start of this node, within which event numbers are valid.
+    /// Identifies this process; event numbers are valid only within it.
     #[serde(rename = "life")]
     boot_id: String,
     events: Vec<Arc<Event>>,
 }
 
-/// What a client has received, as encoded in an event id.
+/// A client's position in the updates, as encoded in an event ID.
 #[derive(Clone, Copy, Default)]
 struct Cursor {
     /// The highest version of a panel.
@@ -146,10 +146,10 @@ impl LiveView {
         }
     }
 
-    /// The current view, for a page that is being opened, with the instance that the page asks for.
+    /// The current view for a page load, showing `instance` if one is given.
     ///
     /// # Errors
-    /// This node does not answer, or the caller lacks the role.
+    /// This node does not respond, or the caller lacks the role.
     pub(super) fn snapshot(&self, caller: &Caller, instance: Option<Instance>) -> Result<View, Fault> {
         self.poll_peers(caller, MAX_PEER_AGE_ON_LOAD);
         let mut state = self.refresh_state.lock();
@@ -160,13 +160,13 @@ impl LiveView {
     pub(super) fn updates(self: &Arc<Self>, caller: &Caller, after: &str, with_trace: bool) -> Updates {
         self.refresh(caller);
         let Cursor { version: after, traced } = self.parse_id(after);
-        let events = match with_trace && caller.known.grant.includes(Role::Admin) {
+        let events = match with_trace && caller.principal.grant.includes(Role::Admin) {
             true => self.trace_feed.since(&self.nodes, caller, traced),
             false => Vec::new(),
         };
         let traced = events.last().map_or(traced, |event| event.number);
         let panels = self.panels.lock();
-        let is_for_caller = |panel: &Panel| caller.known.grant.includes(panel.role());
+        let is_for_caller = |panel: &Panel| caller.principal.grant.includes(panel.role());
         let changed = panels.all.iter().filter(|(panel, (version, _))| *version > after && is_for_caller(panel));
         let mut changed: Vec<PanelUpdate> = changed
             .map(|(panel, (version, html))| PanelUpdate {
@@ -200,7 +200,7 @@ impl LiveView {
         self.streams.load(Ordering::Relaxed)
     }
 
-    /// Makes the next request ask the other nodes, so that it sees what a form has just done to them.
+    /// Makes the next request poll the other nodes, so that it sees the effects of a form.
     pub(super) fn expire(&self) {
         self.peers.lock().at = None;
     }
@@ -212,7 +212,7 @@ impl LiveView {
         }
     }
 
-    /// Decodes an id. One from an earlier start of the node has seen nothing.
+    /// Decodes an ID. An ID from an earlier process yields the initial cursor.
     fn parse_id(&self, id: &str) -> Cursor {
         let mut parts = id.split('.');
         if parts.next() != Some(&self.boot_id) {
@@ -225,7 +225,7 @@ impl LiveView {
     /// Refreshes the panels, unless they are recent or another request is refreshing them.
     fn refresh(self: &Arc<Self>, caller: &Caller) {
         let Some(mut state) = self.refresh_state.try_lock() else { return };
-        let is_admin = caller.known.grant.includes(Role::Admin);
+        let is_admin = caller.principal.grant.includes(Role::Admin);
         if state.at.get(&is_admin).is_some_and(|at| at.elapsed() < MAX_AGE) {
             return;
         }
@@ -234,7 +234,7 @@ impl LiveView {
         let Ok(view) = self.view(caller, &mut state, None) else { return };
         state.at.insert(is_admin, Instant::now());
         // The panels that the caller may not see stay as they are, because their data was not requested.
-        let visible = Panel::ALL.into_iter().filter(|panel| caller.known.grant.includes(panel.role()));
+        let visible = Panel::ALL.into_iter().filter(|panel| caller.principal.grant.includes(panel.role()));
         let drawn: Vec<_> = visible.map(|panel| (panel, serialize(panels::draw(panel, &view, &self.token)))).collect();
         let mut panels = self.panels.lock();
         for (panel, html) in drawn {
@@ -256,16 +256,7 @@ impl LiveView {
             _ => Arc::new(Services::read(&self.nodes, caller)?),
         };
         state.services = Some((key, Arc::clone(&services)));
-        let (others, boards, links, rings, states) = {
-            let others = self.peers.lock();
-            (
-                others.statuses.clone(),
-                others.boards.clone(),
-                others.links.clone(),
-                others.rings.clone(),
-                others.states.clone(),
-            )
-        };
+        let Peers { statuses: others, boards, links, rings, states, .. } = self.peers.lock().clone();
         state.eventual = Eventual::read(&self.nodes, caller, &boards, state.eventual.as_ref()).ok();
         let eventual = state.eventual.clone();
         let rows = |status: &Status| (status.node, status.instances.clone());
@@ -274,11 +265,11 @@ impl LiveView {
         state.rows = Some(rows);
         let current = instance.unwrap_or_else(|| state.current.clone());
         let mut view = View { here, others, services, eventual, links, states, rings, current };
-        view.complete(&self.nodes, caller);
+        view.fetch_current_instance(&self.nodes, caller);
         Ok(view)
     }
 
-    /// Starts a thread that asks the other nodes, unless their answers are recent.
+    /// Starts a thread that polls the other nodes, unless their last responses are recent.
     fn poll_peers_in_background(self: &Arc<Self>, caller: &Caller) {
         if self.are_peers_fresh(caller, MAX_PEER_AGE) || self.polling.is_locked() {
             return;
@@ -290,15 +281,14 @@ impl LiveView {
         }
     }
 
-    /// Asks the other nodes, unless their answers are younger than `age`. Concurrent callers share one round of
-    /// questions.
+    /// Polls the other nodes, unless their last responses are younger than `age`. Concurrent callers share one poll.
     fn poll_peers(&self, caller: &Caller, age: Duration) {
-        let _one = self.polling.lock();
+        let _poll_guard = self.polling.lock();
         if self.are_peers_fresh(caller, age) {
             return;
         }
         let statuses: BTreeMap<NodeId, Option<Status>> = self.nodes.call_peers(caller, "status", &());
-        // A silent node gets no further calls, since each would wait for its timeout.
+        // An unreachable node gets no further calls, since each would wait for its timeout.
         let up = statuses.values().flatten().map(|status| status.node);
         let up: Vec<NodeId> = up.chain([self.nodes.handle.node_info.id]).collect();
         let boards = self.nodes.call_each(&up, caller, "board.eventual.status");
@@ -325,7 +315,7 @@ impl LiveView {
 
     /// Whether this is a lab, and the caller may see its links.
     fn shows_links(&self, caller: &Caller) -> bool {
-        self.nodes.handle.node_info.lab && caller.known.grant.includes(Role::Admin)
+        self.nodes.handle.node_info.lab && caller.principal.grant.includes(Role::Admin)
     }
 }
 
@@ -337,7 +327,7 @@ fn current(
 ) -> Instance {
     let Some(before) = before else { return last.clone() };
     let is_new = |node: &NodeId, row: &InstanceRow| {
-        // The first answer of a node is no change.
+        // A node's first response does not count as a change.
         before.get(node).is_some_and(|rows| !rows.contains(row))
     };
     let changed = now.iter().flat_map(|(node, rows)| rows.iter().filter(|row| is_new(node, row)));
@@ -359,7 +349,7 @@ impl Events {
     /// Whether a reload has changed the caller's credentials. Then the stream ends, and the client's next request is
     /// authorized like any other.
     fn is_revoked(&self) -> bool {
-        self.live_view.nodes.handle.access.refresh(&self.caller.known).as_ref() != Some(&self.caller.known)
+        self.live_view.nodes.handle.access.refresh(&self.caller.principal).as_ref() != Some(&self.caller.principal)
     }
 }
 

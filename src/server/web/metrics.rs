@@ -21,14 +21,13 @@ use crate::node::status::{Counters, Snapshot};
 use crate::rpc::access::Counts;
 use crate::rpc::handle::Handle;
 
-/// The content type of the answer.
 pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 const DRIVER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// All metrics. `streams` is the number of open pages that get changes.
+/// All metrics. `streams` is the number of open event streams.
 ///
 /// # Errors
-/// The driver does not answer.
+/// The driver does not respond.
 pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static str> {
     let snapshot = handle.status(None, 0).recv_timeout(DRIVER_TIMEOUT);
     let snapshot = snapshot.map_err(|_| "the node is stopping, or its driver is stuck")?;
@@ -54,7 +53,7 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
         out.one("synod_certificate_expiry_seconds", GAUGE, help, &[], certified.expires_in());
     }
     paxos(&mut out, &snapshot);
-    memory(&mut out, &snapshot);
+    recovery(&mut out, &snapshot);
     let help = "Open event streams to web pages.";
     out.one("synod_page_streams", GAUGE, help, &[], streams as u64);
     process(&mut out, handle);
@@ -146,7 +145,7 @@ fn access(out: &mut Exposition, counts: Counts) {
     }
 }
 
-fn memory(out: &mut Exposition, snapshot: &Snapshot) {
+fn recovery(out: &mut Exposition, snapshot: &Snapshot) {
     let memory = &snapshot.memory;
     let damaged = memory.damage.iter().filter(|row| row.table != Corruption::BY_HAND).count() as u64;
     let missing: u64 = memory.gaps.iter().map(|gap| gap.last + 1 - gap.first).sum();
@@ -236,7 +235,7 @@ const HISTOGRAM: &str = "histogram";
 
 type Labels<'a> = &'a [(&'a str, &'a dyn Display)];
 
-/// The text of the answer. Writing to a String cannot fail.
+/// The body of the response. Writing to a `String` cannot fail.
 struct Exposition(String);
 
 impl Exposition {

@@ -25,15 +25,15 @@ use crate::rpc::client::{CallError, Calling, Client};
 use crate::rpc::handle::Handle;
 use crate::rpc::service::Service;
 
-/// The timeout of another node's answer, since a user waits for the page.
+/// The timeout of a call to another node. It is short, since a user waits for the page.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout of calls that take a while. It is longer than the deadline of a proposal.
+/// The timeout of slow calls. It exceeds the deadline of a proposal.
 const LONG_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The user of the page.
 #[derive(Debug, Clone)]
 pub(super) struct Caller {
-    pub(super) known: Principal,
+    pub(super) principal: Principal,
     /// The `Authorization` header for calls to other nodes.
     pub(super) authorization: Option<String>,
 }
@@ -81,7 +81,7 @@ impl Nodes {
         let internal = |error: String| Fault { code: -32603, string: format!("internal error: {method}: {error}") };
         let mut body = Vec::with_capacity(512);
         xmlrpc::to_call(method, params, &mut body).map_err(|error| internal(error.to_string()))?;
-        let answer = self.service.call(&body, &caller.known);
+        let answer = self.service.call(&body, &caller.principal);
         xmlrpc::from_response(&answer, &Limits::RESPONSE).map_err(|error| internal(error.to_string()))?
     }
 
@@ -99,7 +99,7 @@ impl Nodes {
         self.call_with_timeout(TIMEOUT, node, caller, method, params)
     }
 
-    /// Like [`Self::call`], for a call that takes a while.
+    /// Like [`Self::call`], with [`LONG_TIMEOUT`].
     pub(super) fn call_long<P: Serialize + ?Sized, T: DeserializeOwned>(
         &self,
         node: NodeId,
@@ -136,7 +136,7 @@ impl Nodes {
         self.in_parallel(self.handle.peers.addresses().into_keys(), |node| self.call(node, caller, method, params).ok())
     }
 
-    /// Calls a method without parameters of these nodes concurrently, and leaves out those that fail.
+    /// Calls a parameterless method on these nodes concurrently, and omits the nodes that fail.
     pub(super) fn call_each<T: DeserializeOwned + Send>(
         &self,
         nodes: &[NodeId],
@@ -147,7 +147,7 @@ impl Nodes {
         answers.into_iter().filter_map(|(node, answer)| Some((node, answer?))).collect()
     }
 
-    /// The present acceptors of single values, as this node knows them.
+    /// The current Paxos acceptors, according to this node.
     pub(super) fn acceptors(&self, caller: &Caller) -> Vec<u32> {
         let status = self.call_local::<_, Status>(caller, "status", &(Instance::default(),));
         status.iter().flat_map(|status| &status.founders).map(|node| node.number()).collect()
@@ -158,7 +158,7 @@ impl Nodes {
         self.handle.peers.addresses().into_keys().chain([self.handle.node_info.id]).collect()
     }
 
-    /// Runs `ask` for all nodes concurrently, each in its own thread.
+    /// Runs `task` for all nodes concurrently, each in its own thread.
     pub(super) fn in_parallel<T: Send>(
         &self,
         nodes: impl Iterator<Item = NodeId>,
@@ -168,7 +168,7 @@ impl Nodes {
         thread::scope(|scope| {
             let start = |node: NodeId| {
                 let builder = thread::Builder::new().name("page-call".to_owned());
-                // If no thread can be started, the node counts as not answering.
+                // If no thread can be started, the node counts as unreachable.
                 (node, builder.spawn_scoped(scope, move || task(node)).ok())
             };
             let spawned: Vec<_> = nodes.map(start).collect();

@@ -39,7 +39,7 @@ pub(super) static PAGES: [Page; 8] = [
 
 /// The inputs of a page that depend on the request.
 pub(super) struct Context<'a> {
-    /// The id of the state that the page shows. The page asks for the changes since this id.
+    /// The ID of the state that the page shows. The page requests the changes since this ID.
     pub(super) after: &'a str,
     /// The instance that the user chose.
     pub(super) pinned: Option<&'a Instance>,

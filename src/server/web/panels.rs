@@ -20,7 +20,7 @@ use super::view::View;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Panel {
     Stage,
-    /// The stage in the view of another topic than Paxos.
+    /// The stage for a topic other than Paxos.
     View(Topic),
     Controls,
     Xray,
@@ -136,7 +136,7 @@ impl Panel {
     }
 }
 
-/// A panel under its heading, if this node has it and the user may see it. Beside the stage, it has a place
+/// A panel under its heading, if this node has it and the user may see it. On the stage page it also has a container
 /// for its state at the selected step, which hides its elements of the class `current`.
 pub(super) fn section(panel: Panel, view: &View, context: &Context<'_>, selection: Option<&Selection<'_>>) -> Markup {
     let exists = match panel {
@@ -171,7 +171,7 @@ pub(super) fn draw(panel: Panel, view: &View, token: &str) -> Markup {
         Panel::Xray => xray::draw(view),
         Panel::Cluster => cluster::draw(view),
         Panel::Health => cluster::health(view),
-        Panel::Strong => boards::strong(view, token),
+        Panel::Strong => boards::replicated(view, token),
         Panel::Eventual => boards::eventual(view, token),
         Panel::Acceptors => acceptors::draw(view, token),
         Panel::Faults => faults::draw(view, token),
@@ -188,7 +188,7 @@ pub(super) fn draw(panel: Panel, view: &View, token: &str) -> Markup {
     }
 }
 
-/// Shortens a text so that it fits into a cell of a table.
+/// Truncates a string to fit a table cell.
 pub(super) fn short(text: &str) -> String {
     const MAX_CHARS: usize = 120;
     match text.char_indices().nth(MAX_CHARS) {

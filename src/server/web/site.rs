@@ -1,4 +1,4 @@
-//! What makes the pages one application: the navigation, and the interface of the lessons.
+//! The navigation shared by all pages, and the interface of the lessons.
 //!
 //! The tour, the explorer and the museum need the simulator, which depends on this crate. So the program implements
 //! them, and passes them to a lab node as [`Lessons`].
@@ -29,11 +29,11 @@ pub trait Lessons: Send + Sync {
 /// Which pages a user can reach.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Site {
-    /// All of them.
+    /// All pages.
     Lab,
-    /// Those of a real node.
+    /// The pages of a real node.
     Node,
-    /// Those of the simulator, in `synod explore`.
+    /// The pages of the simulator, in `synod explore`.
     Simulator,
 }
 

@@ -25,16 +25,16 @@ use crate::control::race::Case;
 
 const PURPOSE: &str = "Paxos makes these servers agree on one value, even if some crash and messages get lost.";
 
-/// What a user has asked the stage to show.
+/// The run and the step that a user has selected.
 pub(super) struct Selection<'a> {
     pub(super) run: &'a Run,
     pub(super) topic: Topic,
-    /// The index of a step; `None` for the present.
+    /// The index of a step; `None` for the live state.
     pub(super) step: Option<usize>,
 }
 
 impl Selection<'_> {
-    /// A panel at the selected step; empty for the present.
+    /// A panel at the selected step; empty for the live state.
     pub(super) fn moment(&self, panel: Panel) -> Markup {
         self.step.map(|at| moment::draw(panel, self.run, at)).unwrap_or_default()
     }

@@ -16,7 +16,7 @@ use super::nodes::{Caller, Nodes};
 use crate::api::TracePage;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The most events fetched from a node in one poll.
+/// The maximum number of events fetched from a node in one poll.
 const PAGE_SIZE: u64 = 500;
 /// The number of a node's past events that the feed starts with.
 const NODE_BACKLOG: u64 = 60;

@@ -18,23 +18,23 @@ use crate::api::{InstanceRow, Status};
 use crate::api::{ListedQueues, Member, MembersAnswer, QueueRow, RingAnswer};
 use crate::rpc::xray::{Report, acceptors, observe};
 
-/// The most rows in a table, and the most posts on a board.
+/// The maximum number of rows in a table, and of posts on a board.
 pub(super) const ROWS: u32 = 100;
-/// The keys of registered services begin with this.
+/// The key prefix of registered services.
 pub(super) const SERVICES: &str = "service/";
 
 /// The state of the cluster, as this node sees it.
 #[derive(Debug, Clone)]
 pub(super) struct View {
     pub(super) here: Status,
-    /// The other nodes, including some that are not members; `None` for a node that does not answer.
+    /// The other nodes, including some that are not members; `None` for an unreachable one.
     pub(super) others: BTreeMap<NodeId, Option<Status>>,
     pub(super) services: Arc<Services>,
     /// `None` if the node has no eventual board.
     pub(super) eventual: Option<Eventual>,
-    /// The failing links of each node that answered. Empty unless this is a lab.
+    /// The faulty links of each reachable node. Empty unless this is a lab.
     pub(super) links: BTreeMap<NodeId, Vec<LinkRow>>,
-    /// What each node shows in the views of the stage. Empty unless this is a lab.
+    /// Each node's state for the stage's topic views. Empty unless this is a lab.
     pub(super) states: BTreeMap<NodeId, NodeState>,
     /// Each node's part of the distributed hash table.
     pub(super) rings: BTreeMap<NodeId, RingAnswer>,
@@ -48,19 +48,19 @@ pub(super) struct Services {
     pub(super) posts: Vec<PostRow>,
     pub(super) files: Vec<FileRow>,
     pub(super) locks: Vec<LockRow>,
-    /// And whether there are more.
+    /// The rows, and whether there are more.
     pub(super) sessions: (Vec<SessionRow>, bool),
     pub(super) queues: (Vec<QueueRow>, bool),
     pub(super) endpoints: (Vec<KeyRow>, bool),
     pub(super) keys: Vec<KeyRow>,
     pub(super) more_keys: bool,
-    /// Of keys, in the last [`ROWS`] entries; the oldest first.
+    /// The key changes in the last [`ROWS`] log entries, oldest first.
     pub(super) changes: Vec<EventRow>,
     pub(super) learners: Vec<Member>,
 }
 
 impl Services {
-    /// Reads this node's local state, even if it is behind: if the node is cut off, the page still shows what it has.
+    /// Reads this node's local state, even if it is stale, so that the page of a partitioned node still works.
     pub(super) fn read(nodes: &Nodes, caller: &Caller) -> Result<Self, Fault> {
         let local = || ReadOptions { read: Some(Consistency::Local), ..ReadOptions::default() };
         let limited = || ReadOptions { limit: Some(ROWS), ..local() };
@@ -76,7 +76,7 @@ impl Services {
         let limits: LimitsAnswer = nodes.call_local(caller, "kv.limits", &(local(),))?;
         let since = limits.freshness.applied.unwrap_or(0).saturating_sub(ROWS.into());
         let since = since.max(limits.history.map_or(0, |history| history.oldest));
-        // They may be forgotten meanwhile, and the rest of the page is worth showing without them.
+        // The history may have been compacted in the meantime; then the page omits the changes.
         let changes = nodes.call_local(caller, "kv.watch", &("", since, 0)).map(|watched: Watched| watched.events);
         Ok(Self {
             changes: changes.unwrap_or_default(),
@@ -93,7 +93,7 @@ impl Services {
     }
 }
 
-/// The eventual board on this node, and the progress of each node that answered.
+/// The eventual board on this node, and the progress of each reachable node.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Eventual {
     pub(super) entries: Vec<EntryRow>,
@@ -112,7 +112,7 @@ pub(super) struct EntryRow {
     pub(super) server: u32,
 }
 
-/// The members of an answer of `board.eventual.status` that are used here.
+/// The members of the result of `board.eventual.status` that are used here.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub(super) struct BoardStatus {
     /// For each server, the clock up to which the node has all its operations.
@@ -122,7 +122,7 @@ pub(super) struct BoardStatus {
 }
 
 impl Eventual {
-    /// Reads this node's board, and adds the answers of the other nodes.
+    /// Reads this node's board, and adds the statuses of the other nodes.
     pub(super) fn read(
         nodes: &Nodes,
         caller: &Caller,
@@ -157,15 +157,16 @@ impl BoardStatus {
 pub(super) enum Replication {
     /// On this node, and on no other as far as this node knows.
     Local,
-    /// On some other nodes; for the strong board, on a majority.
+    /// On some other nodes; for the replicated board, on a majority.
     Sent,
     /// On all nodes.
     Everywhere,
 }
 
 impl View {
-    /// Asks for the current instance where a status has left it out, because that lists only the first instances.
-    pub(super) fn complete(&mut self, nodes: &Nodes, caller: &Caller) {
+    /// Fetches the current instance from the nodes whose status omits it, since a status lists only the first
+    /// instances.
+    pub(super) fn fetch_current_instance(&mut self, nodes: &Nodes, caller: &Caller) {
         for status in self.others.values_mut().flatten().chain([&mut self.here]) {
             let is_partial = status.counters.get("instances").is_some_and(|&all| all > status.instances.len() as u64);
             if is_partial
@@ -177,12 +178,12 @@ impl View {
         }
     }
 
-    /// The members in order, each with its status if it answered.
+    /// The members in order, each with its status if it is reachable.
     pub(super) fn nodes(&self) -> impl Iterator<Item = (NodeId, Option<&Status>)> {
         self.here.members.iter().map(|member| (member.node, self.status(member.node)))
     }
 
-    /// The acceptors of single-decree Paxos in the same form.
+    /// Like [`Self::nodes`], for the Paxos acceptors.
     pub(super) fn acceptors(&self) -> impl Iterator<Item = (NodeId, Option<&Status>)> {
         self.acceptor_ids().iter().map(|&node| (node, self.status(node)))
     }
@@ -192,7 +193,7 @@ impl View {
         self.here.members.iter().map(|member| member.node).filter(|node| !self.acceptor_ids().contains(node))
     }
 
-    /// The present acceptors. They follow the members shortly after each change.
+    /// The current acceptors. They follow the members shortly after each change.
     pub(super) fn acceptor_ids(&self) -> &[NodeId] {
         acceptors(self.others.values().flatten().chain([&self.here]))
     }
@@ -208,12 +209,12 @@ impl View {
         observe(&reports.collect::<Vec<_>>(), &self.current)
     }
 
-    /// The status of a node; `None` if it does not answer.
+    /// The status of a node; `None` if it is unreachable.
     pub(super) fn status(&self, node: NodeId) -> Option<&Status> {
         if node == self.here.node { Some(&self.here) } else { self.others.get(&node)?.as_ref() }
     }
 
-    /// The members that answer.
+    /// The reachable members.
     pub(super) fn up(&self) -> BTreeSet<NodeId> {
         self.nodes().filter(|(_, status)| status.is_some()).map(|(node, _)| node).collect()
     }
@@ -227,9 +228,9 @@ impl View {
         self.logs().map(|log| log.committed).max().unwrap_or(0)
     }
 
-    /// How far a post on the strong board is replicated. The board shows only committed posts, so a majority always has
-    /// it.
-    pub(super) fn strong_replication(&self, post: &PostRow) -> Replication {
+    /// How far a post on the replicated board has spread. The board shows only committed posts, so a majority always
+    /// has it.
+    pub(super) fn committed_replication(&self, post: &PostRow) -> Replication {
         let applied =
             |status: Option<&Status>| status.and_then(|status| status.log.as_ref()).map_or(0, |log| log.applied);
         let everywhere = self.nodes().all(|(_, status)| applied(status) >= post.counter);

@@ -14,7 +14,7 @@ use std::fmt;
 use synod_lab::trace::{Event, Facts, Header, Kind, Trace};
 use synod_protocol::types::Instance;
 
-/// Where an event stands in the trace. Events in the same place are of one node, and keep their order.
+/// An event's position in the trace. Events with the same key belong to one node, and keep their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct SortKey {
     broadcast: usize,
@@ -31,8 +31,8 @@ enum Part {
     Held,
 }
 
-/// A stretch of a race in which only one proposer acts. A mark in that proposer's trace begins it: the nodes' times are
-/// too rough to tell which of two proposers acted first.
+/// A phase of a race in which only one proposer acts. It begins with a mark in that proposer's trace, because the
+/// nodes' clocks are too imprecise to order two proposers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Turn {
     /// When the race began, in milliseconds since 1970.
@@ -54,8 +54,8 @@ impl Turn {
     }
 }
 
-/// The last race in a merged trace of a lab, as [`super::Played::trace`] has it; also one that still runs. `None` if there is
-/// none, or if a restart or another proposal came after it.
+/// Extracts the last race, finished or not, from a lab's merged trace, in the form of [`super::Played::trace`]. `None`
+/// if there is none, or if a restart or another proposal followed it.
 #[must_use]
 pub fn trace_in(merged: &Trace) -> Option<Trace> {
     let race = merged.events.iter().rev().find_map(Turn::begun_by)?.race;
@@ -65,7 +65,7 @@ pub fn trace_in(merged: &Trace) -> Option<Trace> {
         let mut turn = None;
         for &event in own.rsplit(|event| is_restart(event)).next().unwrap_or_default() {
             turn = Turn::begun_by(event).or(turn);
-            // A node that is down has not heard of the restart after an earlier race.
+            // A node that is down has missed the restart after an earlier race.
             if is_of_race(event) && turn.is_none_or(|turn| turn.race == race) {
                 in_turns.push((turn.map(|turn| turn.number), event));
             }
@@ -87,19 +87,19 @@ pub fn trace_in(merged: &Trace) -> Option<Trace> {
 /// The trace, and the index in `recorded` of each event's cause. `recorded` must have the causes in their order, and the
 /// events of each node in theirs.
 pub(super) fn arrange(nodes: Vec<u32>, down: &[u32], recorded: &[Event]) -> (Trace, Vec<Option<usize>>) {
-    let mut placed = with_sort_keys(recorded);
-    placed.sort_by_key(|(sort_key, _)| *sort_key);
-    let placed = placed.into_iter().map(|(sort_key, event)| (event.clone(), Some(sort_key.cause)));
-    let (events, causes) = down.iter().map(|&node| (crash(node), None)).chain(placed).unzip();
+    let mut keyed = with_sort_keys(recorded);
+    keyed.sort_by_key(|(sort_key, _)| *sort_key);
+    let keyed = keyed.into_iter().map(|(sort_key, event)| (event.clone(), Some(sort_key.cause)));
+    let (events, causes) = down.iter().map(|&node| (crash(node), None)).chain(keyed).unzip();
     let mut trace = Trace { header: Header::of(nodes), events };
     renumber(&mut trace);
     (trace, causes)
 }
 
-/// The events that the trace shows, each with its place.
+/// The events that the trace shows, each with its sort key.
 fn with_sort_keys(recorded: &[Event]) -> Vec<(SortKey, &Event)> {
     let (mut broadcasts, mut causes, mut releases) = (Vec::new(), BTreeMap::new(), BTreeMap::new());
-    let is_cause = |event: &Event| matches!(event.kind, Kind::Call | Kind::Release) || is_to_itself(event);
+    let is_cause = |event: &Event| matches!(event.kind, Kind::Call | Kind::Release) || is_loopback(event);
     for (cause, event) in recorded.iter().enumerate().filter(|(_, event)| is_cause(event)) {
         broadcasts.push((event.node, &event.name, &event.about.ballot));
         broadcasts.dedup();
@@ -107,8 +107,8 @@ fn with_sort_keys(recorded: &[Event]) -> Vec<(SortKey, &Event)> {
         causes.insert(cause, sort_key);
         releases.extend(event.message.as_ref().map(|id| (id, sort_key)));
     }
-    let (mut placed, mut sends) = (Vec::new(), BTreeMap::new());
-    // Of each node: the place of its last step, and of its last release. Two threads record these, in either order.
+    let (mut keyed, mut sends) = (Vec::new(), BTreeMap::new());
+    // For each node, the keys of its last step and of its last release. Two threads record these, in either order.
     let (mut steps, mut requests) = (BTreeMap::new(), BTreeMap::new());
     for (at, event) in recorded.iter().enumerate() {
         let released = event.message.as_ref().and_then(|id| releases.get(id)).copied();
@@ -134,13 +134,13 @@ fn with_sort_keys(recorded: &[Event]) -> Vec<(SortKey, &Event)> {
             released.is_none() || meanwhile.iter().any(|(node, ..)| *node != event.node)
         };
         let is_shown =
-            if matches!(event.kind, Kind::Hold | Kind::Release) { is_overtaken() } else { !is_to_itself(event) };
-        placed.extend(is_shown.then_some((sort_key, event)));
+            if matches!(event.kind, Kind::Hold | Kind::Release) { is_overtaken() } else { !is_loopback(event) };
+        keyed.extend(is_shown.then_some((sort_key, event)));
     }
-    placed
+    keyed
 }
 
-/// Gives the events the clocks and ids that they would have if nothing else had ever happened.
+/// Renumbers clocks and IDs as if the trace contained the only events that ever happened.
 fn renumber(trace: &mut Trace) {
     let nodes = &trace.header.nodes;
     let mut clocks = vec![vec![0; nodes.len()]; nodes.len()];
@@ -190,7 +190,7 @@ fn crash(node: u32) -> Event {
 }
 
 pub(super) fn is_of_race(event: &Event) -> bool {
-    // A learner saves a decision when a client asks for it, which may be at any time.
+    // A learner saves a chosen value when a client reads it, which may be at any time.
     let is_for_reader = event.is(Kind::Save, "Decide") && event.ballot().map(|(_, owner)| owner) != event.node;
     is_answer(event) || event.about.instance.as_deref() == Some(Instance::default().as_str()) && !is_for_reader
 }
@@ -203,7 +203,7 @@ pub(super) fn is_restart(event: &Event) -> bool {
     event.is(Kind::Tell, "Restarted")
 }
 
-/// Whether a proposer's own acceptor gets its Accept. Outside a race no trace has that as a message.
-fn is_to_itself(event: &Event) -> bool {
+/// Whether the event is an Accept from a proposer to its own acceptor. Only races trace that as a message.
+fn is_loopback(event: &Event) -> bool {
     event.kind == Kind::Receive && event.peer == event.node
 }

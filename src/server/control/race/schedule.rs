@@ -6,19 +6,19 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use synod_lab::trace::merge;
-use synod_lab::trace::{Event, Kind as Happening, Trace};
+use synod_lab::trace::{Event, Kind as TraceKind, Trace};
 use synod_protocol::delivery::Kind;
 use synod_protocol::types::{Instance, NodeId, Value};
 
 use super::order::{self, Turn};
-use super::{Acceptors, Line, Observer, in_vain};
+use super::{Acceptors, Line, Observer, timed_out};
 use crate::api::{MAX_EVENTS, Released, TracePage};
-use crate::control::{Error, Nodes, PATIENCE, poll};
+use crate::control::{Error, Nodes, STEP_TIMEOUT, poll};
 
-/// Gates open by themselves after this, should the program that plays be killed. A long race renews them.
+/// The TTL of the gates, in case the controlling process is killed. A long race renews them.
 const GATE_MS: u32 = 40_000;
 const RENEWAL: Duration = Duration::from_secs(5);
-/// A livelock without end keeps about so many of its last events.
+/// The approximate number of recent events that an endless livelock keeps.
 const MAX_KEPT: usize = 20_000;
 
 /// A race in progress. Dropping it opens all gates.
@@ -34,7 +34,7 @@ pub(super) struct Schedule<'a, N: Nodes> {
     acting: Option<NodeId>,
     /// The number of the next event to read at each node.
     next: BTreeMap<NodeId, u64>,
-    /// The nodes that keep a trace only for this race.
+    /// The nodes on which tracing was enabled only for this race.
     switched_on: Vec<NodeId>,
     /// In the order in which they were read.
     events: Vec<Event>,
@@ -77,22 +77,22 @@ impl<'a, N: Nodes> Schedule<'a, N> {
         Ok(schedule)
     }
 
-    /// Has a node begin its first ballot.
+    /// Makes a node start its first ballot.
     pub(super) fn propose(&mut self, node: NodeId, value: &Value) -> Result<(), Error> {
         self.give_turn(node)?;
         let _: IgnoredAny = self.call(node, "lab.propose", &(value,))?;
-        self.wait_for(node, &format!("node {node} to begin a ballot"), |event| event.kind == Happening::Call).map(drop)
+        self.wait_for(node, &format!("node {node} to begin a ballot"), |event| event.kind == TraceKind::Call).map(drop)
     }
 
-    /// Delivers a proposer's oldest held message of a kind to each of these acceptors, and each answer back. Its own acceptor
-    /// comes first, and gets only Accepts. Returns the ballot of the messages.
+    /// Delivers a proposer's oldest held message of a kind to each of these acceptors, and each response back. Its own
+    /// acceptor comes first, and gets only Accepts. Returns the ballot of the messages.
     pub(super) fn deliver(&mut self, from: NodeId, kind: Kind, to: &[NodeId]) -> Result<String, Error> {
         let own = (kind == Kind::Accept && to.contains(&from)).then_some(from);
         self.deliver_each(from, kind, own.into_iter().chain(to.iter().copied().filter(|to| *to != from)))
     }
 
-    /// The same for Accepts that will be refused. The proposer's own acceptor comes last: its refusal is no message in a
-    /// picture, so the ballot would seem to end for no reason.
+    /// Like [`Self::deliver`], for Accepts that will be rejected. The proposer's own acceptor comes last: a diagram
+    /// does not show its Reject, so the ballot would seem to end for no reason.
     pub(super) fn deliver_too_late(&mut self, from: NodeId, to: &[NodeId]) -> Result<String, Error> {
         let own = to.contains(&from).then_some(from);
         self.deliver_each(from, Kind::Accept, to.iter().copied().filter(|to| *to != from).chain(own))
@@ -104,8 +104,8 @@ impl<'a, N: Nodes> Schedule<'a, N> {
             self.read_all(from)?;
             let of =
                 |kind| self.events.iter().filter(move |event| event.kind == kind && event.node == Some(from.number()));
-            let released: BTreeSet<_> = of(Happening::Release).map(|event| &event.message).collect();
-            let held = of(Happening::Hold).filter(|event| !released.contains(&event.message));
+            let released: BTreeSet<_> = of(TraceKind::Release).map(|event| &event.message).collect();
+            let held = of(TraceKind::Hold).filter(|event| !released.contains(&event.message));
             let gate =
                 |event: &Event| Some((event.name.as_ref()?.to_lowercase().parse().ok()?, NodeId::new(event.peer?)?));
             for (kind, to) in held.filter_map(gate).collect::<Vec<_>>() {
@@ -115,8 +115,8 @@ impl<'a, N: Nodes> Schedule<'a, N> {
         Ok(())
     }
 
-    /// Adds a line to the narration, about what has happened so far.
-    pub(super) fn tell(&mut self, line: String) {
+    /// Adds a line about the events so far to the narration.
+    pub(super) fn narrate(&mut self, line: String) {
         self.observer.told(&line);
         self.lines.push((line, self.events.len()));
     }
@@ -144,7 +144,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
     fn close_gates(&mut self) -> Result<(), Error> {
         self.renewed = Instant::now();
         for &from in &self.acceptors.up {
-            // A learner asks the others whenever its timer says so, and would learn the decision at a random moment.
+            // A learner polls its peers on a timer, and would learn the chosen value at a random moment.
             let kinds = [Kind::Learn, Kind::Prepare, Kind::Accept, Kind::Commit];
             for kind in if self.proposers.contains(&from) { &kinds } else { &kinds[..1] } {
                 for to in self.acceptors.all.iter().filter(|to| **to != from || *kind == Kind::Accept) {
@@ -155,7 +155,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
         Ok(())
     }
 
-    /// Notes in a proposer's trace that it acts next, for readers of the traces other than this one.
+    /// Marks in a proposer's trace that it acts next, for other readers of the traces.
     fn give_turn(&mut self, node: NodeId) -> Result<(), Error> {
         if self.acting.replace(node) != Some(node) {
             self.turn.number += 1;
@@ -178,7 +178,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
         Ok(ballot.unwrap_or_else(|| format!("1.{from}")))
     }
 
-    /// Returns the answer; or the loss of the message, if its receiver is down.
+    /// Returns the response event, or the loss event if the receiver is down.
     fn deliver_one(&mut self, from: NodeId, kind: Kind, to: NodeId) -> Result<Event, Error> {
         self.give_turn(from)?;
         let name = kind.name();
@@ -188,17 +188,17 @@ impl<'a, N: Nodes> Schedule<'a, N> {
         })?;
         let what = format!("node {to} to respond to the {name} from {from}");
         if kind == Kind::Commit && self.acceptors.up.contains(&to) {
-            // A proposer does not read the answer to its Commit, so only the receiver's trace has it.
+            // A proposer ignores the response to its Commit, so only the receiver's trace has it.
             self.read(from)?;
-            return self.wait_for(to, &what, |event| event.is(Happening::Send, "Committed"));
+            return self.wait_for(to, &what, |event| event.is(TraceKind::Send, "Committed"));
         }
-        // What the node has received earlier, as an acceptor, may be unread too.
+        // Skip the unread events in which the node received messages as an acceptor.
         let mut has_left = to == from;
         let end = self.wait_for(from, &what, |event| {
-            has_left |= event.kind == Happening::Release;
-            has_left && event.peer == Some(to.number()) && matches!(event.kind, Happening::Receive | Happening::Lose)
+            has_left |= event.kind == TraceKind::Release;
+            has_left && event.peer == Some(to.number()) && matches!(event.kind, TraceKind::Receive | TraceKind::Lose)
         })?;
-        if (end.kind == Happening::Lose) != self.acceptors.down.contains(&to) {
+        if (end.kind == TraceKind::Lose) != self.acceptors.down.contains(&to) {
             let text = format!("node {to} stopped or started during the race; the gates are open again; try again");
             return Err(Error::Unknown(text));
         }
@@ -219,20 +219,24 @@ impl<'a, N: Nodes> Schedule<'a, N> {
         })
     }
 
-    fn wait<T>(&mut self, what: &str, mut look: impl FnMut(&mut Self) -> Result<Option<T>, Error>) -> Result<T, Error> {
+    fn wait<T>(
+        &mut self,
+        what: &str,
+        mut check: impl FnMut(&mut Self) -> Result<Option<T>, Error>,
+    ) -> Result<T, Error> {
         let text = "interrupted; the gates are open again; a value already proposed may still be chosen";
-        let look = || if self.observer.is_interrupted() { Err(Error::Unknown(text.to_owned())) } else { look(self) };
-        poll(PATIENCE, look)?.ok_or_else(|| in_vain(what))
+        let check = || if self.observer.is_interrupted() { Err(Error::Unknown(text.to_owned())) } else { check(self) };
+        poll(STEP_TIMEOUT, check)?.ok_or_else(|| timed_out(what))
     }
 
-    /// Reads the events of a node, with all that follows from the messages that it has received.
+    /// Reads the events of a node, including all effects of the messages that it has received.
     fn read_all(&mut self, node: NodeId) -> Result<(), Error> {
-        // The driver answers this after it has carried out its earlier steps.
+        // A barrier: the driver responds only after it has carried out its earlier steps.
         let _: IgnoredAny = self.call(node, "status", &(Instance::default(),))?;
         self.read(node)
     }
 
-    /// Reads the events that a node has recorded since the last time.
+    /// Reads the events that a node has recorded since the last read.
     fn read(&mut self, node: NodeId) -> Result<(), Error> {
         loop {
             let since = self.next.get(&node).copied().unwrap_or(0);
@@ -260,7 +264,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
 
 impl<N: Nodes> Drop for Schedule<'_, N> {
     fn drop(&mut self) {
-        // A node that does not answer has no gates, or will open them by itself.
+        // A node that does not respond has no gates, or they will expire.
         for &node in &self.acceptors.up {
             _ = self.call::<IgnoredAny>(node, "lab.gate.clear", &());
         }

@@ -1,4 +1,4 @@
-//! Scenarios of the two blackboards. Each story runs on both, so that their endings can be compared.
+//! Scenarios of the two blackboards. Each runs on both, so that the outcomes can be compared.
 
 use std::thread;
 
@@ -8,7 +8,7 @@ use synod_protocol::types::NodeId;
 
 use super::lab::{SHORT_MS, Write, is_indefinite, is_unavailable};
 use super::run::Run;
-use crate::control::{Error, MOMENT};
+use crate::control::{BRIEF_TIMEOUT, Error};
 
 const PIZZA: &str = "Ann: pizza?";
 const PASTA: &str = "Ann: pasta?";
@@ -26,13 +26,13 @@ pub(super) fn clear(run: &Run<'_>) -> Result<(), Error> {
         let Some(post) = earlier else { return Ok(Some(())) };
         match post.id.parse::<u64>() {
             Ok(id) => run.lab.write(settled.leader, &Write::new("board.strong.delete", json!([id])))?,
-            Err(_) => run.lab.ask(settled.leader, "board.eventual.delete", json!([post.id]))?,
+            Err(_) => run.lab.rpc(settled.leader, "board.eventual.delete", json!([post.id]))?,
         };
         Ok(None)
     })
 }
 
-/// Returns the leader and the other nodes, at a board without posts of earlier scenarios.
+/// Prepares the lab, and deletes the posts of earlier scenarios. Returns the leader and the other nodes.
 fn prepare(run: &mut Run<'_>) -> Result<(NodeId, Vec<NodeId>), Error> {
     run.prepare().and_then(|nodes| clear(run).map(|()| nodes))
 }
@@ -53,7 +53,7 @@ fn conclude(run: &mut Run<'_>, why: &str) -> Result<(), Error> {
         [] => "The post is deleted on all boards.".to_owned(),
         texts => format!("All boards show {}.", texts.join(", then ")),
     };
-    run.say("all boards agree", &what, why)
+    run.narrate("all boards agree", &what, why)
 }
 
 /// A client's write to either board.
@@ -61,7 +61,7 @@ struct Edit {
     node: NodeId,
     /// The label and the sentence.
     caption: (&'static str, String),
-    /// The method of the strong board, and that of the eventual one.
+    /// The methods of the replicated and of the eventual board.
     methods: [&'static str; 2],
     arguments: Value,
 }
@@ -92,34 +92,34 @@ impl Edit {
         [modify, delete]
     }
 
-    /// Adds the caption, and returns the write for the strong board.
+    /// Adds the caption, and returns the write for the replicated board.
     fn announce(&self, run: &mut Run<'_>, why: &str) -> Result<Write, Error> {
-        run.say_at(self.node, self.caption.0, &self.caption.1, why)?;
+        run.narrate_at(self.node, self.caption.0, &self.caption.1, why)?;
         Ok(Write::new(self.methods[0], self.arguments.clone()))
     }
 
     fn apply_eventually(&self, run: &mut Run<'_>) -> Result<(), Error> {
         self.announce(run, AT_ONCE)?;
-        run.lab.ask(self.node, self.methods[1], self.arguments.clone()).map(drop)
+        run.lab.rpc(self.node, self.methods[1], self.arguments.clone()).map(drop)
     }
 }
 
-// The strong board.
+// The replicated board.
 
-pub(super) fn strong_concurrent(run: &mut Run<'_>) -> Result<(), Error> {
+pub(super) fn replicated_concurrent(run: &mut Run<'_>) -> Result<(), Error> {
     let (leader, followers) = prepare(run)?;
     begin(run)?;
     overtake(run, leader, Edit::posts([followers[0], followers[1]]))?;
     conclude(run, "The order of arrival at the leader counts. No board ever showed another order.")
 }
 
-pub(super) fn strong_conflict(run: &mut Run<'_>) -> Result<(), Error> {
+pub(super) fn replicated_conflict(run: &mut Run<'_>) -> Result<(), Error> {
     let (leader, followers) = prepare(run)?;
     let posted = run.lab.write(followers[0], &Write::new("board.strong.post", json!([PIZZA])))?;
     begin(run)?;
     if !overtake(run, leader, Edit::conflict([followers[0], followers[1]], &posted["id"]))? {
         let why = "In the leader's order, the post was already deleted.";
-        run.say_at(followers[0], "Ann gets an error", "Ann's change is refused.", why)?;
+        run.narrate_at(followers[0], "Ann gets an error", "Ann's change is refused.", why)?;
     }
     conclude(run, "All nodes apply both writes in the same order.")
 }
@@ -133,10 +133,10 @@ fn overtake(run: &mut Run<'_>, leader: NodeId, [ann, bob]: [Edit; 2]) -> Result<
     let response = thread::scope(|scope| {
         let client = thread::Builder::new().spawn_scoped(scope, || lab.try_write(ann.node, &first));
         let mut second = || {
-            lab.ask(ann.node, "lab.gate.wait", json!(["log.forward", leader, 1, MOMENT.as_millis() as u32]))?;
+            lab.rpc(ann.node, "lab.gate.wait", json!(["log.forward", leader, 1, BRIEF_TIMEOUT.as_millis() as u32]))?;
             lab.write(bob.node, &bob.announce(run, FORWARDS)?)?;
             run.settle()?;
-            run.say("Bob's write is applied", "Bob's write is on all boards.", "Ann's is no longer held back.")
+            run.narrate("Bob's write is applied", "Bob's write is on all boards.", "Ann's is no longer held back.")
         };
         let (result, released) = (second(), lab.release(ann.node));
         result.and(released)?;
@@ -145,7 +145,7 @@ fn overtake(run: &mut Run<'_>, leader: NodeId, [ann, bob]: [Edit; 2]) -> Result<
     run.settle().map(|_| response.is_some())
 }
 
-pub(super) fn strong_partition(run: &mut Run<'_>) -> Result<(), Error> {
+pub(super) fn replicated_partition(run: &mut Run<'_>) -> Result<(), Error> {
     let (leader, followers) = prepare(run)?;
     begin(run)?;
     run.partition(&followers[..run.lab.minority()], "Only the other side has a majority.")?;
@@ -167,11 +167,11 @@ pub(super) fn post_on_both_sides(run: &mut Run<'_>, minority: NodeId, majority: 
         Err(error) => return Err(error),
         Ok(_) => return Err(Error::Unknown("the partition has ended early; play the scenario again".to_owned())),
     };
-    run.say_at(minority, "Ann gets an error", what, "A post needs a majority of all nodes.")?;
+    run.narrate_at(minority, "Ann gets an error", what, "A post needs a majority of all nodes.")?;
     let write = bob.announce(run, "That is the majority's side.")?;
     run.lab.write(majority, &write)?;
     run.settle()?;
-    run.say("Bob's post is committed", "Bob's post is committed.", "Only the majority's side can post.")
+    run.narrate("Bob's post is committed", "Bob's post is committed.", "Only the majority's side can post.")
 }
 
 // The eventual board.
@@ -185,7 +185,7 @@ pub(super) fn eventual_concurrent(run: &mut Run<'_>) -> Result<(), Error> {
 
 pub(super) fn eventual_conflict(run: &mut Run<'_>) -> Result<(), Error> {
     let (highest, others) = prepare(run)?;
-    let posted = run.lab.ask(highest, "board.eventual.post", json!([PIZZA]))?;
+    let posted = run.lab.rpc(highest, "board.eventual.post", json!([PIZZA]))?;
     begin(run)?;
     cross(run, Edit::conflict([highest, others[0]], &posted["id"]))?;
     conclude(run, "A delete beats every change. Ann's change was confirmed, and is lost.")
@@ -200,14 +200,14 @@ fn cross(run: &mut Run<'_>, edits: [Edit; 2]) -> Result<(), Error> {
         lab.hold("eventual.spread", edit.node, &lab.members)?;
         edit.apply_eventually(run)?;
     }
-    run.say(
+    run.narrate(
         "the boards differ",
         "Both writes are confirmed, and the boards differ.",
         "The messages are still on their way.",
     )?;
     for author in authors {
         for node in lab.others(&[author]) {
-            lab.ask(author, "lab.gate.release", json!(["eventual.spread", node]))?;
+            lab.rpc(author, "lab.gate.release", json!(["eventual.spread", node]))?;
         }
     }
     lab.wait_briefly(|cluster| cluster.values().is_sorted_by(|one, next| one.eventual == next.eventual))?;
@@ -225,7 +225,7 @@ pub(super) fn eventual_partition(run: &mut Run<'_>) -> Result<(), Error> {
             side.iter().filter_map(|node| cluster.get(node)).is_sorted_by(|one, next| one.eventual == next.eventual)
         })?;
     }
-    run.say(
+    run.narrate(
         "the boards differ",
         "Both posts are confirmed, and the two sides differ.",
         "Neither knows the other's post.",

@@ -40,11 +40,11 @@ pub(super) fn partition(run: &mut Run<'_>) -> Result<(), Error> {
     })?;
     run.settle()?;
     let why = "Bully cannot tell a partition from a crash. Only a majority grants an epoch.";
-    run.say("two coordinators", &format!("There are two coordinators: {rival} and {highest}."), why)?;
+    run.narrate("two coordinators", &format!("There are two coordinators: {rival} and {highest}."), why)?;
     post_on_both_sides(run, rival, highest)?;
     let leader = run.heal("The lower coordinator reaches higher nodes again.")?.leader;
     let why = "The election alone allows two coordinators; the log's majority rule keeps the data safe.";
-    run.say("one coordinator", &format!("{leader} is the only coordinator again."), why)
+    run.narrate("one coordinator", &format!("{leader} is the only coordinator again."), why)
 }
 
 fn victim(run: &Run<'_>) -> Result<NodeId, Error> {
@@ -65,5 +65,5 @@ fn conclude(run: &mut Run<'_>, verb: &str) -> Result<(), Error> {
     let leader = run.settle()?.leader;
     run.collect()?;
     let what = format!("{leader} {verb}, after {} messages.", election_messages(&run.events));
-    run.say("the election is over", &what, HIGHEST_WINS)
+    run.narrate("the election is over", &what, HIGHEST_WINS)
 }

@@ -12,12 +12,12 @@ use synod_lab::topics::NodeState;
 use synod_protocol::faults::{FaultKind, UNAVAILABLE};
 use synod_protocol::types::NodeId;
 
-use crate::control::{self, Error, MOMENT, Nodes};
+use crate::control::{self, BRIEF_TIMEOUT, Error, Nodes};
 use crate::rpc::client::CallError;
 use crate::rpc::topics::States;
 
 /// How long the nodes may take to reach an expected state.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL: Duration = Duration::from_millis(25);
 /// Faults and the recording end after this time, even if the scenario's process is killed.
 pub(super) const TTL_MS: u32 = 60_000;
@@ -81,13 +81,13 @@ impl<'a> Lab<'a> {
         Self { nodes, members, interrupted }
     }
 
-    pub(super) fn ask(&self, node: NodeId, method: &str, params: Value) -> Result<Value, Error> {
+    pub(super) fn rpc(&self, node: NodeId, method: &str, params: Value) -> Result<Value, Error> {
         self.nodes.call_any(node, method, &params).map_err(|error| Error::Call(node, error))
     }
 
     pub(super) fn send_once(&self, node: NodeId, write: &Write) -> Result<Value, Error> {
         let params = write.arguments.as_array().into_iter().flatten().chain([&write.options]);
-        self.ask(node, write.method, params.cloned().collect())
+        self.rpc(node, write.method, params.cloned().collect())
     }
 
     /// Sends a write until it has an outcome, as a client would. `None` means that the service has refused it.
@@ -119,16 +119,16 @@ impl<'a> Lab<'a> {
     /// Like [`Self::wait`], for a condition that an unplanned election can prevent.
     pub(super) fn wait_briefly(&self, holds: impl Fn(&Cluster) -> bool) -> Result<Cluster, Error> {
         let began = Instant::now();
-        self.wait("the nodes", |cluster| holds(cluster) || began.elapsed() > MOMENT)
+        self.wait("the nodes", |cluster| holds(cluster) || began.elapsed() > BRIEF_TIMEOUT)
     }
 
-    pub(super) fn until<T>(&self, what: &str, mut look: impl FnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
+    pub(super) fn until<T>(&self, what: &str, mut check: impl FnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
         let began = Instant::now();
-        while began.elapsed() < PATIENCE {
+        while began.elapsed() < STEP_TIMEOUT {
             if self.interrupted.load(Ordering::Relaxed) {
                 return Err(Error::Unknown("the scenario was interrupted; 'status' shows the nodes".to_owned()));
             }
-            if let Some(found) = look()? {
+            if let Some(found) = check()? {
                 return Ok(found);
             }
             thread::sleep(POLL);
@@ -139,16 +139,16 @@ impl<'a> Lab<'a> {
     /// Holds one kind of message from a node to some others.
     pub(super) fn hold(&self, method: &str, from: NodeId, to: &[NodeId]) -> Result<(), Error> {
         let mut others = to.iter().filter(|to| **to != from);
-        others.try_for_each(|to| self.ask(from, "lab.gate.hold", json!([method, to, TTL_MS])).map(drop))
+        others.try_for_each(|to| self.rpc(from, "lab.gate.hold", json!([method, to, TTL_MS])).map(drop))
     }
 
     /// Sends all messages that a node holds.
     pub(super) fn release(&self, from: NodeId) -> Result<(), Error> {
-        self.ask(from, "lab.gate.clear", json!([])).map(drop)
+        self.rpc(from, "lab.gate.clear", json!([])).map(drop)
     }
 
     pub(super) fn cut(&self, from: NodeId, to: NodeId) -> Result<(), Error> {
-        self.ask(from, "lab.link.cut", json!([to, TTL_MS])).map(drop)
+        self.rpc(from, "lab.link.cut", json!([to, TTL_MS])).map(drop)
     }
 
     pub(super) fn others(&self, excluded: &[NodeId]) -> Vec<NodeId> {

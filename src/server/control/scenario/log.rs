@@ -33,7 +33,7 @@ pub(super) fn failover(run: &mut Run<'_>) -> Result<(), Error> {
     let cluster = run.lab.wait_briefly(|cluster| cluster.get(&witness).is_some_and(has_entry))?;
     let holders = Vec::from_iter(cluster.iter().filter(|(_, state)| has_entry(state)).map(|(node, _)| node.number()));
     let why = if is_confirmed { "The client has its confirmation." } else { "The client has no confirmation." };
-    run.say("mid-write", &format!("The entry is accepted by {}.", list(&holders)), why)?;
+    run.narrate("mid-write", &format!("The entry is accepted by {}.", list(&holders)), why)?;
     run.crash(leader, &format!("The leader {leader} crashes."), "The others elect the node with the newest log.")?;
     control::end_faults(&run.lab)?;
     let settled = run.settle()?;
@@ -41,9 +41,9 @@ pub(super) fn failover(run: &mut Run<'_>) -> Result<(), Error> {
         true => ("has discarded", "No node of its majority had the entry, so it was not committed."),
         false => ("has committed", "The entry might have been committed, so a new leader must keep it."),
     };
-    run.say("a new leader", &format!("The new leader {} {verb} the entry.", settled.leader), why)?;
+    run.narrate("a new leader", &format!("The new leader {} {verb} the entry.", settled.leader), why)?;
     let what = format!("The client retries at {}, with the same request ID.", settled.leader);
-    run.say_at(settled.leader, "client retries", &what, "The ID lets the nodes recognise a duplicate.")?;
+    run.narrate_at(settled.leader, "client retries", &what, "The ID lets the nodes recognise a duplicate.")?;
     run.lab.write(settled.leader, &write.with("deadline_ms", 5000))?;
     run.notices.push(format!("{leader} stays down until you start it."));
     conclude(run, "The line was sent twice, and is appended once.")
@@ -57,7 +57,7 @@ pub(super) fn catch_up(run: &mut Run<'_>) -> Result<(), Error> {
         run.lab.write(leader, &write)?;
         run.settle()?;
     }
-    run.say(
+    run.narrate(
         "a follower is behind",
         &format!("{} has missed both lines.", followers[0]),
         "Its log is shorter, but not wrong.",
@@ -78,11 +78,11 @@ fn begin(run: &mut Run<'_>) -> Result<(NodeId, Vec<NodeId>), Error> {
 }
 
 fn announce(run: &mut Run<'_>, node: NodeId, line: &str, why: &str) -> Result<Write, Error> {
-    run.say_at(node, &format!("client appends {line}"), &format!("A client appends '{line}' at {node}."), why)?;
+    run.narrate_at(node, &format!("client appends {line}"), &format!("A client appends '{line}' at {node}."), why)?;
     Ok(Write::new("files.append", json!([NAME, line])))
 }
 
 fn conclude(run: &mut Run<'_>, why: &str) -> Result<(), Error> {
     let lines = run.settle()?.state.file.join("', '");
-    run.say("all files agree", &format!("On every running node, the file is '{lines}'."), why)
+    run.narrate("all files agree", &format!("On every running node, the file is '{lines}'."), why)
 }

@@ -17,7 +17,7 @@ pub(super) fn queue(run: &mut Run<'_>) -> Result<(), Error> {
     clients.iter().try_for_each(|&(client, node)| request(run, client, node).map(drop))?;
     for &(client, node) in &clients[..2] {
         let what = format!("{client} releases the lock.");
-        run.say_at(node, &format!("{client} releases"), &what, "That ends the critical section.")?;
+        run.narrate_at(node, &format!("{client} releases"), &what, "That ends the critical section.")?;
         run.lab.write(node, &Write::new("lock.release", json!([NAME, client, lock(run)?.token])))?;
         report_holder(run, "Requests are granted in their order, each with a higher token.")?;
     }
@@ -31,7 +31,7 @@ pub(super) fn crash(run: &mut Run<'_>) -> Result<(), Error> {
     let token = request(run, "Ann", ann)?.token;
     request(run, "Bob", bob)?;
     let what = format!("Ann renews her lease for {LAST_LEASE_MS} ms.");
-    run.say_at(ann, "Ann renews", &what, "A grant ends unless its holder keeps renewing it.")?;
+    run.narrate_at(ann, "Ann renews", &what, "A grant ends unless its holder keeps renewing it.")?;
     run.lab.write(ann, &Write::new("lock.renew", json!([NAME, "Ann", token, LAST_LEASE_MS])))?;
     run.crash(ann, &format!("Ann's machine {ann} crashes."), "Without a lease, Bob would wait forever.")?;
     run.lab.wait("the lease to expire", |cluster| {
@@ -40,7 +40,7 @@ pub(super) fn crash(run: &mut Run<'_>) -> Result<(), Error> {
     report_holder(run, "Ann's lease has expired.")?;
     run.start(ann, &format!("{ann} recovers."), "Ann still believes that she holds the lock.")?;
     run.settle()?;
-    run.say_at(
+    run.narrate_at(
         ann,
         "Ann writes",
         &format!("Ann writes with her token {token}."),
@@ -50,7 +50,7 @@ pub(super) fn crash(run: &mut Run<'_>) -> Result<(), Error> {
     let outcome = if run.lab.try_write(ann, &write)?.is_some() { "applied" } else { "refused" };
     let Lock { holder, token, .. } = lock(run)?;
     let what = format!("Ann's write is {outcome}: {holder} holds the lock, with token {token}.");
-    run.say(&format!("the write is {outcome}"), &what, "A fencing token keeps a former holder out.")?;
+    run.narrate(&format!("the write is {outcome}"), &what, "A fencing token keeps a former holder out.")?;
     free_lock(run)
 }
 
@@ -74,7 +74,7 @@ fn free_lock(run: &Run<'_>) -> Result<(), Error> {
 
 fn request(run: &mut Run<'_>, client: &str, node: NodeId) -> Result<Lock, Error> {
     let what = format!("{client} requests the lock at {node}.");
-    run.say_at(node, &format!("{client} requests"), &what, "The request goes to the leader.")?;
+    run.narrate_at(node, &format!("{client} requests"), &what, "The request goes to the leader.")?;
     // The call returns by its deadline, and the client stays in the queue.
     let write = Write::new("lock.acquire", json!([NAME, client, TTL_MS, TTL_MS])).with("deadline_ms", SHORT_MS);
     run.lab.write(node, &write)?;
@@ -83,14 +83,14 @@ fn request(run: &mut Run<'_>, client: &str, node: NodeId) -> Result<Lock, Error>
         report_holder(run, "The lock was free.")?;
     } else {
         let why = format!("{} is in the critical section.", lock.holder);
-        run.say(&format!("{client} waits"), &format!("{client} waits in the queue."), &why)?;
+        run.narrate(&format!("{client} waits"), &format!("{client} waits in the queue."), &why)?;
     }
     Ok(lock)
 }
 
 fn report_holder(run: &mut Run<'_>, why: &str) -> Result<(), Error> {
     let Lock { holder, token, .. } = lock(run)?;
-    run.say(&format!("grant to {holder}"), &format!("{holder} is granted the lock, with token {token}."), why)
+    run.narrate(&format!("grant to {holder}"), &format!("{holder} is granted the lock, with token {token}."), why)
 }
 
 fn lock(run: &Run<'_>) -> Result<Lock, Error> {

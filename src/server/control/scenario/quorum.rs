@@ -24,39 +24,39 @@ pub(super) fn stale(run: &mut Run<'_>) -> Result<(), Error> {
 fn restoring_sizes(run: &mut Run<'_>, read: usize, write: usize) -> Result<(), Error> {
     let (reader, others) = run.prepare()?;
     let (lab, clients) = (run.lab.clone(), [others[0], reader]);
-    let before: Result<Vec<_>, _> = clients.iter().map(|&node| lab.ask(node, "register.quorum", json!([]))).collect();
+    let before: Result<Vec<_>, _> = clients.iter().map(|&node| lab.rpc(node, "register.quorum", json!([]))).collect();
     let mut before = clients.into_iter().zip(before?);
     let result = write_and_read(run, clients, read, write);
     let restored = before.try_for_each(|(node, sizes)| {
-        lab.ask(node, "register.quorum", json!([sizes["read"], sizes["write"]])).map(drop)
+        lab.rpc(node, "register.quorum", json!([sizes["read"], sizes["write"]])).map(drop)
     });
     result.and(restored)
 }
 
 fn write_and_read(run: &mut Run<'_>, [writer, reader]: [NodeId; 2], read: usize, write: usize) -> Result<(), Error> {
     let (lab, count) = (run.lab.clone(), run.lab.members.len());
-    lab.ask(writer, "register.quorum", json!([count, count]))?;
-    lab.ask(writer, "register.write", json!([NAME, "old"]))?;
+    lab.rpc(writer, "register.quorum", json!([count, count]))?;
+    lab.rpc(writer, "register.write", json!([NAME, "old"]))?;
     for node in [writer, reader] {
-        lab.ask(node, "register.quorum", json!([read, write]))?;
+        lab.rpc(node, "register.quorum", json!([read, write]))?;
     }
     let why = "A read waits for R nodes, and a write for W, of N.";
     run.begin(&format!("All nodes hold 'old'. R = {read}, W = {write}, N = {count}."), why)?;
 
     lab.hold("register.store", writer, &lab.members[write..])?;
     let why = "It finds the highest timestamp, and stores with a higher one.";
-    run.say_at(writer, "client writes new", &format!("A client writes 'new' at {writer}."), why)?;
-    let written = lab.ask(writer, "register.write", json!([NAME, "new"]))?;
+    run.narrate_at(writer, "client writes new", &format!("A client writes 'new' at {writer}."), why)?;
+    let written = lab.rpc(writer, "register.write", json!([NAME, "new"]))?;
     let timestamp = written["timestamp"].as_str();
     let holders = lab.states()?.into_iter().filter(|(_, it)| it.register.as_ref().map(|held| &*held.1) == timestamp);
     run.setting.write_set = holders.map(|(node, _)| node.number()).collect();
     let what = format!("The write is confirmed by {}.", list(&run.setting.write_set));
-    run.say("the write is confirmed", &what, "The messages to the other nodes are slow.")?;
+    run.narrate("the write is confirmed", &what, "The messages to the other nodes are slow.")?;
 
     lab.hold("register.query", reader, &lab.members[..count - read])?;
     let why = "It returns the newest value among the first R responses.";
-    run.say_at(reader, "client reads", &format!("Then a client reads at {reader}."), why)?;
-    let response = lab.ask(reader, "register.read", json!([NAME]))?;
+    run.narrate_at(reader, "client reads", &format!("Then a client reads at {reader}."), why)?;
+    let response = lab.rpc(reader, "register.read", json!([NAME]))?;
     let value = response["value"].as_str().unwrap_or_default();
     if value == "new" {
         // The read has written the value back.
@@ -74,5 +74,9 @@ fn write_and_read(run: &mut Run<'_>, [writer, reader]: [NodeId; 2], read: usize,
         }
         _ => (format!("overlap in {}", list(&shared)), format!("{read} + {write} > {count}, so they always overlap.")),
     };
-    run.say(&format!("the read returns {value}"), &format!("The read returns '{value}': the two sets {overlap}."), &why)
+    run.narrate(
+        &format!("the read returns {value}"),
+        &format!("The read returns '{value}': the two sets {overlap}."),
+        &why,
+    )
 }

@@ -85,8 +85,8 @@ impl<'a> Run<'a> {
             if is_textbook || !self.has_leader() || Some(leader) == wanted {
                 return Ok(Some(leader));
             }
-            // The next look shows whether it has worked.
-            _ = self.lab.ask(leader, "cluster.transfer", json!([wanted]));
+            // The next poll shows whether it has worked.
+            _ = self.lab.rpc(leader, "cluster.transfer", json!([wanted]));
             Ok(None)
         })?;
         Ok((leader, self.lab.others(&[leader])))
@@ -130,16 +130,16 @@ impl<'a> Run<'a> {
         for node in self.lab.others(&Vec::from_iter(self.cursors.keys().copied())) {
             self.record_crash(node);
         }
-        self.say("the scenario begins", what, why)
+        self.narrate("the scenario begins", what, why)
     }
 
     /// Adds a caption for the whole cluster, after all events so far.
-    pub(super) fn say(&mut self, label: &str, what: &str, why: &str) -> Result<(), Error> {
+    pub(super) fn narrate(&mut self, label: &str, what: &str, why: &str) -> Result<(), Error> {
         self.collect().map(|()| self.events.push(self.caption(None, label, what, why)))
     }
 
     /// Adds a caption about one node or its client, after all events so far.
-    pub(super) fn say_at(&mut self, node: NodeId, label: &str, what: &str, why: &str) -> Result<(), Error> {
+    pub(super) fn narrate_at(&mut self, node: NodeId, label: &str, what: &str, why: &str) -> Result<(), Error> {
         self.collect().map(|()| self.events.push(self.caption(Some(node), label, what, why)))
     }
 
@@ -189,7 +189,7 @@ impl<'a> Run<'a> {
 
     pub(super) fn partition(&mut self, side: &[NodeId], why: &str) -> Result<(), Error> {
         self.setting.cut_off = numbers(side);
-        self.say("partition", &format!("A partition cuts off {}.", list(&numbers(side))), why)?;
+        self.narrate("partition", &format!("A partition cuts off {}.", list(&numbers(side))), why)?;
         for other in self.lab.others(side) {
             side.iter().try_for_each(|&node| self.lab.cut(node, other).and_then(|()| self.lab.cut(other, node)))?;
         }
@@ -198,7 +198,7 @@ impl<'a> Run<'a> {
 
     pub(super) fn heal(&mut self, why: &str) -> Result<Settled, Error> {
         self.setting.cut_off.clear();
-        self.say("the partition heals", "The partition heals.", why)?;
+        self.narrate("the partition heals", "The partition heals.", why)?;
         control::end_faults(&self.lab)?;
         self.settle()
     }

@@ -10,7 +10,7 @@ use synod_protocol::registry::Message as Registered;
 
 use super::*;
 
-/// Lists what there is, and says which of it a message is.
+/// Defines the list of message kinds, and a function that classifies a message.
 macro_rules! kinds {
     ($($kind:pat),+ $(,)?) => {
         const KINDS: &[&str] = &[$(stringify!($kind)),+];
@@ -18,7 +18,7 @@ macro_rules! kinds {
         fn kind(message: &Message) -> &'static str {
             match message {
                 $($kind => stringify!($kind),)+
-                // The others have such a table in their own folders.
+                // Other registered protocols have such a table in their own directories.
                 Message::Registered(_) => "a message of the registry's protocols",
             }
         }
@@ -132,9 +132,9 @@ kinds! {
 
 #[test]
 fn every_message_has_a_sample() {
-    let answers = paxos_answers().into_iter().map(|(_, answer)| answer);
-    // No node sends the last one: it is what an answer of a later generation is taken for.
-    let all = paxos().into_iter().chain(answers).chain(others()).chain([Message::Elsewhere]);
+    let responses = paxos_responses().into_iter().map(|(_, response)| response);
+    // `Elsewhere` is never sent: it is derived from a response of a later generation.
+    let all = paxos().into_iter().chain(responses).chain(others()).chain([Message::Elsewhere]);
     let known: BTreeSet<&str> = all.map(|message| kind(&message)).collect();
     let missing: Vec<&&str> = KINDS.iter().filter(|kind| !known.contains(*kind)).collect();
     assert!(missing.is_empty(), "{missing:#?}");

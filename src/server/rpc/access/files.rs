@@ -38,12 +38,12 @@ pub enum AccessError {
         /// The system's error.
         source: io::Error,
     },
-    /// The credentials file has a caller of this name already.
+    /// The user already exists in the credentials file.
     #[error("{path}: user {name} already exists; pass --replace to replace the secret; nothing was changed")]
     Exists {
         /// The file.
         path: PathBuf,
-        /// The caller's name.
+        /// The user's name.
         name: String,
     },
     /// The secret or the confirmation could not be written to standard output, so nothing was done.
@@ -54,7 +54,7 @@ pub enum AccessError {
     Malformed {
         /// The file.
         path: PathBuf,
-        /// What is invalid.
+        /// A description of the error.
         what: String,
     },
 }
@@ -66,14 +66,14 @@ pub(super) struct Entry {
     pub(super) role: Role,
     /// An Argon2 hash in PHC form.
     pub(super) secret: String,
-    /// The names that the caller may use. Without this member it may use all, and with an empty list none.
+    /// The user's access rules. If absent, all names are allowed; if empty, none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) allow: Rules,
 }
 
 impl Entry {
-    /// What is wrong with the role and the rules together.
-    fn fault(&self, name: &str) -> Option<String> {
+    /// Why the role and the rules are incompatible, if they are.
+    fn conflict(&self, name: &str) -> Option<String> {
         let rules = self.allow.as_deref()?;
         match self.role {
             Role::Admin => Some(format!("{name} has the role admin, which is unrestricted and takes no access rules")),
@@ -87,10 +87,11 @@ impl Entry {
 
 pub(super) type Entries = BTreeMap<String, Entry>;
 
-/// Adds a caller to a credentials file, as a client if no role is given. With rules it may use only the names in them. If
-/// `replaces` is set, a caller that is in the file gets a new secret, and keeps its role and its rules unless there are new
-/// ones; if it becomes an administrator, its rules end. `tell` must show the secret to the operator, since it is stored
-/// nowhere else; if `tell` fails, the file does not change.
+/// Adds a user to a credentials file, with the role `client` by default. `rules` restrict the names that it may use.
+///
+/// With `replaces`, an existing user gets a new secret, and keeps its role and rules unless new ones are given;
+/// becoming an admin clears the rules. `tell` must show the secret to the operator, since it is stored nowhere else; if
+/// `tell` fails, the file does not change.
 ///
 /// # Errors
 /// The name is invalid or in the file already, the role takes no such rules, the file cannot be read or written, or
@@ -109,8 +110,8 @@ pub fn add(
         let what = format!("invalid user name '{}': use letters, digits, '-', '_' and '.'", name.escape_debug());
         return Err(AccessError::Malformed { path: path.to_owned(), what });
     }
-    let whole = AtomicFile::open(path)?;
-    let mut entries = if whole.target.exists() { read_entries(path)? } else { Entries::new() };
+    let file = AtomicFile::open(path)?;
+    let mut entries = if file.target.exists() { read_entries(path)? } else { Entries::new() };
     let old = entries.get(name);
     if !replaces && old.is_some() {
         return Err(AccessError::Exists { path: path.to_owned(), name: name.to_owned() });
@@ -123,25 +124,25 @@ pub fn add(
         secret: hash(&secret)?,
         allow: rules.map(Arc::from).or(old_rules),
     };
-    if let Some(what) = entry.fault(name) {
+    if let Some(what) = entry.conflict(name) {
         return Err(AccessError::Malformed { path: path.to_owned(), what: format!("{what}; nothing was changed") });
     }
     entries.insert(name.to_owned(), entry);
-    whole.replace(&entries, || tell(&secret))
+    file.replace(&entries, || tell(&secret))
 }
 
-/// Gives a caller with rules further ones, and calls `tell`. Its secret stays the same.
+/// Adds access rules to a user that already has some, and calls `tell`. The secret stays the same.
 ///
 /// # Errors
-/// The caller is not in the file or has no rules, its role takes no such rules, the file cannot be read or written, or
-/// `tell` fails; then the file does not change.
+/// The user does not exist or has no rules, its role takes no such rules, the file cannot be read or written, or `tell`
+/// fails; then the file does not change.
 pub fn allow(
     path: &Path,
     name: &str,
     rules: Vec<Rule>,
     tell: impl FnOnce() -> io::Result<()>,
 ) -> Result<(), AccessError> {
-    let whole = AtomicFile::open(path)?;
+    let file = AtomicFile::open(path)?;
     let mut entries = read_entries(path)?;
     let wrong = |what: &str| {
         let what = format!("{what}; nothing was changed");
@@ -155,28 +156,28 @@ pub fn allow(
     };
     let new: Vec<Rule> = rules.into_iter().filter(|rule| !old.contains(rule)).collect();
     entry.allow = Some(old.iter().cloned().chain(new).collect());
-    if let Some(what) = entry.fault(name) {
+    if let Some(what) = entry.conflict(name) {
         return Err(wrong(&what));
     }
-    whole.replace(&entries, tell)
+    file.replace(&entries, tell)
 }
 
-/// Removes a caller from a credentials file, and calls `tell`. If the caller is not in the file, this returns `false`
-/// without calling `tell` or writing the file.
+/// Removes a user from a credentials file, and calls `tell`. If there is no such user, returns `false` without calling
+/// `tell` or writing the file.
 ///
 /// # Errors
 /// The file cannot be read or written, or `tell` fails; then the file does not change.
 pub fn remove(path: &Path, name: &str, tell: impl FnOnce() -> io::Result<()>) -> Result<bool, AccessError> {
-    let whole = AtomicFile::open(path)?;
+    let file = AtomicFile::open(path)?;
     let mut entries = read_entries(path)?;
     if entries.remove(name).is_none() {
         return Ok(false);
     }
-    whole.replace(&entries, tell)?;
+    file.replace(&entries, tell)?;
     Ok(true)
 }
 
-/// The callers in a credentials file, with their roles and rules.
+/// The users in a credentials file, with their roles and rules.
 ///
 /// # Errors
 /// The file cannot be read.
@@ -192,14 +193,14 @@ pub fn make_cluster_secret(path: &Path, tell: impl FnOnce() -> io::Result<()>) -
     let secret = random_secret()?;
     let io = |source| AccessError::Io { path: path.to_owned(), source };
     let path = &target_of(path).map_err(io)?;
-    let mut file = private(path, true).map_err(io)?;
+    let mut file = open_private(path, true).map_err(io)?;
     let written = file.write_all(format!("{secret}\n").as_bytes()).and_then(|()| file.sync_all()).map_err(io);
-    let told = written.and_then(|()| tell().map_err(AccessError::Untold));
-    if told.is_err() {
+    let reported = written.and_then(|()| tell().map_err(AccessError::Untold));
+    if reported.is_err() {
         // The operator does not know of the file, so it must not stay.
         _ = fs::remove_file(path);
     }
-    told
+    reported
 }
 
 pub(super) fn read_entries(path: &Path) -> Result<Entries, AccessError> {
@@ -212,7 +213,7 @@ pub(super) fn read_entries(path: &Path) -> Result<Entries, AccessError> {
         if entry.role == Role::Peer {
             return Err(malformed(format!("{name} has the role peer, which is reserved for the cluster secret")));
         }
-        if let Some(what) = entry.fault(name) {
+        if let Some(what) = entry.conflict(name) {
             return Err(malformed(what));
         }
     }
@@ -278,7 +279,7 @@ impl AtomicFile {
 
     fn write(&self, temporary: &Path, text: &str) -> Result<(), AccessError> {
         let io = |source| AccessError::Io { path: self.path.clone(), source };
-        let mut file = private(temporary, false).map_err(io)?;
+        let mut file = open_private(temporary, false).map_err(io)?;
         file.write_all(text.as_bytes()).map_err(io)?;
         match fs::metadata(&self.target) {
             Ok(old) => {
@@ -312,7 +313,7 @@ fn target_of(path: &Path) -> io::Result<PathBuf> {
 }
 
 /// Opens a file that only its owner can read.
-fn private(path: &Path, must_be_new: bool) -> io::Result<File> {
+fn open_private(path: &Path, must_be_new: bool) -> io::Result<File> {
     File::options().write(true).create(true).create_new(must_be_new).truncate(!must_be_new).mode(0o600).open(path)
 }
 
@@ -325,7 +326,7 @@ pub(super) fn random_secret() -> Result<String, AccessError> {
     Ok(URL_SAFE_NO_PAD.encode(bytes))
 }
 
-/// The hash of a secret, as it stands in the file.
+/// Hashes a secret for the credentials file.
 pub(super) fn hash(secret: &str) -> Result<String, AccessError> {
     hashing::hash(secret)
         .map_err(|error| AccessError::Malformed { path: PathBuf::from("argon2"), what: error.to_string() })
@@ -338,7 +339,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rules_are_added_to_rules_only() {
+    fn allow_extends_only_users_that_have_rules() {
         let dir = tempfile::TempDir::new().unwrap();
         let file = dir.path().join("credentials.toml");
         let rules = |texts: &[&str]| -> Vec<Rule> { texts.iter().map(|text| text.parse().unwrap()).collect() };
@@ -362,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_secret_leaves_role_and_rules_as_they_are() {
+    fn replacing_a_secret_keeps_role_and_rules() {
         use Role::{Admin, Client, Reader};
         let dir = tempfile::TempDir::new().unwrap();
         let file = dir.path().join("credentials.toml");

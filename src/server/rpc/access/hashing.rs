@@ -10,7 +10,7 @@
 //! legitimate client therefore waits for the hash in progress, but not for queued guesses.
 //!
 //! After [`FREE_GUESSES`] wrong secrets from an address, the node computes no hash for it for one second. This backoff
-//! doubles with every further wrong secret, up to [`LONGEST_PAUSE`].
+//! doubles with every further wrong secret, up to [`MAX_BACKOFF`].
 //!
 //! # Caveats
 //!
@@ -32,28 +32,28 @@ use subtle::ConstantTimeEq;
 
 use super::{Denied, Secret};
 
-/// The most credentials that wait for their turn.
-const WAITING: usize = 64;
-/// The most calls that share a hash.
-const SHARING: usize = 64;
-/// The wrong secrets that an address may send before the node puts it off. Many programs may share an address, and each may
+/// The maximum number of queued attempts.
+const MAX_WAITING: usize = 64;
+/// The maximum number of calls that share one hash computation.
+const MAX_SHARING: usize = 64;
+/// The number of wrong secrets after which an address is throttled. Many programs may share an address, and each may
 /// hold an old secret.
 const FREE_GUESSES: u32 = 32;
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(60);
-/// An address is forgotten when it has sent no wrong secret for this time.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
-/// The most addresses that are remembered.
-const ADDRESSES: usize = 4096;
+const MIN_BACKOFF: Duration = Duration::from_secs(1);
+const MAX_BACKOFF: Duration = Duration::from_secs(60);
+/// An address's failure count expires after this time without a wrong secret.
+const FAILURE_TTL: Duration = Duration::from_secs(600);
+/// The maximum number of tracked addresses.
+const MAX_ADDRESSES: usize = 4096;
 
-/// How often secrets were checked and refused, since the node started.
+/// Authentication statistics since the node started.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
     /// Hashes computed.
     pub hashes: u64,
     /// Calls refused because the queue was full.
     pub busy: u64,
-    /// Calls refused because their address had sent wrong secrets.
+    /// Calls refused because their address was throttled.
     pub put_off: u64,
     /// Calls with a wrong name or secret.
     pub wrong: u64,
@@ -65,7 +65,7 @@ pub(super) struct Hashing {
     queue: Mutex<Queue>,
     /// Notified when an attempt leaves the queue.
     next: Condvar,
-    /// The memory of the hash that is computed.
+    /// The reused Argon2 buffer.
     memory: Mutex<Vec<Block>>,
     hashes: AtomicU64,
     busy: AtomicU64,
@@ -75,27 +75,27 @@ pub(super) struct Hashing {
 
 #[derive(Default)]
 struct Queue {
-    /// The first is being checked. The others wait, in the order in which they came.
+    /// The first is being verified. The others wait in arrival order.
     attempts: VecDeque<Arc<Attempt>>,
-    guessers: FailedLogins,
+    failures: FailedLogins,
 }
 
 impl Queue {
-    /// Adds an attempt, in place of one whose address has sent more wrong secrets if the queue is full.
+    /// Queues an attempt. If the queue is full, evicts one whose address has sent more wrong secrets.
     ///
     /// # Errors
-    /// The queue is full, or the address has as many places as it leaves free: alone it gets half of them.
+    /// The queue is full, or the address already holds as many slots as are free, which limits it to half of them.
     fn add(&mut self, attempt: &Arc<Attempt>) -> Result<(), Denied> {
-        let wrong = self.guessers.wrong(attempt.from);
-        let is_ahead = |other: &&Arc<Attempt>| self.guessers.wrong(other.from) <= wrong;
+        let wrong = self.failures.wrong(attempt.from);
+        let is_ahead = |other: &&Arc<Attempt>| self.failures.wrong(other.from) <= wrong;
         let ahead = self.attempts.iter().skip(1).filter(is_ahead);
-        let free = WAITING.saturating_sub(ahead.clone().count());
+        let free = MAX_WAITING.saturating_sub(ahead.clone().count());
         if ahead.filter(|other| other.from == attempt.from).count() >= free {
             return Err(Denied::Busy);
         }
-        if self.attempts.len() > WAITING {
+        if self.attempts.len() > MAX_WAITING {
             let waiting = self.attempts.iter().enumerate().skip(1);
-            let last = waiting.max_by_key(|(at, other)| (self.guessers.wrong(other.from), *at)).map(|(at, _)| at);
+            let last = waiting.max_by_key(|(at, other)| (self.failures.wrong(other.from), *at)).map(|(at, _)| at);
             if let Some(last) = last.and_then(|at| self.attempts.remove(at)) {
                 _ = last.verdict.set(Err(Denied::Busy));
             }
@@ -104,18 +104,18 @@ impl Queue {
         Ok(())
     }
 
-    /// Removes the first attempt, and puts the one whose turn is next in its place.
-    fn turn(&mut self) {
+    /// Removes the first attempt, and moves the one with the fewest failures to the front.
+    fn advance(&mut self) {
         self.attempts.pop_front();
         let waiting = self.attempts.iter().enumerate();
-        let next = waiting.min_by_key(|(at, other)| (self.guessers.wrong(other.from), *at)).map(|(at, _)| at);
+        let next = waiting.min_by_key(|(at, other)| (self.failures.wrong(other.from), *at)).map(|(at, _)| at);
         if let Some(next) = next.and_then(|at| self.attempts.remove(at)) {
             self.attempts.push_front(next);
         }
     }
 }
 
-/// Credentials that are checked, or wait for it.
+/// A queued or running login attempt.
 struct Attempt {
     from: IpAddr,
     name: String,
@@ -131,8 +131,8 @@ impl fmt::Debug for Hashing {
 }
 
 impl Hashing {
-    /// Checks a secret with `verify`, which runs when it is this caller's turn, and gets the memory for the hash. It does
-    /// not run if the caller shares the hash of another, or is refused.
+    /// Checks a secret with `verify`, which runs in this caller's turn and gets the Argon2 buffer. It does not run if
+    /// the caller shares another's computation, or is refused.
     pub(super) fn check(
         &self,
         from: IpAddr,
@@ -140,7 +140,7 @@ impl Hashing {
         secret: &str,
         verify: impl FnOnce(&mut Vec<Block>) -> bool,
     ) -> Result<(), Denied> {
-        let verdict = self.queued(network_of(from), name, secret, verify);
+        let verdict = self.queue_and_verify(network_of(from), name, secret, verify);
         let count = match verdict {
             Ok(()) => return verdict,
             Err(Denied::Unknown | Denied::NotInFile) => &self.wrong,
@@ -161,7 +161,7 @@ impl Hashing {
         Counts { hashes: of(&self.hashes), busy: of(&self.busy), put_off: of(&self.put_off), wrong: of(&self.wrong) }
     }
 
-    fn queued(
+    fn queue_and_verify(
         &self,
         from: IpAddr,
         name: &str,
@@ -169,10 +169,10 @@ impl Hashing {
         verify: impl FnOnce(&mut Vec<Block>) -> bool,
     ) -> Result<(), Denied> {
         let mut queue = self.queue.lock();
-        queue.guessers.admit(from, Instant::now())?;
-        if let Some(same) = queue.attempts.iter().find(|attempt| attempt.is_of(name, secret)) {
-            // Each of its callers holds it, and the queue.
-            if Arc::strong_count(same) > SHARING {
+        queue.failures.admit(from, Instant::now())?;
+        if let Some(same) = queue.attempts.iter().find(|attempt| attempt.has_credentials(name, secret)) {
+            // The queue and each caller hold one reference.
+            if Arc::strong_count(same) > MAX_SHARING {
                 return Err(Denied::Busy);
             }
             let same = Arc::clone(same);
@@ -186,7 +186,7 @@ impl Hashing {
         let (name, secret) = (name.to_owned(), Secret(secret.to_owned()));
         let attempt = Arc::new(Attempt { from, name, secret, verdict: OnceLock::new() });
         queue.add(&attempt)?;
-        // An attempt that lost its place to this one has to hear of it.
+        // Wakes an attempt that this one has evicted.
         self.next.notify_all();
         while !queue.attempts.front().is_some_and(|first| Arc::ptr_eq(first, &attempt)) {
             if let Some(&verdict) = attempt.verdict.get() {
@@ -195,7 +195,7 @@ impl Hashing {
             self.next.wait(&mut queue);
         }
         // Others from this address may have guessed wrong meanwhile.
-        let admitted = queue.guessers.admit(from, Instant::now());
+        let admitted = queue.failures.admit(from, Instant::now());
         drop(queue);
         let turn = Turn { hashing: self, attempt: &attempt };
         let verdict = admitted.and_then(|()| {
@@ -208,7 +208,7 @@ impl Hashing {
 }
 
 impl Attempt {
-    fn is_of(&self, name: &str, secret: &str) -> bool {
+    fn has_credentials(&self, name: &str, secret: &str) -> bool {
         self.name == name && self.secret.equals(secret)
     }
 }
@@ -230,9 +230,9 @@ impl Drop for Turn<'_> {
     fn drop(&mut self) {
         let mut queue = self.hashing.queue.lock();
         if *self.attempt.verdict.get_or_init(|| Err(Denied::Busy)) == Err(Denied::Unknown) {
-            queue.guessers.guessed_wrong(self.attempt.from, Instant::now());
+            queue.failures.record_failure(self.attempt.from, Instant::now());
         }
-        queue.turn();
+        queue.advance();
         self.hashing.next.notify_all();
     }
 }
@@ -248,47 +248,47 @@ struct Guesses {
 
 impl Guesses {
     /// How long the address has to wait after its last wrong secret.
-    fn pause(&self) -> Duration {
+    fn backoff(&self) -> Duration {
         match self.wrong.checked_sub(FREE_GUESSES) {
             None => Duration::ZERO,
-            Some(more) => FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(more)).min(LONGEST_PAUSE),
+            Some(more) => MIN_BACKOFF.saturating_mul(2_u32.saturating_pow(more)).min(MAX_BACKOFF),
         }
     }
 
-    fn is_forgotten(&self, now: Instant) -> bool {
-        now.saturating_duration_since(self.last) >= FORGOTTEN_AFTER
+    fn is_expired(&self, now: Instant) -> bool {
+        now.saturating_duration_since(self.last) >= FAILURE_TTL
     }
 }
 
 impl FailedLogins {
-    /// How many wrong secrets are remembered of this address.
+    /// The number of wrong secrets recorded for this address.
     fn wrong(&self, from: IpAddr) -> u32 {
         self.0.get(&from).map_or(0, |guesses| guesses.wrong)
     }
 
-    /// Refuses an address that has to wait.
+    /// Refuses a throttled address.
     fn admit(&self, from: IpAddr, now: Instant) -> Result<(), Denied> {
         let Some(guesses) = self.0.get(&from) else { return Ok(()) };
-        let left = guesses.pause().saturating_sub(now.saturating_duration_since(guesses.last));
+        let left = guesses.backoff().saturating_sub(now.saturating_duration_since(guesses.last));
         if left.is_zero() { Ok(()) } else { Err(Denied::PutOff(left)) }
     }
 
-    fn guessed_wrong(&mut self, from: IpAddr, now: Instant) {
-        if !self.0.contains_key(&from) && self.0.len() >= ADDRESSES {
-            self.make_room(now);
+    fn record_failure(&mut self, from: IpAddr, now: Instant) {
+        if !self.0.contains_key(&from) && self.0.len() >= MAX_ADDRESSES {
+            self.evict(now);
         }
         let guesses = self.0.entry(from).or_insert(Guesses { wrong: 0, last: now });
-        if guesses.is_forgotten(now) {
+        if guesses.is_expired(now) {
             guesses.wrong = 0;
         }
         guesses.wrong = guesses.wrong.saturating_add(1);
         guesses.last = now;
     }
 
-    /// Removes the addresses that are forgotten, or else the one with the fewest wrong secrets, of these the oldest.
-    fn make_room(&mut self, now: Instant) {
-        self.0.retain(|_, guesses| !guesses.is_forgotten(now));
-        if self.0.len() >= ADDRESSES {
+    /// Removes the expired addresses, or else the oldest of those with the fewest wrong secrets.
+    fn evict(&mut self, now: Instant) {
+        self.0.retain(|_, guesses| !guesses.is_expired(now));
+        if self.0.len() >= MAX_ADDRESSES {
             let least = self.0.iter().min_by_key(|(_, guesses)| (guesses.wrong, guesses.last)).map(|(&from, _)| from);
             if let Some(from) = least {
                 self.0.remove(&from);
@@ -297,7 +297,7 @@ impl FailedLogins {
     }
 }
 
-/// What counts as one address: of IPv6 the network, since a host can take any address in its network.
+/// The key for throttling: an IPv4 address, or an IPv6 /64 network, since a host can take any address in it.
 fn network_of(address: IpAddr) -> IpAddr {
     const HOST_BITS: u32 = 64;
     match address.to_canonical() {
@@ -306,20 +306,20 @@ fn network_of(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Makes the hash of a new random secret, at the lowest cost that Argon2 allows: 24 random bytes are not found by trying.
+/// Hashes a new random secret at Argon2's lowest cost: 24 random bytes cannot be brute-forced.
 pub(super) fn hash(secret: &str) -> Result<String, argon2::password_hash::Error> {
     let params = Params::new(Params::MIN_M_COST, Params::MIN_T_COST, Params::MIN_P_COST, None)?;
     let argon2 = Argon2::new(Algorithm::default(), Version::default(), params);
     argon2.hash_password(secret.as_bytes()).map(|hash| hash.to_string())
 }
 
-/// Whether a hash is that of this secret. The hash is computed in `memory`, which grows if it is too small.
+/// Whether `hash` matches `secret`. Computes in `memory`, which grows if it is too small.
 pub(super) fn is_hash_of(hash: &PasswordHash, secret: &str, memory: &mut Vec<Block>) -> bool {
-    compared(hash, secret, memory).unwrap_or(false)
+    try_verify(hash, secret, memory).unwrap_or(false)
 }
 
-/// `None` if the hash is not one of Argon2.
-fn compared(hash: &PasswordHash, secret: &str, memory: &mut Vec<Block>) -> Option<bool> {
+/// `None` if the hash is not a valid Argon2 hash.
+fn try_verify(hash: &PasswordHash, secret: &str, memory: &mut Vec<Block>) -> Option<bool> {
     let (salt, expected) = (hash.salt.as_ref()?, hash.hash.as_ref()?);
     let algorithm = Algorithm::try_from(hash.algorithm.as_str()).ok()?;
     let version = hash.version.map(Version::try_from).transpose().ok()?.unwrap_or_default();
@@ -353,7 +353,7 @@ mod tests {
         }
     }
 
-    /// A hashing whose hashes end when the test says so.
+    /// A [`Hashing`] whose computations block until the test sends their result.
     #[derive(Default)]
     struct Held {
         hashing: Hashing,
@@ -375,15 +375,15 @@ mod tests {
             (sender, thread)
         }
 
-        /// How many wrong secrets are remembered of this address.
+        /// The number of wrong secrets recorded for [`HERE`].
         fn guesses(&self) -> u32 {
-            self.hashing.queue.lock().guessers.wrong(HERE)
+            self.hashing.queue.lock().failures.wrong(HERE)
         }
 
         /// Makes the pause after the next wrong secret long, so that no test can outlast it.
         fn expect_long_pause(&self) {
-            let last = Instant::now().checked_sub(LONGEST_PAUSE).unwrap();
-            self.hashing.queue.lock().guessers.0.insert(HERE, Guesses { wrong: 2 * FREE_GUESSES, last });
+            let last = Instant::now().checked_sub(MAX_BACKOFF).unwrap();
+            self.hashing.queue.lock().failures.0.insert(HERE, Guesses { wrong: 2 * FREE_GUESSES, last });
         }
 
         fn refused(&self, from: IpAddr, secret: &str) -> Denied {
@@ -396,14 +396,14 @@ mod tests {
     }
 
     #[test]
-    fn an_address_gets_a_part_of_the_queue_and_all_get_what_there_is() {
+    fn queue_is_bounded_per_address_and_in_total() {
         let held = Held::default();
         let mut secrets = secrets();
         thread::scope(|scope| {
             let mut begun = vec![held.begin(scope, HERE, secrets.next().unwrap())];
-            begun.extend(secrets.by_ref().take(WAITING / 2).map(|secret| held.begin(scope, HERE, secret)));
+            begun.extend(secrets.by_ref().take(MAX_WAITING / 2).map(|secret| held.begin(scope, HERE, secret)));
             assert_eq!(held.refused(HERE, "one more"), Denied::Busy);
-            let others = (0..).zip(secrets).take(WAITING / 2);
+            let others = (0..).zip(secrets).take(MAX_WAITING / 2);
             begun.extend(others.map(|(number, secret)| held.begin(scope, address(number), secret)));
             assert_eq!(held.refused(address(1000), "one more"), Denied::Busy);
             wait_for(|| held.hashing.counts().hashes > 0);
@@ -413,19 +413,19 @@ mod tests {
                 assert_eq!(thread.join().unwrap(), Ok(()));
             }
         });
-        assert_eq!(held.hashing.counts().hashes, 1 + WAITING as u64);
+        assert_eq!(held.hashing.counts().hashes, 1 + MAX_WAITING as u64);
         assert_eq!(held.hashing.check(HERE, "alice", "late", |_| true), Ok(()), "there is room again");
     }
 
     #[test]
     fn an_address_with_fewer_wrong_secrets_goes_first() {
         let held = Held::default();
-        let guessers: Vec<_> = (0..).take(1 + WAITING).map(address).collect();
-        for &guesser in &guessers {
+        let failures: Vec<_> = (0..).take(1 + MAX_WAITING).map(address).collect();
+        for &guesser in &failures {
             assert_eq!(held.hashing.check(guesser, "alice", "wrong", |_| false), Err(Denied::Unknown));
         }
         thread::scope(|scope| {
-            let guesses = guessers.iter().zip(secrets());
+            let guesses = failures.iter().zip(secrets());
             let mut begun: Vec<_> = guesses.map(|(&from, secret)| held.begin(scope, from, secret)).collect();
             assert_eq!(held.refused(address(0), "one more guess"), Denied::Busy);
             let (right, result): (_, Receiver<bool>) = channel();
@@ -456,7 +456,7 @@ mod tests {
                 let attempt = Arc::clone(&held.hashing.queue.lock().attempts[0]);
                 let of_its_own = Arc::strong_count(&attempt);
                 let share = || held.hashing.check(HERE, "alice", "shared", |_| panic!("a second hash"));
-                let sharing: Vec<_> = (of_its_own..=SHARING).map(|_| scope.spawn(share)).collect();
+                let sharing: Vec<_> = (of_its_own..=MAX_SHARING).map(|_| scope.spawn(share)).collect();
                 wait_for(|| Arc::strong_count(&attempt) == of_its_own + sharing.len());
                 assert_eq!(share(), Err(Denied::Busy), "the number of threads that wait has a bound");
                 end.send(is_right).unwrap();
@@ -470,7 +470,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_that_guesses_is_put_off_and_others_are_not() {
+    fn only_the_guessing_address_is_throttled() {
         let held = Held::default();
         for guesses in 1..FREE_GUESSES {
             assert_eq!(held.hashing.check(HERE, "alice", "wrong", |_| false), Err(Denied::Unknown));
@@ -479,14 +479,14 @@ mod tests {
         held.expect_long_pause();
         assert_eq!(held.hashing.check(HERE, "alice", "wrong", |_| false), Err(Denied::Unknown));
         let refused = held.refused(HERE, "right");
-        assert!(matches!(refused, Denied::PutOff(left) if left <= LONGEST_PAUSE), "{refused:?}");
+        assert!(matches!(refused, Denied::PutOff(left) if left <= MAX_BACKOFF), "{refused:?}");
         assert_eq!(held.hashing.check(address(1), "alice", "right", |_| true), Ok(()));
         let guesses = u64::from(FREE_GUESSES);
         assert_eq!(held.hashing.counts(), Counts { hashes: guesses + 1, busy: 0, put_off: 1, wrong: guesses });
     }
 
     #[test]
-    fn what_waits_is_put_off_when_its_address_is() {
+    fn throttling_applies_to_queued_attempts() {
         let held = Held::default();
         held.expect_long_pause();
         thread::scope(|scope| {
@@ -501,7 +501,7 @@ mod tests {
     }
 
     #[test]
-    fn a_panic_costs_one_turn() {
+    fn panic_in_verification_does_not_block_the_queue() {
         let hashing = Hashing::default();
         let panicked = thread::scope(|scope| {
             scope.spawn(|| hashing.check(HERE, "alice", "x", |_| panic!("on purpose"))).join().is_err()
@@ -511,40 +511,40 @@ mod tests {
     }
 
     #[test]
-    fn pauses_double_up_to_a_bound_and_are_forgotten() {
-        let (mut guessers, start) = (FailedLogins::default(), Instant::now());
+    fn backoff_doubles_up_to_a_limit_and_expires() {
+        let (mut failures, start) = (FailedLogins::default(), Instant::now());
         let mut now = start;
         let mut pauses = Vec::new();
         for _ in 0..FREE_GUESSES + 8 {
-            assert_eq!(guessers.admit(HERE, now), Ok(()));
-            guessers.guessed_wrong(HERE, now);
-            let Err(Denied::PutOff(left)) = guessers.admit(HERE, now) else { continue };
-            assert!(guessers.admit(HERE, now + left - Duration::from_nanos(1)).is_err());
+            assert_eq!(failures.admit(HERE, now), Ok(()));
+            failures.record_failure(HERE, now);
+            let Err(Denied::PutOff(left)) = failures.admit(HERE, now) else { continue };
+            assert!(failures.admit(HERE, now + left - Duration::from_nanos(1)).is_err());
             pauses.push(left.as_secs());
             now += left;
         }
         assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60, 60]);
-        now += FORGOTTEN_AFTER;
-        guessers.guessed_wrong(HERE, now);
-        assert_eq!(guessers.admit(HERE, now), Ok(()), "it begins anew");
+        now += FAILURE_TTL;
+        failures.record_failure(HERE, now);
+        assert_eq!(failures.admit(HERE, now), Ok(()), "it begins anew");
     }
 
     #[test]
-    fn the_table_of_addresses_has_a_bound_and_keeps_the_worst() {
-        let (mut guessers, now) = (FailedLogins::default(), Instant::now());
-        (0..FREE_GUESSES).for_each(|_| guessers.guessed_wrong(HERE, now));
-        let many = u32::try_from(ADDRESSES).unwrap() * 2;
+    fn address_table_is_bounded_and_keeps_worst_offenders() {
+        let (mut failures, now) = (FailedLogins::default(), Instant::now());
+        (0..FREE_GUESSES).for_each(|_| failures.record_failure(HERE, now));
+        let many = u32::try_from(MAX_ADDRESSES).unwrap() * 2;
         (0..many)
-            .for_each(|number| guessers.guessed_wrong(address(number), now + Duration::from_millis(number.into())));
-        assert_eq!(guessers.0.len(), ADDRESSES);
-        assert!(guessers.admit(HERE, now).is_err(), "others cannot make the node forget a guesser");
-        assert!(!guessers.0.contains_key(&address(0)) && guessers.0.contains_key(&address(many - 1)));
-        guessers.guessed_wrong(address(many), now + 2 * FORGOTTEN_AFTER);
-        assert_eq!(guessers.0.len(), 1);
+            .for_each(|number| failures.record_failure(address(number), now + Duration::from_millis(number.into())));
+        assert_eq!(failures.0.len(), MAX_ADDRESSES);
+        assert!(failures.admit(HERE, now).is_err(), "others cannot make the node forget a guesser");
+        assert!(!failures.0.contains_key(&address(0)) && failures.0.contains_key(&address(many - 1)));
+        failures.record_failure(address(many), now + 2 * FAILURE_TTL);
+        assert_eq!(failures.0.len(), 1);
     }
 
     #[test]
-    fn a_network_of_ipv6_is_one_address() {
+    fn ipv6_network_counts_as_one_address() {
         for (address, network) in [
             ("10.0.0.1", "10.0.0.1"),
             ("::ffff:10.0.0.1", "10.0.0.1"),
@@ -557,13 +557,13 @@ mod tests {
     }
 
     #[test]
-    fn hashes_are_computed_in_the_memory_that_is_there() {
+    fn hashing_reuses_its_buffer() {
         let [one, two] = ["one", "two"].map(|secret| hash(secret).unwrap());
         let [one, two] = [&one, &two].map(|hash| PasswordHash::new(hash).unwrap());
         let mut memory = Vec::new();
         assert!(is_hash_of(&one, "one", &mut memory) && !is_hash_of(&one, "two", &mut memory));
-        let place = (memory.as_ptr(), memory.len());
+        let buffer = (memory.as_ptr(), memory.len());
         assert!(is_hash_of(&two, "two", &mut memory) && !is_hash_of(&two, "one", &mut memory));
-        assert_eq!((memory.as_ptr(), memory.len()), place);
+        assert_eq!((memory.as_ptr(), memory.len()), buffer);
     }
 }

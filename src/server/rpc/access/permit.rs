@@ -26,7 +26,7 @@ impl Permit {
         })
     }
 
-    /// Returns the fault that replaces the answer if the caller has lost the right to make the call.
+    /// Fails if the caller has lost the right to make the call. The fault replaces the result.
     pub(in crate::rpc) fn check(&self, access: &Access) -> Result<(), Fault> {
         let is_allowed = access.refresh(&self.caller).is_some_and(|Principal { grant, rules, .. }| {
             let is_covered = |object| acl::allows(&rules, object);

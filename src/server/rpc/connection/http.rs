@@ -23,76 +23,75 @@ pub(super) fn request(head: &str, body: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Why there is no answer.
+/// Why no response was received.
 #[derive(Debug)]
-pub(super) enum NoAnswer {
-    /// The connection ended before any byte of the answer came.
+pub(super) enum ReadError {
+    /// The connection ended before the first byte of the response.
     Closed(io::Error),
-    /// The connection ended, or the time was up, after a part of the answer had come.
+    /// The request timed out, or the connection ended within the response.
     Broken(io::Error),
-    /// The answer is not one that a node sends.
+    /// The response is malformed, or its status is not 200.
     Garbled(String),
 }
 
-/// Reads the answers on a connection, one after the other.
-pub(super) struct Answers {
+/// Reads consecutive responses from a connection.
+pub(super) struct ResponseReader {
     bytes: Vec<u8>,
     chunk: Box<[u8]>,
 }
 
-/// An answer.
-pub(super) struct Answer {
+pub(super) struct Response {
     pub(super) body: Vec<u8>,
-    /// Whether it is the last one on this connection.
+    /// Whether the server closes the connection after this response.
     pub(super) is_last: bool,
 }
 
-impl Answers {
+impl ResponseReader {
     pub(super) fn new() -> Self {
         Self { bytes: Vec::new(), chunk: vec![0; CHUNK_BYTES].into() }
     }
 
-    /// Waits for the next answer. It calls `waits` every 500 ms, and after each part of the answer; an error from that
-    /// ends the wait.
+    /// Waits for the next response. Calls `check_timeout` every 500 ms and after each partial read; its error ends the
+    /// wait.
     pub(super) fn next(
         &mut self,
         mut stream: impl Read,
-        waits: impl Fn() -> io::Result<()>,
-    ) -> Result<Answer, NoAnswer> {
+        check_timeout: impl Fn() -> io::Result<()>,
+    ) -> Result<Response, ReadError> {
         let mut head = None;
         loop {
             if head.is_none() {
-                head = ReplyHead::parse(&self.bytes).map_err(NoAnswer::Garbled)?;
+                head = ReplyHead::parse(&self.bytes).map_err(ReadError::Garbled)?;
             }
             if let Some(ReplyHead { bytes, body_bytes, status, closes }) = head {
                 if status != 200 {
-                    return Err(NoAnswer::Garbled(status_hint(status)));
+                    return Err(ReadError::Garbled(status_hint(status)));
                 }
                 if self.bytes.len() >= bytes + body_bytes {
                     let body = self.bytes[bytes..bytes + body_bytes].to_vec();
                     self.bytes.drain(..bytes + body_bytes);
                     self.bytes.shrink_to(2 * CHUNK_BYTES);
-                    return Ok(Answer { body, is_last: closes });
+                    return Ok(Response { body, is_last: closes });
                 }
             }
             if !self.bytes.is_empty() {
                 // A peer that sends single bytes must not hold the connection longer than one that sends nothing.
-                waits().map_err(NoAnswer::Broken)?;
+                check_timeout().map_err(ReadError::Broken)?;
             }
             let read = match stream.read(&mut self.chunk) {
                 Ok(0) => Err(io::Error::new(ErrorKind::UnexpectedEof, "the connection was closed")),
                 Err(error) if error.kind() == ErrorKind::Interrupted => Ok(0),
                 Err(error) if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
-                    waits().map(|()| 0)
+                    check_timeout().map(|()| 0)
                 }
                 read => read,
             };
             match read {
                 Ok(count) => self.bytes.extend_from_slice(&self.chunk[..count]),
                 Err(error) if self.bytes.is_empty() && error.kind() != ErrorKind::TimedOut => {
-                    return Err(NoAnswer::Closed(error));
+                    return Err(ReadError::Closed(error));
                 }
-                Err(error) => return Err(NoAnswer::Broken(error)),
+                Err(error) => return Err(ReadError::Broken(error)),
             }
         }
     }
@@ -103,14 +102,14 @@ mod tests {
 
     use super::*;
 
-    fn answers(mut bytes: &[u8]) -> Vec<Result<(Vec<u8>, bool), NoAnswer>> {
-        let mut answers = Answers::new();
+    fn read_all(mut bytes: &[u8]) -> Vec<Result<(Vec<u8>, bool), ReadError>> {
+        let mut reader = ResponseReader::new();
         let mut all = Vec::new();
         loop {
-            // One byte at a time: an answer may arrive in any pieces.
-            let next = answers.next(OneByOne(&mut bytes), || Ok(()));
+            // One byte at a time: a response may be split anywhere.
+            let next = reader.next(OneByOne(&mut bytes), || Ok(()));
             let is_last = next.is_err();
-            all.push(next.map(|answer| (answer.body, answer.is_last)));
+            all.push(next.map(|response| (response.body, response.is_last)));
             if is_last {
                 return all;
             }
@@ -126,35 +125,35 @@ mod tests {
     }
 
     #[test]
-    fn answers_are_read_in_any_pieces_one_after_the_other() {
+    fn consecutive_responses_are_read_bytewise() {
         let one = b"HTTP/1.1 200 OK\r\nServer: x\r\ncontent-length: 3\r\n\r\nabc";
         let two = b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
-        let all = answers(&[one.as_slice(), two].concat());
+        let all = read_all(&[one.as_slice(), two].concat());
         assert!(matches!(&all[0], Ok((body, false)) if body == b"abc"), "{all:?}");
         assert!(matches!(&all[1], Ok((body, true)) if body.is_empty()), "{all:?}");
-        assert!(matches!(&all[2], Err(NoAnswer::Closed(_))), "{all:?}");
+        assert!(matches!(&all[2], Err(ReadError::Closed(_))), "{all:?}");
     }
 
     #[test]
-    fn an_answer_that_ends_too_early_is_broken() {
-        let all = answers(b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nab");
-        assert!(matches!(&all[..], [Err(NoAnswer::Broken(_))]), "{all:?}");
+    fn truncated_response_is_broken() {
+        let all = read_all(b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nab");
+        assert!(matches!(&all[..], [Err(ReadError::Broken(_))]), "{all:?}");
     }
 
     #[test]
-    fn an_answer_that_comes_byte_by_byte_may_come_too_late() {
+    fn trickling_response_times_out() {
         let left = std::cell::Cell::new(20);
-        let waits = || match left.replace(left.get() - 1) {
+        let check_timeout = || match left.replace(left.get() - 1) {
             0 => Err(ErrorKind::TimedOut.into()),
             _ => Ok(()),
         };
         let mut bytes: &[u8] = b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nabc";
-        let next = Answers::new().next(OneByOne(&mut bytes), waits).map(|answer| answer.body);
-        assert!(matches!(&next, Err(NoAnswer::Broken(error)) if error.kind() == ErrorKind::TimedOut), "{next:?}");
+        let next = ResponseReader::new().next(OneByOne(&mut bytes), check_timeout).map(|response| response.body);
+        assert!(matches!(&next, Err(ReadError::Broken(error)) if error.kind() == ErrorKind::TimedOut), "{next:?}");
     }
 
     #[test]
-    fn what_no_node_answers_is_garbled() {
+    fn unexpected_response_is_garbled() {
         for wrong in [
             "SMTP ready\r\n\r\n",
             "HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n",
@@ -164,15 +163,15 @@ mod tests {
             "HTTP/1.1 200 OK\r\nContent-Length: 16777217\r\n\r\n",
             "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n",
         ] {
-            let all = answers(wrong.as_bytes());
-            assert!(matches!(&all[..], [Err(NoAnswer::Garbled(_))]), "{wrong:?}: {all:?}");
+            let all = read_all(wrong.as_bytes());
+            assert!(matches!(&all[..], [Err(ReadError::Garbled(_))]), "{wrong:?}: {all:?}");
         }
         let endless = format!("HTTP/1.1 200 OK\r\nX: {}", "x".repeat(16 << 10));
-        assert!(matches!(&answers(endless.as_bytes())[..], [Err(NoAnswer::Garbled(_))]));
+        assert!(matches!(&read_all(endless.as_bytes())[..], [Err(ReadError::Garbled(_))]));
     }
 
     #[test]
-    fn a_request_has_its_length() {
+    fn request_has_content_length() {
         let head = request_head("127.0.0.1:8000", Some("Basic x"));
         let text = String::from_utf8(request(&head, b"<a/>")).unwrap();
         let expected = "POST /RPC2 HTTP/1.1\r\nHost: 127.0.0.1:8000\r\nContent-Type: text/xml\r\n\

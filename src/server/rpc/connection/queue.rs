@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 
 use synod_protocol::delivery::Outgoing;
 
-/// The most messages in the queue, and the most bytes of values in them.
+/// The queue's limits on messages and on the total size of their values.
 const MAX_MESSAGES: usize = 4096;
 const MAX_BYTES: usize = 64 << 20;
-/// The same for one request.
+/// The corresponding limits for one request.
 const MAX_BATCH_MESSAGES: usize = 256;
 const MAX_BATCH_BYTES: usize = 1 << 20;
 

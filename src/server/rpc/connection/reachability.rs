@@ -15,13 +15,13 @@ use crate::node::rate_limiter::RateLimiter;
 use crate::rpc::client::Traffic;
 use synod_client::resolver::AddressCache;
 
-/// A peer as its connections find it.
+/// The observed state of a peer.
 #[derive(Debug)]
 pub(in crate::rpc) struct Reachability {
     peer: NodeId,
     address: AddressCache,
     traffic: Arc<Traffic>,
-    told: Mutex<LastLogged>,
+    logged: Mutex<LastLogged>,
     timing: Mutex<Timing>,
 }
 
@@ -36,11 +36,11 @@ struct Timing {
     delay: Duration,
 }
 
-/// The last line about the peer in the log.
+/// The last logged reachability.
 #[derive(Debug, Default)]
 struct LastLogged {
     is_down: bool,
-    /// Keep the lines about a peer that comes and goes from filling the log.
+    /// Rate limits that keep a flapping peer from filling the diagnostic log.
     lost: RateLimiter,
     back: RateLimiter,
 }
@@ -48,7 +48,7 @@ struct LastLogged {
 impl Reachability {
     pub(in crate::rpc) fn new(peer: NodeId, address: &str) -> Self {
         let address = AddressCache::new(address);
-        Self { peer, address, traffic: Arc::default(), told: Mutex::default(), timing: Mutex::default() }
+        Self { peer, address, traffic: Arc::default(), logged: Mutex::default(), timing: Mutex::default() }
     }
 
     pub(in crate::rpc) const fn peer(&self) -> NodeId {
@@ -85,19 +85,19 @@ impl Reachability {
         timing.last.filter(|last| clock::since(*last) < STALE).map(|_| timing.round_trips.typical() + timing.delay)
     }
 
-    pub(super) fn answers(&self) {
+    pub(super) fn on_response(&self) {
         self.address.confirm();
-        let mut told = self.told.lock();
-        if told.is_down && told.back.allows(clock::now()) {
-            told.is_down = false;
+        let mut logged = self.logged.lock();
+        if logged.is_down && logged.back.allows(clock::now()) {
+            logged.is_down = false;
             info!("node {} at {} is reachable again", self.peer, self.address());
         }
     }
 
-    pub(super) fn fails(&self, error: &dyn Display) {
-        let mut told = self.told.lock();
-        if !told.is_down && told.lost.allows(clock::now()) {
-            told.is_down = true;
+    pub(super) fn on_failure(&self, error: &dyn Display) {
+        let mut logged = self.logged.lock();
+        if !logged.is_down && logged.lost.allows(clock::now()) {
+            logged.is_down = true;
             info!("node {} at {} is unreachable: {error}", self.peer, self.address());
         }
     }

@@ -5,15 +5,15 @@ use std::sync::Arc;
 
 use synod_protocol::types::NodeId;
 
-use super::http::NoAnswer;
-use super::{PeerConnection, Thread, once};
+use super::http::ReadError;
+use super::{PeerConnection, Thread, forbids_retry};
 use crate::rpc::client::CallError;
 
 /// The network's end of a connection to a peer.
 #[derive(Clone)]
 pub struct Link(Arc<PeerConnection>);
 
-/// A request to a peer. The link makes no other until it gets a response or an error.
+/// A request to a peer. The link sends no other until it gets a response or an error.
 pub struct PeerRequest {
     /// The link on which it is pending.
     pub link: Link,
@@ -41,7 +41,7 @@ impl PeerConnection {
             return None;
         }
         let body = self.begin_call(&mut state)?;
-        let is_sent_once = state.asked.as_ref().is_some_and(|asked| once(&asked.messages));
+        let is_sent_once = state.in_flight.as_ref().is_some_and(|request| forbids_retry(&request.messages));
         Some(PeerRequest { link: Link(Arc::clone(self)), body, is_sent_once })
     }
 }
@@ -62,25 +62,28 @@ impl Link {
     /// Delivers the response to the pending request.
     pub fn respond(&self, body: &[u8]) {
         let mut state = self.0.state.lock();
-        let Some(asked) = state.asked.take().filter(|_| !state.closed) else { return };
+        let Some(request) = state.in_flight.take().filter(|_| !state.closed) else { return };
         drop(state);
-        _ = self.thread().on_response(&asked, body);
+        _ = self.thread().on_response(&request, body);
     }
 
     /// Fails the pending request.
     pub fn fail(&self, error: LinkError) {
         let mut thread = self.thread();
         _ = match error {
-            LinkError::Closed => thread.has_ended(NoAnswer::Closed(ErrorKind::ConnectionReset.into()), true),
-            LinkError::Broken => thread.has_ended(NoAnswer::Broken(ErrorKind::TimedOut.into()), true),
+            LinkError::Closed => thread.on_stream_end(ReadError::Closed(ErrorKind::ConnectionReset.into()), true),
+            LinkError::Broken => thread.on_stream_end(ReadError::Broken(ErrorKind::TimedOut.into()), true),
             LinkError::Refused => {
-                let messages = self.0.state.lock().asked.take().map(|asked| asked.messages).unwrap_or_default();
-                thread.fails(&messages, &CallError::Unreachable(ureq::Error::Io(ErrorKind::ConnectionRefused.into())))
+                let messages = self.0.state.lock().in_flight.take().map(|request| request.messages).unwrap_or_default();
+                thread.on_failure(
+                    &messages,
+                    &CallError::Unreachable(ureq::Error::Io(ErrorKind::ConnectionRefused.into())),
+                )
             }
         };
     }
 
     fn thread(&self) -> Thread<'_> {
-        Thread { connection: &self.0, doubtful: false }
+        Thread { connection: &self.0, must_probe: false }
     }
 }

@@ -49,7 +49,7 @@ impl Stream {
         }
     }
 
-    /// A new thread sends what the socket does not take at once.
+    /// Sends without blocking. A new thread writes any bytes that do not fit into the socket's buffer.
     fn try_send(self: &Arc<Self>, mut bytes: Vec<u8>) -> io::Result<()> {
         if let Some(session) = &self.session {
             bytes = session.encrypt(&bytes);

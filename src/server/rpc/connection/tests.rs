@@ -1,4 +1,4 @@
-//! Tests of a connection to a peer that the tests play.
+//! Tests of a connection against a mock peer.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -13,21 +13,21 @@ use synod_xmlrpc::to_response;
 
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The connection, its thread, and the input queue of a node whose driver has not started.
-struct Setting {
+struct Fixture {
     connection: Arc<PeerConnection>,
     thread: Option<JoinHandle<()>>,
     inputs: Arc<CombiningQueue>,
 }
 
-impl Setting {
+impl Fixture {
     fn new(address: String) -> Self {
         let inputs = Arc::<CombiningQueue>::default();
         let shared = Shared {
             me: node(8000),
-            calling: Calling::plain(PATIENCE),
+            calling: Calling::plain(TIMEOUT),
             tls: None,
             links: Arc::new(Links::new(1)),
             ring: Arc::new(Ring::new(false)),
@@ -50,7 +50,7 @@ impl Setting {
 
     /// Waits for the next input of the driver.
     fn next(&self) -> Input {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
             if let Some(input) = self.inputs.take_one() {
                 return input;
@@ -61,13 +61,13 @@ impl Setting {
     }
 
     #[track_caller]
-    fn brings(&self, count: usize) {
+    fn assert_arrivals(&self, count: usize) {
         let Input::Arrived(messages) = self.next() else { panic!("something else came") };
         assert_eq!(messages.len(), count);
     }
 }
 
-impl Drop for Setting {
+impl Drop for Fixture {
     fn drop(&mut self) {
         self.connection.close();
         self.thread.take().unwrap().join().unwrap();
@@ -99,12 +99,12 @@ struct Peer(TcpStream);
 impl Peer {
     fn accept(listener: &TcpListener) -> Self {
         let (stream, _) = listener.accept().unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
         Self(stream)
     }
 
     /// Reads the next call, and returns its methods, the outermost first; returns nothing if the connection ends.
-    fn hears(&mut self) -> Vec<String> {
+    fn receive(&mut self) -> Vec<String> {
         let mut bytes = Vec::new();
         let mut byte = [0];
         while !bytes.ends_with(b"\r\n\r\n") {
@@ -124,7 +124,7 @@ impl Peer {
         [outer].into_iter().chain(inner).map(str::to_owned).collect()
     }
 
-    fn answers(&mut self, value: &impl Serialize) {
+    fn respond(&mut self, value: &impl Serialize) {
         let mut body = Vec::new();
         to_response(value, &mut body).unwrap();
         write!(self.0, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len()).unwrap();
@@ -144,92 +144,92 @@ fn listen() -> (TcpListener, String) {
 }
 
 #[test]
-fn what_comes_while_a_call_is_under_way_goes_with_the_next_one() {
+fn messages_queued_during_a_request_are_batched() {
     let (listener, address) = listen();
-    let setting = Setting::new(address);
-    setting.send(prepare(1));
+    let fixture = Fixture::new(address);
+    fixture.send(prepare(1));
     let mut peer = Peer::accept(&listener);
-    assert_eq!(peer.hears(), ["prepare"]);
-    setting.send(prepare(2));
-    setting.send(prepare(3));
-    peer.answers(&promise());
-    assert_eq!(peer.hears(), ["system.multicall", "prepare", "prepare"]);
-    setting.brings(1);
-    peer.answers(&[[promise()], [promise()]]);
-    setting.brings(2);
-    // No call is under way, so the message is sent at once, on the same connection.
-    setting.send(prepare(4));
-    assert_eq!(peer.hears(), ["prepare"]);
+    assert_eq!(peer.receive(), ["prepare"]);
+    fixture.send(prepare(2));
+    fixture.send(prepare(3));
+    peer.respond(&promise());
+    assert_eq!(peer.receive(), ["system.multicall", "prepare", "prepare"]);
+    fixture.assert_arrivals(1);
+    peer.respond(&[[promise()], [promise()]]);
+    fixture.assert_arrivals(2);
+    // No request is in flight, so the message is sent at once, on the same connection.
+    fixture.send(prepare(4));
+    assert_eq!(peer.receive(), ["prepare"]);
 }
 
 #[test]
-fn a_commit_waits_for_company_or_for_a_tick() {
+fn commit_waits_for_another_message_or_a_tick() {
     let (listener, address) = listen();
-    let setting = Setting::new(address);
-    setting.send(commit());
-    setting.send(prepare(1));
+    let fixture = Fixture::new(address);
+    fixture.send(commit());
+    fixture.send(prepare(1));
     let mut peer = Peer::accept(&listener);
-    assert_eq!(peer.hears(), ["system.multicall", "commit", "prepare"]);
-    peer.answers(&[[Answer::default()], [promise()]]);
-    setting.brings(1);
-    setting.send(commit());
-    setting.connection.flush();
-    assert_eq!(peer.hears(), ["commit"]);
+    assert_eq!(peer.receive(), ["system.multicall", "commit", "prepare"]);
+    peer.respond(&[[Answer::default()], [promise()]]);
+    fixture.assert_arrivals(1);
+    fixture.send(commit());
+    fixture.connection.flush();
+    assert_eq!(peer.receive(), ["commit"]);
 }
 
 #[test]
-fn a_call_is_made_again_if_its_connection_ends_without_an_answer_but_only_once() {
+fn request_is_retried_once_if_connection_closes() {
     let (listener, address) = listen();
-    let setting = Setting::new(address);
-    setting.send(prepare(1));
+    let fixture = Fixture::new(address);
+    fixture.send(prepare(1));
     for _ in 0..2 {
-        assert_eq!(Peer::accept(&listener).hears(), ["prepare"]);
+        assert_eq!(Peer::accept(&listener).receive(), ["prepare"]);
     }
-    setting.send(accept());
-    assert_eq!(Peer::accept(&listener).hears(), ["accept"], "and no third time");
+    fixture.send(accept());
+    assert_eq!(Peer::accept(&listener).receive(), ["accept"], "and no third time");
 }
 
 #[test]
-fn what_must_not_arrive_twice_is_sent_once() {
+fn at_most_once_message_is_not_retried() {
     let (listener, address) = listen();
-    let setting = Setting::new(address);
-    setting.send(Message::Strong(strong::Message::Change { id: 1, change: Change::Remove { node: node(8001) } }));
-    let method = Peer::accept(&listener).hears();
+    let fixture = Fixture::new(address);
+    fixture.send(Message::Strong(strong::Message::Change { id: 1, change: Change::Remove { node: node(8001) } }));
+    let method = Peer::accept(&listener).receive();
     assert_eq!(method.len(), 1, "{method:?}");
-    setting.send(prepare(1));
-    assert_eq!(Peer::accept(&listener).hears(), ["prepare"]);
+    fixture.send(prepare(1));
+    assert_eq!(Peer::accept(&listener).receive(), ["prepare"]);
 }
 
 #[test]
-fn the_end_of_a_process_is_heard_of_at_once() {
+fn peer_crash_is_detected_immediately() {
     let (listener, address) = listen();
-    let setting = Setting::new(address);
-    setting.send(prepare(1));
+    let fixture = Fixture::new(address);
+    fixture.send(prepare(1));
     let mut peer = Peer::accept(&listener);
-    peer.hears();
-    peer.answers(&promise());
-    setting.brings(1);
-    // No call is under way, and no message follows.
+    peer.receive();
+    peer.respond(&promise());
+    fixture.assert_arrivals(1);
+    // No request is in flight, and no message follows.
     drop((listener, peer));
-    assert!(matches!(setting.next(), Input::Disconnected(peer) if peer == node(8001)));
+    assert!(matches!(fixture.next(), Input::Disconnected(peer) if peer == node(8001)));
 }
 
 #[test]
-fn an_answer_that_is_none_costs_the_call_and_no_more() {
+fn malformed_response_fails_only_its_request() {
     let (listener, address) = listen();
-    let setting = Setting::new(address);
-    setting.send(prepare(1));
+    let fixture = Fixture::new(address);
+    fixture.send(prepare(1));
     let mut peer = Peer::accept(&listener);
-    peer.hears();
+    peer.receive();
     peer.0.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 4\r\n\r\n<no>").unwrap();
-    setting.send(prepare(2));
-    assert_eq!(peer.hears(), ["prepare"]);
+    fixture.send(prepare(2));
+    assert_eq!(peer.receive(), ["prepare"]);
     peer.0.write_all(b"SMTP ready\r\n\r\n").unwrap();
-    setting.send(prepare(3));
+    fixture.send(prepare(3));
     let mut peer = Peer::accept(&listener);
-    assert_eq!(peer.hears(), ["prepare"]);
-    peer.answers(&promise());
-    setting.brings(1);
+    assert_eq!(peer.receive(), ["prepare"]);
+    peer.respond(&promise());
+    fixture.assert_arrivals(1);
 }
 
 #[test]
@@ -248,15 +248,15 @@ fn the_queue_for_a_hung_peer_is_bounded_in_bytes() {
 #[test]
 fn a_stream_to_another_node_is_replaced() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let setting = Setting::new(listener.local_addr().unwrap().to_string());
-    setting.send(prepare(1));
+    let fixture = Fixture::new(listener.local_addr().unwrap().to_string());
+    fixture.send(prepare(1));
     let (mut other, mut body) = (Peer::accept(&listener), Vec::new());
-    other.hears();
+    other.receive();
     synod_xmlrpc::to_fault(&IGNORED.fault("this node is 8002"), &mut body);
     write!(other.0, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len()).unwrap();
     other.0.write_all(&body).unwrap();
-    assert!(other.hears().is_empty());
+    assert!(other.receive().is_empty());
     let mut peer = Peer::accept(&listener);
-    setting.send(prepare(2));
-    assert_eq!(peer.hears().len(), 1);
+    fixture.send(prepare(2));
+    assert_eq!(peer.receive().len(), 1);
 }

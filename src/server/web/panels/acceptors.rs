@@ -84,7 +84,7 @@ pub(in crate::web) fn columns(cells: &Cells, running: Option<Ballot>, chosen: Op
     }
 }
 
-/// The ballot and the value that a majority of the acceptors has accepted, according to their answers.
+/// The ballot and the value that a majority of the acceptors reports as accepted.
 fn chosen(view: &View) -> Option<(String, String)> {
     let mut counts: BTreeMap<String, (usize, String)> = BTreeMap::new();
     let majority = view.acceptor_ids().len() / 2 + 1;

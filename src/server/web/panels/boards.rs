@@ -17,14 +17,14 @@ struct Post<'a> {
     replication: Replication,
 }
 
-/// The strong board, in the leader's order.
-pub(super) fn strong(view: &View, token: &str) -> Markup {
+/// The replicated board, in the leader's order.
+pub(super) fn replicated(view: &View, token: &str) -> Markup {
     let posts = view.services.posts.iter().map(|row| Post {
         id: row.id.to_string(),
         text: &row.text,
         author: row.author,
         order: format!("{}.{}", row.epoch, row.counter),
-        replication: view.strong_replication(row),
+        replication: view.committed_replication(row),
     });
     html! {
         (super::tables::staleness(view))
@@ -33,7 +33,7 @@ pub(super) fn strong(view: &View, token: &str) -> Markup {
     }
 }
 
-/// The eventual board, as this node has it.
+/// This node's copy of the eventual board.
 pub(super) fn eventual(view: &View, token: &str) -> Markup {
     let Some(eventual) = &view.eventual else { return Markup::default() };
     let posts = eventual.entries.iter().map(|row| Post {
@@ -96,7 +96,7 @@ fn item(board: &str, path: &str, post: &Post<'_>, token: &str) -> Markup {
     };
     let fields = html! {
         label class="sr" for=(key) { "Text of post " (id) }
-        // Browsers drop the first line end in a text area.
+        // Browsers drop the first newline in a `textarea`.
         textarea id=(key) name="entry" rows="2" { "\n" (text) }
         div class="buttons" {
             button name="delete" value="0" { "Save" }

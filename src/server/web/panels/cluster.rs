@@ -36,7 +36,7 @@ pub(super) fn draw(view: &View) -> Markup {
     }
 }
 
-/// What an operator must look after on each node.
+/// The health table: each node's uptime, disk, persistent state, certificate and waiting calls.
 pub(super) fn health(view: &View) -> Markup {
     let columns = ["Node", "Uptime", "Disk", "Persistent state", "Certificate", "Waiting calls"];
     let rows = html! { @for (node, status) in view.nodes() { (health_row(node, status)) } };
@@ -113,8 +113,7 @@ fn summary(view: &View) -> Markup {
     }
 }
 
-/// The number of nodes that the leader hears, itself included. Without a known leader it is the number that this node
-/// hears.
+/// The number of nodes that the leader reaches, itself included. Without a known leader, this node's number.
 fn connected(view: &View, leader: Option<NodeId>) -> usize {
     let center = leader.unwrap_or(view.here.node);
     let log_of = |status: Option<&Status>| status.and_then(|status| status.log.as_ref()).map(|log| log.hears.len() + 1);

@@ -76,7 +76,7 @@ fn link_form(view: &View, token: &str) -> Markup {
     post_form("link", "/lab", token, fields)
 }
 
-/// The failing links. Those that fail alike share a row, so that a partition is one row.
+/// The faulty links. Links with the same fault share a row, so that a partition is one row.
 fn links(failing: &[(u32, &LinkRow)]) -> Markup {
     let groups = LinkGroup::of(failing);
     let rows = html! {

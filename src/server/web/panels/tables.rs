@@ -147,7 +147,7 @@ fn has_working_leader(view: &View) -> bool {
     let me = view.here.node;
     let has_majority = view.status(leader).and_then(|status| status.log.as_ref()).map(|log| log.eligible);
     if log.learner {
-        // A learner exchanges no heartbeats, so the page's own poll of the leader has to do.
+        // A learner exchanges no heartbeats, so rely on the page's own poll of the leader.
         let is_cut = view.links.get(&leader).into_iter().flatten().any(|link| link.to == me && link.cut);
         return has_majority == Some(true) && !is_cut;
     }
@@ -158,7 +158,7 @@ fn seconds(ms: u64) -> String {
     format!("{:.1} s", ms as f64 / 1000.0)
 }
 
-/// Who may hold a lock at the same time.
+/// The label of a lock's sharing mode.
 fn mode(lock: &LockRow) -> String {
     match (lock.shared, lock.holders, lock.together, lock.item) {
         (Some(_), ..) => "shared".to_owned(),

@@ -1,4 +1,4 @@
-//! The panel of the quorum x-ray: what each side of the cluster can do.
+//! The quorum x-ray panel: which protocols can make progress on each side of a partition.
 
 use maud::{Markup, html};
 use synod_lab::explain::list;

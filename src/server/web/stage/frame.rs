@@ -18,10 +18,10 @@ use super::super::view::View;
 use super::topic;
 use super::tracer::Topic;
 
-/// Between more nodes than this, the links that work are too many to be drawn.
+/// In a larger cluster, healthy links are not drawn.
 const MAX_MESH: usize = 9;
 
-/// The acceptors as they are now.
+/// The frame of the acceptors' live state.
 pub(in crate::web) fn now(view: &View) -> Markup {
     let xray = view.observed().xray();
     let facts = html! {
@@ -41,7 +41,7 @@ pub(in crate::web) fn now(view: &View) -> Markup {
     )
 }
 
-/// The nodes as they are now in another topic, with its forms.
+/// The frame of another topic's live state, with its forms.
 pub(in crate::web) fn topic_now(view: &View, shown: topics::Topic, token: &str) -> Markup {
     let now = topic::present(view);
     let fill = |card: &mut Card<'_>| {
@@ -57,7 +57,7 @@ pub(in crate::web) fn topic_now(view: &View, shown: topics::Topic, token: &str) 
     present(view, None, fill, |nodes| caption(nodes, "Now", &what, &hint, facts))
 }
 
-/// The nodes and links as they are now. `invitation` is the headline of a cluster without faults.
+/// The frame of the live nodes and links. `invitation` is the headline of a cluster without faults.
 fn present(
     view: &View,
     invitation: Option<&str>,
@@ -214,7 +214,7 @@ fn caption(nodes: &[u32], title: &str, what: &str, why: &str, facts: Markup) -> 
     }
 }
 
-/// The messages that are still on their way; those with the same receivers share a line.
+/// The messages still in flight; those with the same receivers share a line.
 pub(super) fn held(messages: &[Message], nodes: &[u32]) -> Markup {
     let mut receivers: BTreeMap<&str, Vec<u32>> = BTreeMap::new();
     messages.iter().for_each(|message| receivers.entry(&message.label).or_default().push(message.to));

@@ -21,12 +21,12 @@ use crate::control::race::trace_in;
 
 /// The maximum age of the events. All open stages share them.
 const MAX_AGE: Duration = Duration::from_millis(250);
-/// The most steps of a run; a longer one loses its beginning.
+/// The maximum number of steps in a run; a longer one is truncated at its start.
 const MAX_STEPS: usize = 200;
 /// A silence of this many microseconds separates two elections or writes.
 const SILENCE_US: u64 = 1_500_000;
 
-/// The nodes' events, and the run that was last drawn of each topic.
+/// The nodes' events, and the last rendered run of each topic.
 pub(in crate::web) struct Runs {
     tracer: Tracer,
     /// The acceptors at the last refresh.
@@ -37,11 +37,11 @@ pub(in crate::web) struct Runs {
 
 /// One operation, ready to be shown.
 pub(in crate::web) struct Run {
-    /// Stays the same while the operation goes on.
+    /// Stable for the duration of the operation.
     id: String,
     /// Changes with every event of the operation.
     pub(in crate::web) version: String,
-    /// Whether a client still waits for its answer.
+    /// Whether a client still waits for its response.
     is_open: bool,
     picture: Picture,
     pub(super) frames: Vec<Markup>,
@@ -49,7 +49,7 @@ pub(in crate::web) struct Run {
     /// One for each step; none for Paxos.
     pub(super) moments: Vec<Moment>,
     pub(super) topic: Topic,
-    /// Whose ballot and whose value won.
+    /// The summary of the winning ballot and value.
     pub(super) ending: Markup,
 }
 
@@ -58,7 +58,7 @@ impl Runs {
         Self { tracer: Tracer::new(), acceptors: Vec::new(), refreshed_at: None, cache: BTreeMap::new() }
     }
 
-    /// Makes the next request ask the nodes, so that it sees what a form has just done.
+    /// Makes the next request poll the nodes, so that it sees the effects of a form.
     pub(in crate::web) fn expire(&mut self) {
         self.refreshed_at = None;
     }
@@ -103,7 +103,7 @@ impl Runs {
         }
         trace.events = start.map(|at| since(&trace.events, at)).unwrap_or_default();
         let first = trace.events.iter().find(|event| !event.clock.is_empty());
-        // Which of two proposers seems to be the first may change, but the name of their race does not.
+        // The apparent order of two proposers may change between polls, but the name of their race does not.
         let race =
             trace.events.iter().filter(|event| is_race_mark(event)).filter_map(|mark| mark.about.note.clone()).min();
         let is_race = race.is_some();
@@ -231,12 +231,12 @@ fn arrange_race(trace: &mut Trace) {
     }
 }
 
-/// The nodes of the proposals that have no answer yet.
+/// The nodes whose proposals are still pending.
 #[derive(Default)]
 struct PendingProposals(Vec<Option<u32>>);
 
 impl PendingProposals {
-    /// Takes the next event. Returns false for an answer to none of the proposals.
+    /// Tracks the next event. Returns `false` for a response that matches no pending proposal.
     fn follow(&mut self, event: &Event) -> bool {
         if is_proposal(event) {
             self.0.push(event.node);
@@ -256,13 +256,13 @@ fn keep_instance(events: &mut Vec<Event>, instance: Option<&Instance>) {
     let instance = instance.map(ToString::to_string).or_else(last);
     let has_races = instance.as_deref() == Some(Instance::default().as_str());
     events.retain(|event| has_races || !is_race_mark(event));
-    // An answer does not name its instance.
+    // A response does not name its instance.
     let mut pending = PendingProposals::default();
     events
         .retain(|event| (event.about.instance.is_none() || event.about.instance == instance) && pending.follow(event));
 }
 
-/// Ends a run whose proposals are all answered before the next crash or start, which is no part of it.
+/// Truncates a run at the first crash or start after all its proposals have completed.
 fn end_before_faults(events: &mut Vec<Event>) {
     let Some(last) = events.iter().rposition(is_proposal) else { return };
     let mut pending = PendingProposals::default();
@@ -292,7 +292,8 @@ fn last_burst(events: &[Event]) -> Option<usize> {
     Some(events[..=last].windows(2).rposition(is_silence).map_or(0, |before| before + 1))
 }
 
-/// The events from an index on, after the last state of each node and the crashes of those that are down by then.
+/// The events from `start` on, preceded by each node's last state and by the crashes of the nodes that are down by
+/// then.
 fn since(events: &[Event], start: usize) -> Vec<Event> {
     let (before, after) = events.split_at(start);
     let last_of_each: BTreeMap<_, _> = before.iter().map(|event| (event.node, event)).collect();

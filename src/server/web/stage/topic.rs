@@ -1,4 +1,4 @@
-//! The views of the topics beside Basic Paxos: their scenarios, and what each node shows in them.
+//! The stage's views of the topics other than Basic Paxos: their scenarios, and each node's card.
 
 use std::collections::BTreeSet;
 
@@ -69,13 +69,13 @@ pub(super) fn facts(setting: &Setting) -> Markup {
     html! { @for (name, nodes) in sets { @if !nodes.is_empty() { li { (name) ": " (list(nodes)) "." } } } }
 }
 
-/// The nodes as they are now.
+/// The live state of the nodes.
 pub(super) fn present(view: &View) -> Moment {
     let up = view.states.iter().filter(|(node, _)| view.up().contains(node));
     Moment { states: up.map(|(node, state)| (node.number(), state.clone())).collect(), ..Moment::default() }
 }
 
-/// The caption of the present: whether the nodes agree, and what a user can try.
+/// The caption of the live state: whether the nodes agree, and a hint for the user.
 pub(super) fn summary(topic: Topic, now: &Moment) -> (String, String) {
     let agrees = now.states.values().map(|state| state.fields(topic)).is_sorted_by(|one, next| one == next);
     let coordinators = now.states.iter().filter(|(_, state)| state.role == Role::Coordinator).map(|(node, _)| *node);

@@ -18,7 +18,7 @@ use crate::api::{MAX_EVENTS, Status, TracePage};
 use crate::rpc::client::CallError;
 use crate::rpc::topics::States;
 
-/// The most events that are fetched from a node at once, and that are kept of one node and topic.
+/// The maximum number of events per fetch from a node, and kept per node and topic.
 const CAPACITY: usize = 2000;
 /// The time of this node's start, in microseconds. It is not 0 because other nodes may have started earlier.
 const START_US: u64 = 1 << 50;
@@ -39,14 +39,14 @@ impl Topic {
         if let Self::View(topic) = self { Some(topic) } else { None }
     }
 
-    /// The topic whose state the nodes show; `None` for that of acceptors.
+    /// The topic whose fields the cards show; `None` if they show acceptors.
     pub(super) const fn fields(self) -> Option<topics::Topic> {
         if matches!(self, Self::Replication) { Some(topics::Topic::Bully) } else { self.view() }
     }
 
     fn includes(self, row: &Row) -> bool {
         let name = row.name.as_deref().unwrap_or_default();
-        // Nodes send these by themselves, all the time.
+        // Periodic background messages.
         let is_background = ["Learn", "dht.", "flood.", "index."].iter().any(|start| name.starts_with(start));
         let is_paxos = row.about.instance.is_some() || ["Answered", "Mark"].contains(&name);
         matches!(row.kind, Kind::Start | Kind::Crash) || (!is_background && is_paxos == (self == Self::Paxos))
@@ -62,24 +62,23 @@ pub(super) struct Tracer {
 /// `generation`, `restarts` and `resets` in the status of a node. Every restart or reset makes the triple greater.
 type Generation = (u64, u64, u64);
 
-/// What is known of one node.
+/// One node's fetched events, and the cursor for the next fetch.
 #[derive(Default)]
 struct NodeTrace {
-    /// The `since` of the next question.
+    /// The `since` of the next call.
     next: u64,
-    /// The node's own time at its last answer. It goes back when the node starts again.
+    /// The node's clock at its last response. It goes back when the node restarts.
     uptime_us: u64,
-    /// This node's time when the node started. Each answer gives an estimate that is late by the answer's delay, so the
-    /// earliest one counts.
+    /// The node's start time on this node's clock. Network delay only adds to an estimate, so the smallest one is kept.
     origin_us: u64,
-    /// The incarnation and the start, which identify the process.
+    /// The incarnation and the boot count, which identify the process.
     process_id: Option<(u64, u64)>,
     generation: Generation,
     is_down: bool,
     rows: BTreeMap<Topic, VecDeque<Row>>,
 }
 
-/// The answers of one node; the fields are those of [`NodeTrace`].
+/// The result of one fetch from a node; the fields are those of [`NodeTrace`].
 struct Fetched {
     next: u64,
     uptime_us: u64,
@@ -94,22 +93,22 @@ impl Tracer {
         Self { started: Instant::now(), traces: BTreeMap::new() }
     }
 
-    /// Asks all nodes for their new events.
+    /// Fetches the new events of all nodes.
     pub(super) fn refresh(&mut self, nodes: &Nodes, caller: &Caller) {
         let mut old = std::mem::take(&mut self.traces);
         self.traces = nodes.all().into_iter().map(|node| (node, old.remove(&node).unwrap_or_default())).collect();
         let fetch = |node| Some(self.fetch(nodes, caller, node, self.traces.get(&node)?));
         let mut crashed = Vec::new();
-        for (node, answer) in nodes.in_parallel(self.traces.keys().copied(), fetch) {
-            let log = self.traces.entry(node).or_default();
-            match answer {
-                Some(Ok(fetched)) => log.add(fetched),
+        for (node, response) in nodes.in_parallel(self.traces.keys().copied(), fetch) {
+            let trace = self.traces.entry(node).or_default();
+            match response {
+                Some(Ok(fetched)) => trace.add(fetched),
                 Some(Err(error)) if error.is_refused() => crashed.push(node),
                 _ => {}
             }
         }
-        // A node that is down misses a restart, and its events are out of date all the same.
-        let generation = self.traces.values().map(|log| log.generation).max().unwrap_or_default();
+        // A node that is down misses a restart, which still invalidates its events.
+        let generation = self.traces.values().map(|trace| trace.generation).max().unwrap_or_default();
         for node in crashed {
             self.record_crash(node, generation);
         }
@@ -117,39 +116,39 @@ impl Tracer {
 
     /// The events of a topic, in causal order.
     pub(super) fn trace(&self, topic: Topic) -> Trace {
-        let generation = self.traces.values().map(|log| log.generation).max();
-        let part = |(node, log): (&NodeId, &NodeTrace)| {
-            let rows = log.rows.get(&topic).filter(|_| Some(log.generation) == generation)?;
+        let generation = self.traces.values().map(|trace| trace.generation).max();
+        let part = |(node, trace): (&NodeId, &NodeTrace)| {
+            let rows = trace.rows.get(&topic).filter(|_| Some(trace.generation) == generation)?;
             Some(Part { node: node.number(), offset_us: 0, rows: rows.iter().cloned().collect() })
         };
         merge(self.traces.keys().map(|node| node.number()).collect(), self.traces.iter().filter_map(part).collect())
     }
 
-    /// An instant in the time of the events.
+    /// Converts an instant to the time base of the events.
     pub(super) fn time_us(&self, instant: Instant) -> u64 {
         START_US.saturating_add(u64::try_from(instant.duration_since(self.started).as_micros()).unwrap_or(0))
     }
 
-    fn fetch(&self, nodes: &Nodes, caller: &Caller, node: NodeId, log: &NodeTrace) -> Result<Fetched, CallError> {
-        // An answer without events is quick, so it compares the clocks best.
+    fn fetch(&self, nodes: &Nodes, caller: &Caller, node: NodeId, trace: &NodeTrace) -> Result<Fetched, CallError> {
+        // A response without events is fast, so it gives the best estimate of the clock offset.
         let TracePage { last, now_us: uptime_us, .. } = nodes.call(node, caller, "lab.trace", &(0, 0))?;
         let now_us = self.time_us(Instant::now());
         let origin_us = now_us.saturating_sub(uptime_us);
-        if last == log.next && !log.is_down && uptime_us >= log.uptime_us {
+        if last == trace.next && !trace.is_down && uptime_us >= trace.uptime_us {
             return Ok(Fetched {
                 next: last,
                 uptime_us,
-                origin_us: origin_us.min(log.origin_us),
-                process_id: log.process_id,
-                generation: log.generation,
+                origin_us: origin_us.min(trace.origin_us),
+                process_id: trace.process_id,
+                generation: trace.generation,
                 rows: Vec::new(),
             });
         }
         let status = || nodes.call::<_, Status>(node, caller, "status", &(Instance::default(),));
         let process_id = status().map(|status| Some((status.memory.incarnation, status.memory.start)))?;
-        let is_same_process = process_id == log.process_id;
-        let origin_us = if is_same_process { origin_us.min(log.origin_us) } else { origin_us };
-        let mut next = last.saturating_sub(CAPACITY as u64).max(if is_same_process { log.next } else { 0 });
+        let is_same_process = process_id == trace.process_id;
+        let origin_us = if is_same_process { origin_us.min(trace.origin_us) } else { origin_us };
+        let mut next = last.saturating_sub(CAPACITY as u64).max(if is_same_process { trace.next } else { 0 });
         let mut rows: Vec<Row> = Vec::new();
         while next < last && rows.len() < CAPACITY {
             let page: TracePage = nodes.call_long(node, caller, "lab.trace", &(next, MAX_EVENTS))?;
@@ -162,25 +161,25 @@ impl Tracer {
         {
             interleave(&mut rows, &changes, next, uptime_us);
         }
-        // Asked after the events, so that no event is of a later generation.
+        // Read after the events, so that no event is of a later generation.
         let generation = status().map(|status| (status.generation, status.restarts, status.resets.unwrap_or(0)))?;
         Ok(Fetched { next, uptime_us, origin_us, process_id, generation, rows })
     }
 
-    /// Records a crash, which the node cannot do itself, just after its last sign of life.
+    /// Records a crash, which the node cannot do itself, just after its last known activity.
     fn record_crash(&mut self, node: NodeId, generation: Generation) {
-        let rows = self.traces.values().flat_map(|log| log.rows.values().flatten());
-        let heard = rows.filter(|row| row.kind == Kind::Receive && row.peer == Some(node.number()));
-        let heard_us = heard.map(|row| row.us).max().unwrap_or(0);
-        let log = self.traces.entry(node).or_default();
-        if log.is_down && log.generation == generation {
+        let rows = self.traces.values().flat_map(|trace| trace.rows.values().flatten());
+        let received = rows.filter(|row| row.kind == Kind::Receive && row.peer == Some(node.number()));
+        let received_us = received.map(|row| row.us).max().unwrap_or(0);
+        let trace = self.traces.entry(node).or_default();
+        if trace.is_down && trace.generation == generation {
             return;
         }
-        log.enter(generation);
-        log.is_down = true;
-        log.push(&Row {
+        trace.enter(generation);
+        trace.is_down = true;
+        trace.push(&Row {
             seq: 0,
-            us: log.origin_us.saturating_add(log.uptime_us).max(heard_us).saturating_add(1),
+            us: trace.origin_us.saturating_add(trace.uptime_us).max(received_us).saturating_add(1),
             clock: String::new(),
             kind: Kind::Crash,
             message: None,
