@@ -38,7 +38,7 @@ fn help_says_what_it_said() {
 }
 
 #[test]
-fn tables_say_what_the_definitions_say() {
+fn doc_tables_match_the_definitions() {
     synod_testkit::golden_tables("client/", |path, wanted| match path {
         "client/repl/command/table.rs" if wanted.is_empty() => command_groups(),
         "client/repl/command/table.rs" => commands(wanted),
