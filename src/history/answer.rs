@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// The answer to an operation.
+/// The result of an operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "answer", rename_all = "snake_case")]
 pub enum Answer {
@@ -75,10 +75,10 @@ pub enum Answer {
     Transacted {
         /// Whether its comparisons held.
         succeeded: bool,
-        /// The answers to the operations that it did.
+        /// The results of the operations in the executed branch.
         results: Vec<Self>,
     },
-    /// What the lists had, before this operation appended to them.
+    /// The contents of the lists before this operation's appends.
     Lists {
         /// The elements of each list, in order.
         lists: BTreeMap<String, Vec<String>>,
@@ -90,7 +90,7 @@ pub enum Answer {
     Changed {
         /// The changes.
         changes: Vec<Change>,
-        /// The revision up to which these are all.
+        /// The revision up to which the changes are complete.
         next: u64,
     },
     /// All keys, in order, at the revision that the event names.
@@ -98,9 +98,9 @@ pub enum Answer {
         /// The keys.
         keys: Vec<Row>,
     },
-    /// What was asked for is not kept any more.
+    /// The requested revision is compacted.
     Forgotten {
-        /// The oldest revision that is.
+        /// The oldest retained revision.
         oldest: u64,
     },
 }
@@ -113,16 +113,16 @@ pub struct Row {
     /// The value; `None` if the key was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<String>,
-    /// Its version, or that of what was deleted.
+    /// The version of the value, or of the deleted value.
     pub version: u64,
 }
 
-/// What a watcher is told.
+/// A watch event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
-    /// The counter of the entry that made it.
+    /// The revision of the write.
     pub revision: u64,
-    /// What was changed.
+    /// The changed key.
     #[serde(flatten)]
     pub row: Row,
 }
@@ -137,8 +137,8 @@ pub struct Post {
 }
 
 impl Answer {
-    /// Whether the answer says that the operation changed nothing, whatever the object's state. This excludes the
-    /// answers of reads.
+    /// Whether this result implies that the operation changed nothing, whatever the object's state. Results of reads
+    /// are excluded.
     #[must_use]
     pub(super) const fn is_refusal(&self) -> bool {
         matches!(self, Self::Absent | Self::Conflict { .. } | Self::Exists | Self::Busy | Self::NotHeld)

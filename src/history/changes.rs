@@ -36,19 +36,19 @@ struct Written<'a> {
     made: Vec<ExpectedChange<'a>>,
 }
 
-/// Why an answer cannot be.
+/// A response that contradicts the history.
 pub(super) struct Contradiction<'a> {
     pub(super) culprit: &'a Operation,
     /// The operation that it contradicts.
     pub(super) with: Option<&'a Operation>,
-    /// What was so instead; `None` if no client had written what the answer shows.
+    /// The actual state; `None` if no client had written the value in the response.
     pub(super) instead: Option<String>,
 }
 
 pub(super) type Checked<'a, T = ()> = Result<T, Contradiction<'a>>;
 
 impl Contradiction<'_> {
-    /// The same for a report about an object with so many operations.
+    /// Converts it into the counterexample for an object with `of` operations.
     pub(super) fn witness(self, object: &Object, of: usize) -> Witness {
         let Self { culprit, with, instead } = self;
         let mut operations: Vec<Operation> = with.into_iter().chain([culprit]).cloned().collect();
@@ -81,7 +81,7 @@ pub(super) fn check(history: &History, object: &Object, looks: &[Operation]) -> 
     checked.err().map(|contradiction| contradiction.witness(object, of_keys(history).count() + looks.len()))
 }
 
-/// The same answers without what they show of these keys.
+/// Removes `keys` from the responses.
 fn without<'a>(looks: &'a [Operation], keys: &BTreeSet<&str>) -> Cow<'a, [Operation]> {
     if keys.is_empty() {
         return Cow::Borrowed(looks);
@@ -108,9 +108,9 @@ fn of_keys(history: &History) -> impl Iterator<Item = &Operation> {
 /// All writes of keys.
 struct Writes<'a> {
     by_revision: BTreeMap<u64, Written<'a>>,
-    /// Those whose revision no client was told.
+    /// The writes whose revision is unknown.
     open: Vec<&'a Operation>,
-    /// The keys that end with a session: no client is told when, so they are not followed.
+    /// The keys bound to a session. No client observes when they expire, so they are not checked.
     short_lived: BTreeSet<&'a str>,
 }
 
@@ -140,7 +140,7 @@ impl<'a> Writes<'a> {
         made
     }
 
-    /// A write that began when another one had ended has the higher revision.
+    /// Checks that revisions respect real-time order.
     fn in_order(&self) -> Checked<'a> {
         let mut last: Option<(u64, &Operation)> = None;
         for (revision, Written { by, .. }) in &self.by_revision {
@@ -154,7 +154,7 @@ impl<'a> Writes<'a> {
         Ok(())
     }
 
-    /// Checks the answer to a watch, and that what is called forgotten is.
+    /// Checks the events of a watch, and that a revision reported as compacted is below the oldest retained one.
     fn told(&self, look: &'a Operation) -> Checked<'a> {
         let wrong = |with, instead| Err(Contradiction { culprit: look, with, instead: Some(instead) });
         let (prefixes, since, mut changes, next) = match (&look.op, look.answer()) {
@@ -256,7 +256,7 @@ impl<'a> Writes<'a> {
         Ok(())
     }
 
-    /// Whether a write of which no watcher was told may have left a key so.
+    /// Whether a write of unknown revision may have given `key` this value.
     fn may_have_written(&self, key: &str, value: Option<&str>, list: &Operation) -> bool {
         let begun = self.open.iter().filter(|by| by.invoked < list.ended());
         begun.flat_map(|by| possible(&by.op)).flatten().any(|made| made.key == key && made.value == value)
@@ -283,7 +283,7 @@ fn made<'a>(op: &'a Op, answer: &Answer) -> Vec<ExpectedChange<'a>> {
     }
 }
 
-/// What an operation of unknown outcome may have changed: a transaction did one list or the other.
+/// The possible effects of an operation of unknown outcome: one per branch for a transaction.
 fn possible(op: &Op) -> Vec<Vec<ExpectedChange<'_>>> {
     let done = |op| made(op, &Answer::Done);
     match op {
@@ -292,8 +292,8 @@ fn possible(op: &Op) -> Vec<Vec<ExpectedChange<'_>>> {
     }
 }
 
-/// Whether a watcher of these keys is told of what a write has made. If its outcome is unknown, so is whether there was a
-/// key to delete.
+/// Whether the `reported` events are exactly a write's changes under `prefixes`. If its outcome is unknown, a delete
+/// may have found no key and caused no event.
 fn are_told(told: &[Change], made: &[ExpectedChange<'_>], prefixes: &[String], is_open: bool) -> bool {
     let mut told = told.iter().peekable();
     let watched = made.iter().filter(|made| prefixes.iter().any(|prefix| made.key.starts_with(prefix.as_str())));

@@ -12,7 +12,7 @@ use super::search::{Budget, SearchResult, search_with_progress};
 use super::witness::{self, Witness};
 use super::{History, Kind, Object, Operation, changes, lists};
 
-/// How a history is checked.
+/// The options of a check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
     /// The most steps of the model for each object, and as many again to shrink a counterexample. A step takes under a
@@ -36,9 +36,9 @@ impl Default for Options {
 /// The result of a check.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
-    /// Some order of the operations explains all answers.
+    /// Some order of the operations explains all results.
     Valid,
-    /// No order does.
+    /// No order explains all results.
     Invalid(Box<Witness>),
     /// The budget was used up first.
     Undecided,
@@ -132,7 +132,7 @@ fn try_object(history: &History, object: &Object, operations: &[Operation], budg
     }
 }
 
-/// What needs no search.
+/// The report for an object that is checked without a search.
 fn judged(object: &Object, operations: &[Operation], witness: Option<Witness>) -> ObjectReport {
     let verdict = witness.map_or(Verdict::Valid, |witness| Verdict::Invalid(Box::new(witness)));
     ObjectReport { object: object.clone(), operations: operations.len(), steps: 0, verdict }

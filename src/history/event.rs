@@ -30,7 +30,7 @@ pub enum Event {
         /// The answer.
         #[serde(flatten)]
         answer: Answer,
-        /// The counter of the entry that wrote, or at which was read, if the client was told: watches are checked by it.
+        /// The revision of the write or read, if the response has one. Watches are checked against it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         revision: Option<u64>,
     },
@@ -40,7 +40,7 @@ pub enum Event {
         process: u64,
         /// When the client learned this.
         time_ns: u64,
-        /// The reason, for people.
+        /// A human-readable reason.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         reason: String,
     },
@@ -50,7 +50,7 @@ pub enum Event {
         process: u64,
         /// When the client gave up.
         time_ns: u64,
-        /// The reason, for people.
+        /// A human-readable reason.
         #[serde(default, skip_serializing_if = "String::is_empty")]
         reason: String,
     },
@@ -92,7 +92,7 @@ pub enum Op {
         /// The value, in any form that distinguishes values.
         value: String,
     },
-    /// Asks a node which value is chosen: `chosen`, or `undecided` if the node does not know.
+    /// Reads the chosen value at a node: `chosen`, or `undecided` if the node has not learned it.
     #[serde(rename = "decided")]
     Decided {
         /// The instance.
@@ -129,27 +129,27 @@ pub enum Op {
         /// The new value.
         value: String,
     },
-    /// Does one of two lists of operations at one moment: `transacted`. They are puts, gets and deletes.
+    /// Executes one of two branches atomically: `transacted`. The branches consist of puts, gets and deletes.
     #[serde(rename = "kv.txn")]
     Txn {
-        /// What must hold for the first list.
+        /// The conditions for the `then` branch.
         compare: Vec<Held>,
-        /// The first list.
+        /// The operations if all conditions hold.
         then: Vec<Self>,
-        /// The other one.
+        /// The operations if a condition fails.
         #[serde(default)]
         otherwise: Vec<Self>,
     },
     /// Opens a session: `posted`, with its id.
     #[serde(rename = "session.open")]
     OpenSession {
-        /// How long it lives at least after a call that names it.
+        /// The TTL: the session's minimum lifetime after each call that names it.
         ttl_ms: u64,
-        /// Its id, once that was answered.
+        /// The session ID, once the response has arrived.
         #[serde(skip)]
         session: Option<String>,
     },
-    /// Lets a session live for its time again: `done`, or `not_held` if it has ended.
+    /// Restarts a session's TTL: `done`, or `not_held` if it has ended.
     #[serde(rename = "session.renew")]
     RenewSession {
         /// The session.
@@ -172,36 +172,36 @@ pub enum Op {
         /// The new value.
         value: String,
     },
-    /// A session ends because its time is over. No client asks for that; the checker adds it.
+    /// The expiry of a session. The checker adds this operation; no client invokes it.
     #[serde(skip)]
     EndSession {
         /// The session.
         session: String,
     },
-    /// Reads lists, and then appends elements to some of them, all at one moment: `lists`. What a list is kept in is up to the
-    /// clients, such as a key that transactions read and write back.
+    /// Atomically reads lists and then appends elements to some of them: `lists`. Clients choose how a list is stored,
+    /// for example in a key that transactions read and write back.
     #[serde(rename = "lists")]
     Lists {
         /// The lists to read.
         read: Vec<String>,
-        /// What is appended; no element may be appended to a list by two operations.
+        /// The elements to append; no element may be appended to a list by two operations.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         append: Vec<Element>,
     },
-    /// Asks for the changes after a revision of keys that begin with one of these: `changed` or `forgotten`.
+    /// Requests the changes to keys under some prefixes after a revision: `changed` or `forgotten`.
     #[serde(rename = "kv.watch")]
     Watch {
-        /// How the keys begin.
+        /// The key prefixes.
         prefixes: Vec<String>,
         /// The revision.
         since: u64,
     },
-    /// Lists the keys that begin like this: `keys` or `forgotten`.
+    /// Lists the keys under a prefix: `keys` or `forgotten`.
     #[serde(rename = "kv.list")]
     ListKeys {
-        /// How they begin.
+        /// The key prefix.
         prefix: String,
-        /// The revision; if there is none, the list must show all that was answered before.
+        /// The revision; without one, the list must reflect all acknowledged writes.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         at: Option<u64>,
     },
@@ -240,10 +240,10 @@ pub enum Op {
         owner: String,
         /// The time to live: how long the grant lasts at least, unless released.
         ttl_ms: u64,
-        /// Whether others that share it may hold the lock at the same time.
+        /// Whether the lock is acquired in shared mode.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         shared: bool,
-        /// At most so many may hold it at the same time.
+        /// The maximum number of concurrent holders, for a semaphore.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         holders: Option<u64>,
     },
@@ -277,12 +277,12 @@ pub enum Op {
         /// The value.
         value: String,
     },
-    /// Takes the first item that no client has: `taken`; or `busy`, if there is none and the caller does not wait for one either.
+    /// Takes the first unclaimed item: `taken`; or `busy`, if there is none and the caller is not queued for one.
     #[serde(rename = "queue.take")]
     Take {
         /// The queue.
         name: String,
-        /// How long the client has the item at least.
+        /// The minimum time until the item is redelivered.
         ttl_ms: u64,
     },
     /// Removes the item that a client has: `done`, or `not_held`.
@@ -332,7 +332,7 @@ pub enum Op {
     },
 }
 
-/// What a transaction compares.
+/// A condition of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Held {
     /// The key.
@@ -362,7 +362,7 @@ pub enum Kind {
     Keys,
     /// All lists.
     Lists,
-    /// A text file.
+    /// A file of the file service.
     File,
     /// A lock.
     Lock,
@@ -372,7 +372,7 @@ pub enum Kind {
     Board,
     /// A quorum register.
     Register,
-    /// What watches and lists show of the changes of all keys.
+    /// The key history, as watches and lists observe it.
     Changes,
 }
 
@@ -381,7 +381,7 @@ pub enum Kind {
 pub struct Object {
     /// The kind.
     pub kind: Kind,
-    /// Its name; empty for the board, the lists and the changes, and the names of all keys and sessions that are connected.
+    /// Its name: empty for the board, the lists and the key history; for connected keys and sessions, all their names.
     pub name: String,
 }
 
@@ -444,7 +444,7 @@ impl Op {
         }
     }
 
-    /// The session that it is about, if that is known.
+    /// The ID of the operation's session, if known.
     #[must_use]
     pub fn session(&self) -> Option<&str> {
         match self {

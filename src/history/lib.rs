@@ -106,13 +106,13 @@ pub struct Moment {
 pub struct Operation {
     /// The client.
     pub process: u64,
-    /// What the client asked for.
+    /// The requested operation.
     pub op: Op,
     /// When it began.
     pub invoked: Moment,
     /// When it ended, and the answer; `None` if the outcome is unknown.
     pub returned: Option<(Moment, Answer)>,
-    /// The counter of the entry that wrote, or at which was read, if the client was told.
+    /// The revision of the write or read, if the response has one.
     pub revision: Option<u64>,
 }
 
@@ -200,7 +200,7 @@ impl History {
 #[derive(Debug, Default)]
 struct Builder {
     running: BTreeMap<u64, Operation>,
-    /// What was appended to lists.
+    /// The elements appended to lists so far.
     appended: BTreeSet<Element>,
     ended: Vec<Operation>,
     failed: usize,
@@ -272,12 +272,12 @@ impl Operation {
         self.returned.as_ref().map(|(_, answer)| answer)
     }
 
-    /// When it ended; at the end of time if its outcome is unknown.
+    /// The completion time; infinite if the outcome is unknown.
     fn ended(&self) -> Moment {
         self.returned.as_ref().map_or(Moment { position: usize::MAX, time_ns: u64::MAX }, |(at, _)| *at)
     }
 
-    /// Whether it had ended when another one began.
+    /// Whether this operation precedes `other` in real time.
     fn returned_before(&self, other: &Self) -> bool {
         self.ended() < other.invoked
     }

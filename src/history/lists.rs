@@ -29,14 +29,14 @@ pub(super) fn check(object: &Object, operations: &[Operation]) -> Option<Witness
     }
 }
 
-/// What the answers say of the lists.
+/// The order of appends that the reads imply.
 struct Lists<'a> {
     operations: &'a [Operation],
-    /// Which operation has appended an element that was read.
+    /// The writer of each element that was read.
     authors: BTreeMap<(&'a str, &'a str), usize>,
     /// By list: the authors of its elements, in order, as the longest read shows them.
     orders: BTreeMap<&'a str, Vec<usize>>,
-    /// By list: who has certainly appended to it, but after all reads.
+    /// By list: the operations that certainly appended to it, but after all reads.
     later: BTreeMap<&'a str, BTreeSet<usize>>,
 }
 
@@ -49,20 +49,20 @@ enum Dependency<'a> {
     Ended,
 }
 
-/// An operation that comes after another one.
+/// An edge of the dependency graph.
 #[derive(Debug, Clone, Copy)]
 struct Next<'a> {
     to: usize,
     because: Dependency<'a>,
 }
 
-/// What an operation reads, in each list.
+/// The elements that an operation read, by list.
 fn reads(operation: &Operation) -> impl Iterator<Item = (&str, &[String])> {
     let lists = if let Some(Answer::Lists { lists, .. }) = operation.answer() { Some(lists) } else { None };
     lists.into_iter().flatten().map(|(list, elements)| (list.as_str(), elements.as_slice()))
 }
 
-/// What an operation appends, unless it was refused.
+/// The elements that an operation appends; none if it was refused.
 fn appends(operation: &Operation) -> &[Element] {
     match (&operation.op, operation.answer()) {
         (_, Some(Answer::Lists { refused: true, .. })) => &[],
@@ -72,7 +72,7 @@ fn appends(operation: &Operation) -> &[Element] {
 }
 
 impl<'a> Lists<'a> {
-    /// Finds the order of each list, of which each read must be a beginning.
+    /// Infers the order of each list; every read must be a prefix of it.
     fn of(operations: &'a [Operation]) -> Checked<'a, Self> {
         let mut asked: BTreeMap<(&str, &str), usize> = BTreeMap::new();
         for (at, operation) in operations.iter().enumerate() {
@@ -132,7 +132,7 @@ impl<'a> Lists<'a> {
         }
     }
 
-    /// For each operation those that come after it.
+    /// The dependency graph, as adjacency lists.
     fn next(&self) -> Vec<Vec<Next<'a>>> {
         let mut next = vec![Vec::new(); self.operations.len()];
         let mut add = |from: usize, to: usize, because| {
@@ -163,7 +163,7 @@ impl<'a> Lists<'a> {
         next
     }
 
-    /// Of those that had ended when an operation began only the last ones count: the others had ended when these began.
+    /// Adds the real-time edges, except those that follow by transitivity.
     fn in_time(&self, mut add: impl FnMut(usize, usize, Dependency<'a>)) {
         let of = |at: usize| &self.operations[at];
         let mut ended: Vec<usize> = (0..self.operations.len()).filter(|&at| of(at).returned.is_some()).collect();
@@ -181,7 +181,7 @@ impl<'a> Lists<'a> {
         }
     }
 
-    /// The shortest circle, as its operations and why each comes before the next; the last one comes before the first.
+    /// The shortest cycle: its operations, each with its dependency on the next.
     fn circle(&self) -> Option<Vec<(usize, Dependency<'a>)>> {
         let next = self.next();
         let in_circles = without_ends(&next);
@@ -198,7 +198,7 @@ impl<'a> Lists<'a> {
         let why = format!("dependency cycle, {}: {}", name(circle), reasons.collect::<Vec<_>>().join("; "));
         operations.sort_by_key(|operation| operation.invoked);
         let answered = operations.iter().filter(|operation| operation.returned.is_some());
-        // A circle has a read, or an answer in time: who writes only is known by what others read.
+        // A cycle has a completed operation, because appends of unknown outcome are ordered only by reads.
         let culprit = answered.max_by_key(|operation| operation.ended()).unwrap_or(&operations[0]);
         Witness {
             object: object.clone(),
@@ -214,7 +214,7 @@ impl<'a> Lists<'a> {
     }
 }
 
-/// The operations that are left when those have been taken out, again and again, that come after none or before none.
+/// The operations that remain after repeatedly removing the graph's sources and sinks. They include all cycles.
 fn without_ends(next: &[Vec<Next<'_>>]) -> BTreeSet<usize> {
     let mut before = vec![Vec::new(); next.len()];
     for (from, steps) in next.iter().enumerate() {
@@ -239,7 +239,7 @@ fn without_ends(next: &[Vec<Next<'_>>]) -> BTreeSet<usize> {
     left
 }
 
-/// The shortest way from an operation to itself among these.
+/// The shortest cycle through `start` within `among`.
 fn shortest<'a>(next: &[Vec<Next<'a>>], among: &BTreeSet<usize>, start: usize) -> Option<Vec<(usize, Dependency<'a>)>> {
     let mut reached: BTreeMap<usize, (usize, Dependency<'a>)> = BTreeMap::new();
     let mut queue = VecDeque::from([start]);
@@ -263,7 +263,7 @@ fn shortest<'a>(next: &[Vec<Next<'a>>], among: &BTreeSet<usize>, start: usize) -
     Some(circle)
 }
 
-/// Adya's name of a circle.
+/// Adya's name for a cycle.
 fn name(circle: &[(usize, Dependency<'_>)]) -> String {
     let count = |is_so: fn(&Dependency<'_>) -> bool| circle.iter().filter(|(_, because)| is_so(because)).count();
     let name = match count(|because| matches!(because, Dependency::Read(_))) {

@@ -56,7 +56,7 @@ impl<'a> Call<'a> {
         self.operation
     }
 
-    /// What the client asked for.
+    /// The requested operation.
     #[must_use]
     pub const fn op(&self) -> &'a Op {
         &self.operation.op
@@ -74,9 +74,9 @@ impl<'a> Call<'a> {
         self.operation.returned.as_ref().filter(|_| !self.open)
     }
 
-    /// Whether a call that does not change the state now would not change it at any later time either, apart from what
-    /// its answer reveals: because it only reads, was refused, or proposes where a value is already chosen. `not_held`
-    /// is excluded: at a later time it may prove that a grant has ended.
+    /// Whether a call that leaves the state unchanged now would do so at any later time too, apart from what its result
+    /// reveals: it only reads, was refused, or proposes where a value is already chosen. `not_held` is excluded,
+    /// because later it may prove that a grant has ended.
     #[must_use]
     pub(super) fn never_changes_more(&self) -> bool {
         let is_refused = |answer: &Answer| answer.is_refusal() && *answer != Answer::NotHeld;
@@ -102,7 +102,7 @@ pub trait Model: Sync {
     /// take effect in this state.
     fn step(&self, state: &Self::State, call: &Call<'_>) -> Option<Self::State>;
 
-    /// Whether a call can have taken effect as late as a state is that knows of a time; its answer makes no difference.
+    /// Whether the call can take effect at or after the earliest time that `state` implies, regardless of its result.
     fn is_in_time(&self, _state: &Self::State, _call: &Call<'_>) -> bool {
         true
     }
@@ -123,7 +123,7 @@ enum Monotonic {
 }
 
 impl Monotonic {
-    /// The number, if it can have this value.
+    /// The exact number, if `number` is consistent with the known bound.
     const fn read(self, number: u64) -> Option<Self> {
         let fits = match self {
             Self::Is(is) => is == number,
@@ -132,7 +132,7 @@ impl Monotonic {
         if fits { Some(Self::Is(number)) } else { None }
     }
 
-    /// The next number, if it can have the value that an answer tells.
+    /// The next number; `None` if the `reported` one is not higher.
     fn next(self, told: Option<u64>) -> Option<Self> {
         let (Self::Is(bound) | Self::Above(bound)) = self;
         match told {

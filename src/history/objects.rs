@@ -37,12 +37,12 @@ pub(super) fn names(op: &Op) -> Vec<Cow<'_, str>> {
     op.keys().into_iter().map(Cow::Borrowed).chain(session).collect()
 }
 
-/// The object that these keys and sessions are together.
+/// The object that consists of these keys and sessions.
 pub(super) fn object_of<'a>(keys: impl Iterator<Item = &'a str>) -> Object {
     Object { kind: Kind::Keys, name: keys.collect::<Vec<_>>().join(", ") }
 }
 
-/// The keys and sessions that are connected, in groups that have none in common.
+/// The connected components of keys and sessions.
 #[derive(Default)]
 struct Groups {
     /// A group that was merged into another one is empty.
@@ -84,8 +84,8 @@ impl Groups {
     }
 }
 
-/// The same operations with the end of each session by its time, which no client asks for: it may come at any time after the
-/// session was opened, or never.
+/// Adds each session's expiry as an operation of unknown outcome: it may take effect at any time after the session was
+/// opened, or never.
 pub(super) fn with_ends(operations: &[Operation]) -> Cow<'_, [Operation]> {
     if !operations.iter().any(|operation| matches!(operation.op, Op::OpenSession { .. })) {
         return Cow::Borrowed(operations);

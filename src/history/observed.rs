@@ -5,7 +5,7 @@ use std::collections::HashSet;
 use super::models::Call;
 use super::{Answer, Op};
 
-/// What the answers of some calls contain.
+/// The values in the results of some calls.
 #[derive(Debug, Default)]
 pub(super) struct Observed<'a> {
     values: HashSet<&'a str>,

@@ -72,7 +72,7 @@ impl Recorder {
     /// Writes the whole recording to `out`.
     ///
     /// # Errors
-    /// Those of the writer.
+    /// The writer fails.
     pub fn write_to(&self, mut out: impl Write) -> io::Result<()> {
         writeln!(out, "{}", first_line())?;
         for event in &self.kept.lock().events {
@@ -150,7 +150,7 @@ impl Pending<'_, '_> {
         self.returned_at(answer, None);
     }
 
-    /// The same, with the counter of the entry that wrote, or at which was read: watches are checked by it.
+    /// Like [`returned`](Pending::returned), with the revision of the write or read. Watches are checked against it.
     pub fn returned_at(self, answer: Answer, revision: Option<u64>) {
         self.end(|process, time_ns| Event::Return { process, time_ns, answer, revision });
     }

@@ -79,7 +79,8 @@ pub(super) fn search<M: Model>(model: &M, calls: &[Call<'_>], budget: &mut Budge
     search_with_progress(model, calls, budget).0
 }
 
-/// Like [`search`], and also returns a position up to which the history is valid: some order explains all answers before it.
+/// Like [`search`], and also returns a position up to which the history is valid: some order explains all earlier
+/// results.
 pub(super) fn search_with_progress<M: Model>(
     model: &M,
     calls: &[Call<'_>],
@@ -111,7 +112,7 @@ struct Calls<'m, 'a, M> {
     distinct: Vec<usize>,
     /// The answered calls that only read.
     looks: Vec<usize>,
-    /// The answered calls that may remove something, and the same for the others.
+    /// The calls that may remove content: the completed ones, and those of unknown outcome.
     takers: Vec<usize>,
     open_takers: Vec<usize>,
 }
@@ -219,7 +220,7 @@ struct Configuration<S> {
     ordered: IndexSet,
     /// The ordered calls of unknown outcome.
     used: IndexSet,
-    /// The last ordered call, if it is one of those.
+    /// The last ordered call, if its outcome is unknown.
     last_open: Option<usize>,
     state: S,
 }
@@ -284,7 +285,7 @@ impl<S> Queue<S> {
     }
 }
 
-/// The visited configurations: for each state and set of answered calls, the minimal sets of others.
+/// The visited configurations: for each state and set of completed calls, the minimal sets of calls of unknown outcome.
 #[derive(Debug)]
 struct Visited<S>(HashMap<(IndexSet, S), Vec<IndexSet>>);
 
@@ -295,7 +296,8 @@ impl<S> Default for Visited<S> {
 }
 
 impl<S: Clone + Eq + std::hash::Hash> Visited<S> {
-    /// Whether no visited configuration allows at least as much; if so, remembers this one. `None` if the budget is used up.
+    /// Records the configuration unless a visited one subsumes it, and returns whether it is new. `None` if the budget
+    /// is used up.
     fn is_new(&mut self, configuration: &Configuration<S>, budget: &mut Budget) -> Option<bool> {
         let Configuration { ordered, used, state, .. } = configuration;
         let least = self.0.entry((ordered.clone(), state.clone())).or_default();

@@ -21,19 +21,19 @@ pub struct Witness {
     pub object: Object,
     /// How many operations the object has.
     pub of: usize,
-    /// The operations whose times and answers contradict each other, in the order in which they began.
+    /// The operations whose times and results contradict each other, in the order in which they began.
     pub operations: Vec<Operation>,
-    /// The operations that wrote what one of those answers shows, but whose own end and answer are irrelevant.
+    /// The writes of the values in those results; their own completion and result are irrelevant.
     pub sources: Vec<Operation>,
     /// The operation whose answer made the history invalid; it is also in `operations`.
     pub culprit: Operation,
     /// Whether no client had written the text that the culprit's answer shows.
     pub is_unwritten: bool,
-    /// The possible states of the object when the culprit took effect, as texts.
+    /// The possible states of the object when the culprit took effect, formatted.
     pub instead: BTreeSet<String>,
     /// Whether `instead` is complete.
     pub is_all: bool,
-    /// Why each operation must have come before the next, if that leads in a circle. Then it is no matter of the culprit alone.
+    /// The description of a dependency cycle, if that is the contradiction. Then no single operation is at fault.
     pub circle: Option<String>,
 }
 
@@ -47,8 +47,8 @@ const OPERATIONS_PER_STEP: usize = 16;
 const LONG_HISTORY: usize = 500;
 const RECENT_OPERATIONS: usize = 32;
 
-/// Builds the witness for operations that no order explains; so at least one of them has an answer. Some order explains the
-/// answers before the position `progress`.
+/// Builds the counterexample for operations that no order explains; so at least one of them has completed. Some order
+/// explains the results before the position `progress`.
 pub(super) fn of<M: Model>(
     model: &M,
     object: &Object,
@@ -290,7 +290,7 @@ impl Witness {
     }
 }
 
-/// Shortens a long text for the report.
+/// Truncates a long string for the report.
 fn shortened(text: &str) -> String {
     const MAX_CHARS: usize = 400;
     match text.char_indices().nth(MAX_CHARS) {

@@ -50,7 +50,7 @@ pub(super) struct BrokenInvariant {
     pub(super) what: String,
 }
 
-/// In place of a rule: the run ends without a violation, at a fault that the guarantees exclude.
+/// A pseudo-invariant that ends a run without a violation, at a fault that the guarantees exclude.
 pub(super) const UNDETECTABLE: &str = "no fault is undetectable";
 
 /// The result of a hook.
@@ -68,7 +68,7 @@ pub(super) fn shown(what: Option<impl ToString>) -> String {
     what.map_or_else(|| "nothing".to_owned(), |what| what.to_string())
 }
 
-/// The deadline of a call in a run by hand, in ticks.
+/// The deadline of a call in an interactive run, in ticks.
 const MANUAL_TICKS: u64 = 200;
 
 /// The budget for checking the history of a key or a register, in model steps.
@@ -95,13 +95,13 @@ fn is_linearizable(seen: Vec<history::Event>, rule: &str, tally: &mut Tally) -> 
 pub(super) enum Call {
     /// A call that involves other nodes, with a deadline in ticks.
     Ask { request: RequestId, ask: Ask, deadline_ticks: u64 },
-    /// Returns what the node knows of an instance.
+    /// Reads the node's state of an instance.
     Tell(Instance),
     /// Starts an election, even if there is a coordinator.
     Elect,
     /// Switches a lab node to the textbook election, or back.
     Textbook(bool),
-    /// Has the leader's place handed over to a node.
+    /// Transfers leadership to a node.
     Transfer(NodeId),
     /// An operation on the node's eventual board.
     Board(BoardCall),
@@ -144,7 +144,7 @@ impl fmt::Display for Call {
     }
 }
 
-/// A node, with its life, generation and incarnation.
+/// A node, with its boot number, generation and incarnation.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct NodeIdentity {
     pub(super) node: NodeId,
@@ -152,7 +152,7 @@ pub(super) struct NodeIdentity {
     pub(super) starts: u64,
     /// The generation at the reported step.
     pub(super) generation: u64,
-    /// The incarnation at that step; the node may have lost its memory before the disk released the message.
+    /// The incarnation at that step; the node may have lost its state before the disk released the message.
     pub(super) incarnation: u64,
 }
 
@@ -160,7 +160,7 @@ pub(super) struct NodeIdentity {
 #[derive(Debug, Clone)]
 pub(super) struct Subjects {
     all: Vec<Box<dyn Subject>>,
-    /// Whether the run goes on after a violation, without further checks.
+    /// Whether the run continues after a violation, without further checks.
     goes_on: bool,
     /// The first violation of such a run.
     pub(super) broken: Option<BrokenInvariant>,
@@ -171,7 +171,7 @@ impl Subjects {
         Self { all, goes_on: false, broken: None }
     }
 
-    /// A person takes over from the seed, and wants to see what follows from a violation.
+    /// Switches to an interactive run, which continues after a violation to show its consequences.
     pub(super) fn take_over(&mut self) {
         self.goes_on = true;
         self.all.iter_mut().for_each(|subject| subject.take_over());
@@ -235,12 +235,12 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
         registry::Options::default()
     }
 
-    /// Whether the nodes' protocols use it if they are told that a peer's process has ended.
+    /// Whether the protocols use notifications that a peer's process has exited.
     fn notices(&self) -> bool {
         self.strong().is_some()
     }
 
-    /// Whether the nodes are told that their cluster is new; otherwise they ask each other.
+    /// Whether the nodes start as a new cluster; otherwise they probe each other to find out.
     fn is_new(&self) -> bool {
         true
     }
@@ -250,7 +250,7 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
         false
     }
 
-    /// The parts of a node's memory that its disk may lose.
+    /// The parts of a node's persistent state that its disk may lose.
     fn parts(&self) -> &'static [Part];
 
     /// Whether these nodes, once healed, must make progress: they are a majority of the present members.
@@ -258,31 +258,30 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
         true
     }
 
-    /// Whether the other nodes remember enough to tell this one, which is down, what it forgets.
+    /// Whether `node`, which is down, could recover from its peers after losing its state.
     fn may_forget(&self, _node: NodeId) -> bool {
         true
     }
 
-    /// Whether the other nodes can do without the data on the disk of this one, which is down. `hosts` are those that
-    /// are up.
+    /// Whether the cluster survives the loss of the disk of `node`, which is down. `hosts` are the running nodes.
     fn may_lose(&self, _node: NodeId, _hosts: &[&Host]) -> bool {
         true
     }
 
-    /// A node starts with a harmed disk, which now contains this.
+    /// A node starts with `disk` after a disk fault.
     fn lost(&mut self, _node: NodeId, _disk: &Durable, _harmed: DiskFaultEffects) {}
 
-    /// The storm phase: returns the call that a client makes in this tick, if any, and its node. The call must depend
+    /// The fault phase: returns the call that a client makes in this tick, if any, and its node. The call must depend
     /// on nothing but the generator, so that a run with fewer faults has the same clients.
     fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)>;
 
-    /// A core is healed; from now on `urge` selects the calls.
+    /// A core is healed; from now on `next_probe` selects the calls.
     fn healed(&mut self);
 
     /// The healed core must make progress: returns the call that a client makes in this tick, if any.
     fn urge(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)>;
 
-    /// Whether these nodes have made all the required progress; the error says what is missing.
+    /// Whether these nodes have made all the required progress; the error describes what is missing.
     fn settled(&self, core: &[&Host]) -> Result<(), String>;
 
     /// A call finds that its node is down.
@@ -353,15 +352,15 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
         &[]
     }
 
-    /// By hand: the call for a person's request at a node; `None` if the protocol has no such request.
+    /// The call for a request in an interactive run; `None` if the protocol has no such request.
     fn call_for(&mut self, _node: NodeId, _request: &Request) -> Option<Call> {
         None
     }
 
-    /// By hand, before the nodes start: [`Subject::registry`] gives the options of real nodes, not those of the seed.
+    /// Before an interactive run starts: makes [`Subject::registry`] return the default options instead of the seed's.
     fn use_defaults(&mut self) {}
 
-    /// A person takes over from the seed, so no progress is due any more.
+    /// The run becomes interactive, so liveness is no longer checked.
     fn take_over(&mut self) {}
 
     /// Adds the subject's counts at the end of a run.

@@ -86,7 +86,7 @@ pub struct Branch {
     pub seed: u64,
 }
 
-/// What a seed does not decide.
+/// The options of a run that are independent of its seed.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
     /// The number of initial members, instead of the seed's choice.

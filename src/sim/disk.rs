@@ -52,9 +52,9 @@ pub struct Disk {
     states: States,
     /// Where the state of the durable snapshot ends.
     named: FilePosition,
-    /// The damage that the next start will find.
+    /// The fault that the next start will find.
     disk_fault: Option<DiskFault>,
-    /// The incarnation in which the disk was rolled back, until another node has told the node.
+    /// The incarnation in which the disk was rolled back, until a peer has notified the node.
     unaware: Option<u64>,
 }
 
@@ -62,7 +62,7 @@ pub struct Disk {
 #[derive(Debug, Clone, Default)]
 struct States {
     bytes: Vec<u8>,
-    /// How many of them are on disk for certain.
+    /// The length of the synced prefix.
     synced: usize,
     /// The last state written, and where it ends.
     last: (Services, FilePosition),
@@ -83,14 +83,14 @@ impl States {
         self.last.1
     }
 
-    /// Writes a state that a record names, and syncs it before.
+    /// Writes and syncs a state before a record refers to it.
     fn keep(&mut self, state: &Services) -> FilePosition {
         let place = self.write(state);
         self.synced = self.bytes.len();
         place
     }
 
-    /// The machine fails: any number of the bytes not synced remains.
+    /// A crash: an arbitrary prefix of the unsynced bytes remains.
     fn lose(&mut self) {
         let mut hasher = DefaultHasher::new();
         self.bytes.hash(&mut hasher);
@@ -108,35 +108,35 @@ struct Frame {
     state: Option<FilePosition>,
 }
 
-/// The kinds of damage.
+/// A fault that takes effect at the next start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum DiskFault {
-    /// A row of this part is damaged or stale; its present content comes from this older state.
+    /// A row of this part is corrupt or stale; its content comes from this older state.
     Part(Part, usize),
-    /// Entries of the log are damaged, from one slot to another.
+    /// The log entries in this inclusive range are corrupt.
     Entries(u64, u64),
-    /// The snapshot is damaged.
+    /// The snapshot is corrupt.
     Snapshot,
     /// The database is this older state, beside a newer seal.
     File(usize),
-    /// The whole directory is this older state.
+    /// A rollback of the whole directory to this older state.
     SetBack(usize),
     /// All data are gone.
     Wiped,
 }
 
-/// What a node finds on its disk when it starts.
+/// The result of reading a disk at a node's start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Recovered {
     /// The records that this start made durable, each with its generation.
     pub records: Vec<(u64, Record)>,
     /// Whether an incomplete record was removed.
     pub cut: bool,
-    /// The damage, if data are missing.
+    /// The effects of a disk fault, if data are missing.
     pub harmed: Option<DiskFaultEffects>,
 }
 
-/// The consequences of damage.
+/// The effects of a disk fault.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct DiskFaultEffects {
     /// Whether promises and acceptances may be lost; otherwise only entries are missing.
@@ -223,7 +223,7 @@ impl Disk {
         }
     }
 
-    /// Draws damage for this disk: a damaged or stale row.
+    /// Draws a corrupt or stale row for this disk.
     pub(super) fn draw_rot(&self, fault_rng: &mut FaultRng, parts: &[Part]) -> Option<DiskFault> {
         let log = &self.durable.log;
         let (base, length) = (log.entries.base(), log.length());
@@ -245,7 +245,7 @@ impl Disk {
         Some(fault_rng.within(0..=last as u64) as usize)
     }
 
-    /// Whether a node that remembers this incarnation and progress would notice a rollback to this state.
+    /// Whether a peer that has recorded this incarnation and progress would detect a rollback to this state.
     pub(super) fn shows(&self, copy: usize, life: BootId, progress: u64) -> bool {
         self.copies.get(copy).is_some_and(|(syncs, old)| {
             life.incarnation > old.recovery.life.incarnation
@@ -260,12 +260,12 @@ impl Disk {
         members.map_or(initial, |members| members.members()).len() == 1
     }
 
-    /// Harms the disk; the next start finds it so.
+    /// Injects a fault, which takes effect at the next start.
     pub(super) fn corrupt(&mut self, disk_fault: DiskFault) {
         self.disk_fault = Some(disk_fault);
     }
 
-    /// Whether it is damaged, or belongs to a node that does not know yet what it has forgotten.
+    /// Whether the node's state is incomplete: corrupt, rolled back, still recovering, or not bootstrapped.
     pub(super) fn is_impaired(&self) -> bool {
         let Durable { recovery, log, .. } = &self.durable;
         let harmed = self.disk_fault.as_ref().is_some_and(|disk_fault| !matches!(disk_fault, DiskFault::Entries(..)));
@@ -273,12 +273,12 @@ impl Disk {
         harmed || is_unaware || !recovery.is_founded || !recovery.forgotten.is_empty() || !log.proven
     }
 
-    /// Whether entries of its log are damaged and not repaired.
+    /// Whether its log has corrupt entries that are not repaired.
     pub(super) fn lacks_entries(&self) -> bool {
         !self.durable.log.gaps.is_empty() || matches!(self.disk_fault, Some(DiskFault::Entries(..)))
     }
 
-    /// Whether the next start will find damage.
+    /// Whether the next start will find a fault.
     pub(super) const fn is_corrupt(&self) -> bool {
         self.disk_fault.is_some()
     }
@@ -290,8 +290,8 @@ impl Disk {
         whole && entries.base() < from && entries.hash_at(through) == Some(hash)
     }
 
-    /// Returns what a starting node finds, and removes an incomplete record. From then on everything is durable,
-    /// because the node relies on it.
+    /// Reads the disk at a node's start, and removes an incomplete record. From then on everything is durable, because
+    /// the node relies on it.
     pub fn recover(&mut self) -> Recovered {
         let sound = self.frames.iter().position(|frame| !frame.is_sound());
         if let Some(end) = sound {
@@ -307,7 +307,7 @@ impl Disk {
         Recovered { records, cut: sound.is_some(), harmed }
     }
 
-    /// Reads the state of the durable snapshot from its file, whatever a crash has left behind it.
+    /// Reads the state of the durable snapshot from its file, ignoring any bytes after it.
     fn read_state(&mut self) {
         let Some(snapshot) = &mut self.durable.log.snapshot else { return self.states = States::default() };
         let state = Services::read(&self.states.bytes[..], self.named);
@@ -326,7 +326,7 @@ impl Disk {
         }
     }
 
-    /// Applies the damage at a start; without `notices` the store detects nothing.
+    /// Applies the fault at a start; without `notices` the store detects nothing.
     fn find(&mut self, disk_fault: &DiskFault, notices: bool) -> DiskFaultEffects {
         let now = self.durable.clone();
         let copy = |at: usize| self.copies.get(at).map_or_else(Durable::empty, |(_, old)| old.clone());
@@ -386,7 +386,7 @@ impl Disk {
         self.sync()
     }
 
-    /// What a node would find if it started now on an undamaged disk.
+    /// The state after all written records, synced or not, without any injected fault.
     #[must_use]
     pub fn read(&self) -> Durable {
         let mut durable = self.durable.clone();
@@ -421,7 +421,7 @@ fn put_back(durable: &mut Durable, old: &Durable, part: Part) {
     }
 }
 
-/// Marks a range of a log's entries as damaged.
+/// Marks a range of a log's entries as corrupt.
 fn with_gap(log: &DurableState, from: u64, through: u64) -> DurableState {
     let mut entries = log.entries.clone();
     let (Some(hash), true) = (entries.hash_at(through), from > entries.base()) else { return log.clone() };
@@ -430,7 +430,7 @@ fn with_gap(log: &DurableState, from: u64, through: u64) -> DurableState {
     let committed = log.committed.min(entries.length());
     let covered = log.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
     if entries.length() < covered {
-        // The snapshot covers the damaged entries and all before them.
+        // The snapshot covers the corrupt entries and all before them.
         return match log.entries.hash_at(covered) {
             Some(hash) if through <= covered => {
                 let mut entries = Entries::after(covered, hash);

@@ -11,7 +11,7 @@ use rand::{Rng, RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 pub use synod_lab::scenario::{Fault, Filter};
 
-/// The highest rate, in strikes per thousand occasions.
+/// The highest rate, in injections per thousand opportunities.
 const fn max_rate(fault: Fault) -> u32 {
     match fault {
         Fault::Loss | Fault::Duplication => 250,
@@ -37,7 +37,7 @@ pub(super) struct FaultRates {
     filter: Filter,
 }
 
-/// The random decisions about one strike.
+/// The random decisions about one injection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FaultRng(u64);
 
@@ -81,7 +81,7 @@ impl FaultRates {
         self.strikes_at(fault, self.rates[fault.index()])
     }
 
-    /// The same with an explicit rate.
+    /// Like [`Self::strikes`], with an explicit rate.
     pub(super) fn strikes_at(&mut self, fault: Fault, thousandths: u32) -> Option<FaultRng> {
         if thousandths == 0 {
             return None;

@@ -120,7 +120,7 @@ pub fn run(seed: u64, options: Options) -> Result<Report, Violation> {
     finish(&mut World::new(seed, options))
 }
 
-/// The same, and records a trace.
+/// Like [`run`], and also records a trace.
 pub fn traced(seed: u64, options: Options) -> (Result<Report, Violation>, Trace) {
     let mut world = World::new(seed, options);
     world.record();

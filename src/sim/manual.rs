@@ -74,7 +74,7 @@ impl Setup {
         Ok(Self { protocol, nodes, mistake: None, seed: None, has_textbook_election: false })
     }
 
-    /// The same with nodes that all make this mistake, or none.
+    /// Makes all nodes make this mistake, or none.
     ///
     /// # Errors
     /// The mistake belongs to another protocol.
@@ -87,7 +87,7 @@ impl Setup {
         }
     }
 
-    /// The same with the textbook's Bully election, for the tour. A saved run does not record this.
+    /// Selects the textbook Bully election, for the tour. A saved run does not record this.
     #[doc(hidden)]
     #[must_use]
     pub const fn with_textbook_election(self) -> Self {
@@ -122,7 +122,7 @@ struct Step {
     events: Vec<Event>,
     is_broken: bool,
     copy: Option<Box<State>>,
-    /// What it costs to get here from the last copy: see [`COPY_AFTER`].
+    /// The cost of replaying from the last copy: see [`COPY_AFTER`].
     cost: u64,
 }
 

@@ -16,13 +16,13 @@ use super::manual::Session;
 /// One mistake.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct Exhibit {
-    /// What it is asked for by: `broken-promise`.
+    /// Its name in commands: `broken-promise`.
     pub name: &'static str,
     /// The mistake in a few words.
     pub title: &'static str,
     /// The protocol in which it is made.
     pub protocol: Protocol,
-    /// What the wrong code does.
+    /// A description of the wrong code.
     pub mistake: &'static str,
     /// Why the run goes wrong.
     pub explanation: &'static str,
@@ -48,10 +48,10 @@ const _: () = {
     }
 };
 
-/// The exhibit with this name, in any case.
+/// The exhibit with this name, ignoring case.
 ///
 /// # Errors
-/// There is none; the message says how to list them.
+/// There is none; the message explains how to list them.
 pub fn find(name: &str) -> Result<&'static Exhibit, String> {
     let found = EXHIBITS.iter().find(|exhibit| exhibit.name.eq_ignore_ascii_case(name));
     found.ok_or_else(|| {

@@ -29,9 +29,9 @@ pub struct Tally {
     pub recoveries: u64,
     /// Incomplete records that recovery removed.
     pub cut_tails: u64,
-    /// Nodes that stayed down because of a damaged disk.
+    /// Starts at which a node detected a disk fault.
     pub quarantined: u64,
-    /// Starts of a node that found its log damaged.
+    /// Starts at which a node detected corrupt persistent state.
     pub distrusted: u64,
     /// Messages that reached a node.
     pub delivered: u64,
@@ -43,11 +43,11 @@ pub struct Tally {
     pub ballots: u64,
     /// Instances in which a value was chosen.
     pub chosen: u64,
-    /// Clients that were told the chosen value.
+    /// Calls that succeeded; for Paxos, by returning the chosen value.
     pub answered_chosen: u64,
-    /// Clients that were told that their call definitely did not choose their value.
+    /// Calls that failed definitely.
     pub answered_refused: u64,
-    /// Clients that were told that the outcome is unknown.
+    /// Calls with an unknown outcome.
     pub answered_unknown: u64,
     /// Commands that clients sent.
     pub commands: u64,
@@ -71,17 +71,17 @@ pub struct Tally {
     pub grants: u64,
     /// Writes refused because of their fencing token.
     pub fenced: u64,
-    /// Transactions whose clients were told which branch was done.
+    /// Transactions whose response reported the executed branch.
     pub transactions: u64,
     /// Runs with such transactions whose history was checked.
     pub histories_with_transactions: u64,
-    /// Sessions whose clients were told that they are open.
+    /// Sessions whose opening was acknowledged.
     pub sessions: u64,
-    /// Sessions that a leader ended because their time was over.
+    /// Sessions that a leader expired.
     pub sessions_expired: u64,
-    /// Items of a queue whose clients were told that they are acknowledged.
+    /// Queue items whose acknowledgement was confirmed.
     pub items_done: u64,
-    /// Changes of keys that watchers were told.
+    /// Watch events delivered.
     pub changes_watched: u64,
     /// Lists of keys at an earlier revision that were answered.
     pub past_lists: u64,
@@ -95,12 +95,12 @@ pub struct Tally {
     pub changes: u64,
     /// Learners confirmed to a client.
     pub learners: u64,
-    /// How often a leader told another member to lead.
+    /// Leadership transfers.
     pub transfers: u64,
-    /// Answered reads of a state that could be behind by a certain time.
+    /// Completed bounded-staleness reads.
     pub bounded_reads: u64,
-    /// Phases without required progress, because no majority of the members was undamaged, or progress depended on
-    /// nodes that were not healed.
+    /// Phases without required progress, because no majority of the members was intact, or progress depended on nodes
+    /// that were not healed.
     pub hopeless: u64,
     /// The longest time a healed core took to settle, in ticks; for several runs, their maximum.
     pub slowest_core_ticks: u64,

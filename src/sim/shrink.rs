@@ -14,9 +14,9 @@ use super::{Options, Violation, run};
 
 /// The most runs in a search.
 const MOST_RUNS: u32 = 1000;
-/// How many shorter storms are tried at a time.
+/// How many shorter fault phases are tried at a time.
 const SHORTER: u64 = 16;
-/// Strikes beyond this number are kept or removed together.
+/// Injections beyond this number are kept or removed together.
 const MOST_STRIKES: u32 = 1 << 12;
 
 /// The result of shrinking.
@@ -37,7 +37,7 @@ pub fn shrink(options: Options, violation: Violation) -> Shrunk {
     shrink_with(options, violation, &mut |options| run(seed, options).err())
 }
 
-/// The same with another function to run a candidate.
+/// Like [`shrink`], with another function to run a candidate.
 pub(super) fn shrink_with(
     options: Options,
     violation: Violation,
@@ -77,11 +77,11 @@ impl Search<'_> {
         true
     }
 
-    /// A storm that ends at the violation still shows it; a shorter one may show it while the core heals.
+    /// A fault phase that ends at the violation still shows it; a shorter one may show it while the core heals.
     fn end_sooner(&mut self) {
         let steps = self.best.options.steps.min(self.best.violation.step);
         self.try_out(Options { steps, ..self.best.options });
-        // Which shorter storm shows the violation is random, so it tries several, the shortest first.
+        // Which shorter fault phase shows the violation is random, so it tries several, the shortest first.
         while let Some(options) = self.sooner().into_iter().find(|&options| self.try_out(options)) {
             debug_assert_eq!(options, self.best.options);
         }
@@ -109,7 +109,7 @@ impl Search<'_> {
         }
     }
 
-    /// Finds the smallest last strike and then the greatest first one, by bisection.
+    /// Narrows a fault's window of injections by bisection: first its end, then its start.
     fn drop_strikes(&mut self, fault: Fault) {
         let (from, to) = self.best.options.faults.window(fault);
         if from >= to || (to > MOST_STRIKES && !self.filter(fault, (from, MOST_STRIKES))) {

@@ -28,7 +28,7 @@ pub(super) struct About {
     pub(super) message: Option<u64>,
     pub(super) peer: Option<u32>,
     subject: Subject,
-    /// The full text, if it says more than the other fields.
+    /// The full text, if it has more detail than the other fields.
     text: Option<String>,
 }
 
@@ -69,7 +69,7 @@ impl Recorder {
         });
     }
 
-    /// Hands the events so far over, and keeps the clocks of only these messages.
+    /// Takes the events so far, and keeps only the clocks of the messages `in_flight`.
     pub(super) fn take_events(&mut self, in_flight: &BTreeSet<u64>) -> Vec<Event> {
         self.sent.retain(|id, _| in_flight.contains(id));
         std::mem::take(&mut self.events)

@@ -12,7 +12,8 @@ use crate::dice::Dice;
 pub(crate) const QUEUE: &str = "l13";
 /// The start of the names of locks that the history's model does not cover.
 const UNMODELLED: &str = "x";
-/// Stands for a nested value until its call is encoded, because the encoder limits the nesting of the whole call.
+/// The placeholder for a nested value until its call is encoded, because the encoder limits the nesting of the whole
+/// call.
 pub(crate) const NESTED: &str = "innermost";
 /// The size of the value that multicalls read.
 pub(crate) const LARGE_BYTES: usize = 16 << 10;
@@ -129,7 +130,7 @@ pub(crate) struct Request {
     pub(crate) takes_request_id: bool,
 }
 
-/// The ingredients of one call.
+/// The inputs from which one call is generated.
 pub(crate) struct Draft<'a> {
     pub(crate) dice: &'a mut Dice,
     pub(crate) client: &'a mut ClientState,
@@ -146,7 +147,7 @@ pub(crate) struct Draft<'a> {
     pub(crate) revisions: (u64, u64),
 }
 
-/// What a client has learned from earlier responses.
+/// A client's state from earlier responses.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ClientState {
     /// The sequence number of its last request ID.

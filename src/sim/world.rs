@@ -37,7 +37,7 @@ use super::{MAX_NODES, Options, Protocol, Violation};
 const FIRST_ID: u32 = 8000;
 /// A tick, in milliseconds.
 const TICK_MS: u64 = 10;
-/// For how long a node asks for another leader by a client's wish.
+/// The timeout of a leadership transfer that a client requests.
 const TRANSFER_TICKS: u64 = 100;
 /// The most missed ticks that a suspended node catches up with when it continues, as in the driver.
 const MAX_LATE_TICKS: u64 = 5;
@@ -70,7 +70,7 @@ enum Event {
     Resume {
         at: usize,
     },
-    /// A node's disk has room again.
+    /// A node's disk has free space again.
     Room {
         at: usize,
         starts: u64,
@@ -97,7 +97,7 @@ enum Input {
     Restart,
 }
 
-/// The sender's identity in the step that produced a message; it may have lost its memory since.
+/// The sender's identity in the step that produced a message; it may have lost its state since.
 #[derive(Debug, Clone)]
 struct SenderIdentity {
     who: NodeIdentity,
@@ -117,10 +117,10 @@ struct Node {
     id: NodeId,
     /// `None` while the node is down.
     host: Option<Host>,
-    /// The node while its disk has no room at all. It takes no inputs, and then goes on without a new start.
+    /// The node while its disk is full. It takes no inputs, and then continues without a restart.
     blocked: Option<Host>,
     disk: Disk,
-    /// Counts the starts, so that events of an earlier life can be recognised.
+    /// Counts the starts, so that events of an earlier boot can be recognised.
     starts: u64,
     /// The effects of a batch that wait for the disk, each with its sender's identity.
     pending: Vec<(SenderIdentity, Pending)>,
@@ -129,7 +129,7 @@ struct Node {
     paused: bool,
     inbox: Vec<Input>,
     missed_ticks: u64,
-    /// For how many more ticks its clock stands still.
+    /// For how many more ticks its clock is stalled.
     stalled: u64,
     /// The nodes whose addresses it knows; used only if members change.
     lines: BTreeSet<NodeId>,
@@ -158,12 +158,12 @@ pub(super) struct World {
     /// Whether a node processes messages to itself at once, as in the driver; otherwise when they are saved.
     eager: bool,
     replicated: Option<Replicated>,
-    /// Whether the nodes are told that their cluster is new; otherwise they ask each other.
+    /// Whether the nodes start as a new cluster; otherwise they probe each other to find out.
     is_new: bool,
-    /// How many of a thousand occasions to notice the end of a peer's process are used; `None` for single-decree Paxos,
-    /// which needs none.
+    /// How often a node detects that a peer's process has exited, per thousand opportunities; `None` for single-decree
+    /// Paxos, which does not need that.
     notices: Option<u32>,
-    /// The founders of the cluster.
+    /// The initial members.
     members: Members,
     /// Whether members change, so that there are nodes that are no members.
     changes: bool,
@@ -174,18 +174,18 @@ pub(super) struct World {
     network: Network,
     queue: Queue<Event>,
     now: u64,
-    /// The healed nodes, where no fault strikes any more; empty in the storm.
+    /// The healed nodes, where no fault strikes any more; empty in the fault phase.
     core: Vec<usize>,
-    /// The same by node.
+    /// Whether each node is in the core.
     spared: Vec<bool>,
     out: Out,
     hasher: DefaultHasher,
     subjects: Subjects,
-    /// Whether the nodes are those of a lab; otherwise they are in service.
+    /// Whether the nodes are in lab mode; otherwise they run as in production.
     pub(super) is_lab: bool,
-    /// Present once a person has taken over from the seed.
+    /// Present once the run is interactive.
     manual: Option<manual::Manual>,
-    /// Present while the seed plays for a person who will take over.
+    /// Present while a seed is replayed for an interactive run.
     stops: Option<Box<manual::Stops>>,
     recorder: Option<Box<Recorder>>,
     messages: u64,
@@ -454,7 +454,7 @@ impl World {
         }
     }
 
-    /// The same for a message. By hand, the trace leaves routine messages out, as that of real nodes does.
+    /// Like [`Self::note`], for a message. An interactive trace omits routine messages, as that of real nodes does.
     fn note_message(&mut self, at: Option<usize>, kind: Kind, id: u64, peer: u32, message: &Message) {
         if self.manual.as_ref().is_none_or(|manual| !manual.is_routine(id, message)) {
             self.note(at, kind, || About::message(id, peer, message));

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::{Checked, Contradiction, Writes, Written, are_told, possible};
 use crate::{Answer, Change, Op, Operation};
 
-/// What one watch reports of a revision. It has no changes if the watch passed the revision without an event.
+/// One watch's events at a revision. It has no changes if the watch passed the revision without an event.
 struct Report<'a> {
     watch: &'a Operation,
     prefixes: &'a [String],

@@ -9,8 +9,8 @@ use crate::{Answer, Op, Post};
 
 /// A board lists posts in the order in which they took effect, and never reuses an id.
 ///
-/// The service assigns the ids, and clients learn them from answers. So an id that appears in no answer belongs to no
-/// post.
+/// The service assigns the ids, and clients learn them from responses. So an id that appears in no response belongs to
+/// no post.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Board;
 

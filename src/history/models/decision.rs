@@ -5,10 +5,10 @@ use std::fmt;
 use super::{Call, Model};
 use crate::{Answer, Op};
 
-/// An instance of single-decree Paxos: the first proposal that takes effect is chosen for good, and every proposer gets
-/// its value.
+/// An instance of single-decree Paxos: the first proposal that takes effect is chosen permanently, and every proposer
+/// gets its value.
 ///
-/// A node answers `decided` from what it has learned, so *undecided* is always a correct answer; a value must have been
+/// A node serves `decided` from what it has learned, so *undecided* is always a correct result; a value must have been
 /// chosen before. Lab restarts, which delete decisions, must not occur in a history.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Decision;

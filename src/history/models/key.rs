@@ -9,7 +9,7 @@ use crate::{Answer, Op};
 ///
 /// Every write has a higher version than all earlier ones, even after a delete; otherwise a compare-and-set could
 /// succeed against a value that its client never saw. The model does not fix the increment, so a service may count the
-/// writes of the key or use the log's counter. For a compare-and-set a missing key has version 0.
+/// writes of the key or use the revision. For a compare-and-set a missing key has version 0.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Key;
 

@@ -8,11 +8,11 @@ use super::lock::{lasts_until_ns, may_be_over};
 use super::{Call, Model};
 use crate::{Answer, Held, Op};
 
-/// Several keys, each as [`Key`](super::Key) describes it. A transaction compares and does all at one moment.
+/// Several keys, each modelled as a [`Key`](super::Key). A transaction compares and executes atomically.
 ///
-/// A session lives at least for its time from the beginning of the last call that named it. When it ends, by
-/// [`Op::EndSession`] or because a client closes it, the keys that were put for it are gone at the same moment, and it never
-/// comes back. A put that names no session makes a key stay.
+/// A session lasts at least its TTL from the invocation of the last call that named it. When it ends, by
+/// [`Op::EndSession`] or because a client closes it, its keys are deleted atomically, and it never reopens. A put
+/// without a session makes a key permanent.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Keys;
 
@@ -20,15 +20,14 @@ pub struct Keys;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Entries {
     keys: BTreeMap<String, Entry>,
-    /// With which session a key ends.
+    /// The session of each ephemeral key.
     bound: BTreeMap<String, String>,
-    /// The open ones.
+    /// The open sessions.
     sessions: BTreeMap<String, SessionLifetime>,
-    /// It is at least this time, because a session's was over.
+    /// A lower bound on the current time, implied by expired sessions.
     time_ns: u64,
 }
 
-/// How long a session lives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 struct SessionLifetime {
     ttl_ms: u64,
@@ -65,7 +64,7 @@ impl Model for Keys {
         Some(state)
     }
 
-    /// A session that has ended cannot have done so after the client had its answer.
+    /// A call cannot follow an expiry that is later than its response.
     fn is_in_time(&self, state: &Entries, call: &Call<'_>) -> bool {
         may_be_over(state.time_ns, call)
     }
@@ -78,7 +77,7 @@ impl Entries {
         let entry = self.keys.get(key).cloned().unwrap_or_default();
         let next = entry.step(op, answer)?;
         let mut after = self.clone();
-        // Otherwise a key that was only looked for would make another state.
+        // Otherwise reading a missing key would create a distinct state.
         if next != entry {
             after.keys.insert(key.to_owned(), next);
         }

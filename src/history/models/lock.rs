@@ -5,8 +5,8 @@ use std::fmt;
 use super::{Call, Model, Monotonic};
 use crate::{Answer, Op};
 
-/// A lock has one holder at a time, unless all holders share it or are no more than each of them allows; and every grant has a
-/// higher token than all before it.
+/// A lock has one holder at a time, unless it is shared or a semaphore, whose holders all name the same limit. Every
+/// grant has a higher token than all before it.
 ///
 /// A grant ends by a release, or by expiry at some time after its time to live, which no client observes. So the model
 /// considers a grant expired as soon as an answer implies it and the clock allows it. The grant took effect no earlier
@@ -16,7 +16,7 @@ use crate::{Answer, Op};
 /// a history does not show which calls are abandoned.
 ///
 /// A holder that acquires the lock again may get the same token or a new one. `busy` means that the caller is not in
-/// the queue either; if the service told the caller to come back, the operation's outcome is unknown.
+/// the queue either; if the service leaves the caller queued, the operation's outcome is unknown.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Lock;
 
@@ -36,7 +36,7 @@ pub struct LockState {
 struct Grant {
     owner: String,
     token: Monotonic,
-    /// How many may hold the lock at the same time.
+    /// The maximum number of concurrent holders.
     most: u64,
     /// The earliest time at which it may expire.
     lasts_until_ns: u64,
@@ -97,12 +97,13 @@ impl LockState {
             grant.lasts_until_ns = grant.lasts_until_ns.min(lasts_until_ns(call, ttl_ms));
             return Some(held);
         }
-        // Those who want to be alone, or another number, are gone. A holder that is told a new token has lost the old one.
+        // Exclusive grants and those with another limit must have ended. A holder that gets a new token has lost the
+        // old one.
         let is_gone = |grant: &Grant| grant.most != most || most == 1;
         let mut after = self.without(call, |_, grant| is_gone(grant) && grant.owner != owner)?;
         let is_received = told.is_some() || after.grants.iter().any(|grant| is_gone(grant) && grant.is_received);
         after.grants.retain(|grant| !is_gone(grant));
-        // Any of the others may be gone as well, if its time is over.
+        // Any other grant may have expired too, if its TTL has passed.
         let certain = after.grants.iter().filter(|grant| !grant.may_be_over(call)).count() as u64;
         if certain >= most {
             return None;
@@ -113,7 +114,8 @@ impl LockState {
         Some(after)
     }
 
-    /// The place of the grant with this token, and the state with it, if this owner can hold the lock so.
+    /// The index of the owner's grant with this token, and the state in which that token is known; `None` if no grant
+    /// fits.
     fn held_by(&self, owner: &str, token: u64) -> Option<(usize, Self)> {
         let fits = |grant: &Grant| grant.owner == owner && grant.token.read(token).is_some();
         let at = self.grants.iter().position(fits)?;
@@ -142,13 +144,13 @@ impl Grant {
     }
 }
 
-/// Whether what lasts for so long can be over when a call takes effect.
+/// Whether `lasts_until_ns` can have passed when the call takes effect.
 pub(super) fn may_be_over(lasts_until_ns: u64, call: &Call<'_>) -> bool {
     let ends_ns = call.returned().map_or(u64::MAX, |(at, _)| at.time_ns);
     ends_ns.saturating_add(TICK_NS) >= lasts_until_ns
 }
 
-/// Until when a grant lasts at least that this call brings.
+/// The earliest expiry of a grant from this call.
 pub(super) fn lasts_until_ns(call: &Call<'_>, ttl_ms: u64) -> u64 {
     call.invoked().time_ns.saturating_add(ttl_ms.saturating_mul(1_000_000))
 }

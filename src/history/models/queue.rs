@@ -6,11 +6,11 @@ use super::lock::{lasts_until_ns, may_be_over};
 use super::{Call, Model, Monotonic};
 use crate::{Answer, Op, Post};
 
-/// A queue delivers each item to one client at a time, the first one that no client has.
+/// A queue delivers its first unclaimed item, to one consumer at a time.
 ///
-/// Who takes an item has it at least for its time to live from the beginning of the call. After that the item may be
-/// delivered again, or not yet: no client observes the moment. A client that is told to come back has a place in a queue; the
-/// outcome of that operation is unknown. An item taken with unknown outcome may be delivered again at any time.
+/// The consumer holds the item at least for the TTL from the invocation of its call. After that the item may be
+/// redelivered, or not yet: no client observes the moment. If the service leaves the caller waiting, the operation's
+/// outcome is unknown. An item taken with unknown outcome may be redelivered at any time.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Queue;
 
@@ -62,7 +62,7 @@ impl Model for Queue {
                     Some((post, _)) => item.id.is_none() && item.value == post.text,
                     None => item.taken.is_none(),
                 };
-                // Each item before it must be another client's, which may have lost it without knowing yet.
+                // Every earlier item must be claimed, although that claim may have expired unobserved.
                 let at = after.items.iter().position(|item| is_it(item) || item.taken.is_none())?;
                 let item = after.items.get_mut(at).filter(|item| is_it(item))?;
                 if item.taken.as_ref().is_some_and(|taken| !may_be_over(taken.lasts_until_ns, call)) {
@@ -74,7 +74,7 @@ impl Model for Queue {
                 item.taken = Some(Taken { token: after.token, lasts_until_ns });
             }
             (Op::Acknowledge { token, .. }, answer) => {
-                // Who was told no token cannot acknowledge: that of an open call is no one's here.
+                // A take of unknown outcome returned no token, so it cannot be acknowledged.
                 let has = |item: &Item| item.taken.as_ref().is_some_and(|taken| taken.token == Monotonic::Is(*token));
                 let at = after.items.iter().position(has);
                 match (at, answer) {

@@ -1,4 +1,4 @@
-//! Random operations on lists: the circles are found exactly where an exhaustive checker finds no order.
+//! Random operations on lists: a cycle is found exactly when an exhaustive checker finds no order.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -11,7 +11,7 @@ use super::super::models::{Call, Model};
 use super::random::exhaustive;
 use super::*;
 
-/// Lists, as they are when operations run one at a time.
+/// The sequential specification of lists.
 struct Serial;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -83,7 +83,7 @@ fn executed(plan: Vec<Planned>) -> Vec<Operation> {
     operations
 }
 
-/// Changes what one operation has read: an element is gone, or is in another place, or came too early.
+/// Falsifies one read: drops an element, reverses the order, or adds an element too early.
 fn lie(operations: &mut [Operation], at: prop::sample::Index, which: u8) {
     let answered = operations.iter_mut().filter_map(|operation| operation.returned.as_mut());
     let mut read: Vec<&mut Vec<String>> = answered

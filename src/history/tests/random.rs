@@ -141,7 +141,7 @@ fn judge<M: Model>(model: &M, operations: &[Operation]) -> bool {
     is_valid
 }
 
-/// Tiny histories with random answers, most of them invalid.
+/// Tiny histories with random results, most of them invalid.
 fn tiny(op: impl Strategy<Value = (Op, Answer)>) -> impl Strategy<Value = Vec<Operation>> {
     let event = (op, 0..10_usize, 1..8_usize, prop::bool::weighted(0.7));
     vec(event, 1..7).prop_map(|drawn| {
@@ -252,7 +252,7 @@ fn queue_pair() -> impl Strategy<Value = (Op, Answer)> {
 
 fn session_pair() -> impl Strategy<Value = (Op, Answer)> {
     let key = || "a".to_owned();
-    // One session is opened with either time, so that all operations are about one object.
+    // The session ID is fixed, so that all operations concern one object.
     (value(), prop_oneof![Just(30_u64), Just(900)], 0..12_u8).prop_map(move |(value, ttl_ms, which)| {
         let session = "7".to_owned();
         match which {

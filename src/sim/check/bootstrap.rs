@@ -28,7 +28,7 @@ pub(crate) struct Witnesses {
 struct Node {
     health: Health,
     started: u64,
-    /// Since when it has client data.
+    /// The time since which it has held client data.
     filled: Option<u64>,
     /// The nodes whose messages have reached its present process.
     reached_by: BTreeSet<NodeId>,
@@ -75,7 +75,8 @@ impl Witnesses {
         (node.health, node.was_used) = (view.health, node.was_used || view.is_used);
     }
 
-    /// Whether the node has bootstrapped a second cluster since it was last observed, and no witness has reached it.
+    /// Whether the node has bootstrapped a second cluster since it was last observed, and no peer with data has reached
+    /// it.
     pub(crate) fn is_undetectable_bootstrap(&self, host: &Host, view: &View, initial: &Members) -> bool {
         let has_lost = |health| matches!(health, Health::Empty | Health::Recovering);
         let Some(node) = self.nodes.get(&host.id()).filter(|node| has_lost(node.health) && !has_lost(view.health))

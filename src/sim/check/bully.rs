@@ -69,7 +69,7 @@ type EpochKey = (u64, Ballot);
 pub(crate) struct ElectionChecker {
     members: Members,
     options: strong::Options,
-    /// In how many of a thousand ticks a client forces an election, and in how many it appends an entry.
+    /// Forced elections and appended entries per thousand ticks.
     hands: u32,
     entries: u32,
     next_request: u64,
@@ -84,9 +84,9 @@ pub(crate) struct ElectionChecker {
 struct Epoch {
     /// The nodes that have promised it on disk.
     promised: BTreeSet<NodeId>,
-    /// The node that coordinated in it, and which of its lives that was.
+    /// The coordinator, and its boot number.
     coordinator: Option<(NodeId, u64)>,
-    /// The life in which its owner asked for it.
+    /// The boot in which its owner campaigned for it.
     asked: Option<u64>,
 }
 
@@ -98,7 +98,7 @@ struct Seen {
     rank: (Option<Ballot>, u64),
     /// The epoch that it has promised on disk.
     promised: Option<EpochKey>,
-    /// The last epoch that it asked for.
+    /// The last epoch that it campaigned for.
     asked: Option<EpochKey>,
 }
 
@@ -134,7 +134,7 @@ impl ElectionChecker {
         self.nodes.entry(node).or_default()
     }
 
-    /// A node asks others for an epoch: never for the same one in two lives, and each time for a higher one.
+    /// Checks that a node campaigns for increasing epochs, and never for the same one in two boots.
     fn asks(&mut self, who: NodeIdentity, epoch: Ballot) -> Verdict {
         let key = (who.generation, epoch);
         let starts = *self.epochs.entry(key).or_default().asked.get_or_insert(who.starts);
@@ -147,7 +147,7 @@ impl ElectionChecker {
         })
     }
 
-    /// A node learns of a coordinator.
+    /// Checks that a majority has promised the epoch of a coordinator that a node recognises.
     fn used(&mut self, node: NodeId, key: EpochKey) -> Verdict {
         let majority = self.members.majority();
         let promised = &self.epochs.entry(key).or_default().promised;
@@ -157,7 +157,7 @@ impl ElectionChecker {
         })
     }
 
-    /// A node claims to be the coordinator.
+    /// Checks that an epoch has one coordinator.
     fn coordinates(&mut self, who: NodeIdentity, epoch: Ballot) -> Verdict {
         let known = &mut self.epochs.entry((who.generation, epoch)).or_default().coordinator;
         let known = *known.get_or_insert((who.node, who.starts));
@@ -217,7 +217,7 @@ impl Subject for ElectionChecker {
         &[Part::Log]
     }
 
-    /// Its old promises no longer bind the node, but the others tell it every epoch that a majority had promised.
+    /// The node's old promises no longer bind it, but it recovers every epoch that a majority had promised.
     fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if !harmed.forgot {
             return;
@@ -250,7 +250,7 @@ impl Subject for ElectionChecker {
         self.healing = Some(Healing { core: BTreeSet::new(), ticks: 0, kept: None, messages: 0 });
     }
 
-    /// The clients ask nothing of a healed core; this only counts the ticks.
+    /// Clients make no calls to a healed core; this only counts the ticks.
     fn urge(&mut self, core: &[NodeId], _: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         let mut healing = self.healing.take()?;
         healing.core = core.iter().copied().collect();

@@ -42,7 +42,7 @@ pub(crate) struct Boards {
     options: Options,
     /// Whether the members change, through a log beside the boards.
     changes: bool,
-    /// In how many of a thousand ticks a client makes a call.
+    /// Client calls per thousand ticks.
     call_rate: u32,
     /// The percentage of these calls that delete.
     deletes: u32,
@@ -54,12 +54,12 @@ pub(crate) struct Boards {
     operations: BTreeMap<u64, BTreeMap<Stamp, Operation>>,
     /// The durable state of each disk, and its generation.
     stored_states: BTreeMap<NodeId, (u64, DurableState)>,
-    /// What a node had covered when it learned that it had forgotten something; it may have announced that earlier in
-    /// the same batch.
+    /// A node's version vector when it detected a loss of state; it may have announced that vector earlier in the same
+    /// batch.
     covered: BTreeMap<NodeId, VectorClock>,
     /// By node and generation: the entries that the node has seen durably deleted.
     deleted: BTreeMap<(NodeId, u64), BTreeSet<Stamp>>,
-    /// By generation: the operations that some node had not received when their server lost its memory.
+    /// By generation: the operations that some node had not received when their server lost its state.
     untold: BTreeSet<(u64, Stamp)>,
     /// Nodes whose disk was rolled back and that do not know it yet, so they may reuse stamps. By generation, those
     /// stamps.
@@ -286,8 +286,8 @@ impl Subject for Boards {
                     let covered = stored_state.versions.clone();
                     stored_state.forget();
                     let generation = self.stored_state(node).0;
-                    // With its version vector the node has forgotten which tombstones were removed, until the others
-                    // tell it.
+                    // With its version vector the node has lost track of the removed tombstones, until it recovers from
+                    // its peers.
                     self.deleted.remove(&(node, generation));
                     self.covered.insert(node, covered);
                 }

@@ -83,13 +83,13 @@ use crate::report::Tally;
 pub(crate) struct LogChecker {
     members: Members,
     options: strong::Options,
-    /// Whether the cluster is not new, so that every node may vote at once.
+    /// Whether the nodes start as a new cluster, so that every node may vote at once.
     founded: bool,
     clients: Clients,
     changes: Option<Changes>,
-    /// These read only where members change, so that other seeds stay as they were.
+    /// Present only if members change, so that the runs of other seeds are unaffected.
     readers: Option<Readers>,
-    /// How often a leader told another member to lead.
+    /// The number of leadership transfers.
     transfers: u64,
     replicas: Replicas,
     /// By generation.
@@ -152,13 +152,14 @@ impl LogChecker {
         self.catch_up(who.generation)
     }
 
-    /// Passes on the renewal that a client has just been granted, if any.
+    /// Reports a client's latest session renewal, if any, to the replay.
     fn promise_session(&mut self, who: NodeIdentity) -> Verdict {
         let Some((id, until_ms)) = self.clients.renewal.take() else { return Ok(()) };
         self.replay(who.generation).promise_session(id, until_ms * MS)
     }
 
-    /// Only the initial members are contacts, so they can be wiped together once others have joined.
+    /// Ends the run at an undetectable second bootstrap. Only the initial members are contacts, so they can be wiped
+    /// together once others have joined.
     fn assume_contact(&mut self, host: &Host) -> Verdict {
         if self.changes.is_none() {
             return Ok(());
@@ -177,7 +178,7 @@ impl LogChecker {
         Ok(())
     }
 
-    /// Compares the answer that a node got with what is chosen.
+    /// Compares a node's response with the replay of the chosen entries.
     fn replied(&mut self, who: NodeIdentity, request: RequestId, reply: &Reply) -> Verdict {
         let Some(replay) = self.replays.get(&who.generation) else { return Ok(()) };
         // If the client has given up the call, it may have repeated it and get the answer elsewhere.
@@ -223,7 +224,7 @@ impl Subject for LogChecker {
         &[Part::Log]
     }
 
-    /// By the present members, in the newest generation and in that of these nodes.
+    /// Requires a majority of the current members, in the newest generation and in that of the core.
     fn can_go_on(&self, core: &[NodeId]) -> bool {
         let generation = |node| self.replicas.stored_logs.get(node).map(|(generation, _)| *generation);
         let newest =
@@ -234,8 +235,8 @@ impl Subject for LogChecker {
                 .all(|generation| self.replicas.form_majority(generation, core, |node| self.replicas.may_vote(node)))
     }
 
-    /// If members change, all other members must remember everything, because the membership decides which of them the
-    /// node asks.
+    /// If members change, all other members must be intact, because the membership decides which of them the node
+    /// recovers from.
     fn may_forget(&self, node: NodeId) -> bool {
         let Some((generation, _)) = self.replicas.stored_logs.get(&node).filter(|_| self.changes.is_some()) else {
             return true;
@@ -268,7 +269,7 @@ impl Subject for LogChecker {
 
     fn urge(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         let goal = self.clients.goal();
-        // Not the newest generation of all: one may have ended with the disk of the only node that lived in it.
+        // Not the newest generation of all: one may have ended with the disk of its only node.
         let generation =
             core.iter().filter_map(|node| self.replicas.stored_logs.get(node)).map(|(generation, _)| generation).max();
         let newest = generation.and_then(|generation| self.replays.get(generation)?.last_request("goal"));
@@ -296,7 +297,7 @@ impl Subject for LogChecker {
             return Err(format!("liveness probe {goal} is not chosen"));
         }
         let chosen = self.replicas.ledgers.get(&generation).map_or(0, Ledger::chosen);
-        // Learners have the log, too, as long as they are up and remember theirs.
+        // Learners must have the log too, as long as they are up and intact.
         let learners: Vec<NodeId> = self.replays.get(&generation).into_iter().flat_map(Replay::learners).collect();
         for host in all.iter().filter(|host| learners.contains(&host.id()) && !members.contains(host.id())) {
             let Some(strong) = host.strong().filter(|strong| strong.log().votes()) else { continue };

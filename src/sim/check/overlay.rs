@@ -66,13 +66,13 @@ const LATE_TICKS: u64 = 400;
 pub(crate) struct OverlayChecker {
     options: Options,
     members: Members,
-    /// In how many of a thousand ticks a client makes a call, and how many of a thousand calls concern membership.
+    /// Client calls per thousand ticks, and joins or leaves per thousand calls.
     calls: u32,
     moves: u32,
     next_request: u64,
     open: BTreeMap<RequestId, Open>,
     ledger: Ledger,
-    /// In the calm phase: one for each overlay.
+    /// In the quiescent phase: one for each overlay.
     sweeps: Vec<Sweep>,
     ticks: u64,
     tally: Tally,
@@ -94,7 +94,7 @@ struct Origin {
     which: OverlayKind,
     key: Key,
     generation: u64,
-    /// Whether the client was told that the value was not set.
+    /// Whether the call failed definitely.
     refused: bool,
 }
 
@@ -338,7 +338,7 @@ impl Subject for OverlayChecker {
         Some(Call::Ask { request: id, ask: ask.into(), deadline_ticks: MANUAL_TICKS })
     }
 
-    /// But each node has one point, so that a person can follow the ring.
+    /// Except that each node has one point on the ring, which is easier to follow.
     fn use_defaults(&mut self) {
         self.options.chord = chord::Options { virtual_nodes: 1, ..chord::Options::default() };
     }

@@ -45,7 +45,7 @@ mod rule {
     }
 }
 
-/// Limits the instances of a run, so that every node has room for all.
+/// Limits the instances of a run, so that no node reaches its instance limit.
 const MOST_TURNS: u64 = 20;
 
 /// The members of these runs never change.
@@ -57,14 +57,14 @@ type InstanceKey = (u64, Instance);
 #[derive(Debug, Clone)]
 pub(crate) struct Paxos {
     members: Members,
-    /// In how many of a thousand ticks a client proposes, how many instances are used at a time, and how many proposals
-    /// each such set gets. One instance gives long conflicts, four give many short ones.
+    /// Proposals per thousand ticks, how many instances are used at a time, and how many proposals each such set gets.
+    /// One instance gives long conflicts, four give many short ones.
     call_rate: u32,
     width: u64,
     turn: u64,
     wishes: u64,
     instance_records: BTreeMap<InstanceKey, InstanceRecord>,
-    /// What binds each node in a generation, by instance.
+    /// Each node's promises and acceptances in a generation, by instance.
     nodes: BTreeMap<(NodeId, u64), BTreeMap<Instance, Held>>,
     /// The waiting clients, each with its node.
     requests: BTreeMap<RequestId, (NodeId, InstanceKey, Value)>,
@@ -75,7 +75,7 @@ pub(crate) struct Paxos {
     goal_request: Option<RequestId>,
     /// The generation that each node's disk has durably reached.
     generations: BTreeMap<NodeId, u64>,
-    /// Nodes whose disk was rolled back and that have not been told yet: the others ignore their messages.
+    /// Nodes whose disk was rolled back and that have not noticed yet: the others ignore their messages.
     unaware: BTreeSet<NodeId>,
     tally: Tally,
     steps: u64,
@@ -116,7 +116,7 @@ impl Paxos {
         RequestId(self.next_request)
     }
 
-    /// A node considers a value chosen, or says so.
+    /// Checks that a value that a node has learned or reports is chosen.
     fn decided(&mut self, node: NodeId, generation: u64, instance: &Instance, value: &Value) -> Verdict {
         let watched = self.instance_records.entry((generation, instance.clone())).or_default();
         if watched.chosen.is_none() {
@@ -161,7 +161,7 @@ impl Paxos {
         Ok(())
     }
 
-    /// The same for an acceptance.
+    /// Like [`Self::report_promise`], for an acceptance.
     fn tell_accepted(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
         if self.held(who.node, who.generation, instance).is_archived {
             return Ok(());
@@ -287,8 +287,8 @@ impl Subject for Paxos {
         if self.goal_request.is_some_and(|request| self.requests.contains_key(&request)) {
             return None;
         }
-        // The call was answered, but perhaps with a timeout or because of a restart: a client asks again until all
-        // nodes know the value.
+        // The call has returned, but perhaps with a timeout or because of a restart: a client retries until all nodes
+        // know the value.
         let request = self.request();
         self.goal_request = Some(request);
         let value = Value::new(&format!("<int>{}</int>", request.0));
@@ -298,7 +298,7 @@ impl Subject for Paxos {
     }
 
     /// All nodes must be in the same generation; know the last goal and everything that any of them knows, including
-    /// what each told its clients; and no client may still be waiting.
+    /// the values reported to clients; and no client may still be waiting.
     fn settled(&self, core: &[&Host]) -> Result<(), String> {
         let knows = |host: &Host, instance: &Instance| {
             host.paxos().remembered(instance).is_some_and(|state| state.decided.is_some())
@@ -337,7 +337,7 @@ impl Subject for Paxos {
     fn heard(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
         for message in parts(message).iter().filter(|_| sender.generation == Some(who.generation)) {
             let Message::Promise { instance, ballot, accepted } = message else { continue };
-            // A promise that contains the same ballot or a later one answers a duplicated Prepare.
+            // A promise that contains the same ballot or a later one is the response to a duplicated Prepare.
             if accepted.as_ref().is_some_and(|(accepted, _)| accepted >= ballot) {
                 continue;
             }
@@ -482,7 +482,7 @@ impl Subject for Paxos {
             return;
         }
         self.nodes.retain(|(of, _), _| *of != node);
-        // A node without any memory knows that it may have forgotten promises.
+        // A node with an empty disk knows that it may have lost promises.
         if !harmed.noticed && disk.recovery.is_founded {
             self.unaware.insert(node);
         }

@@ -6,7 +6,7 @@ use super::log::rule;
 use crate::{Protocol, cluster};
 
 thread_local! {
-    /// The rules that a test still waits for.
+    /// The invariants that have not been evaluated yet.
     static UNEVALUATED: RefCell<Vec<&'static str>> = const { RefCell::new(Vec::new()) };
 }
 

@@ -34,7 +34,7 @@ mod rule {
     }
 }
 
-/// The account of each node in a run by hand.
+/// The account of each node in an interactive run.
 pub(crate) const ACCOUNT: &str = "A";
 /// The accounts between which the client of the healed nodes moves money.
 const GOAL: [&str; 2] = ["goal: from", "goal: to"];
@@ -54,7 +54,7 @@ pub(crate) struct Transfers {
     decided: BTreeSet<(u64, TransactionId)>,
     /// By generation: whether each ended transaction was committed.
     known: BTreeMap<u64, BTreeMap<TransactionId, bool>>,
-    /// What clients were told: that these, by generation, are not committed.
+    /// By generation: the transactions that were reported to clients as aborted.
     refused: BTreeSet<(u64, TransactionId)>,
     /// The request of the healed nodes' client, and when it was made.
     goal: Option<(RequestId, u64)>,
@@ -92,7 +92,8 @@ impl Transfers {
         self.known.get(&generation).and_then(|known| known.get(&id)) == Some(&true)
     }
 
-    /// Whether the coordinator has saved that a transaction commits. It forgets that when all have acknowledged it.
+    /// Whether the coordinator has saved its decision to commit. It deletes that record once all participants have
+    /// acknowledged it.
     fn has_decided(&self, who: NodeIdentity, id: TransactionId, disk: &Durable) -> bool {
         on(disk).committed.contains_key(&id) || self.decided.contains(&(who.generation, id))
     }
@@ -111,7 +112,7 @@ impl Transfers {
     }
 }
 
-/// What a disk holds of the accounts; nothing if a row cannot be read.
+/// The accounts on a disk; empty if a row cannot be decoded.
 fn on(disk: &Durable) -> DurableState {
     DurableState::of(&disk.registered.tpc).unwrap_or_default()
 }

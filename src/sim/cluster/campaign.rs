@@ -33,7 +33,7 @@ pub struct Campaign {
 pub struct Totals {
     /// All runs.
     pub runs: u64,
-    /// Those that branched from another one.
+    /// The runs that branched from another one.
     pub branched: u64,
     /// Their virtual time.
     pub duration: Duration,

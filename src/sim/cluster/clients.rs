@@ -306,7 +306,7 @@ impl World {
         self.after(pause, Event::Client(ClientEvent::Next { client }));
     }
 
-    /// Checks what the clients have seen against the sequential models, which share no code with the nodes.
+    /// Checks the clients' history against the sequential models, which share no code with the nodes.
     pub(super) fn check_history(&mut self) -> Verdict {
         self.check_transfers()?;
         self.oracle.ledger.iter().try_for_each(|ledger| ledger.restore())?;

@@ -24,7 +24,7 @@ pub(super) enum Corruption {
 }
 
 impl Corruption {
-    /// Returns a description of the damage; `None` if there was nothing to damage.
+    /// Returns a description of the corruption; `None` if there was nothing to corrupt.
     pub(super) fn apply(self, dir: &Path, earlier: Option<&Image>, dice: &mut Dice) -> io::Result<Option<String>> {
         if !dir.join(DATABASE).exists() {
             return Ok(None);

@@ -32,9 +32,9 @@ pub(super) struct Disk {
     pub(super) space: Space,
     /// Where the power fails at the next synced write.
     pub(super) crash_point: Option<CrashPoint>,
-    /// What a power failure would leave, if that differs from the files.
+    /// The files as a power failure would leave them, if that differs from their current content.
     durable: Option<Image>,
-    /// For the oracle, since it last looked.
+    /// The records written since the oracle's last check.
     pub(super) written: Vec<Record>,
     /// The records of a write that was complete when the power failed, although the node never learned that.
     pub(super) interrupted: Vec<Record>,
@@ -68,7 +68,7 @@ pub(super) struct FaultyStore {
     pub(super) disk: Arc<Mutex<Disk>>,
 }
 
-/// Creates a data directory with a sparse reserve, which takes neither time nor memory.
+/// Creates a data directory with a sparse reserve file, which takes neither time nor space.
 pub(super) fn prepare(dir: &Path) -> io::Result<()> {
     fs::create_dir_all(dir)?;
     File::create(dir.join("reserve"))?.set_len(RESERVE_BYTES)

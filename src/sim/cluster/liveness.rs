@@ -21,7 +21,7 @@ use crate::check::ensure;
 /// How often progress is checked.
 const POLL: u64 = 100 * MS;
 
-/// What a set of nodes must be able to do.
+/// The liveness guarantee that applies to a set of nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Promise {
     Nothing,
@@ -45,7 +45,7 @@ impl World {
             disk.crash_point = None;
             machine.is_in_use |= self.oracle.members().contains(node_id(at));
         }
-        // Only a start reveals the damage. Nodes outside the core are stopped again before they send anything.
+        // Only a start reveals corruption. Nodes outside the core are stopped again before they send anything.
         let all = self.in_use();
         all.iter().try_for_each(|at| self.start(*at))?;
         let (promise, mut core) = (self.promise(&all), all.clone());

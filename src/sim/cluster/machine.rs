@@ -160,7 +160,7 @@ impl World {
         let wrap = |store| Box::new(FaultyStore { store, disk: Arc::clone(&disk) }) as _;
         let node = match SteppedNode::start(settings, &mut || self.dice.any(), &wrap) {
             Ok(node) => node,
-            // The message tells the operator to move the directory away.
+            // The error message advises the operator to move the directory away.
             Err(NodeError::Store(
                 StoreError::Damaged { .. } | StoreError::Format { .. } | StoreError::Migration { .. },
             )) if may_refuse => {
@@ -272,7 +272,7 @@ impl World {
             self.reach(Sometimes::TornWrite);
             self.assume_interrupted_turn(at)?;
         }
-        // What the driver released before the write has left the machine.
+        // The responses that the driver released before the write have left the machine.
         self.send_responses(at);
         self.crash(at, Crash::Power)
     }

@@ -105,8 +105,8 @@ impl World {
         machines.into_iter().take(count).try_for_each(|at| self.inject(action, at))
     }
 
-    /// A node has entered a state. If the seed targets it, a fault follows at that node, at the last one that it
-    /// heard, or at any.
+    /// A node has entered a state. If the seed targets it, a fault follows at that node, at the sender of its last
+    /// message, or at a random node.
     pub(super) fn enter_state(&mut self, at: usize, state: Sometimes) {
         self.reach(state);
         self.stress(at, state);
@@ -254,8 +254,8 @@ impl World {
         (0..self.dice.between(1, 40)).for_each(|_| self.visit(at, vec![Task::ProbePut]));
     }
 
-    /// Several machines fail together, each with its own damage, and start again before their uplink does. Mostly the leader
-    /// survives, since only a running node has votes to miscount.
+    /// Several machines fail together, each with its own disk fault, and start again before their uplink does. Mostly
+    /// the leader survives, since only a running node has votes to miscount.
     fn zone_outage(&mut self, lasts: u64) -> Step {
         let mut machines = self.dice.shuffled(self.in_use());
         if !self.dice.one_in(4) {
@@ -302,8 +302,8 @@ impl World {
         self.after(lasts, Event::Network(NetworkEvent::Heal(cut)));
     }
 
-    /// Stops a node and damages its disk. Most seeds seldom destroy more than the cluster can recover, because nothing
-    /// happens in a cluster that waits for an operator.
+    /// Stops a node and injects a disk fault. Most seeds seldom destroy more than the cluster can recover, because
+    /// nothing happens in a cluster that waits for an operator.
     fn harm_disk(&mut self, mut action: Action, at: usize) -> Step {
         let is_survivable = self.can_spare(at) || action == Action::CorruptEntry && self.oracle.members().len() > 2;
         let is_allowed = is_survivable || self.dice.per_thousand(self.faults.recklessness);
@@ -358,7 +358,7 @@ impl World {
         Ok(())
     }
 
-    /// Ends the fault phase with fresh damage, so that the liveness phase has something to repair.
+    /// Ends the fault phase with fresh disk faults, so that the liveness phase has something to repair.
     pub(super) fn final_faults(&mut self) -> Step {
         for at in self.dice.shuffled(self.in_use()) {
             self.copy_directory(at)?;

@@ -76,7 +76,7 @@ struct Exchange {
     since: u64,
 }
 
-/// What a request and its response share.
+/// The addressing that a request and its response share.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Route {
     caller: usize,

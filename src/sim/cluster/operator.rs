@@ -53,7 +53,7 @@ impl World {
         Ok(())
     }
 
-    /// A node's removal was acknowledged. The operator may forget to stop it.
+    /// A node's removal was acknowledged. The operator sometimes leaves it running.
     pub(super) fn decommission(&mut self, at: usize) -> Step {
         let is_needed = self.memberships(&self.in_use()).iter().any(|members| members.contains(node_id(at)));
         if self.is_fault_phase() && !is_needed && !self.dice.one_in(3) {

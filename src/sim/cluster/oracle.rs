@@ -33,7 +33,7 @@ use crate::check::log::votes::Votes;
 pub(super) use crate::check::view::{Health, View, strong};
 use crate::check::{NodeIdentity, Verdict, ensure};
 
-/// What is known of one cluster. A restore begins another.
+/// The checker state for one cluster. A restore begins another.
 pub(super) struct Oracle {
     pub(super) generation: u64,
     pub(super) initial: Members,
@@ -50,15 +50,16 @@ pub(super) struct Oracle {
     /// The epochs since the first client data. These are unique even without `replicas`.
     epochs: BTreeSet<Ballot>,
     pub(super) instances: instances::Instances,
-    /// For each register, the nodes that were asked to write it, each with its renewals before the one in which that first happened.
+    /// For each register, the nodes that were asked to write it, each with its number of renewals before that of its
+    /// first write.
     writers: BTreeMap<String, BTreeMap<usize, u64>>,
 }
 
-/// What is known of one node, across its restarts.
+/// The observed state of one node, across its restarts.
 #[derive(Default)]
 pub(super) struct Observed {
     pub(super) view: View,
-    /// Whether its disk has damage that no start has seen yet.
+    /// Whether its disk has a fault that no start has seen yet.
     pub(super) is_harmed: bool,
     pub(super) last_harm: Option<Action>,
     /// Whether its directory was rolled back, and it does not know that yet.
@@ -66,7 +67,7 @@ pub(super) struct Observed {
     /// Whether a peer has reported a later state to its present process.
     was_warned: bool,
     stale_boots: Vec<BootId>,
-    /// The rolled-back nodes that it has heard while it had no state itself, and whose responses it still trusts.
+    /// The rolled-back nodes that reached it while it had no state itself, and whose responses it still trusts.
     misled_by: BTreeSet<usize>,
     /// How often it has loaded its state from its disk or from a peer's snapshot.
     pub(super) loads: u64,
@@ -86,7 +87,8 @@ pub(super) struct Observed {
     asked: BTreeSet<(Instance, Ballot)>,
     /// Its last state as a voter, unless it has lost that.
     last_vote: Option<View>,
-    /// What it must recover before it votes: the commit index and the newest epoch at its loss, and the chosen values.
+    /// The state that it must recover before it votes: the commit index and the newest epoch at its loss, and the
+    /// chosen values.
     owed_log: Option<(u64, Option<Ballot>)>,
     owed_values: Option<Vec<Instance>>,
 }
@@ -186,7 +188,7 @@ impl Oracle {
         Ok(())
     }
 
-    /// A voter has what it had before, or, after a loss, all that was chosen until then.
+    /// Checks that a voter has kept its state or, after a loss, recovered all that was chosen until then.
     fn check_voter(&mut self, host: &Host, view: &View) -> Verdict {
         let (id, committed, newest) = (host.id(), self.committed(), self.epochs.last().copied());
         let node = &mut self.nodes[index(id)];
@@ -414,7 +416,8 @@ impl World {
         Ok(())
     }
 
-    /// Compares a node's committed entries and its state with the ledger, and adds what it is the first to commit.
+    /// Compares a node's committed entries and its state with the ledger, and adds newly committed entries to the
+    /// ledger.
     fn check_log(&mut self, at: usize, view: &View) -> Verdict {
         let (Some(host), oracle) = (self.machines[at].host(), &mut self.oracle) else { return Ok(()) };
         let (id, log, members) = (host.id(), strong(host).log().memory(), oracle.members().clone());

@@ -1,4 +1,4 @@
-//! Seeds that must hold, properties of the simulator, and the known bugs that it must find.
+//! Seeds that must have no violation, properties of the simulator, and the known bugs that it must find.
 
 use std::fs::File;
 

@@ -41,7 +41,7 @@ pub(super) enum Stop {
 
 pub(super) type Step = Result<(), Stop>;
 
-/// A future event. `at` is the index of a machine, and `boot` tells its processes apart.
+/// A future event. `at` is the index of a machine, and `boot` distinguishes its processes.
 pub(super) enum Event {
     Start { at: usize, boot: u64 },
     Wake { at: usize },

@@ -19,7 +19,7 @@ pub enum Choice {
     Call(NodeId, Request),
     /// `deliver 8000 8001 Prepare 1.8000`: something happens to a message in flight.
     Message(Handling, MessageName),
-    /// `crash 8000`: the node loses its memory and what its disk has not synced.
+    /// `crash 8000`: the node loses its volatile state and its unsynced records.
     Crash(NodeId),
     /// `restart 8000`: the node starts from its disk; if it is up, it crashes first.
     Restart(NodeId),
@@ -33,7 +33,7 @@ pub enum Choice {
     Tick(u64),
     /// `wait`: time passes and routine messages such as heartbeats arrive, until a node sends another message; at most 3 s.
     Wait,
-    /// `settle`: all messages that are not delayed arrive, the oldest first, and so do the answers.
+    /// `settle`: all messages that are not delayed arrive, the oldest first, and so do the responses.
     Settle,
     /// `run 50`: this many ticks pass, with a `settle` before the first and after each.
     Run(u64),
@@ -41,14 +41,14 @@ pub enum Choice {
     Replay(u64),
 }
 
-/// What happens to a message.
+/// An action on a message in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Handling {
     /// It arrives.
     Deliver,
     /// It is lost.
     Drop,
-    /// A copy of it is in flight too.
+    /// It is duplicated.
     Double,
     /// `settle` and `run` leave it in flight.
     Delay,
@@ -56,7 +56,7 @@ pub enum Handling {
     Interrupt,
 }
 
-/// Names a message by what it says, so that a choice keeps its meaning when earlier choices change.
+/// Names a message by its content, so that a choice keeps its meaning when earlier choices change.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct MessageName {
     /// The sender.
@@ -80,7 +80,7 @@ pub enum Request {
     Write,
     /// The log and the register: reads.
     Read,
-    /// The board: posts a text.
+    /// The board: adds a post.
     Post(String),
     /// The board: replaces the text of the first post.
     Edit(String),

@@ -24,7 +24,7 @@ const FIRST_LINE: &str = "synod-run 1";
 /// How many of a seed's last steps can be undone one by one, and into how many parts the steps before are divided.
 const LAST_STEPS: usize = 20;
 const EARLIER_PARTS: usize = 10;
-/// The longest storm of a seed that is opened, in protocol steps.
+/// The longest fault phase of a seed that is opened, in protocol steps.
 const MAX_SEED_STEPS: u64 = 100_000;
 
 impl Session {
@@ -150,7 +150,7 @@ fn of_real_nodes(trace: &Trace) -> Result<(Session, Vec<String>), String> {
     Ok((session, notes))
 }
 
-/// Each real node, and the simulated one that stands for it.
+/// Maps real node IDs to simulated ones.
 struct Names(Vec<(u32, NodeId)>);
 
 impl Names {

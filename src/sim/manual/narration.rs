@@ -26,7 +26,7 @@ pub(super) fn beginning(setup: &Setup) -> String {
     sentence.to_owned()
 }
 
-/// What a choice means in the state before it.
+/// Describes a choice, given the state before it.
 pub(super) fn sentence(state: &State, choice: &Choice) -> String {
     match choice {
         Choice::Call(node, request) => format!("A client requests that {node} {}.", wish(request)),
@@ -83,13 +83,13 @@ pub(super) fn message(message: &Message) -> String {
     short(about.name.as_deref(), &Facts::from(&about))
 }
 
-/// The words of a trace, without the name of the only instance that people propose in.
+/// A trace's description, without the name of the default instance.
 fn short(name: Option<&str>, facts: &Facts) -> String {
     let words = facts.words(name);
     words.strip_suffix(" in default").unwrap_or(&words).to_owned()
 }
 
-/// Names the calls and answers of all protocols as real nodes name those of Paxos, so that pictures show them.
+/// Names the calls and responses of all protocols as real nodes name those of Paxos, so that pictures show them.
 pub(super) fn name_clients(choice: &Choice, events: &mut [Event]) {
     for event in events {
         match (event.kind, choice) {
@@ -104,7 +104,7 @@ pub(super) fn name_clients(choice: &Choice, events: &mut [Event]) {
     }
 }
 
-/// What came of a choice: what changed at the nodes, what they sent, and what they told clients.
+/// Describes the effects of a choice: state changes, sent messages, and responses to clients.
 pub(super) fn effects(before: &State, after: &State, choice: &Choice, events: &[Event]) -> Vec<String> {
     let mut effects = Vec::new();
     if matches!(choice, Choice::Replay(_)) {

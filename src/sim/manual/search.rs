@@ -19,18 +19,18 @@ use crate::world::manual::leads;
 /// The effort for all short sequences, and for the walks: a protocol step counts 1.
 const BREADTH_EFFORT: u64 = 30_000;
 const WALK_EFFORT: u64 = 1_000_000;
-/// Up to this effort the search looks for a better way when it has one.
+/// Up to this effort the search looks for a shorter path once it has found one.
 const BETTER_EFFORT: u64 = 100_000;
-/// What a choice counts besides its protocol steps.
+/// The effort of a choice besides its protocol steps.
 const CHOICE_EFFORT: u64 = 10;
 /// The most choices of a walk, for each node.
 const WALK_CHOICES: usize = 14;
 /// How many successful walks are compared.
 const WAYS: usize = 4;
-/// The most calls of clients that a way adds.
+/// The most client calls that a path adds.
 const MAX_CALLS: usize = 4;
 
-/// What a search looks for.
+/// The goal of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Goal {
@@ -46,7 +46,7 @@ pub enum Goal {
     TwoLeaders,
 }
 
-/// A way to a goal.
+/// A path to a goal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
     /// The position at which it leaves the branch: the present one, or an earlier one if a value is decided by now.
@@ -64,7 +64,7 @@ impl Goal {
         }
     }
 
-    /// What follows "find me a way to".
+    /// The phrase that follows "find me a way to".
     #[must_use]
     pub const fn words(self) -> &'static str {
         match self {
@@ -92,7 +92,7 @@ impl Goal {
         }
     }
 
-    /// Whether it is a matter of the order of messages before a decision, and needs no fault.
+    /// Whether the goal depends only on the order of messages before a decision, and needs no fault.
     const fn is_race(self) -> bool {
         matches!(self, Self::Preempted | Self::SecondWins)
     }
@@ -105,7 +105,7 @@ impl Session {
         goal.is_reached(&self.state)
     }
 
-    /// The shortest way to a goal that a search of bounded effort finds. `None` does not prove that there is none.
+    /// The shortest path to a goal that a search of bounded effort finds. `None` does not prove that there is none.
     #[must_use]
     pub fn find(&self, goal: Goal) -> Option<Found> {
         let mut search = self.search(goal)?;
@@ -113,14 +113,14 @@ impl Session {
         Some(Found { from: search.from, choices })
     }
 
-    /// The same among ways of very few choices, which takes little time.
+    /// Like [`Self::find`], but fast: it tries only very short paths.
     #[must_use]
     pub fn find_nearby(&self, goal: Goal) -> Option<Found> {
         let mut search = self.search(goal)?;
         Some(Found { from: search.from, choices: search.breadth_first()? })
     }
 
-    /// Takes a way that a search of this session has found, to its end.
+    /// Follows a path that a search of this session has found, to its end.
     ///
     /// # Errors
     /// The session has changed since, or is full.
@@ -215,7 +215,7 @@ impl Search {
         None
     }
 
-    /// Those of the choices that are possible, up to the goal; `None` if they do not reach it.
+    /// Replays the possible choices up to the goal, and returns them; `None` if they do not reach it.
     fn repeat(&mut self, choices: &[Choice]) -> Option<Vec<Choice>> {
         let (mut state, mut way) = (self.start.clone(), Vec::new());
         for choice in choices {

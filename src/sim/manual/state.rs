@@ -23,14 +23,14 @@ const TIMEOUT_TICKS: u64 = 300;
 /// The most deliveries of one `settle`: nodes with a mistake may answer each other without end.
 const MAX_DELIVERIES: usize = 2000;
 
-/// A cluster, and what the goals of searches need to know of its past. A copy is independent of the original.
+/// A cluster, and the facts about its past that search goals need. A copy is independent of the original.
 #[derive(Debug, Clone)]
 pub(super) struct State {
     pub(super) setup: Setup,
     pub(super) world: World,
     /// The clients' calls so far.
     pub(super) calls: Vec<(NodeId, Request)>,
-    /// Paxos: the values that a node has taken for chosen, each with the first such node.
+    /// Paxos: the learned values, each with the first node that learned it.
     pub(super) decided: BTreeMap<Value, NodeId>,
     /// Paxos: the nodes whose Accept was refused.
     pub(super) refused: BTreeSet<NodeId>,
@@ -194,7 +194,7 @@ impl State {
         }
     }
 
-    /// Paxos: the value that a node takes for chosen.
+    /// Paxos: the value that a node has learned.
     pub(super) fn decision(&self, node: NodeId) -> Option<&Value> {
         self.world.host(node)?.paxos().remembered(&Instance::default())?.decided.as_ref().map(|(_, value)| value)
     }

@@ -52,7 +52,7 @@ pub struct View {
     pub conflict: Option<String>,
     /// The calls that clients can make: the verb, and an example of its argument if it has one.
     pub requests: Vec<(&'static str, Option<String>)>,
-    /// What can be searched for, with the words that follow "find me a way to".
+    /// The available goals, each with the phrase that follows "find me a way to".
     pub goals: Vec<(Goal, &'static str)>,
 }
 
@@ -65,7 +65,7 @@ pub struct NodeView {
     pub status: &'static str,
     /// Its state, as names and values; empty while it is down.
     pub cells: Vec<(&'static str, String)>,
-    /// Its state as the drawing of a cluster takes it.
+    /// Its state, for the drawing of the cluster.
     pub acceptor: Cells,
     /// Paxos: the last value that a client has asked it to propose.
     pub wants: Option<String>,
@@ -74,13 +74,13 @@ pub struct NodeView {
 /// A message in flight.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct FlightView {
-    /// What follows the verb in a choice about it.
+    /// Its name in a choice, after the verb.
     pub name: String,
     /// The sender.
     pub from: u32,
     /// The receiver.
     pub to: u32,
-    /// What it says.
+    /// A summary of its content.
     pub text: String,
     /// Whether it is delayed.
     pub delayed: bool,
@@ -93,13 +93,13 @@ pub struct FlightView {
 pub struct StepView {
     /// Its position; 0 is the beginning.
     pub position: usize,
-    /// What its choice means.
+    /// The description of its choice.
     pub sentence: String,
-    /// What came of it, in sentences.
+    /// Its effects, in sentences.
     pub effects: Vec<String>,
     /// Whether an invariant is violated by now.
     pub broken: bool,
-    /// The choices that begin other branches in its place, each with its sentence.
+    /// The alternative choices at this position, which begin other branches, each with its sentence.
     pub alternatives: Vec<(String, String)>,
 }
 
@@ -115,7 +115,7 @@ pub struct ViolationView {
 }
 
 impl Session {
-    /// What there is to see now.
+    /// The view of the current step.
     #[must_use]
     pub fn view(&self) -> View {
         let (world, protocol) = (&self.state.world, self.setup().protocol);
@@ -167,7 +167,8 @@ impl Session {
         Picture::of(&Trace { header, events }, scope, MAX_ROWS)
     }
 
-    /// The ID and text of each post on a node's board: the eventual one if that is the protocol, or else the strong one.
+    /// The ID and text of each post on a node's board: the eventual board if that is the protocol, or else the strong
+    /// board.
     #[doc(hidden)]
     #[must_use]
     pub fn posts(&self, node: u32) -> Vec<(String, String)> {
@@ -181,7 +182,7 @@ impl Session {
         posts.map(|(id, post)| (format!("#{id}"), post.text.to_string())).collect()
     }
 
-    /// The node that this one takes for the coordinator.
+    /// The coordinator according to `node`.
     #[doc(hidden)]
     #[must_use]
     pub fn coordinator(&self, node: u32) -> Option<u32> {

@@ -18,7 +18,7 @@ pub const ROUNDS: u64 = 30;
 const LOOKUPS: u64 = 100;
 /// The deadline for a call: a node's default.
 const DEADLINE_TICKS: u64 = 500;
-/// How many nodes a client asks in all, if one does not answer or reports that the key is unreachable.
+/// How many nodes a client tries in all, if one does not respond or reports that the key is unreachable.
 pub const TRIES: u32 = 3;
 /// In how many rounds the ring repairs itself after many nodes failed at once.
 pub const MEND_ROUNDS: u64 = 10;
@@ -38,7 +38,7 @@ pub struct Churn {
     pub without_copy: usize,
 }
 
-/// What happened to the keys when many nodes failed at once.
+/// The availability of the keys after many nodes failed at once.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MassFailure {
     /// Nodes that crashed.
@@ -124,7 +124,7 @@ impl Run<'_, Chord> {
         Client { key, on, request, tries: 1 }
     }
 
-    /// Handles the answers to clients. If the node is gone or finds no reachable owner, the client asks another one.
+    /// Handles the responses to clients. If the node is gone or finds no reachable owner, the client tries another one.
     fn hear(&mut self, clients: &mut Vec<Client>, churn: &mut Churn) {
         let mut waiting = Vec::with_capacity(clients.len());
         for client in clients.drain(..) {

@@ -28,7 +28,7 @@ const SETTLE_TICKS: u64 = 2000;
 const NEWCOMERS: u32 = 20;
 /// The time after they join or leave until all copies are in place.
 const NEWCOMERS_TICKS: u64 = 600;
-/// How many nodes a node knows that looks for neighbours.
+/// The number of initial contacts of a flooding node.
 const ACQUAINTANCES: usize = 20;
 
 /// Median, 99th percentile and maximum.
@@ -57,9 +57,9 @@ pub struct Lookups {
     pub count: usize,
     /// How many found the key.
     pub found: usize,
-    /// The hops of those.
+    /// The hops of the successful lookups.
     pub hops: Spread,
-    /// Messages per lookup, answers included.
+    /// Messages per lookup, responses included.
     pub messages: f64,
 }
 
@@ -158,7 +158,7 @@ fn ring(figures: &mut Figures, seed: u64, progress: &(dyn Fn(u64) + Sync)) {
     let up = run.up();
     let sets = (0..KEYS).map(|number| Call::Set { key: name(number), value: value() });
     run.all(sets, &up);
-    // A get asks all owners for their versions, which is not part of the lookup.
+    // A get queries all owners for their versions, which is not part of the lookup.
     let outcomes = run.look_up(0..KEYS);
     let replicas = Options::default().chord.replicas.min(figures.nodes as usize);
     let messages: usize = outcomes.iter().flatten().map(|answer| answer.messages - 2 * replicas).sum();

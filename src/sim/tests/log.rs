@@ -17,7 +17,7 @@ fn no_seed_of_the_log_violates_an_invariant_and_everything_happens() {
         assert_eq!(all.of(fault) == 0, fault == Fault::Unsaid, "{}: {}", fault.name(), all.of(fault));
     }
     for (name, count) in all.named(Protocol::Log) {
-        // Most damage affects the log, which is repaired, and the budget suffices for nearly all histories.
+        // Most corruption affects the log, which is repaired, and the budget suffices for nearly all histories.
         assert!(
             count > 0 || matches!(name, "nodes quarantined" | "histories undecided" | "phases without a quorum"),
             "{name}: none"

@@ -76,7 +76,7 @@ fn the_shrinker_finds_a_shorter_and_simpler_run() {
         assert_eq!(violation.rule, "planted");
         assert!(violation.step <= before, "seed {seed}: {} of {before} steps", violation.step);
         much_shorter += u32::from(violation.step <= before / 2);
-        // The defect needs crashes, or full disks, which also end a life, and no other fault.
+        // The defect needs crashes, or full disks, which count as crashes too, and no other fault.
         let ends = [Fault::Crash, Fault::Full].map(|fault| options.faults.window(fault));
         assert!(ends.iter().any(|&(from, to)| to > from && to < 100), "seed {seed}: {}", options.faults);
         // The options suffice to reproduce the violation.
@@ -92,14 +92,14 @@ fn a_panic_is_a_violation() {
     assert_eq!((violation.rule.as_str(), violation.what.as_str()), ("no protocol panics", "planted"));
 }
 
-/// Without checksums on records, nodes that start from a damaged disk violate an invariant.
+/// Without checksums on records, nodes that start from a corrupt disk violate an invariant.
 #[test]
 #[ignore = "slow"]
 fn damage_that_goes_unnoticed_is_caught() {
     assert_caught_if_undetected(Fault::Rot);
 }
 
-/// The same for stale rows and files: without the digests and the seal, nodes forget promises.
+/// The same for stale rows and files: without the digests and the seal, nodes lose promises.
 #[test]
 #[ignore = "slow"]
 fn what_is_stale_and_goes_unnoticed_is_caught() {

@@ -9,14 +9,14 @@ use crate::faults::FaultRng;
 use crate::trace::{About, Kind};
 
 impl World {
-    /// Leaves only the reserve on a node's disk, or makes room again.
+    /// Leaves only the reserve on a node's disk, or frees space again.
     pub(super) fn set_disk_low(&mut self, at: usize, disk_low: bool) {
         self.nodes[at].host.iter_mut().for_each(|host| host.set_disk_low(disk_low));
     }
 
-    /// Acts like the driver when the disk has no room for a batch: none of its records are stored, but the messages
-    /// before the first `Save` have left. Clients are told what is known, and the node is unavailable until there is
-    /// room.
+    /// Acts like the driver when a batch finds the disk full: none of its records are stored, but the messages before
+    /// the first `Save` have left. Clients get the outcome as far as it is known, and the node is unavailable until
+    /// space is freed.
     pub(super) fn on_disk_full(
         &mut self,
         at: usize,
@@ -69,15 +69,15 @@ impl World {
         }
         let node = &mut self.nodes[at];
         self.queue.push(self.now + fault_rng.within(1..=300), Event::Recover { at });
-        // Sometimes the operator who makes room also restarts the node.
+        // Sometimes the operator who frees space also restarts the node.
         node.blocked = node.host.take().filter(|_| !fault_rng.is_one_of(4));
         node.stop();
         self.subjects.iter_mut().for_each(|subject| subject.crashed(id));
         Ok(())
     }
 
-    /// The disk of a blocked node has room again. To the other nodes it is the same life; to the checks it is a new one, because
-    /// the node has lost all that was not on its disk.
+    /// The disk of a blocked node has free space again. To its peers it is the same boot; to the checkers it is a new
+    /// one, because the node has lost its volatile state.
     pub(super) fn unblock(&mut self, at: usize, mut host: Host) -> Verdict {
         host.set_disk_low(false);
         let node = &mut self.nodes[at];

@@ -95,7 +95,7 @@ impl World {
         self.queue.push(self.now + takes, Event::StateWritten { at, starts: node.starts, due: Box::new(due) });
     }
 
-    /// A node crashes: it loses its memory and part of the unsynced records, and its disk may be harmed.
+    /// A node crashes: it loses its volatile state and part of the unsynced records, and may suffer a disk fault.
     pub(super) fn crash(&mut self, at: usize, mut fault_rng: FaultRng) -> Verdict {
         let node = &mut self.nodes[at];
         if !node.stop() {
@@ -129,8 +129,8 @@ impl World {
         Ok(())
     }
 
-    /// Damages, rolls back or wipes a disk if the other nodes can compensate: enough of them remember their state that
-    /// this node can ask N − m + 1, and another node has every damaged entry.
+    /// Corrupts, rolls back or wipes a disk if the other nodes can compensate: at least N − m + 1 of them are intact,
+    /// and another node has a copy of every corrupt entry.
     fn corrupt_disk(&mut self, at: usize) {
         let id = self.ids[at];
         // Every fault draws from its stream, even if it is disabled.
@@ -144,7 +144,7 @@ impl World {
         }
         let expendable = self.subjects.iter().all(|subject| subject.may_lose(id, &hosts));
         let others = || self.nodes.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, node)| &node.disk);
-        // This node must not have the last intact copy of entries that are damaged elsewhere.
+        // This node must not have the last intact copy of entries that are corrupt elsewhere.
         let whole = others().filter(|disk| !disk.is_impaired() && !disk.lacks_entries()).count();
         let remembered = self.subjects.iter().all(|subject| subject.may_forget(id));
         // If members change, the subject decides which nodes must be intact. It learns of a loss only when the node
@@ -176,8 +176,8 @@ impl World {
             fault = Fault::Stale;
             let copy = disk.draw_copy(&mut fault_rng);
             disk_fault = copy.map(|copy| {
-                // Only nodes that remember a later state notice a rollback. So all must, or the node could vote before
-                // one tells it.
+                // Only peers that have recorded a later state detect a rollback. So all must have, or the node could
+                // vote before one notifies it.
                 let is_shown = is_unsaid
                     || others().all(|other| {
                         other.remembers(id).is_some_and(|(boot_id, progress)| disk.shows(copy, boot_id, progress))

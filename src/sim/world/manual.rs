@@ -45,12 +45,12 @@ pub(super) struct Stops {
     copies: BTreeMap<u64, World>,
 }
 
-/// What only a world has that is driven by hand.
+/// The additional state of an interactive world.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Manual {
     /// The oldest first.
     flights: Vec<Flight>,
-    /// The log's last Accept or Accepted on each link, and the ids of those in flight that said nothing new.
+    /// The log's last Accept or Accepted on each link, and the ids of those in flight that only repeat it.
     last_of_log: BTreeMap<(usize, usize), Details>,
     repeats: BTreeSet<u64>,
     /// Whether the node that takes the present step crashes when it is about to sync.
@@ -114,7 +114,7 @@ impl World {
         (copies, world)
     }
 
-    /// Between two events of a seed: copies the world or ends the run, as [`World::replay`] wants.
+    /// Between two events of a seed: copies the world or ends the run at the steps given to [`World::replay`].
     pub(super) fn stop_if_wanted(&mut self) -> Verdict {
         let Some(mut stops) = self.stops.take() else { return Ok(()) };
         while let Some(step) = stops.earlier.first().copied().filter(|&step| step <= self.steps) {
@@ -142,10 +142,10 @@ impl World {
         }
     }
 
-    /// Puts an event into the queue; by hand, a message waits among the flights instead.
+    /// Puts an event into the queue; in an interactive run, a message stays in flight instead.
     pub(super) fn arrange(&mut self, time: u64, event: Event) {
         match (&mut self.manual, event) {
-            // Every node asks its peers for decided values, which would only distract from another protocol.
+            // Every node polls its peers for decided values, which would only distract from another protocol.
             (Some(_), Event::Deliver { message: Message::Paxos(_), .. })
                 if self.options.protocol != Protocol::Paxos => {}
             (Some(manual), Event::Deliver { from, to, generation, identity, message, id }) => {
@@ -168,13 +168,13 @@ impl World {
         }
     }
 
-    /// Whether a node handles this message to itself at once. By hand, a proposer's Accept to its own acceptor is in
-    /// flight like the others: the textbook races delay it.
+    /// Whether a node handles this message to itself at once. In an interactive run, a proposer's Accept to its own
+    /// acceptor is in flight like the others: the textbook races delay it.
     pub(super) const fn is_immediate(&self, message: &Message) -> bool {
         self.eager && !(self.manual.is_some() && matches!(message, Message::Paxos(paxos::Message::Accept { .. })))
     }
 
-    // What there is to see.
+    // Queries.
 
     pub(crate) fn ids(&self) -> &[NodeId] {
         &self.ids
@@ -230,7 +230,7 @@ impl World {
         self.keep(verdict);
     }
 
-    /// Remembers a violation, if it is the first.
+    /// Records a violation, if it is the first.
     pub(crate) fn keep(&mut self, verdict: Verdict) {
         self.subjects.broken = self.subjects.broken.take().or_else(|| verdict.err());
     }
@@ -246,7 +246,7 @@ impl World {
         self.recorder = None;
     }
 
-    // What there is to do. `at` is an index into the flights, and every node is one of `ids`.
+    // Actions. `at` is an index into the flights, and every node is one of `ids`.
 
     pub(crate) fn deliver(&mut self, at: usize) {
         let Some(manual) = &mut self.manual else { return };
@@ -290,7 +290,7 @@ impl World {
         self.feed(node, Input::Call(call));
     }
 
-    /// A node loses power: its memory and all unsynced records are gone, and no other node is told.
+    /// A node loses power: its volatile state and all unsynced records are gone, and no peer is notified.
     pub(crate) fn switch_off(&mut self, id: NodeId) {
         let node = &mut self.nodes[index(id)];
         if node.stop() {

@@ -14,8 +14,8 @@ use synod_protocol::{Effect, Event as News};
 use super::World;
 use crate::Protocol;
 
-/// Decides whether members change in a seed: the number of nodes besides the founders, and the random stream for the
-/// rest. A separate stream keeps the seed's other runs unchanged.
+/// Decides whether members change in a seed: the number of nodes besides the initial members, and the random stream for
+/// the rest. A separate stream keeps the seed's other runs unchanged.
 pub(super) fn draw(seed: u64, protocol: Protocol) -> Option<(u32, Pcg64Mcg)> {
     let of = match protocol {
         Protocol::Log => 3,
@@ -29,8 +29,8 @@ pub(super) fn draw(seed: u64, protocol: Protocol) -> Option<(u32, Pcg64Mcg)> {
 }
 
 impl World {
-    /// The length of the storm in steps. For the eventual board it is longer if members change, because the log and its
-    /// elections use most of the steps.
+    /// The length of the fault phase in steps. For the eventual board it is longer if members change, because the log
+    /// and its elections use most of the steps.
     pub(super) const fn fault_phase_steps(&self) -> u64 {
         match self.options.protocol {
             Protocol::Eventual if self.changes => 4 * self.options.steps,

@@ -32,8 +32,8 @@ impl World {
         }
         core.truncate(self.plan.random_range(self.members.majority()..=sound.len()));
         core.sort_unstable();
-        // A node that has forgotten something must ask more than a majority, and some of these nodes may be outside the
-        // core.
+        // A node that has lost state needs responses from more than a majority, and some of these nodes may be outside
+        // the core.
         let votes =
             |&at: &usize| !self.nodes[at].disk.is_impaired() && self.nodes[at].disk.durable().log.gaps.is_empty();
         let harmless = |&at: &usize| !self.nodes[at].disk.is_corrupt();
@@ -88,8 +88,8 @@ impl World {
         }
     }
 
-    /// Whether a late message has made a node forget once more, and too few remember now. The world harms a disk only if the
-    /// others can make up for it, but it cannot foresee this: see the caveats of [`synod_protocol::recovery`].
+    /// Whether a late message has made a node lose its state again, and too few are intact now. The world injects only
+    /// recoverable disk faults, but it cannot foresee this: see the caveats of [`synod_protocol::recovery`].
     fn have_too_many_forgotten(&self) -> bool {
         let whole = self.nodes.iter().filter(|node| self.members.contains(node.id) && !node.disk.is_impaired()).count();
         self.is_loss_repeated && whole <= self.members.len() - self.members.majority()

@@ -130,7 +130,7 @@ impl World {
         Ok(effects)
     }
 
-    /// Passes an input to the host. A client's question gets the host's present state.
+    /// Passes an input to the host. Returns the state of the instance that a client reads, if the input is such a read.
     fn hand_over(
         &mut self,
         at: usize,

@@ -17,7 +17,7 @@ impl World {
                 self.tally.unreachable += 1;
                 let peer = self.ids[*from].number();
                 self.note_message(Some(at), Kind::Lose, *id, peer, message);
-                // The process of a blocked node lives, and so do its connections.
+                // The process of a blocked node keeps running, and its connections stay open.
                 if *from != at && self.nodes[at].blocked.is_none() {
                     self.may_notice(*from, at);
                 }

@@ -11,10 +11,10 @@ use synod_protocol::service::txn::{Operation, Txn};
 use super::rule;
 use crate::check::{Verdict, ensure};
 
-/// The names of keys that do not stay begin like this, and those of no others.
+/// The prefix of all ephemeral keys, and of no others.
 pub(super) const PREFIX: &str = "e";
 
-/// What the commands so far should have left.
+/// The ephemeral keys and ended sessions that the commands so far imply.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Bound {
     ended: BTreeSet<u64>,
@@ -36,7 +36,7 @@ impl Bound {
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
         match command.action {
             put @ Action::KvPutFor { .. } if is_now => self.put(&put, time_ms),
-            // These have no comparisons.
+            // These transactions have no comparisons.
             Action::TxnFor { body, .. } if is_now => {
                 for operation in Txn::decode(body).unwrap_or_default().then {
                     if let Operation::Write(put) = operation {

@@ -13,9 +13,9 @@ use crate::check::{Verdict, ensure};
 /// Identifies a call in a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum CallId {
-    /// It has the request ID `client-N/SEQUENCE`.
+    /// The request ID `client-N/SEQUENCE`.
     Request { client: usize, sequence: u64 },
-    /// It has none, but its value begins with `value-N`.
+    /// A call without a request ID, whose value begins with `value-N`.
     Value(u64),
     /// The hash of its command, for a client that knows the encoding.
     Command { hash: u64, has_request_id: bool },
@@ -101,7 +101,7 @@ impl Calls {
         self.calls.get(&id).is_some_and(|call| call.is_committed)
     }
 
-    /// The client was told that the call has reached no log.
+    /// The client got a definite failure, so no entry of the call may be chosen.
     pub(crate) fn refuse(&mut self, id: CallId, committed: u64) -> Verdict {
         let Some(call) = self.calls.get_mut(&id) else { return Ok(()) };
         call.is_refused = true;
@@ -129,7 +129,7 @@ impl Calls {
         }
     }
 
-    /// A disk has this entry.
+    /// Records that a disk has stored this entry.
     pub(crate) fn append(&mut self, entry: &Entry, slot: u64, committed: u64) -> Verdict {
         let EntryCommand::Service(command) = &entry.command else { return Ok(()) };
         let is_superseded = self.rounds.get(&entry.epoch.node).is_some_and(|round| *round > entry.epoch.round);

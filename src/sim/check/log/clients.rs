@@ -46,7 +46,7 @@ const TRANSACTIONS: [Task; 8] = {
 pub(super) struct Clients {
     clients: Vec<Client>,
     max_ttl_ms: u64,
-    /// In how many of a thousand ticks a client makes a call.
+    /// Client calls per thousand ticks.
     call_rate: u32,
     /// The percentage of calls with a request id.
     keyed: u64,
@@ -55,7 +55,7 @@ pub(super) struct Clients {
     about_reads: u64,
     /// The percentage of calls about the queue.
     about_queue: u64,
-    /// The percentage of calls about sessions and what does not stay.
+    /// The percentage of calls about sessions and ephemeral keys.
     about_sessions: u64,
     /// The true time.
     pub(super) now_ms: u64,
@@ -99,7 +99,7 @@ struct Open {
     /// Whether it may have been applied although the client got no answer.
     exposed: bool,
     until: u64,
-    /// Whether to repeat it.
+    /// Whether to retry it.
     again: bool,
     /// The highest acknowledged slot when it began.
     floor: u64,
@@ -203,7 +203,7 @@ impl Clients {
         self.goal += 1;
     }
 
-    /// The number of that write.
+    /// The sequence number of the current liveness probe.
     pub(super) const fn goal(&self) -> u64 {
         self.goal
     }
@@ -300,12 +300,12 @@ impl Clients {
         }
     }
 
-    /// Watchers, and who lists keys, ask a node that has come to rest.
+    /// Lets the next watcher or lister query a node that has no pending writes.
     pub(super) fn look(&mut self, services: &Services) {
         self.watchers.look(services, self.ticks, &mut self.seen, &mut self.tally);
     }
 
-    // The answers to clients.
+    // Responses to clients.
 
     /// The node of a call is down, so no node has received it.
     pub(super) fn turned_away(&mut self, request: RequestId) {
@@ -367,7 +367,7 @@ impl Clients {
         }
     }
 
-    /// A command gets its answer; if it was applied, then in slot `last` or before.
+    /// A command gets its response.
     pub(super) fn replied(
         &mut self,
         who: NodeIdentity,

@@ -14,10 +14,10 @@ use synod_protocol::types::{Ballot, NodeId};
 use super::rule;
 use crate::check::{NodeIdentity, Verdict, ensure};
 
-/// What rounding to milliseconds may add to a deadline.
+/// The most that rounding to milliseconds adds to a deadline.
 const ROUNDING_MS: u64 = 9;
 
-/// Something with a TTL.
+/// A grant or key with a TTL.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Lease {
     /// A lock or the delivery of an item, by its token.
@@ -63,7 +63,7 @@ pub(crate) struct Expiry {
     starts: BTreeMap<Ballot, u64>,
 }
 
-/// What a node has applied, and since when.
+/// A node's applied index, and when it got there.
 #[derive(Debug, Clone, Copy, Default)]
 struct View {
     starts: u64,
@@ -106,8 +106,8 @@ impl Expiry {
         Ok(())
     }
 
-    /// A node has made a step. After a tick, a leader that has nothing in flight must have nothing overdue. It has had
-    /// all the true time since it applied the last entry with a time, under any leaders.
+    /// After a tick, a leader without entries in flight must have no overdue lease. It has had all the true time since
+    /// it applied the last timestamped entry, under any leaders.
     pub(crate) fn stepped(&mut self, who: NodeIdentity, strong: &Strong, now_ms: u64) -> Verdict {
         let (memory, services) = (strong.log().memory(), strong.services());
         let (ticks, applied) = (strong.now_ticks(), strong.applied());
@@ -122,7 +122,7 @@ impl Expiry {
         let kept = before.filter(|view| view.applied <= applied && !(view.applied + 1..=applied).any(has_time));
         let since_ms = kept.map_or(now_ms, |view| view.since_ms);
         self.views.insert(who.node, View { starts: who.starts, ticks, applied, seen_ms: now_ms, since_ms });
-        // Not every tick is reported, so all that is known of this one is that it came after the step before.
+        // Not every tick is reported, so this one is only known to follow the previous step.
         let Some(View { seen_ms: tick_ms, .. }) = kept.filter(|view| view.ticks < ticks && view.applied == applied)
         else {
             return Ok(());

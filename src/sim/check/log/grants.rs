@@ -19,7 +19,7 @@ pub(super) struct Grants {
     highest_token: u64,
     /// The items that were put and not acknowledged.
     items: BTreeSet<u64>,
-    /// Those that clients have, by token.
+    /// The delivered items, by token.
     taken: BTreeMap<u64, u64>,
     /// How many grants there have been.
     pub(super) count: u64,
@@ -41,7 +41,7 @@ impl Grants {
         self.items(command, slot, reply, services)
     }
 
-    /// Whether a grant with this token holds, and of this lock, if the client names one.
+    /// Whether a grant with this token is held, on the fence's lock if it names one.
     pub(super) fn holds(&self, Fence { token, lock }: Fence<'_>) -> bool {
         self.held.get(&token).is_some_and(|info| lock.is_none_or(|lock| *lock == *info.name))
     }
@@ -64,7 +64,7 @@ impl Grants {
         Ok(())
     }
 
-    /// A grant has a higher token than all before, and those who wait for each other get theirs at once.
+    /// Checks that tokens increase, and that a barrier admits all its participants at once.
     fn begun(&mut self, slot: u64, now: &BTreeMap<u64, LockInfo>) -> Verdict {
         let begun: Vec<&LockInfo> = now.values().filter(|info| !self.held.contains_key(&info.token)).collect();
         for info in &begun {
@@ -82,7 +82,7 @@ impl Grants {
         Ok(())
     }
 
-    /// All holders of a lock have one share, and are no more than that allows.
+    /// Checks that all holders of a lock have the same mode, and do not exceed its limit.
     fn shared(&self, slot: u64) -> Verdict {
         let mut locks: BTreeMap<&str, Vec<&LockInfo>> = BTreeMap::new();
         self.held.values().for_each(|info| locks.entry(&info.name).or_default().push(info));
@@ -100,7 +100,7 @@ impl Grants {
         Ok(())
     }
 
-    /// An item is there until it is acknowledged, and one client's at a time.
+    /// Checks that an item remains until it is acknowledged, and has one consumer at a time.
     fn items(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
         // The answer to a repeated request names an earlier entry.
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
@@ -125,7 +125,7 @@ impl Grants {
         ensure(holders.eq(self.taken.keys()), rule::ITEMS, || {
             format!("entry {slot} leaves {kept:?} with the grants {:?}", self.held)
         })?;
-        // Who gets one at once gets the first that is free.
+        // A take that succeeds at once gets the first free item.
         let Reply::Lock { standing: LockStatus::Held { token, .. }, .. } = reply else { return Ok(()) };
         let is_new = self.held.get(token).is_some_and(|info| info.at.counter == slot);
         let free = kept.iter().find(|(_, item)| item.token.is_none()).map(|(id, _)| id);

@@ -26,21 +26,21 @@ pub(super) struct StoredLog {
     pub(super) promised: Option<Ballot>,
     pub(super) accepted: Option<Ballot>,
     pub(super) proven: bool,
-    /// Whether peers may never count what it now accepts.
+    /// Whether peers may never learn of its current acceptances.
     pub(super) is_tentative: bool,
     /// The memberships by slot: those in entries of the log, and that of a snapshot.
     members: BTreeMap<u64, Members>,
     base: u64,
     base_hash: u64,
     hashes: Vec<u64>,
-    /// The runs after damaged entries: the last damaged slot, its hash, and the hashes after it with their memberships.
+    /// The intact runs after corrupt entries: the last corrupt slot, its hash, and the following hashes with their
+    /// memberships.
     gaps: Vec<(u64, u64, Rest)>,
-    /// The highest epoch and length that the log had when another node's log took its place.
+    /// The highest epoch and length that the log had when a peer's log replaced it.
     replaced: Rank,
 }
 
 impl StoredLog {
-    /// The state for a log.
     pub(super) fn of(log: &DurableState) -> Self {
         let DurableState { promised, accepted, proven, entries, .. } = log;
         let base = entries.base();
@@ -90,12 +90,12 @@ impl StoredLog {
         slot < self.base || self.hash_at(slot) == Some(hash)
     }
 
-    /// Whether no entry is damaged.
+    /// Whether no entry is corrupt.
     pub(super) fn is_whole(&self) -> bool {
         self.gaps.is_empty()
     }
 
-    /// Appends the runs after damaged entries that have been restored.
+    /// Appends the intact runs whose preceding gaps have been repaired.
     fn close_gaps(&mut self) {
         while let Some((through, hash, _)) = self.gaps.first()
             && (*through, *hash) == (self.length(), self.last_hash())
@@ -109,12 +109,12 @@ impl StoredLog {
         }
     }
 
-    /// The current members and the slot that introduced them; `None` for the founders.
+    /// The current members and the slot that introduced them; `None` for the initial members.
     pub(super) fn members(&self) -> Option<(u64, &Members)> {
         self.members.last_key_value().map(|(slot, members)| (*slot, members))
     }
 
-    /// The members before the current ones; `None` for the founders.
+    /// The members before the current ones; `None` for the initial members.
     fn previous(&self) -> Option<&Members> {
         self.members.values().nth_back(1)
     }
@@ -159,7 +159,7 @@ struct Epoch {
     accepted: BTreeMap<NodeId, u64>,
     /// The same for nodes that have lost this acceptance since: the leader may have counted them before.
     forgotten: BTreeMap<NodeId, u64>,
-    /// The leader, and which of its lives that was.
+    /// The leader, and its boot number.
     leader: Option<(NodeId, u64)>,
 }
 
@@ -200,7 +200,7 @@ pub(super) struct Ledger {
     base: (u64, u64),
     /// The hash of each chosen slot after that, and the epoch in which it was chosen.
     chosen: Vec<(u64, Ballot)>,
-    /// The chosen memberships by slot; before the first one, the founders.
+    /// The chosen membership changes, by slot.
     members: BTreeMap<u64, Members>,
     /// The last slot that each node ever had.
     reached: BTreeMap<NodeId, u64>,
@@ -228,7 +228,7 @@ impl Ledger {
         self.base.0 + self.chosen.len() as u64
     }
 
-    /// The members by the last chosen change.
+    /// The latest chosen membership.
     pub(super) fn members(&self) -> &Members {
         self.members.last_key_value().map_or(&self.founders, |(_, members)| members)
     }
@@ -564,7 +564,8 @@ impl Ledger {
         })
     }
 
-    /// A leader reports a commit index: it may have counted acceptances of nodes that have lost their memory since.
+    /// Marks entries as chosen from a reported commit index: the leader may have counted acceptances of nodes that have
+    /// lost their state since.
     fn chosen_by_word(&mut self, node: NodeId, slot: u64) -> Verdict {
         let counted = |run: &Epoch| {
             let start = run.began.as_ref().map_or(u64::MAX, StoredLog::length);

@@ -29,7 +29,7 @@ pub(super) struct Changes {
     rng: Pcg64Mcg,
     /// All nodes that may be members.
     ids: Vec<NodeId>,
-    /// In how many of a thousand ticks an administrator makes a call.
+    /// Administrator calls per thousand ticks.
     call_rate: u32,
     ticks: u64,
     next_request: u64,

@@ -13,7 +13,7 @@ use super::replicas::Replicas;
 use super::rule;
 use crate::check::{NodeIdentity, Verdict, ensure};
 
-/// What others may rely on of a node whose disk was harmed.
+/// The state that a node must recover after a disk fault, because its peers may rely on it.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct LostState {
     /// The last chosen slot in its log.
@@ -23,7 +23,7 @@ pub(super) struct LostState {
 }
 
 impl Replicas {
-    /// The disk of a node is harmed: notes what the node had.
+    /// Records a node's state at a disk fault.
     pub(super) fn note_had(&mut self, node: NodeId) {
         let Some((generation, stored_log)) = self.stored_logs.get(&node).filter(|_| self.is_voter(node)) else {
             return;
@@ -35,12 +35,12 @@ impl Replicas {
         self.had.insert((node, *generation), LostState { slot, epoch });
     }
 
-    /// Whether as many nodes as a majority of the initial members have lost their part in an epoch.
+    /// Whether as many nodes as a majority of the initial members have lost a promise for a started epoch.
     pub(crate) fn has_lost_majority(&self) -> bool {
         self.had.values().filter(|lost| lost.epoch.is_some()).count() >= self.members.majority()
     }
 
-    /// A node that may vote has regained what it had.
+    /// Checks that a node has recovered its lost state before it votes.
     pub(super) fn check_regained(&mut self, node: NodeId, generation: u64) -> Verdict {
         if !self.is_voter(node) {
             return Ok(());
@@ -61,7 +61,7 @@ impl Replicas {
     /// newest one that has begun.
     pub(super) fn check_majorities(&self, generation: u64) -> Verdict {
         let nodes: Vec<NodeId> = self.stored_logs.keys().copied().collect();
-        // During a change of members it depends on the log that is adopted which nodes are a majority.
+        // During a membership change, the majorities depend on which log is adopted.
         let (Some(ledger), [members]) = (self.ledgers.get(&generation), &self.memberships(generation, &nodes)[..])
         else {
             return Ok(());
@@ -78,7 +78,7 @@ impl Replicas {
         })
     }
 
-    /// The members whose vote counts, and of whose disk this is true.
+    /// The voting members whose stored log satisfies the predicate.
     fn voters(&self, generation: u64, members: &Members, is_meant: impl Fn(&StoredLog) -> bool) -> Vec<NodeId> {
         let is_so = |node: &NodeId| {
             self.stored_logs.get(node).is_some_and(|(its, stored_log)| *its == generation && is_meant(stored_log))
@@ -90,7 +90,8 @@ impl Replicas {
         self.may_vote(node) && !self.rolled_back.contains(&node)
     }
 
-    /// A leader tells with which log its epoch began: a majority must have voted with logs that are not above it (P2c).
+    /// P2c: a majority must have voted with logs that are not above the initial log that a leader reports for its
+    /// epoch.
     pub(super) fn check_adopted(&self, who: NodeIdentity, epoch: Ballot, began: Beginning) -> Verdict {
         let Some((members, votes)) = self.ledgers.get(&who.generation).and_then(|ledger| ledger.campaign(epoch)) else {
             return Ok(());

@@ -16,7 +16,7 @@ use crate::check::{Call, NodeIdentity, Verdict, ensure};
 const FIRST_REQUEST: u64 = 1 << 41;
 /// A tick, in milliseconds.
 pub(super) const TICK_MS: u64 = 10;
-/// In how many of a thousand ticks one of them reads.
+/// Reads per thousand ticks.
 const CALL_RATE: u32 = 150;
 
 /// All readers.
@@ -26,7 +26,7 @@ pub(super) struct Readers {
     ids: Vec<NodeId>,
     ticks: u64,
     next_request: u64,
-    /// For each running read by how much the state may be behind, and when the read began, in ticks.
+    /// The staleness bound and the start of each running read, in ticks.
     open: BTreeMap<RequestId, (u64, u64)>,
     /// The slots that clients knew to be applied, with the tick since when: by generation, in ascending order.
     acknowledged: BTreeMap<u64, Vec<(u64, u64)>>,
@@ -39,7 +39,7 @@ impl Readers {
         Self { rng, ids, ticks: 0, next_request: FIRST_REQUEST, open, acknowledged, answered: 0 }
     }
 
-    /// The read that one of them begins in this tick, if any.
+    /// The read that a client begins in this tick, if any.
     pub(super) fn next_call(&mut self) -> Option<(NodeId, Call)> {
         self.ticks += 1;
         if !self.rng.random_ratio(CALL_RATE, 1000) {

@@ -42,12 +42,12 @@ pub(crate) struct Replay {
     sessions: BTreeMap<u64, (u64, Option<u64>)>,
     /// The last request of each client, and the first answer to it.
     requests: BTreeMap<String, (u64, Reply)>,
-    /// The answers to commands without a request id.
+    /// The responses to commands without a request id.
     replies: BTreeMap<u64, Reply>,
     pub(super) grants: Grants,
     bound: Bound,
     shadows: Shadows,
-    /// The entries that made a node a learner, or ended that: the node, and which of the two.
+    /// The entries that added or removed a learner: the node, and whether it was added.
     learned: BTreeMap<u64, (NodeId, bool)>,
     pub(super) fenced: u64,
     pub(crate) awaited_grants: u64,
@@ -219,7 +219,7 @@ impl Replay {
         })
     }
 
-    /// A client was told that its session lasts until this time.
+    /// Checks that a session did not expire before `until`, the time promised to its client.
     pub(crate) fn promise_session(&mut self, id: u64, until: u64) -> Verdict {
         let (promised, expired) = self.sessions.entry(id).or_default();
         *promised = until.max(*promised);

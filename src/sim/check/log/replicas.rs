@@ -23,7 +23,7 @@ pub(crate) struct Replicas {
     pub(super) members: Members,
     /// Nodes that do not know yet that their disk was rolled back. The others do, and ignore their votes.
     pub(super) rolled_back: BTreeSet<NodeId>,
-    /// What nodes had in a generation before their disk was harmed, until they vote again.
+    /// The state that nodes had in a generation before a disk fault, until they vote again.
     pub(super) had: BTreeMap<(NodeId, u64), quorums::LostState>,
     /// The durable state of each disk, and its generation.
     pub(super) stored_logs: BTreeMap<NodeId, (u64, StoredLog)>,
@@ -117,7 +117,7 @@ impl Replicas {
     pub(crate) fn saved(&mut self, node: NodeId, generation: u64, record: &Record) -> Verdict {
         match record {
             Record::Log(record) => self.logged(node, generation, record)?,
-            // All promises that a node of a new cluster made before it knew that now count: see `Durable::apply`.
+            // A bootstrap validates all promises that the node made before it: see `Durable::apply`.
             Record::Recovery(RecoveryRecord::Found) => self.logged(node, generation, &LogRecord::Prove)?,
             Record::Recovery(RecoveryRecord::Forget { parts }) if parts.contains(&Part::Log) => {
                 self.stored_log_mut(node).proven = false;
@@ -133,7 +133,8 @@ impl Replicas {
         Ok(())
     }
 
-    /// The same for records that peers may never learn of. Their entries are chosen only once a node commits them.
+    /// Like [`Self::saved`], for records that peers may never learn of. Their entries are chosen only once a node
+    /// commits them.
     pub(crate) fn saved_tentatively(&mut self, node: NodeId, generation: u64, record: &Record) -> Verdict {
         self.stored_log_mut(node).is_tentative = true;
         let verdict = self.saved(node, generation, record);
@@ -238,7 +239,7 @@ impl Replicas {
         })
     }
 
-    /// The same for an acceptance.
+    /// The receivers of an acceptance may rely on it, so it must be durable.
     fn accepted(&self, who: NodeIdentity, epoch: Option<Ballot>, length: u64, is_vote: bool) -> Verdict {
         let Some(had) = self.stored_log(who).map(|stored_log| stored_log.reportable(is_vote)) else { return Ok(()) };
         ensure(had >= (epoch, length), rule::SAVED_FIRST, || {

@@ -17,8 +17,8 @@ pub(super) struct Shadows {
 }
 
 impl Shadows {
-    /// The reference has applied an entry. With almost no room for records the answer must be the same, unless the
-    /// entry repeats a request: then it may be that the outcome or the result is not known.
+    /// The reference has applied an entry. A copy that keeps only one client record must give the same response, unless
+    /// the entry is a retry: then the outcome or the result may be unknown.
     pub(super) fn applied(&mut self, bytes: &[u8], is_retry: bool, reply: &Reply, services: &Services) -> Verdict {
         let Some(evicting) = &mut self.evicting else {
             if services.version() >= V6 {
@@ -36,7 +36,7 @@ impl Shadows {
         })
     }
 
-    /// The numbers that a restored cluster hands out must be beyond those of the old one.
+    /// A restored cluster must issue IDs, tokens and versions beyond those of the old one.
     pub(super) fn restore(&self, last: &Services) -> Verdict {
         let Some(mut restored) = self.backup.clone() else { return Ok(()) };
         restored.start_new_cluster(0);

@@ -15,14 +15,14 @@ use super::rule;
 use crate::check::view::strong;
 use crate::check::{Verdict, ensure};
 
-/// The incarnation of its sender, and the sender's log if it is a vote.
+/// The sender's incarnation, and its log if the promise is a vote.
 type Promise = (u64, Option<Holding>);
 
 /// The votes that have reached one process.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Votes {
     promises: BTreeMap<(Ballot, NodeId), Vec<Promise>>,
-    /// The highest length.
+    /// The highest accepted length, by epoch and sender.
     acceptances: BTreeMap<(Ballot, NodeId), u64>,
     /// The newest incarnation that has reported its log.
     recovery_responses: BTreeMap<NodeId, u64>,

@@ -14,14 +14,14 @@ use synod_protocol::values::shown;
 
 use crate::report::Tally;
 
-/// The keys that each watcher wants. All keys of the history begin with "k".
+/// The prefixes of each watcher. All keys of the history begin with "k".
 const WATCHED: [&[&str]; 3] = [&["k"], &["k0-0-a"], &["k0-0-b", "k0-0-a"]];
-/// As many changes as a transaction has, so that some answers end with one.
+/// As many changes as a transaction has, so that some pages end with one.
 const PAGE: usize = 2;
-/// Their numbers in the history follow those of the clients.
+/// The watchers' process numbers follow those of the clients.
 const FIRST: u64 = 100;
 
-/// How far each watcher has come.
+/// The revision that each watcher has reached.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Watchers {
     since: [u64; WATCHED.len()],
@@ -29,9 +29,9 @@ pub(super) struct Watchers {
 }
 
 impl Watchers {
-    /// The next of them asks a node.
+    /// Lets the next watcher or lister query a node.
     pub(super) fn look(&mut self, services: &Services, time_ns: u64, seen: &mut Vec<Event>, tally: &mut Tally) {
-        // Before that there is no history.
+        // Earlier versions have no key history.
         if services.version() < V6 {
             return;
         }
@@ -55,7 +55,7 @@ impl Watchers {
     fn watch(&mut self, number: usize, services: &Services) -> (Op, Answer) {
         let prefixes: Vec<String> = WATCHED[number].iter().map(|&prefix| prefix.to_owned()).collect();
         let since = self.since[number];
-        // Who wants to know what was there before is told of less.
+        // The first watcher requests previous values, which are retained for fewer revisions.
         let (next, answer) = match services.kv_changes(&prefixes, since, PAGE, number == 0) {
             Ok(told) => {
                 let changes = told.events.into_iter().map(|(at, KvSeen { event, .. })| change(at.counter, event));
@@ -68,7 +68,7 @@ impl Watchers {
     }
 }
 
-/// Lists the keys as they were so many revisions ago.
+/// Lists the keys as they were `ago` revisions ago.
 fn list(services: &Services, ago: u64) -> (Op, Answer) {
     let (prefix, at) = ("k", services.applied().counter.saturating_sub(ago));
     let answer = match services.kv_list_at(&Range { prefix, ..Range::default() }, None, at, usize::MAX) {
@@ -90,7 +90,7 @@ fn change(revision: u64, KvEvent { key, change, version }: KvEvent) -> Change {
     Change { revision, row: Row { key: key.to_string(), value, version } }
 }
 
-/// The oldest revision that is kept. Nothing else is refused to them; an answer that says 0 contradicts the history.
+/// The oldest retained revision. No other refusal is expected; it gives 0, which contradicts the history.
 const fn forgotten(refusal: &Refusal) -> (u64, Answer) {
     let oldest = match refusal {
         Refusal::Forgotten { oldest, .. } | Refusal::Compacted { oldest, .. } => *oldest,

@@ -25,7 +25,7 @@ pub(super) struct Ledger {
     first: BTreeMap<Value, Stamp>,
     /// Values that a node has decided to hold.
     held: BTreeSet<Value>,
-    /// The hash table's copies that each node holds in its present life.
+    /// The hash table's copies that each node holds in its current boot.
     copies: BTreeMap<(u64, NodeId, Key), Stamp>,
     /// The newest version of each key that each disk ever stored.
     saved: BTreeMap<(ItemKey, NodeId), Stamp>,
@@ -35,7 +35,7 @@ pub(super) struct Ledger {
     entered: BTreeSet<(u64, Key, Stamp)>,
     /// By receiver and message id: the entry that a message asked it to store or delete.
     asked: BTreeMap<(NodeId, u64), (Key, Stamp)>,
-    /// The same for keys of the flooding overlay that a node is to forget, unless the key was set there again since. A
+    /// The same for keys of the flooding overlay that a node must delete, unless the key was set there again since. A
     /// node that sets a key does not know all its versions, so a new version need not be the highest.
     forgets: BTreeMap<(NodeId, u64), (Key, Stamp)>,
 }
@@ -66,7 +66,7 @@ impl Ledger {
         self.held.contains(value)
     }
 
-    /// The client was told that the value was not set.
+    /// The call that set the value has failed definitely.
     pub(super) fn refused(&mut self, value: &Value) {
         if let Some(origin) = self.origins.get_mut(value) {
             origin.refused = true;
@@ -177,7 +177,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// A version is known outside the memory of its node.
+    /// Checks that a stamp identifies one version, once that version is saved or sent.
     fn names(&mut self, node: NodeId, place: ItemKey, version: &Version) -> Verdict {
         let key = place.2.clone();
         let before = self.versions.entry((place, version.stamp)).or_insert_with(|| version.value.clone());
@@ -279,7 +279,7 @@ mod tests {
 
     use super::*;
 
-    /// A value set while the release of an old one waits for its sync is a new copy, and must not be forgotten with the
+    /// A value set while the release of an old one waits for its sync is a new copy, and must not be deleted with the
     /// old one.
     #[test]
     fn a_new_copy_is_not_the_forgotten_one() {

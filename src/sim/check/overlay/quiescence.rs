@@ -12,7 +12,7 @@ use super::{
     Answer, Call, Failure, KEYS, Key, KeyCall, Ledger, Members, NodeId, Options, OverlayKind, RequestId, name,
 };
 
-/// The deadline for a call in the calm phase.
+/// The deadline for a call in the quiescent phase.
 const DEADLINE_TICKS: u64 = 300;
 
 /// Reads all data of one overlay repeatedly, until every answer is correct.
@@ -120,7 +120,7 @@ fn is_newest(which: OverlayKind, generation: u64, key: &Key, found: Option<&Valu
     }
 }
 
-/// Whether all data are where they belong.
+/// Checks the ring and the placement of all keys.
 pub(super) fn is_in_order(core: &[&Host], options: Options, ledger: &Ledger) -> Result<(), String> {
     let generations: BTreeSet<u64> = core.iter().map(|host| host.generation()).collect();
     let [generation] = *generations.iter().copied().collect::<Vec<_>>() else {

@@ -14,7 +14,7 @@ use super::{Verdict, ensure, rule, shown};
 pub(super) struct InstanceRecord {
     /// The values that clients proposed.
     pub(super) proposed: BTreeSet<Value>,
-    /// The values whose clients were told that they are definitely not chosen.
+    /// The values whose proposals failed definitely.
     pub(super) refused: BTreeSet<Value>,
     pub(super) ballots: BTreeMap<Ballot, Run>,
     /// The values of the fast ballot.
@@ -22,20 +22,20 @@ pub(super) struct InstanceRecord {
     pub(super) chosen: Option<Value>,
 }
 
-/// What binds one node in one instance.
+/// One node's promises and acceptances in one instance.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Held {
     /// The highest promise that it has sent.
     pub(super) told: Option<Ballot>,
-    /// The highest promise in its present life.
+    /// The highest promise in its current boot.
     pub(super) promised: Option<Ballot>,
     /// The promise on its disk.
     pub(super) saved_promise: Option<Ballot>,
     pub(super) saved_acceptance: Option<(Ballot, Value)>,
     pub(super) saved_decision: bool,
-    /// Whether it has archived the chosen value in its present life. Its promises then no longer matter.
+    /// Whether it has archived the chosen value in its current boot. Its promises then no longer matter.
     pub(super) is_archived: bool,
-    /// Whether it has told a client which value is chosen.
+    /// Whether it has reported the chosen value to a client.
     pub(super) answered: bool,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct Held {
 pub(super) struct Run {
     /// Whether its Prepare was sent.
     pub(super) is_out: bool,
-    /// The life in which its owner last started it.
+    /// The boot in which its owner last started it.
     pub(super) started_in: Option<u64>,
     /// The promises that have reached its owner, each with what the acceptor had accepted.
     pub(super) promises: BTreeMap<NodeId, Option<(Ballot, Value)>>,
@@ -98,8 +98,8 @@ impl InstanceRecord {
             return Ok(());
         }
         ensure(ballot.node == node, rule::ONE_OWNER, || format!("{node} sends Accept({ballot}, {value})"))?;
-        // In a cluster of one, no other node learns of a record for which the disk had no room, so the node may start
-        // the ballot again.
+        // In a cluster of one, no other node learns of a record that a full disk refused, so the node may start the
+        // ballot again.
         let unheard = majority == 1 && run.acceptances.held.is_empty();
         ensure(run.value.is_none() || unheard, rule::ONE_VALUE, || {
             format!("ballot {ballot} carries {value}, but carried {} before", shown(run.value.as_ref()))
@@ -133,7 +133,8 @@ impl InstanceRecord {
         })
     }
 
-    /// A proposer reports a chosen value: it may have counted acceptances of nodes that have lost their memory since.
+    /// Marks a reported value as chosen: the proposer may have counted acceptances of nodes that have lost their state
+    /// since.
     pub(super) fn chosen_by_word(&mut self, value: &Value, members: &Members) -> Verdict {
         let counted = |run: &Run| run.value.as_ref() == Some(value) && run.acceptances.ever.len() >= members.majority();
         let is_unanimous = self.offers.get(value).is_some_and(|offer| offer.ever.len() == members.len());

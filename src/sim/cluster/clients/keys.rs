@@ -1,4 +1,4 @@
-//! Compares with the ledger what the history's model of keys leaves out: lifetimes, past values and sizes.
+//! Checks against the ledger what the history's model of keys omits: lifetimes, past values and sizes.
 
 use serde_json::Value as Json;
 use synod_protocol::service::Services;

@@ -97,8 +97,8 @@ impl World {
         ensure(is_possible, rule::OVERLAY, || format!("{} {}: {value}", request.method, params[0]))
     }
 
-    /// Each transfer is in both accounts or in neither, as its client was told. Accounts have no replicas, so this holds only
-    /// on disks that have lost nothing.
+    /// Checks that each transfer is in both accounts or in neither, as its response reported. Accounts have no
+    /// replicas, so this holds only on disks that have lost nothing.
     pub(crate) fn check_transfers(&mut self) -> Verdict {
         let balance = |at: usize, account: &str, coordinator: usize| {
             let state = self.machines[at].host()?.protocol::<Tpc>()?.memory();

@@ -61,7 +61,7 @@ impl World {
         self.assume_contact(at, &view)
     }
 
-    /// A node goes on without the state that it once had, because no peer that knows better has reached it.
+    /// Ends the run if a node votes without its former state because no peer with that state has reached it.
     pub(super) fn assume_contact(&self, at: usize, view: &View) -> Step {
         let (Some(host), node) = (self.machines[at].host(), &self.oracle.nodes[at]) else { return Ok(()) };
         let log = strong(host).log();

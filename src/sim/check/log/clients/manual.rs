@@ -21,7 +21,7 @@ pub(crate) fn written(services: &Services) -> Option<Value> {
 }
 
 impl Clients {
-    /// A client that waits for nothing makes the call, and does not repeat it.
+    /// An idle client makes the call, and does not retry it.
     pub(in crate::check::log) fn call_for(&mut self, node: NodeId, request: &Request) -> Option<Call> {
         let op = match request {
             Request::Elect => return Some(Call::Elect),
