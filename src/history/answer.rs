@@ -63,7 +63,7 @@ pub enum Answer {
     },
     /// The post or item was added, or the session opened.
     Posted {
-        /// Its id.
+        /// The assigned ID.
         id: String,
     },
     /// All posts, in the board's order.
@@ -130,9 +130,9 @@ pub struct Change {
 /// A post on the board, or an item of a queue.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Post {
-    /// Its id.
+    /// The ID of the post or item.
     pub id: String,
-    /// Its text.
+    /// The text of the post, or the value of the item.
     pub text: String,
 }
 

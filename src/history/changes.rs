@@ -68,27 +68,27 @@ impl Contradiction<'_> {
 }
 
 /// Checks the watches and lists of a history; the result is the first contradiction.
-pub(super) fn check(history: &History, object: &Object, looks: &[Operation]) -> Option<Witness> {
-    let short_lived: BTreeSet<&str> = of_keys(history)
+pub(super) fn check(history: &History, object: &Object, queries: &[Operation]) -> Option<Witness> {
+    let ephemeral: BTreeSet<&str> = of_keys(history)
         .filter(|operation| matches!(operation.op, Op::PutFor { .. }))
         .flat_map(|operation| operation.op.keys())
         .collect();
-    let looks = &*without(looks, &short_lived);
-    let checked = Writes::of(history, looks, short_lived).and_then(|writes| {
-        looks.iter().try_for_each(|look| writes.told(look))?;
-        writes.lists(looks)
+    let queries = &*without(queries, &ephemeral);
+    let checked = Writes::of(history, queries, ephemeral).and_then(|writes| {
+        queries.iter().try_for_each(|query| writes.check_watch(query))?;
+        writes.check_lists(queries)
     });
-    checked.err().map(|contradiction| contradiction.witness(object, of_keys(history).count() + looks.len()))
+    checked.err().map(|contradiction| contradiction.witness(object, of_keys(history).count() + queries.len()))
 }
 
 /// Removes `keys` from the responses.
-fn without<'a>(looks: &'a [Operation], keys: &BTreeSet<&str>) -> Cow<'a, [Operation]> {
+fn without<'a>(queries: &'a [Operation], keys: &BTreeSet<&str>) -> Cow<'a, [Operation]> {
     if keys.is_empty() {
-        return Cow::Borrowed(looks);
+        return Cow::Borrowed(queries);
     }
-    let mut looks = looks.to_vec();
-    for look in &mut looks {
-        match &mut look.returned {
+    let mut queries = queries.to_vec();
+    for query in &mut queries {
+        match &mut query.returned {
             Some((_, Answer::Changed { changes, .. })) => {
                 changes.retain(|change| !keys.contains(change.row.key.as_str()));
             }
@@ -96,7 +96,7 @@ fn without<'a>(looks: &'a [Operation], keys: &BTreeSet<&str>) -> Cow<'a, [Operat
             _ => {}
         }
     }
-    Cow::Owned(looks)
+    Cow::Owned(queries)
 }
 
 /// The operations on single keys, and transactions.
@@ -111,14 +111,14 @@ struct Writes<'a> {
     /// The writes whose revision is unknown.
     open: Vec<&'a Operation>,
     /// The keys bound to a session. No client observes when they expire, so they are not checked.
-    short_lived: BTreeSet<&'a str>,
+    ephemeral: BTreeSet<&'a str>,
 }
 
 impl<'a> Writes<'a> {
-    fn of(history: &'a History, looks: &'a [Operation], short_lived: BTreeSet<&'a str>) -> Checked<'a, Self> {
-        let mut writes = Self { by_revision: BTreeMap::new(), open: Vec::new(), short_lived };
+    fn of(history: &'a History, queries: &'a [Operation], ephemeral: BTreeSet<&'a str>) -> Checked<'a, Self> {
+        let mut writes = Self { by_revision: BTreeMap::new(), open: Vec::new(), ephemeral };
         for operation in of_keys(history) {
-            let made = operation.answer().map(|answer| writes.followed(made(&operation.op, answer)));
+            let made = operation.answer().map(|answer| writes.non_ephemeral(made(&operation.op, answer)));
             match (made, operation.revision) {
                 (Some(made), _) if made.is_empty() => {}
                 (Some(made), Some(revision)) => {
@@ -130,18 +130,18 @@ impl<'a> Writes<'a> {
                 _ => writes.open.push(operation),
             }
         }
-        writes.in_order()?;
-        writes.attribute(looks)?;
+        writes.check_real_time_order()?;
+        writes.attribute(queries)?;
         Ok(writes)
     }
 
-    fn followed(&self, mut made: Vec<ExpectedChange<'a>>) -> Vec<ExpectedChange<'a>> {
-        made.retain(|made| !self.short_lived.contains(made.key));
+    fn non_ephemeral(&self, mut made: Vec<ExpectedChange<'a>>) -> Vec<ExpectedChange<'a>> {
+        made.retain(|made| !self.ephemeral.contains(made.key));
         made
     }
 
     /// Checks that revisions respect real-time order.
-    fn in_order(&self) -> Checked<'a> {
+    fn check_real_time_order(&self) -> Checked<'a> {
         let mut last: Option<(u64, &Operation)> = None;
         for (revision, Written { by, .. }) in &self.by_revision {
             if let Some((lower, before)) = last.filter(|(_, before)| by.returned_before(before)) {
@@ -155,9 +155,9 @@ impl<'a> Writes<'a> {
     }
 
     /// Checks the events of a watch, and that a revision reported as compacted is below the oldest retained one.
-    fn told(&self, look: &'a Operation) -> Checked<'a> {
-        let wrong = |with, instead| Err(Contradiction { culprit: look, with, instead: Some(instead) });
-        let (prefixes, since, mut changes, next) = match (&look.op, look.answer()) {
+    fn check_watch(&self, query: &'a Operation) -> Checked<'a> {
+        let wrong = |with, instead| Err(Contradiction { culprit: query, with, instead: Some(instead) });
+        let (prefixes, since, mut changes, next) = match (&query.op, query.answer()) {
             (Op::Watch { prefixes, since }, Some(Answer::Changed { changes, next })) => {
                 (prefixes, *since, changes.as_slice(), *next)
             }
@@ -173,9 +173,9 @@ impl<'a> Writes<'a> {
         }
         for (revision, written) in self.by_revision.range((Bound::Excluded(since), Bound::Included(next))) {
             let count = changes.iter().take_while(|change| change.revision == *revision).count();
-            let (told, rest) = changes.split_at(count);
+            let (reported, rest) = changes.split_at(count);
             let is_open = written.by.revision.is_none();
-            if !are_told(told, &written.made, prefixes, is_open) || written.by.invoked > look.ended() {
+            if !matches_events(reported, &written.made, prefixes, is_open) || written.by.invoked > query.ended() {
                 return wrong(Some(written.by), format!("revision {revision} was {written}"));
             }
             changes = rest;
@@ -187,9 +187,9 @@ impl<'a> Writes<'a> {
     }
 
     /// Checks all lists, in the order of their revisions.
-    fn lists(&self, looks: &'a [Operation]) -> Checked<'a> {
+    fn check_lists(&self, queries: &'a [Operation]) -> Checked<'a> {
         let mut lists = Vec::new();
-        for list in looks {
+        for list in queries {
             if let (Op::ListKeys { prefix, at }, Some(Answer::Keys { keys })) = (&list.op, list.answer())
                 && let Some(revision) = at.or(list.revision)
             {
@@ -218,13 +218,13 @@ impl<'a> Writes<'a> {
                 let instead = Some(format!("the store was already at revision {at}"));
                 return Err(Contradiction { culprit: list, with: Some(by), instead });
             }
-            self.listed(&known, list, prefix, keys)?;
+            self.check_list(&known, list, prefix, keys)?;
         }
         Ok(())
     }
 
     /// Checks a list against the last change of each key up to its revision.
-    fn listed(
+    fn check_list(
         &self,
         known: &BTreeMap<&str, (ExpectedChange<'a>, &'a Operation)>,
         list: &'a Operation,
@@ -259,7 +259,7 @@ impl<'a> Writes<'a> {
     /// Whether a write of unknown revision may have given `key` this value.
     fn may_have_written(&self, key: &str, value: Option<&str>, list: &Operation) -> bool {
         let begun = self.open.iter().filter(|by| by.invoked < list.ended());
-        begun.flat_map(|by| possible(&by.op)).flatten().any(|made| made.key == key && made.value == value)
+        begun.flat_map(|by| branches_of(&by.op)).flatten().any(|made| made.key == key && made.value == value)
     }
 }
 
@@ -284,7 +284,7 @@ fn made<'a>(op: &'a Op, answer: &Answer) -> Vec<ExpectedChange<'a>> {
 }
 
 /// The possible effects of an operation of unknown outcome: one per branch for a transaction.
-fn possible(op: &Op) -> Vec<Vec<ExpectedChange<'_>>> {
+fn branches_of(op: &Op) -> Vec<Vec<ExpectedChange<'_>>> {
     let done = |op| made(op, &Answer::Done);
     match op {
         Op::Txn { then, otherwise, .. } => [then, otherwise].map(|list| list.iter().flat_map(done).collect()).to_vec(),
@@ -294,15 +294,15 @@ fn possible(op: &Op) -> Vec<Vec<ExpectedChange<'_>>> {
 
 /// Whether the `reported` events are exactly a write's changes under `prefixes`. If its outcome is unknown, a delete
 /// may have found no key and caused no event.
-fn are_told(told: &[Change], made: &[ExpectedChange<'_>], prefixes: &[String], is_open: bool) -> bool {
-    let mut told = told.iter().peekable();
+fn matches_events(reported: &[Change], made: &[ExpectedChange<'_>], prefixes: &[String], is_open: bool) -> bool {
+    let mut reported = reported.iter().peekable();
     let watched = made.iter().filter(|made| prefixes.iter().any(|prefix| made.key.starts_with(prefix.as_str())));
     for made in watched {
-        if told.next_if(|change| made.is(&change.row)).is_none() && !(is_open && made.value.is_none()) {
+        if reported.next_if(|change| made.is(&change.row)).is_none() && !(is_open && made.value.is_none()) {
             return false;
         }
     }
-    told.next().is_none()
+    reported.next().is_none()
 }
 
 impl ExpectedChange<'_> {

@@ -7,7 +7,7 @@ use std::thread;
 use rayon::prelude::*;
 
 use super::models::{Board, Call, Decision, Key, Keys, Lock, Model, Queue, Register, TextFile};
-use super::objects::with_ends;
+use super::objects::with_expiries;
 use super::search::{Budget, SearchResult, search_with_progress};
 use super::witness::{self, Witness};
 use super::{History, Kind, Object, Operation, changes, lists};
@@ -102,7 +102,7 @@ pub fn check(history: &History, options: Options) -> Result<Report, CheckError> 
     let trials = pool.install(|| {
         objects
             .into_par_iter()
-            .map(|(object, operations)| try_object(history, object, operations, options.budget))
+            .map(|(object, operations)| check_object(history, object, operations, options.budget))
             .collect()
     });
     Ok(Report { trials })
@@ -110,35 +110,35 @@ pub fn check(history: &History, options: Options) -> Result<Report, CheckError> 
 
 /// Checks every object on the calling thread, with this budget for each.
 pub fn check_alone(history: &History, budget: u64) -> Report {
-    let trials = history.objects().iter().map(|(object, operations)| try_object(history, object, operations, budget));
+    let trials = history.objects().iter().map(|(object, operations)| check_object(history, object, operations, budget));
     Report { trials: trials.collect() }
 }
 
-fn try_object(history: &History, object: &Object, operations: &[Operation], budget: u64) -> ObjectReport {
+fn check_object(history: &History, object: &Object, operations: &[Operation], budget: u64) -> ObjectReport {
     match object.kind {
-        Kind::Decision => try_model(&Decision, object, operations, budget),
-        Kind::Key => try_model(&Key, object, operations, budget),
+        Kind::Decision => check_model(&Decision, object, operations, budget),
+        Kind::Key => check_model(&Key, object, operations, budget),
         Kind::Keys => {
-            let trial = try_model(&Keys, object, &with_ends(operations), budget);
+            let trial = check_model(&Keys, object, &with_expiries(operations), budget);
             ObjectReport { operations: operations.len(), ..trial }
         }
-        Kind::File => try_model(&TextFile, object, operations, budget),
-        Kind::Lock => try_model(&Lock, object, operations, budget),
-        Kind::Queue => try_model(&Queue, object, operations, budget),
-        Kind::Board => try_model(&Board, object, operations, budget),
-        Kind::Register => try_model(&Register, object, operations, budget),
-        Kind::Lists => judged(object, operations, lists::check(object, operations)),
-        Kind::Changes => judged(object, operations, changes::check(history, object, operations)),
+        Kind::File => check_model(&TextFile, object, operations, budget),
+        Kind::Lock => check_model(&Lock, object, operations, budget),
+        Kind::Queue => check_model(&Queue, object, operations, budget),
+        Kind::Board => check_model(&Board, object, operations, budget),
+        Kind::Register => check_model(&Register, object, operations, budget),
+        Kind::Lists => report_without_search(object, operations, lists::check(object, operations)),
+        Kind::Changes => report_without_search(object, operations, changes::check(history, object, operations)),
     }
 }
 
 /// The report for an object that is checked without a search.
-fn judged(object: &Object, operations: &[Operation], witness: Option<Witness>) -> ObjectReport {
+fn report_without_search(object: &Object, operations: &[Operation], witness: Option<Witness>) -> ObjectReport {
     let verdict = witness.map_or(Verdict::Valid, |witness| Verdict::Invalid(Box::new(witness)));
     ObjectReport { object: object.clone(), operations: operations.len(), steps: 0, verdict }
 }
 
-fn try_model<M: Model>(model: &M, object: &Object, operations: &[Operation], steps: u64) -> ObjectReport {
+fn check_model<M: Model>(model: &M, object: &Object, operations: &[Operation], steps: u64) -> ObjectReport {
     let calls: Vec<Call<'_>> = operations.iter().map(Call::of).collect();
     let mut budget = Budget::new(steps);
     let (result, progress) = search_with_progress(model, &calls, &mut budget);

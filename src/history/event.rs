@@ -256,7 +256,7 @@ pub enum Op {
         owner: String,
         /// The token of the grant.
         token: u64,
-        /// How long the grant lasts at least from now.
+        /// The new TTL, counted from this call.
         ttl_ms: u64,
     },
     /// Releases a lock: `done`, or `not_held`.
@@ -508,7 +508,7 @@ impl Op {
 
     /// Whether the operation only reads.
     #[must_use]
-    pub(super) const fn is_look(&self) -> bool {
+    pub(super) const fn is_read(&self) -> bool {
         matches!(
             self,
             Self::Decided { .. } | Self::Get { .. } | Self::ReadFile { .. } | Self::List | Self::ReadRegister { .. }
@@ -517,7 +517,7 @@ impl Op {
 
     /// Whether the operation can remove or change content of a file or a board.
     #[must_use]
-    pub(super) const fn takes_away(&self) -> bool {
+    pub(super) const fn removes_content(&self) -> bool {
         matches!(self, Self::DeleteFile { .. } | Self::DeletePost { .. } | Self::Modify { .. })
     }
 
@@ -525,7 +525,7 @@ impl Op {
     /// orders in which only one of the two takes effect: this one, because it overwrites the first; or the first,
     /// because a proposal has no effect once a value is chosen.
     #[must_use]
-    pub(super) fn makes_two_one(&self, earlier: &Self) -> bool {
+    pub(super) fn collapses_with(&self, earlier: &Self) -> bool {
         match self {
             Self::Put { .. } | Self::Remove { .. } => self.key() == earlier.key(),
             Self::WriteRegister { .. } | Self::Propose { .. } => true,

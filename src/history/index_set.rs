@@ -37,7 +37,7 @@ impl IndexSet {
         starts.zip(ends).flat_map(|(start, end)| start..end)
     }
 
-    /// Those of these ascending indices that are not in the set. Each run is skipped at once.
+    /// Filters ascending `indices` to the ones not in the set. Each run is skipped at once.
     pub(super) fn missing_of(&self, mut indices: &[usize]) -> impl Iterator<Item = usize> {
         iter::from_fn(move || {
             loop {

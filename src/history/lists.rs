@@ -24,7 +24,7 @@ use super::{Answer, Element, Moment, Object, Op, Operation, Witness};
 /// Checks all operations on lists; the result is the first contradiction.
 pub(super) fn check(object: &Object, operations: &[Operation]) -> Option<Witness> {
     match Lists::of(operations) {
-        Ok(lists) => lists.circle().map(|circle| lists.witness(object, &circle)),
+        Ok(lists) => lists.cycle().map(|cycle| lists.witness(object, &cycle)),
         Err(contradiction) => Some(contradiction.witness(object, operations.len())),
     }
 }
@@ -33,7 +33,7 @@ pub(super) fn check(object: &Object, operations: &[Operation]) -> Option<Witness
 struct Lists<'a> {
     operations: &'a [Operation],
     /// The writer of each element that was read.
-    authors: BTreeMap<(&'a str, &'a str), usize>,
+    writers: BTreeMap<(&'a str, &'a str), usize>,
     /// By list: the authors of its elements, in order, as the longest read shows them.
     orders: BTreeMap<&'a str, Vec<usize>>,
     /// By list: the operations that certainly appended to it, but after all reads.
@@ -51,9 +51,9 @@ enum Dependency<'a> {
 
 /// An edge of the dependency graph.
 #[derive(Debug, Clone, Copy)]
-struct Next<'a> {
+struct Edge<'a> {
     to: usize,
-    because: Dependency<'a>,
+    dependency: Dependency<'a>,
 }
 
 /// The elements that an operation read, by list.
@@ -74,9 +74,9 @@ fn appends(operation: &Operation) -> &[Element] {
 impl<'a> Lists<'a> {
     /// Infers the order of each list; every read must be a prefix of it.
     fn of(operations: &'a [Operation]) -> Checked<'a, Self> {
-        let mut asked: BTreeMap<(&str, &str), usize> = BTreeMap::new();
+        let mut appenders: BTreeMap<(&str, &str), usize> = BTreeMap::new();
         for (at, operation) in operations.iter().enumerate() {
-            asked.extend(appends(operation).iter().map(|new| ((new.list.as_str(), new.element.as_str()), at)));
+            appenders.extend(appends(operation).iter().map(|new| ((new.list.as_str(), new.element.as_str()), at)));
         }
         let mut longest: BTreeMap<&str, (&Operation, &[String])> = BTreeMap::new();
         for reader in operations {
@@ -87,7 +87,7 @@ impl<'a> Lists<'a> {
                 }
             }
         }
-        let mut authors = BTreeMap::new();
+        let mut writers = BTreeMap::new();
         for (at, reader) in operations.iter().enumerate() {
             for (list, elements) in reads(reader) {
                 let (other, order) = longest[list];
@@ -103,41 +103,41 @@ impl<'a> Lists<'a> {
                     return Err(Contradiction { culprit: reader, with: None, instead });
                 }
                 for element in elements {
-                    let author = asked.get(&(list, element.as_str())).copied();
-                    let is_before = |&author: &usize| author != at && operations[author].invoked < reader.ended();
-                    let Some(author) = author.filter(is_before) else {
+                    let writer = appenders.get(&(list, element.as_str())).copied();
+                    let is_before = |&writer: &usize| writer != at && operations[writer].invoked < reader.ended();
+                    let Some(writer) = writer.filter(is_before) else {
                         return Err(Contradiction { culprit: reader, with: None, instead: None });
                     };
-                    authors.insert((list, element.as_str()), author);
+                    writers.insert((list, element.as_str()), writer);
                 }
             }
         }
         let orders: BTreeMap<&str, Vec<usize>> = longest
             .into_iter()
-            .map(|(list, (_, order))| (list, order.iter().map(|element| authors[&(list, element.as_str())]).collect()))
+            .map(|(list, (_, order))| (list, order.iter().map(|element| writers[&(list, element.as_str())]).collect()))
             .collect();
-        let mut lists = Self { operations, authors, orders, later: BTreeMap::new() };
-        lists.find_later(&asked);
+        let mut lists = Self { operations, writers, orders, later: BTreeMap::new() };
+        lists.find_later(&appenders);
         Ok(lists)
     }
 
     /// An operation of unknown outcome took effect if any of its elements was read.
-    fn find_later(&mut self, asked: &BTreeMap<(&'a str, &'a str), usize>) {
-        let seen: BTreeSet<usize> = self.authors.values().copied().collect();
-        for ((list, element), &at) in asked {
+    fn find_later(&mut self, appenders: &BTreeMap<(&'a str, &'a str), usize>) {
+        let seen: BTreeSet<usize> = self.writers.values().copied().collect();
+        for ((list, element), &at) in appenders {
             let took_effect = self.operations[at].returned.is_some() || seen.contains(&at);
-            if took_effect && !self.authors.contains_key(&(*list, *element)) {
+            if took_effect && !self.writers.contains_key(&(*list, *element)) {
                 self.later.entry(*list).or_default().insert(at);
             }
         }
     }
 
     /// The dependency graph, as adjacency lists.
-    fn next(&self) -> Vec<Vec<Next<'a>>> {
+    fn graph(&self) -> Vec<Vec<Edge<'a>>> {
         let mut next = vec![Vec::new(); self.operations.len()];
-        let mut add = |from: usize, to: usize, because| {
+        let mut add = |from: usize, to: usize, dependency| {
             if from != to {
-                next[from].push(Next { to, because });
+                next[from].push(Edge { to, dependency });
             }
         };
         let later = |list: &str| self.later.get(list).into_iter().flatten().copied();
@@ -159,12 +159,12 @@ impl<'a> Lists<'a> {
                 }
             }
         }
-        self.in_time(add);
+        self.add_real_time_edges(add);
         next
     }
 
     /// Adds the real-time edges, except those that follow by transitivity.
-    fn in_time(&self, mut add: impl FnMut(usize, usize, Dependency<'a>)) {
+    fn add_real_time_edges(&self, mut add: impl FnMut(usize, usize, Dependency<'a>)) {
         let of = |at: usize| &self.operations[at];
         let mut ended: Vec<usize> = (0..self.operations.len()).filter(|&at| of(at).returned.is_some()).collect();
         ended.sort_by_key(|&at| of(at).ended());
@@ -182,20 +182,20 @@ impl<'a> Lists<'a> {
     }
 
     /// The shortest cycle: its operations, each with its dependency on the next.
-    fn circle(&self) -> Option<Vec<(usize, Dependency<'a>)>> {
-        let next = self.next();
-        let in_circles = without_ends(&next);
-        let from = |start: usize| shortest(&next, &in_circles, start);
-        in_circles.iter().filter_map(|&start| from(start)).min_by_key(Vec::len)
+    fn cycle(&self) -> Option<Vec<(usize, Dependency<'a>)>> {
+        let next = self.graph();
+        let cycle_candidates = trim_acyclic(&next);
+        let from = |start: usize| cycle_from(&next, &cycle_candidates, start);
+        cycle_candidates.iter().filter_map(|&start| from(start)).min_by_key(Vec::len)
     }
 
-    fn witness(&self, object: &Object, circle: &[(usize, Dependency<'a>)]) -> Witness {
-        let mut operations: Vec<&Operation> = circle.iter().map(|&(at, _)| &self.operations[at]).collect();
-        let reasons = circle.iter().enumerate().map(|(place, (_, because))| {
-            let next = operations[(place + 1) % operations.len()].process;
-            because.tell(operations[place].process, next)
+    fn witness(&self, object: &Object, cycle: &[(usize, Dependency<'a>)]) -> Witness {
+        let mut operations: Vec<&Operation> = cycle.iter().map(|&(at, _)| &self.operations[at]).collect();
+        let reasons = cycle.iter().enumerate().map(|(index, (_, dependency))| {
+            let next = operations[(index + 1) % operations.len()].process;
+            dependency.describe(operations[index].process, next)
         });
-        let why = format!("dependency cycle, {}: {}", name(circle), reasons.collect::<Vec<_>>().join("; "));
+        let why = format!("dependency cycle, {}: {}", name(cycle), reasons.collect::<Vec<_>>().join("; "));
         operations.sort_by_key(|operation| operation.invoked);
         let answered = operations.iter().filter(|operation| operation.returned.is_some());
         // A cycle has a completed operation, because appends of unknown outcome are ordered only by reads.
@@ -215,7 +215,7 @@ impl<'a> Lists<'a> {
 }
 
 /// The operations that remain after repeatedly removing the graph's sources and sinks. They include all cycles.
-fn without_ends(next: &[Vec<Next<'_>>]) -> BTreeSet<usize> {
+fn trim_acyclic(next: &[Vec<Edge<'_>>]) -> BTreeSet<usize> {
     let mut before = vec![Vec::new(); next.len()];
     for (from, steps) in next.iter().enumerate() {
         steps.iter().for_each(|step| before[step.to].push(from));
@@ -240,7 +240,11 @@ fn without_ends(next: &[Vec<Next<'_>>]) -> BTreeSet<usize> {
 }
 
 /// The shortest cycle through `start` within `among`.
-fn shortest<'a>(next: &[Vec<Next<'a>>], among: &BTreeSet<usize>, start: usize) -> Option<Vec<(usize, Dependency<'a>)>> {
+fn cycle_from<'a>(
+    next: &[Vec<Edge<'a>>],
+    among: &BTreeSet<usize>,
+    start: usize,
+) -> Option<Vec<(usize, Dependency<'a>)>> {
     let mut reached: BTreeMap<usize, (usize, Dependency<'a>)> = BTreeMap::new();
     let mut queue = VecDeque::from([start]);
     while let Some(from) = queue.pop_front() {
@@ -248,36 +252,36 @@ fn shortest<'a>(next: &[Vec<Next<'a>>], among: &BTreeSet<usize>, start: usize) -
             if reached.contains_key(&step.to) {
                 continue;
             }
-            reached.insert(step.to, (from, step.because));
+            reached.insert(step.to, (from, step.dependency));
             queue.push_back(step.to);
         }
         if reached.contains_key(&start) {
             break;
         }
     }
-    let mut circle = vec![*reached.get(&start)?];
-    while let Some(&(first, _)) = circle.last().filter(|(first, _)| *first != start) {
-        circle.push(*reached.get(&first)?);
+    let mut cycle = vec![*reached.get(&start)?];
+    while let Some(&(first, _)) = cycle.last().filter(|(first, _)| *first != start) {
+        cycle.push(*reached.get(&first)?);
     }
-    circle.reverse();
-    Some(circle)
+    cycle.reverse();
+    Some(cycle)
 }
 
 /// Adya's name for a cycle.
-fn name(circle: &[(usize, Dependency<'_>)]) -> String {
-    let count = |is_so: fn(&Dependency<'_>) -> bool| circle.iter().filter(|(_, because)| is_so(because)).count();
-    let name = match count(|because| matches!(because, Dependency::Read(_))) {
-        0 if count(|because| matches!(because, Dependency::WasRead(_))) == 0 => "G0",
+fn name(cycle: &[(usize, Dependency<'_>)]) -> String {
+    let count = |is_so: fn(&Dependency<'_>) -> bool| cycle.iter().filter(|(_, dependency)| is_so(dependency)).count();
+    let name = match count(|dependency| matches!(dependency, Dependency::Read(_))) {
+        0 if count(|dependency| matches!(dependency, Dependency::WasRead(_))) == 0 => "G0",
         0 => "G1c",
         1 => "G-single",
         _ => "G2",
     };
-    let in_time = if count(|because| *because == Dependency::Ended) > 0 { " in real time" } else { "" };
-    format!("{name}{in_time}")
+    let real_time = if count(|dependency| *dependency == Dependency::Ended) > 0 { " in real time" } else { "" };
+    format!("{name}{real_time}")
 }
 
 impl Dependency<'_> {
-    fn tell(self, first: u64, next: u64) -> String {
+    fn describe(self, first: u64, next: u64) -> String {
         match self {
             Self::Appended(list) => format!("process {first} appended to {list:?} before process {next}"),
             Self::WasRead(list) => format!("process {next} read the append of process {first} to {list:?}"),

@@ -68,7 +68,7 @@ impl<'a> Call<'a> {
         self.operation.invoked
     }
 
-    /// Its end and its answer, if the outcome counts as known.
+    /// The completion time and result, if the outcome counts as known.
     #[must_use]
     pub fn returned(&self) -> Option<&'a (Moment, Answer)> {
         self.operation.returned.as_ref().filter(|_| !self.open)
@@ -78,9 +78,9 @@ impl<'a> Call<'a> {
     /// reveals: it only reads, was refused, or proposes where a value is already chosen. `not_held` is excluded,
     /// because later it may prove that a grant has ended.
     #[must_use]
-    pub(super) fn never_changes_more(&self) -> bool {
+    pub(super) fn is_always_noop(&self) -> bool {
         let is_refused = |answer: &Answer| answer.is_refusal() && *answer != Answer::NotHeld;
-        self.op().is_look() || self.answer().is_some_and(is_refused) || matches!(self.op(), Op::Propose { .. })
+        self.op().is_read() || self.answer().is_some_and(is_refused) || matches!(self.op(), Op::Propose { .. })
     }
 
     /// The answer, if there is one.
@@ -109,7 +109,7 @@ pub trait Model: Sync {
 
     /// Whether the object can still reach a state that gives this read its answer, if nothing is removed until then. It
     /// may return `true` if it cannot tell.
-    fn leads_to(&self, _state: &Self::State, _look: &Call<'_>) -> bool {
+    fn leads_to(&self, _state: &Self::State, _read: &Call<'_>) -> bool {
         true
     }
 }
@@ -133,9 +133,9 @@ impl Monotonic {
     }
 
     /// The next number; `None` if the `reported` one is not higher.
-    fn next(self, told: Option<u64>) -> Option<Self> {
+    fn next(self, reported: Option<u64>) -> Option<Self> {
         let (Self::Is(bound) | Self::Above(bound)) = self;
-        match told {
+        match reported {
             Some(number) => (number > bound).then_some(Self::Is(number)),
             None => Some(Self::Above(bound)),
         }

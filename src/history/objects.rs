@@ -86,7 +86,7 @@ impl Groups {
 
 /// Adds each session's expiry as an operation of unknown outcome: it may take effect at any time after the session was
 /// opened, or never.
-pub(super) fn with_ends(operations: &[Operation]) -> Cow<'_, [Operation]> {
+pub(super) fn with_expiries(operations: &[Operation]) -> Cow<'_, [Operation]> {
     if !operations.iter().any(|operation| matches!(operation.op, Op::OpenSession { .. })) {
         return Cow::Borrowed(operations);
     }

@@ -25,7 +25,7 @@ pub(super) enum WriteClass<'a> {
 }
 
 impl<'a> Observed<'a> {
-    pub(super) fn in_answers(answers: impl IntoIterator<Item = &'a Answer>) -> Self {
+    pub(super) fn in_results(answers: impl IntoIterator<Item = &'a Answer>) -> Self {
         let mut observed = Self::default();
         answers.into_iter().for_each(|answer| observed.add(answer));
         observed
@@ -33,7 +33,7 @@ impl<'a> Observed<'a> {
 
     /// Includes the values that transactions compare with, whatever their outcome.
     pub(super) fn by_calls(calls: &[Call<'a>]) -> Self {
-        let mut observed = Self::in_answers(calls.iter().filter_map(Call::answer));
+        let mut observed = Self::in_results(calls.iter().filter_map(Call::answer));
         for call in calls {
             if let Op::Txn { compare, .. } = call.op() {
                 observed.values.extend(compare.iter().filter_map(|held| held.value.as_deref()));

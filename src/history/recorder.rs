@@ -122,7 +122,7 @@ pub struct Process<'a> {
 }
 
 impl<'a> Process<'a> {
-    /// Its number.
+    /// The process number in the history.
     #[must_use]
     pub const fn number(&self) -> u64 {
         self.number

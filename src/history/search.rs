@@ -11,7 +11,7 @@
 //!   used fewer operations of unknown outcome allows everything that the other allows. So for each it is enough to
 //!   cache the minimal sets used.
 //! - *One instead of two.* Directly after an operation of unknown outcome, the search does not try another one that
-//!   would overwrite its effect ([`Op::makes_two_one`]), because it also tries the order without the first.
+//!   would overwrite its effect ([`Op::collapses_with`]), because it also tries the order without the first.
 //! - *Symmetry.* Writes of unknown outcome whose values no call observes are interchangeable ([`WriteClass`]), so the
 //!   search tries only the earliest unused one of each class.
 //! - *Append only.* While nothing can be removed, the content of a file or a board must be a prefix of what the next
@@ -111,27 +111,28 @@ struct Calls<'m, 'a, M> {
     classes: Vec<Vec<usize>>,
     distinct: Vec<usize>,
     /// The answered calls that only read.
-    looks: Vec<usize>,
+    reads: Vec<usize>,
     /// The calls that may remove content: the completed ones, and those of unknown outcome.
-    takers: Vec<usize>,
-    open_takers: Vec<usize>,
+    removals: Vec<usize>,
+    open_removals: Vec<usize>,
 }
 
 impl<'m, 'a, M: Model> Calls<'m, 'a, M> {
     fn of(model: &'m M, calls: &[Call<'a>], class_of: impl Fn(&'a Op) -> Option<WriteClass<'a>>) -> Self {
         let (answered, open): (Vec<Call<'a>>, Vec<Call<'a>>) =
             calls.iter().copied().partition(|call| call.answer().is_some());
-        let places = |calls: &[Call<'a>], is_wanted: fn(&Op) -> bool| {
+        let indices = |calls: &[Call<'a>], is_wanted: fn(&Op) -> bool| {
             (0..calls.len()).filter(|&at| is_wanted(calls[at].op())).collect()
         };
-        let (looks, takers) = (places(&answered, Op::is_look), places(&answered, Op::takes_away));
-        let open_takers = places(&open, Op::takes_away);
+        let (reads, removals) = (indices(&answered, Op::is_read), indices(&answered, Op::removes_content));
+        let open_removals = indices(&open, Op::removes_content);
         let mut classes: BTreeMap<Option<WriteClass<'a>>, Vec<usize>> = BTreeMap::new();
         for (at, call) in open.iter().enumerate() {
             classes.entry(class_of(call.op())).or_default().push(at);
         }
         let distinct = classes.remove(&None).unwrap_or_default();
-        Self { model, answered, open, classes: classes.into_values().collect(), distinct, looks, takers, open_takers }
+        let classes = classes.into_values().collect();
+        Self { model, answered, open, classes, distinct, reads, removals, open_removals }
     }
 
     /// Visits configurations until `more` returns `false` for the final state of an order. Also returns the latest deadline
@@ -174,7 +175,7 @@ impl<'m, 'a, M: Model> Calls<'m, 'a, M> {
             budget.take(1)?;
             let call = &self.answered[at];
             match self.model.step(&now.state, call) {
-                Some(state) if state == now.state && call.never_changes_more() => {
+                Some(state) if state == now.state && call.is_always_noop() => {
                     budget.take(next.len() / COMPARISONS_PER_STEP)?;
                     return Some(vec![now.with(at, state)]);
                 }
@@ -186,7 +187,7 @@ impl<'m, 'a, M: Model> Calls<'m, 'a, M> {
         let earliest = self.classes.iter().filter_map(|class| now.used.missing_of(class).next()).filter(has_begun);
         for at in now.used.missing_of(&self.distinct).take_while(has_begun).chain(earliest) {
             let call = &self.open[at];
-            if now.last_open.is_some_and(|last| call.op().makes_two_one(self.open[last].op())) {
+            if now.last_open.is_some_and(|last| call.op().collapses_with(self.open[last].op())) {
                 skipped += 1;
                 continue;
             }
@@ -196,20 +197,20 @@ impl<'m, 'a, M: Model> Calls<'m, 'a, M> {
             }
         }
         budget.take(skipped / COMPARISONS_PER_STEP)?;
-        after.retain(|configuration| self.is_hopeful(configuration));
+        after.retain(|configuration| self.can_satisfy_next_read(configuration));
         Some(after)
     }
 
     /// Whether the next read can still get its answer, as far as the model can tell.
-    fn is_hopeful(&self, Configuration { ordered, used, state, .. }: &Configuration<M::State>) -> bool {
-        let Some(look) = ordered.missing_of(&self.looks).next().map(|at| &self.answered[at]) else {
+    fn can_satisfy_next_read(&self, Configuration { ordered, used, state, .. }: &Configuration<M::State>) -> bool {
+        let Some(read) = ordered.missing_of(&self.reads).next().map(|at| &self.answered[at]) else {
             return true;
         };
-        let can_precede = |call: &Call<'_>| call.invoked().position < end_of(look);
+        let can_precede = |call: &Call<'_>| call.invoked().position < end_of(read);
         // If the earliest one cannot, none can.
-        ordered.missing_of(&self.takers).next().is_some_and(|at| can_precede(&self.answered[at]))
-            || used.missing_of(&self.open_takers).next().is_some_and(|at| can_precede(&self.open[at]))
-            || self.model.leads_to(state, look)
+        ordered.missing_of(&self.removals).next().is_some_and(|at| can_precede(&self.answered[at]))
+            || used.missing_of(&self.open_removals).next().is_some_and(|at| can_precede(&self.open[at]))
+            || self.model.leads_to(state, read)
     }
 }
 

@@ -38,7 +38,7 @@ pub struct Witness {
 }
 
 /// How many possible states are listed.
-const MAX_INSTEAD: usize = 4;
+const MAX_STATES: usize = 4;
 
 /// How many operations can be prepared for a search at the cost of one step.
 const OPERATIONS_PER_STEP: usize = 16;
@@ -56,12 +56,12 @@ pub(super) fn of<M: Model>(
     progress: usize,
     mut budget: Budget,
 ) -> Witness {
-    let culprit = first_too_many(model, operations, progress, &mut budget);
+    let culprit = find_culprit(model, operations, progress, &mut budget);
     let mut lines = prefix(operations, culprit);
-    let (instead, is_all) = budget.lend(4, |part| possibilities(model, &lines, culprit, part));
+    let (instead, is_all) = budget.lend(4, |part| possible_states(model, &lines, culprit, part));
     shrink(model, &mut lines, culprit, &mut budget);
     let (kept, others): (Vec<Line<'_>>, Vec<Line<'_>>) = lines.iter().partition(|line| line.counts);
-    let observed = Observed::in_answers(kept.iter().filter_map(|line| line.operation.answer()));
+    let observed = Observed::in_results(kept.iter().filter_map(|line| line.operation.answer()));
     let is_source = |line: &&Line<'_>| observed.has_source(&line.operation.op);
     let owned = |line: &Line<'_>| line.operation.clone();
     Witness {
@@ -94,11 +94,11 @@ impl<'a> Line<'a> {
         if self.counts {
             return Some(Call::of(self.operation));
         }
-        (!self.only_looks()).then(|| Call::unheard(self.operation))
+        (!self.only_reads()).then(|| Call::unheard(self.operation))
     }
 
-    fn only_looks(&self) -> bool {
-        self.operation.op.is_look() || self.operation.answer().is_some_and(Answer::is_refusal)
+    fn only_reads(&self) -> bool {
+        self.operation.op.is_read() || self.operation.answer().is_some_and(Answer::is_refusal)
     }
 }
 
@@ -106,30 +106,26 @@ fn calls_of<'a>(lines: &[Line<'a>]) -> Vec<Call<'a>> {
     lines.iter().filter_map(Line::call).collect()
 }
 
-fn end_of(operation: &Operation) -> usize {
-    operation.returned.as_ref().map_or(usize::MAX, |(at, _)| at.position)
-}
-
 /// The history when `last` ended: operations that began later are left out, and those that ended later had no answer.
 fn prefix<'a>(operations: &'a [Operation], last: &Operation) -> Vec<Line<'a>> {
-    let end = end_of(last);
+    let end = last.ended().position;
     let begun = operations.iter().filter(|operation| operation.invoked.position < end);
-    begun.map(|operation| Line { operation, counts: end_of(operation) <= end }).collect()
+    begun.map(|operation| Line { operation, counts: operation.ended().position <= end }).collect()
 }
 
 /// The operation whose answer ends the shortest invalid prefix. If the budget runs out, it may be a later one.
-fn first_too_many<'a, M: Model>(
+fn find_culprit<'a, M: Model>(
     model: &M,
     operations: &'a [Operation],
     progress: usize,
     budget: &mut Budget,
 ) -> &'a Operation {
     let mut answered: Vec<&Operation> = operations.iter().filter(|operation| operation.returned.is_some()).collect();
-    answered.sort_unstable_by_key(|operation| end_of(operation));
+    answered.sort_unstable_by_key(|operation| operation.ended().position);
     // Every prefix of a valid history is valid, so an exponential search works. The first candidate, where the search for an
     // order got stuck, is nearly always the culprit, so it gets more of the budget.
     let (mut valid, mut invalid) =
-        (answered.partition_point(|operation| end_of(operation) < progress), answered.len() - 1);
+        (answered.partition_point(|operation| operation.ended().position < progress), answered.len() - 1);
     let mut stride = 0;
     while valid < invalid {
         let middle = usize::midpoint(valid, invalid).min(valid + stride);
@@ -154,7 +150,7 @@ fn shrink<M: Model>(model: &M, lines: &mut [Line<'_>], culprit: &Operation, budg
     let (mut needed, mut chunk) = (counting.clone(), lines.len());
     if counting.len() > LONG_HISTORY {
         // Most contradictions involve only recent operations, and the writes of what the culprit observed.
-        let observed = Observed::in_answers(culprit.answer());
+        let observed = Observed::in_results(culprit.answer());
         let (old, recent) = counting.split_at(counting.len() - RECENT_OPERATIONS);
         let sources = old.iter().filter(|&&at| observed.has_source(&lines[at].operation.op));
         let suspects: Vec<usize> = sources.chain(recent).copied().collect();
@@ -164,7 +160,7 @@ fn shrink<M: Model>(model: &M, lines: &mut [Line<'_>], culprit: &Operation, budg
             needed = suspects;
         }
     }
-    needed.sort_by_key(|&at| !lines[at].only_looks());
+    needed.sort_by_key(|&at| !lines[at].only_reads());
     _ = synod_base::shrink::shrink(needed.clone(), chunk, &mut |kept| {
         if budget.left() == 0 {
             // An empty list ends the shrinking; `needed` has the result.
@@ -189,7 +185,7 @@ fn is_impossible<M: Model>(model: &M, lines: &[Line<'_>], parts: u64, budget: &m
 
 /// The states that the object can have had when the culprit took effect, ignoring its answer; and whether the list is
 /// complete.
-fn possibilities<M: Model>(
+fn possible_states<M: Model>(
     model: &M,
     lines: &[Line<'_>],
     culprit: &Operation,
@@ -198,10 +194,10 @@ fn possibilities<M: Model>(
     let mut seen = BTreeSet::new();
     let is_all = ends(&Marking { model, culprit }, &calls_of(lines), budget, |state| {
         seen.extend(state.mark.clone());
-        seen.len() <= MAX_INSTEAD
+        seen.len() <= MAX_STATES
     });
-    let is_all = is_all && seen.len() <= MAX_INSTEAD;
-    (seen.into_iter().take(MAX_INSTEAD).collect(), is_all)
+    let is_all = is_all && seen.len() <= MAX_STATES;
+    (seen.into_iter().take(MAX_STATES).collect(), is_all)
 }
 
 /// A model that accepts any answer of the culprit, and records the object's state before it.
@@ -234,8 +230,8 @@ impl<M: Model> Model for Marking<'_, M> {
         Some(Marked { state: after, mark: Some(state.to_string()) })
     }
 
-    fn leads_to(&self, Marked { state, .. }: &Self::State, look: &Call<'_>) -> bool {
-        look.operation() == self.culprit || self.model.leads_to(state, look)
+    fn leads_to(&self, Marked { state, .. }: &Self::State, read: &Call<'_>) -> bool {
+        read.operation() == self.culprit || self.model.leads_to(state, read)
     }
 }
 
@@ -267,12 +263,12 @@ impl fmt::Display for Witness {
         if self.is_unwritten {
             write!(f, " No client had requested that write before.")?;
         }
-        self.tell_possibilities(f)
+        self.write_possible_states(f)
     }
 }
 
 impl Witness {
-    fn tell_possibilities(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    fn write_possible_states(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut states: Vec<&str> = self.instead.iter().map(String::as_str).collect();
         if !self.is_all {
             states.push("or another state");

@@ -44,7 +44,7 @@ use super::report::Tally;
 /// A violated invariant.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct BrokenInvariant {
-    /// Its name, the same every time.
+    /// The invariant's name, the same every time.
     pub(super) rule: String,
     /// The node that violated it, and how.
     pub(super) what: String,
@@ -161,19 +161,19 @@ pub(super) struct NodeIdentity {
 pub(super) struct Subjects {
     all: Vec<Box<dyn Subject>>,
     /// Whether the run continues after a violation, without further checks.
-    goes_on: bool,
+    keep_going: bool,
     /// The first violation of such a run.
     pub(super) broken: Option<BrokenInvariant>,
 }
 
 impl Subjects {
     pub(super) const fn new(all: Vec<Box<dyn Subject>>) -> Self {
-        Self { all, goes_on: false, broken: None }
+        Self { all, keep_going: false, broken: None }
     }
 
     /// Switches to an interactive run, which continues after a violation to show its consequences.
     pub(super) fn take_over(&mut self) {
-        self.goes_on = true;
+        self.keep_going = true;
         self.all.iter_mut().for_each(|subject| subject.take_over());
     }
 
@@ -181,7 +181,7 @@ impl Subjects {
     pub(super) fn check(&mut self, mut hook: impl FnMut(&mut dyn Subject) -> Verdict) -> Verdict {
         if self.broken.is_none() {
             match self.all.iter_mut().try_for_each(|subject| hook(&mut **subject)) {
-                Err(broken) if self.goes_on => self.broken = Some(broken),
+                Err(broken) if self.keep_going => self.broken = Some(broken),
                 verdict => return verdict,
             }
         }
@@ -226,7 +226,7 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     fn set_time(&mut self, _now_ms: u64) {}
 
     /// The options for the nodes' election, log and services; `None` if they have none.
-    fn strong(&self) -> Option<strong::Options> {
+    fn replicated(&self) -> Option<strong::Options> {
         None
     }
 
@@ -236,8 +236,8 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     }
 
     /// Whether the protocols use notifications that a peer's process has exited.
-    fn notices(&self) -> bool {
-        self.strong().is_some()
+    fn detects_exits(&self) -> bool {
+        self.replicated().is_some()
     }
 
     /// Whether the nodes start as a new cluster; otherwise they probe each other to find out.
@@ -254,17 +254,17 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     fn parts(&self) -> &'static [Part];
 
     /// Whether these nodes, once healed, must make progress: they are a majority of the present members.
-    fn can_go_on(&self, _core: &[NodeId]) -> bool {
+    fn must_progress(&self, _core: &[NodeId]) -> bool {
         true
     }
 
     /// Whether `node`, which is down, could recover from its peers after losing its state.
-    fn may_forget(&self, _node: NodeId) -> bool {
+    fn may_lose_state(&self, _node: NodeId) -> bool {
         true
     }
 
     /// Whether the cluster survives the loss of the disk of `node`, which is down. `hosts` are the running nodes.
-    fn may_lose(&self, _node: NodeId, _hosts: &[&Host]) -> bool {
+    fn may_lose_disk(&self, _node: NodeId, _hosts: &[&Host]) -> bool {
         true
     }
 
@@ -279,19 +279,19 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     fn healed(&mut self);
 
     /// The healed core must make progress: returns the call that a client makes in this tick, if any.
-    fn urge(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)>;
+    fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)>;
 
     /// Whether these nodes have made all the required progress; the error describes what is missing.
     fn settled(&self, core: &[&Host]) -> Result<(), String>;
 
     /// A call finds that its node is down.
-    fn turned_away(&mut self, _call: &Call) {}
+    fn call_undeliverable(&mut self, _call: &Call) {}
 
     /// A call reaches a node.
     fn called(&mut self, _who: NodeIdentity, _call: &Call) {}
 
     /// A message reaches a node, which has not processed it yet.
-    fn heard(&mut self, _who: NodeIdentity, _sender: Sender, _message: &Message) {}
+    fn received(&mut self, _who: NodeIdentity, _sender: Sender, _message: &Message) {}
 
     /// A step has produced this effect, which is not carried out yet.
     fn emitted(&mut self, _who: NodeIdentity, _host: &Host, _effect: &Effect) -> Verdict {
@@ -304,7 +304,7 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     }
 
     /// No effect of a node waits for its disk, or for anything else.
-    fn rested(&mut self, _who: NodeIdentity, _host: &Host) -> Verdict {
+    fn on_idle(&mut self, _who: NodeIdentity, _host: &Host) -> Verdict {
         Ok(())
     }
 

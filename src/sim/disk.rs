@@ -71,12 +71,12 @@ struct States {
 impl States {
     /// Appends what has changed since the last state, unless this is the last one. Returns where it ends.
     fn write(&mut self, state: &Services) -> FilePosition {
-        let (last, place) = &self.last;
-        if place.end == 0 || last != state {
+        let (last, position) = &self.last;
+        if position.end == 0 || last != state {
             // After a crash a part of another state may follow.
-            self.bytes.truncate(usize::try_from(place.end).unwrap_or(usize::MAX));
+            self.bytes.truncate(usize::try_from(position.end).unwrap_or(usize::MAX));
             self.synced = self.synced.min(self.bytes.len());
-            let end = state.write(last, *place, &mut self.bytes);
+            let end = state.write(last, *position, &mut self.bytes);
             self.last =
                 (state.clone(), end.unwrap_or_else(|error| unreachable!("writing to a Vec cannot fail: {error}")));
         }
@@ -85,9 +85,9 @@ impl States {
 
     /// Writes and syncs a state before a record refers to it.
     fn keep(&mut self, state: &Services) -> FilePosition {
-        let place = self.write(state);
+        let position = self.write(state);
         self.synced = self.bytes.len();
-        place
+        position
     }
 
     /// A crash: an arbitrary prefix of the unsynced bytes remains.
@@ -224,7 +224,7 @@ impl Disk {
     }
 
     /// Draws a corrupt or stale row for this disk.
-    pub(super) fn draw_rot(&self, fault_rng: &mut FaultRng, parts: &[Part]) -> Option<DiskFault> {
+    pub(super) fn draw_corruption(&self, fault_rng: &mut FaultRng, parts: &[Part]) -> Option<DiskFault> {
         let log = &self.durable.log;
         let (base, length) = (log.entries.base(), log.length());
         if parts.contains(&Part::Log) && length > base && log.gaps.is_empty() && fault_rng.is_one_of(2) {
@@ -246,7 +246,7 @@ impl Disk {
     }
 
     /// Whether a peer that has recorded this incarnation and progress would detect a rollback to this state.
-    pub(super) fn shows(&self, copy: usize, life: BootId, progress: u64) -> bool {
+    pub(super) fn reveals_rollback(&self, copy: usize, life: BootId, progress: u64) -> bool {
         self.copies.get(copy).is_some_and(|(syncs, old)| {
             life.incarnation > old.recovery.life.incarnation
                 || life.start > old.recovery.life.start
@@ -299,7 +299,7 @@ impl Disk {
         }
         let records = if self.frames.is_empty() { Vec::new() } else { self.sync() };
         self.read_state();
-        let harmed = self.disk_fault.take().map(|disk_fault| self.find(&disk_fault, true));
+        let harmed = self.disk_fault.take().map(|disk_fault| self.apply_fault(&disk_fault, true));
         if let (Some(_), Some(snapshot)) = (harmed, &self.durable.log.snapshot) {
             // Older data come with the state that they name.
             self.named = self.states.keep(&snapshot.state);
@@ -318,16 +318,16 @@ impl Disk {
 
     /// Like [`Disk::recover`], for a store without checksums; a test shows why they are needed.
     #[cfg(test)]
-    pub(super) fn recover_blindly(&mut self) {
+    pub(super) fn recover_without_checksums(&mut self) {
         self.frames.iter_mut().for_each(|frame| frame.checksum = checksum(&frame.record));
         self.sync();
         if let Some(disk_fault) = self.disk_fault.take() {
-            _ = self.find(&disk_fault, false);
+            _ = self.apply_fault(&disk_fault, false);
         }
     }
 
     /// Applies the fault at a start; without `notices` the store detects nothing.
-    fn find(&mut self, disk_fault: &DiskFault, notices: bool) -> DiskFaultEffects {
+    fn apply_fault(&mut self, disk_fault: &DiskFault, notices: bool) -> DiskFaultEffects {
         let now = self.durable.clone();
         let copy = |at: usize| self.copies.get(at).map_or_else(Durable::empty, |(_, old)| old.clone());
         let mut forgotten: Vec<Part> = Vec::new();
@@ -401,7 +401,7 @@ impl Disk {
     }
 
     /// The incarnation and progress of another node, as stored on this disk.
-    pub(super) fn remembers(&self, node: NodeId) -> Option<(BootId, u64)> {
+    pub(super) fn peer_record(&self, node: NodeId) -> Option<(BootId, u64)> {
         self.durable.recovery.heard.get(&node).map(|heard| (heard.life, heard.progress))
     }
 }
@@ -492,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_takes_a_tail_of_what_was_not_synced() {
+    fn crash_loses_suffix_of_unsynced_records() {
         for survive in 0..5 {
             let mut disk = disk();
             disk.lose(survive, false);
@@ -503,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_record_is_cut_and_the_next_one_stands() {
+    fn torn_record_is_truncated_and_next_write_survives() {
         let mut disk = disk();
         disk.lose(1, true);
         let Recovered { records, cut, .. } = disk.recover();
@@ -517,7 +517,7 @@ mod tests {
 
     /// A crash while a state is written leaves the last one, however much of the new one remains.
     #[test]
-    fn a_state_that_is_not_whole_leaves_the_last_one() {
+    fn partial_snapshot_write_keeps_previous_state() {
         let members = None;
         let snapshot =
             |slot: u64| Snapshot { slot, hash: slot, state: state(&slot.to_string()), members: members.clone() };
@@ -541,7 +541,7 @@ mod tests {
     }
 
     #[test]
-    fn an_older_row_is_noticed_and_an_older_directory_is_not() {
+    fn stale_row_is_detected_but_directory_rollback_is_not() {
         for (disk_fault, noticed) in
             [(DiskFault::Part(Part::Single, 0), true), (DiskFault::File(0), true), (DiskFault::SetBack(0), false)]
         {
@@ -556,7 +556,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_entries_are_a_gap_and_what_surrounds_them_stays() {
+    fn corrupt_entries_become_gap_between_intact_entries() {
         let epoch = Ballot { round: 1, node: NodeId::new(1).unwrap() };
         let mut log = Entries::default();
         (0..9).for_each(|_| log.append(epoch, Command::Noop));

@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn filters_are_read_as_they_are_shown() {
+    fn fault_filters_round_trip_through_strings() {
         for text in ["all", "none", "loss", "loss,crash=2..3,clock=7..", "stale"] {
             assert_eq!(text.parse::<Filter>().unwrap().to_string(), text);
         }
@@ -132,14 +132,14 @@ mod tests {
     }
 
     #[test]
-    fn indices_follow_the_list() {
+    fn fault_indices_match_list_order() {
         for (at, fault) in Fault::ALL.into_iter().enumerate() {
             assert_eq!(fault.index(), at);
         }
     }
 
     #[test]
-    fn a_window_takes_strikes_away_and_moves_none() {
+    fn fault_window_removes_injections_without_moving_others() {
         let strikes = |filter: Filter| -> Vec<Option<u64>> {
             let mut chances = FaultRates::draw(&mut Pcg64Mcg::seed_from_u64(3), filter);
             let fault_rng = |mut fault_rng: FaultRng| fault_rng.within(0..=1_000_000);

@@ -61,9 +61,9 @@
 //!
 //! # To add a protocol
 //!
-//! Write its subject in `check/`, add it to [`Protocol`], and create it in `World::new`. `Subject::strong` returns the
-//! options for the nodes' election, log and services, if the protocol uses them, and `Subject::registry` those for the
-//! protocols of the registry. Describe new messages and records in [`trace`]. For [`manual`], give the subject
+//! Write its subject in `check/`, add it to [`Protocol`], and create it in `World::new`. `Subject::replicated` returns
+//! the options for the nodes' election, log and services, if the protocol uses them, and `Subject::registry` those for
+//! the protocols of the registry. Describe new messages and records in [`trace`]. For [`manual`], give the subject
 //! `call_for`; the compiler shows what else to change.
 
 mod check;

@@ -27,7 +27,7 @@ pub enum Shape {
 }
 
 impl Shape {
-    /// All of them.
+    /// All shapes.
     pub const ALL: [Self; 9] = [
         Self::OneWay,
         Self::Isolated,
@@ -157,7 +157,7 @@ mod tests {
     }
 
     #[test]
-    fn shapes_are_what_they_are_called() {
+    fn partition_shapes_cut_expected_links() {
         for (shape, expected) in [
             (Shape::OneWay, "x.xxx xxxxx xxxxx xxxxx xxxxx"),
             (Shape::Isolated, "x.... .xxxx .xxxx .xxxx .xxxx"),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn cuts_add_up_and_mend() {
+    fn overlapping_cuts_heal_independently() {
         let mut network = Network::new(5, || 0);
         let order = vec![4, 3, 2, 1, 0];
         let [deaf, isolated] = [Shape::Deaf, Shape::Isolated].map(|shape| Cut { shape, order: order.clone() });

@@ -9,16 +9,16 @@ pub(super) struct Queue<T> {
     keys: BinaryHeap<Reverse<(u64, u64, usize)>>,
     events: Vec<Option<T>>,
     free: Vec<usize>,
-    arranged: u64,
+    sequence: u64,
 }
 
 impl<T> Queue<T> {
     pub(super) const fn new() -> Self {
-        Self { keys: BinaryHeap::new(), events: Vec::new(), free: Vec::new(), arranged: 0 }
+        Self { keys: BinaryHeap::new(), events: Vec::new(), free: Vec::new(), sequence: 0 }
     }
 
     pub(super) fn push(&mut self, time: u64, event: T) {
-        self.arranged += 1;
+        self.sequence += 1;
         let slot = if let Some(slot) = self.free.pop() {
             self.events[slot] = Some(event);
             slot
@@ -26,7 +26,7 @@ impl<T> Queue<T> {
             self.events.push(Some(event));
             self.events.len() - 1
         };
-        self.keys.push(Reverse((time, self.arranged, slot)));
+        self.keys.push(Reverse((time, self.sequence, slot)));
     }
 
     /// The time of the next event.

@@ -13,11 +13,11 @@ use super::faults::{Fault, Filter};
 use super::{Options, Violation, run};
 
 /// The most runs in a search.
-const MOST_RUNS: u32 = 1000;
+const MAX_RUNS: u32 = 1000;
 /// How many shorter fault phases are tried at a time.
 const SHORTER: u64 = 16;
 /// Injections beyond this number are kept or removed together.
-const MOST_STRIKES: u32 = 1 << 12;
+const MAX_INJECTIONS: u32 = 1 << 12;
 
 /// The result of shrinking.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,10 +49,10 @@ pub(super) fn shrink_with(
         search.end_sooner();
         search.drop_faults();
         for fault in Fault::ALL {
-            search.drop_strikes(fault);
+            search.drop_injections(fault);
         }
         search.drop_nodes();
-        if search.best.options == before || search.best.runs >= MOST_RUNS {
+        if search.best.options == before || search.best.runs >= MAX_RUNS {
             return search.best;
         }
     }
@@ -65,8 +65,8 @@ struct Search<'a> {
 
 impl Search<'_> {
     /// Runs a candidate, and keeps it if it shows the same violation no later.
-    fn try_out(&mut self, options: Options) -> bool {
-        if self.best.runs >= MOST_RUNS || options == self.best.options {
+    fn try_candidate(&mut self, options: Options) -> bool {
+        if self.best.runs >= MAX_RUNS || options == self.best.options {
             return false;
         }
         self.best.runs += 1;
@@ -80,9 +80,9 @@ impl Search<'_> {
     /// A fault phase that ends at the violation still shows it; a shorter one may show it while the core heals.
     fn end_sooner(&mut self) {
         let steps = self.best.options.steps.min(self.best.violation.step);
-        self.try_out(Options { steps, ..self.best.options });
+        self.try_candidate(Options { steps, ..self.best.options });
         // Which shorter fault phase shows the violation is random, so it tries several, the shortest first.
-        while let Some(options) = self.sooner().into_iter().find(|&options| self.try_out(options)) {
+        while let Some(options) = self.sooner().into_iter().find(|&options| self.try_candidate(options)) {
             debug_assert_eq!(options, self.best.options);
         }
     }
@@ -95,12 +95,12 @@ impl Search<'_> {
 
     fn filter(&mut self, fault: Fault, window: (u32, u32)) -> bool {
         let options = self.best.options;
-        self.try_out(Options { faults: options.faults.with(fault, window), ..options })
+        self.try_candidate(Options { faults: options.faults.with(fault, window), ..options })
     }
 
     fn drop_faults(&mut self) {
         // Often no fault is needed.
-        self.try_out(Options { faults: Filter::NONE, ..self.best.options });
+        self.try_candidate(Options { faults: Filter::NONE, ..self.best.options });
         for fault in Fault::ALL {
             let (from, to) = self.best.options.faults.window(fault);
             if from < to {
@@ -110,12 +110,12 @@ impl Search<'_> {
     }
 
     /// Narrows a fault's window of injections by bisection: first its end, then its start.
-    fn drop_strikes(&mut self, fault: Fault) {
+    fn drop_injections(&mut self, fault: Fault) {
         let (from, to) = self.best.options.faults.window(fault);
-        if from >= to || (to > MOST_STRIKES && !self.filter(fault, (from, MOST_STRIKES))) {
+        if from >= to || (to > MAX_INJECTIONS && !self.filter(fault, (from, MAX_INJECTIONS))) {
             return;
         }
-        let (mut low, mut high) = (from, to.min(MOST_STRIKES));
+        let (mut low, mut high) = (from, to.min(MAX_INJECTIONS));
         while low + 1 < high {
             let middle = low.midpoint(high);
             if self.filter(fault, (from, middle)) { high = middle } else { low = middle }
@@ -130,7 +130,7 @@ impl Search<'_> {
 
     fn drop_nodes(&mut self) {
         for nodes in 1..self.best.options.nodes.unwrap_or(7) {
-            if self.try_out(Options { nodes: Some(nodes), ..self.best.options }) {
+            if self.try_candidate(Options { nodes: Some(nodes), ..self.best.options }) {
                 return;
             }
         }

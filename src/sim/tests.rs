@@ -26,16 +26,22 @@ mod models {
 /// Enough for CI; `synod sim --seeds 100000` runs more.
 const SEEDS: u64 = 2500;
 
-fn held(seed: u64, options: Options) -> Report {
+fn assert_passes(seed: u64, options: Options) -> Report {
     run(seed, options).unwrap_or_else(|violation| panic!("{}, {violation}", options.protocol))
+}
+
+/// Runs the first `seeds` seeds, which must pass, and returns their reports and the sum of their tallies.
+fn run_seeds(seeds: u64, options: Options) -> (Vec<Report>, Tally) {
+    let reports: Vec<Report> = (0..seeds).into_par_iter().map(|seed| assert_passes(seed, options)).collect();
+    let mut all = Tally::default();
+    reports.iter().for_each(|report| all += report.tally);
+    (reports, all)
 }
 
 #[test]
 #[ignore = "slow"]
 fn no_seed_violates_an_invariant_and_every_fault_happens() {
-    let reports: Vec<Report> = (0..SEEDS).into_par_iter().map(|seed| held(seed, Options::default())).collect();
-    let mut all = Tally::default();
-    reports.iter().for_each(|report| all += report.tally);
+    let (reports, all) = run_seeds(SEEDS, Options::default());
     for fault in Fault::ALL {
         assert_eq!(all.of(fault) == 0, fault == Fault::Unsaid, "{}: {}", fault.name(), all.of(fault));
     }
@@ -57,9 +63,9 @@ fn no_seed_violates_an_invariant_and_every_fault_happens() {
 fn the_same_seed_gives_the_same_run_of_every_protocol() {
     Protocol::ALL.into_par_iter().for_each(|protocol| {
         let hashes = [1, 42, 1_000_003, 9_000_000].map(|seed| {
-            let first = held(seed, protocol.options());
+            let first = assert_passes(seed, protocol.options());
             assert!(first.tally.delivered > 0, "{protocol}, seed {seed}");
-            assert_eq!(first, held(seed, protocol.options()), "{protocol}, seed {seed}");
+            assert_eq!(first, assert_passes(seed, protocol.options()), "{protocol}, seed {seed}");
             first.trace_hash
         });
         assert!(hashes.windows(2).all(|pair| pair[0] != pair[1]), "{protocol} ignores its seed");
@@ -72,7 +78,7 @@ fn the_same_seed_gives_the_same_trace_of_every_protocol() {
     Protocol::ALL.into_par_iter().for_each(|protocol| {
         for seed in 0..4 {
             let first = traced(seed, protocol.options());
-            assert_eq!(first.0, Ok(held(seed, protocol.options())), "tracing changes {protocol}, seed {seed}");
+            assert_eq!(first.0, Ok(assert_passes(seed, protocol.options())), "tracing changes {protocol}, seed {seed}");
             assert!(first == traced(seed, protocol.options()), "the traces of {protocol}, seed {seed} differ");
         }
     });
@@ -81,17 +87,17 @@ fn the_same_seed_gives_the_same_trace_of_every_protocol() {
 #[test]
 fn clusters_of_every_size_hold() {
     for nodes in 1..=MAX_NODES {
-        let report = held(u64::from(nodes), Options { nodes: Some(nodes), ..Options::default() });
+        let report = assert_passes(u64::from(nodes), Options { nodes: Some(nodes), ..Options::default() });
         assert!(report.tally.chosen > 0, "{nodes} nodes");
     }
     // A number of nodes beyond the limit is reduced to it.
-    held(1, Options { nodes: Some(u32::MAX), steps: 100, ..Options::default() });
+    assert_passes(1, Options { nodes: Some(u32::MAX), steps: 100, ..Options::default() });
 }
 
 #[test]
-fn without_faults_nothing_goes_wrong() {
+fn empty_filter_injects_no_faults() {
     for seed in 0..50 {
-        let report = held(seed, Options { faults: Filter::NONE, ..Options::default() });
+        let report = assert_passes(seed, Options { faults: Filter::NONE, ..Options::default() });
         assert_eq!(report.tally.faults, [0; Fault::COUNT]);
         assert_eq!(report.tally.unreachable, 0);
     }
@@ -100,7 +106,7 @@ fn without_faults_nothing_goes_wrong() {
 /// If only one fault is enabled, no other occurs.
 #[test]
 #[ignore = "slow"]
-fn faults_come_alone_if_asked() {
+fn filter_injects_only_selected_fault() {
     for fault in Fault::ALL {
         // Faults with a crash as their occasion need crashes.
         let needs = if matches!(fault, Fault::Tear | Fault::Rot | Fault::Stale | Fault::Wipe) {
@@ -112,9 +118,7 @@ fn faults_come_alone_if_asked() {
             continue;
         }
         let faults = needs.with(fault, (0, u32::MAX));
-        let reports = (0..100).map(|seed| held(seed, Options { faults, ..Options::default() }));
-        let mut all = Tally::default();
-        reports.for_each(|report| all += report.tally);
+        let (_, all) = run_seeds(100, Options { faults, ..Options::default() });
         // Messages can overtake each other only if some are delayed.
         assert!(all.of(fault) > 0, "{}", fault.name());
         for other in Fault::ALL {
@@ -124,7 +128,7 @@ fn faults_come_alone_if_asked() {
 }
 
 #[test]
-fn filters_and_protocols_are_read() {
+fn protocol_names_are_parsed() {
     for protocol in Protocol::ALL {
         assert_eq!(protocol.to_string().parse(), Ok(protocol));
     }

@@ -71,7 +71,7 @@ enum Event {
         at: usize,
     },
     /// A node's disk has free space again.
-    Room {
+    DiskFreed {
         at: usize,
         starts: u64,
     },
@@ -81,7 +81,7 @@ enum Event {
         starts: u64,
         due: Box<Due>,
     },
-    Mend(Cut),
+    Heal(Cut),
     /// Time advances for every node, and faults may strike.
     Tick,
 }
@@ -132,7 +132,7 @@ struct Node {
     /// For how many more ticks its clock is stalled.
     stalled: u64,
     /// The nodes whose addresses it knows; used only if members change.
-    lines: BTreeSet<NodeId>,
+    known_peers: BTreeSet<NodeId>,
 }
 
 /// The options of the nodes if the subject uses the replicated log.
@@ -151,8 +151,8 @@ pub(super) struct World {
     /// The generator for decisions made once, or at the beginning of a phase.
     plan: Pcg64Mcg,
     clients: Pcg64Mcg,
-    wires: Pcg64Mcg,
-    chances: FaultRates,
+    network_rng: Pcg64Mcg,
+    fault_rates: FaultRates,
     /// The longest usual delay of a delayed message.
     delay: u64,
     /// Whether a node processes messages to itself at once, as in the driver; otherwise when they are saved.
@@ -177,7 +177,7 @@ pub(super) struct World {
     /// The healed nodes, where no fault strikes any more; empty in the fault phase.
     core: Vec<usize>,
     /// Whether each node is in the core.
-    spared: Vec<bool>,
+    is_healed: Vec<bool>,
     out: Out,
     hasher: DefaultHasher,
     subjects: Subjects,
@@ -200,7 +200,7 @@ impl World {
     pub(super) fn new(seed: u64, options: Options) -> Self {
         let mut plan = Pcg64Mcg::seed_from_u64(seed);
         let mut stream = || Pcg64Mcg::seed_from_u64(plan.random());
-        let (clients, wires) = (stream(), stream());
+        let (clients, network_rng) = (stream(), stream());
         let drawn = [3, 3, 4, 5, 5, 7][plan.random_range(0..6)];
         let count = options.nodes.unwrap_or(drawn).clamp(1, MAX_NODES);
         let spare = members::draw(seed, options.protocol);
@@ -208,9 +208,9 @@ impl World {
         let ids: Vec<NodeId> = (0..all).filter_map(|at| NodeId::new(FIRST_ID + at)).collect();
         let members = Members::new(ids.iter().copied().take(count as usize))
             .expect("there is at least one node, and none has the guest ID");
-        let chances = FaultRates::draw(&mut plan, options.faults);
+        let fault_rates = FaultRates::draw(&mut plan, options.faults);
         let (delay, eager) = (plan.random_range(1..=60), plan.random_bool(0.5));
-        let loss = chances.rate(Fault::Loss);
+        let loss = fault_rates.rate(Fault::Loss);
         let network = Network::new(ids.len(), || plan.random_range(0..=loss));
         let (changes, mut joining) = (spare.is_some(), spare.map(|(_, rng)| rng));
         let mut further: Option<Box<dyn Subject>> = None;
@@ -233,21 +233,23 @@ impl World {
             Protocol::Overlay => Box::new(overlay::OverlayChecker::new(members.clone(), &mut plan)),
         };
         let subjects: Vec<Box<dyn Subject>> = [Some(subject), further].into_iter().flatten().collect();
-        let replicated = subjects.iter().find_map(|subject| subject.strong()).map(|options| {
+        let replicated = subjects.iter().find_map(|subject| subject.replicated()).map(|options| {
             let batch = [1, 1, 2, 4][plan.random_range(0..4)];
             Replicated { options, batch }
         });
         let is_new = subjects.iter().all(|subject| subject.is_new());
-        let notices =
-            subjects.iter().any(|subject| subject.notices()).then(|| [0, 300, 900, 1000][plan.random_range(0..4)]);
+        let notices = subjects
+            .iter()
+            .any(|subject| subject.detects_exits())
+            .then(|| [0, 300, 900, 1000][plan.random_range(0..4)]);
         Self {
             seed,
             options,
             plan,
             clients,
-            wires,
-            is_lab: chances.rate(Fault::Restart) > 0,
-            chances,
+            network_rng,
+            is_lab: fault_rates.rate(Fault::Restart) > 0,
+            fault_rates,
             delay,
             eager,
             replicated,
@@ -255,7 +257,7 @@ impl World {
             notices,
             nodes: ids.iter().map(|&id| Node::new(id)).collect(),
             is_loss_repeated: false,
-            spared: vec![false; ids.len()],
+            is_healed: vec![false; ids.len()],
             members,
             changes,
             ids,
@@ -320,7 +322,7 @@ impl World {
         self.subjects.iter_mut().for_each(|subject| subject.set_time(now * TICK_MS));
     }
 
-    fn happen(&mut self) -> Verdict {
+    fn process_next_event(&mut self) -> Verdict {
         self.stop_if_wanted()?;
         // The next tick is always in the queue.
         let Some((time, event)) = self.queue.pop() else { return Ok(()) };
@@ -340,16 +342,16 @@ impl World {
             Event::Disconnect { at, peer } => self.input(at, Input::Disconnected(self.ids[peer])),
             Event::Recover { at } => self.start(at),
             Event::Resume { at } => self.resume(at),
-            Event::Room { at, starts } if self.nodes[at].starts == starts => {
+            Event::DiskFreed { at, starts } if self.nodes[at].starts == starts => {
                 self.set_disk_low(at, false);
                 Ok(())
             }
-            Event::Room { .. } => Ok(()),
+            Event::DiskFreed { .. } => Ok(()),
             Event::StateWritten { at, starts, due } if self.nodes[at].starts == starts => {
                 self.input(at, Input::Snapshot(due))
             }
             Event::StateWritten { .. } => Ok(()),
-            Event::Mend(cut) => {
+            Event::Heal(cut) => {
                 self.network.heal(&cut);
                 self.note(None, Kind::Mend, || About::text(format!("{:?} of {:?}", cut.shape, cut.order)));
                 Ok(())
@@ -368,7 +370,7 @@ impl World {
             if self.network.cut(&cut) {
                 self.tally.count(Fault::Cut);
                 self.note(None, Kind::Cut, || About::text(format!("{:?} of {:?}", cut.shape, cut.order)));
-                self.queue.push(self.now + fault_rng.within(1..=200), Event::Mend(cut));
+                self.queue.push(self.now + fault_rng.within(1..=200), Event::Heal(cut));
             }
         }
         if self.core.is_empty()
@@ -393,7 +395,7 @@ impl World {
             let call = if core.is_empty() {
                 subject.next_call(&self.ids, &mut self.clients)
             } else {
-                subject.urge(&core, &mut self.clients)
+                subject.next_probe(&core, &mut self.clients)
             };
             if let Some((node, call)) = call {
                 self.input(index(node), Input::Call(call))?;
@@ -444,7 +446,7 @@ impl World {
 
     /// Whether the fault strikes; never at healed nodes.
     fn strikes(&mut self, fault: Fault, at: Option<usize>) -> Option<FaultRng> {
-        if at.is_some_and(|at| self.spared[at]) { None } else { self.chances.strikes(fault) }
+        if at.is_some_and(|at| self.is_healed[at]) { None } else { self.fault_rates.strikes(fault) }
     }
 
     /// Adds an event to the trace, if one is recorded.
@@ -476,7 +478,7 @@ impl Node {
             inbox: Vec::new(),
             missed_ticks: 0,
             stalled: 0,
-            lines: BTreeSet::new(),
+            known_peers: BTreeSet::new(),
         }
     }
 

@@ -6,7 +6,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::{Checked, Contradiction, Writes, Written, are_told, possible};
+use super::{Checked, Contradiction, Writes, Written, branches_of, matches_events};
 use crate::{Answer, Change, Op, Operation};
 
 /// One watch's events at a revision. It has no changes if the watch passed the revision without an event.
@@ -18,8 +18,8 @@ struct Report<'a> {
 
 impl<'a> Writes<'a> {
     /// Adds the revealed revisions, and removes the writes that are certain to have made them from the open ones.
-    pub(super) fn attribute(&mut self, looks: &'a [Operation]) -> Checked<'a> {
-        let reports = self.reports(looks);
+    pub(super) fn attribute(&mut self, queries: &'a [Operation]) -> Checked<'a> {
+        let reports = self.reports(queries);
         let (mut matching, mut fitting) = (Matching::default(), Vec::new());
         for (&revision, reports) in &reports {
             let candidates = self.candidates(revision, reports)?;
@@ -53,12 +53,13 @@ impl<'a> Writes<'a> {
     }
 
     /// The reports of each revision that no response to a write has named. The first is the earliest with changes.
-    fn reports(&self, looks: &'a [Operation]) -> BTreeMap<u64, Vec<Report<'a>>> {
+    fn reports(&self, queries: &'a [Operation]) -> BTreeMap<u64, Vec<Report<'a>>> {
         let mut watches = Vec::new();
-        for look in looks {
-            if let (Op::Watch { prefixes, since }, Some(Answer::Changed { changes, next })) = (&look.op, look.answer())
+        for watch in queries {
+            if let (Op::Watch { prefixes, since }, Some(Answer::Changed { changes, next })) =
+                (&watch.op, watch.answer())
             {
-                watches.push((look, prefixes, changes, *since, *next));
+                watches.push((watch, prefixes, changes, *since, *next));
             }
         }
         watches.sort_by_key(|(watch, ..)| watch.ended());
@@ -84,7 +85,7 @@ impl<'a> Writes<'a> {
     fn candidates(&self, revision: u64, reports: &[Report<'a>]) -> Checked<'a, Vec<(usize, Written<'a>)>> {
         let mut candidates = Vec::new();
         for (index, &by) in self.open.iter().enumerate() {
-            let branches = possible(&by.op).into_iter().map(|made| Written { by, made: self.followed(made) });
+            let branches = branches_of(&by.op).into_iter().map(|made| Written { by, made: self.non_ephemeral(made) });
             candidates.extend(branches.filter(|written| reports[0].fits(written)).map(|written| (index, written)));
         }
         for report in &reports[1..] {
@@ -101,7 +102,7 @@ impl<'a> Writes<'a> {
 
 impl Report<'_> {
     fn fits(&self, written: &Written<'_>) -> bool {
-        written.by.invoked < self.watch.ended() && are_told(self.changes, &written.made, self.prefixes, true)
+        written.by.invoked < self.watch.ended() && matches_events(self.changes, &written.made, self.prefixes, true)
     }
 }
 

@@ -71,9 +71,9 @@ impl Model for Board {
         }
     }
 
-    fn leads_to(&self, state: &Posts, look: &Call<'_>) -> bool {
-        let Some(Answer::Listed { posts }) = look.answer() else { return true };
-        let is_like = |(standing, shown): (&LivePost, &Post)| standing.is_like(shown);
+    fn leads_to(&self, state: &Posts, read: &Call<'_>) -> bool {
+        let Some(Answer::Listed { posts }) = read.answer() else { return true };
+        let is_like = |(live, shown): (&LivePost, &Post)| live.is_like(shown);
         posts.len() >= state.posts.len() && state.posts.iter().zip(posts).all(is_like)
     }
 }
@@ -103,9 +103,9 @@ impl Posts {
         }
         let mut after = self.clone();
         for (at, shown) in shown.iter().enumerate() {
-            let standing = after.posts.get_mut(at).filter(|standing| standing.is_like(shown))?;
-            if standing.id.is_none() {
-                standing.id = Some(shown.id.as_str().into());
+            let live = after.posts.get_mut(at).filter(|live| live.is_like(shown))?;
+            if live.id.is_none() {
+                live.id = Some(shown.id.as_str().into());
                 after.uses(&shown.id)?;
             }
         }

@@ -10,7 +10,7 @@ use crate::{Answer, Op};
 #[derive(Debug, Clone, Copy, Default)]
 pub struct TextFile;
 
-/// Its content, if it exists. Shared, because a search keeps many states.
+/// The content of a file, if it exists. Shared, because a search keeps many states.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Text(Option<Arc<str>>);
 
@@ -37,8 +37,8 @@ impl Model for TextFile {
         }
     }
 
-    fn leads_to(&self, state: &Text, look: &Call<'_>) -> bool {
-        match (&state.0, look.answer()) {
+    fn leads_to(&self, state: &Text, read: &Call<'_>) -> bool {
+        match (&state.0, read.answer()) {
             (Some(_), Some(Answer::Absent)) => false,
             (Some(before), Some(Answer::Content { text })) => text.starts_with(&**before),
             _ => true,

@@ -60,7 +60,7 @@ impl Entry {
     }
 
     fn write(&self, value: &str, answer: Option<&Answer>) -> Option<Self> {
-        Some(Self { value: Some(value.to_owned()), version: self.version.next(told(answer))? })
+        Some(Self { value: Some(value.to_owned()), version: self.version.next(reported(answer))? })
     }
 
     fn compare_and_set(&self, expected: u64, value: &str, answer: Option<&Answer>) -> Option<Self> {
@@ -76,10 +76,10 @@ impl Entry {
     }
 
     fn remove(&self, answer: Option<&Answer>) -> Option<Self> {
-        let version = match (answer, told(answer)) {
+        let version = match (answer, reported(answer)) {
             (Some(Answer::Absent), _) => return self.absent(),
             (_, None) => self.version,
-            (_, told) => self.version.next(told)?,
+            (_, reported) => self.version.next(reported)?,
         };
         Some(Self { value: None, version })
     }
@@ -104,7 +104,7 @@ impl Entry {
     }
 }
 
-const fn told(answer: Option<&Answer>) -> Option<u64> {
+const fn reported(answer: Option<&Answer>) -> Option<u64> {
     match answer {
         Some(Answer::Written { version }) => Some(*version),
         _ => None,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use super::key::Entry;
-use super::lock::{lasts_until_ns, may_be_over};
+use super::lock::{lasts_until_ns, may_have_expired};
 use super::{Call, Model};
 use crate::{Answer, Held, Op};
 
@@ -66,7 +66,7 @@ impl Model for Keys {
 
     /// A call cannot follow an expiry that is later than its response.
     fn is_in_time(&self, state: &Entries, call: &Call<'_>) -> bool {
-        may_be_over(state.time_ns, call)
+        may_have_expired(state.time_ns, call)
     }
 }
 
@@ -81,7 +81,7 @@ impl Entries {
         if next != entry {
             after.keys.insert(key.to_owned(), next);
         }
-        if !op.is_look() && !answer.is_some_and(Answer::is_refusal) {
+        if !op.is_read() && !answer.is_some_and(Answer::is_refusal) {
             after.bound.remove(key);
         }
         Some(after)
@@ -89,30 +89,30 @@ impl Entries {
 
     /// The state after an operation that names a session.
     fn with_session(&self, session: &str, call: &Call<'_>) -> Option<Self> {
-        let life = self.sessions.get(session).copied();
+        let lifetime = self.sessions.get(session).copied();
         if call.answer() == Some(&Answer::NotHeld) {
-            return life.is_none().then(|| self.clone());
+            return lifetime.is_none().then(|| self.clone());
         }
         let mut after = self.clone();
         let ttl_ms = match call.op() {
-            Op::OpenSession { .. } if life.is_some() => return None,
+            Op::OpenSession { .. } if lifetime.is_some() => return None,
             Op::OpenSession { ttl_ms, .. } => *ttl_ms,
             Op::EndSession { .. } => {
-                after.time_ns = self.time_ns.max(life?.until_ns);
+                after.time_ns = self.time_ns.max(lifetime?.until_ns);
                 return after.without(session);
             }
             Op::CloseSession { .. } => {
-                life?;
+                lifetime?;
                 return after.without(session);
             }
-            _ => life?.ttl_ms,
+            _ => lifetime?.ttl_ms,
         };
         if let Op::PutFor { key, value, .. } = call.op() {
             let put = Op::Put { key: key.clone(), value: value.clone() };
             after = after.step(&put, call.answer())?;
             after.bound.insert(key.clone(), session.to_owned());
         }
-        let until_ns = lasts_until_ns(call, ttl_ms).max(life.map_or(0, |life| life.until_ns));
+        let until_ns = lasts_until_ns(call, ttl_ms).max(lifetime.map_or(0, |lifetime| lifetime.until_ns));
         after.sessions.insert(session.to_owned(), SessionLifetime { ttl_ms, until_ns });
         Some(after)
     }

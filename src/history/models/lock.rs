@@ -37,7 +37,7 @@ struct Grant {
     owner: String,
     token: Monotonic,
     /// The maximum number of concurrent holders.
-    most: u64,
+    limit: u64,
     /// The earliest time at which it may expire.
     lasts_until_ns: u64,
     /// Whether the owner has learned that it holds the lock.
@@ -55,8 +55,8 @@ impl Model for Lock {
         match (call.op(), call.answer()) {
             (Op::Acquire { .. }, Some(Answer::Busy)) => (!state.grants.is_empty()).then(|| state.clone()),
             (Op::Acquire { owner, ttl_ms, shared, holders, .. }, answer) => {
-                let most = if *shared { u64::MAX } else { holders.unwrap_or(1) };
-                state.acquire(call, (owner, most), *ttl_ms, answer)
+                let limit = if *shared { u64::MAX } else { holders.unwrap_or(1) };
+                state.acquire(call, (owner, limit), *ttl_ms, answer)
             }
             (Op::Renew { owner, token, .. } | Op::Release { owner, token, .. }, Some(Answer::NotHeld)) => {
                 match state.held_by(owner, *token) {
@@ -83,15 +83,15 @@ impl LockState {
     fn acquire(
         &self,
         call: &Call<'_>,
-        (owner, most): (&str, u64),
+        (owner, limit): (&str, u64),
         ttl_ms: u64,
         answer: Option<&Answer>,
     ) -> Option<Self> {
-        let told = match answer {
+        let reported = match answer {
             Some(Answer::Granted { token }) => Some(*token),
             _ => None,
         };
-        if let Some((at, mut held)) = told.and_then(|token| self.held_by(owner, token)) {
+        if let Some((at, mut held)) = reported.and_then(|token| self.held_by(owner, token)) {
             // The new TTL may replace a longer one.
             let grant = &mut held.grants[at];
             grant.lasts_until_ns = grant.lasts_until_ns.min(lasts_until_ns(call, ttl_ms));
@@ -99,18 +99,18 @@ impl LockState {
         }
         // Exclusive grants and those with another limit must have ended. A holder that gets a new token has lost the
         // old one.
-        let is_gone = |grant: &Grant| grant.most != most || most == 1;
+        let is_gone = |grant: &Grant| grant.limit != limit || limit == 1;
         let mut after = self.without(call, |_, grant| is_gone(grant) && grant.owner != owner)?;
-        let is_received = told.is_some() || after.grants.iter().any(|grant| is_gone(grant) && grant.is_received);
+        let is_received = reported.is_some() || after.grants.iter().any(|grant| is_gone(grant) && grant.is_received);
         after.grants.retain(|grant| !is_gone(grant));
         // Any other grant may have expired too, if its TTL has passed.
-        let certain = after.grants.iter().filter(|grant| !grant.may_be_over(call)).count() as u64;
-        if certain >= most {
+        let certain = after.grants.iter().filter(|grant| !grant.may_have_expired(call)).count() as u64;
+        if certain >= limit {
             return None;
         }
-        after.token = self.token.next(told)?;
+        after.token = self.token.next(reported)?;
         let lasts_until_ns = lasts_until_ns(call, ttl_ms);
-        after.grants.push(Grant { owner: owner.to_owned(), token: after.token, most, lasts_until_ns, is_received });
+        after.grants.push(Grant { owner: owner.to_owned(), token: after.token, limit, lasts_until_ns, is_received });
         Some(after)
     }
 
@@ -133,19 +133,19 @@ impl LockState {
         let (gone, stay): (Vec<_>, Vec<_>) =
             self.grants.iter().enumerate().partition(|(at, grant)| is_gone(*at, grant));
         let grants = stay.into_iter().map(|(_, grant)| grant.clone()).collect();
-        gone.iter().all(|(_, grant)| grant.may_be_over(call)).then_some(Self { grants, token: self.token })
+        gone.iter().all(|(_, grant)| grant.may_have_expired(call)).then_some(Self { grants, token: self.token })
     }
 }
 
 impl Grant {
     /// Whether the grant can have ended when this call takes effect.
-    fn may_be_over(&self, call: &Call<'_>) -> bool {
-        !self.is_received || may_be_over(self.lasts_until_ns, call)
+    fn may_have_expired(&self, call: &Call<'_>) -> bool {
+        !self.is_received || may_have_expired(self.lasts_until_ns, call)
     }
 }
 
 /// Whether `lasts_until_ns` can have passed when the call takes effect.
-pub(super) fn may_be_over(lasts_until_ns: u64, call: &Call<'_>) -> bool {
+pub(super) fn may_have_expired(lasts_until_ns: u64, call: &Call<'_>) -> bool {
     let ends_ns = call.returned().map_or(u64::MAX, |(at, _)| at.time_ns);
     ends_ns.saturating_add(TICK_NS) >= lasts_until_ns
 }

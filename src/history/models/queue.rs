@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::lock::{lasts_until_ns, may_be_over};
+use super::lock::{lasts_until_ns, may_have_expired};
 use super::{Call, Model, Monotonic};
 use crate::{Answer, Op, Post};
 
@@ -55,9 +55,10 @@ impl Model for Queue {
                 return state.items.iter().all(|item| item.taken.is_some()).then(|| state.clone());
             }
             (Op::Take { ttl_ms, .. }, answer) => {
-                let told = if let Some(Answer::Taken { item, token }) = answer { Some((item, *token)) } else { None };
+                let reported =
+                    if let Some(Answer::Taken { item, token }) = answer { Some((item, *token)) } else { None };
                 let is_known = |post: &Post| state.items.iter().any(|item| item.id.as_ref() == Some(&post.id));
-                let is_it = |item: &Item| match told {
+                let is_it = |item: &Item| match reported {
                     Some((post, _)) if is_known(post) => item.id.as_ref() == Some(&post.id),
                     Some((post, _)) => item.id.is_none() && item.value == post.text,
                     None => item.taken.is_none(),
@@ -65,12 +66,12 @@ impl Model for Queue {
                 // Every earlier item must be claimed, although that claim may have expired unobserved.
                 let at = after.items.iter().position(|item| is_it(item) || item.taken.is_none())?;
                 let item = after.items.get_mut(at).filter(|item| is_it(item))?;
-                if item.taken.as_ref().is_some_and(|taken| !may_be_over(taken.lasts_until_ns, call)) {
+                if item.taken.as_ref().is_some_and(|taken| !may_have_expired(taken.lasts_until_ns, call)) {
                     return None;
                 }
-                after.token = state.token.next(told.map(|(_, token)| token))?;
-                item.id = told.map_or_else(|| item.id.take(), |(post, _)| Some(post.id.clone()));
-                let lasts_until_ns = lasts_until_ns(call, if told.is_some() { *ttl_ms } else { 0 });
+                after.token = state.token.next(reported.map(|(_, token)| token))?;
+                item.id = reported.map_or_else(|| item.id.take(), |(post, _)| Some(post.id.clone()));
+                let lasts_until_ns = lasts_until_ns(call, if reported.is_some() { *ttl_ms } else { 0 });
                 item.taken = Some(Taken { token: after.token, lasts_until_ns });
             }
             (Op::Acknowledge { token, .. }, answer) => {
@@ -80,7 +81,7 @@ impl Model for Queue {
                 match (at, answer) {
                     (Some(at), Some(Answer::NotHeld)) => {
                         let taken = after.items[at].taken.take()?;
-                        return may_be_over(taken.lasts_until_ns, call).then_some(after);
+                        return may_have_expired(taken.lasts_until_ns, call).then_some(after);
                     }
                     (None, Some(Answer::NotHeld)) => {}
                     (at, _) => _ = after.items.remove(at?),

@@ -9,7 +9,7 @@ use crate::{Answer, Op};
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Register;
 
-/// Its value.
+/// The value of a register.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct RegisterState(Option<String>);
 

@@ -64,7 +64,7 @@ fn events() -> Vec<Event> {
 }
 
 #[test]
-fn what_is_written_is_read() {
+fn written_history_round_trips() {
     let events = events();
     let lines: Vec<String> = events.iter().map(|event| serde_json::to_string(event).unwrap()).collect();
     let history = History::read(Cursor::new(format!("{FIRST}{}\n", lines.join("\n")))).unwrap();
@@ -75,7 +75,7 @@ fn what_is_written_is_read() {
 }
 
 #[test]
-fn lines_read_as_documented() {
+fn line_format_matches_documentation() {
     let line = serde_json::to_string(&Event::Invoke { process: 3, time_ns: 1200, op: put("1") }).unwrap();
     assert_eq!(line, r#"{"type":"invoke","process":3,"time_ns":1200,"op":"kv.put","key":"a","value":"1"}"#);
     let answer = Answer::Written { version: 1 };
@@ -92,7 +92,7 @@ fn lines_read_as_documented() {
 }
 
 #[test]
-fn what_is_wrong_is_named_by_its_line() {
+fn read_errors_name_their_line() {
     let get = r#"{"type":"invoke","process":1,"time_ns":5,"op":"kv.get","key":"a"}"#;
     let append = |process| {
         let append = r#""append":[{"list":"x","element":"1"}]"#;

@@ -54,7 +54,7 @@ impl Model for Serial {
     }
 }
 
-/// What an operation does, how long before and after its effect it began and ended, and whether it got an answer.
+/// An operation, how long before and after its effect it began and ended, and whether it completed.
 type Planned = ((Vec<String>, Vec<String>, bool), (usize, usize, bool));
 
 fn planned() -> impl Strategy<Value = Planned> {
@@ -66,25 +66,25 @@ fn planned() -> impl Strategy<Value = Planned> {
 /// Runs the operations in order. They overlap, but each takes effect between its events, so some order explains them.
 fn executed(plan: Vec<Planned>) -> Vec<Operation> {
     let mut contents = Contents::default();
-    let place = |time: usize, at: usize| time * 16 + at;
+    let position_of = |time: usize, at: usize| time * 16 + at;
     let mut operations = Vec::new();
-    for (at, ((read, append, refused), (before, after, heard))) in plan.into_iter().enumerate() {
+    for (at, ((read, append, refused), (before, after, returns))) in plan.into_iter().enumerate() {
         let append: Vec<Element> = append.into_iter().map(|list| Element { list, element: at.to_string() }).collect();
-        let refused = refused && !append.is_empty() && heard;
+        let refused = refused && !append.is_empty() && returns;
         let answer = Answer::Lists { lists: contents.read(&read), refused };
         if !refused {
             contents.append(&append);
         }
         let effect = 20 + 4 * at;
-        let end = heard.then(|| (place(effect + after, at) + 8, answer));
-        operations.push(operation(at as u64, Op::Lists { read, append }, place(effect - before, at), end));
+        let end = returns.then(|| (position_of(effect + after, at) + 8, answer));
+        operations.push(operation(at as u64, Op::Lists { read, append }, position_of(effect - before, at), end));
     }
     operations.sort_by_key(|operation| operation.invoked);
     operations
 }
 
 /// Falsifies one read: drops an element, reverses the order, or adds an element too early.
-fn lie(operations: &mut [Operation], at: prop::sample::Index, which: u8) {
+fn falsify(operations: &mut [Operation], at: prop::sample::Index, which: u8) {
     let answered = operations.iter_mut().filter_map(|operation| operation.returned.as_mut());
     let mut read: Vec<&mut Vec<String>> = answered
         .flat_map(|(_, answer)| match answer {
@@ -113,18 +113,18 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1000, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_happened_to_lists_is_valid(plan in vec(planned(), 1..40)) {
+    fn sequential_list_executions_are_valid(plan in vec(planned(), 1..40)) {
         let operations = executed(plan);
         prop_assert!(!is_invalid(&operations), "{operations:#?}");
     }
 
     #[test]
-    fn circles_are_found_as_an_exhaustive_checker_finds_them(
+    fn cycle_detection_agrees_with_exhaustive_checker(
         plan in vec(planned(), 2..7),
         (at, which) in (any::<prop::sample::Index>(), 0..4_u8),
     ) {
         let mut operations = executed(plan);
-        lie(&mut operations, at, which);
+        falsify(&mut operations, at, which);
         prop_assert_eq!(is_invalid(&operations), !exhaustive(&Serial, &operations));
     }
 }

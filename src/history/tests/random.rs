@@ -5,7 +5,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::super::models::{Board, Call, Decision, Key, Keys, Lock, Model, Queue, Register, TextFile};
-use super::super::objects::with_ends;
+use super::super::objects::with_expiries;
 use super::super::search::{Budget, SearchResult, search};
 use super::*;
 
@@ -16,7 +16,7 @@ struct Planned {
     op: Op,
     before: usize,
     after: usize,
-    heard: bool,
+    returns: bool,
 }
 
 fn value() -> impl Strategy<Value = String> {
@@ -34,8 +34,8 @@ fn key_op() -> impl Strategy<Value = Op> {
 }
 
 fn planned(op: impl Strategy<Value = Op>) -> impl Strategy<Value = Planned> {
-    let heard = prop::bool::weighted(0.75);
-    (op, 0..12_usize, 0..12_usize, heard).prop_map(|(op, before, after, heard)| Planned { op, before, after, heard })
+    let inputs = (op, 0..12_usize, 0..12_usize, prop::bool::weighted(0.75));
+    inputs.prop_map(|(op, before, after, returns)| Planned { op, before, after, returns })
 }
 
 /// A minimal implementation of a key, to compare with the model.
@@ -78,7 +78,7 @@ fn executed(plan: &[Planned]) -> Vec<Operation> {
         let effect = 20 + 4 * at;
         events.push((effect - planned.before, at, false));
         answers.push(plain.run(&planned.op));
-        if planned.heard {
+        if planned.returns {
             events.push((effect + planned.after, at, true));
         }
     }
@@ -129,13 +129,13 @@ fn searched<M: Model>(model: &M, operations: &[Operation]) -> bool {
 }
 
 /// Asserts that both checkers agree, and that the counterexample of an invalid history is invalid by itself.
-fn judge<M: Model>(model: &M, operations: &[Operation]) -> bool {
-    let is_valid = searched(model, &with_ends(operations));
-    assert_eq!(is_valid, exhaustive(model, &with_ends(operations)));
+fn assert_checkers_agree<M: Model>(model: &M, operations: &[Operation]) -> bool {
+    let is_valid = searched(model, &with_expiries(operations));
+    assert_eq!(is_valid, exhaustive(model, &with_expiries(operations)));
     let report = check(&history(operations.to_vec()), Options::default()).unwrap();
     assert_eq!(report.is_valid(), is_valid);
     for witness in report.witnesses() {
-        assert!(!exhaustive(model, &with_ends(&witness.operations)), "{witness}");
+        assert!(!exhaustive(model, &with_expiries(&witness.operations)), "{witness}");
         assert!(witness.operations.contains(&witness.culprit), "{witness}");
     }
     is_valid
@@ -148,10 +148,10 @@ fn tiny(op: impl Strategy<Value = (Op, Answer)>) -> impl Strategy<Value = Vec<Op
         let mut operations: Vec<Operation> = drawn
             .into_iter()
             .enumerate()
-            .map(|(at, ((op, answer), began, length, heard))| {
+            .map(|(at, ((op, answer), began, length, returns))| {
                 // Every event has its own position; the order does not depend on the operation's index.
-                let place = |time: usize| time * 8 + (at * 5 + time) % 7;
-                operation(at as u64, op, place(began), heard.then(|| (place(began + length), answer)))
+                let position_of = |time: usize| time * 8 + (at * 5 + time) % 7;
+                operation(at as u64, op, position_of(began), returns.then(|| (position_of(began + length), answer)))
             })
             .collect();
         operations.sort_by_key(|operation| operation.invoked);
@@ -272,73 +272,73 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 600, ..ProptestConfig::default() })]
 
     #[test]
-    fn what_happened_is_valid(plan in vec(planned(key_op()), 1..60)) {
+    fn sequential_key_executions_are_valid(plan in vec(planned(key_op()), 1..60)) {
         let operations = executed(&plan);
         prop_assert!(searched(&Key, &operations), "{operations:#?}");
     }
 
     #[test]
-    fn a_false_answer_is_found_as_an_exhaustive_checker_finds_it(
+    fn verdict_on_falsified_read_agrees_with_exhaustive_checker(
         plan in vec(planned(key_op()), 2..7),
-        place in any::<prop::sample::Index>(),
-        (lie, version) in (value(), prop::option::of(1..4_u64)),
+        index in any::<prop::sample::Index>(),
+        (falsify, version) in (value(), prop::option::of(1..4_u64)),
     ) {
         let mut operations = executed(&plan);
         let reads: Vec<usize> =
             (0..operations.len()).filter(|&at| operations[at].op == get() && operations[at].returned.is_some()).collect();
         if !reads.is_empty() {
-            let returned = operations[reads[place.index(reads.len())]].returned.as_mut();
-            returned.unwrap().1 = Answer::Found { value: lie, version };
+            let returned = operations[reads[index.index(reads.len())]].returned.as_mut();
+            returned.unwrap().1 = Answer::Found { value: falsify, version };
         }
-        judge(&Key, &operations);
+        assert_checkers_agree(&Key, &operations);
     }
 
     #[test]
     fn tiny_keys(operations in tiny(key_pair())) {
-        judge(&Key, &operations);
+        assert_checkers_agree(&Key, &operations);
     }
 
     #[test]
     fn tiny_registers(operations in tiny(register_pair())) {
-        judge(&Register, &operations);
+        assert_checkers_agree(&Register, &operations);
     }
 
     #[test]
     fn tiny_decisions(operations in tiny(decision_pair())) {
-        judge(&Decision, &operations);
+        assert_checkers_agree(&Decision, &operations);
     }
 
     #[test]
     fn tiny_files(operations in tiny(file_pair())) {
-        judge(&TextFile, &operations);
+        assert_checkers_agree(&TextFile, &operations);
     }
 
     #[test]
     fn tiny_boards(operations in tiny(board_pair())) {
-        judge(&Board, &operations);
+        assert_checkers_agree(&Board, &operations);
     }
 
     #[test]
     fn tiny_locks(operations in tiny(lock_pair())) {
-        judge(&Lock, &operations);
+        assert_checkers_agree(&Lock, &operations);
     }
 
     #[test]
     fn tiny_sessions(operations in tiny(session_pair())) {
         // Otherwise the key is an object of its own.
         prop_assume!(operations.iter().any(|operation| matches!(operation.op, Op::PutFor { .. })));
-        judge(&Keys, &operations);
+        assert_checkers_agree(&Keys, &operations);
     }
 
     #[test]
     fn tiny_queues(operations in tiny(queue_pair())) {
-        judge(&Queue, &operations);
+        assert_checkers_agree(&Queue, &operations);
     }
 }
 
 /// Ensures that the random tests are meaningful: valid and invalid histories are both common.
 #[test]
-fn tiny_histories_are_of_both_kinds() {
+fn tiny_histories_include_valid_and_invalid_ones() {
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;
 

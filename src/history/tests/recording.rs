@@ -40,7 +40,7 @@ fn record(recorder: &Recorder) {
 }
 
 #[test]
-fn what_threads_did_is_recorded_and_valid() {
+fn concurrent_operations_are_recorded_as_valid_history() {
     let recorder = Recorder::new();
     record(&recorder);
     let history = recorder.history().unwrap();
@@ -50,7 +50,7 @@ fn what_threads_did_is_recorded_and_valid() {
 }
 
 #[test]
-fn the_file_holds_what_was_recorded() {
+fn history_file_matches_recording() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.jsonl");
     let recorder = Recorder::to_file(&path).unwrap();
@@ -69,7 +69,7 @@ fn the_file_holds_what_was_recorded() {
 }
 
 #[test]
-fn an_answer_that_cannot_be_is_named() {
+fn result_of_wrong_kind_is_reported() {
     let recorder = Recorder::new();
     recorder.process().invoke(get()).returned(Answer::Busy);
     let (position, error) = recorder.history().unwrap_err();

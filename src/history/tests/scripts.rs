@@ -28,7 +28,7 @@ impl Interpreter for Checked {
 }
 
 #[test]
-fn known_histories_are_told_apart() {
+fn known_histories_get_expected_verdicts() {
     let mut checked = Checked::default();
     scripts::list(&["histories"]).iter().for_each(|script| scripts::run(&mut checked, script));
     let in_folder = |folder: &'static str| {

@@ -22,7 +22,7 @@ fn busy(rounds: usize, clients: usize) -> Vec<Operation> {
 }
 
 /// The client of every write gives up, and the write takes effect only after the next one has begun.
-fn forsaken(count: usize) -> Vec<Operation> {
+fn abandoned_writes(count: usize) -> Vec<Operation> {
     let mut operations = Vec::new();
     for number in 0..count {
         let at = number * 6;
@@ -68,14 +68,14 @@ fn only(report: &Report) -> &ObjectReport {
 fn large_histories_take_few_steps() {
     let report = check(&history(busy(300, 8)), Options::default()).unwrap();
     assert!(report.is_valid(), "{report:?}");
-    let report = check(&history(forsaken(300)), Options::default()).unwrap();
+    let report = check(&history(abandoned_writes(300)), Options::default()).unwrap();
     assert!(report.is_valid(), "{report:?}");
     let report = check(&history(appended(100, 6)), Options::default()).unwrap();
     assert!(report.is_valid(), "{report:?}");
 }
 
 #[test]
-fn a_lost_line_is_found_among_many() {
+fn lost_append_is_found_in_long_history() {
     let mut operations = appended(30, 4);
     let Some((_, Answer::Content { text })) = &mut operations.last_mut().unwrap().returned else { panic!("no read") };
     *text = text.replace("17-1\n", "");
@@ -98,8 +98,8 @@ fn the_budget_ends_a_search() {
 #[test]
 fn a_witness_is_found_among_many_operations() {
     let mut operations = busy(40, 4);
-    let place = operations.iter().position(|operation| operation.answer() == Some(&found("30-0"))).unwrap();
-    operations[place].returned.as_mut().unwrap().1 = found("17-2");
+    let index = operations.iter().position(|operation| operation.answer() == Some(&found("30-0"))).unwrap();
+    operations[index].returned.as_mut().unwrap().1 = found("17-2");
     let report = check(&history(operations), Options::default()).unwrap();
     let Verdict::Invalid(witness) = &only(&report).verdict else { panic!("{report:?}") };
     // The read value, and one read or write in between that excludes it.
@@ -110,7 +110,7 @@ fn a_witness_is_found_among_many_operations() {
 }
 
 #[test]
-fn objects_are_checked_apart() {
+fn objects_are_checked_independently() {
     let mut operations = Vec::new();
     for key in 0..50 {
         let (key, at) = (format!("k{key}"), key * 4);

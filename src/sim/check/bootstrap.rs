@@ -10,7 +10,7 @@ use synod_protocol::quorum::Members;
 use synod_protocol::recovery::state::PeerState;
 use synod_protocol::types::NodeId;
 
-use super::view::{Health, View, strong};
+use super::view::{Health, View, replicated};
 
 pub(crate) const LISTENS: &str = "a node that finds itself alone first listens for former peers";
 /// How long an empty node listens, less the ticks of a late turn.
@@ -90,7 +90,7 @@ impl Witnesses {
             other == host.id() && is_unused || filled.is_none_or(|filled| filled > node.started)
         };
         let bootstraps = !host.recovery().memory().cluster.is_used && host.members().iter().all(was_empty);
-        let is_alone = strong(host).log().members().iter().eq([host.id()]);
+        let is_alone = replicated(host).log().members().iter().eq([host.id()]);
         let is_second = self.has_lost_data || node.was_wiped && (is_alone || host.members() != initial);
         let is_witness = |peer: &NodeId| self.nodes.get(peer).is_some_and(|it| it.was_used) && !was_empty(*peer);
         bootstraps && is_second && !node.reached_by.iter().any(is_witness)

@@ -56,7 +56,7 @@ mod rule {
 const LATE_TICKS: u64 = 900;
 /// After that, all healed nodes must follow one coordinator within this time.
 const SOON_TICKS: u64 = 100;
-/// They must then keep it for this time.
+/// The minimum time for which that coordinator must then remain.
 const KEPT_TICKS: u64 = 10 * SOON_TICKS;
 /// The limit on election messages in a healed cluster until it has its coordinator, in units of n².
 const C: u64 = 16;
@@ -70,7 +70,7 @@ pub(crate) struct ElectionChecker {
     members: Members,
     options: strong::Options,
     /// Forced elections and appended entries per thousand ticks.
-    hands: u32,
+    election_rate: u32,
     entries: u32,
     next_request: u64,
     epochs: BTreeMap<EpochKey, Epoch>,
@@ -87,7 +87,7 @@ struct Epoch {
     /// The coordinator, and its boot number.
     coordinator: Option<(NodeId, u64)>,
     /// The boot in which its owner campaigned for it.
-    asked: Option<u64>,
+    campaigned: Option<u64>,
 }
 
 /// The last observed state of a node.
@@ -99,7 +99,7 @@ struct Seen {
     /// The epoch that it has promised on disk.
     promised: Option<EpochKey>,
     /// The last epoch that it campaigned for.
-    asked: Option<EpochKey>,
+    campaigned: Option<EpochKey>,
 }
 
 /// A healed core.
@@ -119,7 +119,7 @@ impl ElectionChecker {
         let options = strong::Options { bully, log: LogOptions::default(), snapshots: Snapshots::default() };
         Self {
             options,
-            hands: [0, 5, 30][rng.random_range(0..3)],
+            election_rate: [0, 5, 30][rng.random_range(0..3)],
             entries: [0, 50, 300][rng.random_range(0..3)],
             next_request: 0,
             epochs: BTreeMap::new(),
@@ -135,20 +135,20 @@ impl ElectionChecker {
     }
 
     /// Checks that a node campaigns for increasing epochs, and never for the same one in two boots.
-    fn asks(&mut self, who: NodeIdentity, epoch: Ballot) -> Verdict {
+    fn check_campaign(&mut self, who: NodeIdentity, epoch: Ballot) -> Verdict {
         let key = (who.generation, epoch);
-        let starts = *self.epochs.entry(key).or_default().asked.get_or_insert(who.starts);
+        let starts = *self.epochs.entry(key).or_default().campaigned.get_or_insert(who.starts);
         ensure(starts == who.starts, rule::EPOCHS_GROW, || {
             format!("{} campaigns for {epoch}, which it already used in boot {starts}", who.node)
         })?;
-        let before = self.seen(who.node).asked.replace(key);
+        let before = self.seen(who.node).campaigned.replace(key);
         ensure(before <= Some(key), rule::EPOCHS_GROW, || {
             format!("{} campaigns for {epoch} after {before:?}", who.node)
         })
     }
 
     /// Checks that a majority has promised the epoch of a coordinator that a node recognises.
-    fn used(&mut self, node: NodeId, key: EpochKey) -> Verdict {
+    fn check_promised(&mut self, node: NodeId, key: EpochKey) -> Verdict {
         let majority = self.members.majority();
         let promised = &self.epochs.entry(key).or_default().promised;
         ensure(promised.len() >= majority, rule::MAJORITY, || {
@@ -177,11 +177,11 @@ impl ElectionChecker {
         let all = healing.core.len() == self.members.len();
         // Outside the core, forced elections and pre-emption continue, and a node that learns of one becomes a
         // candidate too.
-        let restless = self.options.bully.preempt || (self.hands > 0 && !all);
-        agreed && !outbid && healing.core.contains(&key.1.node) && (!restless || (all && by_rank))
+        let may_be_replaced = self.options.bully.preempt || (self.election_rate > 0 && !all);
+        agreed && !outbid && healing.core.contains(&key.1.node) && (!may_be_replaced || (all && by_rank))
     }
 
-    fn judge_healing(&self, node: NodeId) -> Verdict {
+    fn check_liveness(&self, node: NodeId) -> Verdict {
         let Some(healing) = &self.healing else { return Ok(()) };
         let all = healing.core.len() == self.members.len() && !self.options.bully.preempt;
         ensure(!all || healing.kept.is_some() || healing.ticks <= LATE_TICKS + SOON_TICKS, rule::SOON, || {
@@ -199,7 +199,7 @@ impl ElectionChecker {
         })
     }
 
-    fn weigh(&mut self, message: &Message) {
+    fn count_message(&mut self, message: &Message) {
         if let Some(healing) = self.healing.as_mut().filter(|healing| healing.kept.is_none())
             && !matches!(message, Message::Heartbeat(_))
         {
@@ -209,7 +209,7 @@ impl ElectionChecker {
 }
 
 impl Subject for ElectionChecker {
-    fn strong(&self) -> Option<strong::Options> {
+    fn replicated(&self) -> Option<strong::Options> {
         Some(self.options)
     }
 
@@ -224,17 +224,17 @@ impl Subject for ElectionChecker {
         }
         let majority = self.members.majority();
         let own = self.epochs.iter_mut().filter(|((_, epoch), _)| epoch.node == node);
-        let (won, vain): (Vec<_>, Vec<_>) = own.partition(|(_, epoch)| epoch.promised.len() >= majority);
-        let asked = won.into_iter().map(|(key, _)| *key).max();
-        vain.into_iter().for_each(|(_, epoch)| epoch.asked = None);
+        let (won, unwon): (Vec<_>, Vec<_>) = own.partition(|(_, epoch)| epoch.promised.len() >= majority);
+        let campaigned = won.into_iter().map(|(key, _)| *key).max();
+        unwon.into_iter().for_each(|(_, epoch)| epoch.campaigned = None);
         let promised = disk.log.promised.map(|epoch| (disk.generation, epoch));
         let seen = self.seen(node);
-        (seen.asked, seen.promised) = (asked, promised);
+        (seen.campaigned, seen.promised) = (campaigned, promised);
     }
 
     fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         let at = members[rng.random_range(0..members.len())];
-        if rng.random_ratio(self.hands, 1000) {
+        if rng.random_ratio(self.election_rate, 1000) {
             return Some((at, Call::Elect));
         }
         if !rng.random_ratio(self.entries, 1000) {
@@ -251,7 +251,7 @@ impl Subject for ElectionChecker {
     }
 
     /// Clients make no calls to a healed core; this only counts the ticks.
-    fn urge(&mut self, core: &[NodeId], _: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_probe(&mut self, core: &[NodeId], _: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         let mut healing = self.healing.take()?;
         healing.core = core.iter().copied().collect();
         healing.ticks += 1;
@@ -270,11 +270,12 @@ impl Subject for ElectionChecker {
         let views: BTreeSet<_> = core.iter().map(|host| host.strong().and_then(strong::Strong::leader)).collect();
         let late = healing.ticks > LATE_TICKS + SOON_TICKS;
         let agreed = views.len() == 1 && !views.contains(&None) && late;
-        // Nodes outside the core may delay it; if all are healed, `judge_healing` allows less time than this.
+        // Nodes outside the core may delay it; if all are healed, `check_liveness` allows less time than this.
         let is_over = healing.ticks + SOON_TICKS > LIVENESS_TICKS;
         let outside = |view: &Option<(NodeId, Ballot)>| view.is_some_and(|(node, _)| !healing.core.contains(&node));
         let some = core.len() < self.members.len();
-        let may_change = some && (self.options.bully.preempt || self.hands > 0 || is_over || views.iter().all(outside));
+        let may_change =
+            some && (self.options.bully.preempt || self.election_rate > 0 || is_over || views.iter().all(outside));
         match healing.kept {
             Some((_, since)) if healing.ticks - since >= KEPT_TICKS || is_over => Ok(()),
             None if may_change && agreed => Ok(()),
@@ -283,7 +284,7 @@ impl Subject for ElectionChecker {
         }
     }
 
-    fn heard(&mut self, _: NodeIdentity, _: Sender, message: &HostMessage) {
+    fn received(&mut self, _: NodeIdentity, _: Sender, message: &HostMessage) {
         if let HostMessage::Bully(Message::Election(_)) = message {
             self.tally.elections += 1;
         }
@@ -291,7 +292,7 @@ impl Subject for ElectionChecker {
 
     fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         let Effect::Send { message: HostMessage::Bully(message), .. } = effect else { return Ok(()) };
-        self.weigh(message);
+        self.count_message(message);
         let acts = match message {
             Message::Election(_) | Message::Coordinator(_) => true,
             Message::Answer(Answer { ok, .. }) => *ok == Some(who.node),
@@ -318,10 +319,10 @@ impl Subject for ElectionChecker {
         match key {
             // The coordinator's own promise may still be on its way to disk, but no other node knows of it.
             Some(_) if news && coordinates.is_some() => self.tally.epochs += 1,
-            Some(key) if news => self.used(who.node, key)?,
+            Some(key) if news => self.check_promised(who.node, key)?,
             _ => {}
         }
-        self.judge_healing(who.node)
+        self.check_liveness(who.node)
     }
 
     fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
@@ -343,12 +344,12 @@ impl Subject for ElectionChecker {
     fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let epoch = match message {
             HostMessage::Log(LogMessage::Prepare { epoch }) => {
-                self.asks(who, *epoch)?;
+                self.check_campaign(who, *epoch)?;
                 *epoch
             }
             HostMessage::Log(LogMessage::Promise { epoch, .. }) => *epoch,
             HostMessage::Bully(Message::Coordinator(Announcement { epoch })) => {
-                self.used(who.node, (who.generation, *epoch))?;
+                self.check_promised(who.node, (who.generation, *epoch))?;
                 self.coordinates(who, *epoch)?;
                 *epoch
             }

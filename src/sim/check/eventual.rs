@@ -60,11 +60,11 @@ pub(crate) struct Boards {
     /// By node and generation: the entries that the node has seen durably deleted.
     deleted: BTreeMap<(NodeId, u64), BTreeSet<Stamp>>,
     /// By generation: the operations that some node had not received when their server lost its state.
-    untold: BTreeSet<(u64, Stamp)>,
+    unreplicated: BTreeSet<(u64, Stamp)>,
     /// Nodes whose disk was rolled back and that do not know it yet, so they may reuse stamps. By generation, those
     /// stamps.
-    set_back: BTreeSet<NodeId>,
-    used_again: BTreeSet<(u64, Stamp)>,
+    rolled_back: BTreeSet<NodeId>,
+    reused_stamps: BTreeSet<(u64, Stamp)>,
     tally: Tally,
 }
 
@@ -90,9 +90,9 @@ impl Boards {
             stored_states: BTreeMap::new(),
             covered: BTreeMap::new(),
             deleted: BTreeMap::new(),
-            untold: BTreeSet::new(),
-            set_back: BTreeSet::new(),
-            used_again: BTreeSet::new(),
+            unreplicated: BTreeSet::new(),
+            rolled_back: BTreeSet::new(),
+            reused_stamps: BTreeSet::new(),
             tally: Tally::default(),
         }
     }
@@ -111,7 +111,7 @@ impl Boards {
     fn check_sent(&mut self, who: NodeIdentity, operation: &Operation) -> Verdict {
         let known = self.operations.entry(who.generation).or_default();
         let first = known.entry(operation.stamp).or_insert_with(|| operation.clone());
-        let again = self.used_again.contains(&(who.generation, operation.stamp));
+        let again = self.reused_stamps.contains(&(who.generation, operation.stamp));
         ensure(first == operation || again, rule::ONE_OPERATION, || {
             format!("{} sends {operation:?}, but {first:?} has the same stamp", who.node)
         })?;
@@ -154,17 +154,17 @@ impl Subject for Boards {
         let own = self.operations.iter().flat_map(|(generation, known)| {
             known.keys().filter(|stamp| stamp.server == node).map(move |stamp| (*generation, *stamp))
         });
-        let untold = own.filter(|(_, stamp)| !others.iter().all(|memory| memory.versions.covers(*stamp)));
-        self.untold.extend(untold.collect::<Vec<_>>());
+        let unreplicated = own.filter(|(_, stamp)| !others.iter().all(|memory| memory.versions.covers(*stamp)));
+        self.unreplicated.extend(unreplicated.collect::<Vec<_>>());
         self.deleted.retain(|(of, _), _| *of != node);
         if !harmed.noticed {
-            self.set_back.insert(node);
+            self.rolled_back.insert(node);
         }
         self.stored_states.insert(node, (disk.generation, disk.registered.eventual.clone()));
     }
 
     /// Boards are tested with disk losses only if there is no log beside them.
-    fn may_lose(&self, _node: NodeId, _hosts: &[&Host]) -> bool {
+    fn may_lose_disk(&self, _node: NodeId, _hosts: &[&Host]) -> bool {
         !self.changes
     }
 
@@ -185,7 +185,7 @@ impl Subject for Boards {
         self.goals = 0;
     }
 
-    fn urge(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         // After a few more posts the boards must become quiet and equal.
         self.goals += 1;
         let text = (self.goals < 4).then(|| self.text())?;
@@ -225,7 +225,7 @@ impl Subject for Boards {
         }
         // An operation that a server of the core saved must be visible, unless a later one has replaced it.
         let own = self.operations.get(&generation).into_iter().flatten();
-        let own = own.filter(|(stamp, _)| !self.untold.contains(&(generation, **stamp)));
+        let own = own.filter(|(stamp, _)| !self.unreplicated.contains(&(generation, **stamp)));
         for (stamp, operation) in own.filter(|(stamp, _)| core.iter().any(|host| host.id() == stamp.server)) {
             let entry = board.board().memory().entries.get(&operation.id);
             let stands = entry.is_none_or(|entry| entry.text.is_none() || entry.stamp >= *stamp);
@@ -280,7 +280,7 @@ impl Subject for Boards {
         self.covered.remove(&node);
         for (generation, record) in records {
             match record {
-                Record::Recovery(Memories::Renew { .. } | Memories::Found) => _ = self.set_back.remove(&node),
+                Record::Recovery(Memories::Renew { .. } | Memories::Found) => _ = self.rolled_back.remove(&node),
                 Record::Recovery(Memories::Forget { parts }) if parts.contains(&Part::Board) => {
                     let (_, stored_state) = self.stored_state(node);
                     let covered = stored_state.versions.clone();
@@ -297,9 +297,9 @@ impl Subject for Boards {
                 record => {
                     let Some(record) = Eventual::saved(record) else { continue };
                     self.tally.commands += record.put.len() as u64;
-                    if self.set_back.contains(&node) {
+                    if self.rolled_back.contains(&node) {
                         let own = record.put.iter().filter(|operation| operation.stamp.server == node);
-                        self.used_again.extend(own.map(|operation| (*generation, operation.stamp)));
+                        self.reused_stamps.extend(own.map(|operation| (*generation, operation.stamp)));
                     }
                     let deletes = record.put.iter().filter(|operation| operation.text.is_none());
                     let gone = deletes.map(|operation| operation.id).chain(record.gone.iter().copied());

@@ -25,7 +25,7 @@
 //! only while it has a majority of the chosen members *and* of the members at the end of every log in it: a leader may
 //! have crashed with a change that only some logs contain. A node with such a log can neither lead without a majority
 //! of those members, nor follow a leader with a shorter log. A disk fault is injected only while all other members of
-//! all these memberships have their full state: see [`Subject::may_forget`].
+//! all these memberships have their full state: see [`Subject::may_lose_state`].
 //!
 //! The network may duplicate a forwarded command, which must still become a single entry. It never duplicates a
 //! membership change or a refusal, because nodes send these once, over a connection.
@@ -212,7 +212,7 @@ impl Subject for LogChecker {
         self.clients.now_ms = now_ms;
     }
 
-    fn strong(&self) -> Option<strong::Options> {
+    fn replicated(&self) -> Option<strong::Options> {
         Some(self.options)
     }
 
@@ -225,7 +225,7 @@ impl Subject for LogChecker {
     }
 
     /// Requires a majority of the current members, in the newest generation and in that of the core.
-    fn can_go_on(&self, core: &[NodeId]) -> bool {
+    fn must_progress(&self, core: &[NodeId]) -> bool {
         let generation = |node| self.replicas.stored_logs.get(node).map(|(generation, _)| *generation);
         let newest =
             [core.iter().filter_map(generation).max(), self.replicas.stored_logs.keys().filter_map(generation).max()];
@@ -237,7 +237,7 @@ impl Subject for LogChecker {
 
     /// If members change, all other members must be intact, because the membership decides which of them the node
     /// recovers from.
-    fn may_forget(&self, node: NodeId) -> bool {
+    fn may_lose_state(&self, node: NodeId) -> bool {
         let Some((generation, _)) = self.replicas.stored_logs.get(&node).filter(|_| self.changes.is_some()) else {
             return true;
         };
@@ -267,13 +267,13 @@ impl Subject for LogChecker {
         self.changes.iter_mut().for_each(Changes::healed);
     }
 
-    fn urge(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         let goal = self.clients.goal();
         // Not the newest generation of all: one may have ended with the disk of its only node.
         let generation =
             core.iter().filter_map(|node| self.replicas.stored_logs.get(node)).map(|(generation, _)| generation).max();
         let newest = generation.and_then(|generation| self.replays.get(generation)?.last_request("goal"));
-        self.clients.urge(core, newest.is_some_and(|(last, _)| *last >= goal), rng)
+        self.clients.next_probe(core, newest.is_some_and(|(last, _)| *last >= goal), rng)
     }
 
     /// All nodes must be in the same generation, may vote, and have applied the same slots, including the last goal; no
@@ -327,13 +327,13 @@ impl Subject for LogChecker {
         Ok(())
     }
 
-    fn turned_away(&mut self, call: &Call) {
+    fn call_undeliverable(&mut self, call: &Call) {
         let Call::Ask { request, ask, .. } = call else { return };
         match (ask, &mut self.changes) {
             (Ask::Command { .. } | Ask::Read | Ask::ReadWithin(_) | Ask::Renew { .. }, _) => {
-                self.clients.turned_away(*request)
+                self.clients.call_undeliverable(*request)
             }
-            (Ask::Change(_), Some(changes)) => changes.turned_away(*request),
+            (Ask::Change(_), Some(changes)) => changes.call_undeliverable(*request),
             _ => {}
         }
     }
@@ -342,7 +342,7 @@ impl Subject for LogChecker {
         self.clients.called(who, call);
     }
 
-    fn heard(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
+    fn received(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
         let incarnation = sender.identity.map_or(0, |identity| identity.life.incarnation);
         self.votes.entry(who.node).or_default().receive(sender.from, incarnation, message);
         if sender.generation == Some(who.generation) {
@@ -374,12 +374,12 @@ impl Subject for LogChecker {
         self.catch_up(who.generation)
     }
 
-    fn rested(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_idle(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(strong) = host.strong() else { return Ok(()) };
-        if !self.replicas.rested(who, strong)? {
+        if !self.replicas.on_idle(who, strong)? {
             return Ok(());
         }
-        self.clients.look(strong.services());
+        self.clients.poll_watchers(strong.services());
         self.catch_up(who.generation)?;
         self.replay(who.generation).check_state(who.node, strong)
     }

@@ -182,8 +182,8 @@ impl OverlayChecker {
             }
             (KeyCall::Set { value, .. }, _) => match which {
                 OverlayKind::Dht => {
-                    let keepers = self.ledger.keepers(who.generation, key, value);
-                    ensure(keepers >= answer.copies && keepers > 0, rule::COPIES, about)
+                    let durable_copies = self.ledger.durable_copies(who.generation, key, value);
+                    ensure(durable_copies >= answer.copies && durable_copies > 0, rule::COPIES, about)
                 }
                 OverlayKind::Flood | OverlayKind::Index => {
                     let saved = self.ledger.has_saved(who.generation, which, who.node, value);
@@ -207,7 +207,7 @@ impl Subject for OverlayChecker {
         registry::Options { overlay: Some(self.options), ..Default::default() }
     }
 
-    fn notices(&self) -> bool {
+    fn detects_exits(&self) -> bool {
         true
     }
 
@@ -220,7 +220,7 @@ impl Subject for OverlayChecker {
         &[Part::Overlay]
     }
 
-    fn may_lose(&self, _: NodeId, _: &[&Host]) -> bool {
+    fn may_lose_disk(&self, _: NodeId, _: &[&Host]) -> bool {
         false
     }
 
@@ -251,7 +251,7 @@ impl Subject for OverlayChecker {
         self.sweeps = ALL.into_iter().map(|which| Sweep::new(which, &self.members)).collect();
     }
 
-    fn urge(&mut self, _: &[NodeId], _: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_probe(&mut self, _: &[NodeId], _: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         self.ticks += 1;
         let turn = usize::try_from(self.ticks).unwrap_or(0) % self.sweeps.len().max(1);
         let request = self.request();
@@ -265,7 +265,7 @@ impl Subject for OverlayChecker {
             return Err(format!("{} has not responded to {:?}; expected: {}", open.node, open.what, rule::ANSWERED));
         }
         self.sweeps.iter().try_for_each(Sweep::settled)?;
-        quiescence::is_in_order(core, self.options, &self.ledger)
+        quiescence::check_placement(core, self.options, &self.ledger)
     }
 
     fn called(&mut self, who: NodeIdentity, call: &Call) {
@@ -280,9 +280,9 @@ impl Subject for OverlayChecker {
         self.open.insert(*request, Open { node: who.node, what, until: self.ticks + deadline_ticks });
     }
 
-    fn heard(&mut self, who: NodeIdentity, _: Sender, message: &HostMessage) {
+    fn received(&mut self, who: NodeIdentity, _: Sender, message: &HostMessage) {
         if let HostMessage::Registered(registry::Message::Overlay(message)) = message {
-            self.ledger.heard(who, message);
+            self.ledger.received(who, message);
         }
     }
 

@@ -46,7 +46,7 @@ mod rule {
 }
 
 /// Limits the instances of a run, so that no node reaches its instance limit.
-const MOST_TURNS: u64 = 20;
+const MAX_TURNS: u64 = 20;
 
 /// The members of these runs never change.
 const FAST_BALLOT: Ballot = Ballot { round: 0, node: NodeId::GUEST };
@@ -62,7 +62,7 @@ pub(crate) struct Paxos {
     call_rate: u32,
     width: u64,
     turn: u64,
-    wishes: u64,
+    client_calls: u64,
     instance_records: BTreeMap<InstanceKey, InstanceRecord>,
     /// Each node's promises and acceptances in a generation, by instance.
     nodes: BTreeMap<(NodeId, u64), BTreeMap<Instance, Held>>,
@@ -88,7 +88,7 @@ impl Paxos {
             call_rate: rng.random_range(20..=400),
             width: rng.random_range(1..=4),
             turn: rng.random_range(4..=40),
-            wishes: 0,
+            client_calls: 0,
             instance_records: BTreeMap::new(),
             nodes: BTreeMap::new(),
             requests: BTreeMap::new(),
@@ -118,11 +118,11 @@ impl Paxos {
 
     /// Checks that a value that a node has learned or reports is chosen.
     fn decided(&mut self, node: NodeId, generation: u64, instance: &Instance, value: &Value) -> Verdict {
-        let watched = self.instance_records.entry((generation, instance.clone())).or_default();
-        if watched.chosen.is_none() {
-            watched.chosen_by_word(value, &self.members)?;
+        let record = self.instance_records.entry((generation, instance.clone())).or_default();
+        if record.chosen.is_none() {
+            record.choose_from_report(value, &self.members)?;
         }
-        let chosen = &watched.chosen;
+        let chosen = &record.chosen;
         ensure(chosen.as_ref() == Some(value), rule::COMMITTED, || {
             format!("{instance}: {node} has learned {value}, but {} is chosen", shown(chosen.as_ref()))
         })
@@ -141,14 +141,14 @@ impl Paxos {
         ensure(run.started_in != Some(who.starts), rule::ONE_USE, || {
             format!("{node} starts ballot {ballot} twice without a restart")
         })?;
-        ensure(!run.is_out, rule::ONE_USE, || format!("{node} reuses {ballot}, which it has already sent"))?;
+        ensure(!run.is_sent, rule::ONE_USE, || format!("{node} reuses {ballot}, which it has already sent"))?;
         run.started_in = Some(who.starts);
         run.promises = BTreeMap::from([(node, accepted)]);
         Ok(())
     }
 
     /// The receivers of a promise may rely on it, so it must be on disk; from now on it binds the node.
-    fn tell(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
+    fn report_promise(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
         if self.held(who.node, who.generation, instance).is_archived {
             return Ok(());
         }
@@ -157,12 +157,12 @@ impl Paxos {
             format!("{instance}: {} reports a promise of {ballot} with {} on disk", who.node, shown(saved.flatten()))
         })?;
         let held = self.held(who.node, who.generation, instance);
-        held.told = held.told.max(Some(ballot));
+        held.reported = held.reported.max(Some(ballot));
         Ok(())
     }
 
     /// Like [`Self::report_promise`], for an acceptance.
-    fn tell_accepted(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
+    fn report_acceptance(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
         if self.held(who.node, who.generation, instance).is_archived {
             return Ok(());
         }
@@ -175,23 +175,23 @@ impl Paxos {
                 shown(saved.flatten())
             )
         })?;
-        self.tell(who, instance, ballot, disk)
+        self.report_promise(who, instance, ballot, disk)
     }
 
     fn sent_part(&mut self, who: NodeIdentity, message: &Message, disk: &Durable) -> Verdict {
         match message {
             Message::Prepare { instance, ballot } => {
-                self.instance_record(who.generation, instance).ballots.entry(*ballot).or_default().is_out = true;
-                self.tell(who, instance, *ballot, disk)
+                self.instance_record(who.generation, instance).ballots.entry(*ballot).or_default().is_sent = true;
+                self.report_promise(who, instance, *ballot, disk)
             }
             Message::Promise { instance, ballot, accepted } => {
                 if let Some((accepted, _)) = accepted {
-                    self.tell_accepted(who, instance, *accepted, disk)?;
+                    self.report_acceptance(who, instance, *accepted, disk)?;
                 }
-                self.tell(who, instance, *ballot, disk)
+                self.report_promise(who, instance, *ballot, disk)
             }
-            Message::Accepted { instance, ballot } => self.tell_accepted(who, instance, *ballot, disk),
-            Message::Reject { instance, promised, .. } => self.tell(who, instance, *promised, disk),
+            Message::Accepted { instance, ballot } => self.report_acceptance(who, instance, *ballot, disk),
+            Message::Reject { instance, promised, .. } => self.report_promise(who, instance, *promised, disk),
             Message::Commit { instance, value, .. } => self.decided(who.node, who.generation, instance, value),
             Message::Learned(answer) => {
                 for known in &answer.decided {
@@ -200,9 +200,9 @@ impl Paxos {
                 answer
                     .accepted
                     .iter()
-                    .try_for_each(|known| self.tell_accepted(who, &known.instance, known.ballot, disk))
+                    .try_for_each(|known| self.report_acceptance(who, &known.instance, known.ballot, disk))
             }
-            Message::Vote { instance, accepted: true, .. } => self.tell_accepted(who, instance, FAST_BALLOT, disk),
+            Message::Vote { instance, accepted: true, .. } => self.report_acceptance(who, instance, FAST_BALLOT, disk),
             Message::Accept { .. }
             | Message::Committed { .. }
             | Message::Learn(_)
@@ -238,11 +238,11 @@ impl Paxos {
             | Outcome::NoRoom
             | Outcome::NoMember => {
                 self.tally.answered_refused += 1;
-                let watched = self.instance_record(generation, &instance);
-                ensure(watched.chosen.as_ref() != Some(&proposed), rule::ANSWER, || {
+                let record = self.instance_record(generation, &instance);
+                ensure(record.chosen.as_ref() != Some(&proposed), rule::ANSWER, || {
                     format!("{instance}: {proposed} is chosen, but its client got {outcome:?}")
                 })?;
-                watched.refused.insert(proposed);
+                record.refused.insert(proposed);
                 Ok(())
             }
             Outcome::Unknown { .. } | Outcome::Restarted => {
@@ -262,8 +262,8 @@ impl Subject for Paxos {
             return None;
         }
         let at = members[rng.random_range(0..members.len())];
-        self.wishes += 1;
-        let (turn, name) = ((self.wishes / self.turn).min(MOST_TURNS), rng.random_range(0..self.width));
+        self.client_calls += 1;
+        let (turn, name) = ((self.client_calls / self.turn).min(MAX_TURNS), rng.random_range(0..self.width));
         let instance = format!("{turn}/{name}").parse().unwrap_or_default();
         if rng.random_ratio(1, 8) {
             return Some((at, Call::Tell(instance)));
@@ -283,7 +283,7 @@ impl Subject for Paxos {
         self.goal_request = None;
     }
 
-    fn urge(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         if self.goal_request.is_some_and(|request| self.requests.contains_key(&request)) {
             return None;
         }
@@ -334,7 +334,7 @@ impl Subject for Paxos {
         }
     }
 
-    fn heard(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
+    fn received(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
         for message in parts(message).iter().filter(|_| sender.generation == Some(who.generation)) {
             let Message::Promise { instance, ballot, accepted } = message else { continue };
             // A promise that contains the same ballot or a later one is the response to a duplicated Prepare.
@@ -487,20 +487,20 @@ impl Subject for Paxos {
             self.unaware.insert(node);
         }
         self.generations.insert(node, disk.generation);
-        for offer in self.instance_records.values_mut().flat_map(|watched| watched.offers.values_mut()) {
+        for offer in self.instance_records.values_mut().flat_map(|record| record.offers.values_mut()) {
             offer.held.remove(&node);
         }
-        for (ballot, run) in self.instance_records.values_mut().flat_map(|watched| watched.ballots.iter_mut()) {
+        for (ballot, run) in self.instance_records.values_mut().flat_map(|record| record.ballots.iter_mut()) {
             run.acceptances.held.remove(&node);
             if ballot.node == node && run.value.is_none() {
-                (run.is_out, run.started_in) = (false, None);
+                (run.is_sent, run.started_in) = (false, None);
             }
         }
     }
 
     fn crashed(&mut self, node: NodeId) {
-        let lives = self.nodes.iter_mut().filter(|((of, _), _)| *of == node);
-        lives
+        let of_node = self.nodes.iter_mut().filter(|((of, _), _)| *of == node);
+        of_node
             .flat_map(|(_, held)| held.values_mut())
             .for_each(|held| (held.promised, held.is_archived) = (None, false));
         self.requests.retain(|_, (at, _, _)| *at != node);
@@ -549,7 +549,7 @@ impl Subject for Paxos {
 
     fn count(&self, tally: &mut Tally) {
         *tally += self.tally;
-        tally.chosen += self.instance_records.values().filter(|watched| watched.chosen.is_some()).count() as u64;
+        tally.chosen += self.instance_records.values().filter(|record| record.chosen.is_some()).count() as u64;
     }
 }
 

@@ -217,7 +217,7 @@ impl Subject for Registers {
         self.goal = (false, false);
     }
 
-    fn urge(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         self.ticks += 1;
         let at = core[rng.random_range(0..core.len())];
         let is_busy = self.open.values().any(|open| open.process == GOAL);
@@ -232,7 +232,7 @@ impl Subject for Registers {
         waits.map_or(Ok(()), |host| Err(format!("{} has pending calls", host.id())))
     }
 
-    fn turned_away(&mut self, call: &Call) {
+    fn call_undeliverable(&mut self, call: &Call) {
         if let Call::Ask { request, .. } = call
             && let Some(open) = self.open.remove(request)
         {

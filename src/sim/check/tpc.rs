@@ -38,7 +38,7 @@ mod rule {
 pub(crate) const ACCOUNT: &str = "A";
 /// The accounts between which the client of the healed nodes moves money.
 const GOAL: [&str; 2] = ["goal: from", "goal: to"];
-/// That client tries again after this many ticks.
+/// The retry interval of the liveness probe.
 const GOAL_TICKS: u64 = 200;
 
 /// The state of all accounts in one simulation.
@@ -99,7 +99,7 @@ impl Transfers {
     }
 
     /// Checks the disks, unless a restart is under way: then some accounts are gone, and others not yet.
-    fn look(&mut self, generation: u64) -> Verdict {
+    fn check_disks(&mut self, generation: u64) -> Verdict {
         if self.disks.values().any(|(other, _)| *other != generation) {
             return Ok(());
         }
@@ -131,7 +131,7 @@ impl Subject for Transfers {
         true
     }
 
-    fn can_go_on(&self, core: &[NodeId]) -> bool {
+    fn must_progress(&self, core: &[NodeId]) -> bool {
         core.len() == self.members.iter().count()
     }
 
@@ -153,7 +153,7 @@ impl Subject for Transfers {
         (self.goal, self.is_settled) = (None, false);
     }
 
-    fn urge(&mut self, core: &[NodeId], _: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_probe(&mut self, core: &[NodeId], _: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         self.ticks += 1;
         let (from, to) = (*core.first()?, *core.last()?);
         match self.ticks % 3 {
@@ -192,7 +192,7 @@ impl Subject for Transfers {
                         let committed = DurableState::of(rows).unwrap_or_default().committed;
                         self.decided.extend(committed.into_keys().map(|id| (*generation, id)));
                     }
-                    self.look(*generation)?;
+                    self.check_disks(*generation)?;
                 }
             }
         }

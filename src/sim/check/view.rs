@@ -10,14 +10,14 @@ use synod_protocol::types::Ballot;
 /// The stage of a node's log.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Health {
-    /// It does not know yet whether its cluster is new.
+    /// The node does not know yet whether its cluster is new.
     #[default]
     Empty,
-    /// It has lost state, and waits for responses.
+    /// The node has lost state, and waits for recovery responses.
     Recovering,
-    /// It fetches the log that the responses named.
+    /// The node fetches the log that the recovery responses named.
     Restoring,
-    /// It has corrupt entries.
+    /// The log has corrupt entries.
     Gaps,
     Voting,
 }
@@ -47,13 +47,13 @@ pub(crate) struct View {
     pub(crate) has_data: bool,
 }
 
-pub(crate) const fn strong(host: &Host) -> &Strong {
+pub(crate) const fn replicated(host: &Host) -> &Strong {
     host.strong().expect("the node runs the replicated log")
 }
 
 impl View {
     pub(crate) fn of(host: &Host) -> Self {
-        let (log, recovery) = (strong(host).log(), host.recovery());
+        let (log, recovery) = (replicated(host).log(), host.recovery());
         let durable = log.memory();
         let health = match () {
             () if recovery.is_blank() => Health::Empty,
@@ -70,11 +70,11 @@ impl View {
             promised: durable.promised,
             rank: (durable.accepted, log.handed_out()),
             committed: durable.committed,
-            applied: strong(host).applied(),
+            applied: replicated(host).applied(),
             snapshot: durable.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot),
             leads: log.leads(),
             campaigns: log.campaigns(),
-            is_member: strong(host).is_member(),
+            is_member: replicated(host).is_member(),
             is_fetching: log.is_fetching(),
             has_partial_repair: log.has_partial_repair(),
             is_changing: durable.is_changing(),

@@ -35,7 +35,7 @@ pub struct Totals {
     pub runs: u64,
     /// The runs that branched from another one.
     pub branched: u64,
-    /// Their virtual time.
+    /// The total virtual time.
     pub duration: Duration,
     /// The distinct abstract states.
     pub states: usize,

@@ -15,7 +15,7 @@ use self::board::BoardWrites;
 use self::unreplicated::Unreplicated;
 use super::coverage::Sometimes;
 use super::machine::Caller;
-use super::oracle::{rule, strong};
+use super::oracle::{replicated, rule};
 use super::swarm::{MS, SECOND};
 use super::world::{Event, Step, World, node_id};
 use crate::check::{BUDGET, BrokenInvariant, Verdict, ensure, shown};
@@ -55,14 +55,14 @@ struct Client {
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Role {
-    /// It draws tasks from the workload until the fault phase ends.
+    /// Draws tasks from the workload until the fault phase ends.
     #[default]
     User,
-    /// It makes a few calls at one node, until one fails.
+    /// Makes a few calls at one node, until one fails.
     Visitor,
-    /// It gives its tasks up when one fails.
+    /// Abandons its tasks when one fails.
     Operator,
-    /// It repeats each task at its node until that succeeds.
+    /// Retries each task at its node until it succeeds.
     Probe,
     Dismissed,
 }
@@ -127,7 +127,7 @@ impl Clients {
         self.all[client].role = Role::Dismissed;
     }
 
-    pub(super) fn forget_cluster(&mut self) {
+    pub(super) fn reset_for_new_cluster(&mut self) {
         self.all.fill_with(|| Client { role: Role::Dismissed, ..Client::default() });
         self.namespace += 1;
         (self.unreplicated, self.board) = Default::default();
@@ -255,8 +255,8 @@ impl World {
         let Some(host) = self.machines[at].host() else { return self.on_response(client, None, 0) };
         pending.arrived = Some(Arrival {
             loads: self.oracle.nodes[at].loads,
-            applied: strong(host).applied(),
-            ticks: strong(host).now_ticks(),
+            applied: replicated(host).applied(),
+            ticks: replicated(host).now_ticks(),
         });
         if pending.request.method == "register.write" {
             self.oracle.add_writer(pending.request.params[0].to_string(), at);
@@ -279,15 +279,16 @@ impl World {
             && let Some(position) = process.calls.iter().position(|open| open.caller == caller)
         {
             // Deadlines count the node's ticks, which a pause or a slow disk delays.
-            let ticks =
-                pending.arrived.map_or(0, |then| strong(process.node.host()).now_ticks().saturating_sub(then.ticks));
+            let ticks = pending
+                .arrived
+                .map_or(0, |then| replicated(process.node.host()).now_ticks().saturating_sub(then.ticks));
             let call = process.calls.remove(position).call;
             ensure(call.is_ready() || ticks * 10 * MS <= pending.request.response_time(), rule::RESPONDS, || {
                 format!("node {} has not responded to {:?} after {ticks} ticks", node_id(at), pending.task)
             })?;
             process.node.hang_up(call);
             self.reach(Sometimes::HungUp);
-            self.nudge(at);
+            self.wake_for_input(at);
         }
         self.on_response(client, None, 0)
     }

@@ -34,11 +34,11 @@ impl Corruption {
         };
         match self {
             Self::Entry => in_database(flip_entry),
-            Self::Row => in_database(damage_row),
+            Self::Row => in_database(corrupt_row),
             Self::File | Self::Stale => {
                 let mut image = Image::of(dir)?;
                 let what = match self {
-                    Self::File => damage_file(&mut image, dice),
+                    Self::File => corrupt_file(&mut image, dice),
                     _ => earlier.and_then(|earlier| put_back(&mut image, earlier, dice)),
                 };
                 image.write_to(dir).map(|()| what)
@@ -58,7 +58,7 @@ fn flip_entry(database: &Connection, dice: &mut Dice) -> rusqlite::Result<String
     Ok(format!("a bit in the log's row {first}"))
 }
 
-fn damage_row(database: &Connection, dice: &mut Dice) -> rusqlite::Result<String> {
+fn corrupt_row(database: &Connection, dice: &mut Dice) -> rusqlite::Result<String> {
     let mut names = database.prepare("SELECT name FROM sqlite_schema WHERE sql LIKE '%crc%' ORDER BY name")?;
     let mut tables: Vec<String> = names.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
     tables.retain(|table| count(database, table).is_ok_and(|rows| rows > 0));
@@ -74,7 +74,7 @@ fn count(database: &Connection, table: &str) -> rusqlite::Result<u64> {
     database.query_row(&format!("SELECT count(*) FROM {table}"), [], |row| row.get::<_, u32>(0)).map(u64::from)
 }
 
-fn damage_file(image: &mut Image, dice: &mut Dice) -> Option<String> {
+fn corrupt_file(image: &mut Image, dice: &mut Dice) -> Option<String> {
     let names: Vec<String> = image.0.keys().cloned().chain([DATABASE.to_owned()]).collect();
     let name = dice.choose(&names)?;
     let bytes = image.0.get_mut(&name)?;

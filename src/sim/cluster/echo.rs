@@ -25,7 +25,7 @@ impl World {
         let is_repeatable = match message {
             Message::Bully(message) => !matches!(message, bully::Message::Heartbeat { .. }),
             Message::Strong(message) => !message.is_sent_once(),
-            // Their responses need a connection, so only the network repeats them.
+            // Responses to Paxos messages need a connection, so only the network repeats these messages.
             Message::Paxos(_) => false,
             _ => true,
         };
@@ -53,7 +53,7 @@ impl World {
         if let Some(process) = self.machines[at].enter(self.now) {
             process.node.deliver(arrival);
             self.reach(Sometimes::Echo);
-            self.nudge(at);
+            self.wake_for_input(at);
         }
     }
 }

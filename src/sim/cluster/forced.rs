@@ -15,7 +15,7 @@ use super::clients::Task;
 use super::coverage::Sometimes;
 use super::machine::Crash;
 
-use super::oracle::{rule, strong};
+use super::oracle::{replicated, rule};
 use super::swarm::{FaultMix, MS, SECOND};
 use super::world::{Step, World, index, node_id};
 use crate::check::{Verdict, ensure};
@@ -26,7 +26,7 @@ pub(super) struct Histories(BTreeMap<(u64, u64), u64>);
 
 impl Histories {
     pub(super) fn observe(&mut self, host: &Host) -> Verdict {
-        let (Some(id), log) = (host.cluster().id, strong(host).log().memory()) else { return Ok(()) };
+        let (Some(id), log) = (host.cluster().id, replicated(host).log().memory()) else { return Ok(()) };
         for slot in (log.entries.base()..=log.committed).rev() {
             let hash = log.entries.hash_at(slot).unwrap_or_default();
             if let Some(known) = self.0.insert((id.random, slot), hash) {
@@ -46,7 +46,7 @@ impl World {
         let is_settled = |at: usize| {
             let agrees = |host: &Host| {
                 host.cluster().id.is_some()
-                    && strong(host).log().members() == members
+                    && replicated(host).log().members() == members
                     && *host.acceptors() == members.clone().into()
             };
             self.oracle.nodes[at].is_intact() && self.machines[at].host().is_some_and(agrees)
@@ -58,7 +58,7 @@ impl World {
         let members = self.dice.shuffled(self.oracle.members().iter().map(index).collect());
         let (survivors, lost) = members.split_at((members.len() - self.oracle.members().majority()).max(1));
         let Some(host) = self.machines[survivors[0]].host() else { return Ok(()) };
-        let (former, committed) = (host.cluster().id, strong(host).applied());
+        let (former, committed) = (host.cluster().id, replicated(host).applied());
         // The survivors miss some writes.
         survivors.iter().try_for_each(|at| self.crash(*at, Crash::Process))?;
         (0..5).for_each(|_| self.visit(lost[0], vec![Task::ProbePut]));
@@ -91,7 +91,7 @@ impl World {
 
     fn lose_majority(&mut self, members: &[usize], lost: &[usize]) -> Step {
         self.check_history()?;
-        self.clients.forget_cluster();
+        self.clients.reset_for_new_cluster();
         let mut histories = Histories::default();
         self.machines.iter().filter_map(|machine| machine.host()).try_for_each(|host| histories.observe(host))?;
         (self.histories, self.faults) = (Some(histories), FaultMix::default());
@@ -125,9 +125,9 @@ impl World {
         patience: u64,
     ) -> Step {
         let works = |host: &Host| {
-            let applied = strong(host).services().applied();
+            let applied = replicated(host).services().applied();
             host.recovery().memory().forgotten.is_empty()
-                && strong(host).leader().is_some_and(|(_, epoch)| epoch.round == applied.epoch)
+                && replicated(host).leader().is_some_and(|(_, epoch)| epoch.round == applied.epoch)
                 && applied.counter > committed
                 && host.cluster().id != former
                 && host.problems().is_empty()
@@ -142,7 +142,7 @@ impl World {
         Ok(ensure(host.is_none(), rule::FORCED, || {
             format!(
                 "{:?} after entry {committed}",
-                host.map(|it| (it.id(), it.cluster(), strong(it).applied(), it.memory_status()))
+                host.map(|it| (it.id(), it.cluster(), replicated(it).applied(), it.memory_status()))
             )
         })?)
     }

@@ -13,7 +13,7 @@ use synod_protocol::service::command::V7;
 use super::clients::Task;
 use super::coverage::Sometimes;
 use super::machine::Crash;
-use super::oracle::{Health, Observed, rule, strong};
+use super::oracle::{Health, Observed, replicated, rule};
 use super::swarm::{FaultMix, MAX_LATENCY, MS, SECOND};
 use super::world::{Step, World, index, node_id};
 use crate::check::ensure;
@@ -173,7 +173,7 @@ impl World {
         };
         let members = self.memberships(up);
         let is_unharmed =
-            self.oracle.nodes.iter().all(|node| node.last_harm.is_none()) && members == [self.oracle.initial.clone()];
+            self.oracle.nodes.iter().all(|node| node.last_fault.is_none()) && members == [self.oracle.initial.clone()];
         if (is_unharmed || self.is_bootstrapping()) && up == self.in_use() {
             Promise::LogAndAcceptors
         } else if !suffice(&members, 0) {
@@ -219,7 +219,7 @@ impl World {
     }
 
     fn logs_of(&self, up: &[usize]) -> impl Iterator<Item = &DurableState> {
-        up.iter().filter_map(|at| Some(strong(self.machines[*at].host()?).log().memory()))
+        up.iter().filter_map(|at| Some(replicated(self.machines[*at].host()?).log().memory()))
     }
 
     /// Whether each corrupt entry of a node has a good copy on a member that is up, or is in the snapshot of an intact one.

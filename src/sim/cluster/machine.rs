@@ -156,7 +156,7 @@ impl World {
         let disk = Arc::clone(&machine.disk);
         // A store repairs any row, but a corrupt header may name another format.
         let observed = &self.oracle.nodes[at];
-        let may_refuse = observed.is_harmed && observed.last_harm == Some(Action::CorruptFile);
+        let may_refuse = observed.is_faulty && observed.last_fault == Some(Action::CorruptFile);
         let wrap = |store| Box::new(FaultyStore { store, disk: Arc::clone(&disk) }) as _;
         let node = match SteppedNode::start(settings, &mut || self.dice.any(), &wrap) {
             Ok(node) => node,
@@ -173,7 +173,7 @@ impl World {
         let (calls, links) = (Vec::new(), BTreeMap::new());
         machine.process = Some(Process { node, calls, links, paused_until: 0, busy_until: 0, wake_at: u64::MAX });
         (machine.boot, machine.has_power) = (machine.boot + 1, true);
-        self.nudge(at);
+        self.wake_for_input(at);
         if self.histories.is_some() { Ok(()) } else { self.observe_start(at) }
     }
 
@@ -199,11 +199,11 @@ impl World {
         if let Some(process) = self.machines[at].enter(self.now) {
             process.calls.push(OpenCall { caller, call: process.node.call(body), turns: 0 });
         }
-        self.nudge(at);
+        self.wake_for_input(at);
     }
 
     /// Wakes a node's driver for a new input.
-    pub(super) fn nudge(&mut self, at: usize) {
+    pub(super) fn wake_for_input(&mut self, at: usize) {
         let delay = self.dice.between(0, MAX_SCHEDULING);
         self.wake_after(at, delay);
     }

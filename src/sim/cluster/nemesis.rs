@@ -199,10 +199,10 @@ impl World {
             | Action::CorruptRow
             | Action::CorruptFile
             | Action::Stale
-            | Action::Rollback => return self.harm_disk(action, at),
+            | Action::Rollback => return self.inject_disk_fault(action, at),
             Action::Restart => {
                 self.machines[at].enter(self.now).into_iter().for_each(|process| process.node.retire());
-                self.nudge(at);
+                self.wake_for_input(at);
                 self.after(5 * self.setup.round(), Event::Crash { at, boot, crash: Crash::Process });
             }
             Action::Add => self.add_node(None)?,
@@ -266,7 +266,7 @@ impl World {
         let harms = self.dice.shuffled([&Action::STATE_LOSS[..], &[Action::Rollback, Action::Stale]].concat());
         for (&at, &harm) in zone.iter().zip(harms.iter().cycle()) {
             self.disconnect(at, others, lasts);
-            self.harm_disk(harm, at)?;
+            self.inject_disk_fault(harm, at)?;
             self.crash(at, Crash::Process)?;
             let downtime = self.dice.between(0, lasts / 4);
             self.after(downtime, Event::Start { at, boot: self.machines[at].boot });
@@ -304,11 +304,11 @@ impl World {
 
     /// Stops a node and injects a disk fault. Most seeds seldom destroy more than the cluster can recover, because
     /// nothing happens in a cluster that waits for an operator.
-    fn harm_disk(&mut self, mut action: Action, at: usize) -> Step {
+    fn inject_disk_fault(&mut self, mut action: Action, at: usize) -> Step {
         let is_survivable = self.can_spare(at) || action == Action::CorruptEntry && self.oracle.members().len() > 2;
         let is_allowed = is_survivable || self.dice.per_thousand(self.faults.recklessness);
         // One fault could hide another on the same disk, as a lost seal hides a stale database.
-        if self.oracle.nodes[at].is_harmed || !self.machines[at].dir.exists() || !is_allowed {
+        if self.oracle.nodes[at].is_faulty || !self.machines[at].dir.exists() || !is_allowed {
             return self.copy_directory(at);
         }
         self.crash(at, Crash::Process)?;
@@ -349,7 +349,7 @@ impl World {
     /// Takes a snapshot of a file system, to which a later fault may go back.
     fn copy_directory(&mut self, at: usize) -> Step {
         let machine = &mut self.machines[at];
-        if machine.dir.exists() && !self.oracle.nodes[at].is_harmed {
+        if machine.dir.exists() && !self.oracle.nodes[at].is_faulty {
             if machine.copies.len() == COPIES {
                 machine.copies.swap_remove(self.dice.index(COPIES));
             }
@@ -364,7 +364,7 @@ impl World {
             self.copy_directory(at)?;
             let action = self.dice.pick(&[Action::Wipe, Action::CorruptEntry, Action::CorruptRow, Action::CorruptFile]);
             if self.dice.one_in(4) {
-                self.harm_disk(action, at)?;
+                self.inject_disk_fault(action, at)?;
             }
         }
         Ok(())

@@ -322,7 +322,7 @@ impl World {
                 let process = self.machines[at].enter(self.now).filter(|_| is_noticed);
                 if let Some(link) = process.and_then(|process| process.links.remove(&node_id(peer))) {
                     link.fail(LinkError::Refused);
-                    self.nudge(at);
+                    self.wake_for_input(at);
                 }
             }
             NetworkEvent::Heal(cut) => self.network.cuts.heal(&cut),
@@ -374,7 +374,7 @@ impl World {
             self.machines[caller].enter(self.now);
             end(&link);
             link.next_request().into_iter().for_each(|request| self.send_request(caller, request));
-            self.nudge(caller);
+            self.wake_for_input(caller);
         }
     }
 }

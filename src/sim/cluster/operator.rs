@@ -101,7 +101,7 @@ impl World {
     /// Replaces the cluster with a new one on the same machines. Messages of the old one are still in flight.
     fn restore(&mut self) -> Step {
         self.check_history()?;
-        self.clients.forget_cluster();
+        self.clients.reset_for_new_cluster();
         let members = self.dice.index(self.setup.members + 1) + 1;
         for at in 0..self.machines.len() {
             self.crash(at, Crash::Process)?;

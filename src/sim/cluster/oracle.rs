@@ -30,7 +30,7 @@ use crate::check::log::calls::Calls;
 use crate::check::log::replay::Replay;
 use crate::check::log::replicas::Replicas;
 use crate::check::log::votes::Votes;
-pub(super) use crate::check::view::{Health, View, strong};
+pub(super) use crate::check::view::{Health, View, replicated};
 use crate::check::{NodeIdentity, Verdict, ensure};
 
 /// The checker state for one cluster. A restore begins another.
@@ -60,8 +60,8 @@ pub(super) struct Oracle {
 pub(super) struct Observed {
     pub(super) view: View,
     /// Whether its disk has a fault that no start has seen yet.
-    pub(super) is_harmed: bool,
-    pub(super) last_harm: Option<Action>,
+    pub(super) is_faulty: bool,
+    pub(super) last_fault: Option<Action>,
     /// Whether its directory was rolled back, and it does not know that yet.
     pub(super) is_rolled_back: bool,
     /// Whether a peer has reported a later state to its present process.
@@ -124,7 +124,7 @@ impl Oracle {
 
     pub(super) fn harm(&mut self, at: usize, fault: Action) {
         let node = &mut self.nodes[at];
-        (node.is_harmed, node.last_harm) = (true, Some(fault));
+        (node.is_faulty, node.last_fault) = (true, Some(fault));
         node.is_rolled_back = fault == Action::Rollback || node.is_rolled_back && fault != Action::Wipe;
         if matches!(fault, Action::Wipe | Action::Rollback) {
             self.witnesses.disk_replaced(node_id(at), fault == Action::Wipe);
@@ -207,7 +207,7 @@ impl Oracle {
             })?;
         }
         let (Some((slot, epoch)), Some(ledger)) = (node.owed_log.take(), &self.ledger) else { return Ok(()) };
-        ensure(ledger.is_in(strong(host).log().memory(), slot) && view.promised >= epoch, rule::VOTES_AGAIN, || {
+        ensure(ledger.is_in(replicated(host).log().memory(), slot) && view.promised >= epoch, rule::VOTES_AGAIN, || {
             format!("node {id} lost its state after entry {slot} and epoch {epoch:?}, but votes with: {view}")
         })
     }
@@ -229,7 +229,7 @@ impl Oracle {
 
 impl Observed {
     pub(super) fn is_intact(&self) -> bool {
-        !self.is_harmed && !self.is_rolled_back && self.view.health == Health::Voting && self.view.is_acceptor_intact
+        !self.is_faulty && !self.is_rolled_back && self.view.health == Health::Voting && self.view.is_acceptor_intact
     }
 }
 
@@ -240,22 +240,22 @@ fn is_sole_acceptor(host: &Host) -> bool {
 impl World {
     pub(super) fn observe_start(&mut self, at: usize) -> Step {
         let (Some(host), node) = (self.machines[at].host(), &mut self.oracle.nodes[at]) else { return Ok(()) };
-        let (log, view) = (strong(host).log().memory(), View::of(host));
-        if node.is_harmed && node.last_harm == Some(Action::CorruptEntry) && node.view.health == Health::Voting {
+        let (log, view) = (replicated(host).log().memory(), View::of(host));
+        if node.is_faulty && node.last_fault == Some(Action::CorruptEntry) && node.view.health == Health::Voting {
             let lost = log.corrupt_slots().count();
             ensure(lost <= 2, rule::SALVAGED, || format!("node {} has lost {lost} entries", host.id()))?;
         }
         // A seal on another disk must reveal the rollback at once, so it excuses nothing.
         node.is_rolled_back &= !self.setup.has_seal_disk;
         self.oracle.witnesses.started(host.id(), &view, self.now);
-        let is_harmed = node.is_harmed;
+        let is_faulty = node.is_faulty;
         node.was_warned = false;
-        node.started_alone = log.length() > 0 && strong(host).log().members().iter().eq([host.id()]);
+        node.started_alone = log.length() > 0 && replicated(host).log().members().iter().eq([host.id()]);
         node.started_as_sole_acceptor = is_sole_acceptor(host);
         node.stale_boots.extend(node.is_rolled_back.then_some(host.identity().life));
         let is_unaware =
             node.is_rolled_back || self.oracle.witnesses.was_wiped(host.id()) && view.health == Health::Empty;
-        (node.is_harmed, node.started, node.votes, node.loads) = (false, self.now, Votes::default(), node.loads + 1);
+        (node.is_faulty, node.started, node.votes, node.loads) = (false, self.now, Votes::default(), node.loads + 1);
         (node.view.incarnation, node.owed_log, node.owed_values) = (view.incarnation, None, None);
         node.renewals += u64::from(view.incarnation > 0);
         if is_unaware {
@@ -263,7 +263,7 @@ impl World {
         }
         self.assume_true_responses(at)?;
         self.assume_contact(at, &view)?;
-        self.check_start(at, is_harmed)?;
+        self.check_start(at, is_faulty)?;
         self.observe(at, view, true)
     }
 
@@ -308,7 +308,7 @@ impl World {
             let mut disk = machine.disk.lock();
             (mem::take(&mut disk.written), mem::take(&mut disk.has_refused_write))
         };
-        let known = if has_reloaded { self.oracle.settled() } else { strong(host).services().applied() };
+        let known = if has_reloaded { self.oracle.settled() } else { replicated(host).services().applied() };
         self.oracle.calls.supersede(host.id(), known.epoch);
         let (view, node) = (View::of(host), &mut self.oracle.nodes[at]);
         node.loads += u64::from(has_reloaded);
@@ -340,7 +340,7 @@ impl World {
         self.observe(at, view, false)?;
         records.iter().try_for_each(|record| self.observe_record(at, record))?;
         let (machine, committed) = (&self.machines[at], self.oracle.settled().counter);
-        for command in machine.host().into_iter().flat_map(|host| strong(host).returned_commands()) {
+        for command in machine.host().into_iter().flat_map(|host| replicated(host).returned_commands()) {
             self.oracle.calls.check_returned(command, committed)?;
         }
         if let (Some(host), Some(ledger)) = (machine.host(), &mut self.oracle.ledger) {
@@ -348,7 +348,7 @@ impl World {
                 NodeIdentity { node: host.id(), starts: self.oracle.nodes[at].loads, generation: 0, incarnation: 0 };
             let problem = host.problems().into_iter().find(|problem| problem.name.ends_with("_diverged"));
             ensure(problem.is_none(), rule::NO_FALSE_ALARM, || format!("{problem:?}"))?;
-            ledger.expiry.stepped(who, strong(host), machine.local_time(self.now).as_millis() as u64)?;
+            ledger.expiry.stepped(who, replicated(host), machine.local_time(self.now).as_millis() as u64)?;
         }
         Ok(())
     }
@@ -396,7 +396,7 @@ impl World {
         oracle.witnesses.observe(host.id(), &view, self.now);
         node.highest = (node.highest.0.max(view.promised), node.highest.1.max(view.rank));
         oracle.has_held_data |= view.has_data;
-        strong(host).check_invariants();
+        replicated(host).check_invariants();
         if let Some(epoch) = view.leads {
             if before.leads.or(before.campaigns) == view.leads && view.committed > before.committed.max(view.snapshot) {
                 node.votes.check_commit(host, epoch)?;
@@ -420,7 +420,7 @@ impl World {
     /// ledger.
     fn check_log(&mut self, at: usize, view: &View) -> Verdict {
         let (Some(host), oracle) = (self.machines[at].host(), &mut self.oracle) else { return Ok(()) };
-        let (id, log, members) = (host.id(), strong(host).log().memory(), oracle.members().clone());
+        let (id, log, members) = (host.id(), replicated(host).log().memory(), oracle.members().clone());
         let has_data = |slot| {
             log.entries.get(slot).is_none_or(|entry| matches!(entry.command, Command::Service(_) | Command::Members(_)))
         };
@@ -442,7 +442,7 @@ impl World {
             (awaited..ledger.awaited_grants).for_each(|_| self.coverage.count(Sometimes::LockAwaited.name()));
             (expired..ledger.expired_sessions).for_each(|_| self.coverage.count(Sometimes::SessionExpired.name()));
         }
-        ledger.check_state(id, strong(host))?;
+        ledger.check_state(id, replicated(host))?;
         if ledger.members != members {
             self.note_new_members();
         }

@@ -11,7 +11,7 @@ use synod_server::startup::stepped::{Link, LinkError, PeerRequest, SteppedNode};
 use super::coverage::Sometimes;
 use super::disk;
 use super::machine::{Caller, address};
-use super::oracle::{rule, strong};
+use super::oracle::{replicated, rule};
 use super::swarm::MS;
 use super::world::{Event, Step, World, index, node_id};
 use crate::check::{Verdict, ensure};
@@ -79,7 +79,7 @@ impl World {
         for PeerRequest { link, body, .. } in node.requests() {
             // To a node that does not know the member, the stray is a joiner like any other: see the guarantees.
             let knows = |host: &Host| {
-                let address = strong(host).log().membership().addresses().get(&id);
+                let address = replicated(host).log().membership().addresses().get(&id);
                 host.cluster().id.is_some() && host.acceptors().contains(id) && address.is_some_and(|it| !it.is_empty())
             };
             let to = index(link.peer());

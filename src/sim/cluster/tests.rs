@@ -8,7 +8,7 @@ use super::campaign::{Campaign, Totals};
 use super::coverage::Sometimes;
 use super::*;
 
-fn held(case: &Case, options: &Options) -> Report {
+fn assert_passes(case: &Case, options: &Options) -> Report {
     let report = run(case, options).unwrap();
     assert_eq!(report.violation, None, "synod sim --full {case}");
     report
@@ -17,7 +17,7 @@ fn held(case: &Case, options: &Options) -> Report {
 fn campaign(seeds: std::ops::Range<u64>, options: &Options) -> Totals {
     let mut campaign = Campaign::new(seeds);
     while let Some(round) = campaign.next_round() {
-        let reports: Vec<Report> = round.par_iter().with_max_len(1).map(|case| held(case, options)).collect();
+        let reports: Vec<Report> = round.par_iter().with_max_len(1).map(|case| assert_passes(case, options)).collect();
         reports.iter().for_each(|report| campaign.record(report));
     }
     campaign.totals().clone()
@@ -28,15 +28,15 @@ fn runs_with(totals: &Totals, condition: Sometimes) -> u64 {
 }
 
 #[test]
-fn a_case_gives_the_same_run_and_a_branch_shares_its_beginning() {
+fn case_is_deterministic_and_branch_shares_its_prefix() {
     (1..=3).into_par_iter().for_each(|nodes| {
         let options = Options { nodes: Some(nodes), logs_events: true, ..Options::default() };
         let case = Case::from(u64::from(nodes));
-        let first = held(&case, &options);
-        assert!(first == held(&case, &options), "{case} differs");
+        let first = assert_passes(&case, &options);
+        assert!(first == assert_passes(&case, &options), "{case} differs");
         // An undetectable fault may end a run early.
         let at_ms = (first.duration.as_millis() as u32 / 2).min(900);
-        let branched = held(&Case { branches: vec![Branch { at_ms, seed: 9 }], ..case }, &options);
+        let branched = assert_passes(&Case { branches: vec![Branch { at_ms, seed: 9 }], ..case }, &options);
         let (shared, _) = branched.events.split_once(&format!("0.{at_ms:03}000 branch")).unwrap();
         assert!(first.events.starts_with(shared) && first.hash != branched.hash);
         assert_eq!(synod_base::clock::virtual_time(), None);
@@ -112,7 +112,8 @@ mod rare_states {
         }
 
         fn replay(&self, options: &str) -> Option<String> {
-            self.3(&held(&case(options.strip_prefix("--seed ")?)?, &self.options()).events).then(|| "none".to_owned())
+            self.3(&assert_passes(&case(options.strip_prefix("--seed ")?)?, &self.options()).events)
+                .then(|| "none".to_owned())
         }
 
         fn similar(&self, stale: &str) -> Vec<String> {

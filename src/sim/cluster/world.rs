@@ -177,7 +177,7 @@ impl World {
             Event::Client(event) => self.on_client(event)?,
             Event::Job { at, boot, job } if self.machines[at].runs(boot) => {
                 job();
-                self.nudge(at);
+                self.wake_for_input(at);
             }
             Event::Stray { until } => self.step_stray(until)?,
             _ if !self.is_fault_phase() => {}

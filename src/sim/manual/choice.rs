@@ -44,15 +44,15 @@ pub enum Choice {
 /// An action on a message in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Handling {
-    /// It arrives.
+    /// The message arrives.
     Deliver,
-    /// It is lost.
+    /// The message is lost.
     Drop,
-    /// It is duplicated.
+    /// The message is duplicated.
     Double,
     /// `settle` and `run` leave it in flight.
     Delay,
-    /// It arrives, and its receiver crashes before its disk has synced.
+    /// The message arrives, and its receiver crashes before its disk has synced.
     Interrupt,
 }
 

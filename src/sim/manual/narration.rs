@@ -29,7 +29,7 @@ pub(super) fn beginning(setup: &Setup) -> String {
 /// Describes a choice, given the state before it.
 pub(super) fn sentence(state: &State, choice: &Choice) -> String {
     match choice {
-        Choice::Call(node, request) => format!("A client requests that {node} {}.", wish(request)),
+        Choice::Call(node, request) => format!("A client requests that {node} {}.", describe_request(request)),
         Choice::Message(handling, name) => {
             let (from, to) = (name.from, name.to);
             let text = state.find(name).map(|at| message(&state.world.flights()[at].message)).unwrap_or_default();
@@ -60,7 +60,7 @@ pub(super) fn sentence(state: &State, choice: &Choice) -> String {
     }
 }
 
-fn wish(request: &Request) -> String {
+fn describe_request(request: &Request) -> String {
     match request {
         Request::Propose(value) => format!("propose '{value}'"),
         Request::Elect => "start an election".to_owned(),
@@ -94,7 +94,7 @@ pub(super) fn name_clients(choice: &Choice, events: &mut [Event]) {
     for event in events {
         match (event.kind, choice) {
             (Kind::Call, Choice::Call(_, request)) if event.name.is_none() => {
-                (event.name, event.about.note) = (Some("request".to_owned()), Some(wish(request)));
+                (event.name, event.about.note) = (Some("request".to_owned()), Some(describe_request(request)));
             }
             (Kind::Tell, _) if event.about.note.as_ref().is_some_and(|note| note.starts_with("client ")) => {
                 event.name = Some("Answered".to_owned());
@@ -127,7 +127,7 @@ pub(super) fn effects(before: &State, after: &State, choice: &Choice, events: &[
         });
         effects.extend(grouped(sent).map(|(sends, nodes)| format!("{sends} to {nodes}.")));
     }
-    effects.extend(events.iter().filter_map(told));
+    effects.extend(events.iter().filter_map(describe_notice));
     if effects.len() > MAX_EFFECTS {
         let earlier = effects.len() + 1 - MAX_EFFECTS;
         effects.splice(..earlier, [format!("({earlier} more omitted.)")]);
@@ -135,7 +135,7 @@ pub(super) fn effects(before: &State, after: &State, choice: &Choice, events: &[
     effects
 }
 
-fn told(event: &Event) -> Option<String> {
+fn describe_notice(event: &Event) -> Option<String> {
     let (node, (_, what)) = (event.node?, event.about.note.as_ref()?.split_once(": ")?);
     match (event.kind, event.name.as_deref()?, &event.about.value) {
         (Kind::Tell, "Answered", Some(value)) if event.about.ballot.is_none() => {

@@ -26,7 +26,7 @@ const CHOICE_EFFORT: u64 = 10;
 /// The most choices of a walk, for each node.
 const WALK_CHOICES: usize = 14;
 /// How many successful walks are compared.
-const WAYS: usize = 4;
+const PATHS: usize = 4;
 /// The most client calls that a path adds.
 const MAX_CALLS: usize = 4;
 
@@ -162,18 +162,18 @@ impl Search {
             return Some(Vec::new());
         }
         let mut open = VecDeque::from([(self.start.clone(), Vec::new())]);
-        while let Some((state, way)) = open.pop_front() {
+        while let Some((state, path)) = open.pop_front() {
             for choice in KINDS.iter().flat_map(|&(kind, _)| self.choices(kind, &state)).collect::<Vec<_>>() {
                 if self.effort > BREADTH_EFFORT {
                     return None;
                 }
                 let mut next = state.clone();
                 if self.apply(&mut next, &choice) {
-                    let way = [&way[..], &[choice]].concat();
+                    let path = [&path[..], &[choice]].concat();
                     if self.goal.is_reached(&next) {
-                        return Some(way);
+                        return Some(path);
                     }
-                    open.push_back((next, way));
+                    open.push_back((next, path));
                 }
             }
         }
@@ -181,18 +181,18 @@ impl Search {
     }
 
     fn walks(&mut self) -> Option<Vec<Choice>> {
-        let (mut rng, mut ways) = (Pcg64Mcg::seed_from_u64(0), Vec::new());
-        while ways.len() < WAYS && self.effort < if ways.is_empty() { WALK_EFFORT } else { BETTER_EFFORT } {
-            ways.extend(self.walk(&mut rng).map(|way| shrink(way, 1, &mut |choices| self.repeat(&choices))));
+        let (mut rng, mut paths) = (Pcg64Mcg::seed_from_u64(0), Vec::new());
+        while paths.len() < PATHS && self.effort < if paths.is_empty() { WALK_EFFORT } else { BETTER_EFFORT } {
+            paths.extend(self.walk(&mut rng).map(|path| shrink(path, 1, &mut |choices| self.repeat(&choices))));
         }
-        ways.into_iter().min_by_key(Vec::len)
+        paths.into_iter().min_by_key(Vec::len)
     }
 
     /// Like a seed of the simulation, each walk leaves some kinds of choices out, so that the others meet more often.
     fn walk(&mut self, rng: &mut Pcg64Mcg) -> Option<Vec<Choice>> {
         let used = KINDS.iter().filter(|(kind, _)| matches!(kind, Kind::Call | Kind::Deliver) || rng.random_bool(0.4));
         let kinds: Vec<Kind> = used.flat_map(|&(kind, weight)| std::iter::repeat_n(kind, weight)).collect();
-        let (mut state, mut way) = (self.start.clone(), Vec::new());
+        let (mut state, mut path) = (self.start.clone(), Vec::new());
         // A walk that prefers new messages lets one exchange finish while older messages are late.
         let newest = [2, 4, usize::MAX][rng.random_range(0..3)];
         for _ in 0..WALK_CHOICES * state.world.ids().len() {
@@ -206,10 +206,10 @@ impl Search {
             let first = if kind == Kind::Deliver { choices.len().saturating_sub(newest) } else { 0 };
             let choice = choices.swap_remove(rng.random_range(first..choices.len()));
             if self.apply(&mut state, &choice) {
-                way.push(choice);
+                path.push(choice);
             }
             if self.goal.is_reached(&state) {
-                return Some(way);
+                return Some(path);
             }
         }
         None
@@ -217,13 +217,13 @@ impl Search {
 
     /// Replays the possible choices up to the goal, and returns them; `None` if they do not reach it.
     fn repeat(&mut self, choices: &[Choice]) -> Option<Vec<Choice>> {
-        let (mut state, mut way) = (self.start.clone(), Vec::new());
+        let (mut state, mut path) = (self.start.clone(), Vec::new());
         for choice in choices {
             if self.apply(&mut state, choice) {
-                way.push(choice.clone());
+                path.push(choice.clone());
             }
             if self.goal.is_reached(&state) {
-                return Some(way);
+                return Some(path);
             }
         }
         None

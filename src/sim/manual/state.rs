@@ -48,7 +48,7 @@ impl State {
         mutants::show(setup.mutants(), || {
             let world = match setup.seed {
                 Some((seed, options)) => World::replay(seed, options, BTreeSet::new(), 0).1,
-                None => World::by_hand(setup.protocol, setup.nodes),
+                None => World::interactive(setup.protocol, setup.nodes),
             };
             let (calls, decided, refused, replays) = Default::default();
             let mut state =

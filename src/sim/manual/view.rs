@@ -59,7 +59,7 @@ pub struct View {
 /// A node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct NodeView {
-    /// Its name.
+    /// The node ID.
     pub id: u32,
     /// `up`, `down`, `leads`, or `waits` while a seed has suspended it or slowed its disk.
     pub status: &'static str,
@@ -108,7 +108,7 @@ pub struct StepView {
 pub struct ViolationView {
     /// The step that violated it.
     pub position: usize,
-    /// Its name.
+    /// The invariant's name.
     pub rule: String,
     /// The node that violated it, and how.
     pub what: String,

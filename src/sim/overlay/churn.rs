@@ -84,7 +84,7 @@ impl Run<'_, Chord> {
                 churn.lookups += 1;
             }
             self.ticks(1);
-            self.hear(&mut clients, &mut churn);
+            self.handle_responses(&mut clients, &mut churn);
             // Nodes that have left are stopped.
             let net = &mut self.net;
             leaving.retain(|&node| {
@@ -99,7 +99,7 @@ impl Run<'_, Chord> {
         churn.lookups += KEYS as usize;
         while !clients.is_empty() {
             self.ticks(1);
-            self.hear(&mut clients, &mut churn);
+            self.handle_responses(&mut clients, &mut churn);
         }
         churn.without_copy = self.without_copy();
         churn
@@ -125,7 +125,7 @@ impl Run<'_, Chord> {
     }
 
     /// Handles the responses to clients. If the node is gone or finds no reachable owner, the client tries another one.
-    fn hear(&mut self, clients: &mut Vec<Client>, churn: &mut Churn) {
+    fn handle_responses(&mut self, clients: &mut Vec<Client>, churn: &mut Churn) {
         let mut waiting = Vec::with_capacity(clients.len());
         for client in clients.drain(..) {
             let outcome = self.net.take(client.request);

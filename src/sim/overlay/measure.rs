@@ -29,7 +29,7 @@ const NEWCOMERS: u32 = 20;
 /// The time after they join or leave until all copies are in place.
 const NEWCOMERS_TICKS: u64 = 600;
 /// The number of initial contacts of a flooding node.
-const ACQUAINTANCES: usize = 20;
+const FLOOD_CONTACTS: usize = 20;
 
 /// Median, 99th percentile and maximum.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -234,7 +234,7 @@ fn flood(figures: &mut Figures, seed: u64, progress: &(dyn Fn(u64) + Sync)) {
     let mut run = Run { net, rng: Pcg64Mcg::seed_from_u64(seed ^ 2), progress };
     for node in 1..=nodes {
         let known: BTreeSet<u32> =
-            (0..ACQUAINTANCES).map(|_| run.rng.random_range(1..=nodes)).filter(|&other| other != node).collect();
+            (0..FLOOD_CONTACTS).map(|_| run.rng.random_range(1..=nodes)).filter(|&other| other != node).collect();
         run.net.add(known.into_iter().map(id).collect());
     }
     run.ticks(250);
@@ -267,7 +267,7 @@ mod tests {
     /// The goals for ten thousand nodes also hold for sixty, and the same seed gives the same figures.
     #[test]
     #[ignore = "slow"]
-    fn the_goals_hold_for_sixty() {
+    fn overlay_targets_hold_for_sixty_nodes() {
         let figures = measure(60, 1, &|_| {});
         assert_eq!((figures.misplaced, figures.chord.found), (0, figures.chord.count));
         let bound = 0.5 * f64::from(60).log2() + 1.0;

@@ -8,10 +8,7 @@ const SEEDS: u64 = 300;
 #[test]
 #[ignore = "slow"]
 fn no_seed_violates_an_invariant_of_elections() {
-    let options = Protocol::Bully.options();
-    let reports: Vec<Report> = (0..SEEDS).into_par_iter().map(|seed| held(seed, options)).collect();
-    let mut all = Tally::default();
-    reports.iter().for_each(|report| all += report.tally);
+    let (reports, all) = run_seeds(SEEDS, Protocol::Bully.options());
     assert!(reports.iter().all(|report| report.tally.epochs > 0));
     assert!(reports.iter().filter(|report| report.tally.epochs > 5).count() as u64 > SEEDS / 5);
     assert!(all.elections > SEEDS * 10, "{}", all.elections);
@@ -24,7 +21,7 @@ fn no_seed_violates_an_invariant_of_elections() {
 #[ignore = "slow"]
 fn elections_end_in_clusters_of_every_size() {
     for nodes in [1, 2, 3, 4, 7, 9] {
-        let report = held(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Bully.options() });
+        let report = assert_passes(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Bully.options() });
         assert!(report.tally.epochs > 0, "{nodes} nodes");
     }
 }

@@ -1,18 +1,13 @@
 //! The eventual board and the quorum registers: seeds that must have no violation, under every fault that these
 //! protocols tolerate.
 
-use rayon::prelude::*;
-
 use super::super::*;
 
 /// Enough for CI; `synod sim --protocol eventual --seeds 20000` runs more.
 const SEEDS: u64 = 600;
 
 fn tally_of(protocol: Protocol) -> Tally {
-    let held = |seed| run(seed, protocol.options()).unwrap_or_else(|violation| panic!("{violation}"));
-    let reports: Vec<Report> = (0..SEEDS).into_par_iter().map(held).collect();
-    let mut all = Tally::default();
-    reports.iter().for_each(|report| all += report.tally);
+    let (_, all) = super::run_seeds(SEEDS, protocol.options());
     for fault in Fault::ALL {
         assert_eq!(all.of(fault) == 0, fault == Fault::Unsaid, "{}: {}", fault.name(), all.of(fault));
     }
@@ -37,9 +32,6 @@ fn no_seed_violates_an_invariant_of_the_registers() {
 #[test]
 #[ignore = "slow"]
 fn no_seed_violates_an_invariant_of_transfers() {
-    let held = |seed| run(seed, Protocol::Tpc.options()).unwrap_or_else(|violation| panic!("{violation}"));
-    let reports: Vec<Report> = (0..SEEDS).into_par_iter().map(held).collect();
-    let mut all = Tally::default();
-    reports.iter().for_each(|report| all += report.tally);
+    let (_, all) = super::run_seeds(SEEDS, Protocol::Tpc.options());
     assert!(all.answered_chosen > SEEDS && all.answered_refused > SEEDS && all.recoveries > SEEDS, "{all:?}");
 }

@@ -9,10 +9,7 @@ const SEEDS: u64 = 300;
 #[test]
 #[ignore = "slow"]
 fn no_seed_of_the_log_violates_an_invariant_and_everything_happens() {
-    let options = Protocol::Log.options();
-    let reports: Vec<Report> = (0..SEEDS).into_par_iter().map(|seed| held(seed, options)).collect();
-    let mut all = Tally::default();
-    reports.iter().for_each(|report| all += report.tally);
+    let (reports, all) = run_seeds(SEEDS, Protocol::Log.options());
     for fault in Fault::ALL {
         assert_eq!(all.of(fault) == 0, fault == Fault::Unsaid, "{}: {}", fault.name(), all.of(fault));
     }
@@ -41,16 +38,16 @@ fn no_seed_of_the_log_violates_an_invariant_and_everything_happens() {
 #[test]
 fn logs_of_every_size_hold() {
     for nodes in 1..=9 {
-        let report = held(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Log.options() });
+        let report = assert_passes(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Log.options() });
         assert!(report.tally.entries > 0, "{nodes} nodes");
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn without_faults_the_log_has_few_leaders_and_answers_everybody() {
+fn log_completes_most_calls_without_faults() {
     for seed in 0..20 {
-        let report = held(seed, Options { faults: Filter::NONE, ..Protocol::Log.options() });
+        let report = assert_passes(seed, Options { faults: Filter::NONE, ..Protocol::Log.options() });
         assert_eq!(report.tally.faults, [0; Fault::COUNT]);
         let answered = report.tally.answered_chosen + report.tally.answered_reads;
         let unanswered = report.tally.answered_refused + report.tally.answered_unknown;

@@ -10,13 +10,13 @@ use parking_lot::Mutex;
 use rayon::prelude::*;
 use synod_protocol::mutants::{Finder, Mutant, failure};
 
-use super::held;
+use super::assert_passes;
 use super::recorded::{self, Target};
 use crate::Protocol;
 
 /// The invariant that a missing or late `Save` violates.
 const NOT_BEFORE_SAVED: &str = "promises and acceptances are durable before they are sent";
-/// The same in the log.
+/// The corresponding invariant of the log.
 const LOG_NOT_BEFORE_SAVED: &str = "log promises and acceptances are durable before they are sent";
 
 /// The cases that have passed without a mutant. Most kill many mutants.
@@ -84,7 +84,7 @@ impl Target for Kill {
         let run = || crate::run(seed, protocol.options()).map(drop).map_err(|violation| violation.rule);
         let rule = failure(Some(self.mutant), run)?;
         if !CONTROLS.lock().contains(case) {
-            held(seed, protocol.options());
+            assert_passes(seed, protocol.options());
             CONTROLS.lock().insert(case.to_owned());
         }
         self.accepts(&rule).then_some(rule)

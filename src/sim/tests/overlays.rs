@@ -13,10 +13,7 @@ const fn is_off(fault: Fault) -> bool {
 #[test]
 #[ignore = "slow"]
 fn no_seed_of_the_overlays_violates_an_invariant_and_everything_happens() {
-    let options = Protocol::Overlay.options();
-    let reports: Vec<Report> = (0..SEEDS).into_par_iter().map(|seed| held(seed, options)).collect();
-    let mut all = Tally::default();
-    reports.iter().for_each(|report| all += report.tally);
+    let (reports, all) = run_seeds(SEEDS, Protocol::Overlay.options());
     for fault in Fault::ALL {
         assert_eq!(all.of(fault) == 0, is_off(fault), "{}: {}", fault.name(), all.of(fault));
     }
@@ -34,7 +31,7 @@ fn no_seed_of_the_overlays_violates_an_invariant_and_everything_happens() {
 #[test]
 fn overlays_of_every_size_hold() {
     (1..=9_u32).into_par_iter().for_each(|nodes| {
-        let report = held(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Overlay.options() });
+        let report = assert_passes(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Overlay.options() });
         assert!(report.tally.answered_chosen > 0, "{nodes} nodes");
     });
 }

@@ -30,7 +30,7 @@ impl Subject for Planted {
 
     fn healed(&mut self) {}
 
-    fn urge(&mut self, _core: &[NodeId], _rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_probe(&mut self, _core: &[NodeId], _rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         None
     }
 
@@ -67,9 +67,9 @@ fn plant(seed: u64, options: Options, panics: bool) -> Option<Violation> {
 #[ignore = "slow"]
 fn the_shrinker_finds_a_shorter_and_simpler_run() {
     let found = (0..200).filter_map(|seed| plant(seed, Options::default(), false)).take(10);
-    let (mut looked_at, mut much_shorter) = (0, 0);
+    let (mut check_matches_disk, mut much_shorter) = (0, 0);
     for violation in found {
-        looked_at += 1;
+        check_matches_disk += 1;
         let (seed, before) = (violation.seed, violation.step);
         let Shrunk { options, violation, .. } =
             shrink_with(Options::default(), violation, &mut |options| plant(seed, options, false));
@@ -82,7 +82,7 @@ fn the_shrinker_finds_a_shorter_and_simpler_run() {
         // The options suffice to reproduce the violation.
         assert_eq!(plant(seed, options, false), Some(violation));
     }
-    assert_eq!(looked_at, 10);
+    assert_eq!(check_matches_disk, 10);
     assert!(much_shorter >= 4, "only {much_shorter} became much shorter");
 }
 
@@ -95,14 +95,14 @@ fn a_panic_is_a_violation() {
 /// Without checksums on records, nodes that start from a corrupt disk violate an invariant.
 #[test]
 #[ignore = "slow"]
-fn damage_that_goes_unnoticed_is_caught() {
+fn undetected_corruption_violates_an_invariant() {
     assert_caught_if_undetected(Fault::Rot);
 }
 
 /// The same for stale rows and files: without the digests and the seal, nodes lose promises.
 #[test]
 #[ignore = "slow"]
-fn what_is_stale_and_goes_unnoticed_is_caught() {
+fn undetected_stale_data_violates_an_invariant() {
     assert_caught_if_undetected(Fault::Stale);
 }
 
@@ -118,6 +118,6 @@ fn assert_caught_if_undetected(fault: Fault) {
     let failing: Vec<u64> = (0..400).filter(fails).take(6).collect();
     assert_eq!(failing.len(), 6);
     for seed in failing {
-        held(seed, options);
+        assert_passes(seed, options);
     }
 }

@@ -33,7 +33,7 @@ impl Subject for Switcher {
 
     fn healed(&mut self) {}
 
-    fn urge(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         Some((core[rng.random_range(0..core.len())], Call::Textbook(self.ends_in_textbook)))
     }
 

@@ -6,7 +6,7 @@ use super::super::trace::{Event, Kind, Trace};
 use super::*;
 
 #[test]
-fn a_trace_replays_equal_from_its_own_header() {
+fn trace_is_reproducible_from_its_header() {
     for seed in [3, 44, 555] {
         let options = Options { faults: "all,crash=1..4".parse().unwrap(), ..Options::default() };
         let (report, trace) = traced(seed, options);
@@ -23,7 +23,7 @@ fn a_trace_replays_equal_from_its_own_header() {
 }
 
 #[test]
-fn clocks_tell_what_may_have_caused_what() {
+fn vector_clocks_respect_causality() {
     let (_, trace) = traced(44, Options::default());
     let mut sent: BTreeMap<String, &Event> = BTreeMap::new();
     let mut last: BTreeMap<u32, &Event> = BTreeMap::new();
@@ -50,7 +50,7 @@ fn clocks_tell_what_may_have_caused_what() {
 }
 
 #[test]
-fn a_storm_shows_everything_that_can_happen() {
+fn fault_phase_traces_cover_expected_event_kinds() {
     let mut kinds = BTreeSet::new();
     for seed in 0..60 {
         let (_, trace) = traced(seed, Options::default());
@@ -62,7 +62,7 @@ fn a_storm_shows_everything_that_can_happen() {
 }
 
 #[test]
-fn broken_traces_are_refused() {
+fn malformed_traces_are_rejected() {
     for (text, says) in [
         ("", "empty"),
         ("{}", "line 1"),

@@ -25,12 +25,12 @@ impl World {
     ) -> Verdict {
         let id = self.nodes[at].id;
         let (mut ends, mut saves) = (Vec::new(), false);
-        for (speaker, pending) in pending {
-            let who = speaker.who;
+        for (origin, pending) in pending {
+            let who = origin.who;
             match pending {
                 // The node's messages to itself are lost with its inbox, and no other node ever sees them.
                 Pending::Effect(Effect::Send { to, message }) if !saves && to != id => {
-                    self.send(at, speaker, to, message)?
+                    self.send(at, origin, to, message)?
                 }
                 Pending::Effect(Effect::Save(_)) => saves = true,
                 Pending::Effect(Effect::Notify(News::Done { request, done })) => ends.push((who, request, done)),
@@ -50,15 +50,15 @@ impl World {
             let event = News::Done { request, done: done.withheld(host, reached) };
             self.subjects.check(|subject| subject.on_event(who, &event, &durable))?;
         }
-        let speaker = self.speaker(at);
-        let who = speaker.who;
+        let origin = self.origin(at);
+        let who = origin.who;
         for effect in out.drain().collect::<Vec<_>>() {
             if matches!(effect, Effect::Notify(_)) {
                 // The node may have other addresses now.
                 self.is_addressed(at, &effect, &mut None);
             }
             match effect {
-                Effect::Send { to, message } => self.send(at, speaker.clone(), to, message)?,
+                Effect::Send { to, message } => self.send(at, origin.clone(), to, message)?,
                 Effect::Notify(event) => {
                     self.subjects.check(|subject| subject.on_event(who, &event, &durable))?;
                 }

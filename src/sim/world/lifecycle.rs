@@ -26,7 +26,7 @@ impl World {
         }
         #[cfg(test)]
         if self.blind {
-            self.nodes[at].disk.recover_blindly();
+            self.nodes[at].disk.recover_without_checksums();
         }
         let Recovered { records, cut, harmed } = self.nodes[at].disk.recover();
         self.tally.cut_tails += u64::from(cut);
@@ -70,7 +70,7 @@ impl World {
         let registry = self.subjects[0].registry();
         let options = HostOptions { lab, paxos, strong, registry };
         let host = Host::new(node.id, self.members.clone(), options, node.disk.durable().clone(), hasher.finish());
-        node.lines = self.members.iter().chain(host.addresses().unwrap_or_default().into_keys()).collect();
+        node.known_peers = self.members.iter().chain(host.addresses().unwrap_or_default().into_keys()).collect();
         let (generation, incarnation) = (host.generation(), host.identity().life.incarnation);
         let who = NodeIdentity { node: node.id, starts: node.starts, generation, incarnation };
         let again = node.starts > 1;
@@ -107,7 +107,7 @@ impl World {
         let unsynced = node.disk.unsynced();
         let alone = fault_rng.is_one_of(3);
         let survive = if alone { unsynced } else { fault_rng.within(0..=unsynced as u64) as usize };
-        let torn = survive < unsynced && self.chances.strikes(Fault::Tear).is_some();
+        let torn = survive < unsynced && self.fault_rates.strikes(Fault::Tear).is_some();
         if torn {
             self.tally.count(Fault::Tear);
         }
@@ -134,30 +134,30 @@ impl World {
     fn corrupt_disk(&mut self, at: usize) {
         let id = self.ids[at];
         // Every fault draws from its stream, even if it is disabled.
-        let rot = self.chances.strikes(Fault::Rot);
-        let stale = self.chances.strikes(Fault::Stale);
-        let wipe = self.chances.strikes(Fault::Wipe);
+        let rot = self.fault_rates.strikes(Fault::Rot);
+        let stale = self.fault_rates.strikes(Fault::Stale);
+        let wipe = self.fault_rates.strikes(Fault::Wipe);
         let hosts: Vec<&Host> = self.nodes.iter().filter_map(|node| node.host.as_ref()).collect();
         let parts: Vec<Part> = self.subjects.iter().flat_map(|subject| subject.parts()).copied().collect();
         if parts.is_empty() {
             return;
         }
-        let expendable = self.subjects.iter().all(|subject| subject.may_lose(id, &hosts));
+        let expendable = self.subjects.iter().all(|subject| subject.may_lose_disk(id, &hosts));
         let others = || self.nodes.iter().enumerate().filter(|(other, _)| *other != at).map(|(_, node)| &node.disk);
         // This node must not have the last intact copy of entries that are corrupt elsewhere.
         let whole = others().filter(|disk| !disk.is_impaired() && !disk.lacks_entries()).count();
-        let remembered = self.subjects.iter().all(|subject| subject.may_forget(id));
+        let can_recover = self.subjects.iter().all(|subject| subject.may_lose_state(id));
         // If members change, the subject decides which nodes must be intact. It learns of a loss only when the node
         // restarts.
-        let remembered = remembered && !(self.changes && others().any(Disk::is_corrupt));
-        let is_unsaid = self.chances.rate(Fault::Unsaid) > 0;
+        let can_recover = can_recover && !(self.changes && others().any(Disk::is_corrupt));
+        let is_unsaid = self.fault_rates.rate(Fault::Unsaid) > 0;
         // With an even number of nodes the log needs one answer more. This is computed without the protocol's own
         // function, because a mutant of that must not change the faults.
         let count = self.members.len();
         let asks_more = parts.contains(&Part::Log) && count > 2 && count.is_multiple_of(2);
         let enough = self.changes || whole > count - self.members.majority() + usize::from(asks_more);
         // A run without incarnations is meant to show the consequences.
-        let bearable = is_unsaid || (remembered && enough);
+        let is_recoverable = is_unsaid || (can_recover && enough);
         let disk = &self.nodes[at].disk;
         if disk.is_impaired() && !disk.durable().recovery.is_founded {
             return;
@@ -165,12 +165,12 @@ impl World {
         let mut disk_fault = None;
         let mut fault = Fault::Rot;
         if let Some(mut fault_rng) = rot {
-            disk_fault = disk.draw_rot(&mut fault_rng, &parts).filter(|disk_fault| match disk_fault {
+            disk_fault = disk.draw_corruption(&mut fault_rng, &parts).filter(|disk_fault| match disk_fault {
                 DiskFault::Entries(from, through) => {
                     let hash = disk.durable().log.entries.hash_at(*through);
-                    remembered && hash.is_some_and(|hash| others().any(|other| other.holds(*from, *through, hash)))
+                    can_recover && hash.is_some_and(|hash| others().any(|other| other.holds(*from, *through, hash)))
                 }
-                _ => bearable,
+                _ => is_recoverable,
             });
         } else if let Some(mut fault_rng) = stale {
             fault = Fault::Stale;
@@ -180,7 +180,9 @@ impl World {
                 // vote before one notifies it.
                 let is_shown = is_unsaid
                     || others().all(|other| {
-                        other.remembers(id).is_some_and(|(boot_id, progress)| disk.shows(copy, boot_id, progress))
+                        other
+                            .peer_record(id)
+                            .is_some_and(|(boot, progress)| disk.reveals_rollback(copy, boot, progress))
                     });
                 // A node that finds itself the only member listens for a moment, but the others may be down just then.
                 let is_shown = is_shown && (is_unsaid || !self.changes || !disk.was_alone(copy, &self.members));
@@ -190,10 +192,10 @@ impl World {
                     _ => DiskFault::Part(parts[fault_rng.within(0..=parts.len() as u64 - 1) as usize], copy),
                 }
             });
-            disk_fault = disk_fault.filter(|_| bearable);
+            disk_fault = disk_fault.filter(|_| is_recoverable);
         } else if wipe.is_some() {
             fault = Fault::Wipe;
-            disk_fault = bearable.then_some(DiskFault::Wiped);
+            disk_fault = is_recoverable.then_some(DiskFault::Wiped);
         }
         let disk_fault = disk_fault.filter(|disk_fault| expendable || matches!(disk_fault, DiskFault::Part(..)));
         if let Some(disk_fault) = disk_fault {

@@ -85,7 +85,7 @@ pub(crate) fn leads(host: &Host) -> Option<Ballot> {
 
 impl World {
     /// A new cluster of lab nodes with default options, all up.
-    pub(crate) fn by_hand(protocol: Protocol, nodes: u32) -> Self {
+    pub(crate) fn interactive(protocol: Protocol, nodes: u32) -> Self {
         let seed = (0..u64::MAX).find(|&seed| members::draw(seed, protocol).is_none()).unwrap_or_default();
         let mut world = Self::new(seed, Options { nodes: Some(nodes), faults: Filter::NONE, ..protocol.options() });
         world.subjects.iter_mut().for_each(|subject| subject.use_defaults());
@@ -131,19 +131,19 @@ impl World {
     fn take_over(&mut self) {
         (self.manual, self.notices) = (Some(Manual::default()), None);
         self.replicated.iter_mut().for_each(|replicated| replicated.batch = 1);
-        self.chances.stop();
-        self.spared.fill(false);
+        self.fault_rates.stop();
+        self.is_healed.fill(false);
         self.subjects.take_over();
         let arranged: Vec<(u64, Event)> = std::iter::from_fn(|| self.queue.pop()).collect();
         for (time, event) in arranged {
-            if !matches!(event, Event::Tick | Event::Recover { .. } | Event::Mend(_)) {
-                self.arrange(time, event);
+            if !matches!(event, Event::Tick | Event::Recover { .. } | Event::Heal(_)) {
+                self.schedule(time, event);
             }
         }
     }
 
     /// Puts an event into the queue; in an interactive run, a message stays in flight instead.
-    pub(super) fn arrange(&mut self, time: u64, event: Event) {
+    pub(super) fn schedule(&mut self, time: u64, event: Event) {
         match (&mut self.manual, event) {
             // Every node polls its peers for decided values, which would only distract from another protocol.
             (Some(_), Event::Deliver { message: Message::Paxos(_), .. })
@@ -272,7 +272,7 @@ impl World {
     pub(crate) fn double(&mut self, at: usize) {
         let Flight { from, to, message, generation, identity, id, .. } = self.flights()[at].clone();
         self.note_message(None, Kind::Double, id, to.number(), &message);
-        self.arrange(self.now, Event::Deliver { from: index(from), to: index(to), generation, identity, message, id });
+        self.schedule(self.now, Event::Deliver { from: index(from), to: index(to), generation, identity, message, id });
     }
 
     pub(crate) fn delay(&mut self, at: usize) {
@@ -329,7 +329,7 @@ impl World {
     pub(crate) fn tick_all(&mut self) {
         let now = self.now + 1;
         while self.queue.next_time().is_some_and(|time| time <= now) {
-            let verdict = self.happen();
+            let verdict = self.process_next_event();
             self.keep(verdict);
         }
         self.set_time(now);

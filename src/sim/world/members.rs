@@ -46,13 +46,13 @@ impl World {
         }
         match effect {
             Effect::Notify(News::Correspondents { addresses }) => {
-                self.nodes[at].lines = self.members.iter().chain(addresses.keys().copied()).collect();
+                self.nodes[at].known_peers = self.members.iter().chain(addresses.keys().copied()).collect();
                 true
             }
             Effect::Send { to, .. } => {
                 let node = &self.nodes[at];
                 let answers = caller.take_if(|caller| caller == to).is_some();
-                let reaches = answers || *to == node.id || node.lines.contains(to);
+                let reaches = answers || *to == node.id || node.known_peers.contains(to);
                 self.tally.unreachable += u64::from(!reaches);
                 reaches
             }
@@ -61,8 +61,8 @@ impl World {
     }
 
     /// Whether these nodes must make progress.
-    pub(super) fn can_go_on(&self, nodes: &[usize]) -> bool {
+    pub(super) fn must_progress(&self, nodes: &[usize]) -> bool {
         let nodes: Vec<NodeId> = nodes.iter().map(|&at| self.ids[at]).collect();
-        self.subjects.iter().all(|subject| subject.can_go_on(&nodes))
+        self.subjects.iter().all(|subject| subject.must_progress(&nodes))
     }
 }

@@ -23,7 +23,7 @@ impl World {
             self.start(at)?;
         }
         while self.steps < self.fault_phase_steps() {
-            self.happen()?;
+            self.process_next_event()?;
         }
         let sound: Vec<usize> = (0..self.nodes.len()).collect();
         let mut core = sound.clone();
@@ -39,7 +39,7 @@ impl World {
         let harmless = |&at: &usize| !self.nodes[at].disk.is_corrupt();
         let needs_all = self.subjects.iter().any(|subject| subject.needs_all());
         let few = needs_all || !core.iter().all(votes) || !core.iter().all(harmless);
-        if few || (self.changes && !self.can_go_on(&core)) {
+        if few || (self.changes && !self.must_progress(&core)) {
             core.clone_from(&sound);
         }
         let since = self.now;
@@ -52,7 +52,7 @@ impl World {
     fn heal(&mut self, core: Vec<usize>) -> Verdict {
         self.note(None, Kind::Phase, || About::text(format!("healed: node indices {core:?}")));
         for &at in &core {
-            self.spared[at] = true;
+            self.is_healed[at] = true;
             self.nodes[at].stalled = 0;
         }
         self.core = core;
@@ -65,12 +65,12 @@ impl World {
         let (since, mut deadline) = (self.now, self.now + LIVENESS_TICKS);
         loop {
             let before = self.now;
-            self.happen()?;
+            self.process_next_event()?;
             if self.now == before {
                 continue;
             }
             let Err(missing) = self.settled() else { return Ok(()) };
-            if self.changes && !self.can_go_on(&self.core) {
+            if self.changes && !self.must_progress(&self.core) {
                 // The members have changed meanwhile, so the time starts again.
                 deadline = self.now + LIVENESS_TICKS;
                 if self.now - since >= LIVENESS_TICKS {
@@ -78,7 +78,7 @@ impl World {
                     return Ok(());
                 }
             }
-            if self.now >= deadline && self.have_too_many_forgotten() {
+            if self.now >= deadline && self.are_too_few_intact() {
                 self.tally.hopeless += 1;
                 return Ok(());
             }
@@ -90,7 +90,7 @@ impl World {
 
     /// Whether a late message has made a node lose its state again, and too few are intact now. The world injects only
     /// recoverable disk faults, but it cannot foresee this: see the caveats of [`synod_protocol::recovery`].
-    fn have_too_many_forgotten(&self) -> bool {
+    fn are_too_few_intact(&self) -> bool {
         let whole = self.nodes.iter().filter(|node| self.members.contains(node.id) && !node.disk.is_impaired()).count();
         self.is_loss_repeated && whole <= self.members.len() - self.members.majority()
     }

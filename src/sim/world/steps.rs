@@ -22,7 +22,7 @@ impl World {
     /// Gives one input to a node, if it is up.
     pub(super) fn input(&mut self, at: usize, input: Input) -> Verdict {
         if self.nodes[at].host.is_none() {
-            self.turn_away(at, &input);
+            self.discard_input(at, &input);
             return Ok(());
         }
         let node = &mut self.nodes[at];
@@ -52,7 +52,7 @@ impl World {
     fn rest(&mut self, at: usize) -> Verdict {
         let who = self.who(at);
         let Some(host) = &self.nodes[at].host else { return Ok(()) };
-        self.subjects.check(|subject| subject.rested(who, host))
+        self.subjects.check(|subject| subject.on_idle(who, host))
     }
 
     /// The node processes the input, and in an eager simulation also its messages to itself.
@@ -61,21 +61,21 @@ impl World {
         let is_tick = matches!(input, Input::Tick);
         let mut out = std::mem::take(&mut self.out);
         let caller = if let Input::Message { from, .. } = &input { Some(self.ids[*from]) } else { None };
-        let answer = self.hand_over(at, input, &mut out)?;
-        let mut effects = self.absorb(at, caller, &mut out)?;
+        let answer = self.dispatch(at, input, &mut out)?;
+        let mut effects = self.run_effects(at, caller, &mut out)?;
         if self.ends_batch(is_tick) {
             // Twice, as in the driver: the answer of the node's own acceptor to the first flush may release more.
             for _ in 0..2 {
                 self.nodes[at].host.iter_mut().for_each(|host| host.flush(&mut out));
-                effects += self.absorb(at, None, &mut out)?;
+                effects += self.run_effects(at, None, &mut out)?;
             }
         }
         self.out = out;
         self.begin_snapshot(at);
         let who = self.who(at);
         if let Some((instance, known)) = answer {
-            let speaker = self.speaker(at);
-            self.nodes[at].pending.push((speaker, Pending::Answer(instance, known)));
+            let origin = self.origin(at);
+            self.nodes[at].pending.push((origin, Pending::Answer(instance, known)));
         }
         // A tick without effects cannot violate an invariant.
         if let (Some(host), true) = (&self.nodes[at].host, effects > 0 || !is_tick) {
@@ -87,19 +87,19 @@ impl World {
     /// Without a replicated log, only a production node has messages that wait for the end of a batch.
     fn ends_batch(&mut self, is_tick: bool) -> bool {
         match self.replicated {
-            Some(Replicated { batch, .. }) => is_tick || self.wires.random_range(0..batch) == 0,
+            Some(Replicated { batch, .. }) => is_tick || self.network_rng.random_range(0..batch) == 0,
             None => !self.is_lab && (is_tick || !self.steps.is_multiple_of(3)),
         }
     }
 
     /// Processes the effects of a step, and the node's messages to itself. Returns the number of effects. The first
     /// message to the caller travels in the response to its call.
-    fn absorb(&mut self, at: usize, mut caller: Option<NodeId>, out: &mut Out) -> Result<u64, BrokenInvariant> {
+    fn run_effects(&mut self, at: usize, mut caller: Option<NodeId>, out: &mut Out) -> Result<u64, BrokenInvariant> {
         let mut effects = 0;
         let mut own = VecDeque::new();
         loop {
-            let speaker = self.speaker(at);
-            let who = speaker.who;
+            let origin = self.origin(at);
+            let who = origin.who;
             for effect in out.drain() {
                 effects += 1;
                 effect.hash(&mut self.hasher);
@@ -117,7 +117,7 @@ impl World {
                     Effect::Send { to, message } if to == who.node && self.is_immediate(&message) => {
                         own.push_back(message)
                     }
-                    effect => self.nodes[at].pending.push((speaker.clone(), Pending::Effect(effect))),
+                    effect => self.nodes[at].pending.push((origin.clone(), Pending::Effect(effect))),
                 }
             }
             let Some(message) = own.pop_front() else { break };
@@ -125,13 +125,13 @@ impl World {
             let (generation, id, peer) = (who.generation, self.messages, who.node.number());
             let identity = Arc::default();
             self.note_message(Some(at), Kind::Send, id, peer, &message);
-            self.hand_over(at, Input::Message { from: at, generation, identity, message, id }, out)?;
+            self.dispatch(at, Input::Message { from: at, generation, identity, message, id }, out)?;
         }
         Ok(effects)
     }
 
     /// Passes an input to the host. Returns the state of the instance that a client reads, if the input is such a read.
-    fn hand_over(
+    fn dispatch(
         &mut self,
         at: usize,
         input: Input,
@@ -145,10 +145,8 @@ impl World {
                 let sender = self.sender(*from, *generation, identity);
                 let peer = sender.from.number();
                 self.note_message(Some(at), Kind::Receive, *id, peer, message);
-                let host = self.nodes[at].host.as_ref();
-                let counts = host.is_none_or(|host| *from == at || host.recovery().counts(sender.from, identity));
-                if counts || synod_protocol::mutant!(EarlierLifeHeard) {
-                    self.subjects.iter_mut().for_each(|subject| subject.heard(who, sender.clone(), message));
+                if *from == at || is_current(self.nodes[at].host.as_ref(), sender.from, identity) {
+                    self.subjects.iter_mut().for_each(|subject| subject.received(who, sender.clone(), message));
                 }
             }
             Input::Call(call) => {
@@ -165,8 +163,8 @@ impl World {
         host.strong_mut().into_iter().for_each(|strong| strong.set_clock(self.now * TICK_MS));
         match input {
             Input::Message { from, generation, identity, message, .. } => {
-                let says = self.chances.rate(Fault::Unsaid) == 0;
-                let identity = Some(identity).filter(|_| from != at && says);
+                let sends_identity = self.fault_rates.rate(Fault::Unsaid) == 0;
+                let identity = Some(identity).filter(|_| from != at && sends_identity);
                 host.on_message(Sender { from: self.ids[from], generation: Some(generation), identity }, message, out);
             }
             Input::Call(Call::Ask { request, ask, deadline_ticks }) => _ = host.ask(request, ask, deadline_ticks, out),
@@ -224,7 +222,7 @@ impl World {
                 return self.on_disk_full(at, pending, fault_rng);
             }
             self.set_disk_low(at, true);
-            self.queue.push(self.now + fault_rng.within(1..=600), Event::Room { at, starts });
+            self.queue.push(self.now + fault_rng.within(1..=600), Event::DiskFreed { at, starts });
         }
         let node = &mut self.nodes[at];
         for (_, pending) in &pending {
@@ -235,11 +233,11 @@ impl World {
         let mut crash = self.strikes(Fault::Crash, Some(at));
         let crash_at = crash.as_mut().map(|fault_rng| fault_rng.within(0..=(pending.len() as u64).saturating_sub(1)));
         let mut synced = false;
-        for (number, (speaker, pending)) in (0_u64..).zip(pending) {
+        for (number, (origin, pending)) in (0_u64..).zip(pending) {
             if let (Some(fault_rng), true) = (crash, crash_at == Some(number)) {
                 return self.crash(at, fault_rng);
             }
-            let who = speaker.who;
+            let who = origin.who;
             match pending {
                 Pending::Effect(Effect::Save(_)) if self.manual.as_ref().is_some_and(|manual| manual.interrupts) => {
                     return Ok(());
@@ -253,7 +251,7 @@ impl World {
                     self.subjects.check(|subject| subject.saved(id, &kept))?;
                 }
                 Pending::Effect(Effect::Save(_) | Effect::Note(_)) => {}
-                Pending::Effect(Effect::Send { to, message }) => self.send(at, speaker, to, message)?,
+                Pending::Effect(Effect::Send { to, message }) => self.send(at, origin, to, message)?,
                 Pending::Effect(Effect::Notify(event)) => {
                     let disk = self.nodes[at].disk.durable();
                     self.subjects.check(|subject| subject.on_event(who, &event, disk))?;
@@ -285,4 +283,11 @@ fn ask_board(host: &mut Host, call: BoardCall, out: &mut Out) {
             eventual.delete(id, out)
         }
     };
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// Only messages from the sender's current incarnation count. The checkers must ignore the same messages as the node.
+fn is_current(receiver: Option<&Host>, from: NodeId, identity: &Identity) -> bool {
+    receiver.is_none_or(|host| host.recovery().counts(from, identity)) || synod_protocol::mutant!(EarlierLifeHeard)
 }

@@ -11,7 +11,7 @@ use crate::trace::Kind;
 
 impl World {
     /// An input reaches a node that is down.
-    pub(super) fn turn_away(&mut self, at: usize, input: &Input) {
+    pub(super) fn discard_input(&mut self, at: usize, input: &Input) {
         match input {
             Input::Message { from, id, message, .. } => {
                 self.tally.unreachable += 1;
@@ -22,13 +22,13 @@ impl World {
                     self.may_notice(*from, at);
                 }
             }
-            Input::Call(call) => self.subjects.iter_mut().for_each(|subject| subject.turned_away(call)),
+            Input::Call(call) => self.subjects.iter_mut().for_each(|subject| subject.call_undeliverable(call)),
             Input::Disconnected(_) | Input::Snapshot(_) | Input::Tick | Input::Restart => {}
         }
     }
 
     /// The present identity of a node.
-    pub(super) fn speaker(&self, at: usize) -> SenderIdentity {
+    pub(super) fn origin(&self, at: usize) -> SenderIdentity {
         let identity = self.nodes[at].host.as_ref().map(|host| host.identity().clone()).unwrap_or_default();
         SenderIdentity { who: self.who(at), identity }
     }
@@ -37,13 +37,13 @@ impl World {
     /// refused.
     pub(super) fn may_notice(&mut self, at: usize, peer: usize) {
         let Some(notices) = self.notices else { return };
-        if self.wires.random_range(0..1000) < notices && !self.network.is_cut(peer, at) {
+        if self.network_rng.random_range(0..1000) < notices && !self.network.is_cut(peer, at) {
             self.queue.push(self.now, Event::Disconnect { at, peer });
         }
     }
 
-    pub(super) fn send(&mut self, from: usize, speaker: SenderIdentity, to: NodeId, message: Message) -> Verdict {
-        let SenderIdentity { who, identity } = speaker;
+    pub(super) fn send(&mut self, from: usize, origin: SenderIdentity, to: NodeId, message: Message) -> Verdict {
+        let SenderIdentity { who, identity } = origin;
         let disk = self.nodes[from].disk.durable();
         self.subjects.check(|subject| subject.sent(who, &message, disk))?;
         let to = index(to);
@@ -56,48 +56,48 @@ impl World {
         self.manual.iter_mut().for_each(|manual| manual.look_at((from, to), id, &message));
         self.note_message(Some(from), Kind::Send, id, peer, &message);
         if from == to {
-            self.arrange(self.now, Event::Deliver { from, to, generation, identity, message, id });
+            self.schedule(self.now, Event::Deliver { from, to, generation, identity, message, id });
             return Ok(());
         }
-        let spared = self.spared[from] && self.spared[to];
+        let is_healed = self.is_healed[from] && self.is_healed[to];
         let mut copies = 1;
-        if !spared {
+        if !is_healed {
             if self.network.is_cut(from, to) {
                 self.tally.unreachable += 1;
                 self.note_message(None, Kind::Lose, id, peer, &message);
                 return Ok(());
             }
             let loss = self.network.link(from, to).loss;
-            if self.chances.strikes_at(Fault::Loss, loss).is_some() {
+            if self.fault_rates.strikes_at(Fault::Loss, loss).is_some() {
                 self.tally.count(Fault::Loss);
                 self.note_message(None, Kind::Lose, id, peer, &message);
                 return Ok(());
             }
             let once = matches!(&message, Message::Strong(call) if call.is_sent_once());
-            if !once && self.chances.strikes(Fault::Duplication).is_some() {
+            if !once && self.fault_rates.strikes(Fault::Duplication).is_some() {
                 self.tally.count(Fault::Duplication);
                 self.note_message(None, Kind::Double, id, peer, &message);
                 copies = 2;
             }
         }
         for _ in 1..copies {
-            let time = self.due(from, to, spared);
+            let time = self.due(from, to, is_healed);
             let (identity, message) = (identity.clone(), message.clone());
-            self.arrange(time, Event::Deliver { from, to, generation, identity, message, id });
+            self.schedule(time, Event::Deliver { from, to, generation, identity, message, id });
         }
-        let time = self.due(from, to, spared);
-        self.arrange(time, Event::Deliver { from, to, generation, identity, message, id });
+        let time = self.due(from, to, is_healed);
+        self.schedule(time, Event::Deliver { from, to, generation, identity, message, id });
         Ok(())
     }
 
     /// The arrival time of a message sent now: after earlier ones on its link, unless it is delayed or reordered.
-    fn due(&mut self, from: usize, to: usize, spared: bool) -> u64 {
-        let time = self.now + self.wires.random_range(0..=1);
-        if spared {
+    fn due(&mut self, from: usize, to: usize, is_healed: bool) -> u64 {
+        let time = self.now + self.network_rng.random_range(0..=1);
+        if is_healed {
             return time;
         }
         let mut late = 0;
-        if let Some(mut fault_rng) = self.chances.strikes(Fault::Delay) {
+        if let Some(mut fault_rng) = self.fault_rates.strikes(Fault::Delay) {
             self.tally.count(Fault::Delay);
             if fault_rng.is_one_of(40) {
                 // A message so late that no node waits for it any more.
@@ -107,7 +107,7 @@ impl World {
         }
         let (time, last) = (time + late, self.network.link(from, to).last_due);
         if time < last {
-            if self.chances.strikes(Fault::Reorder).is_some() {
+            if self.fault_rates.strikes(Fault::Reorder).is_some() {
                 self.tally.count(Fault::Reorder);
                 return time;
             }

@@ -28,7 +28,7 @@ pub(super) mod manual;
 mod methods;
 
 /// The most attempts for one call.
-const MOST_TRIES: u32 = 5;
+const MAX_ATTEMPTS: u32 = 5;
 /// How many ticks a client waits beyond the deadline that it gave the node.
 const PATIENCE_TICKS: u64 = 40;
 /// The writes of every run, and those of runs with transactions.
@@ -97,10 +97,10 @@ struct Open {
     generation: Option<u64>,
     tries: u32,
     /// Whether it may have been applied although the client got no answer.
-    exposed: bool,
+    is_in_doubt: bool,
     until: u64,
     /// Whether to retry it.
-    again: bool,
+    retries: bool,
     /// The highest acknowledged slot when it began.
     floor: u64,
     /// The result of a read.
@@ -153,7 +153,7 @@ impl Clients {
         let mut chance = Pcg64Mcg::seed_from_u64(rng.random());
         let node = members[chance.random_range(0..members.len())];
         self.give_up(&mut chance);
-        if let Some(at) = self.clients.iter().position(|client| client.open.as_ref().is_some_and(|open| open.again)) {
+        if let Some(at) = self.clients.iter().position(|client| client.open.as_ref().is_some_and(|open| open.retries)) {
             return self.repeat(at, node, &mut chance);
         }
         if !chance.random_ratio(self.call_rate, 1000) {
@@ -180,12 +180,12 @@ impl Clients {
 
     /// The call that a healed core must complete in time: a write by a client of its own, repeated with the same
     /// request id.
-    pub(super) fn urge(&mut self, core: &[NodeId], done: bool, rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    pub(super) fn next_probe(&mut self, core: &[NodeId], done: bool, rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         self.ticks += 1;
         let mut chance = Pcg64Mcg::seed_from_u64(rng.random());
         let node = core[chance.random_range(0..core.len())];
         self.give_up(&mut chance);
-        if let Some(at) = self.clients.iter().position(|client| client.open.as_ref().is_some_and(|open| open.again)) {
+        if let Some(at) = self.clients.iter().position(|client| client.open.as_ref().is_some_and(|open| open.retries)) {
             return self.repeat(at, node, &mut chance);
         }
         if done || !self.ticks.is_multiple_of(16) {
@@ -260,9 +260,9 @@ impl Clients {
             node,
             generation: None,
             tries: 1,
-            exposed: false,
+            is_in_doubt: false,
             until: self.ticks + deadline_ticks + PATIENCE_TICKS,
-            again: false,
+            retries: false,
             floor: self.acknowledged.values().next_back().copied().unwrap_or(0),
             found: None,
             begun_ms: self.now_ms,
@@ -283,7 +283,7 @@ impl Clients {
         let request = self.request();
         let deadline_ticks = chance.random_range(10..=200);
         let open = self.clients[at].open.as_mut()?;
-        (open.request, open.node, open.again, open.generation) = (request, node, false, None);
+        (open.request, open.node, open.retries, open.generation) = (request, node, false, None);
         open.tries += 1;
         open.until = self.ticks + deadline_ticks + PATIENCE_TICKS;
         self.tally.repeats += 1;
@@ -293,7 +293,7 @@ impl Clients {
     /// A client that has waited too long does not know the outcome.
     fn give_up(&mut self, chance: &mut Pcg64Mcg) {
         for at in 0..self.clients.len() {
-            let late = |open: &Open| !open.again && open.until <= self.ticks;
+            let late = |open: &Open| !open.retries && open.until <= self.ticks;
             if self.clients[at].open.as_ref().is_some_and(late) {
                 self.unknown(at, chance.random_bool(0.8));
             }
@@ -301,14 +301,14 @@ impl Clients {
     }
 
     /// Lets the next watcher or lister query a node that has no pending writes.
-    pub(super) fn look(&mut self, services: &Services) {
-        self.watchers.look(services, self.ticks, &mut self.seen, &mut self.tally);
+    pub(super) fn poll_watchers(&mut self, services: &Services) {
+        self.watchers.poll(services, self.ticks, &mut self.seen, &mut self.tally);
     }
 
     // Responses to clients.
 
     /// The node of a call is down, so no node has received it.
-    pub(super) fn turned_away(&mut self, request: RequestId) {
+    pub(super) fn call_undeliverable(&mut self, request: RequestId) {
         if let Some(at) = self.waiting(request) {
             self.not_done(at);
         }
@@ -333,7 +333,7 @@ impl Clients {
     fn waiting(&self, request: RequestId) -> Option<usize> {
         self.clients
             .iter()
-            .position(|client| client.open.as_ref().is_some_and(|open| open.request == request && !open.again))
+            .position(|client| client.open.as_ref().is_some_and(|open| open.request == request && !open.retries))
     }
 
     /// A node reports that it may answer a read from its state.
@@ -396,7 +396,7 @@ impl Clients {
                 if let Some(Open {
                     ask: Ask::Command { command, .. },
                     generation: Some(generation),
-                    exposed: false,
+                    is_in_doubt: false,
                     ..
                 }) = open
                 {
@@ -423,7 +423,7 @@ impl Clients {
 
     pub(super) fn crashed(&mut self, node: NodeId) {
         for at in 0..self.clients.len() {
-            let here = |open: &Open| open.node == node && !open.again;
+            let here = |open: &Open| open.node == node && !open.retries;
             if self.clients[at].open.as_ref().is_some_and(here) {
                 self.unknown(at, true);
             }
@@ -438,7 +438,7 @@ impl Clients {
 
     fn answered(&mut self, at: usize, who: NodeIdentity, reply: &Reply) {
         let Client { open: Some(open), state, generation, .. } = &mut self.clients[at] else { return };
-        let (exposed, params, mut renewed) = (open.exposed, &open.call.params, open.call.session);
+        let (is_in_doubt, params, mut renewed) = (open.is_in_doubt, &open.call.params, open.call.session);
         match (open.call.method, reply) {
             (_, Reply::Opened { at }) => {
                 self.tally.sessions += 1;
@@ -459,7 +459,7 @@ impl Clients {
         match methods::answer(reply) {
             Some(answer) => self.returned(at, answer, reply.position().map(|at| at.counter)),
             // Either a refusal because of a token, or a call that has no history. A refused call did nothing.
-            None if exposed && self.clients[at].open.as_ref().is_some_and(|open| !open.keyed) => {
+            None if is_in_doubt && self.clients[at].open.as_ref().is_some_and(|open| !open.keyed) => {
                 self.unknown(at, false)
             }
             None => self.fail(at),
@@ -482,7 +482,7 @@ impl Clients {
     /// This attempt had no effect, but an earlier one may have had.
     fn not_done(&mut self, at: usize) {
         match &self.clients[at].open {
-            Some(open) if open.exposed => self.unknown(at, true),
+            Some(open) if open.is_in_doubt => self.unknown(at, true),
             _ => self.fail(at),
         }
     }
@@ -494,14 +494,14 @@ impl Clients {
     }
 
     /// The call may have had an effect. With a request id the client may repeat it.
-    fn unknown(&mut self, at: usize, likes: bool) {
+    fn unknown(&mut self, at: usize, may_retry: bool) {
         let Some(open) = &mut self.clients[at].open else { return };
         if !matches!(open.ask, Ask::Command { .. }) {
             return self.fail(at);
         }
-        open.exposed = true;
-        if likes && open.keyed && open.tries < MOST_TRIES {
-            open.again = true;
+        open.is_in_doubt = true;
+        if may_retry && open.keyed && open.tries < MAX_ATTEMPTS {
+            open.retries = true;
             return;
         }
         let has_op = open.call.op.is_some();

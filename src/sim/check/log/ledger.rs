@@ -124,7 +124,7 @@ impl StoredLog {
         self.hashes.truncate(usize::try_from(last.saturating_sub(self.base)).unwrap_or(usize::MAX));
     }
 
-    fn forget(&mut self, through: u64) {
+    fn compact(&mut self, through: u64) {
         if let Some(hash) = self.hash_at(through) {
             self.hashes.drain(..usize::try_from(through - self.base).unwrap_or(0));
             (self.base, self.base_hash) = (through, hash);
@@ -157,8 +157,8 @@ struct Epoch {
     slots: BTreeMap<u64, u64>,
     /// The last slot that each node has accepted in this epoch.
     accepted: BTreeMap<NodeId, u64>,
-    /// The same for nodes that have lost this acceptance since: the leader may have counted them before.
-    forgotten: BTreeMap<NodeId, u64>,
+    /// Like `accepted`, for nodes that have lost the acceptance since: the leader may have counted them before.
+    lost_acceptances: BTreeMap<NodeId, u64>,
     /// The leader, and its boot number.
     leader: Option<(NodeId, u64)>,
 }
@@ -168,8 +168,8 @@ impl Epoch {
     /// enough; from there on it takes one of the old and one of the new members, until the change is repeated. With `ever`, acceptances count even if their nodes have lost them since.
     fn accepted_by_majority(&self, ever: bool) -> u64 {
         let of = |node: NodeId| {
-            let forgotten = self.forgotten.get(&node).filter(|_| ever);
-            self.accepted.get(&node).max(forgotten).copied().unwrap_or(0)
+            let lost_acceptances = self.lost_acceptances.get(&node).filter(|_| ever);
+            self.accepted.get(&node).max(lost_acceptances).copied().unwrap_or(0)
         };
         let ends = self.members.keys().skip(1).map(|slot| slot - 1).chain([u64::MAX]);
         let befores = [self.joint_with.as_ref()].into_iter().chain(self.members.values().map(Some));
@@ -192,7 +192,7 @@ fn is_majority(nodes: &BTreeSet<NodeId>, members: &Members) -> bool {
 /// The durable state of one generation.
 #[derive(Debug, Clone)]
 pub(super) struct Ledger {
-    founders: Members,
+    initial_members: Members,
     epochs: BTreeMap<Ballot, Epoch>,
     /// All entries that any node has saved, by their chain hash.
     entries: BTreeMap<u64, Entry>,
@@ -209,9 +209,9 @@ pub(super) struct Ledger {
 }
 
 impl Ledger {
-    pub(super) fn new(founders: Members) -> Self {
+    pub(super) fn new(initial_members: Members) -> Self {
         Self {
-            founders,
+            initial_members,
             epochs: BTreeMap::new(),
             entries: BTreeMap::new(),
             chosen: Vec::new(),
@@ -230,18 +230,18 @@ impl Ledger {
 
     /// The latest chosen membership.
     pub(super) fn members(&self) -> &Members {
-        self.members.last_key_value().map_or(&self.founders, |(_, members)| members)
+        self.members.last_key_value().map_or(&self.initial_members, |(_, members)| members)
     }
 
     /// The members before the last chosen change, until it is repeated.
     pub(super) fn previous(&self) -> Option<&Members> {
-        let previous = self.members.values().nth_back(1).unwrap_or(&self.founders);
+        let previous = self.members.values().nth_back(1).unwrap_or(&self.initial_members);
         Some(previous).filter(|previous| *previous != self.members())
     }
 
     /// The members in force for a log that begins like this one.
     pub(super) fn in_force<'a>(&'a self, stored_log: &'a StoredLog) -> &'a Members {
-        stored_log.members().map_or(&self.founders, |(_, members)| members)
+        stored_log.members().map_or(&self.initial_members, |(_, members)| members)
     }
 
     /// The chosen entry in a slot.
@@ -334,7 +334,7 @@ impl Ledger {
                 ensure(*through <= snapshot.slot, rule::SNAPSHOT, || {
                     format!("{node} compacts through index {through} with a snapshot at {}", snapshot.slot)
                 })?;
-                stored_log.forget(*through);
+                stored_log.compact(*through);
                 return Ok(());
             }
             Record::Append { after, entries } => self.append(node, stored_log, *after, entries)?,
@@ -376,13 +376,13 @@ impl Ledger {
                 self.synchronised(node, stored_log, *epoch)?;
             }
         }
-        self.keeps(node, &before, stored_log)?;
+        self.check_keeps_chosen(node, &before, stored_log)?;
         self.accepted(node, stored_log)
     }
 
     /// A node accepts a new epoch: its log must still contain all entries that were chosen before that epoch and that
     /// it had.
-    fn keeps(&self, node: NodeId, before: &StoredLog, after: &StoredLog) -> Verdict {
+    fn check_keeps_chosen(&self, node: NodeId, before: &StoredLog, after: &StoredLog) -> Verdict {
         let slot = self.chosen_in(|epoch| Some(epoch) <= after.accepted).min(before.length());
         let hash = self.hash_at(slot).unwrap_or(0);
         let kept = after.length() >= slot && after.has(slot, hash);
@@ -450,7 +450,7 @@ impl Ledger {
         let joint_with = stored_log
             .members()
             .filter(|(slot, _)| *slot > self.chosen())
-            .map(|_| stored_log.previous().unwrap_or(&self.founders).clone());
+            .map(|_| stored_log.previous().unwrap_or(&self.initial_members).clone());
         let hash = self.hash_at(chosen).unwrap_or(0);
         let run = self.epochs.entry(epoch).or_default();
         if epoch.node != node {
@@ -487,7 +487,7 @@ impl Ledger {
 
     /// The leader may count this acceptance, but it does not make an entry chosen until the leader commits.
     pub(super) fn may_count(&mut self, node: NodeId, epoch: Ballot, length: u64) {
-        let known = self.epochs.entry(epoch).or_default().forgotten.entry(node).or_default();
+        let known = self.epochs.entry(epoch).or_default().lost_acceptances.entry(node).or_default();
         *known = length.max(*known);
     }
 
@@ -557,7 +557,7 @@ impl Ledger {
     /// A node reports, or acts on, a commit index.
     pub(super) fn committed(&mut self, node: NodeId, slot: u64) -> Verdict {
         if slot > self.chosen() {
-            self.chosen_by_word(node, slot)?;
+            self.choose_from_report(node, slot)?;
         }
         ensure(slot <= self.chosen(), rule::COMMITTED, || {
             format!("{node} has commit index {slot}, but only {} entries are chosen", self.chosen())
@@ -566,7 +566,7 @@ impl Ledger {
 
     /// Marks entries as chosen from a reported commit index: the leader may have counted acceptances of nodes that have
     /// lost their state since.
-    fn chosen_by_word(&mut self, node: NodeId, slot: u64) -> Verdict {
+    fn choose_from_report(&mut self, node: NodeId, slot: u64) -> Verdict {
         let counted = |run: &Epoch| {
             let start = run.began.as_ref().map_or(u64::MAX, StoredLog::length);
             slot >= start && run.accepted_by_majority(true) >= slot
@@ -592,13 +592,13 @@ impl Ledger {
 
     /// A node becomes the leader.
     pub(super) fn leads(&mut self, node: NodeId, starts: u64, epoch: Ballot) -> Verdict {
-        let founders = self.founders.clone();
+        let initial_members = self.initial_members.clone();
         let run = self.epochs.entry(epoch).or_default();
         let leader = *run.leader.get_or_insert((node, starts));
         ensure(leader == (node, starts) && epoch.node == node, rule::ONE_LEADER, || {
             format!("{node} leads epoch {epoch} in boot {starts}, but so did {leader:?}")
         })?;
-        let members = run.members.first_key_value().map_or(&founders, |(_, members)| members);
+        let members = run.members.first_key_value().map_or(&initial_members, |(_, members)| members);
         ensure(is_majority(&run.promised, members), rule::PROMISED, || {
             format!("{node} leads {epoch} with promises from only {:?}", run.promised)
         })
@@ -608,7 +608,7 @@ impl Ledger {
     pub(super) fn lost(&mut self, node: NodeId) {
         for run in self.epochs.values_mut() {
             if let Some(length) = run.accepted.remove(&node) {
-                let ever = run.forgotten.entry(node).or_default();
+                let ever = run.lost_acceptances.entry(node).or_default();
                 *ever = (*ever).max(length);
             }
         }
@@ -620,7 +620,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_that_was_replaced_backs_a_report_and_no_vote() {
+    fn replaced_log_justifies_report_but_not_vote() {
         let node = NodeId::new(1).unwrap();
         let epoch = Ballot { round: 1, node };
         let mut stored_log = StoredLog { accepted: Some(epoch), hashes: vec![7, 8], ..StoredLog::empty(false) };

@@ -18,10 +18,10 @@ use super::calls::ChangeKind;
 use crate::check::Call;
 use crate::report::Tally;
 
-/// Their request numbers begin here; those of the services' clients are lower.
+/// The administrators' first request number; those of the services' clients are lower.
 const FIRST_REQUEST: u64 = 1 << 40;
 /// The most changes requested at the same time.
-const MOST_OPEN: usize = 2;
+const MAX_OPEN: usize = 2;
 
 /// All administrators.
 #[derive(Debug, Clone)]
@@ -71,7 +71,7 @@ impl Changes {
         self.ticks += 1;
         let now = self.ticks;
         self.open.retain(|_, (_, _, until)| *until > now);
-        if self.open.len() >= MOST_OPEN || !self.rng.random_ratio(self.call_rate, 1000) {
+        if self.open.len() >= MAX_OPEN || !self.rng.random_ratio(self.call_rate, 1000) {
             return None;
         }
         let asked = self.pick();
@@ -127,7 +127,7 @@ impl Changes {
         self.then = None;
     }
 
-    pub(super) fn turned_away(&mut self, request: RequestId) {
+    pub(super) fn call_undeliverable(&mut self, request: RequestId) {
         self.open.remove(&request);
     }
 

@@ -24,7 +24,7 @@ pub(super) struct LostState {
 
 impl Replicas {
     /// Records a node's state at a disk fault.
-    pub(super) fn note_had(&mut self, node: NodeId) {
+    pub(super) fn record_lost_state(&mut self, node: NodeId) {
         let Some((generation, stored_log)) = self.stored_logs.get(&node).filter(|_| self.is_voter(node)) else {
             return;
         };
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wiped_node_that_votes_too_early_is_found_before_any_election() {
+    fn early_vote_of_wiped_node_is_detected_before_any_election() {
         let promise = || Record::Promise { epoch: epoch() };
         for (holders, regained, is_known_to_have_had, rule) in [
             (&[1][..], vec![], true, rule::VOTES_AGAIN),
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_that_passes_over_the_log_of_a_vote_is_found_before_anything_is_lost() {
+    fn leader_ignoring_higher_voted_log_is_detected_before_data_loss() {
         let accepted = Some(Ballot { round: 1, node: node(2) });
         let mut watch = begun(&[1]);
         watch.ledger(1).voted(node(2), epoch(), (accepted, 5));

@@ -12,7 +12,7 @@ use synod_protocol::types::{NodeId, RequestId};
 use super::rule;
 use crate::check::{Call, NodeIdentity, Verdict, ensure};
 
-/// Their request numbers begin here.
+/// The readers' first request number.
 const FIRST_REQUEST: u64 = 1 << 41;
 /// A tick, in milliseconds.
 pub(super) const TICK_MS: u64 = 10;
@@ -67,7 +67,7 @@ impl Readers {
         let Some((most_ticks, begun)) = self.open.remove(&request) else { return Ok(()) };
         self.answered += 1;
         let Some(known) = self.acknowledged.get(&who.generation) else { return Ok(()) };
-        // What was acknowledged in the tick in which the read began may be newer than it.
+        // A write that was acknowledged in the tick in which the read began may be newer than the read.
         let old = known.partition_point(|(since, _)| since + most_ticks < begun);
         let floor = old.checked_sub(1).map_or(0, |at| known[at].1);
         ensure(applied >= floor, rule::TOO_OLD, || {

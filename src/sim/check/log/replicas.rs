@@ -57,7 +57,7 @@ impl Replicas {
 
     /// A node starts with this log after a disk fault.
     pub(crate) fn lost(&mut self, node: NodeId, generation: u64, log: &DurableState, harmed: DiskFaultEffects) {
-        self.note_had(node);
+        self.record_lost_state(node);
         self.stored_logs.insert(node, (generation, StoredLog::of(log)));
         if harmed.forgot {
             self.rolled_back.remove(&node);
@@ -91,7 +91,7 @@ impl Replicas {
     }
 
     /// All saves of a node are durable. Returns whether its log has changed since the last call.
-    pub(crate) fn rested(&mut self, who: NodeIdentity, strong: &Strong) -> Result<bool, BrokenInvariant> {
+    pub(crate) fn on_idle(&mut self, who: NodeIdentity, strong: &Strong) -> Result<bool, BrokenInvariant> {
         let (log, memory) = (strong.log(), strong.log().memory());
         let snapshot = memory.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         let saved = self.stored_log(who).map_or(0, StoredLog::last_hash);
@@ -105,7 +105,7 @@ impl Replicas {
         if self.seen.get(&who.node) == Some(&look) {
             return Ok(false);
         }
-        self.looked_at(who, memory, log.leads().is_some())?;
+        self.check_matches_disk(who, memory, log.leads().is_some())?;
         self.seen.insert(who.node, look);
         let ledger = self.ledger(who.generation);
         ledger.committed(who.node, memory.committed)?;
@@ -199,8 +199,8 @@ impl Replicas {
     }
 
     pub(super) fn ledger(&mut self, generation: u64) -> &mut Ledger {
-        let founders = &self.members;
-        self.ledgers.entry(generation).or_insert_with(|| Ledger::new(founders.clone()))
+        let initial_members = &self.members;
+        self.ledgers.entry(generation).or_insert_with(|| Ledger::new(initial_members.clone()))
     }
 
     /// The durable state of a node, unless its disk has moved on to another generation.
@@ -298,7 +298,7 @@ impl Replicas {
 
     /// When no record waits for the disk, a node's state must equal its disk's, and what it considers committed must be
     /// chosen.
-    fn looked_at(&self, who: NodeIdentity, memory: &DurableState, leads: bool) -> Verdict {
+    fn check_matches_disk(&self, who: NodeIdentity, memory: &DurableState, leads: bool) -> Verdict {
         let Some(stored_log) = self.stored_log(who) else {
             return ensure(false, rule::DURABLE, || format!("the generation of {} is not on its disk", who.node));
         };

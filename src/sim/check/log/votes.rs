@@ -12,7 +12,7 @@ use synod_protocol::types::{Ballot, NodeId};
 use synod_protocol::{Message, recovery};
 
 use super::rule;
-use crate::check::view::strong;
+use crate::check::view::replicated;
 use crate::check::{Verdict, ensure};
 
 /// The sender's incarnation, and its log if the promise is a vote.
@@ -47,7 +47,7 @@ impl Votes {
 
     /// Quorums are crash-consistent: a node holds no vote that it knows its sender to have lost.
     pub(crate) fn check_held(&self, host: &Host) -> Verdict {
-        let (me, log) = (host.id(), strong(host).log());
+        let (me, log) = (host.id(), replicated(host).log());
         let current = |node| host.recovery().memory().heard.get(&node).map_or(0, |heard| heard.life.incarnation);
         for (node, _) in host.recovery().logs() {
             ensure(self.recovery_responses.get(&node) >= Some(&current(node)), rule::CURRENT_VOTES, || {
@@ -71,7 +71,7 @@ impl Votes {
 
     /// The leader of this epoch has advanced its commit index.
     pub(crate) fn check_commit(&self, host: &Host, epoch: Ballot) -> Verdict {
-        let log = strong(host).log();
+        let log = replicated(host).log();
         let slot = log.memory().committed;
         let has = |node: &NodeId| *node == host.id() || self.acceptances.get(&(epoch, *node)) >= Some(&slot);
         let is_majority = |members: &Members| members.iter().filter(has).count() >= members.majority();

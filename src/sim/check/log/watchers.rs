@@ -30,7 +30,7 @@ pub(super) struct Watchers {
 
 impl Watchers {
     /// Lets the next watcher or lister query a node.
-    pub(super) fn look(&mut self, services: &Services, time_ns: u64, seen: &mut Vec<Event>, tally: &mut Tally) {
+    pub(super) fn poll(&mut self, services: &Services, time_ns: u64, seen: &mut Vec<Event>, tally: &mut Tally) {
         // Earlier versions have no key history.
         if services.version() < V6 {
             return;
@@ -57,11 +57,11 @@ impl Watchers {
         let since = self.since[number];
         // The first watcher requests previous values, which are retained for fewer revisions.
         let (next, answer) = match services.kv_changes(&prefixes, since, PAGE, number == 0) {
-            Ok(told) => {
-                let changes = told.events.into_iter().map(|(at, KvSeen { event, .. })| change(at.counter, event));
-                (told.next, Answer::Changed { changes: changes.collect(), next: told.next })
+            Ok(page) => {
+                let changes = page.events.into_iter().map(|(at, KvSeen { event, .. })| change(at.counter, event));
+                (page.next, Answer::Changed { changes: changes.collect(), next: page.next })
             }
-            Err(refusal) => forgotten(&refusal),
+            Err(refusal) => compacted(&refusal),
         };
         self.since[number] = next;
         (Op::Watch { prefixes, since }, answer)
@@ -80,7 +80,7 @@ fn list(services: &Services, ago: u64) -> (Op, Answer) {
             };
             Answer::Keys { keys: page.entries.into_iter().map(row).collect() }
         }
-        Err(refusal) => forgotten(&refusal).1,
+        Err(refusal) => compacted(&refusal).1,
     };
     (Op::ListKeys { prefix: prefix.to_owned(), at: Some(at) }, answer)
 }
@@ -91,7 +91,7 @@ fn change(revision: u64, KvEvent { key, change, version }: KvEvent) -> Change {
 }
 
 /// The oldest retained revision. No other refusal is expected; it gives 0, which contradicts the history.
-const fn forgotten(refusal: &Refusal) -> (u64, Answer) {
+const fn compacted(refusal: &Refusal) -> (u64, Answer) {
     let oldest = match refusal {
         Refusal::Forgotten { oldest, .. } | Refusal::Compacted { oldest, .. } => *oldest,
         _ => 0,

@@ -37,7 +37,7 @@ pub(super) struct Ledger {
     asked: BTreeMap<(NodeId, u64), (Key, Stamp)>,
     /// The same for keys of the flooding overlay that a node must delete, unless the key was set there again since. A
     /// node that sets a key does not know all its versions, so a new version need not be the highest.
-    forgets: BTreeMap<(NodeId, u64), (Key, Stamp)>,
+    deletes: BTreeMap<(NodeId, u64), (Key, Stamp)>,
 }
 
 const fn which(shelf: Namespace) -> OverlayKind {
@@ -48,7 +48,7 @@ const fn which(shelf: Namespace) -> OverlayKind {
     }
 }
 
-const fn shelf(which: OverlayKind) -> Namespace {
+const fn namespace(which: OverlayKind) -> Namespace {
     match which {
         OverlayKind::Dht => Namespace::Dht,
         OverlayKind::Flood => Namespace::Flood,
@@ -74,38 +74,38 @@ impl Ledger {
     }
 
     /// How many disks have stored this value of a hash table's key, or a newer one.
-    pub(super) fn keepers(&self, generation: u64, key: &Key, value: &Value) -> usize {
-        let place = (generation, Namespace::Dht, key.clone());
+    pub(super) fn durable_copies(&self, generation: u64, key: &Key, value: &Value) -> usize {
+        let item_key = (generation, Namespace::Dht, key.clone());
         let Some(first) = self.first.get(value) else { return 0 };
-        self.saved.iter().filter(|((saved, _), newest)| *saved == place && *newest >= first).count()
+        self.saved.iter().filter(|((saved, _), newest)| *saved == item_key && *newest >= first).count()
     }
 
     /// Whether a node's disk has ever stored this value.
     pub(super) fn has_saved(&self, generation: u64, of: OverlayKind, node: NodeId, value: &Value) -> bool {
         let Some(origin) = self.origins.get(value) else { return false };
-        let place = (generation, shelf(of), origin.key.clone());
+        let item_key = (generation, namespace(of), origin.key.clone());
         let own = |(stamp, held): &(Stamp, &Option<Value>)| stamp.node == node && held.as_ref() == Some(value);
-        let Some((stamp, _)) = self.stamps(&place).find(own) else { return false };
-        self.saved.get(&(place, node)).is_some_and(|saved| *saved >= stamp)
+        let Some((stamp, _)) = self.stamps(&item_key).find(own) else { return false };
+        self.saved.get(&(item_key, node)).is_some_and(|saved| *saved >= stamp)
     }
 
-    fn stamps(&self, place: &ItemKey) -> impl Iterator<Item = (Stamp, &Option<Value>)> {
-        let first = (place.clone(), Stamp { counter: 0, node: NodeId::GUEST });
-        let rows = self.versions.range(first..).take_while(|((of, _), _)| *of == *place);
+    fn stamps(&self, item_key: &ItemKey) -> impl Iterator<Item = (Stamp, &Option<Value>)> {
+        let first = (item_key.clone(), Stamp { counter: 0, node: NodeId::GUEST });
+        let rows = self.versions.range(first..).take_while(|((of, _), _)| *of == *item_key);
         rows.map(|((_, stamp), value)| (*stamp, value)).collect::<Vec<_>>().into_iter()
     }
 
     /// The newest version of a key that any disk has stored; `None` if there is none.
     pub(super) fn newest(&self, generation: u64, of: OverlayKind, key: &Key) -> Option<(Stamp, Option<&Value>)> {
-        let place = (generation, shelf(of), key.clone());
-        let of_it = self.saved.iter().filter(|((saved, _), _)| *saved == place);
+        let item_key = (generation, namespace(of), key.clone());
+        let of_it = self.saved.iter().filter(|((saved, _), _)| *saved == item_key);
         let stamp = of_it.map(|(_, stamp)| *stamp).max()?;
-        Some((stamp, self.versions.get(&(place, stamp)).and_then(Option::as_ref)))
+        Some((stamp, self.versions.get(&(item_key, stamp)).and_then(Option::as_ref)))
     }
 
     /// All keys of which any disk has stored a version.
     pub(super) fn keys(&self, generation: u64, of: OverlayKind) -> BTreeSet<Key> {
-        let of_it = self.saved.keys().filter(|((at, on, _), _)| *at == generation && *on == shelf(of));
+        let of_it = self.saved.keys().filter(|((at, on, _), _)| *at == generation && *on == namespace(of));
         of_it.map(|((_, _, key), _)| key.clone()).collect()
     }
 
@@ -154,7 +154,7 @@ impl Ledger {
 
     fn holds(&mut self, who: NodeIdentity, shelf: Namespace, Item { key, version }: &Item) -> Verdict {
         if shelf == Namespace::Flood {
-            self.forgets.retain(|(node, _), (of, _)| *node != who.node || of != key);
+            self.deletes.retain(|(node, _), (of, _)| *node != who.node || of != key);
         }
         let about = || format!("{} holds {version:?} of '{key}' ({})", who.node, shelf.name());
         if let Some(value) = &version.value {
@@ -178,9 +178,9 @@ impl Ledger {
     }
 
     /// Checks that a stamp identifies one version, once that version is saved or sent.
-    fn names(&mut self, node: NodeId, place: ItemKey, version: &Version) -> Verdict {
-        let key = place.2.clone();
-        let before = self.versions.entry((place, version.stamp)).or_insert_with(|| version.value.clone());
+    fn check_version(&mut self, node: NodeId, item_key: ItemKey, version: &Version) -> Verdict {
+        let key = item_key.2.clone();
+        let before = self.versions.entry((item_key, version.stamp)).or_insert_with(|| version.value.clone());
         ensure(*before == version.value, rule::ONE_VALUE, || {
             format!("{node} has {version:?} of '{key}', but another node has {before:?}")
         })
@@ -196,7 +196,7 @@ impl Ledger {
             }
             Record::Release { shelf: Namespace::Directory, key } => _ = self.entries.remove(&(generation, key.clone())),
             Record::Hold { shelf, item } => {
-                self.names(node, (generation, *shelf, item.key.clone()), &item.version)?;
+                self.check_version(node, (generation, *shelf, item.key.clone()), &item.version)?;
                 let newest =
                     self.saved.entry(((generation, *shelf, item.key.clone()), node)).or_insert(item.version.stamp);
                 *newest = item.version.stamp.max(*newest);
@@ -207,7 +207,7 @@ impl Ledger {
     }
 
     /// A message reaches a node.
-    pub(super) fn heard(&mut self, who: NodeIdentity, message: &Message) {
+    pub(super) fn received(&mut self, who: NodeIdentity, message: &Message) {
         match message {
             Message::Dht(chord::Message::Copies { id: Some(id), items }) => {
                 for Item { key, version } in items {
@@ -219,7 +219,7 @@ impl Ledger {
                 }
             }
             Message::Flood(flood::Message::Forget { id, key, upto }) => {
-                self.forgets.insert((who.node, *id), (key.clone(), *upto));
+                self.deletes.insert((who.node, *id), (key.clone(), *upto));
             }
             Message::Index(index::Message::Strike { id, key, entry }) => {
                 self.asked.insert((who.node, *id), (key.clone(), *entry));
@@ -232,7 +232,7 @@ impl Ledger {
     pub(super) fn sent(&mut self, who: NodeIdentity, message: &Message, held: Option<&DurableState>) -> Verdict {
         if let Message::Dht(chord::Message::Copies { items, .. }) = message {
             items.iter().try_for_each(|Item { key, version }| {
-                self.names(who.node, (who.generation, Namespace::Dht, key.clone()), version)
+                self.check_version(who.node, (who.generation, Namespace::Dht, key.clone()), version)
             })?;
         }
         let about = || format!("{} sends {message:?}", who.node);
@@ -243,7 +243,9 @@ impl Ledger {
                 ensure(saved(Namespace::Dht, key) >= Some(stamp), rule::SAVED_FIRST, about)
             }
             Message::Flood(flood::Message::Forgot { id }) => {
-                let (Some((key, upto)), Some(held)) = (self.forgets.get(&(who.node, *id)), held) else { return Ok(()) };
+                let (Some((key, upto)), Some(held)) = (self.deletes.get(&(who.node, *id)), held) else {
+                    return Ok(());
+                };
                 let left = held.flood.version(key).map(|version| version.stamp);
                 ensure(left.is_none_or(|left| left > *upto), rule::SAVED_FIRST, about)
             }
@@ -282,7 +284,7 @@ mod tests {
     /// A value set while the release of an old one waits for its sync is a new copy, and must not be deleted with the
     /// old one.
     #[test]
-    fn a_new_copy_is_not_the_forgotten_one() {
+    fn new_copy_survives_deletion_of_old_one() {
         let node = |number| NodeId::new(number).unwrap();
         let (who, key) =
             (NodeIdentity { node: node(1), starts: 1, generation: 1, incarnation: 0 }, Key::new("a").unwrap());
@@ -301,7 +303,7 @@ mod tests {
         ledger.emitted(who, &hold(&old)).unwrap();
         memory.apply(&hold(&old));
         let upto = Stamp { counter: 9, node: node(2) };
-        ledger.heard(who, &Message::Flood(flood::Message::Forget { id: 7, key: key.clone(), upto }));
+        ledger.received(who, &Message::Flood(flood::Message::Forget { id: 7, key: key.clone(), upto }));
         let forgot = Message::Flood(flood::Message::Forgot { id: 7 });
         assert!(ledger.sent(who, &forgot, Some(&memory)).is_err(), "the old copy is there");
         memory.apply(&Record::Release { shelf: Namespace::Flood, key: key.clone() });

@@ -121,7 +121,7 @@ fn is_newest(which: OverlayKind, generation: u64, key: &Key, found: Option<&Valu
 }
 
 /// Checks the ring and the placement of all keys.
-pub(super) fn is_in_order(core: &[&Host], options: Options, ledger: &Ledger) -> Result<(), String> {
+pub(super) fn check_placement(core: &[&Host], options: Options, ledger: &Ledger) -> Result<(), String> {
     let generations: BTreeSet<u64> = core.iter().map(|host| host.generation()).collect();
     let [generation] = *generations.iter().copied().collect::<Vec<_>>() else {
         return Err(format!("the nodes are in generations {generations:?}"));

@@ -26,7 +26,7 @@ pub(super) struct InstanceRecord {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Held {
     /// The highest promise that it has sent.
-    pub(super) told: Option<Ballot>,
+    pub(super) reported: Option<Ballot>,
     /// The highest promise in its current boot.
     pub(super) promised: Option<Ballot>,
     /// The promise on its disk.
@@ -43,7 +43,7 @@ pub(super) struct Held {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Run {
     /// Whether its Prepare was sent.
-    pub(super) is_out: bool,
+    pub(super) is_sent: bool,
     /// The boot in which its owner last started it.
     pub(super) started_in: Option<u64>,
     /// The promises that have reached its owner, each with what the acceptor had accepted.
@@ -57,7 +57,7 @@ pub(super) struct Run {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Acceptances {
     pub(super) held: BTreeSet<NodeId>,
-    /// The same, with nodes that have lost their acceptance since: the proposer may have counted them before.
+    /// Like `held`, including nodes that have lost their acceptance since: the proposer may have counted them before.
     ever: BTreeSet<NodeId>,
 }
 
@@ -74,8 +74,8 @@ impl Held {
     /// The node's promise must never decrease, nor be lower than one that it has sent.
     pub(super) fn step(&mut self, node: NodeId, instance: &Instance, state: &InstanceState) -> Verdict {
         self.is_archived = state.is_archived();
-        ensure(self.is_archived || self.promised.max(self.told) <= state.promised, rule::PROMISE_FALLS, || {
-            let [had, has] = [self.promised.max(self.told), state.promised].map(shown);
+        ensure(self.is_archived || self.promised.max(self.reported) <= state.promised, rule::PROMISE_FALLS, || {
+            let [had, has] = [self.promised.max(self.reported), state.promised].map(shown);
             format!("{instance}: {node} had promised {had}, but now its promise is {has}")
         })?;
         self.promised = state.promised;
@@ -135,7 +135,7 @@ impl InstanceRecord {
 
     /// Marks a reported value as chosen: the proposer may have counted acceptances of nodes that have lost their state
     /// since.
-    pub(super) fn chosen_by_word(&mut self, value: &Value, members: &Members) -> Verdict {
+    pub(super) fn choose_from_report(&mut self, value: &Value, members: &Members) -> Verdict {
         let counted = |run: &Run| run.value.as_ref() == Some(value) && run.acceptances.ever.len() >= members.majority();
         let is_unanimous = self.offers.get(value).is_some_and(|offer| offer.ever.len() == members.len());
         if is_unanimous || self.ballots.values().any(counted) {

@@ -58,7 +58,7 @@ impl World {
         let (members, BoardWrites { acknowledged, doomed }) = (self.oracle.members(), &self.clients.board);
         let Some(board) = members.iter().find_map(|member| self.board_of(index(member))) else { return Ok(()) };
         let is_durable =
-            |by: Stamp| members.contains(by.server) && self.oracle.nodes[index(by.server)].last_harm.is_none();
+            |by: Stamp| members.contains(by.server) && self.oracle.nodes[index(by.server)].last_fault.is_none();
         let mut is_overwritten = false;
         for write in acknowledged.iter().filter(|write| is_durable(write.id) && is_durable(write.stamp)) {
             let entry = board.get(&write.id);

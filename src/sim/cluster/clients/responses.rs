@@ -142,7 +142,7 @@ impl World {
         if let (Some((id, ttl_ms)), Some(ledger)) = (session, &mut self.oracle.ledger) {
             ledger.promise_session(id, pending.sent + ttl_ms * MS)?;
         }
-        // It may still be in the queue, or its lease may have ended before the response.
+        // The caller may still be queued, or its lease may have ended before the response.
         let may_be_granted = pending.request.wait_ms > 0 || pending.sent + number(&params[2]) * MS <= self.now;
         Ok(match op {
             _ if result["granted"] == false && may_be_granted => Outcome::Unknown,

@@ -26,7 +26,7 @@ pub(super) struct Unreplicated {
 }
 
 struct Write {
-    /// It begins with the overlay's name.
+    /// Prefixed with the overlay's name.
     key: String,
     has_effect: Option<bool>,
 }
@@ -109,7 +109,7 @@ impl World {
         for (bit, &Transfer { payer, payee, coordinator, is_committed }) in
             self.clients.unreplicated.transfers.iter().enumerate()
         {
-            if [payer, payee, coordinator].iter().any(|at| self.oracle.nodes[*at].last_harm.is_some()) {
+            if [payer, payee, coordinator].iter().any(|at| self.oracle.nodes[*at].last_fault.is_some()) {
                 continue;
             }
             let moved = [balance(payer, OUT, coordinator).map(|left| FUNDS - left), balance(payee, IN, coordinator)];

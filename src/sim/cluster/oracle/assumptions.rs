@@ -6,7 +6,7 @@ use synod_protocol::host::{Host, Sender};
 use synod_protocol::recovery::message::Message as Recovery;
 use synod_protocol::recovery::state::{BootId, Part};
 
-use super::{View, is_sole_acceptor, rule, strong};
+use super::{View, is_sole_acceptor, replicated, rule};
 use crate::check::bootstrap::EMPTY_LISTENS_MS;
 use crate::check::ensure;
 use crate::cluster::coverage::Sometimes;
@@ -64,7 +64,7 @@ impl World {
     /// Ends the run if a node votes without its former state because no peer with that state has reached it.
     pub(super) fn assume_contact(&self, at: usize, view: &View) -> Step {
         let (Some(host), node) = (self.machines[at].host(), &self.oracle.nodes[at]) else { return Ok(()) };
-        let log = strong(host).log();
+        let log = replicated(host).log();
         let is_alone = log.members().iter().eq([host.id()]);
         let has_listened = |time| {
             ensure(!is_alone || self.now - node.started >= time, rule::LISTENS, || {

@@ -5,7 +5,7 @@ use std::mem;
 use synod_protocol::types::NodeId;
 use synod_protocol::{Message, Record};
 
-use super::strong;
+use super::replicated;
 use crate::check::log::calls::ChangeKind;
 use crate::check::{NodeIdentity, Verdict};
 use crate::cluster::world::{World, node_id};
@@ -17,17 +17,17 @@ impl World {
         NodeIdentity { node: node_id(at), starts: self.machines[at].boot, generation, incarnation }
     }
 
-    pub(super) fn check_start(&mut self, at: usize, is_harmed: bool) -> Verdict {
+    pub(super) fn check_start(&mut self, at: usize, is_faulty: bool) -> Verdict {
         let (who, machine, node) = (self.identity(at), &self.machines[at], &self.oracle.nodes[at]);
         let interrupted = mem::take(&mut machine.disk.lock().interrupted);
         let (Some(host), Some(replicas)) = (machine.host(), &mut self.oracle.replicas) else { return Ok(()) };
-        let log = strong(host).log().memory();
+        let log = replicated(host).log().memory();
         if node.loads == 1 {
             replicas.inherit(who, log);
             return Ok(());
         }
         interrupted.iter().try_for_each(|record| replicas.saved_tentatively(who.node, who.generation, record))?;
-        if is_harmed {
+        if is_faulty {
             let effects =
                 DiskFaultEffects { forgot: node.is_rolled_back || !log.proven, noticed: !node.is_rolled_back };
             replicas.lost(who.node, who.generation, log, effects);
@@ -40,9 +40,9 @@ impl World {
     pub(super) fn check_turn(&mut self, at: usize, records: &[Record]) -> Verdict {
         let who = self.identity(at);
         let (Some(host), Some(replicas)) = (self.machines[at].host(), &mut self.oracle.replicas) else { return Ok(()) };
-        replicas.stepped(who, strong(host))?;
+        replicas.stepped(who, replicated(host))?;
         records.iter().try_for_each(|record| replicas.saved(who.node, who.generation, record))?;
-        replicas.rested(who, strong(host)).map(drop)
+        replicas.on_idle(who, replicated(host)).map(drop)
     }
 
     pub(super) fn check_report(&mut self, from: usize, message: &Message) -> Verdict {
