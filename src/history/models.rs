@@ -56,7 +56,7 @@ impl<'a> Call<'a> {
         self.operation
     }
 
-    /// What the client asked for.
+    /// The requested operation.
     #[must_use]
     pub const fn op(&self) -> &'a Op {
         &self.operation.op
@@ -68,19 +68,19 @@ impl<'a> Call<'a> {
         self.operation.invoked
     }
 
-    /// Its end and its answer, if the outcome counts as known.
+    /// The completion time and result, if the outcome counts as known.
     #[must_use]
     pub fn returned(&self) -> Option<&'a (Moment, Answer)> {
         self.operation.returned.as_ref().filter(|_| !self.open)
     }
 
-    /// Whether a call that does not change the state now would not change it at any later time either, apart from what
-    /// its answer reveals: because it only reads, was refused, or proposes where a value is already chosen. `not_held`
-    /// is excluded: at a later time it may prove that a grant has ended.
+    /// Whether a call that leaves the state unchanged now would do so at any later time too, apart from what its result
+    /// reveals: it only reads, was refused, or proposes where a value is already chosen. `not_held` is excluded,
+    /// because later it may prove that a grant has ended.
     #[must_use]
-    pub(super) fn never_changes_more(&self) -> bool {
+    pub(super) fn is_always_noop(&self) -> bool {
         let is_refused = |answer: &Answer| answer.is_refusal() && *answer != Answer::NotHeld;
-        self.op().is_look() || self.answer().is_some_and(is_refused) || matches!(self.op(), Op::Propose { .. })
+        self.op().is_read() || self.answer().is_some_and(is_refused) || matches!(self.op(), Op::Propose { .. })
     }
 
     /// The answer, if there is one.
@@ -102,14 +102,14 @@ pub trait Model: Sync {
     /// take effect in this state.
     fn step(&self, state: &Self::State, call: &Call<'_>) -> Option<Self::State>;
 
-    /// Whether a call can have taken effect as late as a state is that knows of a time; its answer makes no difference.
+    /// Whether the call can take effect at or after the earliest time that `state` implies, regardless of its result.
     fn is_in_time(&self, _state: &Self::State, _call: &Call<'_>) -> bool {
         true
     }
 
     /// Whether the object can still reach a state that gives this read its answer, if nothing is removed until then. It
     /// may return `true` if it cannot tell.
-    fn leads_to(&self, _state: &Self::State, _look: &Call<'_>) -> bool {
+    fn leads_to(&self, _state: &Self::State, _read: &Call<'_>) -> bool {
         true
     }
 }
@@ -123,7 +123,7 @@ enum Monotonic {
 }
 
 impl Monotonic {
-    /// The number, if it can have this value.
+    /// The exact number, if `number` is consistent with the known bound.
     const fn read(self, number: u64) -> Option<Self> {
         let fits = match self {
             Self::Is(is) => is == number,
@@ -132,10 +132,10 @@ impl Monotonic {
         if fits { Some(Self::Is(number)) } else { None }
     }
 
-    /// The next number, if it can have the value that an answer tells.
-    fn next(self, told: Option<u64>) -> Option<Self> {
+    /// The next number; `None` if the `reported` one is not higher.
+    fn next(self, reported: Option<u64>) -> Option<Self> {
         let (Self::Is(bound) | Self::Above(bound)) = self;
-        match told {
+        match reported {
             Some(number) => (number > bound).then_some(Self::Is(number)),
             None => Some(Self::Above(bound)),
         }

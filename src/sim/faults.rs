@@ -11,7 +11,7 @@ use rand::{Rng, RngExt, SeedableRng};
 use rand_pcg::Pcg64Mcg;
 pub use synod_lab::scenario::{Fault, Filter};
 
-/// The highest rate, in strikes per thousand occasions.
+/// The highest rate, in injections per thousand opportunities.
 const fn max_rate(fault: Fault) -> u32 {
     match fault {
         Fault::Loss | Fault::Duplication => 250,
@@ -37,7 +37,7 @@ pub(super) struct FaultRates {
     filter: Filter,
 }
 
-/// The random decisions about one strike.
+/// The random decisions about one injection.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FaultRng(u64);
 
@@ -81,7 +81,7 @@ impl FaultRates {
         self.strikes_at(fault, self.rates[fault.index()])
     }
 
-    /// The same with an explicit rate.
+    /// Like [`Self::strikes`], with an explicit rate.
     pub(super) fn strikes_at(&mut self, fault: Fault, thousandths: u32) -> Option<FaultRng> {
         if thousandths == 0 {
             return None;
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn filters_are_read_as_they_are_shown() {
+    fn fault_filters_round_trip_through_strings() {
         for text in ["all", "none", "loss", "loss,crash=2..3,clock=7..", "stale"] {
             assert_eq!(text.parse::<Filter>().unwrap().to_string(), text);
         }
@@ -132,14 +132,14 @@ mod tests {
     }
 
     #[test]
-    fn indices_follow_the_list() {
+    fn fault_indices_match_list_order() {
         for (at, fault) in Fault::ALL.into_iter().enumerate() {
             assert_eq!(fault.index(), at);
         }
     }
 
     #[test]
-    fn a_window_takes_strikes_away_and_moves_none() {
+    fn fault_window_removes_injections_without_moving_others() {
         let strikes = |filter: Filter| -> Vec<Option<u64>> {
             let mut chances = FaultRates::draw(&mut Pcg64Mcg::seed_from_u64(3), filter);
             let fault_rng = |mut fault_rng: FaultRng| fault_rng.within(0..=1_000_000);

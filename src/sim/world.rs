@@ -37,7 +37,7 @@ use super::{MAX_NODES, Options, Protocol, Violation};
 const FIRST_ID: u32 = 8000;
 /// A tick, in milliseconds.
 const TICK_MS: u64 = 10;
-/// For how long a node asks for another leader by a client's wish.
+/// The timeout of a leadership transfer that a client requests.
 const TRANSFER_TICKS: u64 = 100;
 /// The most missed ticks that a suspended node catches up with when it continues, as in the driver.
 const MAX_LATE_TICKS: u64 = 5;
@@ -70,8 +70,8 @@ enum Event {
     Resume {
         at: usize,
     },
-    /// A node's disk has room again.
-    Room {
+    /// A node's disk has free space again.
+    DiskFreed {
         at: usize,
         starts: u64,
     },
@@ -81,7 +81,7 @@ enum Event {
         starts: u64,
         due: Box<Due>,
     },
-    Mend(Cut),
+    Heal(Cut),
     /// Time advances for every node, and faults may strike.
     Tick,
 }
@@ -97,7 +97,7 @@ enum Input {
     Restart,
 }
 
-/// The sender's identity in the step that produced a message; it may have lost its memory since.
+/// The sender's identity in the step that produced a message; it may have lost its state since.
 #[derive(Debug, Clone)]
 struct SenderIdentity {
     who: NodeIdentity,
@@ -117,10 +117,10 @@ struct Node {
     id: NodeId,
     /// `None` while the node is down.
     host: Option<Host>,
-    /// The node while its disk has no room at all. It takes no inputs, and then goes on without a new start.
+    /// The node while its disk is full. It takes no inputs, and then continues without a restart.
     blocked: Option<Host>,
     disk: Disk,
-    /// Counts the starts, so that events of an earlier life can be recognised.
+    /// Counts the starts, so that events of an earlier boot can be recognised.
     starts: u64,
     /// The effects of a batch that wait for the disk, each with its sender's identity.
     pending: Vec<(SenderIdentity, Pending)>,
@@ -129,10 +129,10 @@ struct Node {
     paused: bool,
     inbox: Vec<Input>,
     missed_ticks: u64,
-    /// For how many more ticks its clock stands still.
+    /// For how many more ticks its clock is stalled.
     stalled: u64,
     /// The nodes whose addresses it knows; used only if members change.
-    lines: BTreeSet<NodeId>,
+    known_peers: BTreeSet<NodeId>,
 }
 
 /// The options of the nodes if the subject uses the replicated log.
@@ -151,19 +151,19 @@ pub(super) struct World {
     /// The generator for decisions made once, or at the beginning of a phase.
     plan: Pcg64Mcg,
     clients: Pcg64Mcg,
-    wires: Pcg64Mcg,
-    chances: FaultRates,
+    network_rng: Pcg64Mcg,
+    fault_rates: FaultRates,
     /// The longest usual delay of a delayed message.
     delay: u64,
     /// Whether a node processes messages to itself at once, as in the driver; otherwise when they are saved.
     eager: bool,
     replicated: Option<Replicated>,
-    /// Whether the nodes are told that their cluster is new; otherwise they ask each other.
+    /// Whether the nodes start as a new cluster; otherwise they probe each other to find out.
     is_new: bool,
-    /// How many of a thousand occasions to notice the end of a peer's process are used; `None` for single-decree Paxos,
-    /// which needs none.
+    /// How often a node detects that a peer's process has exited, per thousand opportunities; `None` for single-decree
+    /// Paxos, which does not need that.
     notices: Option<u32>,
-    /// The founders of the cluster.
+    /// The initial members.
     members: Members,
     /// Whether members change, so that there are nodes that are no members.
     changes: bool,
@@ -174,18 +174,18 @@ pub(super) struct World {
     network: Network,
     queue: Queue<Event>,
     now: u64,
-    /// The healed nodes, where no fault strikes any more; empty in the storm.
+    /// The healed nodes, where no fault strikes any more; empty in the fault phase.
     core: Vec<usize>,
-    /// The same by node.
-    spared: Vec<bool>,
+    /// Whether each node is in the core.
+    is_healed: Vec<bool>,
     out: Out,
     hasher: DefaultHasher,
     subjects: Subjects,
-    /// Whether the nodes are those of a lab; otherwise they are in service.
+    /// Whether the nodes are in lab mode; otherwise they run as in production.
     pub(super) is_lab: bool,
-    /// Present once a person has taken over from the seed.
+    /// Present once the run is interactive.
     manual: Option<manual::Manual>,
-    /// Present while the seed plays for a person who will take over.
+    /// Present while a seed is replayed for an interactive run.
     stops: Option<Box<manual::Stops>>,
     recorder: Option<Box<Recorder>>,
     messages: u64,
@@ -200,7 +200,7 @@ impl World {
     pub(super) fn new(seed: u64, options: Options) -> Self {
         let mut plan = Pcg64Mcg::seed_from_u64(seed);
         let mut stream = || Pcg64Mcg::seed_from_u64(plan.random());
-        let (clients, wires) = (stream(), stream());
+        let (clients, network_rng) = (stream(), stream());
         let drawn = [3, 3, 4, 5, 5, 7][plan.random_range(0..6)];
         let count = options.nodes.unwrap_or(drawn).clamp(1, MAX_NODES);
         let spare = members::draw(seed, options.protocol);
@@ -208,9 +208,9 @@ impl World {
         let ids: Vec<NodeId> = (0..all).filter_map(|at| NodeId::new(FIRST_ID + at)).collect();
         let members = Members::new(ids.iter().copied().take(count as usize))
             .expect("there is at least one node, and none has the guest ID");
-        let chances = FaultRates::draw(&mut plan, options.faults);
+        let fault_rates = FaultRates::draw(&mut plan, options.faults);
         let (delay, eager) = (plan.random_range(1..=60), plan.random_bool(0.5));
-        let loss = chances.rate(Fault::Loss);
+        let loss = fault_rates.rate(Fault::Loss);
         let network = Network::new(ids.len(), || plan.random_range(0..=loss));
         let (changes, mut joining) = (spare.is_some(), spare.map(|(_, rng)| rng));
         let mut further: Option<Box<dyn Subject>> = None;
@@ -233,21 +233,23 @@ impl World {
             Protocol::Overlay => Box::new(overlay::OverlayChecker::new(members.clone(), &mut plan)),
         };
         let subjects: Vec<Box<dyn Subject>> = [Some(subject), further].into_iter().flatten().collect();
-        let replicated = subjects.iter().find_map(|subject| subject.strong()).map(|options| {
+        let replicated = subjects.iter().find_map(|subject| subject.replicated()).map(|options| {
             let batch = [1, 1, 2, 4][plan.random_range(0..4)];
             Replicated { options, batch }
         });
         let is_new = subjects.iter().all(|subject| subject.is_new());
-        let notices =
-            subjects.iter().any(|subject| subject.notices()).then(|| [0, 300, 900, 1000][plan.random_range(0..4)]);
+        let notices = subjects
+            .iter()
+            .any(|subject| subject.detects_exits())
+            .then(|| [0, 300, 900, 1000][plan.random_range(0..4)]);
         Self {
             seed,
             options,
             plan,
             clients,
-            wires,
-            is_lab: chances.rate(Fault::Restart) > 0,
-            chances,
+            network_rng,
+            is_lab: fault_rates.rate(Fault::Restart) > 0,
+            fault_rates,
             delay,
             eager,
             replicated,
@@ -255,7 +257,7 @@ impl World {
             notices,
             nodes: ids.iter().map(|&id| Node::new(id)).collect(),
             is_loss_repeated: false,
-            spared: vec![false; ids.len()],
+            is_healed: vec![false; ids.len()],
             members,
             changes,
             ids,
@@ -320,7 +322,7 @@ impl World {
         self.subjects.iter_mut().for_each(|subject| subject.set_time(now * TICK_MS));
     }
 
-    fn happen(&mut self) -> Verdict {
+    fn process_next_event(&mut self) -> Verdict {
         self.stop_if_wanted()?;
         // The next tick is always in the queue.
         let Some((time, event)) = self.queue.pop() else { return Ok(()) };
@@ -340,16 +342,16 @@ impl World {
             Event::Disconnect { at, peer } => self.input(at, Input::Disconnected(self.ids[peer])),
             Event::Recover { at } => self.start(at),
             Event::Resume { at } => self.resume(at),
-            Event::Room { at, starts } if self.nodes[at].starts == starts => {
+            Event::DiskFreed { at, starts } if self.nodes[at].starts == starts => {
                 self.set_disk_low(at, false);
                 Ok(())
             }
-            Event::Room { .. } => Ok(()),
+            Event::DiskFreed { .. } => Ok(()),
             Event::StateWritten { at, starts, due } if self.nodes[at].starts == starts => {
                 self.input(at, Input::Snapshot(due))
             }
             Event::StateWritten { .. } => Ok(()),
-            Event::Mend(cut) => {
+            Event::Heal(cut) => {
                 self.network.heal(&cut);
                 self.note(None, Kind::Mend, || About::text(format!("{:?} of {:?}", cut.shape, cut.order)));
                 Ok(())
@@ -368,7 +370,7 @@ impl World {
             if self.network.cut(&cut) {
                 self.tally.count(Fault::Cut);
                 self.note(None, Kind::Cut, || About::text(format!("{:?} of {:?}", cut.shape, cut.order)));
-                self.queue.push(self.now + fault_rng.within(1..=200), Event::Mend(cut));
+                self.queue.push(self.now + fault_rng.within(1..=200), Event::Heal(cut));
             }
         }
         if self.core.is_empty()
@@ -393,7 +395,7 @@ impl World {
             let call = if core.is_empty() {
                 subject.next_call(&self.ids, &mut self.clients)
             } else {
-                subject.urge(&core, &mut self.clients)
+                subject.next_probe(&core, &mut self.clients)
             };
             if let Some((node, call)) = call {
                 self.input(index(node), Input::Call(call))?;
@@ -444,7 +446,7 @@ impl World {
 
     /// Whether the fault strikes; never at healed nodes.
     fn strikes(&mut self, fault: Fault, at: Option<usize>) -> Option<FaultRng> {
-        if at.is_some_and(|at| self.spared[at]) { None } else { self.chances.strikes(fault) }
+        if at.is_some_and(|at| self.is_healed[at]) { None } else { self.fault_rates.strikes(fault) }
     }
 
     /// Adds an event to the trace, if one is recorded.
@@ -454,7 +456,7 @@ impl World {
         }
     }
 
-    /// The same for a message. By hand, the trace leaves routine messages out, as that of real nodes does.
+    /// Like [`Self::note`], for a message. An interactive trace omits routine messages, as that of real nodes does.
     fn note_message(&mut self, at: Option<usize>, kind: Kind, id: u64, peer: u32, message: &Message) {
         if self.manual.as_ref().is_none_or(|manual| !manual.is_routine(id, message)) {
             self.note(at, kind, || About::message(id, peer, message));
@@ -476,7 +478,7 @@ impl Node {
             inbox: Vec::new(),
             missed_ticks: 0,
             stalled: 0,
-            lines: BTreeSet::new(),
+            known_peers: BTreeSet::new(),
         }
     }
 

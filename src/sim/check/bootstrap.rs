@@ -10,7 +10,7 @@ use synod_protocol::quorum::Members;
 use synod_protocol::recovery::state::PeerState;
 use synod_protocol::types::NodeId;
 
-use super::view::{Health, View, strong};
+use super::view::{Health, View, replicated};
 
 pub(crate) const LISTENS: &str = "a node that finds itself alone first listens for former peers";
 /// How long an empty node listens, less the ticks of a late turn.
@@ -28,7 +28,7 @@ pub(crate) struct Witnesses {
 struct Node {
     health: Health,
     started: u64,
-    /// Since when it has client data.
+    /// The time since which it has held client data.
     filled: Option<u64>,
     /// The nodes whose messages have reached its present process.
     reached_by: BTreeSet<NodeId>,
@@ -75,7 +75,8 @@ impl Witnesses {
         (node.health, node.was_used) = (view.health, node.was_used || view.is_used);
     }
 
-    /// Whether the node has bootstrapped a second cluster since it was last observed, and no witness has reached it.
+    /// Whether the node has bootstrapped a second cluster since it was last observed, and no peer with data has reached
+    /// it.
     pub(crate) fn is_undetectable_bootstrap(&self, host: &Host, view: &View, initial: &Members) -> bool {
         let has_lost = |health| matches!(health, Health::Empty | Health::Recovering);
         let Some(node) = self.nodes.get(&host.id()).filter(|node| has_lost(node.health) && !has_lost(view.health))
@@ -89,7 +90,7 @@ impl Witnesses {
             other == host.id() && is_unused || filled.is_none_or(|filled| filled > node.started)
         };
         let bootstraps = !host.recovery().memory().cluster.is_used && host.members().iter().all(was_empty);
-        let is_alone = strong(host).log().members().iter().eq([host.id()]);
+        let is_alone = replicated(host).log().members().iter().eq([host.id()]);
         let is_second = self.has_lost_data || node.was_wiped && (is_alone || host.members() != initial);
         let is_witness = |peer: &NodeId| self.nodes.get(peer).is_some_and(|it| it.was_used) && !was_empty(*peer);
         bootstraps && is_second && !node.reached_by.iter().any(is_witness)

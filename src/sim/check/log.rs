@@ -25,7 +25,7 @@
 //! only while it has a majority of the chosen members *and* of the members at the end of every log in it: a leader may
 //! have crashed with a change that only some logs contain. A node with such a log can neither lead without a majority
 //! of those members, nor follow a leader with a shorter log. A disk fault is injected only while all other members of
-//! all these memberships have their full state: see [`Subject::may_forget`].
+//! all these memberships have their full state: see [`Subject::may_lose_state`].
 //!
 //! The network may duplicate a forwarded command, which must still become a single entry. It never duplicates a
 //! membership change or a refusal, because nodes send these once, over a connection.
@@ -83,13 +83,13 @@ use crate::report::Tally;
 pub(crate) struct LogChecker {
     members: Members,
     options: strong::Options,
-    /// Whether the cluster is not new, so that every node may vote at once.
+    /// Whether the nodes start as a new cluster, so that every node may vote at once.
     founded: bool,
     clients: Clients,
     changes: Option<Changes>,
-    /// These read only where members change, so that other seeds stay as they were.
+    /// Present only if members change, so that the runs of other seeds are unaffected.
     readers: Option<Readers>,
-    /// How often a leader told another member to lead.
+    /// The number of leadership transfers.
     transfers: u64,
     replicas: Replicas,
     /// By generation.
@@ -152,13 +152,14 @@ impl LogChecker {
         self.catch_up(who.generation)
     }
 
-    /// Passes on the renewal that a client has just been granted, if any.
+    /// Reports a client's latest session renewal, if any, to the replay.
     fn promise_session(&mut self, who: NodeIdentity) -> Verdict {
         let Some((id, until_ms)) = self.clients.renewal.take() else { return Ok(()) };
         self.replay(who.generation).promise_session(id, until_ms * MS)
     }
 
-    /// Only the initial members are contacts, so they can be wiped together once others have joined.
+    /// Ends the run at an undetectable second bootstrap. Only the initial members are contacts, so they can be wiped
+    /// together once others have joined.
     fn assume_contact(&mut self, host: &Host) -> Verdict {
         if self.changes.is_none() {
             return Ok(());
@@ -177,7 +178,7 @@ impl LogChecker {
         Ok(())
     }
 
-    /// Compares the answer that a node got with what is chosen.
+    /// Compares a node's response with the replay of the chosen entries.
     fn replied(&mut self, who: NodeIdentity, request: RequestId, reply: &Reply) -> Verdict {
         let Some(replay) = self.replays.get(&who.generation) else { return Ok(()) };
         // If the client has given up the call, it may have repeated it and get the answer elsewhere.
@@ -211,7 +212,7 @@ impl Subject for LogChecker {
         self.clients.now_ms = now_ms;
     }
 
-    fn strong(&self) -> Option<strong::Options> {
+    fn replicated(&self) -> Option<strong::Options> {
         Some(self.options)
     }
 
@@ -223,8 +224,8 @@ impl Subject for LogChecker {
         &[Part::Log]
     }
 
-    /// By the present members, in the newest generation and in that of these nodes.
-    fn can_go_on(&self, core: &[NodeId]) -> bool {
+    /// Requires a majority of the current members, in the newest generation and in that of the core.
+    fn must_progress(&self, core: &[NodeId]) -> bool {
         let generation = |node| self.replicas.stored_logs.get(node).map(|(generation, _)| *generation);
         let newest =
             [core.iter().filter_map(generation).max(), self.replicas.stored_logs.keys().filter_map(generation).max()];
@@ -234,9 +235,9 @@ impl Subject for LogChecker {
                 .all(|generation| self.replicas.form_majority(generation, core, |node| self.replicas.may_vote(node)))
     }
 
-    /// If members change, all other members must remember everything, because the membership decides which of them the
-    /// node asks.
-    fn may_forget(&self, node: NodeId) -> bool {
+    /// If members change, all other members must be intact, because the membership decides which of them the node
+    /// recovers from.
+    fn may_lose_state(&self, node: NodeId) -> bool {
         let Some((generation, _)) = self.replicas.stored_logs.get(&node).filter(|_| self.changes.is_some()) else {
             return true;
         };
@@ -266,13 +267,13 @@ impl Subject for LogChecker {
         self.changes.iter_mut().for_each(Changes::healed);
     }
 
-    fn urge(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         let goal = self.clients.goal();
-        // Not the newest generation of all: one may have ended with the disk of the only node that lived in it.
+        // Not the newest generation of all: one may have ended with the disk of its only node.
         let generation =
             core.iter().filter_map(|node| self.replicas.stored_logs.get(node)).map(|(generation, _)| generation).max();
         let newest = generation.and_then(|generation| self.replays.get(generation)?.last_request("goal"));
-        self.clients.urge(core, newest.is_some_and(|(last, _)| *last >= goal), rng)
+        self.clients.next_probe(core, newest.is_some_and(|(last, _)| *last >= goal), rng)
     }
 
     /// All nodes must be in the same generation, may vote, and have applied the same slots, including the last goal; no
@@ -296,7 +297,7 @@ impl Subject for LogChecker {
             return Err(format!("liveness probe {goal} is not chosen"));
         }
         let chosen = self.replicas.ledgers.get(&generation).map_or(0, Ledger::chosen);
-        // Learners have the log, too, as long as they are up and remember theirs.
+        // Learners must have the log too, as long as they are up and intact.
         let learners: Vec<NodeId> = self.replays.get(&generation).into_iter().flat_map(Replay::learners).collect();
         for host in all.iter().filter(|host| learners.contains(&host.id()) && !members.contains(host.id())) {
             let Some(strong) = host.strong().filter(|strong| strong.log().votes()) else { continue };
@@ -326,13 +327,13 @@ impl Subject for LogChecker {
         Ok(())
     }
 
-    fn turned_away(&mut self, call: &Call) {
+    fn call_undeliverable(&mut self, call: &Call) {
         let Call::Ask { request, ask, .. } = call else { return };
         match (ask, &mut self.changes) {
             (Ask::Command { .. } | Ask::Read | Ask::ReadWithin(_) | Ask::Renew { .. }, _) => {
-                self.clients.turned_away(*request)
+                self.clients.call_undeliverable(*request)
             }
-            (Ask::Change(_), Some(changes)) => changes.turned_away(*request),
+            (Ask::Change(_), Some(changes)) => changes.call_undeliverable(*request),
             _ => {}
         }
     }
@@ -341,7 +342,7 @@ impl Subject for LogChecker {
         self.clients.called(who, call);
     }
 
-    fn heard(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
+    fn received(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
         let incarnation = sender.identity.map_or(0, |identity| identity.life.incarnation);
         self.votes.entry(who.node).or_default().receive(sender.from, incarnation, message);
         if sender.generation == Some(who.generation) {
@@ -373,12 +374,12 @@ impl Subject for LogChecker {
         self.catch_up(who.generation)
     }
 
-    fn rested(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_idle(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(strong) = host.strong() else { return Ok(()) };
-        if !self.replicas.rested(who, strong)? {
+        if !self.replicas.on_idle(who, strong)? {
             return Ok(());
         }
-        self.clients.look(strong.services());
+        self.clients.poll_watchers(strong.services());
         self.catch_up(who.generation)?;
         self.replay(who.generation).check_state(who.node, strong)
     }

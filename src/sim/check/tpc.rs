@@ -34,11 +34,11 @@ mod rule {
     }
 }
 
-/// The account of each node in a run by hand.
+/// The account of each node in an interactive run.
 pub(crate) const ACCOUNT: &str = "A";
 /// The accounts between which the client of the healed nodes moves money.
 const GOAL: [&str; 2] = ["goal: from", "goal: to"];
-/// That client tries again after this many ticks.
+/// The retry interval of the liveness probe.
 const GOAL_TICKS: u64 = 200;
 
 /// The state of all accounts in one simulation.
@@ -54,7 +54,7 @@ pub(crate) struct Transfers {
     decided: BTreeSet<(u64, TransactionId)>,
     /// By generation: whether each ended transaction was committed.
     known: BTreeMap<u64, BTreeMap<TransactionId, bool>>,
-    /// What clients were told: that these, by generation, are not committed.
+    /// By generation: the transactions that were reported to clients as aborted.
     refused: BTreeSet<(u64, TransactionId)>,
     /// The request of the healed nodes' client, and when it was made.
     goal: Option<(RequestId, u64)>,
@@ -92,13 +92,14 @@ impl Transfers {
         self.known.get(&generation).and_then(|known| known.get(&id)) == Some(&true)
     }
 
-    /// Whether the coordinator has saved that a transaction commits. It forgets that when all have acknowledged it.
+    /// Whether the coordinator has saved its decision to commit. It deletes that record once all participants have
+    /// acknowledged it.
     fn has_decided(&self, who: NodeIdentity, id: TransactionId, disk: &Durable) -> bool {
         on(disk).committed.contains_key(&id) || self.decided.contains(&(who.generation, id))
     }
 
     /// Checks the disks, unless a restart is under way: then some accounts are gone, and others not yet.
-    fn look(&mut self, generation: u64) -> Verdict {
+    fn check_disks(&mut self, generation: u64) -> Verdict {
         if self.disks.values().any(|(other, _)| *other != generation) {
             return Ok(());
         }
@@ -111,7 +112,7 @@ impl Transfers {
     }
 }
 
-/// What a disk holds of the accounts; nothing if a row cannot be read.
+/// The accounts on a disk; empty if a row cannot be decoded.
 fn on(disk: &Durable) -> DurableState {
     DurableState::of(&disk.registered.tpc).unwrap_or_default()
 }
@@ -130,7 +131,7 @@ impl Subject for Transfers {
         true
     }
 
-    fn can_go_on(&self, core: &[NodeId]) -> bool {
+    fn must_progress(&self, core: &[NodeId]) -> bool {
         core.len() == self.members.iter().count()
     }
 
@@ -152,7 +153,7 @@ impl Subject for Transfers {
         (self.goal, self.is_settled) = (None, false);
     }
 
-    fn urge(&mut self, core: &[NodeId], _: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
+    fn next_probe(&mut self, core: &[NodeId], _: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         self.ticks += 1;
         let (from, to) = (*core.first()?, *core.last()?);
         match self.ticks % 3 {
@@ -191,7 +192,7 @@ impl Subject for Transfers {
                         let committed = DurableState::of(rows).unwrap_or_default().committed;
                         self.decided.extend(committed.into_keys().map(|id| (*generation, id)));
                     }
-                    self.look(*generation)?;
+                    self.check_disks(*generation)?;
                 }
             }
         }

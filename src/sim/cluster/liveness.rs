@@ -13,7 +13,7 @@ use synod_protocol::service::command::V7;
 use super::clients::Task;
 use super::coverage::Sometimes;
 use super::machine::Crash;
-use super::oracle::{Health, Observed, rule, strong};
+use super::oracle::{Health, Observed, replicated, rule};
 use super::swarm::{FaultMix, MAX_LATENCY, MS, SECOND};
 use super::world::{Step, World, index, node_id};
 use crate::check::ensure;
@@ -21,7 +21,7 @@ use crate::check::ensure;
 /// How often progress is checked.
 const POLL: u64 = 100 * MS;
 
-/// What a set of nodes must be able to do.
+/// The liveness guarantee that applies to a set of nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Promise {
     Nothing,
@@ -45,7 +45,7 @@ impl World {
             disk.crash_point = None;
             machine.is_in_use |= self.oracle.members().contains(node_id(at));
         }
-        // Only a start reveals the damage. Nodes outside the core are stopped again before they send anything.
+        // Only a start reveals corruption. Nodes outside the core are stopped again before they send anything.
         let all = self.in_use();
         all.iter().try_for_each(|at| self.start(*at))?;
         let (promise, mut core) = (self.promise(&all), all.clone());
@@ -173,7 +173,7 @@ impl World {
         };
         let members = self.memberships(up);
         let is_unharmed =
-            self.oracle.nodes.iter().all(|node| node.last_harm.is_none()) && members == [self.oracle.initial.clone()];
+            self.oracle.nodes.iter().all(|node| node.last_fault.is_none()) && members == [self.oracle.initial.clone()];
         if (is_unharmed || self.is_bootstrapping()) && up == self.in_use() {
             Promise::LogAndAcceptors
         } else if !suffice(&members, 0) {
@@ -219,7 +219,7 @@ impl World {
     }
 
     fn logs_of(&self, up: &[usize]) -> impl Iterator<Item = &DurableState> {
-        up.iter().filter_map(|at| Some(strong(self.machines[*at].host()?).log().memory()))
+        up.iter().filter_map(|at| Some(replicated(self.machines[*at].host()?).log().memory()))
     }
 
     /// Whether each corrupt entry of a node has a good copy on a member that is up, or is in the snapshot of an intact one.

@@ -105,8 +105,8 @@ impl World {
         machines.into_iter().take(count).try_for_each(|at| self.inject(action, at))
     }
 
-    /// A node has entered a state. If the seed targets it, a fault follows at that node, at the last one that it
-    /// heard, or at any.
+    /// A node has entered a state. If the seed targets it, a fault follows at that node, at the sender of its last
+    /// message, or at a random node.
     pub(super) fn enter_state(&mut self, at: usize, state: Sometimes) {
         self.reach(state);
         self.stress(at, state);
@@ -199,10 +199,10 @@ impl World {
             | Action::CorruptRow
             | Action::CorruptFile
             | Action::Stale
-            | Action::Rollback => return self.harm_disk(action, at),
+            | Action::Rollback => return self.inject_disk_fault(action, at),
             Action::Restart => {
                 self.machines[at].enter(self.now).into_iter().for_each(|process| process.node.retire());
-                self.nudge(at);
+                self.wake_for_input(at);
                 self.after(5 * self.setup.round(), Event::Crash { at, boot, crash: Crash::Process });
             }
             Action::Add => self.add_node(None)?,
@@ -254,8 +254,8 @@ impl World {
         (0..self.dice.between(1, 40)).for_each(|_| self.visit(at, vec![Task::ProbePut]));
     }
 
-    /// Several machines fail together, each with its own damage, and start again before their uplink does. Mostly the leader
-    /// survives, since only a running node has votes to miscount.
+    /// Several machines fail together, each with its own disk fault, and start again before their uplink does. Mostly
+    /// the leader survives, since only a running node has votes to miscount.
     fn zone_outage(&mut self, lasts: u64) -> Step {
         let mut machines = self.dice.shuffled(self.in_use());
         if !self.dice.one_in(4) {
@@ -266,7 +266,7 @@ impl World {
         let harms = self.dice.shuffled([&Action::STATE_LOSS[..], &[Action::Rollback, Action::Stale]].concat());
         for (&at, &harm) in zone.iter().zip(harms.iter().cycle()) {
             self.disconnect(at, others, lasts);
-            self.harm_disk(harm, at)?;
+            self.inject_disk_fault(harm, at)?;
             self.crash(at, Crash::Process)?;
             let downtime = self.dice.between(0, lasts / 4);
             self.after(downtime, Event::Start { at, boot: self.machines[at].boot });
@@ -302,13 +302,13 @@ impl World {
         self.after(lasts, Event::Network(NetworkEvent::Heal(cut)));
     }
 
-    /// Stops a node and damages its disk. Most seeds seldom destroy more than the cluster can recover, because nothing
-    /// happens in a cluster that waits for an operator.
-    fn harm_disk(&mut self, mut action: Action, at: usize) -> Step {
+    /// Stops a node and injects a disk fault. Most seeds seldom destroy more than the cluster can recover, because
+    /// nothing happens in a cluster that waits for an operator.
+    fn inject_disk_fault(&mut self, mut action: Action, at: usize) -> Step {
         let is_survivable = self.can_spare(at) || action == Action::CorruptEntry && self.oracle.members().len() > 2;
         let is_allowed = is_survivable || self.dice.per_thousand(self.faults.recklessness);
         // One fault could hide another on the same disk, as a lost seal hides a stale database.
-        if self.oracle.nodes[at].is_harmed || !self.machines[at].dir.exists() || !is_allowed {
+        if self.oracle.nodes[at].is_faulty || !self.machines[at].dir.exists() || !is_allowed {
             return self.copy_directory(at);
         }
         self.crash(at, Crash::Process)?;
@@ -349,7 +349,7 @@ impl World {
     /// Takes a snapshot of a file system, to which a later fault may go back.
     fn copy_directory(&mut self, at: usize) -> Step {
         let machine = &mut self.machines[at];
-        if machine.dir.exists() && !self.oracle.nodes[at].is_harmed {
+        if machine.dir.exists() && !self.oracle.nodes[at].is_faulty {
             if machine.copies.len() == COPIES {
                 machine.copies.swap_remove(self.dice.index(COPIES));
             }
@@ -358,13 +358,13 @@ impl World {
         Ok(())
     }
 
-    /// Ends the fault phase with fresh damage, so that the liveness phase has something to repair.
+    /// Ends the fault phase with fresh disk faults, so that the liveness phase has something to repair.
     pub(super) fn final_faults(&mut self) -> Step {
         for at in self.dice.shuffled(self.in_use()) {
             self.copy_directory(at)?;
             let action = self.dice.pick(&[Action::Wipe, Action::CorruptEntry, Action::CorruptRow, Action::CorruptFile]);
             if self.dice.one_in(4) {
-                self.harm_disk(action, at)?;
+                self.inject_disk_fault(action, at)?;
             }
         }
         Ok(())

@@ -53,7 +53,7 @@ impl World {
         Ok(())
     }
 
-    /// A node's removal was acknowledged. The operator may forget to stop it.
+    /// A node's removal was acknowledged. The operator sometimes leaves it running.
     pub(super) fn decommission(&mut self, at: usize) -> Step {
         let is_needed = self.memberships(&self.in_use()).iter().any(|members| members.contains(node_id(at)));
         if self.is_fault_phase() && !is_needed && !self.dice.one_in(3) {
@@ -101,7 +101,7 @@ impl World {
     /// Replaces the cluster with a new one on the same machines. Messages of the old one are still in flight.
     fn restore(&mut self) -> Step {
         self.check_history()?;
-        self.clients.forget_cluster();
+        self.clients.reset_for_new_cluster();
         let members = self.dice.index(self.setup.members + 1) + 1;
         for at in 0..self.machines.len() {
             self.crash(at, Crash::Process)?;

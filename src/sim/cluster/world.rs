@@ -41,7 +41,7 @@ pub(super) enum Stop {
 
 pub(super) type Step = Result<(), Stop>;
 
-/// A future event. `at` is the index of a machine, and `boot` tells its processes apart.
+/// A future event. `at` is the index of a machine, and `boot` distinguishes its processes.
 pub(super) enum Event {
     Start { at: usize, boot: u64 },
     Wake { at: usize },
@@ -177,7 +177,7 @@ impl World {
             Event::Client(event) => self.on_client(event)?,
             Event::Job { at, boot, job } if self.machines[at].runs(boot) => {
                 job();
-                self.nudge(at);
+                self.wake_for_input(at);
             }
             Event::Stray { until } => self.step_stray(until)?,
             _ if !self.is_fault_phase() => {}

@@ -26,10 +26,10 @@ pub(super) fn beginning(setup: &Setup) -> String {
     sentence.to_owned()
 }
 
-/// What a choice means in the state before it.
+/// Describes a choice, given the state before it.
 pub(super) fn sentence(state: &State, choice: &Choice) -> String {
     match choice {
-        Choice::Call(node, request) => format!("A client requests that {node} {}.", wish(request)),
+        Choice::Call(node, request) => format!("A client requests that {node} {}.", describe_request(request)),
         Choice::Message(handling, name) => {
             let (from, to) = (name.from, name.to);
             let text = state.find(name).map(|at| message(&state.world.flights()[at].message)).unwrap_or_default();
@@ -60,7 +60,7 @@ pub(super) fn sentence(state: &State, choice: &Choice) -> String {
     }
 }
 
-fn wish(request: &Request) -> String {
+fn describe_request(request: &Request) -> String {
     match request {
         Request::Propose(value) => format!("propose '{value}'"),
         Request::Elect => "start an election".to_owned(),
@@ -83,18 +83,18 @@ pub(super) fn message(message: &Message) -> String {
     short(about.name.as_deref(), &Facts::from(&about))
 }
 
-/// The words of a trace, without the name of the only instance that people propose in.
+/// A trace's description, without the name of the default instance.
 fn short(name: Option<&str>, facts: &Facts) -> String {
     let words = facts.words(name);
     words.strip_suffix(" in default").unwrap_or(&words).to_owned()
 }
 
-/// Names the calls and answers of all protocols as real nodes name those of Paxos, so that pictures show them.
+/// Names the calls and responses of all protocols as real nodes name those of Paxos, so that pictures show them.
 pub(super) fn name_clients(choice: &Choice, events: &mut [Event]) {
     for event in events {
         match (event.kind, choice) {
             (Kind::Call, Choice::Call(_, request)) if event.name.is_none() => {
-                (event.name, event.about.note) = (Some("request".to_owned()), Some(wish(request)));
+                (event.name, event.about.note) = (Some("request".to_owned()), Some(describe_request(request)));
             }
             (Kind::Tell, _) if event.about.note.as_ref().is_some_and(|note| note.starts_with("client ")) => {
                 event.name = Some("Answered".to_owned());
@@ -104,7 +104,7 @@ pub(super) fn name_clients(choice: &Choice, events: &mut [Event]) {
     }
 }
 
-/// What came of a choice: what changed at the nodes, what they sent, and what they told clients.
+/// Describes the effects of a choice: state changes, sent messages, and responses to clients.
 pub(super) fn effects(before: &State, after: &State, choice: &Choice, events: &[Event]) -> Vec<String> {
     let mut effects = Vec::new();
     if matches!(choice, Choice::Replay(_)) {
@@ -127,7 +127,7 @@ pub(super) fn effects(before: &State, after: &State, choice: &Choice, events: &[
         });
         effects.extend(grouped(sent).map(|(sends, nodes)| format!("{sends} to {nodes}.")));
     }
-    effects.extend(events.iter().filter_map(told));
+    effects.extend(events.iter().filter_map(describe_notice));
     if effects.len() > MAX_EFFECTS {
         let earlier = effects.len() + 1 - MAX_EFFECTS;
         effects.splice(..earlier, [format!("({earlier} more omitted.)")]);
@@ -135,7 +135,7 @@ pub(super) fn effects(before: &State, after: &State, choice: &Choice, events: &[
     effects
 }
 
-fn told(event: &Event) -> Option<String> {
+fn describe_notice(event: &Event) -> Option<String> {
     let (node, (_, what)) = (event.node?, event.about.note.as_ref()?.split_once(": ")?);
     match (event.kind, event.name.as_deref()?, &event.about.value) {
         (Kind::Tell, "Answered", Some(value)) if event.about.ballot.is_none() => {

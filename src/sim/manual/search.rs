@@ -19,18 +19,18 @@ use crate::world::manual::leads;
 /// The effort for all short sequences, and for the walks: a protocol step counts 1.
 const BREADTH_EFFORT: u64 = 30_000;
 const WALK_EFFORT: u64 = 1_000_000;
-/// Up to this effort the search looks for a better way when it has one.
+/// Up to this effort the search looks for a shorter path once it has found one.
 const BETTER_EFFORT: u64 = 100_000;
-/// What a choice counts besides its protocol steps.
+/// The effort of a choice besides its protocol steps.
 const CHOICE_EFFORT: u64 = 10;
 /// The most choices of a walk, for each node.
 const WALK_CHOICES: usize = 14;
 /// How many successful walks are compared.
-const WAYS: usize = 4;
-/// The most calls of clients that a way adds.
+const PATHS: usize = 4;
+/// The most client calls that a path adds.
 const MAX_CALLS: usize = 4;
 
-/// What a search looks for.
+/// The goal of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Goal {
@@ -46,7 +46,7 @@ pub enum Goal {
     TwoLeaders,
 }
 
-/// A way to a goal.
+/// A path to a goal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
     /// The position at which it leaves the branch: the present one, or an earlier one if a value is decided by now.
@@ -64,7 +64,7 @@ impl Goal {
         }
     }
 
-    /// What follows "find me a way to".
+    /// The phrase that follows "find me a way to".
     #[must_use]
     pub const fn words(self) -> &'static str {
         match self {
@@ -92,7 +92,7 @@ impl Goal {
         }
     }
 
-    /// Whether it is a matter of the order of messages before a decision, and needs no fault.
+    /// Whether the goal depends only on the order of messages before a decision, and needs no fault.
     const fn is_race(self) -> bool {
         matches!(self, Self::Preempted | Self::SecondWins)
     }
@@ -105,7 +105,7 @@ impl Session {
         goal.is_reached(&self.state)
     }
 
-    /// The shortest way to a goal that a search of bounded effort finds. `None` does not prove that there is none.
+    /// The shortest path to a goal that a search of bounded effort finds. `None` does not prove that there is none.
     #[must_use]
     pub fn find(&self, goal: Goal) -> Option<Found> {
         let mut search = self.search(goal)?;
@@ -113,14 +113,14 @@ impl Session {
         Some(Found { from: search.from, choices })
     }
 
-    /// The same among ways of very few choices, which takes little time.
+    /// Like [`Self::find`], but fast: it tries only very short paths.
     #[must_use]
     pub fn find_nearby(&self, goal: Goal) -> Option<Found> {
         let mut search = self.search(goal)?;
         Some(Found { from: search.from, choices: search.breadth_first()? })
     }
 
-    /// Takes a way that a search of this session has found, to its end.
+    /// Follows a path that a search of this session has found, to its end.
     ///
     /// # Errors
     /// The session has changed since, or is full.
@@ -162,18 +162,18 @@ impl Search {
             return Some(Vec::new());
         }
         let mut open = VecDeque::from([(self.start.clone(), Vec::new())]);
-        while let Some((state, way)) = open.pop_front() {
+        while let Some((state, path)) = open.pop_front() {
             for choice in KINDS.iter().flat_map(|&(kind, _)| self.choices(kind, &state)).collect::<Vec<_>>() {
                 if self.effort > BREADTH_EFFORT {
                     return None;
                 }
                 let mut next = state.clone();
                 if self.apply(&mut next, &choice) {
-                    let way = [&way[..], &[choice]].concat();
+                    let path = [&path[..], &[choice]].concat();
                     if self.goal.is_reached(&next) {
-                        return Some(way);
+                        return Some(path);
                     }
-                    open.push_back((next, way));
+                    open.push_back((next, path));
                 }
             }
         }
@@ -181,18 +181,18 @@ impl Search {
     }
 
     fn walks(&mut self) -> Option<Vec<Choice>> {
-        let (mut rng, mut ways) = (Pcg64Mcg::seed_from_u64(0), Vec::new());
-        while ways.len() < WAYS && self.effort < if ways.is_empty() { WALK_EFFORT } else { BETTER_EFFORT } {
-            ways.extend(self.walk(&mut rng).map(|way| shrink(way, 1, &mut |choices| self.repeat(&choices))));
+        let (mut rng, mut paths) = (Pcg64Mcg::seed_from_u64(0), Vec::new());
+        while paths.len() < PATHS && self.effort < if paths.is_empty() { WALK_EFFORT } else { BETTER_EFFORT } {
+            paths.extend(self.walk(&mut rng).map(|path| shrink(path, 1, &mut |choices| self.repeat(&choices))));
         }
-        ways.into_iter().min_by_key(Vec::len)
+        paths.into_iter().min_by_key(Vec::len)
     }
 
     /// Like a seed of the simulation, each walk leaves some kinds of choices out, so that the others meet more often.
     fn walk(&mut self, rng: &mut Pcg64Mcg) -> Option<Vec<Choice>> {
         let used = KINDS.iter().filter(|(kind, _)| matches!(kind, Kind::Call | Kind::Deliver) || rng.random_bool(0.4));
         let kinds: Vec<Kind> = used.flat_map(|&(kind, weight)| std::iter::repeat_n(kind, weight)).collect();
-        let (mut state, mut way) = (self.start.clone(), Vec::new());
+        let (mut state, mut path) = (self.start.clone(), Vec::new());
         // A walk that prefers new messages lets one exchange finish while older messages are late.
         let newest = [2, 4, usize::MAX][rng.random_range(0..3)];
         for _ in 0..WALK_CHOICES * state.world.ids().len() {
@@ -206,24 +206,24 @@ impl Search {
             let first = if kind == Kind::Deliver { choices.len().saturating_sub(newest) } else { 0 };
             let choice = choices.swap_remove(rng.random_range(first..choices.len()));
             if self.apply(&mut state, &choice) {
-                way.push(choice);
+                path.push(choice);
             }
             if self.goal.is_reached(&state) {
-                return Some(way);
+                return Some(path);
             }
         }
         None
     }
 
-    /// Those of the choices that are possible, up to the goal; `None` if they do not reach it.
+    /// Replays the possible choices up to the goal, and returns them; `None` if they do not reach it.
     fn repeat(&mut self, choices: &[Choice]) -> Option<Vec<Choice>> {
-        let (mut state, mut way) = (self.start.clone(), Vec::new());
+        let (mut state, mut path) = (self.start.clone(), Vec::new());
         for choice in choices {
             if self.apply(&mut state, choice) {
-                way.push(choice.clone());
+                path.push(choice.clone());
             }
             if self.goal.is_reached(&state) {
-                return Some(way);
+                return Some(path);
             }
         }
         None

@@ -28,8 +28,8 @@ const SETTLE_TICKS: u64 = 2000;
 const NEWCOMERS: u32 = 20;
 /// The time after they join or leave until all copies are in place.
 const NEWCOMERS_TICKS: u64 = 600;
-/// How many nodes a node knows that looks for neighbours.
-const ACQUAINTANCES: usize = 20;
+/// The number of initial contacts of a flooding node.
+const FLOOD_CONTACTS: usize = 20;
 
 /// Median, 99th percentile and maximum.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -57,9 +57,9 @@ pub struct Lookups {
     pub count: usize,
     /// How many found the key.
     pub found: usize,
-    /// The hops of those.
+    /// The hops of the successful lookups.
     pub hops: Spread,
-    /// Messages per lookup, answers included.
+    /// Messages per lookup, responses included.
     pub messages: f64,
 }
 
@@ -158,7 +158,7 @@ fn ring(figures: &mut Figures, seed: u64, progress: &(dyn Fn(u64) + Sync)) {
     let up = run.up();
     let sets = (0..KEYS).map(|number| Call::Set { key: name(number), value: value() });
     run.all(sets, &up);
-    // A get asks all owners for their versions, which is not part of the lookup.
+    // A get queries all owners for their versions, which is not part of the lookup.
     let outcomes = run.look_up(0..KEYS);
     let replicas = Options::default().chord.replicas.min(figures.nodes as usize);
     let messages: usize = outcomes.iter().flatten().map(|answer| answer.messages - 2 * replicas).sum();
@@ -234,7 +234,7 @@ fn flood(figures: &mut Figures, seed: u64, progress: &(dyn Fn(u64) + Sync)) {
     let mut run = Run { net, rng: Pcg64Mcg::seed_from_u64(seed ^ 2), progress };
     for node in 1..=nodes {
         let known: BTreeSet<u32> =
-            (0..ACQUAINTANCES).map(|_| run.rng.random_range(1..=nodes)).filter(|&other| other != node).collect();
+            (0..FLOOD_CONTACTS).map(|_| run.rng.random_range(1..=nodes)).filter(|&other| other != node).collect();
         run.net.add(known.into_iter().map(id).collect());
     }
     run.ticks(250);
@@ -267,7 +267,7 @@ mod tests {
     /// The goals for ten thousand nodes also hold for sixty, and the same seed gives the same figures.
     #[test]
     #[ignore = "slow"]
-    fn the_goals_hold_for_sixty() {
+    fn overlay_targets_hold_for_sixty_nodes() {
         let figures = measure(60, 1, &|_| {});
         assert_eq!((figures.misplaced, figures.chord.found), (0, figures.chord.count));
         let bound = 0.5 * f64::from(60).log2() + 1.0;

@@ -9,14 +9,14 @@ use crate::faults::FaultRng;
 use crate::trace::{About, Kind};
 
 impl World {
-    /// Leaves only the reserve on a node's disk, or makes room again.
+    /// Leaves only the reserve on a node's disk, or frees space again.
     pub(super) fn set_disk_low(&mut self, at: usize, disk_low: bool) {
         self.nodes[at].host.iter_mut().for_each(|host| host.set_disk_low(disk_low));
     }
 
-    /// Acts like the driver when the disk has no room for a batch: none of its records are stored, but the messages
-    /// before the first `Save` have left. Clients are told what is known, and the node is unavailable until there is
-    /// room.
+    /// Acts like the driver when a batch finds the disk full: none of its records are stored, but the messages before
+    /// the first `Save` have left. Clients get the outcome as far as it is known, and the node is unavailable until
+    /// space is freed.
     pub(super) fn on_disk_full(
         &mut self,
         at: usize,
@@ -25,12 +25,12 @@ impl World {
     ) -> Verdict {
         let id = self.nodes[at].id;
         let (mut ends, mut saves) = (Vec::new(), false);
-        for (speaker, pending) in pending {
-            let who = speaker.who;
+        for (origin, pending) in pending {
+            let who = origin.who;
             match pending {
                 // The node's messages to itself are lost with its inbox, and no other node ever sees them.
                 Pending::Effect(Effect::Send { to, message }) if !saves && to != id => {
-                    self.send(at, speaker, to, message)?
+                    self.send(at, origin, to, message)?
                 }
                 Pending::Effect(Effect::Save(_)) => saves = true,
                 Pending::Effect(Effect::Notify(News::Done { request, done })) => ends.push((who, request, done)),
@@ -50,15 +50,15 @@ impl World {
             let event = News::Done { request, done: done.withheld(host, reached) };
             self.subjects.check(|subject| subject.on_event(who, &event, &durable))?;
         }
-        let speaker = self.speaker(at);
-        let who = speaker.who;
+        let origin = self.origin(at);
+        let who = origin.who;
         for effect in out.drain().collect::<Vec<_>>() {
             if matches!(effect, Effect::Notify(_)) {
                 // The node may have other addresses now.
                 self.is_addressed(at, &effect, &mut None);
             }
             match effect {
-                Effect::Send { to, message } => self.send(at, speaker.clone(), to, message)?,
+                Effect::Send { to, message } => self.send(at, origin.clone(), to, message)?,
                 Effect::Notify(event) => {
                     self.subjects.check(|subject| subject.on_event(who, &event, &durable))?;
                 }
@@ -69,15 +69,15 @@ impl World {
         }
         let node = &mut self.nodes[at];
         self.queue.push(self.now + fault_rng.within(1..=300), Event::Recover { at });
-        // Sometimes the operator who makes room also restarts the node.
+        // Sometimes the operator who frees space also restarts the node.
         node.blocked = node.host.take().filter(|_| !fault_rng.is_one_of(4));
         node.stop();
         self.subjects.iter_mut().for_each(|subject| subject.crashed(id));
         Ok(())
     }
 
-    /// The disk of a blocked node has room again. To the other nodes it is the same life; to the checks it is a new one, because
-    /// the node has lost all that was not on its disk.
+    /// The disk of a blocked node has free space again. To its peers it is the same boot; to the checkers it is a new
+    /// one, because the node has lost its volatile state.
     pub(super) fn unblock(&mut self, at: usize, mut host: Host) -> Verdict {
         host.set_disk_low(false);
         let node = &mut self.nodes[at];

@@ -14,8 +14,8 @@ use synod_protocol::{Effect, Event as News};
 use super::World;
 use crate::Protocol;
 
-/// Decides whether members change in a seed: the number of nodes besides the founders, and the random stream for the
-/// rest. A separate stream keeps the seed's other runs unchanged.
+/// Decides whether members change in a seed: the number of nodes besides the initial members, and the random stream for
+/// the rest. A separate stream keeps the seed's other runs unchanged.
 pub(super) fn draw(seed: u64, protocol: Protocol) -> Option<(u32, Pcg64Mcg)> {
     let of = match protocol {
         Protocol::Log => 3,
@@ -29,8 +29,8 @@ pub(super) fn draw(seed: u64, protocol: Protocol) -> Option<(u32, Pcg64Mcg)> {
 }
 
 impl World {
-    /// The length of the storm in steps. For the eventual board it is longer if members change, because the log and its
-    /// elections use most of the steps.
+    /// The length of the fault phase in steps. For the eventual board it is longer if members change, because the log
+    /// and its elections use most of the steps.
     pub(super) const fn fault_phase_steps(&self) -> u64 {
         match self.options.protocol {
             Protocol::Eventual if self.changes => 4 * self.options.steps,
@@ -46,13 +46,13 @@ impl World {
         }
         match effect {
             Effect::Notify(News::Correspondents { addresses }) => {
-                self.nodes[at].lines = self.members.iter().chain(addresses.keys().copied()).collect();
+                self.nodes[at].known_peers = self.members.iter().chain(addresses.keys().copied()).collect();
                 true
             }
             Effect::Send { to, .. } => {
                 let node = &self.nodes[at];
                 let answers = caller.take_if(|caller| caller == to).is_some();
-                let reaches = answers || *to == node.id || node.lines.contains(to);
+                let reaches = answers || *to == node.id || node.known_peers.contains(to);
                 self.tally.unreachable += u64::from(!reaches);
                 reaches
             }
@@ -61,8 +61,8 @@ impl World {
     }
 
     /// Whether these nodes must make progress.
-    pub(super) fn can_go_on(&self, nodes: &[usize]) -> bool {
+    pub(super) fn must_progress(&self, nodes: &[usize]) -> bool {
         let nodes: Vec<NodeId> = nodes.iter().map(|&at| self.ids[at]).collect();
-        self.subjects.iter().all(|subject| subject.can_go_on(&nodes))
+        self.subjects.iter().all(|subject| subject.must_progress(&nodes))
     }
 }

@@ -12,11 +12,11 @@ use synod_protocol::types::{NodeId, RequestId};
 use super::rule;
 use crate::check::{Call, NodeIdentity, Verdict, ensure};
 
-/// Their request numbers begin here.
+/// The readers' first request number.
 const FIRST_REQUEST: u64 = 1 << 41;
 /// A tick, in milliseconds.
 pub(super) const TICK_MS: u64 = 10;
-/// In how many of a thousand ticks one of them reads.
+/// Reads per thousand ticks.
 const CALL_RATE: u32 = 150;
 
 /// All readers.
@@ -26,7 +26,7 @@ pub(super) struct Readers {
     ids: Vec<NodeId>,
     ticks: u64,
     next_request: u64,
-    /// For each running read by how much the state may be behind, and when the read began, in ticks.
+    /// The staleness bound and the start of each running read, in ticks.
     open: BTreeMap<RequestId, (u64, u64)>,
     /// The slots that clients knew to be applied, with the tick since when: by generation, in ascending order.
     acknowledged: BTreeMap<u64, Vec<(u64, u64)>>,
@@ -39,7 +39,7 @@ impl Readers {
         Self { rng, ids, ticks: 0, next_request: FIRST_REQUEST, open, acknowledged, answered: 0 }
     }
 
-    /// The read that one of them begins in this tick, if any.
+    /// The read that a client begins in this tick, if any.
     pub(super) fn next_call(&mut self) -> Option<(NodeId, Call)> {
         self.ticks += 1;
         if !self.rng.random_ratio(CALL_RATE, 1000) {
@@ -67,7 +67,7 @@ impl Readers {
         let Some((most_ticks, begun)) = self.open.remove(&request) else { return Ok(()) };
         self.answered += 1;
         let Some(known) = self.acknowledged.get(&who.generation) else { return Ok(()) };
-        // What was acknowledged in the tick in which the read began may be newer than it.
+        // A write that was acknowledged in the tick in which the read began may be newer than the read.
         let old = known.partition_point(|(since, _)| since + most_ticks < begun);
         let floor = old.checked_sub(1).map_or(0, |at| known[at].1);
         ensure(applied >= floor, rule::TOO_OLD, || {

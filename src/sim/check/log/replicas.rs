@@ -23,7 +23,7 @@ pub(crate) struct Replicas {
     pub(super) members: Members,
     /// Nodes that do not know yet that their disk was rolled back. The others do, and ignore their votes.
     pub(super) rolled_back: BTreeSet<NodeId>,
-    /// What nodes had in a generation before their disk was harmed, until they vote again.
+    /// The state that nodes had in a generation before a disk fault, until they vote again.
     pub(super) had: BTreeMap<(NodeId, u64), quorums::LostState>,
     /// The durable state of each disk, and its generation.
     pub(super) stored_logs: BTreeMap<NodeId, (u64, StoredLog)>,
@@ -57,7 +57,7 @@ impl Replicas {
 
     /// A node starts with this log after a disk fault.
     pub(crate) fn lost(&mut self, node: NodeId, generation: u64, log: &DurableState, harmed: DiskFaultEffects) {
-        self.note_had(node);
+        self.record_lost_state(node);
         self.stored_logs.insert(node, (generation, StoredLog::of(log)));
         if harmed.forgot {
             self.rolled_back.remove(&node);
@@ -91,7 +91,7 @@ impl Replicas {
     }
 
     /// All saves of a node are durable. Returns whether its log has changed since the last call.
-    pub(crate) fn rested(&mut self, who: NodeIdentity, strong: &Strong) -> Result<bool, BrokenInvariant> {
+    pub(crate) fn on_idle(&mut self, who: NodeIdentity, strong: &Strong) -> Result<bool, BrokenInvariant> {
         let (log, memory) = (strong.log(), strong.log().memory());
         let snapshot = memory.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         let saved = self.stored_log(who).map_or(0, StoredLog::last_hash);
@@ -105,7 +105,7 @@ impl Replicas {
         if self.seen.get(&who.node) == Some(&look) {
             return Ok(false);
         }
-        self.looked_at(who, memory, log.leads().is_some())?;
+        self.check_matches_disk(who, memory, log.leads().is_some())?;
         self.seen.insert(who.node, look);
         let ledger = self.ledger(who.generation);
         ledger.committed(who.node, memory.committed)?;
@@ -117,7 +117,7 @@ impl Replicas {
     pub(crate) fn saved(&mut self, node: NodeId, generation: u64, record: &Record) -> Verdict {
         match record {
             Record::Log(record) => self.logged(node, generation, record)?,
-            // All promises that a node of a new cluster made before it knew that now count: see `Durable::apply`.
+            // A bootstrap validates all promises that the node made before it: see `Durable::apply`.
             Record::Recovery(RecoveryRecord::Found) => self.logged(node, generation, &LogRecord::Prove)?,
             Record::Recovery(RecoveryRecord::Forget { parts }) if parts.contains(&Part::Log) => {
                 self.stored_log_mut(node).proven = false;
@@ -133,7 +133,8 @@ impl Replicas {
         Ok(())
     }
 
-    /// The same for records that peers may never learn of. Their entries are chosen only once a node commits them.
+    /// Like [`Self::saved`], for records that peers may never learn of. Their entries are chosen only once a node
+    /// commits them.
     pub(crate) fn saved_tentatively(&mut self, node: NodeId, generation: u64, record: &Record) -> Verdict {
         self.stored_log_mut(node).is_tentative = true;
         let verdict = self.saved(node, generation, record);
@@ -198,8 +199,8 @@ impl Replicas {
     }
 
     pub(super) fn ledger(&mut self, generation: u64) -> &mut Ledger {
-        let founders = &self.members;
-        self.ledgers.entry(generation).or_insert_with(|| Ledger::new(founders.clone()))
+        let initial_members = &self.members;
+        self.ledgers.entry(generation).or_insert_with(|| Ledger::new(initial_members.clone()))
     }
 
     /// The durable state of a node, unless its disk has moved on to another generation.
@@ -238,7 +239,7 @@ impl Replicas {
         })
     }
 
-    /// The same for an acceptance.
+    /// The receivers of an acceptance may rely on it, so it must be durable.
     fn accepted(&self, who: NodeIdentity, epoch: Option<Ballot>, length: u64, is_vote: bool) -> Verdict {
         let Some(had) = self.stored_log(who).map(|stored_log| stored_log.reportable(is_vote)) else { return Ok(()) };
         ensure(had >= (epoch, length), rule::SAVED_FIRST, || {
@@ -297,7 +298,7 @@ impl Replicas {
 
     /// When no record waits for the disk, a node's state must equal its disk's, and what it considers committed must be
     /// chosen.
-    fn looked_at(&self, who: NodeIdentity, memory: &DurableState, leads: bool) -> Verdict {
+    fn check_matches_disk(&self, who: NodeIdentity, memory: &DurableState, leads: bool) -> Verdict {
         let Some(stored_log) = self.stored_log(who) else {
             return ensure(false, rule::DURABLE, || format!("the generation of {} is not on its disk", who.node));
         };

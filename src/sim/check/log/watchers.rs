@@ -14,14 +14,14 @@ use synod_protocol::values::shown;
 
 use crate::report::Tally;
 
-/// The keys that each watcher wants. All keys of the history begin with "k".
+/// The prefixes of each watcher. All keys of the history begin with "k".
 const WATCHED: [&[&str]; 3] = [&["k"], &["k0-0-a"], &["k0-0-b", "k0-0-a"]];
-/// As many changes as a transaction has, so that some answers end with one.
+/// As many changes as a transaction has, so that some pages end with one.
 const PAGE: usize = 2;
-/// Their numbers in the history follow those of the clients.
+/// The watchers' process numbers follow those of the clients.
 const FIRST: u64 = 100;
 
-/// How far each watcher has come.
+/// The revision that each watcher has reached.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Watchers {
     since: [u64; WATCHED.len()],
@@ -29,9 +29,9 @@ pub(super) struct Watchers {
 }
 
 impl Watchers {
-    /// The next of them asks a node.
-    pub(super) fn look(&mut self, services: &Services, time_ns: u64, seen: &mut Vec<Event>, tally: &mut Tally) {
-        // Before that there is no history.
+    /// Lets the next watcher or lister query a node.
+    pub(super) fn poll(&mut self, services: &Services, time_ns: u64, seen: &mut Vec<Event>, tally: &mut Tally) {
+        // Earlier versions have no key history.
         if services.version() < V6 {
             return;
         }
@@ -55,20 +55,20 @@ impl Watchers {
     fn watch(&mut self, number: usize, services: &Services) -> (Op, Answer) {
         let prefixes: Vec<String> = WATCHED[number].iter().map(|&prefix| prefix.to_owned()).collect();
         let since = self.since[number];
-        // Who wants to know what was there before is told of less.
+        // The first watcher requests previous values, which are retained for fewer revisions.
         let (next, answer) = match services.kv_changes(&prefixes, since, PAGE, number == 0) {
-            Ok(told) => {
-                let changes = told.events.into_iter().map(|(at, KvSeen { event, .. })| change(at.counter, event));
-                (told.next, Answer::Changed { changes: changes.collect(), next: told.next })
+            Ok(page) => {
+                let changes = page.events.into_iter().map(|(at, KvSeen { event, .. })| change(at.counter, event));
+                (page.next, Answer::Changed { changes: changes.collect(), next: page.next })
             }
-            Err(refusal) => forgotten(&refusal),
+            Err(refusal) => compacted(&refusal),
         };
         self.since[number] = next;
         (Op::Watch { prefixes, since }, answer)
     }
 }
 
-/// Lists the keys as they were so many revisions ago.
+/// Lists the keys as they were `ago` revisions ago.
 fn list(services: &Services, ago: u64) -> (Op, Answer) {
     let (prefix, at) = ("k", services.applied().counter.saturating_sub(ago));
     let answer = match services.kv_list_at(&Range { prefix, ..Range::default() }, None, at, usize::MAX) {
@@ -80,7 +80,7 @@ fn list(services: &Services, ago: u64) -> (Op, Answer) {
             };
             Answer::Keys { keys: page.entries.into_iter().map(row).collect() }
         }
-        Err(refusal) => forgotten(&refusal).1,
+        Err(refusal) => compacted(&refusal).1,
     };
     (Op::ListKeys { prefix: prefix.to_owned(), at: Some(at) }, answer)
 }
@@ -90,8 +90,8 @@ fn change(revision: u64, KvEvent { key, change, version }: KvEvent) -> Change {
     Change { revision, row: Row { key: key.to_string(), value, version } }
 }
 
-/// The oldest revision that is kept. Nothing else is refused to them; an answer that says 0 contradicts the history.
-const fn forgotten(refusal: &Refusal) -> (u64, Answer) {
+/// The oldest retained revision. No other refusal is expected; it gives 0, which contradicts the history.
+const fn compacted(refusal: &Refusal) -> (u64, Answer) {
     let oldest = match refusal {
         Refusal::Forgotten { oldest, .. } | Refusal::Compacted { oldest, .. } => *oldest,
         _ => 0,

@@ -26,7 +26,7 @@ pub(super) struct Unreplicated {
 }
 
 struct Write {
-    /// It begins with the overlay's name.
+    /// Prefixed with the overlay's name.
     key: String,
     has_effect: Option<bool>,
 }
@@ -97,8 +97,8 @@ impl World {
         ensure(is_possible, rule::OVERLAY, || format!("{} {}: {value}", request.method, params[0]))
     }
 
-    /// Each transfer is in both accounts or in neither, as its client was told. Accounts have no replicas, so this holds only
-    /// on disks that have lost nothing.
+    /// Checks that each transfer is in both accounts or in neither, as its response reported. Accounts have no
+    /// replicas, so this holds only on disks that have lost nothing.
     pub(crate) fn check_transfers(&mut self) -> Verdict {
         let balance = |at: usize, account: &str, coordinator: usize| {
             let state = self.machines[at].host()?.protocol::<Tpc>()?.memory();
@@ -109,7 +109,7 @@ impl World {
         for (bit, &Transfer { payer, payee, coordinator, is_committed }) in
             self.clients.unreplicated.transfers.iter().enumerate()
         {
-            if [payer, payee, coordinator].iter().any(|at| self.oracle.nodes[*at].last_harm.is_some()) {
+            if [payer, payee, coordinator].iter().any(|at| self.oracle.nodes[*at].last_fault.is_some()) {
                 continue;
             }
             let moved = [balance(payer, OUT, coordinator).map(|left| FUNDS - left), balance(payee, IN, coordinator)];
