@@ -1,7 +1,7 @@
 //! Mutants are deliberately injected defects: a suite that has never failed proves nothing.
 //!
-//! Where a protocol could go wrong it checks `mutant!(NameOfTheDefect)`. That is the constant `false`, and nothing of
-//! the defect is compiled in, with three exceptions:
+//! A protocol's rule checks `mutant!(NameOfTheDefect)` to break itself on purpose. That is the constant `false`, and
+//! nothing of the defect is compiled in, with three exceptions:
 //!
 //! | build | mutants | enabled |
 //! |---|---|---|
@@ -19,11 +19,17 @@
 //!
 //! # To add a mutant
 //!
-//! Name it in `mutants/list.rs`, with a description and the tests that must kill it, and write `mutant!(Name)` where it
-//! takes effect (or add its record to `tamper`). If no test kills it, either it changes nothing that matters, or the
-//! suite misses something: find out which.
+//! 1. Name it in `mutants/list.rs`, with a description and the tests that must kill it.
+//! 2. Put `mutant!(Name)` into a *rule*: a small function that is named and documented after the correct behaviour,
+//!    such as `may_accept` in `paxos/acceptor.rs`. The correct expression comes first, and the defect after it.
+//!    Handlers call rules, and never contain `mutant!`. (For a defect in the order of effects, add its record to
+//!    `tamper` instead.)
+//! 3. Keep the rule at the end of its file, below the comment that begins with "The rules.", or in the module's
+//!    `rules.rs`. A test checks this.
+//!
+//! If no test kills the mutant, either it changes nothing that matters, or the suite misses something: find out which.
 
-/// Whether a defect is put in at present; a constant `false` if this build does not have it.
+/// Whether a mutant is enabled; the constant `false` if it is not compiled into this build.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! mutant {
@@ -49,7 +55,7 @@ use crate::registry::Registered;
 use crate::{Effect, Message, Record, paxos};
 
 impl Mutant {
-    /// Whether this build can switch it on.
+    /// Whether this build can enable the mutant.
     pub const fn is_compiled_in(self) -> bool {
         TESTING || self.is_in_museum() || (cfg!(debug_assertions) && self.is_single_decree())
     }
@@ -87,20 +93,20 @@ impl Mutant {
         )
     }
 
-    /// These come first in the list.
+    /// The mutants of single-decree Paxos come first in the list.
     const fn is_single_decree(self) -> bool {
         self as usize <= Self::ServiceFollows as usize
     }
 }
 
 thread_local! {
-    /// The defect that a test looks for.
+    /// The mutant under test.
     static TESTED: Cell<Option<Mutant>> = const { Cell::new(None) };
-    /// The defects of an exhibit of the museum.
+    /// The mutants of a museum exhibit.
     static SHOWN: Cell<&'static [Mutant]> = const { Cell::new(&[]) };
 }
 
-/// The defect of this process, which is a lab node.
+/// The mutant of this process, which is a lab node.
 #[cfg(debug_assertions)]
 static OF_PROCESS: std::sync::OnceLock<Mutant> = std::sync::OnceLock::new();
 
@@ -121,7 +127,7 @@ pub fn is_active(mutant: Mutant) -> bool {
     tested().or_else(of_process) == Some(mutant) || SHOWN.get().contains(&mutant)
 }
 
-/// Whether a defect is on so that its consequences can be seen. The assertions of debug builds would stop the node first.
+/// Whether a mutant is enabled to demonstrate its consequences, which debug assertions must not pre-empt.
 pub(crate) fn is_shown() -> bool {
     of_process().is_some() || !SHOWN.get().is_empty()
 }
@@ -137,7 +143,7 @@ pub fn single_decree() -> Vec<(String, &'static str)> {
 /// Gives all nodes of this process a defect, until it ends. Only in builds with debug assertions.
 ///
 /// # Errors
-/// The name is none of [`single_decree`] (the text lists them), or the process has a mutant already.
+/// The name is not in [`single_decree`] (the message lists the valid names), or the process already has a mutant.
 #[cfg(debug_assertions)]
 pub fn switch_on(name: &str) -> Result<(), String> {
     let found = Mutant::ALL.iter().find(|mutant| mutant.is_single_decree() && format!("{mutant:?}") == name);
@@ -148,7 +154,7 @@ pub fn switch_on(name: &str) -> Result<(), String> {
     OF_PROCESS.set(*mutant).map_err(|_| "this process already has a mutant".to_owned())
 }
 
-/// From now on a panic of what runs with a defect makes no noise.
+/// Suppresses the panic output of threads that run a mutant under test.
 #[cfg(any(test, feature = "testing"))]
 #[doc(hidden)]
 pub fn quiet() {
@@ -193,7 +199,7 @@ pub fn show<T>(mutants: &'static [Mutant], run: impl FnOnce() -> T) -> T {
 }
 
 fn set_during<V: Copy, T>(variable: &'static LocalKey<Cell<V>>, value: V, run: impl FnOnce() -> T) -> T {
-    /// Puts back what was there, also after a panic.
+    /// Restores the previous value, even after a panic.
     struct Restore<V: Copy + 'static>(&'static LocalKey<Cell<V>>, V);
     impl<V: Copy> Drop for Restore<V> {
         fn drop(&mut self) {
@@ -204,7 +210,7 @@ fn set_during<V: Copy, T>(variable: &'static LocalKey<Cell<V>>, value: V, run: i
     run()
 }
 
-/// Drops the `Save` that the present defect is about from a step's effects, or moves it behind them.
+/// Applies the ordering mutants to a step's effects: drops the affected `Save`, or moves it to the end.
 pub(crate) fn tamper(effects: &mut Vec<Effect>) {
     if tested().is_none() && !is_shown() {
         return;

@@ -111,7 +111,7 @@ pub use crate::compat::in_service::*;
 /// another thread.
 #[derive(Debug, Clone, Default)]
 pub struct Services {
-    /// In a box, so that a record with a copy is no larger than others.
+    /// Boxed, so that a record that holds a copy is no larger than other records.
     state: Box<State>,
     limits: Limits,
 }
@@ -125,17 +125,17 @@ struct State {
     board: Board,
     files: Files,
     locks: Locks,
-    answers: ClientTable,
+    dedup: ClientTable,
     #[serde(skip)]
-    later: Later,
+    ext: Extensions,
 }
 
-/// The version of the commands, and what those of version 3 and later have added to the state. Before them it takes no more
-/// bytes in a snapshot than earlier programs can read. Its tables are among those of [`State`].
+/// The command version, and the state that versions 3 and later added. Until then it adds no snapshot bytes that
+/// earlier releases cannot read. Its tables are among those of [`State`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-struct Later {
-    /// The newest version of an applied command; 0 as long as the first version knows them all. It stays the first
-    /// member, because programs look at it before they read the others.
+struct Extensions {
+    /// The newest version of any applied command; 0 while all have version 1. It must stay the first field, because a
+    /// node checks it before it decodes the others.
     version: u8,
     learners: Learners,
     sessions: Sessions,
@@ -147,21 +147,6 @@ struct Later {
     instance_limit: Option<u64>,
     #[serde(skip)]
     instances: InstancePolicy,
-}
-
-impl State {
-    /// Ends a session, and all that lives by it. Returns whether there was such a session.
-    fn end_session(&mut self, id: u64, limits: &Limits, settled: &mut Vec<Settled>, notices: &mut Vec<Notice>) -> bool {
-        let now = Now { at: self.applied, time_ms: self.time_ms };
-        let was_open = self.later.sessions.close(id);
-        if !mutant!(SessionLeavesKeys) {
-            self.kv.end_session(now.at, id, limits, notices);
-        }
-        if !mutant!(SessionLeavesLocks) {
-            self.locks.end_session(now, id, settled);
-        }
-        was_open
-    }
 }
 
 impl Services {
@@ -198,66 +183,66 @@ impl Services {
             }
         };
         self.state.time_ms = self.state.time_ms.max(command.time_ms);
-        self.state.kv.history.pass(self.state.time_ms, &self.limits);
-        self.raise(command::version(bytes));
+        self.state.kv.history.advance_time(self.state.time_ms, &self.limits);
+        self.raise_version(command::version(bytes));
         let (mut settled, due_ms) = (Vec::new(), self.state.time_ms.saturating_sub(self.grace_ms()));
         self.state.locks.expire(self.now(), due_ms, &mut settled);
         self.state.kv.expire(at, due_ms, &self.limits, notices);
-        if let Some(session) = command.action.session().filter(|key| self.state.later.sessions.of(key).is_ok()) {
-            self.state.later.sessions.renewed(session.id, at);
+        if let Some(session) = command.action.session().filter(|key| self.state.ext.sessions.of(key).is_ok()) {
+            self.state.ext.sessions.renewed(session.id, at);
         }
-        // Before the answer, because this entry may repeat the call whose wait has just ended.
+        // Before deduplication, because this entry may be a retry of the call whose wait has just ended.
         self.settle(&mut settled, notices);
-        let reply = self.answer(&command, action_bytes, &mut settled, notices);
+        let reply = self.apply_once(&command, action_bytes, &mut settled, notices);
         self.settle(&mut settled, notices);
         if self.version() >= V6 {
-            self.state.answers.evict(at, &self.state.locks, &self.limits);
+            self.state.dedup.evict(at, &self.state.locks, &self.limits);
         }
         reply
     }
 
-    /// A command of this version is applied.
-    fn raise(&mut self, version: u8) {
+    /// Raises the cluster's version to that of a command being applied.
+    fn raise_version(&mut self, version: u8) {
         let before = self.version();
         if version <= before.max(1) {
             return;
         }
-        self.state.later.version = version;
+        self.state.ext.version = version;
         if before < V6 && version >= V6 {
             self.state.kv.start_history(self.state.applied);
             if before < legacy::ADDITIONS {
-                self.state.answers.earlier.legacy_before = self.state.applied.counter;
+                self.state.dedup.evicted.legacy_before = self.state.applied.counter;
             }
         }
     }
 
-    /// How long after its deadline something expires. Log time is rounded down to milliseconds, so at the deadline itself
-    /// a part of the last one may be left.
+    /// The delay between a deadline and the expiry. Log time is rounded down to milliseconds, so at the deadline itself
+    /// a fraction of a millisecond may remain.
     fn grace_ms(&self) -> u64 {
         u64::from(self.version() >= V6)
     }
 
-    /// Applies a command once per request id.
-    fn answer(
+    /// Applies a command at most once per request ID.
+    fn apply_once(
         &mut self,
         command: &Command<'_>,
         action_bytes: &[u8],
         settled: &mut Vec<Settled>,
         notices: &mut Vec<Notice>,
     ) -> Reply {
-        let Some(request) = &command.request else { return self.act(command, settled, notices) };
+        let Some(request) = &command.request else { return self.execute(command, settled, notices) };
         let fingerprint = fingerprint(action_bytes);
-        match self.state.answers.seen(request, fingerprint) {
-            RequestStatus::Before(reply) => reply,
+        match self.state.dedup.classify(request, fingerprint) {
+            RequestStatus::Duplicate(reply) => reply,
             RequestStatus::New => {
-                let reply = self.act(command, settled, notices);
-                // An answer is not kept under an invalid name: a repeated call is refused again anyway.
+                let reply = self.execute(command, settled, notices);
+                // No reply is cached under an invalid client name: a retry is refused again anyway.
                 if self.limits.name(reply::Resource::Client, request.client).is_ok() {
-                    let State { applied, answers, later, .. } = &mut *self.state;
-                    if later.version >= V6 {
-                        answers.record(*applied, request, fingerprint, reply.clone());
+                    let State { applied, dedup, ext, .. } = &mut *self.state;
+                    if ext.version >= V6 {
+                        dedup.record(*applied, request, fingerprint, reply.clone());
                     } else {
-                        answers.keep_v5(*applied, request, fingerprint, reply.clone(), &self.limits);
+                        dedup.record_v5(*applied, request, fingerprint, reply.clone(), &self.limits);
                     }
                 }
                 reply
@@ -265,13 +250,13 @@ impl Services {
         }
     }
 
-    fn act(&mut self, command: &Command<'_>, settled: &mut Vec<Settled>, notices: &mut Vec<Notice>) -> Reply {
+    fn execute(&mut self, command: &Command<'_>, settled: &mut Vec<Settled>, notices: &mut Vec<Notice>) -> Reply {
         let checked = command.check(&self.limits);
-        checked.and_then(|()| self.act_checked(command, settled, notices)).unwrap_or_else(Reply::Refused)
+        checked.and_then(|()| self.execute_checked(command, settled, notices)).unwrap_or_else(Reply::Refused)
     }
 
     /// Applies a command that has passed [`Command::check`], or an operation of such a transaction.
-    fn act_checked(
+    fn execute_checked(
         &mut self,
         command: &Command<'_>,
         settled: &mut Vec<Settled>,
@@ -279,14 +264,14 @@ impl Services {
     ) -> Result<Reply, Refusal> {
         let now = self.now();
         let (at, author, limits) = (now.at, command.author, &self.limits);
-        let State { kv, board, files, locks, answers, later, .. } = &mut *self.state;
+        let State { kv, board, files, locks, dedup, ext, .. } = &mut *self.state;
         if let Some(fence) = command.action.fence() {
             locks.check(&fence)?;
         }
-        // All ways to take a lock for the calling client differ in their terms only.
+        // The actions that acquire a lock for the calling client differ only in their terms.
         let mut take = |name, owner, wait_ms, lease: Lease<'_>, share| {
-            let (request, by) = answers.taker(command.request);
-            let terms = Terms { span: later.sessions.span(&lease)?, share };
+            let (request, by) = dedup.identify(command.request);
+            let terms = Terms { span: ext.sessions.span(&lease)?, share };
             locks.acquire(now, Acquire { name, owner, terms, wait_ms, request, by }, limits, settled)
         };
         match command.action {
@@ -297,8 +282,8 @@ impl Services {
             Action::KvDeletePrefix { prefix, .. } => kv.delete_prefix(at, prefix, limits, notices),
             Action::KvUpdate { key, .. } if kv.version(key).is_none() => Err(Refusal::NoKeyToUpdate),
             Action::KvUpdate { key, value, version, .. } => kv.update(at, key, value, version, limits, notices),
-            Action::KvLimit { change } => Ok(kv.limit(at, &change)),
-            Action::KvHistory { limits, history } => kv.keep(at, &limits, &history),
+            Action::KvLimit { change } => kv.configure(at, &change, None),
+            Action::KvHistory { limits, history } => kv.configure(at, &limits, Some(&history)),
             Action::BoardPost { text } => board.post(at, author, text, limits, notices),
             Action::BoardModify { id, text } => board.modify(at, author, (id, text), limits, notices),
             Action::BoardDelete { id } => board.delete(at, author, id, limits, notices),
@@ -330,12 +315,12 @@ impl Services {
                 locks.release(now, ReleaseTarget { name, owner, token, client }, settled)
             }
             Action::KvPutFor { key, value, version, lease, .. } => {
-                let life = later.sessions.life(&lease, now.time_ms)?;
-                kv.put_for(at, (key, value, version), life, limits, notices)
+                let lifetime = ext.sessions.lifetime(&lease, now.time_ms)?;
+                kv.put_for(at, (key, value, version), lifetime, limits, notices)
             }
-            Action::SessionOpen { name, caller, ttl_ms } => later.sessions.open(at, name, caller, ttl_ms),
+            Action::SessionOpen { name, caller, ttl_ms } => ext.sessions.open(at, name, caller, ttl_ms),
             Action::SessionClose { session } => {
-                later.sessions.of(&session)?;
+                ext.sessions.of(&session)?;
                 self.state.end_session(session.id, limits, settled, notices);
                 Ok(Reply::Released { at })
             }
@@ -344,11 +329,11 @@ impl Services {
                 Ok(Reply::Ticked)
             }
             Action::SessionsIdle => {
-                later.sessions.mark_idle(now, limits);
+                ext.sessions.mark_idle(now, limits);
                 Ok(Reply::Ticked)
             }
             Action::SessionsRenewed { ids } => {
-                ids.as_chunks().0.iter().for_each(|id| later.sessions.renewed(u64::from_le_bytes(*id), at));
+                ids.as_chunks().0.iter().for_each(|id| ext.sessions.renewed(u64::from_le_bytes(*id), at));
                 Ok(Reply::Ticked)
             }
             Action::Txn { body, .. } | Action::TxnFor { body, .. } | Action::TxnV8 { body, .. } => {
@@ -356,34 +341,28 @@ impl Services {
             }
             Action::Expire => Ok(Reply::Ticked),
             Action::LockSteal { name, owner, ttl_ms } => locks.steal(now, name, owner, ttl_ms, limits),
-            Action::Learner { node, address } => later.learners.set(at, node, address),
-            Action::Acceptors { members, previous } => later.acceptors.assign(at, members, previous),
+            Action::Learner { node, address } => ext.learners.set(at, node, address),
+            Action::Acceptors { members, previous } => ext.acceptors.assign(at, members, previous),
             Action::InstanceLimit { instances, limits, history } => {
-                let reply = match history {
-                    Some(history) => kv.keep(at, &limits, &history)?,
-                    None => kv.limit(at, &limits),
-                };
-                later.instance_limit = Some(instances);
+                let reply = kv.configure(at, &limits, history.as_ref())?;
+                ext.instance_limit = Some(instances);
                 Ok(reply)
             }
             Action::InstanceByteLimit { bytes, instances, limits, history } => {
-                let reply = match history {
-                    Some(history) => kv.keep(at, &limits, &history)?,
-                    None => kv.limit(at, &limits),
-                };
-                (later.instances.byte_limit, later.instance_limit) = (Some(bytes), instances.or(later.instance_limit));
+                let reply = kv.configure(at, &limits, history.as_ref())?;
+                (ext.instances.byte_limit, ext.instance_limit) = (Some(bytes), instances.or(ext.instance_limit));
                 Ok(reply)
             }
-            Action::Retire { prefix } => later.instances.retire(at, prefix),
+            Action::Retire { prefix } => ext.instances.retire(at, prefix),
         }
     }
 
-    /// Stores the outcome of ended waits as the answers to their requests, and notifies the waiting clients.
+    /// Caches the outcome of ended waits as the replies to their requests, and notifies the waiting clients.
     fn settle(&mut self, settled: &mut Vec<Settled>, notices: &mut Vec<Notice>) {
         let at = self.state.applied;
         for Settled { name, owner, request, standing } in settled.drain(..) {
             if let Some(request) = request {
-                self.state.answers.amend(&request, Reply::Lock { at, standing });
+                self.state.dedup.amend(&request, Reply::Lock { at, standing });
             }
             notices.push(Notice::Lock { name, owner, standing });
         }
@@ -403,28 +382,28 @@ impl Services {
         self.state.applied
     }
 
-    /// The cluster's version: the newest version of the commands that have been applied. No older program can follow.
+    /// The cluster's version: the newest version of any applied command. An older release cannot apply this log.
     #[must_use]
     pub fn version(&self) -> u8 {
-        self.state.later.version
+        self.state.ext.version
     }
 
     /// The learners; see [`learners`].
     #[must_use]
     pub fn learners(&self) -> &Learners {
-        &self.state.later.learners
+        &self.state.ext.learners
     }
 
-    /// The acceptors of single values and registers; see [`acceptors`].
+    /// The acceptors of Paxos instances and registers; see [`acceptors`].
     #[must_use]
     pub fn acceptors(&self) -> &Acceptors {
-        &self.state.later.acceptors
+        &self.state.ext.acceptors
     }
 
     /// The [limit on Paxos instances](crate::paxos::limit), if the cluster has set one.
     #[must_use]
     pub fn instance_limit(&self) -> Option<u64> {
-        self.state.later.instance_limit
+        self.state.ext.instance_limit
     }
 
     /// The limit on Paxos instances: the one that was set, or the default.
@@ -433,13 +412,13 @@ impl Services {
     }
 
     pub(crate) fn instance_byte_limit(&self) -> u64 {
-        self.state.later.instances.byte_limit.unwrap_or(crate::paxos::limit::DEFAULT_BYTES)
+        self.state.ext.instances.byte_limit.unwrap_or(crate::paxos::limit::DEFAULT_BYTES)
     }
 
     /// The retired prefixes of Paxos instances.
     #[must_use]
     pub fn retired(&self) -> &crate::paxos::retirement::Prefixes {
-        &self.state.later.instances.retired
+        &self.state.ext.instances.retired
     }
 
     /// Whether clients have stored anything.
@@ -476,7 +455,7 @@ impl Services {
         &self.limits
     }
 
-    /// How much of the limits of keys and values is used.
+    /// The usage and limits of the key-value store.
     #[must_use]
     pub fn kv_usage(&self) -> KvUsage {
         self.state.kv.usage()
@@ -488,7 +467,7 @@ impl Services {
         self.state.kv.entry(key)
     }
 
-    /// The changes after the entry with counter `since` of keys that begin with `prefix`.
+    /// The changes after revision `since` to keys with this prefix.
     ///
     /// # Errors
     /// Some of these changes are no longer kept.
@@ -497,19 +476,19 @@ impl Services {
         Ok(Watched { events: events.into_iter().map(|(at, seen)| (at, seen.event)).collect(), next })
     }
 
-    /// The posts after the post `after` with their ids, in the leader's order.
+    /// The posts after the post `after` with their IDs, in the leader's order.
     #[must_use]
     pub fn board_list(&self, after: u64, limit: usize) -> Page<(u64, Post)> {
         self.state.board.list(after, limit)
     }
 
-    /// The last posts with their ids, in the leader's order: at most `limit`, and as many as one answer may contain.
+    /// The last posts with their IDs, in the leader's order: at most `limit`, and as many as one response may contain.
     #[must_use]
     pub fn board_newest(&self, limit: usize) -> Vec<(u64, Post)> {
         self.state.board.newest(limit)
     }
 
-    /// The changes on the board after the entry with counter `since`.
+    /// The changes to the board after revision `since`.
     ///
     /// # Errors
     /// Some of these changes are no longer kept.
@@ -531,7 +510,7 @@ impl Services {
         self.state.files.list()
     }
 
-    /// The changes of files after the entry with counter `since`; without `since`, all that are kept.
+    /// The changes to files after revision `since`; without `since`, all retained changes.
     ///
     /// # Errors
     /// Some of these changes are no longer kept.
@@ -542,23 +521,23 @@ impl Services {
 
     /// The open sessions.
     pub(crate) fn sessions(&self) -> &Sessions {
-        &self.state.later.sessions
+        &self.state.ext.sessions
     }
 
-    /// The open sessions after the session `after`, with what lives by them, ordered by id.
+    /// The open sessions after the session `after`, with the numbers of their keys and locks, ordered by ID.
     #[must_use]
     pub fn sessions_list(&self, after: u64, limit: usize) -> Page<SessionInfo> {
-        let State { kv, locks, later, .. } = &*self.state;
+        let State { kv, locks, ext, .. } = &*self.state;
         let info = |(id, session): (u64, &Session)| SessionInfo {
             id,
             session: session.clone(),
             keys: kv.session_keys(id),
             locks: locks.session_locks(id),
         };
-        page(later.sessions.after(after).map(info), |row| row.session.name.as_ref().map_or(0, |name| name.len()), limit)
+        page(ext.sessions.after(after).map(info), |row| row.session.name.as_ref().map_or(0, |name| name.len()), limit)
     }
 
-    /// How long a key lives, if it does not stay.
+    /// A key's lifetime; `None` if it is permanent or absent.
     #[must_use]
     pub fn kv_life(&self, key: &str) -> Option<Lifetime> {
         self.state.kv.lifetimes.get(key)
@@ -570,7 +549,7 @@ impl Services {
         self.state.locks.list()
     }
 
-    /// The same for one lock.
+    /// Like [`Services::locks_list`], for one lock.
     #[must_use]
     pub fn lock(&self, name: &str) -> Vec<LockInfo> {
         self.state.locks.rows(&Arc::from(name))
@@ -596,51 +575,51 @@ impl Services {
         self.state.locks.grants_of(&Arc::from(name), owner)
     }
 
-    /// The item that the holder of this token has taken from a queue, and its id.
+    /// The queue item leased with this token, and its ID.
     #[must_use]
     pub fn queue_taken(&self, token: u64) -> Option<(u64, &Item)> {
-        self.state.locks.common.items.taken(token)
+        self.state.locks.shared.items.taken(token)
     }
 
-    /// The items of a queue after the item `after`, with their ids.
+    /// The items of a queue after the item `after`, with their IDs.
     #[must_use]
     pub fn queue_list(&self, name: &str, after: u64, limit: usize) -> Page<(u64, Item)> {
-        let items = self.state.locks.common.items.after(name, after).map(|(id, item)| (id, item.clone()));
+        let items = self.state.locks.shared.items.after(name, after).map(|(id, item)| (id, item.clone()));
         page(items, |(_, item)| item.value.as_str().len(), limit)
     }
 
-    /// The queues after this name that have items, and how many.
+    /// The non-empty queues after this name, with their item counts.
     #[must_use]
     pub fn queue_names(&self, after: &str, limit: usize) -> Page<(Arc<str>, u64)> {
-        page(self.state.locks.common.items.names(after), |(name, _)| name.len(), limit)
+        page(self.state.locks.shared.items.names(after), |(name, _)| name.len(), limit)
     }
 
-    /// Whether a lock or a place in a queue lives by a session.
+    /// Whether a grant or a waiter is bound to this session.
     #[must_use]
     pub fn has_locks_by(&self, session: u64) -> bool {
-        self.state.locks.any_by(session)
+        self.state.locks.has_session(session)
     }
 
     /// The position at which a request waits for a lock; `None` if it does not wait.
     #[must_use]
     pub fn lock_place(&self, name: &str, request: &RequestKey<'_>) -> Option<u64> {
-        self.state.locks.place(name, &self.stored_id(request))
+        self.state.locks.queue_position(name, &self.stored_id(request))
     }
 
     /// The outcome of a request.
     #[must_use]
     pub fn outcome(&self, request: &RequestKey<'_>) -> Outcome {
-        self.state.answers.outcome(&self.stored_id(request))
+        self.state.dedup.outcome(&self.stored_id(request))
     }
 
-    /// Whether a command with this request ID would be answered from its record, and not applied.
+    /// Whether a command with this request ID would be deduplicated instead of applied.
     pub(super) fn is_retry(&self, request: &RequestKey<'_>) -> bool {
         !matches!(self.outcome(request), Outcome::NotApplied { .. } | Outcome::Untracked)
     }
 
     /// The last applied request of a client.
     pub(crate) fn last_request(&self, client: &str) -> Option<LastRequest> {
-        self.state.answers.last_request(client, self.version())
+        self.state.dedup.last_request(client, self.version())
     }
 
     /// The ID under which a request is stored: without its caller's name if only its legacy form is known.
@@ -649,5 +628,22 @@ impl Services {
         let legacy =
             request::unscoped(request.client).filter(is_legacy).filter(|_| self.last_request(request.client).is_none());
         RequestKey { client: legacy.unwrap_or(request.client), ..*request }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl State {
+    /// Ending a session deletes its keys and releases its locks, in the same entry. Returns whether it was open.
+    fn end_session(&mut self, id: u64, limits: &Limits, settled: &mut Vec<Settled>, notices: &mut Vec<Notice>) -> bool {
+        let now = Now { at: self.applied, time_ms: self.time_ms };
+        let was_open = self.ext.sessions.close(id);
+        if !mutant!(SessionLeavesKeys) {
+            self.kv.end_session(now.at, id, limits, notices);
+        }
+        if !mutant!(SessionLeavesLocks) {
+            self.locks.end_session(now, id, settled);
+        }
+        was_open
     }
 }

@@ -40,7 +40,7 @@ pub struct Limit {
     pub methods: &'static [&'static str],
     /// The names of the parameters, options or struct members; empty for all names.
     pub names: &'static [&'static str],
-    /// What the parameter holds, for messages.
+    /// A noun for the parameter's content, for error messages.
     pub what: &'static str,
     /// The largest accepted size.
     pub max: usize,
@@ -108,7 +108,7 @@ impl Limit {
     }
 }
 
-/// Checks the parameters of one method, which has this name.
+/// Checks the parameters of the method with this name.
 #[derive(Debug, Clone, Copy)]
 #[doc(hidden)]
 pub struct Checker(pub &'static str);
@@ -120,16 +120,6 @@ impl Checker {
         if size <= LOWEST { Ok(()) } else { self.look_up(name, size, unit) }
     }
 
-    /// Checks the strings that are present, each under its name.
-    #[inline]
-    pub(crate) fn strings(self, strings: &[(&str, &Option<String>)]) -> Result<(), Fault> {
-        if mutant!(OptionsUnlimited) {
-            return Ok(());
-        }
-        let bytes = |string: &Option<String>| string.as_ref().map_or(0, String::len);
-        strings.iter().try_for_each(|(name, string)| self.size(name, bytes(string), Unit::Bytes))
-    }
-
     fn look_up(self, name: &str, size: usize, unit: Unit) -> Result<(), Fault> {
         let Limit { what, max, fault, .. } = Limit::of(self.0, name, unit);
         if size <= max {
@@ -139,6 +129,18 @@ impl Checker {
         Err(fault.fault(format!(
             "{what} of {size} {unit} is larger than {max}; nothing was done; pass at most {max} {unit} as '{name}'"
         )))
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Checker {
+    /// Options have limits too: checks each string that is present, under its own name.
+    #[inline]
+    pub(crate) fn strings(self, strings: &[(&str, &Option<String>)]) -> Result<(), Fault> {
+        let bytes = |string: &Option<String>| string.as_ref().map_or(0, String::len);
+        let mut checked = strings.iter().filter(|_| !mutant!(OptionsUnlimited));
+        checked.try_for_each(|(name, string)| self.size(name, bytes(string), Unit::Bytes))
     }
 }
 

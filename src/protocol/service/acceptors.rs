@@ -17,7 +17,7 @@ pub struct Acceptors {
     /// An encoded [`Membership`]; empty before the first.
     #[serde(with = "serde_bytes")]
     members: Vec<u8>,
-    /// The same for the acceptors that hand off; empty outside a handoff.
+    /// The encoded previous acceptors; empty outside a handoff.
     #[serde(with = "serde_bytes")]
     previous: Vec<u8>,
 }
@@ -35,7 +35,7 @@ impl Acceptors {
         Membership::decode(&self.members)
     }
 
-    /// The acceptors that hand off; `None` outside a handoff.
+    /// The previous acceptors; `None` outside a handoff.
     #[must_use]
     pub fn previous(&self) -> Option<Membership> {
         Membership::decode(&self.previous)

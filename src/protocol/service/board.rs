@@ -23,7 +23,7 @@ mod tests;
 pub struct Post {
     /// The text.
     pub text: Arc<str>,
-    /// The node that took the call.
+    /// The node that received the call.
     pub author: u32,
     /// The entry that added it; a modification does not change this.
     pub at: Position,
@@ -32,32 +32,31 @@ pub struct Post {
 /// A change on the board.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BoardEvent {
-    /// The id of the post.
+    /// The ID of the post.
     pub id: u64,
     /// The kind of change.
     pub change: BoardChange,
-    /// The node that took the call.
+    /// The node that received the call.
     pub author: u32,
 }
 
 /// A change of a post.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BoardChange {
-    /// It was added, with this text.
+    /// The post was added, with this text.
     Posted(Arc<str>),
-    /// It has this new text.
+    /// The post has this new text.
     Modified(Arc<str>),
-    /// It was deleted.
+    /// The post was deleted.
     Deleted,
 }
 
-/// The board.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Board {
     posts: Table<u64, Post>,
-    /// The total size of all texts.
+    /// The total size of all posts.
     bytes: u64,
-    /// The id of the last post, even if it was deleted.
+    /// The ID of the last post, even if it was deleted.
     pub(super) last_id: u64,
     journal: Journal<BoardEvent>,
 }

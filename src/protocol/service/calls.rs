@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use synod_xmlrpc::{Fault, any_u64};
 
 use super::command::{Action, Command, Fence, Lease, SessionKey};
-use super::cursor::{Found, HistoryId, WatchCursor};
+use super::cursor::{HistoryId, Relation, WatchCursor};
 use super::limits::Limits;
 use super::locks::methods::LockAnswer;
 use super::reply::{Reply, Wrote};
@@ -28,29 +28,29 @@ use crate::strong::{Failure, Strong};
 #[doc(hidden)]
 pub const MAX_ENTRY_BYTES: usize = txn::MOST_BYTES + (64 << 10);
 
-/// The last argument of a write.
+/// The options of a write.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WriteOptions {
-    /// `client/sequence`: a call that is repeated with it is applied once.
+    /// A request ID, `client/sequence`, so that a retried call is applied only once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
-    /// A lock's token: the write is refused if its grant is over.
+    /// A fencing token: the write is refused if its grant has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
-    /// The lock that the token must be of.
+    /// The lock that the token must hold.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
-    /// Of a key or a lock: the session that it lives by.
+    /// The session to which the key or lock is bound.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<u64>,
-    /// Of a key: how long it lives.
+    /// The key's TTL.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
     /// Whether an existing key keeps its TTL or session.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_ttl: Option<bool>,
-    /// How long to try.
+    /// The call's deadline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
 }
@@ -60,35 +60,35 @@ impl Options for WriteOptions {
         checker.strings(&[("request", &self.request), ("lock", &self.lock)])
     }
 
-    /// The answer tells whether the grant of the lock still holds.
+    /// A fenced write reads its lock: the result reveals whether the grant still holds.
     fn objects(&self) -> Vec<Object<'_>> {
         self.lock.iter().flat_map(|lock| lock.objects(Space::Lock, Use::Read)).collect()
     }
 }
 
-/// The last argument of a read.
+/// The options of a read.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReadOptions {
-    /// `linearizable`, or `local`: the state as it is on this node.
+    /// The consistency level.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub read: Option<Consistency>,
-    /// Of a local read: by how much the state may be behind. If it may be older, the node asks the leader.
+    /// For a local read: the maximum staleness. If the state may be older, the node contacts the leader.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_behind_ms: Option<u32>,
-    /// How long to try.
+    /// The call's deadline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
-    /// Of a list: only what comes after this key.
+    /// For a list: start after this key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
-    /// Of a list: no more than so many.
+    /// For a list: the maximum number of rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// Of the board's list: the last posts instead of the first.
+    /// For the board's list: return the last posts instead of the first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest: Option<bool>,
-    /// Whether the values in the answer may hold `<i8>`.
+    /// Whether the values in the response may hold `<i8>`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub i8: Option<bool>,
 }
@@ -103,44 +103,44 @@ impl Options for ReadOptions {
     }
 }
 
-/// How new the state must be that a read sees.
+/// The consistency level of a read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Consistency {
-    /// All that was answered before the read began.
+    /// The read sees every write that was acknowledged before it began.
     #[default]
     Linearizable,
-    /// What this node has applied.
+    /// The read sees this node's applied state, which may be stale.
     Local,
 }
 
-/// How far behind a local read may be.
+/// The staleness of a local read.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Freshness {
-    /// The last counter that this node has applied.
+    /// The last revision that this node has applied.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
     pub applied: Option<u64>,
-    /// How many entries of its log it has not applied.
+    /// The number of entries in its log that it has not applied.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
     pub behind: Option<u64>,
-    /// For how long, at most, entries may have been missing here; only if the read had a bound.
+    /// An upper bound on the staleness; only if the read had the option `max_behind_ms`.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
     pub behind_ms: Option<u64>,
 }
 
 impl WriteOptions {
-    /// A write of keys or files, which a lock's token can guard.
-    pub(super) fn guarded<'a>(
+    /// Plans a write that accepts a fencing token.
+    pub(super) fn fenced_write<'a>(
         &'a self,
         node_info: &NodeInfo,
         caller: &Caller<'a>,
         action: impl FnOnce(Option<Fence<'a>>) -> Action<'a>,
     ) -> Result<Plan<Wrote>, Fault> {
-        self.lasting()?;
+        self.reject_expiry()?;
         self.command(node_info, caller, action(self.fence()?), Reply::wrote)
     }
 
-    /// The action of a put with these options, if the key has this version or any.
+    /// The action of a put with these options; with a `version`, a compare-and-set.
     pub(super) fn put<'a>(
         &self,
         key: &'a str,
@@ -160,12 +160,12 @@ impl WriteOptions {
 
     /// The token that must still hold its lock.
     pub(super) fn fence(&self) -> Result<Option<Fence<'_>>, Fault> {
-        self.names_its_grant()?;
+        self.check_lock_has_token()?;
         Ok(self.token.map(|token| Fence { token, lock: self.lock.as_deref() }))
     }
 
-    /// Ignored, these options would leave what its caller believes to end.
-    pub(super) fn lasting(&self) -> Result<(), Fault> {
+    /// Refuses the expiry options. Ignoring them would create a permanent object that the caller expects to expire.
+    pub(super) fn reject_expiry(&self) -> Result<(), Fault> {
         if self.session.is_some() || self.ttl_ms.is_some() || self.keep_ttl.is_some() {
             return Err(BAD_OPTION.fault(
                 "the options keep_ttl, session and ttl_ms apply to kv.put and kv.cas, and session also to \
@@ -175,7 +175,7 @@ impl WriteOptions {
         Ok(())
     }
 
-    /// Any other write.
+    /// Plans a write that accepts no fencing token.
     pub(crate) fn write<A: Send + 'static>(
         &self,
         node_info: &NodeInfo,
@@ -183,20 +183,21 @@ impl WriteOptions {
         action: Action<'_>,
         answer: fn(Reply) -> Result<A, Fault>,
     ) -> Result<Plan<A>, Fault> {
-        self.unguarded()?;
+        self.reject_fence_and_expiry()?;
         self.command(node_info, caller, action, answer)
     }
 
-    /// Ignored, the token of a lock would let through what its caller believes to be fenced.
-    pub(super) fn unguarded(&self) -> Result<(), Fault> {
+    /// Refuses a fencing token and the expiry options. Ignoring a token would apply a write that the caller believes to
+    /// be fenced.
+    pub(super) fn reject_fence_and_expiry(&self) -> Result<(), Fault> {
         if self.token.is_some() {
             return Err(BAD_OPTION.fault("the option token applies only to kv and files writes; nothing was done"));
         }
-        self.lasting()?;
-        self.names_its_grant()
+        self.reject_expiry()?;
+        self.check_lock_has_token()
     }
 
-    fn names_its_grant(&self) -> Result<(), Fault> {
+    fn check_lock_has_token(&self) -> Result<(), Fault> {
         if self.lock.is_some() && self.token.is_none() {
             return Err(BAD_OPTION.fault("the option lock requires the option token; nothing was done"));
         }
@@ -244,7 +245,7 @@ fn authorize_token<A: Send + 'static>(
     }
     after_read(node_info, Ask::Read, deadline_ticks, "nothing was written", move |strong| {
         let services = strong.services();
-        // A retry gets the recorded outcome, and its token is not looked at again.
+        // A retry gets the recorded outcome, and its token is not checked again.
         let request = request.as_deref().map(request_key).transpose()?;
         let is_retry = request.is_some_and(|request| services.is_retry(&request));
         let lock = services.lock_of_token(token);
@@ -257,7 +258,7 @@ fn authorize_token<A: Send + 'static>(
     })
 }
 
-/// How long the key of a put lives; `None` if it stays.
+/// The lease that a put's options request; `None` for a permanent key.
 pub(super) fn lease<'a>(
     session: Option<u64>,
     ttl_ms: Option<u64>,
@@ -270,23 +271,18 @@ pub(super) fn lease<'a>(
     }
 }
 
-/// The entry for the log, under a request id if there is one. The log's own time is the leader's to fill in.
+/// Encodes a command for the log, with an optional request ID. The leader fills in the log time.
 pub(super) fn command(node_info: &NodeInfo, request: Option<&str>, action: Action<'_>) -> Result<Ask, Fault> {
     let request = request.map(request_key).transpose()?;
     let command = Command { request, time_ms: 0, author: node_info.id.number(), action };
     command.check(&Limits::default()).map_err(|refusal| refusal.fault())?;
     let command = command.encode();
-    // An entry that cannot be replicated would block all later ones.
-    if command.len() > MAX_ENTRY_BYTES && !mutant!(OptionsUnlimited) {
-        let bytes = command.len();
-        return Err(TOO_LARGE
-            .fault(format!("a log entry of {bytes} bytes is larger than {MAX_ENTRY_BYTES}; nothing was written")));
-    }
+    check_entry_size(command.len())?;
     Ok(Ask::Command { command, keyed: request.is_some() })
 }
 
 impl ReadOptions {
-    /// Looks at the newest state, or at the one that is here.
+    /// Plans a read of the replicated state, at the requested consistency level.
     pub(crate) fn read<A: 'static>(
         self,
         node_info: &NodeInfo,
@@ -313,7 +309,7 @@ impl ReadOptions {
         Ok(after_read(*node_info, ask, deadline_ticks, "nothing was read", move |_| Ok(plan())))
     }
 
-    /// What makes the state on this node new enough; `None` if it will do as it is.
+    /// The request that makes this node's state recent enough; `None` if the read needs none.
     pub(super) fn ask(&self) -> Result<Option<Ask>, Fault> {
         match self.max_behind_ms {
             None if self.is_local() => Ok(None),
@@ -327,7 +323,7 @@ impl ReadOptions {
         self.read == Some(Consistency::Local)
     }
 
-    /// How far behind the answer may be, if the state that is here was asked for.
+    /// The staleness of the result, for a local read.
     pub(crate) fn freshness(&self, strong: &Strong) -> Freshness {
         if !self.is_local() {
             return Freshness::default();
@@ -367,8 +363,8 @@ pub(crate) fn log_of(host: Option<&Host>) -> Result<&Strong, Fault> {
     host.and_then(Host::strong).ok_or_else(|| NOT_FOUND.fault("this node has no replicated log"))
 }
 
-/// Looks at every change after a position until there is something to see, or the time is over. The look is told the
-/// node's history, and whether it is the last one.
+/// Plans a watch: runs `look` after every change, until it returns a result or the timeout expires. `look` gets the
+/// node's history ID, and whether this is the last check.
 pub(super) fn watch<A: 'static>(
     node_info: &NodeInfo,
     topic: Topic,
@@ -376,46 +372,46 @@ pub(super) fn watch<A: 'static>(
     timeout_ms: u32,
     look: impl FnMut(&Strong, HistoryId, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
-    Ok(looking(*node_info, topic, since, timeout(timeout_ms)?, look, false))
+    Ok(watch_from(*node_info, topic, since, timeout(timeout_ms)?, look, false))
 }
 
-/// `is_newest` if this node is known to have come as far as any.
-fn looking<A: 'static>(
+/// Like [`watch`]; `is_current` is whether a linearizable read has confirmed that this node is up to date.
+fn watch_from<A: 'static>(
     node_info: NodeInfo,
     topic: Topic,
     since: WatchCursor,
     for_ticks: u64,
     mut look: impl FnMut(&Strong, HistoryId, bool) -> Option<Result<A, Fault>> + Clone + Send + 'static,
-    is_newest: bool,
+    is_current: bool,
 ) -> Plan<A> {
     let same = topic.clone();
     let watch = move |host: &Host, last: bool| {
         let (strong, history) = (host.strong()?, HistoryId::of(host));
-        match since.found(strong, history) {
-            Found::Here => look(strong, history, last).map(Plan::Answer),
-            // It is a position of another history, or this node is behind the one that told it: that is known when it has
-            // asked how far the others are.
-            Found::Ahead if !is_newest => {
+        match since.relation(strong, history) {
+            Relation::Within => look(strong, history, last).map(Plan::Answer),
+            // Either the position belongs to another history, or this node lags behind the one that issued it. A
+            // linearizable read decides which.
+            Relation::Ahead if !is_current => {
                 let (topic, look) = (same.clone(), look.clone());
                 let deadline_ticks = for_ticks.max(ticks(DEFAULT_DEADLINE));
-                let then = move |_: &Strong| Ok(looking(node_info, topic, since, for_ticks, look, true));
+                let then = move |_: &Strong| Ok(watch_from(node_info, topic, since, for_ticks, look, true));
                 Some(after_read(node_info, Ask::Read, deadline_ticks, "nothing was read", then))
             }
-            Found::Ahead | Found::Elsewhere => Some(Plan::Answer(Err(since.fault(strong)))),
+            Relation::Ahead | Relation::Foreign => Some(Plan::Answer(Err(since.fault(strong)))),
         }
     };
     Plan::watch(topic, for_ticks, watch)
 }
 
-/// What any write returned.
+/// The result of any write.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum AnyWrote {
-    /// Of `lock.acquire` and `lock.renew`.
+    /// The result of `lock.acquire` and `lock.renew`.
     Lock(LockAnswer),
-    /// Of `kv.txn`.
+    /// The result of `kv.txn`.
     Txn(TxnAnswer),
-    /// Of all others.
+    /// The result of any other write.
     Wrote(Wrote),
 }
 
@@ -429,7 +425,7 @@ impl AnyWrote {
     }
 }
 
-/// The fault of a call that got no answer; `nothing` says what that means if it did not happen.
+/// The fault for a failed request. `nothing` describes the outcome if the failure is definite.
 pub(crate) fn failed(node_info: &NodeInfo, failure: &Failure, nothing: &str) -> Fault {
     let NodeInfo { id, address, .. } = node_info;
     match failure {
@@ -447,7 +443,7 @@ pub(crate) fn failed(node_info: &NodeInfo, failure: &Failure, nothing: &str) -> 
              node, and retry"
         )),
         Failure::NoRoom { node } => disk_full(*node, nothing),
-        // Only a change of the members is answered so, and that has words of its own.
+        // Only a membership change fails in this way, and its method has its own messages.
         Failure::Unchanged(_) => CHANGING.fault("the membership was not changed"),
         Failure::Unknown => UNKNOWN.fault(format!(
             "outcome unknown: {id} passed the write to a leader that did not respond; it may have been applied; read \
@@ -455,6 +451,16 @@ pub(crate) fn failed(node_info: &NodeInfo, failure: &Failure, nothing: &str) -> 
         )),
         Failure::Restarted => RESTARTED.fault(format!("{id} was restarted during the call; the outcome is unknown")),
     }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// Every entry must fit into a message: one that cannot be replicated would block all later entries.
+fn check_entry_size(bytes: usize) -> Result<(), Fault> {
+    if bytes <= MAX_ENTRY_BYTES || mutant!(OptionsUnlimited) {
+        return Ok(());
+    }
+    Err(TOO_LARGE.fault(format!("a log entry of {bytes} bytes is larger than {MAX_ENTRY_BYTES}; nothing was written")))
 }
 
 #[cfg(test)]

@@ -8,20 +8,20 @@ use std::io::{self, ErrorKind, Read, Write};
 use serde::Serialize;
 use xxhash_rust::xxh3::Xxh3Default;
 
-/// The size at which a piece is written. Only its last row may exceed it.
+/// The size at which a chunk is written. Only its last row may exceed it.
 const CHUNK_BYTES: usize = 64 << 10;
 const HEAD_BYTES: usize = 12;
 
-/// A place in a file, and the hash of all that precedes it.
+/// An offset in a file, with the hash of all preceding bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct FilePosition {
-    /// The number of bytes before it.
+    /// The offset.
     pub end: u64,
-    /// The hash of the last piece before it.
+    /// The hash of the last chunk before the offset.
     pub hash: u64,
 }
 
-/// Collects rows, and writes them in pieces.
+/// Collects rows, and writes them in chunks.
 pub(super) struct ChunkWriter<'a> {
     rows: Vec<u8>,
     file_position: FilePosition,
@@ -50,14 +50,14 @@ impl<'a> ChunkWriter<'a> {
         Ok(())
     }
 
-    /// Writes the rest, and returns the place after it.
+    /// Writes the buffered rows, and returns the end position.
     pub(super) fn finish(mut self) -> io::Result<FilePosition> {
         self.write()?;
         Ok(self.file_position)
     }
 }
 
-/// Writes rows as one piece, and returns the place after it.
+/// Writes rows as one chunk, and returns the position after it.
 #[doc(hidden)]
 pub fn write(rows: &[u8], after: FilePosition, to: &mut dyn Write) -> io::Result<FilePosition> {
     // A row is part of a request, whose limit is far below 4 GiB.
@@ -68,10 +68,10 @@ pub fn write(rows: &[u8], after: FilePosition, to: &mut dyn Write) -> io::Result
     Ok(FilePosition { end: after.end + (HEAD_BYTES + rows.len()) as u64, hash })
 }
 
-/// Reads the rows between two places, piece by piece.
+/// Reads the rows between two positions, chunk by chunk.
 ///
 /// # Errors
-/// `UnexpectedEof` or `InvalidData` if the file is not what was written; the text names the piece.
+/// `UnexpectedEof` or `InvalidData` if the file is truncated or corrupt; the message names the chunk.
 #[doc(hidden)]
 pub fn read(
     mut from: impl Read,
@@ -85,7 +85,7 @@ pub fn read(
         now =
             next.map_err(|error| io::Error::new(error.kind(), format!("in the chunk at byte {}: {error}", now.end)))?;
     }
-    if now == end { Ok(()) } else { Err(damaged("the last chunk does not match the expected length and hash")) }
+    if now == end { Ok(()) } else { Err(corrupt("the last chunk does not match the expected length and hash")) }
 }
 
 /// Reads the chunk at a position into `rows`, and returns the position after it.
@@ -95,20 +95,20 @@ pub fn read_chunk(from: &mut impl Read, now: FilePosition, rows: &mut Vec<u8>) -
     from.read_exact(&mut length)?;
     from.read_exact(&mut hash)?;
     rows.clear();
-    // The vector grows with what is there, whatever a damaged length says.
+    // The vector grows only with the bytes read, so a corrupt length cannot cause a huge allocation.
     let length = u64::from(u32::from_le_bytes(length));
     from.take(length).read_to_end(rows)?;
     let hash = u64::from_le_bytes(hash);
     if rows.len() as u64 != length {
-        return Err(damaged("truncated, or its length is corrupt"));
+        return Err(corrupt("truncated, or its length is corrupt"));
     }
     if hash != chained(now.hash, rows) {
-        return Err(damaged("checksum mismatch"));
+        return Err(corrupt("checksum mismatch"));
     }
     Ok(FilePosition { end: now.end + (HEAD_BYTES + rows.len()) as u64, hash })
 }
 
-fn damaged(what: &str) -> io::Error {
+fn corrupt(what: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, what)
 }
 

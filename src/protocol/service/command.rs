@@ -41,19 +41,19 @@ pub(super) const V8: u8 = 8;
 /// The version in which clusters have an ID, acceptors follow the members, and the limit on instances can be set.
 #[doc(hidden)]
 pub const V7: u8 = 7;
-/// The version that adds tombstones of clients, idle marks of sessions and gaps of restores to the state, keeps history
-/// from the start, and lets things expire only after their deadline.
+/// The version that adds client tombstones, idle marks of sessions and restore gaps to the state, keeps key history
+/// from the start, and expires objects only after their deadline.
 #[doc(hidden)]
 pub const V6: u8 = 6;
-/// The first one.
+/// The first version.
 const FIRST: u8 = 1;
-/// The first one that a command may have although its action is older: see [`raise`].
+/// The first version that a command may have although its action is older: see [`raise`].
 const RAISED: u8 = 5;
 
 /// The length of the part before postcard: the version and the time.
 const HEADER: usize = 1 + size_of::<u64>();
 
-/// The most bytes of an encoded transaction: a value of any size, and names.
+/// The maximum size of an encoded transaction: one value of the maximum size, and names.
 pub(super) const MAX_TXN_BYTES: usize = MAX_VALUE_BYTES + (64 << 10);
 
 /// A fencing token for a write: the write is refused unless the grant with this token still holds its lock.
@@ -65,21 +65,21 @@ pub struct Fence<'a> {
     pub lock: Option<&'a str>,
 }
 
-/// A session, as the client that uses it names it.
+/// A client's reference to a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct SessionKey<'a> {
-    /// Its id.
+    /// Its ID.
     pub id: u64,
-    /// The name of the client's credentials, if callers have credentials.
+    /// The client's user name, if callers have credentials.
     pub caller: Option<&'a str>,
 }
 
-/// How long a key lives that does not stay, or the grant of a lock.
+/// The lifetime of an expiring key, or of a grant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Lease<'a> {
-    /// For so many milliseconds of the log's time.
+    /// A TTL, in milliseconds of log time.
     Time(u64),
-    /// As long as this session.
+    /// Until this session ends.
     #[serde(borrow)]
     Session(SessionKey<'a>),
 }
@@ -87,12 +87,12 @@ pub enum Lease<'a> {
 /// The content of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Command<'a> {
-    /// The request id, if the client wants the call applied exactly once.
+    /// The request ID, if the client wants the call applied exactly once.
     pub request: Option<RequestKey<'a>>,
     /// The log time that the leader proposes, in milliseconds since the log began. The services use the greater of this
     /// and the previous entry's time.
     pub time_ms: u64,
-    /// The node that took the call; 0 for none.
+    /// The node that received the call; 0 for none.
     pub author: u32,
     /// The write.
     pub action: Action<'a>,
@@ -136,14 +136,14 @@ pub enum Action<'a> {
     },
     /// Replaces the text of a post.
     BoardModify {
-        /// The id of the post.
+        /// The ID of the post.
         id: u64,
         /// The new text.
         text: &'a str,
     },
     /// Deletes a post.
     BoardDelete {
-        /// The id of the post.
+        /// The ID of the post.
         id: u64,
     },
     /// Creates an empty file.
@@ -153,7 +153,7 @@ pub enum Action<'a> {
         /// The token that must still hold its lock.
         fence: Option<Fence<'a>>,
     },
-    /// Appends a text to a file.
+    /// Appends a line to a file.
     FileAppend {
         /// The name of the file.
         name: &'a str,
@@ -169,7 +169,7 @@ pub enum Action<'a> {
         /// The token that must still hold its lock.
         fence: Option<Fence<'a>>,
     },
-    /// Acquires a lock, or a place in its queue, and identifies the caller by the owner's name alone: a call with the
+    /// Acquires a lock or joins its queue, and identifies the caller by the owner's name alone: a call with the
     /// holder's name renews the grant. Only older logs contain this; nodes now write [`Action::LockTake`].
     LockAcquire {
         /// The lock.
@@ -203,9 +203,9 @@ pub enum Action<'a> {
     },
     /// Does nothing but advance the log time. The leader proposes it when a grant or a waiter's time ends.
     Expire,
-    /// Acquires a lock, or a place in its queue, for the calling client. A call with the token of the current grant
-    /// renews it. A call by a client that already waits for this owner keeps its place. Any other call with the same
-    /// owner waits separately.
+    /// Acquires a lock or joins its queue, for the calling client. A call with the token of the current grant renews
+    /// it. A client that already waits under this owner name keeps its position. Any other call with the same owner
+    /// waits separately.
     LockTake {
         /// The lock.
         name: &'a str,
@@ -215,14 +215,14 @@ pub enum Action<'a> {
         ttl_ms: u64,
         /// How long to wait in the queue; 0 for not at all.
         wait_ms: u64,
-        /// The token of the caller's present grant, if it has one.
+        /// The token of the caller's current grant, if it has one.
         token: Option<u64>,
     },
     /// Adds to the integer that a key holds; a key that does not exist counts as 0.
     KvIncr {
         /// The key.
         key: &'a str,
-        /// What is added; it may be negative.
+        /// The increment; it may be negative.
         by: i64,
         /// The token that must still hold its lock.
         fence: Option<Fence<'a>>,
@@ -232,14 +232,14 @@ pub enum Action<'a> {
         /// The new limits.
         change: KvLimitsChange,
     },
-    /// Makes a node a learner, or ends that. The leader proposes it when the node has the log.
+    /// Adds or removes a learner. The leader proposes an addition once the node has the log.
     Learner {
         /// The node.
         node: NodeId,
-        /// Its address; `None` if it is a learner no longer.
+        /// Its address; `None` removes the learner.
         address: Option<&'a str>,
     },
-    /// Takes a lock away from its holder, before all that wait for it.
+    /// Takes a lock from its holders, ahead of all waiters.
     LockSteal {
         /// The lock.
         name: &'a str,
@@ -250,39 +250,39 @@ pub enum Action<'a> {
     },
     /// Opens a session.
     SessionOpen {
-        /// A name for people.
+        /// A display name.
         name: Option<&'a str>,
-        /// The name of the credentials that it belongs to, if callers have credentials.
+        /// The user that owns the session, if callers have credentials.
         caller: Option<&'a str>,
-        /// How long it lives after a call that names it.
+        /// The TTL, which restarts with each call that names the session.
         ttl_ms: u64,
     },
-    /// Ends a session, and all that lives by it.
+    /// Ends a session, with its keys and locks.
     SessionClose {
         /// The session.
         #[serde(borrow)]
         session: SessionKey<'a>,
     },
-    /// The same for a session that no call has named for its time to live. Only leaders propose this.
+    /// Ends a session whose TTL has expired. Only leaders propose this.
     SessionExpire {
         /// The session.
         id: u64,
     },
-    /// Sets a key that does not stay.
+    /// Sets a key with a TTL or a session.
     KvPutFor {
         /// The key.
         key: &'a str,
         /// The value, as in a put.
         value: &'a str,
-        /// The expected version, as in a compare-and-set; `None` if any will do.
+        /// The expected version, as in a compare-and-set; `None` for any.
         version: Option<u64>,
-        /// How long the key lives.
+        /// The key's lifetime.
         #[serde(borrow)]
         lease: Lease<'a>,
         /// The token that must still hold its lock.
         fence: Option<Fence<'a>>,
     },
-    /// Like [`Action::LockTake`], for a grant that lives as long as a session.
+    /// Like [`Action::LockTake`], for a grant that is bound to a session.
     LockTakeFor {
         /// The lock.
         name: &'a str,
@@ -294,14 +294,14 @@ pub enum Action<'a> {
         #[serde(borrow)]
         session: SessionKey<'a>,
     },
-    /// Changes the limits of keys and values and of their history, and begins that if there is none.
+    /// Changes the limits of keys and values and of the key history, and starts the history if none is kept.
     KvHistory {
         /// The new limits.
         limits: KvLimitsChange,
-        /// Those of the history, and what it forgets.
+        /// The history's new limits, and the revision to compact to.
         history: HistoryChange,
     },
-    /// Compares, and does several writes or none: see [`txn`](super::txn).
+    /// Runs a transaction: see [`txn`](super::txn).
     Txn {
         /// The encoded [`Txn`](super::txn::Txn).
         #[serde(borrow, with = "serde_bytes")]
@@ -309,7 +309,7 @@ pub enum Action<'a> {
         /// The token that must still hold its lock.
         fence: Option<Fence<'a>>,
     },
-    /// Like [`Action::LockTake`], for a grant that others may have at the same time.
+    /// Like [`Action::LockTake`], in a mode that allows several holders.
     LockShare {
         /// The lock.
         name: &'a str,
@@ -317,10 +317,10 @@ pub enum Action<'a> {
         owner: &'a str,
         /// How long to wait in the queue; 0 for not at all.
         wait_ms: u64,
-        /// How long the grant lives.
+        /// The grant's lifetime.
         #[serde(borrow)]
         lease: Lease<'a>,
-        /// Who may hold the lock at the same time.
+        /// The lock mode.
         share: Share,
     },
     /// Adds an item to a queue.
@@ -336,10 +336,10 @@ pub enum Action<'a> {
     QueueAck {
         /// The queue.
         name: &'a str,
-        /// The token of the client that has the item.
+        /// The token of the item's lease.
         token: u64,
     },
-    /// Like [`Action::Txn`], with puts of keys that do not stay.
+    /// Like [`Action::Txn`], with puts that have a TTL or a session.
     TxnFor {
         /// The encoded [`Txn`](super::txn::Txn).
         #[serde(borrow, with = "serde_bytes")]
@@ -349,30 +349,30 @@ pub enum Action<'a> {
         /// The token that must still hold its lock.
         fence: Option<Fence<'a>>,
     },
-    /// Marks all sessions as idle that are not yet. A new leader proposes this: see `strong::deadlines`.
+    /// Marks all active sessions as idle. A new leader proposes this: see `strong::deadlines`.
     SessionsIdle,
-    /// Ends the idleness of sessions that were renewed. Only leaders propose this.
+    /// Marks renewed sessions as active again. Only leaders propose this.
     SessionsRenewed {
         /// Their IDs, each in eight bytes, little-endian.
         #[serde(borrow, with = "serde_bytes")]
         ids: &'a [u8],
     },
-    /// Assigns the acceptors of single values and registers. Only leaders propose this.
+    /// Assigns the acceptors of Paxos instances and registers. Only leaders propose this.
     Acceptors {
         /// The encoded membership of the acceptors.
         #[serde(borrow, with = "serde_bytes")]
         members: &'a [u8],
-        /// That of the acceptors that hand off; empty when they are retired.
+        /// The encoded membership of the previous acceptors; empty once the handoff is complete.
         #[serde(borrow, with = "serde_bytes")]
         previous: &'a [u8],
     },
     /// Sets the limit on Paxos instances, atomically with the other limits of the same call.
     InstanceLimit {
-        /// The most instances on a node.
+        /// The maximum number of instances on a node.
         instances: u64,
         /// The new limits of keys and values.
         limits: KvLimitsChange,
-        /// Those of the key history, if they change.
+        /// The new limits of the key history, if they change.
         history: Option<HistoryChange>,
     },
     /// Deletes all keys with a prefix, or none if there are more than [`Limits::PAGE`].
@@ -405,13 +405,13 @@ pub enum Action<'a> {
     },
     /// Like [`Action::InstanceLimit`], for the bytes of the learned values.
     InstanceByteLimit {
-        /// The most bytes on a node.
+        /// The maximum number of bytes on a node.
         bytes: u64,
-        /// The most instances, if that changes.
+        /// The maximum number of instances, if it changes.
         instances: Option<u64>,
         /// The new limits of keys and values.
         limits: KvLimitsChange,
-        /// Those of the key history, if they change.
+        /// The new limits of the key history, if they change.
         history: Option<HistoryChange>,
     },
     /// Retires Paxos instances: see [`paxos::retirement`].
@@ -452,7 +452,7 @@ impl<'a> Command<'a> {
             .unwrap_or_default()
     }
 
-    /// Decodes a command, which borrows its texts from the bytes.
+    /// Decodes a command, which borrows its strings from the bytes.
     ///
     /// # Errors
     /// The bytes are not exactly one command of this version.
@@ -467,8 +467,9 @@ impl<'a> Command<'a> {
         let (time, rest) = rest.split_first_chunk().ok_or(postcard::Error::DeserializeUnexpectedEnd)?;
         let ((author, request), action_bytes) = postcard::take_from_bytes(rest)?;
         let (action, trailing): (Action<'_>, _) = postcard::take_from_bytes(action_bytes)?;
-        // Otherwise nodes of different versions would disagree about such an entry. Programs that could already change the
-        // limits, but did not wait for the others, wrote version 1.
+        // The version must match the action, or nodes of different versions would disagree about the entry. The
+        // exception: releases that could change the limits without waiting for all members wrote that action as version
+        // 1.
         let is_early = version == FIRST && matches!(action, Action::KvLimit { .. });
         let is_raised = version >= RAISED.max(action.version());
         if action.version() != version && !is_early && !is_raised {
@@ -480,8 +481,8 @@ impl<'a> Command<'a> {
         Ok((Self { request, time_ms: u64::from_le_bytes(*time), author, action }, action_bytes))
     }
 
-    /// Checks what does not depend on the services' state: the validity of names and the length of texts. The node that
-    /// takes a call checks this before it uses up an entry; the services check it again.
+    /// Runs the checks that need no state: the validity of names and the length of strings. The node that receives a
+    /// call runs them before it uses up an entry; the services run them again.
     ///
     /// # Errors
     /// The first problem found.
@@ -495,8 +496,8 @@ impl<'a> Command<'a> {
 
 /// Writes the log time that the leader proposes into an encoded command. Does nothing to an empty entry.
 pub fn stamp(bytes: &mut [u8], time_ms: u64) {
-    if let Some(place) = bytes.get_mut(1..HEADER) {
-        place.copy_from_slice(&time_ms.to_le_bytes());
+    if let Some(field) = bytes.get_mut(1..HEADER) {
+        field.copy_from_slice(&time_ms.to_le_bytes());
     }
 }
 
@@ -519,12 +520,12 @@ pub fn version(bytes: &[u8]) -> u8 {
     bytes.first().copied().unwrap_or_default()
 }
 
-/// A hash that distinguishes a repeated call from another call with the same request id.
+/// A hash that distinguishes a repeated call from another call with the same request ID.
 pub(super) fn fingerprint(action_bytes: &[u8]) -> u64 {
     xxh64(action_bytes, 0)
 }
 
-/// The texts and the token of an action. A lock has an owner; all others have none.
+/// The strings and the fencing token of an action. Only lock actions have an owner.
 #[derive(Default)]
 struct Parts<'a> {
     name: Option<(Resource, &'a str)>,
@@ -669,7 +670,7 @@ impl<'a> Action<'a> {
         }
     }
 
-    /// The session that the action names, which lives on by that.
+    /// The session that the action names, and thereby renews.
     #[doc(hidden)]
     pub const fn session(&self) -> Option<SessionKey<'a>> {
         match *self {
@@ -686,7 +687,7 @@ impl<'a> Action<'a> {
         self.parts().fence
     }
 
-    /// The approximate length of the texts, so that encoding allocates once.
+    /// The approximate length of the strings, so that encoding allocates once.
     fn text_bytes(&self) -> usize {
         let Parts { name, owner, text, .. } = self.parts();
         let body = if let Self::Txn { body, .. } | Self::TxnFor { body, .. } | Self::TxnV8 { body, .. } = self {

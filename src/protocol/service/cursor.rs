@@ -27,6 +27,7 @@ use crate::faults::OTHER_HISTORY;
 use crate::host::Host;
 use crate::method::typed;
 use crate::strong::Strong;
+use crate::types::digits;
 
 /// The position after which a client wants events.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -66,34 +67,34 @@ impl HistoryId {
 
 /// How a position relates to this node's history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Found {
+pub(super) enum Relation {
     /// It may belong to this history.
-    Here,
+    Within,
     /// This node has not reached it yet, and may be behind.
     Ahead,
     /// It belongs to another history.
-    Elsewhere,
+    Foreign,
 }
 
 impl WatchCursor {
     /// Compares the position with this node's history.
-    pub(super) fn found(self, strong: &Strong, HistoryId { generation, cluster, .. }: HistoryId) -> Found {
+    pub(super) fn relation(self, strong: &Strong, HistoryId { generation, cluster, .. }: HistoryId) -> Relation {
         if self.generation != 0 && self.generation != generation {
-            return if self.generation > generation { Found::Ahead } else { Found::Elsewhere };
+            return if self.generation > generation { Relation::Ahead } else { Relation::Foreign };
         }
         if self.cluster.zip(cluster).is_some_and(|(theirs, ours)| theirs != ours) {
-            return Found::Elsewhere;
+            return Relation::Foreign;
         }
         if self.counter > strong.applied() {
-            return Found::Ahead;
+            return Relation::Ahead;
         }
         if strong.services().skipped(self.counter).is_some() {
-            return Found::Elsewhere;
+            return Relation::Foreign;
         }
         let known = strong.log().memory().entries.hash_at(self.counter);
         match (self.hash, known) {
-            (Some(hash), Some(known)) if hash != known => Found::Elsewhere,
-            _ => Found::Here,
+            (Some(hash), Some(known)) if hash != known => Relation::Foreign,
+            _ => Relation::Within,
         }
     }
 
@@ -163,35 +164,32 @@ impl Visitor<'_> for WatchCursorVisitor {
         self.visit_u64(counter)
     }
 
-    /// The form in which a node sends a counter beyond 32 bits.
+    /// Nodes send a revision beyond 32 bits as a double.
     fn visit_f64<E: de::Error>(self, counter: f64) -> Result<WatchCursor, E> {
         self.visit_u64(any_u64(counter.into_deserializer())?)
     }
 
     fn visit_str<E: de::Error>(self, text: &str) -> Result<WatchCursor, E> {
-        let number = |text: &str| -> Option<u64> {
-            text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
-        };
         let hex = |text: &str| u64::from_str_radix(text, 16).ok().filter(|_| text.len() == 16);
         let parts: Vec<&str> = text.split('.').collect();
         let read = || {
             let since = WatchCursor { is_text: true, ..WatchCursor::default() };
             Some(match *parts.as_slice() {
-                // An empty text means the beginning.
+                // An empty string means the beginning.
                 [""] => since,
-                [counter] => WatchCursor { counter: number(counter)?, ..since },
+                [counter] => WatchCursor { counter: digits(counter)?, ..since },
                 [generation, counter] => {
-                    WatchCursor { generation: number(generation)?, counter: number(counter)?, ..since }
+                    WatchCursor { generation: digits(generation)?, counter: digits(counter)?, ..since }
                 }
                 [generation, counter, hash] => WatchCursor {
-                    generation: number(generation)?,
-                    counter: number(counter)?,
+                    generation: digits(generation)?,
+                    counter: digits(counter)?,
                     hash: Some(hex(hash)?),
                     ..since
                 },
                 [generation, counter, hash, cluster] => WatchCursor {
-                    generation: number(generation)?,
-                    counter: number(counter)?,
+                    generation: digits(generation)?,
+                    counter: digits(counter)?,
                     hash: if hash == "-" { None } else { Some(hex(hash)?) },
                     cluster: Some(hex(cluster)?),
                     ..since

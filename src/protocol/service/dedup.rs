@@ -4,7 +4,7 @@
 //! one gets the cached result, regardless of the current state; one with a lower number is refused. Refusals are cached
 //! like other results.
 //!
-//! Memory use is bounded in three stages, each evicting the oldest first:
+//! The table's size is bounded in three stages, each evicting the oldest first:
 //!
 //! 1. Beyond [`Limits::clients_bytes`] the results of transactions are evicted. The record stays, and a retry learns that
 //!    it was applied. All other results are small, and stay with their record.
@@ -30,13 +30,13 @@ use super::table::{Rows, Table};
 mod tests;
 mod tombstones;
 
-/// How many records one entry examines for eviction. The rest follows with the next entries.
-const EXAMINED: usize = 16;
+/// The maximum number of records that one entry examines for eviction. Later entries continue.
+const EVICTION_BATCH: usize = 16;
 
-/// The overhead of an entry besides its texts.
+/// The overhead of a record besides its strings.
 const ENTRY_BYTES: u64 = 128;
 
-/// A request id as the state stores it.
+/// A request ID as the state stores it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Request {
     pub(super) client: Arc<str>,
@@ -57,59 +57,59 @@ struct ClientRecord {
 /// How the table classifies an incoming call.
 #[derive(Debug)]
 pub(super) enum RequestStatus {
-    /// A new call: apply it, and keep the answer.
+    /// A new call: apply it, and cache the reply.
     New,
-    /// A repeated call: return this answer instead.
-    Before(Reply),
+    /// A retry or a stale call: return this reply instead.
+    Duplicate(Reply),
 }
 
-/// The table.
+/// The deduplication table.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct ClientTable {
     clients: Table<Arc<str>, ClientRecord>,
     bytes: u64,
     /// Encoded after the parts of earlier versions.
     #[serde(skip)]
-    pub(super) earlier: EvictedRequests,
+    pub(super) evicted: EvictedRequests,
     #[serde(skip)]
     index: Index,
 }
 
-/// What is known of requests before those in the table.
+/// Information about requests that are no longer in the table.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct EvictedRequests {
-    /// For each client, the sequence number from which on all its requests before the last were applied and not refused.
+    /// For each client, the first sequence number of the run of applied, unrefused requests that precedes its last one.
     runs: Table<Arc<str>, u64>,
     tombstones: Tombstones,
     /// Records of entries before this one may come from the first release, which did not scope request IDs.
     pub(super) legacy_before: u64,
 }
 
-/// Indexes that follow from the table.
+/// Indexes derived from the table.
 #[derive(Debug, Clone, Default)]
 struct Index {
     /// The clients by [`ClientRecord::at`], oldest first.
     by_age: OrdSet<(u64, Arc<str>)>,
-    /// The same for those whose answer is the result of a transaction.
+    /// The clients whose cached reply is a transaction result, by log index.
     results: OrdMap<u64, Arc<str>>,
     /// The size of these results.
     result_bytes: u64,
 }
 
 impl Index {
-    fn add(&mut self, client: &Arc<str>, kept: &ClientRecord) {
-        self.by_age.insert((kept.at.counter, Arc::clone(client)));
-        if matches!(kept.reply, Reply::Txn { .. }) {
-            self.results.insert(kept.at.counter, Arc::clone(client));
-            self.result_bytes += kept.reply.bytes();
+    fn add(&mut self, client: &Arc<str>, record: &ClientRecord) {
+        self.by_age.insert((record.at.counter, Arc::clone(client)));
+        if matches!(record.reply, Reply::Txn { .. }) {
+            self.results.insert(record.at.counter, Arc::clone(client));
+            self.result_bytes += record.reply.bytes();
         }
     }
 
-    fn remove(&mut self, client: &Arc<str>, kept: &ClientRecord) {
-        self.by_age.remove(&(kept.at.counter, Arc::clone(client)));
-        if matches!(kept.reply, Reply::Txn { .. }) {
-            self.results.remove(&kept.at.counter);
-            self.result_bytes -= kept.reply.bytes();
+    fn remove(&mut self, client: &Arc<str>, record: &ClientRecord) {
+        self.by_age.remove(&(record.at.counter, Arc::clone(client)));
+        if matches!(record.reply, Reply::Txn { .. }) {
+            self.results.remove(&record.at.counter);
+            self.result_bytes -= record.reply.bytes();
         }
     }
 }
@@ -132,34 +132,34 @@ impl ClientRecord {
 }
 
 impl ClientTable {
-    pub(super) fn seen(&self, request: &RequestKey<'_>, fingerprint: u64) -> RequestStatus {
-        let Some((client, kept)) = self.clients.row(request.client) else {
-            if self.earlier.tombstones.last(request.client).is_none_or(|last| request.sequence > last) {
+    pub(super) fn classify(&self, request: &RequestKey<'_>, fingerprint: u64) -> RequestStatus {
+        let Some((client, record)) = self.clients.row(request.client) else {
+            if self.evicted.tombstones.last(request.client).is_none_or(|last| request.sequence > last) {
                 return RequestStatus::New;
             }
             let (client, sequence) = (Arc::from(request.client), request.sequence);
-            return RequestStatus::Before(Reply::Refused(Refusal::RequestUnknown { client, sequence }));
+            return RequestStatus::Duplicate(Reply::Refused(Refusal::RequestUnknown { client, sequence }));
         };
-        let (client, sequence, last) = (Arc::clone(client), request.sequence, kept.sequence);
+        let (client, sequence, last) = (Arc::clone(client), request.sequence, record.sequence);
         if sequence > last {
             RequestStatus::New
         } else if sequence < last {
-            RequestStatus::Before(Reply::Refused(Refusal::Superseded { client, sequence, last }))
-        } else if fingerprint != kept.fingerprint {
-            RequestStatus::Before(Reply::Refused(Refusal::Reused { client, sequence }))
+            RequestStatus::Duplicate(Reply::Refused(Refusal::Superseded { client, sequence, last }))
+        } else if fingerprint != record.fingerprint {
+            RequestStatus::Duplicate(Reply::Refused(Refusal::Reused { client, sequence }))
         } else {
-            RequestStatus::Before(kept.reply.clone())
+            RequestStatus::Duplicate(record.reply.clone())
         }
     }
 
     /// A client's last request, in a cluster of this version.
     pub(super) fn last_request(&self, client: &str, version: u8) -> Option<LastRequest> {
         let &ClientRecord { sequence, fingerprint, at, .. } = self.clients.get(client)?;
-        let may_be_legacy = version < ADDITIONS || at.counter < self.earlier.legacy_before;
+        let may_be_legacy = version < ADDITIONS || at.counter < self.evicted.legacy_before;
         Some(LastRequest { sequence, fingerprint, may_be_legacy })
     }
 
-    /// The fencing token in this client's last answer.
+    /// The fencing token in this client's last reply.
     fn last_token(&self, client: &str) -> Option<u64> {
         match self.clients.get(client)?.reply {
             Reply::Lock { standing: LockStatus::Held { token, .. }, .. } => Some(token),
@@ -167,35 +167,35 @@ impl ClientTable {
         }
     }
 
-    /// How a client that takes a lock is recognized when it asks again: it knows the token of its last answer, even if that
-    /// answer was lost.
-    pub(super) fn taker(&self, request: Option<RequestKey<'_>>) -> (Option<Request>, By) {
-        let by = By::Client { knows: request.and_then(|request| self.last_token(request.client)) };
+    /// The stored request ID of a client that acquires a lock, and how to recognize it as the holder: by the token in
+    /// its last reply, even if that reply was lost.
+    pub(super) fn identify(&self, request: Option<RequestKey<'_>>) -> (Option<Request>, By) {
+        let by = By::Client { known_token: request.and_then(|request| self.last_token(request.client)) };
         (request.map(|RequestKey { client, sequence }| Request { client: Arc::from(client), sequence }), by)
     }
 
-    /// Records a request and its answer.
+    /// Records a request and its reply.
     pub(super) fn record(&mut self, at: Position, request: &RequestKey<'_>, fingerprint: u64, reply: Reply) {
         let row = self.clients.row(request.client);
         let client = row.map_or_else(|| Arc::from(request.client), |(client, _)| Arc::clone(client));
-        let continues = |kept: &ClientRecord| kept.sequence + 1 == request.sequence && kept.was_accepted();
-        match row.filter(|(_, kept)| continues(kept)).map(|(_, kept)| kept.sequence) {
-            Some(last) if self.earlier.runs.get(&client).is_none() => {
-                self.earlier.runs.insert(Arc::clone(&client), last)
+        let continues = |record: &ClientRecord| record.sequence + 1 == request.sequence && record.was_accepted();
+        match row.filter(|(_, record)| continues(record)).map(|(_, record)| record.sequence) {
+            Some(last) if self.evicted.runs.get(&client).is_none() => {
+                self.evicted.runs.insert(Arc::clone(&client), last)
             }
             Some(_) => {}
-            None => _ = self.earlier.runs.remove(&client),
+            None => _ = self.evicted.runs.remove(&client),
         }
         self.put(client, ClientRecord { sequence: request.sequence, fingerprint, at, reply });
     }
 
-    /// Evicts what exceeds the limits. The answers of ended waits must be amended first.
+    /// Evicts results and records beyond the limits. The replies of ended waits must be amended first.
     pub(super) fn evict(&mut self, now: Position, locks: &Locks, limits: &Limits) {
         self.evict_results(now, limits);
         self.evict_records(now, locks, limits);
     }
 
-    /// Never evicts the result of the present entry; the size of an answer limits that.
+    /// Never evicts the current entry's result, whose size the response limit bounds.
     fn evict_results(&mut self, now: Position, limits: &Limits) {
         while self.index.result_bytes > limits.clients_bytes
             && let Some((_, client)) = self.index.results.get_min().filter(|(counter, _)| *counter < now.counter)
@@ -208,27 +208,22 @@ impl ClientTable {
     }
 
     fn evict_records(&mut self, now: Position, locks: &Locks, limits: &Limits) {
-        let most = if mutant!(RequestsForgottenAtOnce) { 1 } else { limits.clients };
-        for _ in 0..EXAMINED {
-            if self.clients.len() <= most {
+        let max_records = max_records(limits);
+        for _ in 0..EVICTION_BATCH {
+            if self.clients.len() <= max_records {
                 return;
             }
-            let Some((client, kept)) = self.oldest(now).and_then(|client| self.remove(&client)) else { return };
-            if matches!(kept.reply, Reply::Lock { standing, .. } if locks.is_current(&client, standing))
-                && !mutant!(LockRecordEvicted)
-            {
-                self.put(client, ClientRecord { at: now, ..kept });
-                continue;
-            }
-            self.earlier.runs.remove(&client);
-            if !mutant!(EvictedRequestAppliedAgain) {
-                self.earlier.tombstones.add(&client, kept.sequence, limits);
+            let Some((client, record)) = self.oldest(now).and_then(|client| self.remove(&client)) else { return };
+            if is_pinned(&client, &record, locks) {
+                self.put(client, ClientRecord { at: now, ..record });
+            } else {
+                self.evicted.add(&client, record.sequence, limits);
             }
         }
     }
 
-    /// Keeps an answer as command versions up to 5 do: they drop whole records.
-    pub(super) fn keep_v5(
+    /// Records a reply as command versions up to 5 do, which evict whole records without tombstones.
+    pub(super) fn record_v5(
         &mut self,
         at: Position,
         request: &RequestKey<'_>,
@@ -242,49 +237,49 @@ impl ClientTable {
         {}
     }
 
-    /// The client with the oldest record, unless that is of the present entry.
+    /// The client with the oldest record, unless the current entry wrote that record.
     fn oldest(&self, now: Position) -> Option<Arc<str>> {
         self.index.by_age.get_min().filter(|(counter, _)| *counter < now.counter).map(|(_, client)| Arc::clone(client))
     }
 
-    fn put(&mut self, client: Arc<str>, kept: ClientRecord) {
+    fn put(&mut self, client: Arc<str>, record: ClientRecord) {
         if let Some(before) = self.clients.get(&client) {
             self.bytes -= before.bytes(&client);
             self.index.remove(&client, before);
         }
-        self.bytes += kept.bytes(&client);
-        self.index.add(&client, &kept);
-        self.clients.insert(client, kept);
+        self.bytes += record.bytes(&client);
+        self.index.add(&client, &record);
+        self.clients.insert(client, record);
     }
 
     fn remove(&mut self, client: &str) -> Option<(Arc<str>, ClientRecord)> {
-        let (client, kept) = self.clients.remove(client)?;
-        self.bytes -= kept.bytes(&client);
-        self.index.remove(&client, &kept);
-        Some((client, kept))
+        let (client, record) = self.clients.remove(client)?;
+        self.bytes -= record.bytes(&client);
+        self.index.remove(&client, &record);
+        Some((client, record))
     }
 
-    /// Replaces the answer of a request when its wait has ended, if it is still the client's last request.
+    /// Replaces the cached reply of a request whose wait has ended, if it is still the client's last request.
     pub(super) fn amend(&mut self, request: &Request, reply: Reply) {
-        if let Some(kept) = self.clients.get(&request.client).filter(|kept| kept.sequence == request.sequence) {
-            self.put(Arc::clone(&request.client), ClientRecord { reply, ..kept.clone() });
+        if let Some(record) = self.clients.get(&request.client).filter(|record| record.sequence == request.sequence) {
+            self.put(Arc::clone(&request.client), ClientRecord { reply, ..record.clone() });
         }
     }
 
     pub(super) fn outcome(&self, &RequestKey { client, sequence }: &RequestKey<'_>) -> Outcome {
-        let Some(kept) = self.clients.get(client) else {
-            return match self.earlier.tombstones.last(client) {
+        let Some(record) = self.clients.get(client) else {
+            return match self.evicted.tombstones.last(client) {
                 Some(last) if sequence <= last => Outcome::Evicted,
-                None if self.earlier.tombstones.has_dropped() => Outcome::Untracked,
+                None if self.evicted.tombstones.has_dropped() => Outcome::Untracked,
                 last => Outcome::NotApplied { last },
             };
         };
-        let last = kept.sequence;
-        if sequence > last || (sequence < last && mutant!(OutcomeDeniesEarlier)) {
+        let last = record.sequence;
+        if is_unapplied(sequence, last) {
             Outcome::NotApplied { last: Some(last) }
         } else if sequence == last {
-            Outcome::Applied { at: kept.at, reply: kept.reply.clone() }
-        } else if self.earlier.runs.get(client).is_some_and(|first| *first <= sequence) {
+            Outcome::Applied { at: record.at, reply: record.reply.clone() }
+        } else if self.evicted.runs.get(client).is_some_and(|first| *first <= sequence) {
             Outcome::AppliedEarlier { last }
         } else {
             Outcome::Superseded { last }
@@ -294,17 +289,45 @@ impl ClientTable {
     /// Rebuilds the indexes, which are not part of a snapshot.
     pub(super) fn rebuild(&mut self) {
         self.index = Index::default();
-        self.clients.iter().for_each(|(client, kept)| self.index.add(client, kept));
+        self.clients.iter().for_each(|(client, record)| self.index.add(client, record));
     }
 
     /// The tables, for snapshots.
     pub(super) fn tables(&mut self) -> [&mut dyn Rows; 3] {
-        [&mut self.clients, &mut self.earlier.runs, self.earlier.tombstones.table()]
+        [&mut self.clients, &mut self.evicted.runs, self.evicted.tombstones.table()]
     }
 
     pub(super) fn digest(&self, hash: &mut Xxh64) {
         for part in [self.clients.sum(), self.bytes] {
             hash.update(&part.to_le_bytes());
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// Records are evicted only beyond the limit, so that a retry normally finds its cached reply.
+fn max_records(limits: &Limits) -> u64 {
+    if mutant!(RequestsForgottenAtOnce) { 1 } else { limits.clients }
+}
+
+/// The record of a client that holds a lock or waits for one is never evicted, because its next call depends on it.
+fn is_pinned(client: &str, record: &ClientRecord, locks: &Locks) -> bool {
+    matches!(record.reply, Reply::Lock { standing, .. } if locks.is_current(client, standing))
+        && !mutant!(LockRecordEvicted)
+}
+
+/// Only a request after the client's last applied one is certainly not applied; an earlier one may have been.
+fn is_unapplied(sequence: u64, last: u64) -> bool {
+    sequence > last || (sequence < last && mutant!(OutcomeDeniesEarlier))
+}
+
+impl EvictedRequests {
+    /// At most once: an evicted record leaves a tombstone, so that a retry is refused instead of applied again.
+    fn add(&mut self, client: &str, sequence: u64, limits: &Limits) {
+        self.runs.remove(client);
+        if !mutant!(EvictedRequestAppliedAgain) {
+            self.tombstones.add(client, sequence, limits);
         }
     }
 }

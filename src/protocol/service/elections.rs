@@ -9,7 +9,7 @@ use synod_xmlrpc::Fault;
 use super::calls::{ReadOptions, WriteOptions, after_read, watch_log};
 use super::locks::Share;
 use super::locks::methods::{LockAnswer, LockOptions, Release, held_for_ms};
-use super::locks::waiting::Wanted;
+use super::locks::waiting::LockRequest;
 use super::reply::Wrote;
 use crate::ask::Ask;
 use crate::method::{Caller, Method, NodeInfo, Plan, Topic, deadline, method, methods, timeout};
@@ -35,7 +35,7 @@ impl Method for Campaign {
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
         let Self { name, candidate: owner, ttl_ms, wait_ms, options } = self;
-        Wanted { name, owner, ttl_ms, share: Share::Alone }.take(wait_ms, options, node_info, caller)
+        LockRequest { name, owner, ttl_ms, share: Share::Alone }.take(wait_ms, options, node_info, caller)
     }
 
     fn is_given_up(&self) -> bool {
@@ -114,7 +114,7 @@ impl Method for Observe {
             let answer = LeaderAnswer::of(strong, &name);
             (last || answer.token.unwrap_or(0) != token).then(|| Plan::Answer(Ok(answer)))
         };
-        // First this node must know of the leader that the caller knows.
+        // A linearizable read first, so that this node knows the leader that the caller has seen.
         Ok(after_read(node_info, Ask::Read, deadline(None)?, "nothing was read", move |_| {
             Ok(watch_log(topic, for_ticks, check))
         }))

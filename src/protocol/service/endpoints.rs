@@ -21,11 +21,11 @@ use crate::method::{Caller, Method, NodeInfo, Plan, Typed, method, methods};
 use crate::types::Value;
 
 methods! {
-    /// The methods of services that clients offer.
+    /// The methods of service discovery.
     EndpointMethods for NodeInfo: Register, List, Follow
 }
 
-/// The name of a service, as the beginning of its keys.
+/// A service's name, stored as the prefix of its keys.
 #[derive(Debug)]
 pub(crate) struct ServiceName(String);
 

@@ -30,11 +30,11 @@ pub struct FileEvent {
 /// A change of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum FileChange {
-    /// It was created.
+    /// The file was created.
     Created,
     /// This text was appended.
     Appended(Arc<str>),
-    /// It was deleted.
+    /// The file was deleted.
     Deleted,
 }
 
@@ -70,12 +70,12 @@ impl journal::Event for FileEvent {
     }
 }
 
-/// The data about a file that a listing shows.
+/// A file's metadata.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct FileInfo {
-    /// How many texts were appended.
+    /// The number of appended lines.
     pub lines: u64,
-    /// The total length of these texts, without line ends.
+    /// The total length of the lines, without line ends.
     pub bytes: u64,
     /// The entry that created it.
     pub created: Position,
@@ -93,21 +93,20 @@ impl FileInfo {
 /// A file with its content.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FileText {
-    /// The data about the file.
+    /// The file's metadata.
     pub info: FileInfo,
-    /// The appended texts, in order.
+    /// The appended lines, in order.
     pub lines: Vec<Arc<str>>,
 }
 
 impl FileText {
-    /// The text of the file: each appended text on a line of its own, with no line end after the last.
+    /// The file's lines joined by newlines, with none after the last.
     #[must_use]
     pub fn text(&self) -> String {
         self.lines.join("\n")
     }
 }
 
-/// The files.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Files {
     files: Table<Arc<str>, FileInfo>,

@@ -1,4 +1,4 @@
-//! What the log decides about Paxos instances, besides their acceptors and their number.
+//! The replicated policy for Paxos instances: the limit on their bytes, and the retired prefixes.
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh64::Xxh64;
@@ -48,7 +48,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shorter_prefix_frees_the_places_of_longer_ones() {
+    fn retiring_shorter_prefix_replaces_longer_ones() {
         let mut services = Services::default();
         (0..MAX_PREFIXES).for_each(|day| _ = retire(&mut services, &format!("job/{day}/")));
         assert_eq!(retire(&mut services, "other"), Reply::Refused(Refusal::TooManyRetired));

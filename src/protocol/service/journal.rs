@@ -16,18 +16,18 @@ use super::table::digest;
 
 /// An event that a journal keeps.
 pub(super) trait Event: Clone + Serialize {
-    /// The memory that the event takes.
+    /// The event's size in bytes.
     fn bytes(&self) -> usize;
 }
 
-/// The events kept. An entry of the log may cause several with the same counter, so a position never stands between them:
-/// an answer has all events of an entry or none.
+/// The retained events. One log entry may cause several with the same revision, and no position lies between them, so a
+/// response has all events of an entry or none.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(bound(serialize = "E: Event", deserialize = "E: Event + Deserialize<'de>"))]
 pub(super) struct Journal<E> {
     events: Events<E>,
     bytes: u64,
-    /// The counter of the last event dropped; 0 if there is none. A watcher that has seen it can get all later events.
+    /// The revision of the last dropped event; 0 if there is none. A watcher that has seen it can get all later events.
     dropped: u64,
 }
 
@@ -37,7 +37,7 @@ impl<E> Default for Journal<E> {
     }
 }
 
-/// The answer to a watcher: the events since its last call.
+/// The response to a watcher: the events since its last call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Watched<E> {
     /// Each event with its position, in the log's order and without a gap.
@@ -46,7 +46,7 @@ pub struct Watched<E> {
     pub next: u64,
 }
 
-/// Collects the events for one answer: some entries of the log, each whole.
+/// Collects the events for one response, without splitting the events of a log entry.
 pub(super) struct Pager<E> {
     events: Vec<(Position, E)>,
     bytes: usize,
@@ -58,13 +58,7 @@ impl<E> Pager<E> {
         Self { events: Vec::new(), bytes: 0, limit }
     }
 
-    /// Whether the answer takes another event.
-    pub(super) fn has_room(&self, at: Position, bytes: usize) -> bool {
-        let is_begun = !mutant!(TxnEventsParted) && self.events.last().is_some_and(|(last, _)| *last == at);
-        is_begun || self.events.len() < self.limit && self.fits(bytes)
-    }
-
-    /// Whether so many bytes fit into a message.
+    /// Whether this many more bytes fit into the response.
     pub(super) fn fits(&self, bytes: usize) -> bool {
         self.events.is_empty() || self.bytes + bytes <= Limits::PAGE_BYTES
     }
@@ -74,7 +68,7 @@ impl<E> Pager<E> {
         self.events.push((at, event));
     }
 
-    /// The answer, if all that is wanted up to this entry is in it.
+    /// Completes the response, which has all matching events up to the revision `next`.
     pub(super) fn until(self, next: u64) -> Watched<E> {
         Watched { events: self.events, next }
     }
@@ -91,17 +85,17 @@ impl<E: Event> Journal<E> {
         }
     }
 
-    /// The counter of the last event dropped.
+    /// The revision of the last dropped event.
     pub(super) const fn dropped(&self) -> u64 {
         self.dropped
     }
 
-    /// An empty journal for the events after this counter.
+    /// An empty journal for the events after this revision.
     pub(super) fn after(dropped: u64) -> Self {
         Self { dropped, ..Self::default() }
     }
 
-    /// The counter of the last event; 0 if there never was one.
+    /// The revision of the last event; 0 if there never was one.
     pub(super) fn last(&self) -> u64 {
         self.events.rows.last().map_or(self.dropped, |row| row.event.0.counter)
     }
@@ -117,17 +111,14 @@ impl<E: Event> Journal<E> {
         applied: u64,
         wanted: impl Fn(&E) -> bool,
     ) -> Result<Watched<E>, Refusal> {
-        if since < self.dropped && !mutant!(ForgottenIsSkipped) {
-            return Err(Refusal::Forgotten { since, oldest: self.dropped });
-        }
+        check_retained(since, self.dropped)?;
         let mut page = Pager::new(limit);
         for (at, event) in self.events.after(since) {
             if !wanted(event) {
                 continue;
             }
-            if !page.has_room(*at, event.bytes()) {
-                // The events between the last one returned and this one did not match, so the next call can skip them.
-                return Ok(page.until(if mutant!(FullPageSkips) { at.counter } else { at.counter - 1 }));
+            if !page.accepts(*at, event.bytes()) {
+                return Ok(page.end_before(at.counter));
             }
             page.push(*at, event.clone(), event.bytes());
         }
@@ -186,14 +177,14 @@ impl<E: Clone + Serialize> Events<E> {
 
     /// The events after an entry of the log, in order.
     fn after(&self, counter: u64) -> impl Iterator<Item = &(Position, E)> {
-        // Several events may have this counter, so none of them is what the search looks for.
+        // Several events may have this revision, so the comparison never matches, and the search ends after them.
         let order = |row: &Row<E>| row.event.0.counter.cmp(&counter).then(Ordering::Less);
-        let first = self.rows.binary_search_by(order).unwrap_or_else(|place| place);
+        let first = self.rows.binary_search_by(order).unwrap_or_else(|index| index);
         self.rows.focus().narrow(first..).into_iter().map(|row| &row.event)
     }
 }
 
-/// Each event follows its counter.
+/// Serializes each event after its revision.
 impl<E: Clone + Serialize> Serialize for Events<E> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut rows = serializer.serialize_seq(Some(self.rows.len()))?;
@@ -206,14 +197,14 @@ impl<E: Clone + Serialize> Serialize for Events<E> {
 
 impl<'de, E: Clone + Serialize + Deserialize<'de>> Deserialize<'de> for Events<E> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_seq(Reading(PhantomData))
+        deserializer.deserialize_seq(RowsVisitor(PhantomData))
     }
 }
 
 /// Deserializes events one by one: it does not trust a length in the input, and requires their order.
-struct Reading<E>(PhantomData<E>);
+struct RowsVisitor<E>(PhantomData<E>);
 
-impl<'de, E: Clone + Serialize + Deserialize<'de>> Visitor<'de> for Reading<E> {
+impl<'de, E: Clone + Serialize + Deserialize<'de>> Visitor<'de> for RowsVisitor<E> {
     type Value = Events<E>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -231,5 +222,26 @@ impl<'de, E: Clone + Serialize + Deserialize<'de>> Visitor<'de> for Reading<E> {
             events.push(event);
         }
         Ok(events)
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A watch has no gaps: it fails if events after `since` were compacted.
+pub(super) fn check_retained(since: u64, oldest: u64) -> Result<(), Refusal> {
+    if since >= oldest || mutant!(ForgottenIsSkipped) { Ok(()) } else { Err(Refusal::Forgotten { since, oldest }) }
+}
+
+impl<E> Pager<E> {
+    /// Whether another event fits into the response. The events of one entry always stay together.
+    pub(super) fn accepts(&self, at: Position, bytes: usize) -> bool {
+        let is_same_entry = self.events.last().is_some_and(|(last, _)| *last == at);
+        (is_same_entry && !mutant!(TxnEventsParted)) || (self.events.len() < self.limit && self.fits(bytes))
+    }
+
+    /// Completes a full response. The next call resumes with `revision`, whose event did not fit; the events since the
+    /// last returned one did not match, so it can skip them.
+    pub(super) fn end_before(self, revision: u64) -> Watched<E> {
+        self.until(revision - 1 + u64::from(mutant!(FullPageSkips)))
     }
 }

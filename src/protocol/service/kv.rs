@@ -60,13 +60,13 @@ pub struct KvEvent {
 /// A change of a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum KvChange {
-    /// It has this new value.
+    /// The key has this new value.
     Put(#[serde(with = "fragment")] Value),
-    /// It was deleted.
+    /// The key was deleted.
     Deleted,
 }
 
-/// A part of a list, in order.
+/// One page of a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page<T> {
     /// The elements.
@@ -75,14 +75,14 @@ pub struct Page<T> {
     pub more: bool,
 }
 
-/// The counters that a restore has skipped: those strictly between these two.
+/// The revisions that a restore has skipped: those strictly between `after` and `before`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Gap {
     pub(super) after: u64,
     pub(super) before: u64,
 }
 
-/// The store.
+/// The key-value store.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Kv {
     entries: Entries,
@@ -91,16 +91,14 @@ pub(super) struct Kv {
     /// The highest version of any deleted key.
     floor: u64,
     journal: Journal<KvEvent>,
-    /// In the encoded state they are behind everything else, because earlier versions did not have them.
+    /// This and the following fields are encoded after the rest of the state, because earlier versions lack them.
     #[serde(skip)]
     pub(super) limits: KvLimits,
-    /// The same.
     #[serde(skip)]
     pub(super) lifetimes: Lifetimes,
-    /// The same.
     #[serde(skip)]
     pub(super) history: History,
-    /// The same: the revisions and versions that restores have skipped, oldest first.
+    /// The revisions and versions that restores have skipped, oldest first.
     #[serde(skip)]
     pub(super) gaps: Vec<Gap>,
 }
@@ -112,46 +110,36 @@ impl journal::Event for KvEvent {
 }
 
 impl Kv {
-    /// Changes the limits, also to less than what is used.
-    pub(super) fn limit(&mut self, at: Position, change: &KvLimitsChange) -> Reply {
-        change.apply(&mut self.limits);
-        Reply::Limited { at }
-    }
-
-    /// Changes how much history there is. Without one, the journal keeps the latest changes for watchers.
-    pub(super) fn keep(
+    /// Changes the limits, possibly to less than the current usage, and optionally the history's retention. Without a
+    /// history, the journal keeps the latest changes for watchers.
+    pub(super) fn configure(
         &mut self,
         at: Position,
         limits: &KvLimitsChange,
-        change: &HistoryChange,
+        history: Option<&HistoryChange>,
     ) -> Result<Reply, Refusal> {
-        if let Some(revision) = change.compact.filter(|revision| *revision > at.counter) {
-            return Err(Refusal::NotYet { revision, newest: at.counter });
+        if let Some(change) = history {
+            if let Some(revision) = change.compact.filter(|revision| *revision > at.counter) {
+                return Err(Refusal::NotYet { revision, newest: at.counter });
+            }
+            let is_wanted = change.history_bytes.unwrap_or_else(|| self.history.usage().limits.history_bytes) > 0;
+            match (self.history.is_kept(), is_wanted) {
+                (false, true) => self.history.begin(at, &std::mem::take(&mut self.journal), change),
+                (true, false) => self.journal = Journal::after(self.history.end()),
+                _ => {}
+            }
+            self.history.change(change);
         }
-        let is_wanted = change.history_bytes.unwrap_or_else(|| self.history.usage().limits.history_bytes) > 0;
-        match (self.history.is_kept(), is_wanted) {
-            (false, true) => self.history.begin(at, &std::mem::take(&mut self.journal), change),
-            (true, false) => self.journal = Journal::after(self.history.end()),
-            _ => {}
-        }
-        self.history.change(change);
-        Ok(self.limit(at, limits))
+        limits.apply(&mut self.limits);
+        Ok(Reply::Limited { at })
     }
 
-    /// From command version 6 on, history is kept until an administrator disables it.
-    pub(super) fn start_history(&mut self, at: Position) {
-        self.history.count_new_values();
-        if !self.history.is_kept() && !mutant!(HistoryNotStarted) {
-            self.history.begin(at, &std::mem::take(&mut self.journal), &HistoryChange::default());
-        }
-    }
-
-    /// The highest version that any key has or had. This looks at all keys.
+    /// The highest version that any key has or had. This scans all keys.
     pub(super) fn highest_version(&self) -> u64 {
         self.entries.rows_from(Bound::Unbounded).map(|row| row.version()).fold(self.floor, u64::max)
     }
 
-    /// Keeps a change for those who watch or look back.
+    /// Records a change for watchers and historical reads.
     fn changed(&mut self, at: Position, event: KvEvent, before: Option<KvEntry>, limits: &Limits) {
         if self.history.is_kept() {
             self.history.push(at, event, before);
@@ -164,7 +152,7 @@ impl Kv {
         KvUsage { limits: self.limits, used: KvUsed { keys: self.len(), bytes: self.bytes } }
     }
 
-    /// Whether there is room for all these keys and values, even if no key exists.
+    /// Whether all these puts fit within the limits, even if each creates a new key.
     pub(super) fn has_capacity_for<'a>(&self, mut puts: impl Iterator<Item = (&'a str, &'a str)>) -> bool {
         let KvLimits { keys: most_keys, bytes: most_bytes, value_bytes } = self.limits;
         let (mut keys, mut bytes) = (self.len(), self.bytes);
@@ -174,7 +162,8 @@ impl Kv {
         })
     }
 
-    /// Writes a value; with `wanted`, only if the key has that version, where 0 means no key. The key stays from then on.
+    /// Writes a value; with `wanted`, only if the key has that version, where 0 means no key. The key becomes
+    /// permanent.
     pub(super) fn put(
         &mut self,
         at: Position,
@@ -196,7 +185,7 @@ impl Kv {
                 return Err(Refusal::Compare { key: Arc::from(key), wanted, current });
             }
             let bytes = had - row.as_ref().map_or(0, Row::bytes) as u64 + (key.len() + value.len()) as u64;
-            // More than the limit may be used, if it was lowered. Then only what needs more room is refused.
+            // Usage may exceed a limit that was lowered. Then only writes that increase the usage are refused.
             if bytes > had {
                 check_limit(Resource::KvBytes, bytes, most_bytes)?;
             }
@@ -224,10 +213,10 @@ impl Kv {
         limits: &Limits,
         notices: &mut Vec<Notice>,
     ) -> Result<Reply, Refusal> {
-        let life = self.lifetimes.get(key);
+        let lifetime = self.lifetimes.get(key);
         let reply = self.put(at, key, value, wanted, limits, notices)?;
-        if life.is_some() {
-            self.lifetimes.set(&Arc::from(key), life);
+        if lifetime.is_some() {
+            self.lifetimes.set(&Arc::from(key), lifetime);
         }
         Ok(reply)
     }
@@ -260,10 +249,7 @@ impl Kv {
         let key = Arc::from(key);
         self.lifetimes.set(&key, None);
         let version = entry.version;
-        let event = KvEvent { key: Arc::clone(&key), change: KvChange::Deleted, version };
-        if !mutant!(DeletesUntold) {
-            self.changed(at, event, Some(entry), limits);
-        }
+        self.record_deletion(at, &key, entry, limits);
         notices.push(Notice::Kv { key });
         Reply::Deleted { at, version: Some(version) }
     }
@@ -285,47 +271,45 @@ impl Kv {
         Ok(Reply::DeletedPrefix { at, count: keys.len() as u64 })
     }
 
-    /// Like [`Kv::put`], for a key that lives only so long.
+    /// Like [`Kv::put`], for a key with a TTL or a session.
     pub(super) fn put_for(
         &mut self,
         at: Position,
         (key, value, wanted): (&str, &str, Option<u64>),
-        life: Lifetime,
+        lifetime: Lifetime,
         limits: &Limits,
         notices: &mut Vec<Notice>,
     ) -> Result<Reply, Refusal> {
-        if let Lifetime::Session(id) = life
-            && self.lifetimes.get(key) != Some(life)
+        if let Lifetime::Session(id) = lifetime
+            && self.lifetimes.get(key) != Some(lifetime)
         {
             check_limit(Resource::SessionKeys, self.session_keys(id) + 1, Limits::PAGE as u64)?;
         }
         let reply = self.put(at, key, value, wanted, limits, notices)?;
-        self.lifetimes.set(&Arc::from(key), Some(life));
+        self.lifetimes.set(&Arc::from(key), Some(lifetime));
         Ok(reply)
     }
 
-    /// How many keys live by a session.
+    /// The number of keys bound to a session.
     pub(super) fn session_keys(&self, id: u64) -> u64 {
         self.lifetimes.of_session(id).count() as u64
     }
 
-    /// Deletes the keys that live by a session.
+    /// Deletes the keys bound to a session.
     pub(super) fn end_session(&mut self, at: Position, id: u64, limits: &Limits, notices: &mut Vec<Notice>) {
         let keys: Vec<_> = self.lifetimes.of_session(id).map(Arc::clone).collect();
         keys.iter().for_each(|key| _ = self.delete(at, key, limits, notices));
     }
 
-    /// Deletes the keys whose time has passed, as many as one entry may.
+    /// Deletes expired keys, up to the limit for one entry.
     pub(super) fn expire(&mut self, at: Position, time_ms: u64, limits: &Limits, notices: &mut Vec<Notice>) {
-        let most = if mutant!(KeyOutlivesItsTime) { 0 } else { Limits::PAGE };
-        for _ in 0..most {
-            let Some((_, key)) = self.lifetimes.first().filter(|(ends_ms, _)| *ends_ms <= time_ms) else { break };
-            let key = Arc::clone(key);
+        for _ in 0..Limits::PAGE {
+            let Some(key) = self.first_expired(time_ms) else { break };
             self.delete(at, &key, limits, notices);
         }
     }
 
-    /// The earliest time at which a key ends.
+    /// The earliest time at which a key expires.
     pub(super) fn next_deadline(&self) -> Option<u64> {
         self.lifetimes.first().map(|(ends_ms, _)| ends_ms)
     }
@@ -343,7 +327,7 @@ impl Kv {
         self.entries.get(key).as_ref().map(Row::version)
     }
 
-    /// Makes the next searches for these keys faster, and changes nothing.
+    /// Prefetches these keys into the CPU cache.
     pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a str>) {
         self.entries.prefetch(keys);
     }
@@ -359,19 +343,19 @@ impl Kv {
             hash.update(&part.to_le_bytes());
         }
         self.journal.digest(hash);
-        // Nodes of earlier versions have the same hash as long as the limits are the usual ones.
-        if let Some(KvLimits { keys, bytes, value_bytes }) = self.unusual_limits() {
+        // With the default limits, the hash equals that of earlier versions.
+        if let Some(KvLimits { keys, bytes, value_bytes }) = self.custom_limits() {
             [keys, bytes, value_bytes].into_iter().for_each(|limit| hash.update(&limit.to_le_bytes()));
         }
     }
 
-    /// The limits, if they were changed.
-    pub(super) fn unusual_limits(&self) -> Option<KvLimits> {
+    /// The limits, if they differ from the default.
+    pub(super) fn custom_limits(&self) -> Option<KvLimits> {
         Some(self.limits).filter(|limits| *limits != KvLimits::default())
     }
 }
 
-/// As many rows as one answer may contain, and at least one.
+/// Takes as many rows as one response may contain, and at least one.
 pub(crate) fn page<T>(rows: impl Iterator<Item = T>, bytes_of: impl Fn(&T) -> usize, limit: usize) -> Page<T> {
     let mut entries = Vec::new();
     let mut bytes = 0;
@@ -397,5 +381,31 @@ pub(super) mod fragment {
 
     pub(in crate::service) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
         <&str>::deserialize(deserializer).map(Value::new)
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Kv {
+    /// From command version 6 on, history is kept until an administrator disables it.
+    pub(super) fn start_history(&mut self, at: Position) {
+        self.history.count_new_values();
+        if !self.history.is_kept() && !mutant!(HistoryNotStarted) {
+            self.history.begin(at, &std::mem::take(&mut self.journal), &HistoryChange::default());
+        }
+    }
+
+    /// A deletion is a change like any other, which watchers and historical reads must see.
+    fn record_deletion(&mut self, at: Position, key: &Arc<str>, deleted: KvEntry, limits: &Limits) {
+        let event = KvEvent { key: Arc::clone(key), change: KvChange::Deleted, version: deleted.version };
+        if !mutant!(DeletesUntold) {
+            self.changed(at, event, Some(deleted), limits);
+        }
+    }
+
+    /// A key expires once the log time reaches its deadline. Returns the key with the earliest such deadline.
+    fn first_expired(&self, time_ms: u64) -> Option<Arc<str>> {
+        let (ends_ms, key) = self.lifetimes.first()?;
+        (ends_ms <= time_ms && !mutant!(KeyOutlivesItsTime)).then(|| Arc::clone(key))
     }
 }

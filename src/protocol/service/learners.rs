@@ -38,7 +38,7 @@ impl Learners {
         if self.0.len() >= MAX_MEMBERS { Err(ChangeRefusal::Full) } else { Ok(()) }
     }
 
-    /// Adds a learner; without an address it is one no longer.
+    /// Adds a learner, or removes it if there is no address.
     pub(super) fn set(&mut self, at: Position, node: NodeId, address: Option<&str>) -> Result<Reply, Refusal> {
         match address {
             // The leader has checked this before.

@@ -17,7 +17,8 @@ pub(crate) struct LastRequest {
     pub(crate) sequence: u64,
     /// The hash of its action.
     pub(crate) fingerprint: u64,
-    /// Whether it entered the log while request IDs could be unscoped. Only then may a caller with credentials mean it.
+    /// Whether it entered the log while request IDs could be unscoped. Only then may it belong to an authenticated
+    /// caller.
     pub(crate) may_be_legacy: bool,
 }
 

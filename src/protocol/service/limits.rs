@@ -34,11 +34,11 @@ pub struct Limits {
     pub items_bytes: u64,
     /// The longest time to live of a grant, and the longest wait, in milliseconds.
     pub lock_ms: u64,
-    /// The number of clients whose last answer is kept.
+    /// The number of clients whose last reply is cached.
     pub clients: u64,
-    /// Bytes of the results of transactions among these answers.
+    /// Bytes of the transaction results among the cached replies.
     pub clients_bytes: u64,
-    /// The number of earlier clients whose last sequence number is kept.
+    /// The number of evicted clients whose last sequence number is kept.
     pub tombstones: u64,
     /// The number of events kept for watchers, per service.
     pub events: u64,
@@ -74,10 +74,11 @@ impl Default for Limits {
 impl Limits {
     /// The overhead of a line, so that a file of empty lines is limited too.
     pub const LINE: u64 = 16;
-    /// The most bytes in one answer to a read, unless its first element alone is larger: an answer must fit into a
+    /// The maximum size of a read's response, unless its first element alone is larger: a response must fit into a
     /// message.
     pub const PAGE_BYTES: usize = 2 << 20;
-    /// The most rows in an answer, and the most keys that may end with one entry: a watcher gets these in one answer.
+    /// The maximum number of rows in a response, and of keys that one entry may delete: a watcher gets those in one
+    /// response.
     pub const PAGE: usize = 1000;
     /// The number of open sessions.
     pub const SESSIONS: u64 = 100_000;
@@ -89,7 +90,7 @@ impl Limits {
         name_of(what, name, if what == Resource::Key { self.key_bytes } else { self.name_bytes })
     }
 
-    /// Checks the length of a text.
+    /// Checks the length of a value, a post or a line.
     pub(super) fn text(&self, what: Resource, text: &str) -> Result<(), Refusal> {
         let most = if what == Resource::Value { MAX_VALUE_BYTES } else { self.text_bytes };
         size(what, text, most as u64)
@@ -114,13 +115,13 @@ fn name_of(what: Resource, name: &str, most: usize) -> Result<(), Refusal> {
     Ok(())
 }
 
-/// Refuses a text that is too long.
+/// Refuses a string that is too long.
 pub(super) fn size(what: Resource, text: &str, most: u64) -> Result<(), Refusal> {
     let bytes = text.len() as u64;
     if bytes > most { Err(Refusal::TooLarge { what, bytes, most }) } else { Ok(()) }
 }
 
-/// Refuses what would exceed a limit on the total.
+/// Refuses a total that would exceed its limit.
 pub(super) fn check_limit(what: Resource, wanted: u64, most: u64) -> Result<(), Refusal> {
     if wanted > most { Err(Refusal::Full { what, most }) } else { Ok(()) }
 }

@@ -58,26 +58,26 @@ pub(super) mod waiting;
 pub use terms::Share;
 pub(super) use terms::{Span, Terms};
 
-/// A grant of a lock, for a list. A lock that clients wait for and no client holds has one, too, without an owner.
+/// A row in a list of locks: one grant. A lock with waiters but no holder has a row without an owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LockInfo {
     /// The lock.
     pub name: Arc<str>,
-    /// Who may hold the lock at the same time.
+    /// The lock mode.
     pub share: Share,
     /// The holder; empty if there is none.
     pub owner: Arc<str>,
     /// The token of the grant; 0 if there is none.
     pub token: u64,
-    /// When the grant ends, in log time; `u64::MAX` if it lives by a session.
+    /// When the grant ends, in log time; `u64::MAX` if it is bound to a session.
     pub expires_ms: u64,
-    /// The session that it lives by.
+    /// The session to which the grant is bound.
     pub session: Option<u64>,
     /// The entry that granted it.
     pub at: Position,
     /// The log time of that entry, unless the grant comes from a snapshot.
     pub since_ms: Option<u64>,
-    /// The waiting owners, in order. If there are several grants, the oldest has them.
+    /// The waiting owners, in order. If the lock has several grants, only the row of the oldest lists them.
     pub queue: Vec<Arc<str>>,
 }
 
@@ -88,7 +88,7 @@ struct Grant {
     terms: Terms,
     expires_ms: u64,
     at: Position,
-    /// Only to be shown, so no part of the state that all nodes have alike.
+    /// For display only, and so not part of the replicated state.
     #[serde(skip)]
     since_ms: Option<u64>,
 }
@@ -98,7 +98,7 @@ struct Waiter {
     owner: Arc<str>,
     terms: Terms,
     until_ms: u64,
-    /// The request whose kept answer changes when the wait ends.
+    /// The request whose cached reply changes when the wait ends.
     request: Option<Request>,
 }
 
@@ -129,47 +129,47 @@ pub(super) struct Acquire<'a> {
     pub(super) by: By,
 }
 
-/// How a holder or waiter that asks again is recognized.
+/// How a holder or waiter is recognized when it requests the lock again.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum By {
     /// By the owner's name alone.
     Name,
     /// The holder by the token it knows, a waiter by its client.
-    Client { knows: Option<u64> },
+    Client { known_token: Option<u64> },
 }
 
-/// The grant or place in a queue that a caller wants to release.
+/// The grant or queue position that a caller wants to release.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ReleaseTarget<'a> {
     pub(super) name: &'a str,
     pub(super) owner: &'a str,
     pub(super) token: Option<u64>,
-    /// The calling client, if it has a request id.
+    /// The calling client, if it has a request ID.
     pub(super) client: Option<&'a str>,
 }
 
 /// All held locks and their queues.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Locks {
-    /// The grants of those that have one holder.
+    /// The grants of exclusive locks.
     held: Table<Arc<str>, Grant>,
-    /// By lock and ticket; tickets only grow, so this is the order in which clients asked.
+    /// The waiters, by lock and ticket. Tickets only grow, so this is FIFO order.
     queue: Table<(Arc<str>, u64), Waiter>,
     pub(super) last_token: u64,
     last_ticket: u64,
-    /// In the encoded state it is behind everything else, because earlier versions did not have it.
+    /// Encoded after the rest of the state, because earlier versions lack it.
     #[serde(skip)]
-    pub(super) common: Common,
+    pub(super) shared: SharedState,
     #[serde(skip)]
     index: Index,
-    /// The locks whose holders the present entry has changed.
+    /// The locks whose holders the current entry has changed.
     #[serde(skip)]
     changed: Vec<Arc<str>>,
 }
 
-/// What clients hold at the same time as others.
+/// The state of non-exclusive locks: their grants, and the items of queues.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
-pub(super) struct Common {
+pub(super) struct SharedState {
     /// By lock and token.
     grants: Table<(Arc<str>, u64), Grant>,
     pub(super) items: Items,
@@ -179,44 +179,42 @@ impl Locks {
     pub(super) fn acquire(
         &mut self,
         now: Now,
-        asked: Acquire<'_>,
+        call: Acquire<'_>,
         limits: &Limits,
         settled: &mut Vec<Settled>,
     ) -> Result<Reply, Refusal> {
         let answer = |standing| Ok(Reply::Lock { at: now.at, standing });
-        let (name, share): (Arc<str>, _) = (Arc::from(asked.name), asked.terms.share);
-        if let Some(grant) = self.own(&name, &asked).cloned() {
+        let (name, share): (Arc<str>, _) = (Arc::from(call.name), call.terms.share);
+        if let Some(grant) = self.existing_grant(&name, &call).cloned() {
             if grant.terms.share != share {
                 return Err(Refusal::OtherShare { name, has: grant.terms.share, wanted: share });
             }
-            return Ok(self.extend(now, name, grant, asked.terms.span));
+            return Ok(self.extend(now, name, grant, call.terms.span));
         }
-        let owner: Arc<str> = Arc::from(asked.owner);
-        // Those who get a lock together all have a place first.
-        let is_first = mutant!(QueueOvertaken) || self.waiting(&name).next().is_none();
-        if is_first && !matches!(share, Share::Together(_)) && self.has_room(&name, share) {
-            check_limit(Resource::Locks, self.grants() + 1, limits.locks)?;
-            return answer(self.grant(now, name, owner, asked.terms));
+        let owner: Arc<str> = Arc::from(call.owner);
+        if self.may_grant_at_once(&name, share) {
+            check_limit(Resource::Locks, self.grant_count() + 1, limits.locks)?;
+            return answer(self.grant(now, name, owner, call.terms));
         }
         let contradiction = self.shares(&name).find(|other| other.contradicts(share));
         if let Some(has) = contradiction {
             return Err(Refusal::OtherShare { name, has, wanted: share });
         }
-        let until_ms = now.time_ms.saturating_add(asked.wait_ms);
-        let waiter = Waiter { owner, terms: asked.terms, until_ms, request: asked.request };
-        let place = match asked.by {
-            By::Name => self.tickets(&name, &waiter.owner).next(),
+        let until_ms = now.time_ms.saturating_add(call.wait_ms);
+        let waiter = Waiter { owner, terms: call.terms, until_ms, request: call.request };
+        let queued = match call.by {
+            By::Name => self.index.tickets(&name, &waiter.owner).next(),
             By::Client { .. } => {
                 let client = waiter.request.as_ref().map(|request| &*request.client);
                 client.and_then(|client| self.ticket_of(&name, &waiter.owner, client))
             }
         };
-        if asked.wait_ms == 0 {
-            self.give_up(now, place.map(|ticket| (ticket, name)).as_slice(), settled);
+        if call.wait_ms == 0 {
+            self.give_up(now, queued.map(|ticket| (ticket, name)).as_slice(), settled);
             return answer(LockStatus::Without);
         }
-        let ticket = if let Some(ticket) = place {
-            // A client that asks again keeps its place, with the new times; the later call gets the outcome.
+        let ticket = if let Some(ticket) = queued {
+            // A repeated request keeps its position, with the new TTL and timeout; the later call gets the outcome.
             _ = self.leave(&name, ticket);
             ticket
         } else {
@@ -227,7 +225,7 @@ impl Locks {
         self.index.add_waiter(&name, ticket, &waiter);
         self.queue.insert((Arc::clone(&name), ticket), waiter);
         let position = self.queue.range((Arc::clone(&name), 0)..=(Arc::clone(&name), ticket)).count() as u64;
-        // It may be the last one that the others have waited for. It is told as they are.
+        // This waiter may complete a barrier. It is then notified like the other waiters.
         self.admit(now, &name, settled);
         answer(LockStatus::Queued { position })
     }
@@ -240,33 +238,33 @@ impl Locks {
         token: Option<u64>,
         ttl_ms: Option<u64>,
     ) -> Result<Reply, Refusal> {
-        let (name, grant) = self.holds(name, owner, token)?;
-        // A grant of a session lives as long as that, whatever time the caller wants.
+        let (name, grant) = self.owned_grant(name, owner, token)?;
+        // A grant that is bound to a session stays bound, whatever TTL the caller requests.
         let span = grant.terms.span;
         let span = ttl_ms.map(Span::Time).filter(|_| span.session().is_none()).unwrap_or(span);
         Ok(self.extend(now, name, grant, span))
     }
 
-    /// Releases a lock or a place in its queue; adds the waits that end by this to `settled`.
+    /// Releases a lock or leaves its queue. Adds the waits that this ends to `settled`.
     ///
-    /// Without a token it releases the calling client's place in the queue; or else the owner's grant; or else the
-    /// owner's first place.
+    /// Without a token it releases the calling client's queue position; or else the owner's grant; or else the owner's
+    /// first queue position.
     pub(super) fn release(
         &mut self,
         now: Now,
-        whose: ReleaseTarget<'_>,
+        target: ReleaseTarget<'_>,
         settled: &mut Vec<Settled>,
     ) -> Result<Reply, Refusal> {
-        let ReleaseTarget { name, owner, token, client } = whose;
+        let ReleaseTarget { name, owner, token, client } = target;
         let (waits_for, waiter): (Arc<str>, Arc<str>) = (Arc::from(name), Arc::from(owner));
-        let held = self.holds(name, owner, token);
-        let place = if token.is_some() {
+        let held = self.owned_grant(name, owner, token);
+        let queued = if token.is_some() {
             None
         } else {
             let own = client.and_then(|client| self.ticket_of(&waits_for, &waiter, client));
-            own.or_else(|| if held.is_ok() { None } else { self.tickets(&waits_for, &waiter).next() })
+            own.or_else(|| if held.is_ok() { None } else { self.index.tickets(&waits_for, &waiter).next() })
         };
-        if let Some(ticket) = place {
+        if let Some(ticket) = queued {
             self.give_up(now, &[(ticket, waits_for)], settled);
         } else {
             let (name, grant) = held?;
@@ -287,14 +285,9 @@ impl Locks {
         let name: Arc<str> = Arc::from(name);
         let tokens: Vec<u64> = self.holders(&name).map(|grant| grant.token).collect();
         if tokens.is_empty() {
-            check_limit(Resource::Locks, self.grants() + 1, limits.locks)?;
+            check_limit(Resource::Locks, self.grant_count() + 1, limits.locks)?;
         }
-        for token in tokens {
-            self.take_away(&name, token);
-            if mutant!(StolenTokenHolds) {
-                self.index.tokens.insert(token, Arc::clone(&name));
-            }
-        }
+        tokens.into_iter().for_each(|token| self.revoke(&name, token));
         let terms = Terms { span: Span::Time(ttl_ms), share: Share::Alone };
         let standing = self.grant(now, name, Arc::from(owner), terms);
         Ok(Reply::Lock { at: now.at, standing })
@@ -310,7 +303,7 @@ impl Locks {
         settled: &mut Vec<Settled>,
     ) -> Result<Reply, Refusal> {
         let name = Arc::from(name);
-        self.common.items.put(now.at, &name, value, limits)?;
+        self.shared.items.put(now.at, &name, value, limits)?;
         self.admit(now, &name, settled);
         Ok(Reply::Opened { at: now.at })
     }
@@ -324,7 +317,7 @@ impl Locks {
         settled: &mut Vec<Settled>,
     ) -> Result<Reply, Refusal> {
         let name: Arc<str> = Arc::from(name);
-        if !self.common.items.acknowledge(&name, token) {
+        if !self.shared.items.acknowledge(&name, token) {
             return Err(Refusal::NotTaken { name, token });
         }
         self.end(now, &name, token, settled);
@@ -351,49 +344,20 @@ impl Locks {
         ends.into_iter().chain(waits).min()
     }
 
-    /// Refuses a token whose grant has ended, or that belongs to another lock than the caller names.
-    pub(super) fn check(&self, fence: &Fence<'_>) -> Result<(), Refusal> {
-        let holds = self.index.tokens.get(&fence.token);
-        if mutant!(TokenUnchecked) || holds.is_some_and(|name| fence.lock.is_none_or(|lock| lock == &**name)) {
-            return Ok(());
-        }
-        let lock: Option<Arc<str>> = fence.lock.map(Arc::from);
-        let newest = lock.as_ref().and_then(|lock| self.holders(lock).last()).map(|grant| grant.token);
-        Err(Refusal::TokenOld { token: fence.token, lock, newest })
-    }
-
-    /// Whether a request's answer describes a grant that still holds, or a wait that goes on.
+    /// Whether a cached reply describes a grant that still holds, or a wait that continues.
     pub(super) fn is_current(&self, client: &str, standing: LockStatus) -> bool {
-        let is_its = |waiter: &Waiter| waiter.request.as_ref().is_some_and(|request| *request.client == *client);
+        let is_clients = |waiter: &Waiter| waiter.request.as_ref().is_some_and(|request| *request.client == *client);
         match standing {
             LockStatus::Held { token, .. } => self.index.tokens.contains_key(&token),
-            LockStatus::Queued { .. } => self.queue.iter().any(|(_, waiter)| is_its(waiter)),
+            LockStatus::Queued { .. } => self.queue.iter().any(|(_, waiter)| is_clients(waiter)),
             LockStatus::Without => false,
         }
     }
 
-    /// Ends these waits in vain. Those behind them may have the locks now.
-    fn give_up(&mut self, now: Now, waits: &[(u64, Arc<str>)], settled: &mut Vec<Settled>) {
-        for (ticket, name) in waits {
-            settled.extend(self.leave(name, *ticket).map(|waiter| waiter.settled(name, LockStatus::Without)));
-        }
-        if !mutant!(LeaverHoldsUp) {
-            waits.iter().for_each(|(_, name)| self.admit(now, name, settled));
-        }
-    }
-
-    /// Ends a grant, and grants the lock to the next in its queue.
-    fn end(&mut self, now: Now, name: &Arc<str>, token: u64, settled: &mut Vec<Settled>) {
-        if self.take_away(name, token) && mutant!(TokenUsedAgain) {
-            self.last_token -= 1;
-        }
-        self.admit(now, name, settled);
-    }
-
-    /// Grants a lock to the next in its queue, as many as may hold it now.
+    /// Grants a lock to as many waiters from the front of its queue as may hold it now.
     fn admit(&mut self, now: Now, name: &Arc<str>, settled: &mut Vec<Settled>) {
         loop {
-            let next = self.next(name);
+            let next = self.grantable(name);
             if next.is_empty() {
                 return;
             }
@@ -411,38 +375,38 @@ impl Locks {
         let token = self.last_token;
         let expires_ms = terms.span.end(now.time_ms);
         if terms.share == Share::Items {
-            self.common.items.take(&name, token);
+            self.shared.items.take(&name, token);
         }
         self.changed.push(Arc::clone(&name));
-        self.keep(name, Grant { owner, token, terms, expires_ms, at: now.at, since_ms: Some(now.time_ms) });
+        self.store_grant(name, Grant { owner, token, terms, expires_ms, at: now.at, since_ms: Some(now.time_ms) });
         LockStatus::Held { token, expires_ms }
     }
 
-    /// Gives a present grant a new time to live.
+    /// Gives a current grant a new time to live.
     fn extend(&mut self, now: Now, name: Arc<str>, grant: Grant, span: Span) -> Reply {
         let (token, expires_ms) = (grant.token, span.end(now.time_ms));
         self.index.remove_grant(&grant);
-        self.keep(name, Grant { terms: Terms { span, ..grant.terms }, expires_ms, ..grant });
+        self.store_grant(name, Grant { terms: Terms { span, ..grant.terms }, expires_ms, ..grant });
         Reply::Lock { at: now.at, standing: LockStatus::Held { token, expires_ms } }
     }
 
-    fn keep(&mut self, name: Arc<str>, grant: Grant) {
+    fn store_grant(&mut self, name: Arc<str>, grant: Grant) {
         self.index.add_grant(&name, &grant);
         match grant.terms.share {
             Share::Alone => self.held.insert(name, grant),
-            _ => self.common.grants.insert((name, grant.token), grant),
+            _ => self.shared.grants.insert((name, grant.token), grant),
         }
     }
 
     /// Removes a grant; its token is no longer valid. Returns whether there was one.
-    fn take_away(&mut self, name: &Arc<str>, token: u64) -> bool {
+    fn remove_grant(&mut self, name: &Arc<str>, token: u64) -> bool {
         let Some(grant) = self.grant_of(name, token).cloned() else { return false };
         match grant.terms.share {
             Share::Alone => _ = self.held.remove(&**name),
-            _ => _ = self.common.grants.remove(&(Arc::clone(name), token)),
+            _ => _ = self.shared.grants.remove(&(Arc::clone(name), token)),
         }
         self.index.remove_grant(&grant);
-        self.common.items.give_back(token);
+        self.shared.items.end_lease(token);
         self.changed.push(Arc::clone(name));
         true
     }
@@ -452,15 +416,6 @@ impl Locks {
         let ((name, _), waiter) = self.queue.remove(&(Arc::clone(name), ticket))?;
         self.index.remove_waiter(name, ticket, &waiter);
         Some(waiter)
-    }
-
-    /// Ends all waits and grants that live by a session.
-    pub(super) fn end_session(&mut self, now: Now, id: u64, settled: &mut Vec<Settled>) {
-        let (waits, grants) = self.index.of_session(id);
-        if !mutant!(SessionLeavesPlaces) {
-            self.give_up(now, &waits, settled);
-        }
-        grants.iter().for_each(|(token, name)| self.end(now, name, *token, settled));
     }
 
     /// The locks whose holders have changed since the last call.
@@ -473,30 +428,30 @@ impl Locks {
     /// The grants of a lock, the oldest first.
     fn holders<'a>(&'a self, name: &Arc<str>) -> impl Iterator<Item = &'a Grant> + use<'a> {
         let range = (Arc::clone(name), 0)..=(Arc::clone(name), u64::MAX);
-        self.held.get(&**name).into_iter().chain(self.common.grants.range(range).map(|(_, grant)| grant))
+        self.held.get(&**name).into_iter().chain(self.shared.grants.range(range).map(|(_, grant)| grant))
     }
 
     fn grant_of(&self, name: &Arc<str>, token: u64) -> Option<&Grant> {
         let alone = self.held.get(&**name).filter(|grant| grant.token == token);
-        alone.or_else(|| self.common.grants.get(&(Arc::clone(name), token)))
+        alone.or_else(|| self.shared.grants.get(&(Arc::clone(name), token)))
     }
 
     /// The number of all grants.
-    fn grants(&self) -> u64 {
-        self.held.len() + self.common.grants.len()
+    fn grant_count(&self) -> u64 {
+        self.held.len() + self.shared.grants.len()
     }
 
-    /// The grant that a client has already that asks for one.
-    fn own(&self, name: &Arc<str>, asked: &Acquire<'_>) -> Option<&Grant> {
-        let is_own = |grant: &&Grant| *grant.owner == *asked.owner;
-        match asked.by {
+    /// The requesting client's existing grant, if it has one.
+    fn existing_grant(&self, name: &Arc<str>, call: &Acquire<'_>) -> Option<&Grant> {
+        let is_own = |grant: &&Grant| *grant.owner == *call.owner;
+        match call.by {
             By::Name => self.holders(name).find(is_own),
-            By::Client { knows } => knows.and_then(|token| self.grant_of(name, token)).filter(is_own),
+            By::Client { known_token } => known_token.and_then(|token| self.grant_of(name, token)).filter(is_own),
         }
     }
 
     /// The grant, if it belongs to this owner and has this token, if one is given.
-    fn holds(&self, name: &str, owner: &str, token: Option<u64>) -> Result<(Arc<str>, Grant), Refusal> {
+    fn owned_grant(&self, name: &str, owner: &str, token: Option<u64>) -> Result<(Arc<str>, Grant), Refusal> {
         let name: Arc<str> = Arc::from(name);
         let is_own = |grant: &&Grant| *grant.owner == *owner;
         let grant = match token {
@@ -510,37 +465,17 @@ impl Locks {
         Err(Refusal::NotHolder { name, owner: Arc::from(owner), holder })
     }
 
-    /// Whether a lock can be granted with this share, beside its present holders.
-    fn has_room(&self, name: &Arc<str>, share: Share) -> bool {
-        let mut holders = self.holders(name);
-        let fits = holders.next().is_none_or(|first| {
-            let is_alike = first.terms.share == share || mutant!(ReadersBesideWriter);
-            is_alike
-                && match share {
-                    Share::Alone | Share::Together(_) => false,
-                    Share::Holders(most) => (holders.count() as u64) + 1 < most + u64::from(mutant!(OneHolderTooMany)),
-                    Share::Shared | Share::Items => true,
-                }
-        });
-        fits && (share != Share::Items || self.common.items.is_any_free(name))
-    }
-
-    /// The tickets of those who may have a lock now: of the next one in its queue, or of all that get it together.
-    fn next(&self, name: &Arc<str>) -> Vec<u64> {
+    /// The tickets of the waiters that can be granted the lock now: the first waiter, or a barrier's whole group.
+    fn grantable(&self, name: &Arc<str>) -> Vec<u64> {
         let first = self.waiting(name).next().map(|(_, waiter)| waiter.terms.share);
-        let Some(share) = first.filter(|share| self.has_room(name, *share)) else { return Vec::new() };
-        let count = match share {
-            Share::Together(count) if mutant!(BarrierOneShort) => count - 1,
-            Share::Together(count) => count,
-            _ => 1,
-        };
-        let count = usize::try_from(count).unwrap_or(usize::MAX);
+        let Some(share) = first.filter(|share| self.has_capacity(name, *share)) else { return Vec::new() };
+        let count = usize::try_from(group_size(share)).unwrap_or(usize::MAX);
         let alike = self.waiting(name).take(count).filter(|(_, waiter)| waiter.terms.share == share);
         let next: Vec<u64> = alike.map(|(ticket, _)| ticket).collect();
         if next.len() == count { next } else { Vec::new() }
     }
 
-    /// The shares of those who hold a lock or wait for it.
+    /// The modes of a lock's holders and waiters.
     fn shares(&self, name: &Arc<str>) -> impl Iterator<Item = Share> {
         let held = self.holders(name).take(1).map(|grant| grant.terms.share);
         held.chain(self.waiting(name).map(|(_, waiter)| waiter.terms.share))
@@ -551,38 +486,31 @@ impl Locks {
         self.queue.range(range).map(|((_, ticket), waiter)| (*ticket, waiter))
     }
 
-    /// The tickets of an owner that waits for a lock, in order.
-    fn tickets(&self, name: &Arc<str>, owner: &Arc<str>) -> impl Iterator<Item = u64> {
-        self.index.tickets(name, owner)
-    }
-
     /// The ticket of this client's wait for this owner.
     fn ticket_of(&self, name: &Arc<str>, owner: &Arc<str>, client: &str) -> Option<u64> {
-        self.tickets(name, owner).find(|ticket| {
+        self.index.tickets(name, owner).find(|ticket| {
             let waiter = self.queue.get(&(Arc::clone(name), *ticket));
             waiter.and_then(|waiter| waiter.request.as_ref()).is_some_and(|request| &*request.client == client)
         })
     }
 
     /// The position of a request in a queue; 1 is next.
-    pub(super) fn place(&self, name: &str, request: &RequestKey<'_>) -> Option<u64> {
-        let is_it = |waiter: &Waiter| {
-            let asked = waiter.request.as_ref();
-            asked.is_some_and(|asked| *asked.client == *request.client && asked.sequence == request.sequence)
-        };
-        let place = self.waiting(&Arc::from(name)).position(|(_, waiter)| is_it(waiter))?;
-        Some(place as u64 + 1)
+    pub(super) fn queue_position(&self, name: &str, request: &RequestKey<'_>) -> Option<u64> {
+        let is_same = |own: &Request| *own.client == *request.client && own.sequence == request.sequence;
+        let name = Arc::from(name);
+        let index = self.waiting(&name).position(|(_, waiter)| waiter.request.as_ref().is_some_and(is_same))?;
+        Some(index as u64 + 1)
     }
 
     /// All grants, and the queues of locks that no client holds, ordered by lock.
     pub(super) fn list(&self) -> Vec<LockInfo> {
         let held = self.held.iter().map(|(name, _)| name);
-        let names = held.chain(self.common.grants.iter().map(|((name, _), _)| name));
+        let names = held.chain(self.shared.grants.iter().map(|((name, _), _)| name));
         let names: BTreeSet<&Arc<str>> = names.chain(self.queue.iter().map(|((name, _), _)| name)).collect();
         names.into_iter().flat_map(|name| self.rows(name)).collect()
     }
 
-    /// The same for one lock.
+    /// Like [`Locks::list`], for one lock.
     pub(super) fn rows(&self, name: &Arc<str>) -> Vec<LockInfo> {
         let mut rows: Vec<LockInfo> = self.holders(name).map(|grant| LockInfo::of(name, grant)).collect();
         if let (true, Some((_, next))) = (rows.is_empty(), self.waiting(name).next()) {
@@ -616,35 +544,20 @@ impl Locks {
         self.holders(name).filter(|grant| *grant.owner == *owner).count()
     }
 
-    /// Whether a lock or a place in a queue lives by a session.
-    pub(super) fn any_by(&self, id: u64) -> bool {
+    /// Whether a grant or a waiter is bound to this session.
+    pub(super) fn has_session(&self, id: u64) -> bool {
         self.index.has_session(id)
     }
 
-    /// How many locks a session holds.
+    /// The number of locks that a session holds.
     pub(super) fn session_locks(&self, id: u64) -> u64 {
         self.index.session_grants(id)
     }
 
-    /// Rebuilds the indexes, which are not part of a snapshot.
-    pub(super) fn rebuild(&mut self) {
-        self.index = Index::default();
-        for (name, grant) in self.held.iter() {
-            self.index.add_grant(name, grant);
-        }
-        for ((name, _), grant) in self.common.grants.iter().filter(|_| !mutant!(SnapshotForgetsShares)) {
-            self.index.add_grant(name, grant);
-        }
-        for ((name, ticket), waiter) in self.queue.iter() {
-            self.index.add_waiter(name, *ticket, waiter);
-        }
-        self.common.items.rebuild();
-    }
-
     /// The tables, for snapshots.
     pub(super) fn tables(&mut self) -> ([&mut dyn Rows; 2], [&mut dyn Rows; 2]) {
-        let [items] = self.common.items.tables();
-        ([&mut self.held, &mut self.queue], [&mut self.common.grants, items])
+        let [items] = self.shared.items.tables();
+        ([&mut self.held, &mut self.queue], [&mut self.shared.grants, items])
     }
 
     pub(super) fn digest(&self, hash: &mut Xxh64) {
@@ -670,7 +583,7 @@ impl LockInfo {
     }
 }
 
-impl Common {
+impl SharedState {
     pub(super) fn digest(&self, hash: &mut Xxh64) {
         hash.update(&self.grants.sum().to_le_bytes());
         self.items.digest(hash);
@@ -680,5 +593,96 @@ impl Common {
 impl Waiter {
     fn settled(self, name: &Arc<str>, standing: LockStatus) -> Settled {
         Settled { name: Arc::clone(name), owner: self.owner, request: self.request, standing }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A barrier opens for its whole group at once. In any other mode, waiters are granted the lock one by one.
+fn group_size(share: Share) -> u64 {
+    if let Share::Together(count) = share { count - u64::from(mutant!(BarrierOneShort)) } else { 1 }
+}
+
+impl Locks {
+    /// FIFO order: a new request is granted at once only if no client waits. A barrier's participants always queue first.
+    fn may_grant_at_once(&self, name: &Arc<str>, share: Share) -> bool {
+        let is_first = self.waiting(name).next().is_none() || mutant!(QueueOvertaken);
+        is_first && !matches!(share, Share::Together(_)) && self.has_capacity(name, share)
+    }
+
+    /// Mutual exclusion: all holders of a lock have the same mode, and there are no more than that mode allows.
+    fn has_capacity(&self, name: &Arc<str>, share: Share) -> bool {
+        let mut holders = self.holders(name);
+        let fits = holders.next().is_none_or(|first| {
+            let is_alike = first.terms.share == share || mutant!(ReadersBesideWriter);
+            is_alike
+                && match share {
+                    Share::Alone | Share::Together(_) => false,
+                    Share::Holders(most) => (holders.count() as u64) + 1 < most + u64::from(mutant!(OneHolderTooMany)),
+                    Share::Shared | Share::Items => true,
+                }
+        });
+        fits && (share != Share::Items || self.shared.items.has_available(name))
+    }
+
+    /// Fencing: a token is valid only while its grant holds, and only for its own lock if the caller names one.
+    pub(super) fn check(&self, fence: &Fence<'_>) -> Result<(), Refusal> {
+        let holds = self.index.tokens.get(&fence.token);
+        if holds.is_some_and(|name| fence.lock.is_none_or(|lock| lock == &**name)) || mutant!(TokenUnchecked) {
+            return Ok(());
+        }
+        let lock: Option<Arc<str>> = fence.lock.map(Arc::from);
+        let newest = lock.as_ref().and_then(|lock| self.holders(lock).last()).map(|grant| grant.token);
+        Err(Refusal::TokenOld { token: fence.token, lock, newest })
+    }
+
+    /// Stealing a lock invalidates the former holder's token.
+    fn revoke(&mut self, name: &Arc<str>, token: u64) {
+        self.remove_grant(name, token);
+        if mutant!(StolenTokenHolds) {
+            self.index.tokens.insert(token, Arc::clone(name));
+        }
+    }
+
+    /// Ends a grant, whose token is never reused, and grants the lock to the next waiters.
+    fn end(&mut self, now: Now, name: &Arc<str>, token: u64, settled: &mut Vec<Settled>) {
+        if self.remove_grant(name, token) && mutant!(TokenUsedAgain) {
+            self.last_token -= 1;
+        }
+        self.admit(now, name, settled);
+    }
+
+    /// Ends these waits without a grant, and grants the locks to the waiters that they blocked.
+    fn give_up(&mut self, now: Now, waits: &[(u64, Arc<str>)], settled: &mut Vec<Settled>) {
+        for (ticket, name) in waits {
+            settled.extend(self.leave(name, *ticket).map(|waiter| waiter.settled(name, LockStatus::Without)));
+        }
+        if !mutant!(LeaverHoldsUp) {
+            waits.iter().for_each(|(_, name)| self.admit(now, name, settled));
+        }
+    }
+
+    /// Ending a session ends its waits, and then its grants.
+    pub(super) fn end_session(&mut self, now: Now, id: u64, settled: &mut Vec<Settled>) {
+        let (waits, grants) = self.index.of_session(id);
+        if !mutant!(SessionLeavesPlaces) {
+            self.give_up(now, &waits, settled);
+        }
+        grants.iter().for_each(|(token, name)| self.end(now, name, *token, settled));
+    }
+
+    /// The indexes are not part of a snapshot, so a restore rebuilds them from all grants and waiters.
+    pub(super) fn rebuild(&mut self) {
+        self.index = Index::default();
+        for (name, grant) in self.held.iter() {
+            self.index.add_grant(name, grant);
+        }
+        for ((name, _), grant) in self.shared.grants.iter().filter(|_| !mutant!(SnapshotForgetsShares)) {
+            self.index.add_grant(name, grant);
+        }
+        for ((name, ticket), waiter) in self.queue.iter() {
+            self.index.add_waiter(name, *ticket, waiter);
+        }
+        self.shared.items.rebuild();
     }
 }

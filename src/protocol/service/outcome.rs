@@ -10,7 +10,7 @@ use crate::faults::UNKNOWN;
 use crate::method::{Caller, Method, NodeInfo, Plan, method, methods};
 
 methods! {
-    /// The method that is about other calls.
+    /// The method that reports the outcome of other calls.
     CallMethods for NodeInfo: Ask
 }
 
@@ -49,7 +49,7 @@ impl Method for Ask {
     }
 }
 
-/// An outcome that is not known has the fault 102, which `synod.outcome` raises.
+/// An unknown outcome has the fault 102, which `synod.outcome` raises.
 impl From<Outcome> for OutcomeAnswer {
     fn from(outcome: Outcome) -> Self {
         let none = Self { applied: false, answer: None, fault_code: None, fault_string: None, last: None };

@@ -4,14 +4,14 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// The position of an entry in the log, which identifies it: ZooKeeper's transaction id.
+/// The position of an entry in the log, which identifies it: ZooKeeper's transaction ID.
 ///
-/// The counter alone is unique, because the log is contiguous over all epochs.
+/// The log index alone is unique, because the log is contiguous over all epochs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Position {
     /// The round of the ballot that is the entry's epoch.
     pub epoch: u64,
-    /// The slot.
+    /// The log index.
     pub counter: u64,
 }
 

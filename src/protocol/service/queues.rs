@@ -33,11 +33,11 @@ pub struct Item {
     pub value: Value,
     /// How often it was delivered.
     pub deliveries: u64,
-    /// The token of the client that has it.
+    /// The token of the item's lease, if it is leased.
     pub token: Option<u64>,
 }
 
-/// The queue of an item, and the item's id: the counter of the entry that put it.
+/// An item's queue, and its ID: the log index of the entry that added it.
 type ItemKey = (Arc<str>, u64);
 
 /// The items of all queues.
@@ -48,16 +48,16 @@ pub(super) struct Items {
     index: Index,
 }
 
-/// What follows from the table.
+/// Indexes derived from the table.
 #[derive(Debug, Clone, Default)]
 struct Index {
     /// The size of all items.
     bytes: u64,
-    /// How many items each queue has.
+    /// The number of items in each queue.
     counts: OrdMap<Arc<str>, u64>,
-    /// Those that no client has.
+    /// The available items.
     free: OrdSet<ItemKey>,
-    /// The others, by token.
+    /// The leased items, by token.
     taken: OrdMap<u64, ItemKey>,
 }
 
@@ -97,8 +97,8 @@ impl Items {
         Ok(())
     }
 
-    /// Whether a queue has an item that no client has.
-    pub(super) fn is_any_free(&self, name: &Arc<str>) -> bool {
+    /// Whether a queue has an available item.
+    pub(super) fn has_available(&self, name: &Arc<str>) -> bool {
         self.first(name).is_some()
     }
 
@@ -106,46 +106,20 @@ impl Items {
         self.index.free.range((Arc::clone(name), 0)..=(Arc::clone(name), u64::MAX)).next()
     }
 
-    /// Gives the first item that no client has to the one with this token.
-    pub(super) fn take(&mut self, name: &Arc<str>, token: u64) {
-        if let Some(item_key) = self.first(name).cloned() {
-            if mutant!(ItemTakenTwice) {
-                self.index.taken.insert(token, item_key);
-                return;
-            }
-            self.change(item_key, |item| Item { deliveries: item.deliveries + 1, token: Some(token), ..item });
-        }
-    }
-
-    /// Makes the item free that this token has, if it has one.
-    pub(super) fn give_back(&mut self, token: u64) {
-        if let Some(item_key) = self.index.taken.get(&token).cloned()
-            && !mutant!(ItemStaysTaken)
-        {
-            self.change(item_key, |item| Item { token: None, ..item });
-        }
-    }
-
-    /// Removes the item of this queue that this token has. Returns whether there was one.
-    pub(super) fn acknowledge(&mut self, name: &Arc<str>, token: u64) -> bool {
-        let item_key = self.index.taken.get(&token).filter(|(of, _)| of == name).cloned();
-        item_key.is_some_and(|item_key| mutant!(AcknowledgedItemStays) || self.remove(&item_key).is_some())
-    }
-
-    /// The item that this token has, and its id.
+    /// The item leased with this token, and its ID.
     pub(super) fn taken(&self, token: u64) -> Option<(u64, &Item)> {
         let item_key = self.index.taken.get(&token)?;
         Some((item_key.1, self.rows.get(item_key)?))
     }
 
-    /// The items of a queue after the item `after`, with their ids.
+    /// The items of a queue after the item `after`, with their IDs.
     pub(super) fn after(&self, name: &str, after: u64) -> impl Iterator<Item = (u64, &Item)> {
         let name = Arc::from(name);
         let range = (Arc::clone(&name), after.saturating_add(1))..=(name, u64::MAX);
         self.rows.range(range).map(|((_, id), item)| (*id, item))
     }
 
-    /// The queues after this name that have items, and how many.
+    /// The non-empty queues after this name, with their item counts.
     pub(super) fn names(&self, after: &str) -> impl Iterator<Item = (Arc<str>, u64)> {
         let counts = self.index.counts.range::<_, str>((Bound::Excluded(after), Bound::Unbounded));
         counts.map(|(name, count)| (Arc::clone(name), *count))
@@ -181,5 +155,32 @@ impl Items {
 
     pub(super) fn digest(&self, hash: &mut Xxh64) {
         hash.update(&self.rows.sum().to_le_bytes());
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Items {
+    /// An item has one lease at a time: leases the first available item to this token, which makes it unavailable.
+    pub(super) fn take(&mut self, name: &Arc<str>, token: u64) {
+        let Some(item_key) = self.first(name).cloned() else { return };
+        if mutant!(ItemTakenTwice) {
+            self.index.taken.insert(token, item_key);
+        } else {
+            self.change(item_key, |item| Item { deliveries: item.deliveries + 1, token: Some(token), ..item });
+        }
+    }
+
+    /// At-least-once delivery: when a lease ends without an acknowledgement, its item becomes available again.
+    pub(super) fn end_lease(&mut self, token: u64) {
+        if let Some(item_key) = self.index.taken.get(&token).filter(|_| !mutant!(ItemStaysTaken)).cloned() {
+            self.change(item_key, |item| Item { token: None, ..item });
+        }
+    }
+
+    /// An acknowledged item is removed, and never redelivered. Returns whether the token leased an item of this queue.
+    pub(super) fn acknowledge(&mut self, name: &Arc<str>, token: u64) -> bool {
+        let item_key = self.index.taken.get(&token).filter(|(of, _)| of == name).cloned();
+        item_key.is_some_and(|item_key| mutant!(AcknowledgedItemStays) || self.remove(&item_key).is_some())
     }
 }

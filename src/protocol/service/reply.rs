@@ -17,7 +17,7 @@ pub use refusal::{Refusal, Resource};
 
 pub use super::position::Position;
 
-/// The answer to a command. Every node computes the same one, so any of them may answer the client.
+/// The result of a command. Every node computes the same one, so any of them may respond to the client.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Reply {
     /// Only the time has advanced.
@@ -29,7 +29,7 @@ pub enum Reply {
         /// The version of the value.
         version: u64,
     },
-    /// A key does not exist.
+    /// A key was deleted, or did not exist.
     Deleted {
         /// The entry that deleted it, if it existed.
         at: Position,
@@ -38,14 +38,14 @@ pub enum Reply {
     },
     /// The board has changed.
     Board {
-        /// By this entry.
+        /// The entry that changed it.
         at: Position,
         /// The post that was added, modified or deleted.
         id: u64,
     },
     /// A file has changed.
     File {
-        /// By this entry.
+        /// The entry that changed it.
         at: Position,
         /// The change; its `Display` is the message to the client.
         change: FileEvent,
@@ -57,26 +57,26 @@ pub enum Reply {
         /// The caller's status.
         standing: LockStatus,
     },
-    /// A lock or a place in its queue was released, an item of a queue acknowledged, or a session closed.
+    /// A lock or a queue position was released, a queue item acknowledged, or a session closed.
     Released {
-        /// By this entry.
+        /// The entry that did it.
         at: Position,
     },
     /// The command was refused.
     Refused(Refusal),
-    /// The cluster's members have changed. This answer comes from the log, not from the services.
+    /// The cluster's members have changed. This response comes from the log, not from the services.
     Members {
-        /// By this entry.
+        /// The entry that changed them.
         at: Position,
     },
     /// The members have changed, but the new member has not yet confirmed that it knows.
     MemberUnaware {
-        /// By this entry.
+        /// The entry that changed them.
         at: Position,
     },
     /// A key that holds an integer was written.
     Counted {
-        /// By this entry.
+        /// The entry that wrote it.
         at: Position,
         /// The version of the value.
         version: u64,
@@ -85,21 +85,21 @@ pub enum Reply {
     },
     /// The limits of keys and values have changed.
     Limited {
-        /// By this entry.
+        /// The entry that changed them.
         at: Position,
     },
-    /// A session was opened, or an item put into a queue. Its id is the counter of the entry.
+    /// A session was opened, or an item added to a queue. Its ID is the entry's log index.
     Opened {
         /// The entry.
         at: Position,
     },
-    /// A transaction was done.
+    /// A transaction was applied.
     Txn {
-        /// By this entry.
+        /// The entry that applied it.
         at: Position,
         /// Whether all comparisons held.
         succeeded: bool,
-        /// The answers to its operations, in order.
+        /// The results of its operations, in order.
         results: Vec<Self>,
     },
     /// A transaction read a key.
@@ -109,14 +109,14 @@ pub enum Reply {
     },
     /// The keys with a prefix were deleted.
     DeletedPrefix {
-        /// By this entry.
+        /// The entry that deleted them.
         at: Position,
         /// The number of keys.
         count: u64,
     },
 }
 
-/// The result of a write: only what applies is there.
+/// The result of a write. Members that do not apply are absent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[allow(missing_docs, reason = "the members are the interface's, and described with the methods")]
@@ -146,19 +146,20 @@ pub struct Wrote {
 /// An owner's status regarding a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum LockStatus {
-    /// It holds the lock.
+    /// The owner holds the lock.
     Held {
         /// The fencing token: greater than that of every earlier grant of any lock.
         token: u64,
         /// When the grant ends, in log time, unless renewed.
         expires_ms: u64,
     },
-    /// It waits in the queue. When the wait ends, a [`Notice`] reports it, and the answer kept for the request changes.
+    /// The owner waits in the queue. When the wait ends, a [`Notice`] reports it, and the request's cached reply
+    /// changes.
     Queued {
         /// Its position: 1 is next.
         position: u64,
     },
-    /// Another owner holds the lock, and this one does not wait, or no longer.
+    /// The owner neither holds the lock nor waits for it.
     Without,
 }
 
@@ -178,62 +179,62 @@ pub enum Notice {
         /// The lock.
         name: Arc<str>,
     },
-    /// An owner's wait for a lock has ended. Another client's entry caused this, so the notice is the only way to tell
-    /// the owner.
+    /// An owner's wait for a lock has ended. Another client's entry caused this, so only the notice can inform the
+    /// owner.
     Lock {
         /// The lock.
         name: Arc<str>,
         /// The owner.
         owner: Arc<str>,
-        /// The outcome: held, or without.
+        /// The outcome: `Held` or `Without`.
         standing: LockStatus,
     },
 }
 
-/// The outcome of a request id.
+/// The outcome of a request ID.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// The call was applied; a refusal counts too.
     Applied {
         /// The entry.
         at: Position,
-        /// The answer.
+        /// The reply.
         reply: Reply,
     },
-    /// A later call of the same client was applied, and only the last answer is kept. This call may have been applied
+    /// A later call of the same client was applied, and only the last reply is cached. This call may have been applied
     /// before; it will not be applied any more.
     Superseded {
         /// The latest applied call.
         last: u64,
     },
-    /// Not applied by this node so far; it may be on its way.
+    /// Not applied by this node so far; it may still be in flight.
     NotApplied {
         /// The latest applied call of this client; `None` if none is known.
         last: Option<u64>,
     },
-    /// The call was applied and not refused. Its answer is not kept, because the client has made later calls.
+    /// The call was applied and not refused. Its reply is no longer cached, because the client has made later calls.
     AppliedEarlier {
         /// The latest applied call.
         last: u64,
     },
     /// Unknown: the client's record was evicted. The call will not be applied any more.
     Evicted,
-    /// Unknown: nothing is known of this client, and the cluster has forgotten some clients altogether.
+    /// Unknown: there is no record of this client, and the cluster has dropped some tombstones.
     Untracked,
 }
 
 impl Reply {
-    /// Encodes the answer for the node that took the call.
+    /// Encodes the reply for the node that received the call.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         // Appending to a vector cannot fail; see `Command::encode`.
         postcard::to_stdvec(self).unwrap_or_default()
     }
 
-    /// Decodes an answer from [`Reply::encode`].
+    /// Decodes a reply from [`Reply::encode`].
     ///
     /// # Errors
-    /// The bytes are no valid answer.
+    /// The bytes are not a valid reply.
     pub fn decode(bytes: &[u8]) -> Result<Self, postcard::Error> {
         match postcard::take_from_bytes(bytes)? {
             (reply, []) => Ok(reply),
@@ -248,7 +249,7 @@ impl Reply {
         Some(Position { epoch: wrote.epoch, counter: wrote.counter })
     }
 
-    /// What a write returns to its client.
+    /// Converts the reply to a write's result for the client.
     pub(crate) fn wrote(self) -> Result<Wrote, Fault> {
         let wrote = |at: Position| Wrote { epoch: at.epoch, counter: at.counter, ..Wrote::default() };
         Ok(match self {
@@ -272,7 +273,7 @@ impl Reply {
         })
     }
 
-    /// The memory that it takes to keep the answer.
+    /// The size of the reply in the cache.
     pub(super) fn bytes(&self) -> u64 {
         /// The charge for each result of a transaction, without its strings. It is part of the state hash and decides
         /// what is evicted, so it must never change.

@@ -17,11 +17,11 @@ use synod_xmlrpc::Fault;
 
 use crate::faults::BAD_OPTION;
 
-/// Separates the name of the credentials from the client's name. XML does not allow this character, so no client can
-/// send it, and an id without credentials never looks like one with them.
-pub(super) const OF_CALLER: char = '\u{ffff}';
+/// Separates the user name from the client's name. XML does not allow this character, so no client can send it, and an
+/// unscoped ID never looks like a scoped one.
+pub(super) const USER_SEPARATOR: char = '\u{ffff}';
 
-/// A client's id for one of its calls. A client numbers its calls in ascending order, and makes one at a time; a call
+/// A client's ID for one of its calls. A client numbers its calls in ascending order, and makes one at a time; a call
 /// repeated with the same number is applied once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RequestKey<'a> {
@@ -31,20 +31,20 @@ pub struct RequestKey<'a> {
     pub sequence: u64,
 }
 
-/// A request id with the name of the caller's credentials.
+/// Scopes a request ID by the caller's user name.
 pub(super) fn caller_key(caller: Option<&str>, request: &str) -> String {
-    caller.map_or_else(|| request.to_owned(), |caller| format!("{caller}{OF_CALLER}{request}"))
+    caller.map_or_else(|| request.to_owned(), |caller| format!("{caller}{USER_SEPARATOR}{request}"))
 }
 
-/// A client's name without the name of its credentials; `None` if it has none.
+/// A scoped client name without its user name; `None` if it is not scoped.
 pub(super) fn unscoped(client: &str) -> Option<&str> {
-    client.split_once(OF_CALLER).map(|(_, client)| client)
+    client.split_once(USER_SEPARATOR).map(|(_, client)| client)
 }
 
 /// Parses `client/sequence`.
 pub(super) fn request_key(text: &str) -> Result<RequestKey<'_>, Fault> {
     text.rsplit_once('/')
-        .filter(|(client, _)| !client.is_empty() && !client.ends_with(OF_CALLER))
+        .filter(|(client, _)| !client.is_empty() && !client.ends_with(USER_SEPARATOR))
         .and_then(|(client, sequence)| Some(RequestKey { client, sequence: sequence.parse().ok()? }))
         .ok_or_else(|| {
             BAD_OPTION.fault(
@@ -60,24 +60,20 @@ mod tests {
 
     use super::*;
 
-    fn kept(name: Option<&str>, id: &str) -> String {
-        caller_key(name, id)
-    }
-
     #[test]
-    fn an_id_is_its_callers_own() {
-        assert_eq!(kept(None, "me/17"), "me/17", "nothing changes where nobody has a name");
+    fn request_ids_are_scoped_by_user() {
+        assert_eq!(caller_key(None, "me/17"), "me/17", "an unauthenticated ID is unchanged");
         let mut seen = BTreeSet::new();
         for caller in [None, Some("alice"), Some("bob"), Some("alice-me"), Some("al")] {
             for client in ["me", "ice-me", "alice", "bob/me"] {
-                let written = kept(caller, &format!("{client}/17"));
+                let written = caller_key(caller, &format!("{client}/17"));
                 let RequestKey { client: name, sequence } = request_key(&written).unwrap();
                 assert_eq!(sequence, 17);
                 assert!(seen.insert(name.to_owned()), "{caller:?}'s {client} is somebody else, too");
             }
         }
         for wrong in ["", "/", "/17", "17", "me/x"] {
-            let written = kept(Some("alice"), wrong);
+            let written = caller_key(Some("alice"), wrong);
             assert_eq!(request_key(&written).unwrap_err().code, BAD_OPTION.code, "{wrong}");
         }
     }
@@ -97,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_request_id_is_a_bad_option() {
+    fn malformed_request_id_is_a_bad_option() {
         for text in ["", "/", "a", "a/", "/1", "a/-1", "a/1.0", "a/ 1", "a/x", "a/18446744073709551616", "17"] {
             let fault = request_key(text).unwrap_err();
             assert_eq!(fault.code, BAD_OPTION.code, "{text}");

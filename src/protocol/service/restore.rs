@@ -13,10 +13,10 @@ use super::learners::Learners;
 use super::locks::Now;
 
 /// More numbers than a cluster hands out per millisecond, on average.
-const PER_MS: u64 = 250;
-/// What is skipped at least. It covers a clock that is an hour behind the one that dated the backup.
-const LEAST: u64 = 1_000_000_000;
-/// Session IDs must fit into 48 bits. At [`PER_MS`] this is reached after 33 years.
+const NUMBERS_PER_MS: u64 = 250;
+/// The minimum skip. It covers a clock that is an hour behind the one that dated the backup.
+const MIN_SKIP: u64 = 1_000_000_000;
+/// Session IDs must fit into 48 bits. At [`NUMBERS_PER_MS`] this is reached after 33 years.
 const HIGHEST: u64 = (1 << 48) - (1 << 44);
 
 /// The time at which the number is 0: 2026-01-01, in milliseconds since 1970.
@@ -32,21 +32,21 @@ impl Services {
     #[must_use]
     pub fn highest_number(&self) -> u64 {
         let state = &*self.state;
-        // A post takes an entry, or is one of several in a transaction.
+        // Post IDs can outrun the log index, because a transaction may add several posts.
         state.applied.counter.max(state.kv.highest_version()).max(state.locks.last_token).max(state.board.last_id)
     }
 
-    /// A number that no cluster with this state, of this age, has reached by a time in milliseconds since 1970.
+    /// A number that no cluster with this state, `age_ms` ago, can have reached by `now_ms` (milliseconds since 1970).
     #[doc(hidden)]
     #[must_use]
     pub fn unreached_number(&self, age_ms: u64, now_ms: u64) -> u64 {
         let (highest, by_clock) =
-            (self.highest_number(), now_ms.saturating_sub(ORIGIN_MS).saturating_mul(PER_MS).min(HIGHEST));
-        if by_clock > highest.max(LEAST) {
+            (self.highest_number(), now_ms.saturating_sub(ORIGIN_MS).saturating_mul(NUMBERS_PER_MS).min(HIGHEST));
+        if by_clock > highest.max(MIN_SKIP) {
             return by_clock;
         }
-        // This clock is behind the one of an earlier restore.
-        highest + LEAST + age_ms.saturating_mul(PER_MS).min(HIGHEST.saturating_sub(highest + LEAST))
+        // The wall clock is behind the clock of an earlier restore.
+        highest + MIN_SKIP + age_ms.saturating_mul(NUMBERS_PER_MS).min(HIGHEST.saturating_sub(highest + MIN_SKIP))
     }
 
     /// Like [`Services::start_new_cluster_at`], for a backup of this age and without a clock.
@@ -55,28 +55,35 @@ impl Services {
         self.start_new_cluster_at(self.unreached_number(age_ms, 0));
     }
 
-    /// Ends all grants and waits, forgets the learners and acceptors, and skips the counters to a number.
+    /// Ends all grants and waits, clears the learners and acceptors, and skips all sequences to `number`.
     #[doc(hidden)]
     pub fn start_new_cluster_at(&mut self, number: u64) {
-        self.raise(VERSION);
-        self.state.later.learners = Learners::default();
-        self.state.later.acceptors = Acceptors::default();
-        self.state.later.sessions.clear_marks();
+        self.raise_version(VERSION);
+        self.state.ext.learners = Learners::default();
+        self.state.ext.acceptors = Acceptors::default();
+        self.state.ext.sessions.clear_marks();
         let mut settled = Vec::new();
         self.state.locks.expire(Now { time_ms: u64::MAX, ..self.now() }, u64::MAX, &mut settled);
         self.settle(&mut settled, &mut Vec::new());
-        if mutant!(RestoreReusesNumbers) {
-            return;
-        }
-        let before = number.max(self.highest_number() + 1);
-        let state = &mut *self.state;
-        let after = state.applied.counter;
-        (state.applied.counter, state.locks.last_token, state.board.last_id) = (before, before, before);
-        state.kv.gaps.push(Gap { after, before });
+        self.skip_to(number);
     }
 
-    /// The first counter after a gap that contains this one, if a restore has skipped it.
+    /// If a restore has skipped this revision, the first revision after the gap.
     pub(crate) fn skipped(&self, counter: u64) -> Option<u64> {
         self.state.kv.gaps.iter().find(|gap| gap.after < counter && counter < gap.before).map(|gap| gap.before)
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Services {
+    /// A restored cluster reuses no number that the old cluster may have issued: all sequences skip to `number`.
+    fn skip_to(&mut self, number: u64) {
+        let (after, before) = (self.state.applied.counter, number.max(self.highest_number() + 1));
+        if !mutant!(RestoreReusesNumbers) {
+            let state = &mut *self.state;
+            (state.applied.counter, state.locks.last_token, state.board.last_id) = (before, before, before);
+            state.kv.gaps.push(Gap { after, before });
+        }
     }
 }

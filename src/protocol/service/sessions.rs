@@ -32,29 +32,29 @@ pub(crate) mod tests;
 /// A session.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Session {
-    /// A name for people.
+    /// A display name.
     pub name: Option<Arc<str>>,
-    /// The name of the credentials that it belongs to, if callers have credentials.
+    /// The user that owns the session, if callers have credentials.
     caller: Option<Arc<str>>,
-    /// How long it lives after a call that names it.
+    /// The TTL, which restarts with each call that names the session.
     pub ttl_ms: u64,
 }
 
 /// The sessions that one call renews.
 ///
-/// Between nodes one is a number, as in earlier versions. Those refuse a list, and so never confirm a renewal that they have
-/// not made.
+/// Between nodes a single session is sent as a number, as in earlier versions. Those versions refuse a list, and so
+/// never confirm a renewal that they have not made.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum SessionIds {
-    /// That of `session.renew`.
+    /// The session of `session.renew`.
     One(u64),
-    /// Those of `session.renew_all`.
+    /// The sessions of `session.renew_all`.
     Many(Arc<[u64]>),
 }
 
 impl SessionIds {
-    /// The ids.
+    /// The IDs.
     #[must_use]
     pub fn as_slice(&self) -> &[u64] {
         match self {
@@ -67,11 +67,11 @@ impl SessionIds {
 /// A session in a list.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SessionInfo {
-    /// Its id.
+    /// Its ID.
     pub id: u64,
-    /// What is known of it.
+    /// The session.
     pub session: Session,
-    /// How many keys live by it.
+    /// The number of keys bound to it.
     pub keys: u64,
     /// How many locks it holds.
     pub locks: u64,
@@ -86,12 +86,12 @@ pub(crate) struct Sessions {
     pub(super) idle: Idle,
 }
 
-/// Since when sessions are idle: since the first mark after the entry that opened or last renewed them.
+/// The idle marks. A session is idle from the first mark after the entry that opened or last renewed it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Idle {
     /// The log time of each mark, by its entry.
     marks: Table<u64, u64>,
-    /// The entry that last ended the idleness of each session.
+    /// The log index of each session's last logged renewal.
     renewals: Table<u64, u64>,
 }
 
@@ -130,7 +130,7 @@ impl Sessions {
         self.idle.marks.range((Bound::Excluded(renewed), Bound::Unbounded)).next().map(|(_, time_ms)| *time_ms)
     }
 
-    /// Marks all sessions as idle that are not yet, and drops marks that no session can outlive.
+    /// Marks all active sessions as idle, and drops marks that no session can outlive.
     pub(super) fn mark_idle(&mut self, now: Now, limits: &Limits) {
         self.idle.marks.insert(now.at.counter, now.time_ms);
         while let Some((&counter, &time_ms)) = self.idle.marks.first()
@@ -140,7 +140,7 @@ impl Sessions {
         }
     }
 
-    /// An entry renews a session.
+    /// Records that the entry `at` renews a session.
     pub(super) fn renewed(&mut self, id: u64, at: Position) {
         if self.idle_since(id).is_some() && self.open.get(&id).is_some() {
             self.idle.renewals.insert(id, at.counter);
@@ -152,15 +152,15 @@ impl Sessions {
         self.idle = Idle::default();
     }
 
-    /// Until when a key lives that is written now.
-    pub(super) fn life(&self, lease: &Lease<'_>, time_ms: u64) -> Result<Lifetime, Refusal> {
+    /// The lifetime of a key that is written at `time_ms` with this lease.
+    pub(super) fn lifetime(&self, lease: &Lease<'_>, time_ms: u64) -> Result<Lifetime, Refusal> {
         match lease {
             Lease::Time(ttl_ms) => Ok(Lifetime::Until(time_ms.saturating_add(*ttl_ms))),
             Lease::Session(key) => self.of(key).map(|_| Lifetime::Session(key.id)),
         }
     }
 
-    /// How long a lock is held that is granted now.
+    /// The lifetime of a grant with this lease.
     pub(super) fn span(&self, lease: &Lease<'_>) -> Result<Span, Refusal> {
         match lease {
             Lease::Time(ttl_ms) => Ok(Span::Time(*ttl_ms)),
@@ -168,12 +168,12 @@ impl Sessions {
         }
     }
 
-    /// How long a session lives after a call that names it; 0 if there is none.
+    /// A session's TTL; 0 if it is not open.
     pub(super) fn ttl_ms(&self, id: u64) -> u64 {
         self.open.get(&id).map_or(0, |session| session.ttl_ms)
     }
 
-    /// The sessions after this one, by id.
+    /// The sessions with higher IDs, in order.
     pub(crate) fn after(&self, id: u64) -> impl Iterator<Item = (u64, &Session)> {
         self.open.range((Bound::Excluded(id), Bound::Unbounded)).map(|(id, session)| (*id, session))
     }

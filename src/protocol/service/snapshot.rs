@@ -33,25 +33,25 @@ use super::kv::expiry::Lifetimes;
 use super::kv::history::History;
 use super::kv::limits::KvLimits;
 use super::limits::Limits;
-use super::locks::Common;
+use super::locks::SharedState;
 use super::sessions::Idle;
 use super::table::{REMOVED, Rows};
-use super::{Later, Services, State};
+use super::{Extensions, Services, State};
 
-/// The first bytes of a state that is one text: its type and version.
+/// The first bytes of a single-string snapshot: its type and version.
 const MAGIC: [u8; 4] = *b"SYS\x01";
 
 /// The tag of a part of the head. Tables that later versions add have the numbers after it.
 const HEAD: u8 = 7;
 /// The tag of sessions.
 const SESSIONS: u8 = 8;
-/// The tag of the lives of keys.
+/// The tag of key lifetimes.
 const LIFETIMES: u8 = 9;
-/// The tag of the grants of locks that several hold.
+/// The tag of the grants of non-exclusive locks.
 const GRANTS: u8 = 10;
 /// The tag of the items of queues.
 const ITEMS: u8 = 11;
-/// The tag of the changes of keys.
+/// The tag of the key history.
 const HISTORY: u8 = 16;
 /// The tag of the idle marks of sessions.
 const MARKS: u8 = 17;
@@ -61,50 +61,45 @@ const RENEWALS: u8 = 18;
 const RUNS: u8 = 19;
 /// The tag of the tombstones of clients.
 const TOMBSTONES: u8 = 20;
-/// The first version of commands that adds parts to the state. Version 2 changed only the limits of keys and values.
+/// The first command version that adds parts to the state. Version 2 changed only the limits of keys and values.
 const WITH_PARTS: u8 = 3;
-/// The first one with locks that several hold.
-const WITH_COMMON: u8 = 4;
-/// The size of these parts in a file.
+/// The first command version with non-exclusive locks.
+const WITH_SHARED: u8 = 4;
+/// The size of the parts in which a file stores the head.
 const HEAD_BYTES: usize = 64 << 10;
 
-/// What stands behind the rest of the state: the limits of keys and values, and what later versions have added. In their
-/// usual form they take no bytes, so that earlier programs can read the state; they refuse any other one.
+/// The data encoded after the rest of the state: the limits of keys and values, and the additions of later versions.
+/// With default values it is empty, so that earlier releases can read the state; they refuse any other trailer.
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Trailer<'a> {
-    Nothing,
+    Empty,
     Limits(KvLimits),
     Version(KvLimits, u8),
     Parts(KvLimits, Parts<'a>),
-    Common(KvLimits, Parts<'a>, &'a Common),
-    V6(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a EvictedRequests, &'a [Gap])),
-    V7(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a EvictedRequests, &'a [Gap]), &'a Acceptors),
-    InstanceLimit(KvLimits, Parts<'a>, &'a Common, (&'a Idle, &'a EvictedRequests, &'a [Gap]), &'a Acceptors, u64),
-    V9(
-        KvLimits,
-        Parts<'a>,
-        &'a Common,
-        (&'a Idle, &'a EvictedRequests, &'a [Gap]),
-        &'a Acceptors,
-        Option<u64>,
-        &'a InstancePolicy,
-    ),
+    Shared(KvLimits, Parts<'a>, &'a SharedState),
+    V6(KvLimits, Parts<'a>, &'a SharedState, V6Parts<'a>),
+    V7(KvLimits, Parts<'a>, &'a SharedState, V6Parts<'a>, &'a Acceptors),
+    InstanceLimit(KvLimits, Parts<'a>, &'a SharedState, V6Parts<'a>, &'a Acceptors, u64),
+    V9(KvLimits, Parts<'a>, &'a SharedState, V6Parts<'a>, &'a Acceptors, Option<u64>, &'a InstancePolicy),
 }
 
-/// What version 3 of the commands has added.
-type Parts<'a> = (&'a Later, &'a Lifetimes, &'a History);
+/// The state that command version 3 added.
+type Parts<'a> = (&'a Extensions, &'a Lifetimes, &'a History);
+
+/// The state that command version 6 added.
+type V6Parts<'a> = (&'a Idle, &'a EvictedRequests, &'a [Gap]);
 
 /// Why a snapshot cannot be restored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RestoreError {
-    /// It is no snapshot of this version.
+    /// The bytes are not a snapshot of a supported version.
     #[error("not a snapshot, or an unsupported snapshot version")]
     Version,
-    /// It is incomplete, or has invalid content.
+    /// The snapshot is truncated, or cannot be decoded.
     #[error("cannot decode snapshot: {0}")]
     Content(#[from] postcard::Error),
-    /// It can be decoded, but its content has changed.
+    /// The snapshot can be decoded, but its state hash does not match.
     #[error("corrupt snapshot: expected state hash {expected:016x}, got {found:016x}")]
     Damaged {
         /// The hash of the decoded state.
@@ -114,36 +109,36 @@ pub enum RestoreError {
     },
 }
 
-/// Some of a state's rows.
+/// One page of a state transfer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
     /// The rows.
     pub rows: Vec<u8>,
-    /// Where the next page begins; `None` after the last.
+    /// The cursor of the next page; `None` after the last.
     pub next: Option<Vec<u8>>,
 }
 
 impl State {
-    fn behind(&self) -> Trailer<'_> {
-        match (self.later.version, self.kv.unusual_limits()) {
-            (0, None) => Trailer::Nothing,
+    fn trailer(&self) -> Trailer<'_> {
+        match (self.ext.version, self.kv.custom_limits()) {
+            (0, None) => Trailer::Empty,
             (0, Some(limits)) => Trailer::Limits(limits),
             (version @ ..WITH_PARTS, _) => Trailer::Version(self.kv.usage().limits, version),
             (version, _) => {
-                let (limits, parts) = (self.kv.usage().limits, (&self.later, &self.kv.lifetimes, &self.kv.history));
-                let added = (&self.later.sessions.idle, &self.answers.earlier, &self.kv.gaps[..]);
+                let (limits, parts) = (self.kv.usage().limits, (&self.ext, &self.kv.lifetimes, &self.kv.history));
+                let added = (&self.ext.sessions.idle, &self.dedup.evicted, &self.kv.gaps[..]);
                 match version {
-                    ..WITH_COMMON => Trailer::Parts(limits, parts),
-                    WITH_COMMON..V6 => Trailer::Common(limits, parts, &self.locks.common),
-                    V6 => Trailer::V6(limits, parts, &self.locks.common, added),
+                    ..WITH_SHARED => Trailer::Parts(limits, parts),
+                    WITH_SHARED..V6 => Trailer::Shared(limits, parts, &self.locks.shared),
+                    V6 => Trailer::V6(limits, parts, &self.locks.shared, added),
                     V7.. => {
-                        let (common, acceptors) = (&self.locks.common, &self.later.acceptors);
-                        match self.later.instance_limit {
+                        let (shared, acceptors) = (&self.locks.shared, &self.ext.acceptors);
+                        match self.ext.instance_limit {
                             limit if version >= V9 => {
-                                Trailer::V9(limits, parts, common, added, acceptors, limit, &self.later.instances)
+                                Trailer::V9(limits, parts, shared, added, acceptors, limit, &self.ext.instances)
                             }
-                            None => Trailer::V7(limits, parts, common, added, acceptors),
-                            Some(limit) => Trailer::InstanceLimit(limits, parts, common, added, acceptors, limit),
+                            None => Trailer::V7(limits, parts, shared, added, acceptors),
+                            Some(limit) => Trailer::InstanceLimit(limits, parts, shared, added, acceptors, limit),
                         }
                     }
                 }
@@ -153,12 +148,12 @@ impl State {
 
     /// All tables with their tags.
     fn tables(&mut self) -> Vec<(u8, &mut dyn Rows)> {
-        let Self { kv, board, files, locks, answers, later, .. } = self;
+        let Self { kv, board, files, locks, dedup, ext, .. } = self;
         let ([kv, lifetimes, history], [board], [files, lines]) = (kv.tables(), board.tables(), files.tables());
-        let (([held, queue], [grants, items]), [clients, runs, tombstones]) = (locks.tables(), answers.tables());
-        let [sessions, marks, renewals] = later.sessions.tables();
+        let (([held, queue], [grants, items]), [clients, runs, tombstones]) = (locks.tables(), dedup.tables());
+        let [sessions, marks, renewals] = ext.sessions.tables();
         let first: [&mut dyn Rows; HEAD as usize] = [kv, board, files, lines, held, queue, clients];
-        let later: [(u8, &mut dyn Rows); 9] = [
+        let added: [(u8, &mut dyn Rows); 9] = [
             (SESSIONS, sessions),
             (LIFETIMES, lifetimes),
             (HISTORY, history),
@@ -169,7 +164,7 @@ impl State {
             (RUNS, runs),
             (TOMBSTONES, tombstones),
         ];
-        (0..).zip(first).chain(later).collect()
+        (0..).zip(first).chain(added).collect()
     }
 }
 
@@ -193,7 +188,7 @@ impl Services {
     /// platform and in every build of the same version.
     #[must_use]
     pub fn state_hash(&self) -> u64 {
-        let State { applied, time_ms, kv, board, files, locks, answers, later } = &*self.state;
+        let State { applied, time_ms, kv, board, files, locks, dedup, ext } = &*self.state;
         let mut hash = Xxh64::new(0);
         for part in [applied.epoch, applied.counter, *time_ms] {
             hash.update(&part.to_le_bytes());
@@ -202,31 +197,31 @@ impl Services {
         board.digest(&mut hash);
         files.digest(&mut hash);
         locks.digest(&mut hash);
-        answers.digest(&mut hash);
-        if later.version > 0 {
-            hash.update(&[later.version]);
+        dedup.digest(&mut hash);
+        if ext.version > 0 {
+            hash.update(&[ext.version]);
         }
-        if later.version >= WITH_PARTS {
-            later.learners.digest(&mut hash);
-            later.sessions.digest(&mut hash);
+        if ext.version >= WITH_PARTS {
+            ext.learners.digest(&mut hash);
+            ext.sessions.digest(&mut hash);
             kv.lifetimes.digest(&mut hash);
             kv.history.digest(&mut hash);
         }
-        if later.version >= WITH_COMMON {
-            locks.common.digest(&mut hash);
+        if ext.version >= WITH_SHARED {
+            locks.shared.digest(&mut hash);
         }
-        if later.version >= V6 {
-            later.sessions.idle.digest(&mut hash);
-            answers.earlier.digest(&mut hash);
+        if ext.version >= V6 {
+            ext.sessions.idle.digest(&mut hash);
+            dedup.evicted.digest(&mut hash);
             kv.gaps.iter().flat_map(|gap| [gap.after, gap.before]).for_each(|end| hash.update(&end.to_le_bytes()));
         }
-        if later.version >= V7 {
-            later.acceptors.digest(&mut hash);
+        if ext.version >= V7 {
+            ext.acceptors.digest(&mut hash);
         }
-        if later.version >= V9 {
-            later.instances.digest(&mut hash);
+        if ext.version >= V9 {
+            ext.instances.digest(&mut hash);
         }
-        if let Some(limit) = later.instance_limit {
+        if let Some(limit) = ext.instance_limit {
             hash.update(&limit.to_le_bytes());
         }
         hash.digest()
@@ -238,50 +233,50 @@ impl Services {
         self.state.kv.len()
     }
 
-    /// Whether this is only a part of a state, whose other rows are still to come: a whole one is that after an entry.
+    /// Whether this is a partial state that still lacks rows. A complete state has applied at least one entry.
     #[must_use]
     pub const fn is_part(&self) -> bool {
         self.state.applied.counter == 0
     }
 
-    /// Everything but the rows of the tables, after the state hash.
+    /// Encodes the head: the state hash, then everything but the tables' rows.
     fn head(&self) -> Vec<u8> {
         let mut rest = self.state.clone();
         rest.tables().into_iter().for_each(|(_, table)| table.clear());
         let mut head = self.state_hash().to_le_bytes().to_vec();
-        encode(&(&rest, rest.behind()), &mut head);
+        encode(&(&rest, rest.trailer()), &mut head);
         head
     }
 
-    /// Writes what differs from an earlier state, whose file ends at `place`. Returns the new end.
+    /// Appends the difference from an earlier state, whose file ends at `file_position`. Returns the new end.
     ///
     /// # Errors
     /// The file cannot be written.
     pub fn write(&self, earlier: &Self, file_position: FilePosition, to: &mut dyn Write) -> io::Result<FilePosition> {
         let (mut new, mut old) = (self.state.clone(), earlier.state.clone());
-        let mut pieces = ChunkWriter::after(file_position, to);
+        let mut writer = ChunkWriter::after(file_position, to);
         for ((tag, new), (_, old)) in new.tables().into_iter().zip(old.tables()) {
-            new.changes(old, tag, &mut pieces)?;
+            new.changes(old, tag, &mut writer)?;
         }
         for (number, part) in self.head().chunks(HEAD_BYTES).enumerate() {
-            pieces.add(HEAD, &(number * HEAD_BYTES, Bytes::new(part)))?;
+            writer.add(HEAD, &(number * HEAD_BYTES, Bytes::new(part)))?;
         }
-        pieces.finish()
+        writer.finish()
     }
 
-    /// Reads the state whose file ends at `place`, whatever follows there.
+    /// Reads the state whose file ends at `file_position`, ignoring any later bytes.
     ///
     /// # Errors
-    /// `UnexpectedEof` or `InvalidData` if the file is not what was written; otherwise it cannot be read.
+    /// `UnexpectedEof` or `InvalidData` if the file is truncated or corrupt; otherwise the reader's error.
     pub fn read(from: impl Read, file_position: FilePosition) -> io::Result<Self> {
         let mut builder = Builder::default();
-        let damaged = |error| io::Error::new(ErrorKind::InvalidData, error);
-        chunks::read(from, FilePosition::default(), file_position, |rows| builder.add(rows).map_err(damaged))?;
-        builder.finish().map_err(damaged)
+        let corrupt = |error| io::Error::new(ErrorKind::InvalidData, error);
+        chunks::read(from, FilePosition::default(), file_position, |rows| builder.add(rows).map_err(corrupt))?;
+        builder.finish().map_err(corrupt)
     }
 
-    /// The rows from a place on: where an earlier page ended, or the beginning if `from` is empty. They have `most` bytes, and
-    /// more only by the last one. `None` if there is no such place.
+    /// The page at the cursor `from`, which is empty for the first page. Only its last row may exceed `most` bytes.
+    /// `None` if the cursor is invalid.
     #[must_use]
     pub fn page(&self, from: &[u8], most: usize) -> Option<Page> {
         let (first, mut after) = from.split_first().map_or((0, from), |(tag, after)| (*tag, after));
@@ -309,22 +304,22 @@ impl Services {
         Some(Page { rows, next: (end < head.len()).then_some(next) })
     }
 
-    /// Encodes the whole state as one text, for a node of an earlier version. This takes time in proportion to its size.
+    /// Encodes the whole state as one byte string, for a node of an earlier version. This takes time linear in its
+    /// size.
     ///
     /// The bytes begin with a version and the state hash, little-endian; the rest is postcard. Equal states have equal
     /// bytes. The function first computes the length and then writes into a buffer of that size: a growing vector that
-    /// is copied at the end would need up to three times the memory.
+    /// is copied at the end would triple the memory use at worst.
     #[must_use]
     pub fn snapshot(&self) -> Arc<[u8]> {
         let hash = self.state_hash().to_le_bytes();
         let head = [&MAGIC[..], &hash].concat();
-        let state = (&self.state, self.state.behind());
+        let state = (&self.state, self.state.trailer());
         let write = || {
             let size = postcard::serialize_with_flavor(&state, Size::default())?;
             let mut bytes: Arc<[u8]> = iter::repeat_n(0, head.len() + size).collect();
-            let check_limit =
-                Arc::get_mut(&mut bytes).and_then(|check_limit| check_limit.split_at_mut_checked(head.len()));
-            if let Some((start, rest)) = check_limit {
+            let buffer = Arc::get_mut(&mut bytes).and_then(|buffer| buffer.split_at_mut_checked(head.len()));
+            if let Some((start, rest)) = buffer {
                 start.copy_from_slice(&head);
                 postcard::to_slice(&state, rest)?;
             }
@@ -337,15 +332,15 @@ impl Services {
     /// Restores the state from [`Services::snapshot`].
     ///
     /// # Errors
-    /// The bytes are no snapshot of this version, or are damaged.
+    /// The bytes are not a snapshot of a supported version, or are corrupt.
     pub fn restore(bytes: &[u8]) -> Result<Self, RestoreError> {
         Self::restore_with_limits(bytes, Limits::default())
     }
 
-    /// The same with other limits than the default; for tests.
+    /// Like [`Services::restore`], with other limits than the default; for tests.
     ///
     /// # Errors
-    /// The bytes are no snapshot of this version, or are damaged.
+    /// The bytes are not a snapshot of a supported version, or are corrupt.
     pub fn restore_with_limits(bytes: &[u8], limits: Limits) -> Result<Self, RestoreError> {
         Self::decode(bytes.strip_prefix(&MAGIC).ok_or(RestoreError::Version)?, None, limits)
     }
@@ -353,39 +348,40 @@ impl Services {
     /// Decodes the state after its hash. If the bytes are only the head, the tables are in `rows`.
     fn decode(bytes: &[u8], rows: Option<&State>, limits: Limits) -> Result<Self, RestoreError> {
         let (expected, rest) = bytes.split_first_chunk().ok_or(postcard::Error::DeserializeUnexpectedEnd)?;
-        let (mut state, behind): (State, _) = postcard::take_from_bytes(rest)?;
-        if !behind.is_empty() {
-            let (limits, behind) = postcard::take_from_bytes(behind)?;
+        let (mut state, trailer): (State, _) = postcard::take_from_bytes(rest)?;
+        if !trailer.is_empty() {
+            let (limits, trailer) = postcard::take_from_bytes(trailer)?;
             state.kv.limits = limits;
-            // The first byte of the later parts is their version, which says whether this program can read the others.
-            if behind.first().is_some_and(|version| !(2..=VERSION).contains(version)) {
+            // The first byte of the later parts is their version, which determines whether this release can decode the
+            // rest.
+            if trailer.first().is_some_and(|version| !(2..=VERSION).contains(version)) {
                 return Err(RestoreError::Version);
             }
-            if let [version @ ..WITH_PARTS] = behind {
-                state.later.version = *version;
-            } else if !behind.is_empty() {
-                let ((mut later, lifetimes, history), mut rest) = postcard::take_from_bytes::<(Later, _, _)>(behind)?;
-                if later.version >= WITH_COMMON {
-                    (state.locks.common, rest) = postcard::take_from_bytes(rest)?;
+            if let [version @ ..WITH_PARTS] = trailer {
+                state.ext.version = *version;
+            } else if !trailer.is_empty() {
+                let ((mut ext, lifetimes, history), mut rest) =
+                    postcard::take_from_bytes::<(Extensions, _, _)>(trailer)?;
+                if ext.version >= WITH_SHARED {
+                    (state.locks.shared, rest) = postcard::take_from_bytes(rest)?;
                 }
-                if later.version >= V6 {
-                    ((later.sessions.idle, state.answers.earlier, state.kv.gaps), rest) =
-                        postcard::take_from_bytes(rest)?;
+                if ext.version >= V6 {
+                    ((ext.sessions.idle, state.dedup.evicted, state.kv.gaps), rest) = postcard::take_from_bytes(rest)?;
                 }
-                if later.version >= V7 {
-                    (later.acceptors, rest) = postcard::take_from_bytes(rest)?;
-                    if later.version >= V9 {
-                        ((later.instance_limit, later.instances), rest) = postcard::take_from_bytes(rest)?;
+                if ext.version >= V7 {
+                    (ext.acceptors, rest) = postcard::take_from_bytes(rest)?;
+                    if ext.version >= V9 {
+                        ((ext.instance_limit, ext.instances), rest) = postcard::take_from_bytes(rest)?;
                     } else if !rest.is_empty() {
                         let limit;
                         (limit, rest) = postcard::take_from_bytes(rest)?;
-                        later.instance_limit = Some(limit);
+                        ext.instance_limit = Some(limit);
                     }
                 }
                 if !rest.is_empty() {
                     return Err(postcard::Error::DeserializeBadEncoding.into());
                 }
-                (state.later, state.kv.lifetimes, state.kv.history) = (later, lifetimes, history);
+                (state.ext, state.kv.lifetimes, state.kv.history) = (ext, lifetimes, history);
             }
         }
         if let Some(mut rows) = rows.cloned() {
@@ -396,20 +392,12 @@ impl Services {
         if expected != found {
             return Err(RestoreError::Damaged { found, expected });
         }
-        if mutant!(SnapshotForgetsRequests) {
-            services.state.answers = ClientTable::default();
-        }
-        services.state.locks.rebuild();
-        services.state.answers.rebuild();
-        if !mutant!(SnapshotForgetsLives) {
-            services.state.kv.lifetimes.rebuild();
-        }
-        services.state.kv.history.rebuild(services.state.later.version >= V6);
+        services.state.rebuild();
         Ok(services)
     }
 }
 
-/// Makes a state of its rows.
+/// Rebuilds a state from its rows.
 #[derive(Debug, Clone, Default)]
 pub struct Builder {
     /// Only its tables are used.
@@ -424,10 +412,10 @@ impl Hash for Builder {
 }
 
 impl Builder {
-    /// Takes more rows; the newest one of a key counts.
+    /// Adds rows; a later row replaces an earlier one with the same key.
     ///
     /// # Errors
-    /// These are no rows of this version.
+    /// The bytes are not rows of a supported version.
     pub fn add(&mut self, mut rows: &[u8]) -> Result<(), RestoreError> {
         let mut tables = self.rows.state.tables();
         while let Some((&tag, rest)) = rows.split_first() {
@@ -450,18 +438,35 @@ impl Builder {
         Ok(())
     }
 
-    /// The rows that have come.
+    /// The rows received so far.
     #[must_use]
     pub const fn rows(&self) -> &Services {
         &self.rows
     }
 
-    /// The state, if all its rows have come.
+    /// The complete state, once all rows have been added.
     ///
     /// # Errors
-    /// Rows are missing, or are not what they were.
+    /// Rows are missing or corrupt.
     pub fn finish(&self) -> Result<Services, RestoreError> {
         Services::decode(&self.head, Some(&self.rows.state), Limits::default())
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl State {
+    /// A restored state behaves like the original: it keeps all cached replies, and rebuilds every index.
+    fn rebuild(&mut self) {
+        if mutant!(SnapshotForgetsRequests) {
+            self.dedup = ClientTable::default();
+        }
+        self.locks.rebuild();
+        self.dedup.rebuild();
+        if !mutant!(SnapshotForgetsLives) {
+            self.kv.lifetimes.rebuild();
+        }
+        self.kv.history.rebuild(self.ext.version >= V6);
     }
 }
 
@@ -489,7 +494,7 @@ pub(crate) mod tests {
         services.apply(at, &command.encode(), &mut Vec::new());
     }
 
-    /// The state that the pages of another one make, and their number.
+    /// Rebuilds a state from its pages; also returns the number of pages.
     fn from_pages(services: &Services, most: usize) -> (Services, usize) {
         let (mut builder, mut next, mut count) = (Builder::default(), Some(Vec::new()), 0);
         while let Some(from) = next {
@@ -502,11 +507,11 @@ pub(crate) mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
-        /// A file holds each of its states, from the first to the last, and no other.
+        /// Every state that was appended to a file can be read back, and corruption is detected.
         #[test]
-        fn a_file_and_pages_hold_the_state(
+        fn state_round_trips_through_file_and_pages(
             changes in prop::collection::vec((0..30_u8, prop::option::of(0..9_u8)), 0..200), every in 1..40_usize,
-            most in 0..300_usize, file_position: usize, bend in 1..=255_u8,
+            most in 0..300_usize, offset: usize, flip in 1..=255_u8,
         ) {
             let (mut services, mut last) = (Services::default(), Services::default());
             let (mut file, mut end, mut states) = (Vec::new(), FilePosition::default(), Vec::new());
@@ -524,20 +529,20 @@ pub(crate) mod tests {
             }
             prop_assert_eq!(from_pages(&services, most).0.snapshot(), services.snapshot());
             if let Some((first, _)) = states.first() {
-                let mut bent = file.clone();
-                let file_position = file_position % file.len();
-                bent[file_position] ^= bend;
-                let is_before = (file_position as u64) < first.end;
-                prop_assert_eq!(Services::read(&bent[..], *first).is_err(), is_before);
-                prop_assert!(Services::read(&bent[..], end).is_err());
-                prop_assert!(Services::read(&file[..file_position], end).is_err());
+                let mut corrupted = file.clone();
+                let offset = offset % file.len();
+                corrupted[offset] ^= flip;
+                let is_before = (offset as u64) < first.end;
+                prop_assert_eq!(Services::read(&corrupted[..], *first).is_err(), is_before);
+                prop_assert!(Services::read(&corrupted[..], end).is_err());
+                prop_assert!(Services::read(&file[..offset], end).is_err());
             }
         }
     }
 
-    /// So earlier programs read a state, and this one reads theirs, unless an administrator has changed the limits.
+    /// This keeps snapshots compatible with earlier releases, unless an administrator has changed the limits.
     #[test]
-    fn only_changed_limits_and_the_version_of_their_change_are_in_a_state() {
+    fn snapshot_has_trailer_only_after_limits_change() {
         let mut services = state("text");
         let usual = services.kv_usage().limits;
         let without = |services: &Services| MAGIC.len() + 8 + postcard::to_stdvec(&services.state).unwrap().len();
@@ -561,7 +566,7 @@ pub(crate) mod tests {
             assert_eq!(copy.kv_usage().limits, KvLimits { keys: 2, ..usual });
         }
         assert_eq!(back.kv_usage().limits, usual);
-        // The change back is in the log, too, and earlier programs cannot read it.
+        // Resetting the limits is a version 2 command too, which earlier releases cannot read.
         assert_eq!((back.version(), state("text").version()), (2, 0));
         let copy = Services::restore(&back.snapshot()).unwrap();
         assert_eq!((copy.version(), copy.state_hash()), (2, back.state_hash()));
@@ -571,7 +576,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn what_is_written_and_sent_follows_the_change() {
+    fn snapshot_writes_are_incremental_and_transfers_paged() {
         let mut services = Services::default();
         (0..20_000).for_each(|key| put(&mut services, &format!("key {key}"), Some("<string>a value</string>")));
         let mut all = Vec::new();
@@ -581,7 +586,7 @@ pub(crate) mod tests {
         put(&mut services, "key 8", None);
         let mut changes = Vec::new();
         services.write(&earlier, end, &mut changes).unwrap();
-        // The journal of the last events is part of each.
+        // Both writes include the journal of the latest events.
         let journal = services.head().len();
         assert!(changes.len() < journal + 1000 && all.len() > 2 * journal, "{} {}", changes.len(), all.len());
         let pages = from_pages(&services, 10_000).1;
@@ -589,7 +594,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn rows_that_are_none_are_refused() {
+    fn malformed_snapshot_rows_are_refused() {
         let state = state("text");
         assert!(Builder::default().add(&[6, 1]).is_err());
         assert!(Builder::default().add(&[100]).is_err());

@@ -90,7 +90,7 @@ impl<K: Ord + Clone + Serialize, V: Clone + Serialize> Table<K, V> {
         Some((key, row.value))
     }
 
-    /// The rows that differ from those of an earlier copy, without a look at what both share; `None` for one that is gone.
+    /// The rows that differ from an earlier copy, skipping shared nodes; `None` for a removed row.
     pub(super) fn since<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = (&'a K, Option<&'a V>)> {
         earlier.rows.diff(&self.rows).map(|change| match change {
             DiffItem::Add(key, row) | DiffItem::Update { new: (key, row), .. } => (key, Some(&row.value)),
@@ -171,12 +171,12 @@ pub(super) fn read_rows<'de, D: Deserializer<'de>, T: Default, R: Deserialize<'d
     deserializer: D,
     insert: fn(&mut T, R),
 ) -> Result<T, D::Error> {
-    deserializer.deserialize_seq(Reading(insert))
+    deserializer.deserialize_seq(RowsVisitor(insert))
 }
 
-struct Reading<T, R>(fn(&mut T, R));
+struct RowsVisitor<T, R>(fn(&mut T, R));
 
-impl<'de, T: Default, R: Deserialize<'de>> Visitor<'de> for Reading<T, R> {
+impl<'de, T: Default, R: Deserialize<'de>> Visitor<'de> for RowsVisitor<T, R> {
     type Value = T;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -192,19 +192,19 @@ impl<'de, T: Default, R: Deserialize<'de>> Visitor<'de> for Reading<T, R> {
     }
 }
 
-/// A table whatever its keys and values are: how snapshots read and write its rows.
+/// A type-erased table, through which snapshots read and write rows.
 pub(super) trait Rows: Any {
-    /// Takes a row off the beginning of the bytes, and inserts it.
+    /// Decodes a row from the front of the bytes, and inserts it.
     fn insert_row(&mut self, bytes: &mut &[u8]) -> postcard::Result<()>;
 
-    /// Takes a key off the beginning of the bytes, and removes its row.
+    /// Decodes a key from the front of the bytes, and removes its row.
     fn remove_row(&mut self, bytes: &mut &[u8]) -> postcard::Result<()>;
 
     /// Encodes the rows after a key, or all if `after` is empty, until `out` has `most` bytes. Returns the key of the
     /// last one if others follow.
     fn page(&self, after: &[u8], tag: u8, most: usize, out: &mut Vec<u8>) -> postcard::Result<Option<Vec<u8>>>;
 
-    /// Encodes the rows that differ from those of an earlier copy, without a look at what both share.
+    /// Encodes the rows that differ from an earlier copy, skipping shared nodes.
     fn changes(&self, earlier: &dyn Rows, tag: u8, out: &mut ChunkWriter<'_>) -> io::Result<()>;
 
     /// Replaces all rows by those of a table of the same type.
@@ -220,7 +220,7 @@ pub(super) fn take_rows<T: Any + Default>(table: &mut T, from: &mut dyn Any) {
     }
 }
 
-/// The bit in a row's tag that says that the row is gone.
+/// The bit in a row's tag that marks a removal.
 pub(super) const REMOVED: u8 = 1 << 7;
 
 impl<K, V> Rows for Table<K, V>

@@ -30,7 +30,7 @@ impl Node {
     }
 
     /// A node whose limits are small enough for tests to reach.
-    fn confined() -> Self {
+    fn with_small_limits() -> Self {
         let mut node = Self::new(small());
         node.services.state.kv.limits = KvLimits { keys: 3, bytes: 24, value_bytes: 8 };
         node
@@ -47,7 +47,7 @@ impl Node {
         self.services.apply(self.at(), bytes, &mut self.notices)
     }
 
-    /// Applies one entry, without a request id and at the same time.
+    /// Applies one entry, without a request ID and without advancing the time.
     pub(super) fn run(&mut self, action: Action<'_>) -> Reply {
         self.command(None, 0, action)
     }
@@ -57,8 +57,8 @@ impl Node {
         self.apply(&Command { request, time_ms, author: 8000, action }.encode())
     }
 
-    /// Replaces the services by a snapshot of themselves, which must be complete.
-    pub(super) fn reincarnate(&mut self) {
+    /// Replaces the services with a copy restored from their snapshot, and checks that it is complete.
+    pub(super) fn restore_snapshot(&mut self) {
         let snapshot = self.services.snapshot();
         let restored = Services::restore_with_limits(&snapshot, *self.services.limits()).unwrap();
         assert_eq!(restored.state_hash(), self.services.state_hash());
@@ -112,14 +112,14 @@ pub(super) fn check_journal<E: Clone + PartialEq + std::fmt::Debug>(
         let whole = watch(since, usize::MAX).unwrap();
         assert_eq!(whole.events, expected);
         assert_eq!(whole.next, since.max(node.counter));
-        let (mut told, mut next) = (Vec::new(), since);
+        let (mut received, mut next) = (Vec::new(), since);
         while next < node.counter {
             let part = watch(next, 1).unwrap();
             assert!(part.next > next && part.events.len() <= 1);
-            told.extend(part.events);
+            received.extend(part.events);
             next = part.next;
         }
-        assert_eq!(told, expected);
+        assert_eq!(received, expected);
     }
 }
 
@@ -149,7 +149,7 @@ fn any_entry() -> impl Strategy<Value = Vec<u8>> {
             let lock = fence.and_then(|(_, lock)| lock).map(|lock| format!("name{lock}"));
             let fence = fence.map(|(token, _)| Fence { token, lock: lock.as_deref() });
             let (id, ttl_ms, wait_ms, token) = (time_ms % 6, time_ms % 110, time_ms % 70, Some(time_ms % 4));
-            // The first entries of a log are its sessions.
+            // Session IDs are log indexes, so small numbers may name open sessions.
             let session = SessionKey { id: time_ms % 9, caller: None };
             let shares = [Share::Alone, Share::Shared, Share::Holders(2), Share::Together(2), Share::Items];
             let share = shares[text.len() % shares.len()];
@@ -228,7 +228,7 @@ proptest! {
     /// Compares a replica that keeps restoring snapshots, one that does not, and a clone taken midway.
     #[test]
     fn replicas_are_equal(log in any_log(), snapshots in any::<u64>(), cloned_at in 0..60_usize) {
-        let (mut one, mut other) = (Node::confined(), Node::confined());
+        let (mut one, mut other) = (Node::with_small_limits(), Node::with_small_limits());
         let mut clone = None;
         for (number, bytes) in log.iter().enumerate() {
             if number == cloned_at {
@@ -237,7 +237,7 @@ proptest! {
             prop_assert_eq!(one.apply(bytes), other.apply(bytes));
             prop_assert_eq!(&one.notices, &other.notices);
             if snapshots >> (number % 64) & 1 == 1 {
-                other.reincarnate();
+                other.restore_snapshot();
             }
             prop_assert_eq!(one.services.state_hash(), other.services.state_hash());
         }
@@ -250,8 +250,8 @@ proptest! {
 
     /// Different states have different hashes.
     #[test]
-    fn hash_tells_states_apart(log in any_log()) {
-        let mut node = Node::confined();
+    fn distinct_states_have_distinct_hashes(log in any_log()) {
+        let mut node = Node::with_small_limits();
         let mut hashes = vec![node.services.state_hash()];
         for bytes in &log {
             node.apply(bytes);
@@ -263,7 +263,7 @@ proptest! {
     }
 
     #[test]
-    fn commands_are_read_as_written(bytes in any_entry(), time_ms: u64) {
+    fn commands_round_trip(bytes in any_entry(), time_ms: u64) {
         let command = Command::decode(&bytes).unwrap();
         prop_assert_eq!(command.encode(), bytes.clone());
         let mut stamped = bytes.clone();
@@ -278,8 +278,8 @@ proptest! {
     }
 
     #[test]
-    fn replies_are_read_as_written(log in any_log()) {
-        let mut node = Node::confined();
+    fn replies_round_trip(log in any_log()) {
+        let mut node = Node::with_small_limits();
         for bytes in &log {
             let reply = node.apply(bytes);
             let encoded = reply.encode();
@@ -289,12 +289,12 @@ proptest! {
     }
 
     #[test]
-    fn no_bytes_harm(log in any_log(), entries in proptest::collection::vec(any::<Vec<u8>>(), 1..20), bend in any::<(usize, u8)>()) {
-        let (mut node, mut other) = (Node::confined(), Node::confined());
+    fn arbitrary_entries_apply_deterministically_without_panic(log in any_log(), entries in proptest::collection::vec(any::<Vec<u8>>(), 1..20), flip in any::<(usize, u8)>()) {
+        let (mut node, mut other) = (Node::with_small_limits(), Node::with_small_limits());
         for mut bytes in entries.into_iter().chain(log) {
             if !bytes.is_empty() {
-                let place = bend.0 % bytes.len();
-                bytes[place] ^= bend.1;
+                let offset = flip.0 % bytes.len();
+                bytes[offset] ^= flip.1;
             }
             prop_assert_eq!(node.apply(&bytes), other.apply(&bytes));
             prop_assert_eq!(node.services.state_hash(), other.services.state_hash());
@@ -303,18 +303,18 @@ proptest! {
         }
     }
 
-    /// A damaged snapshot is refused, unless it still means the same.
+    /// A corrupt snapshot is refused, unless it still decodes to the same state.
     #[test]
-    fn damaged_snapshots_are_noticed(log in any_log(), place: usize, bend in 1..=255_u8, cut: usize) {
-        let mut node = Node::confined();
+    fn corrupt_snapshots_are_detected(log in any_log(), offset: usize, flip in 1..=255_u8, cut: usize) {
+        let mut node = Node::with_small_limits();
         for bytes in &log {
             node.apply(bytes);
         }
         let whole = node.services.snapshot();
-        let mut bent = whole.to_vec();
-        let place = place % bent.len();
-        bent[place] ^= bend;
-        if let Ok(restored) = Services::restore_with_limits(&bent, small()) {
+        let mut corrupted = whole.to_vec();
+        let offset = offset % corrupted.len();
+        corrupted[offset] ^= flip;
+        if let Ok(restored) = Services::restore_with_limits(&corrupted, small()) {
             prop_assert_eq!(restored.snapshot(), whole.clone());
         }
         prop_assert!(Services::restore(&whole[..cut % whole.len()]).is_err());
@@ -325,7 +325,7 @@ proptest! {
     #[test]
     #[ignore = "slow"]
     fn state_is_bounded(log in proptest::collection::vec(any_entry(), 200..201)) {
-        let mut node = Node::confined();
+        let mut node = Node::with_small_limits();
         for bytes in &log {
             node.apply(bytes);
         }
@@ -347,7 +347,7 @@ fn other_versions_are_refused() {
 
 /// An empty entry, as at the beginning of an epoch, only has a position.
 #[test]
-fn nothing_is_an_entry_too() {
+fn empty_entry_only_advances_position() {
     let mut node = Node::default();
     assert_eq!(node.apply(&[]), Reply::Ticked);
     assert_eq!(node.services.applied(), node.at());

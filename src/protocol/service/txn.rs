@@ -16,32 +16,32 @@
 use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
-use super::Services;
 use super::chunks::encode;
 use super::command::{Action, Command, Fence, SessionKey, V8};
 use super::limits::Limits;
 use super::locks::Settled;
 use super::reply::{Notice, Refusal, Reply, Resource};
+use super::{Board, Files, Kv, Services};
 
 pub mod methods;
 #[cfg(test)]
 pub(crate) mod tests;
 
-/// The most comparisons, and the most operations in each list.
+/// The maximum number of comparisons, and of operations in each branch.
 pub const MOST: usize = 128;
 
-/// The most bytes of an encoded transaction: a value of any size, and names.
+/// The maximum size of an encoded transaction: one value of the maximum size, and names.
 pub const MOST_BYTES: usize = super::command::MAX_TXN_BYTES;
 
-/// What a transaction compares and does.
+/// A transaction's comparisons and its two branches.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Txn<'a> {
-    /// What must hold.
+    /// The comparisons.
     #[serde(borrow)]
     pub compare: Vec<Comparison<'a>>,
-    /// What is done if all of it holds.
+    /// The operations to run if all comparisons hold.
     pub then: Vec<Operation<'a>>,
-    /// What is done otherwise.
+    /// The operations to run otherwise.
     pub otherwise: Vec<Operation<'a>>,
 }
 
@@ -121,7 +121,7 @@ impl<'a> Txn<'a> {
         })
     }
 
-    /// The sessions that they name.
+    /// The sessions that the writes name.
     fn sessions(&self) -> impl Iterator<Item = SessionKey<'a>> {
         self.writes().filter_map(Action::session)
     }
@@ -134,8 +134,8 @@ impl<'a> Txn<'a> {
         }
     }
 
-    /// Checks what does not depend on the services' state. [`Command::check`] looks only at the size of the encoded
-    /// transaction in `whole`, so that no node decodes it twice.
+    /// Runs the checks that need no state. [`Command::check`] checks only the size of the encoded transaction in
+    /// `whole`, so that no node decodes it twice.
     fn check(&self, whole: &Action<'_>, limits: &Limits) -> Result<(), Refusal> {
         let Self { compare, then, otherwise } = self;
         let longest = compare.len().max(then.len()).max(otherwise.len());
@@ -189,7 +189,7 @@ impl<'a> Operation<'a> {
                 | Action::FileAppend { fence: None, .. }
                 | Action::BoardPost { .. }),
             ) => action.check(limits),
-            // Not in `Txn`: earlier programs apply a `Txn`, too, and refuse this put in it.
+            // Not allowed in `Action::Txn`: earlier releases apply that action too, and refuse this put in it.
             Self::Write(action @ Action::KvPutFor { version: None, fence: None, .. })
                 if matches!(whole, Action::TxnFor { .. } | Action::TxnV8 { .. })
                     && action.session().is_none_or(|named| Some(named) == whole.session()) =>
@@ -217,21 +217,18 @@ impl Services {
         let txn = Txn::decode(body)?;
         txn.check(&command.action, &self.limits)?;
         let Txn { compare, then, otherwise } = txn;
-        self.state
-            .kv
-            .prefetch(compare.iter().filter_map(Comparison::key).chain(then.iter().filter_map(Operation::key)));
-        let succeeded = mutant!(TxnComparesNothing) || compare.iter().all(|comparison| self.holds(comparison));
-        let operations = if succeeded || mutant!(TxnNeverOtherwise) { then } else { otherwise };
+        let keys = compare.iter().filter_map(Comparison::key).chain(then.iter().filter_map(Operation::key));
+        self.state.kv.prefetch(keys);
+        let succeeded = self.all_hold(&compare);
+        let operations = branch(succeeded, then, otherwise);
         // A single operation changes nothing if it is refused.
-        let before = (operations.len() > 1 && !self.takes_all(&operations)).then(|| {
-            let state = &self.state;
-            (state.kv.clone(), state.board.clone(), state.files.clone(), notices.len())
-        });
+        let (state, may_fail) = (&self.state, operations.len() > 1 && !self.cannot_fail(&operations));
+        let undo = may_fail.then(|| (state.kv.clone(), state.board.clone(), state.files.clone(), notices.len()));
         let (mut results, mut read, mut deleted) = (Vec::with_capacity(operations.len()), 0, 0);
         for operation in operations {
             let mut result = match operation {
                 Operation::Get { key } => self.read_within(key, &mut read),
-                Operation::Write(action) => self.act_checked(&Command { action, ..*command }, settled, notices),
+                Operation::Write(action) => self.execute_checked(&Command { action, ..*command }, settled, notices),
             };
             if let Ok(Reply::DeletedPrefix { count, .. }) = result {
                 deleted += count;
@@ -242,10 +239,7 @@ impl Services {
             match result {
                 Ok(reply) => results.push(reply),
                 Err(refusal) => {
-                    if let Some((kv, board, files, told)) = before.filter(|_| !mutant!(TxnHalfDone)) {
-                        (self.state.kv, self.state.board, self.state.files) = (kv, board, files);
-                        notices.truncate(told);
-                    }
+                    self.roll_back(undo, notices);
                     return Err(refusal);
                 }
             }
@@ -253,8 +247,8 @@ impl Services {
         Ok(Reply::Txn { at: self.state.applied, succeeded, results })
     }
 
-    /// Whether certainly none of these operations is refused: they put and delete keys, and there is room for all values.
-    fn takes_all(&self, operations: &[Operation<'_>]) -> bool {
+    /// Whether none of these operations can be refused: they only put and delete keys, and all values fit the limits.
+    fn cannot_fail(&self, operations: &[Operation<'_>]) -> bool {
         let puts = operations.iter().filter_map(|operation| match *operation {
             Operation::Write(Action::KvPut { key, value, .. }) => Some((key, value)),
             _ => None,
@@ -274,7 +268,7 @@ impl Services {
         }
     }
 
-    /// Reads a key; `read` counts the bytes of all values read, which must fit into an answer.
+    /// Reads a key; `read` counts the bytes of all values read, which must fit into a response.
     fn read_within(&self, key: &str, read: &mut usize) -> Result<Reply, Refusal> {
         let entry = self.state.kv.entry(key);
         *read += entry.as_ref().map_or(0, |entry| entry.value.as_str().len());
@@ -283,5 +277,27 @@ impl Services {
             return Err(Refusal::TooLarge { what: Resource::TxnAnswer, bytes, most });
         }
         Ok(Reply::Got { entry })
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A transaction runs `then` if it succeeded, and `otherwise` if not.
+fn branch<T>(succeeded: bool, then: T, otherwise: T) -> T {
+    if succeeded || mutant!(TxnNeverOtherwise) { then } else { otherwise }
+}
+
+impl Services {
+    /// A transaction succeeds if and only if all its comparisons hold.
+    fn all_hold(&self, comparisons: &[Comparison<'_>]) -> bool {
+        comparisons.iter().all(|comparison| self.holds(comparison)) || mutant!(TxnComparesNothing)
+    }
+
+    /// Atomicity: a refused transaction has no effect. `undo` has the tables and the number of notices before it.
+    fn roll_back(&mut self, undo: Option<(Kv, Board, Files, usize)>, notices: &mut Vec<Notice>) {
+        if let Some((kv, board, files, notice_count)) = undo.filter(|_| !mutant!(TxnHalfDone)) {
+            (self.state.kv, self.state.board, self.state.files) = (kv, board, files);
+            notices.truncate(notice_count);
+        }
     }
 }

@@ -124,7 +124,7 @@ pub struct BoardWatched {
     pub position: Option<String>,
 }
 
-/// Something that happened to a post.
+/// A change to a post.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
 pub struct BoardRow {

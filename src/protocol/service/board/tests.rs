@@ -33,7 +33,7 @@ struct Model {
 }
 
 impl Model {
-    /// Replaces the posts if there is room for the new ones.
+    /// Replaces the posts, unless the new ones exceed a limit.
     fn change(&mut self, at: Position, posts: Vec<(u64, Post)>, id: u64, change: BoardChange) -> Reply {
         let limits = small();
         let bytes: u64 = posts.iter().map(|(_, post)| post.text.len() as u64).sum();
@@ -61,7 +61,7 @@ impl Model {
 
 proptest! {
     #[test]
-    fn board_does_what_the_model_does(ops in proptest::collection::vec(op(), 0..40)) {
+    fn board_matches_model(ops in proptest::collection::vec(op(), 0..40)) {
         let (mut node, mut model) = (Node::new(small()), Model::default());
         for op in ops {
             let before = model.events.len();
@@ -85,7 +85,7 @@ proptest! {
                     (got, model.change(node.at(), posts, id, BoardChange::Deleted))
                 }
                 Op::Snapshot => {
-                    node.reincarnate();
+                    node.restore_snapshot();
                     continue;
                 }
             };

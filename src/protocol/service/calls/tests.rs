@@ -94,7 +94,7 @@ fn refusals() -> Vec<(Refusal, FaultKind)> {
 }
 
 #[test]
-fn each_refusal_has_its_fault_and_keeps_its_words() {
+fn each_refusal_maps_to_its_fault_and_message() {
     for (refusal, kind) in refusals() {
         assert_eq!(refusal.fault(), kind.fault(refusal.to_string()));
         // A refused call had no effect. But an earlier attempt of a repeated one may have had.
@@ -108,7 +108,7 @@ fn each_refusal_has_its_fault_and_keeps_its_words() {
 }
 
 #[test]
-fn an_outcome_tells_the_answer_or_the_fault() {
+fn outcome_reports_result_or_fault() {
     let reply = Reply::Put { at: at(4), version: 2 };
     let applied = OutcomeAnswer::from(Outcome::Applied { at: at(4), reply });
     assert!(applied.applied && applied.fault_code.is_none() && applied.last.is_none());

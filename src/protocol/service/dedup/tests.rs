@@ -13,7 +13,7 @@ enum Op {
         sequence: u64,
         key: &'static str,
     },
-    /// Without a request id: applied every time.
+    /// Without a request ID: applied every time.
     Plain,
     Snapshot,
 }
@@ -39,7 +39,7 @@ struct Entry {
 
 #[derive(Debug, Default)]
 struct Model {
-    /// The latest is last.
+    /// Ordered by last call, the latest last.
     entries: Vec<Entry>,
     /// How often each of the two keys was written.
     puts: [u64; 2],
@@ -95,7 +95,7 @@ proptest! {
                     let got = node.run(Action::KvPut { key: "a", value: "v", fence: None });
                     prop_assert_eq!(got, model.put(node.at(), "a"));
                 }
-                Op::Snapshot => node.reincarnate(),
+                Op::Snapshot => node.restore_snapshot(),
             }
             for (key, puts) in [("a", model.puts[0]), ("b", model.puts[1])] {
                 prop_assert_eq!(node.services.kv_get(key).map_or(0, |entry| entry.version), puts);
@@ -116,22 +116,22 @@ proptest! {
     }
 }
 
-/// A refusal is an answer: the same call is refused again, even when the reason no longer exists.
+/// A refusal is cached too: a retry is refused again, even when the reason no longer exists.
 #[test]
-fn refusals_are_kept() {
+fn refusals_are_cached_for_retries() {
     let mut node = Node::default();
     let cas = Action::KvCas { key: "k", version: 1, value: "new", fence: None };
     let lost = node.command(Some(("c", 1)), 0, cas);
     assert!(matches!(lost, Reply::Refused(Refusal::Compare { current: None, .. })));
     node.run(Action::KvPut { key: "k", value: "old", fence: None });
-    node.reincarnate();
+    node.restore_snapshot();
     assert_eq!(node.command(Some(("c", 1)), 0, cas), lost);
     assert!(matches!(node.command(Some(("c", 2)), 0, cas), Reply::Put { version: 2, .. }));
 }
 
-/// The second time the call arrives at another node, and later: it is the same call.
+/// A retry that arrives later and at another node is still the same call.
 #[test]
-fn repeated_call_may_take_another_way() {
+fn retry_through_another_node_is_deduplicated() {
     let mut node = Node::default();
     let request = Some(RequestKey { client: "c", sequence: 1 });
     let command = Command { request, time_ms: 5, author: 8000, action: Action::BoardPost { text: "x" } };
@@ -152,7 +152,7 @@ fn tombstones_are_bounded_and_an_outcome_is_never_denied() {
     let incr = Action::KvIncr { key: "n", by: 1, fence: None };
     for newest in 0..200_u64 {
         node.command(Some((&newest.to_string(), 1)), 0, incr);
-        node.reincarnate();
+        node.restore_snapshot();
         for client in newest.saturating_sub(limits.clients + limits.tombstones - 1)..=newest {
             node.command(Some((&client.to_string(), 1)), 0, incr);
         }

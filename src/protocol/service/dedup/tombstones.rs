@@ -1,4 +1,4 @@
-//! What remains of a client after its record is evicted: a hash of its name and its last sequence number.
+//! Tombstones of evicted client records: a hash of the client's name, and its last sequence number.
 //!
 //! That is enough to refuse a repeated request, and to accept the client's next one. A tombstone stays until
 //! [`Limits::tombstones`] newer ones were added. Each addition sweeps a few rows, so no index by age is needed.
@@ -10,14 +10,13 @@ use crate::service::limits::Limits;
 use crate::service::table::{Rows, Table};
 
 /// The rows that one addition checks. The table then exceeds its limit by at most a third.
-const SWEPT: usize = 4;
+const SWEEP_ROWS: usize = 4;
 
-/// The tombstones.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Tombstones {
     /// By the hash of the client's name.
     rows: Table<u64, Tombstone>,
-    /// How many were ever added.
+    /// The number of tombstones ever added.
     added: u64,
     /// The hash at which the next sweep starts.
     cursor: u64,
@@ -54,7 +53,7 @@ impl Tombstones {
             return;
         }
         let rows = self.rows.range(self.cursor..).chain(self.rows.range(..self.cursor));
-        let swept: Vec<(u64, u64)> = rows.take(SWEPT).map(|(hash, tombstone)| (*hash, tombstone.serial)).collect();
+        let swept: Vec<(u64, u64)> = rows.take(SWEEP_ROWS).map(|(hash, tombstone)| (*hash, tombstone.serial)).collect();
         for (hash, serial) in swept {
             self.cursor = hash.wrapping_add(1);
             if self.added - serial >= limits.tombstones {

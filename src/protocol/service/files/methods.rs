@@ -10,8 +10,8 @@ use super::{FileEvent, FileInfo};
 use crate::method::{Caller, Method, NodeInfo, Plan, method, methods};
 use crate::service::calls::{Freshness, ReadOptions, WriteOptions, log_of};
 use crate::service::command::Action;
-use crate::service::cursor::{Found, HistoryId, WatchCursor};
-use crate::service::kv::history::methods::look_back;
+use crate::service::cursor::{HistoryId, Relation, WatchCursor};
+use crate::service::kv::history::methods::read_copy;
 use crate::service::limits::Limits;
 use crate::service::reply::Position;
 use crate::service::reply::Wrote;
@@ -30,7 +30,7 @@ impl Method for Create {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        self.options.guarded(node_info, caller, |fence| Action::FileCreate { name: &self.name, fence })
+        self.options.fenced_write(node_info, caller, |fence| Action::FileCreate { name: &self.name, fence })
     }
 }
 
@@ -45,7 +45,7 @@ impl Method for Append {
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let Self { name, line, options } = &self;
-        options.guarded(node_info, caller, |fence| Action::FileAppend { name, text: line, fence })
+        options.fenced_write(node_info, caller, |fence| Action::FileAppend { name, text: line, fence })
     }
 }
 
@@ -58,7 +58,7 @@ impl Method for Delete {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        self.options.guarded(node_info, caller, |fence| Action::FileDelete { name: &self.name, fence })
+        self.options.fenced_write(node_info, caller, |fence| Action::FileDelete { name: &self.name, fence })
     }
 }
 
@@ -87,7 +87,7 @@ impl Method for Read {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<FileAnswer>, Fault> {
-        look_back(self.options, node_info, move |services, freshness| {
+        read_copy(self.options, node_info, move |services, freshness| {
             let file = services.file_read(&self.name).map_err(|refusal| refusal.fault())?;
             let Position { epoch, counter } = file.info.changed;
             let (text, lines) = (file.text(), file.info.lines);
@@ -106,7 +106,7 @@ impl Method for ReadLines {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Vec<String>>, Fault> {
-        look_back(self.options, node_info, move |services, _| {
+        read_copy(self.options, node_info, move |services, _| {
             let file = services.file_read(&self.name).map_err(|refusal| refusal.fault())?;
             Ok(file.lines.iter().map(ToString::to_string).collect())
         })
@@ -133,7 +133,7 @@ impl Method for List {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Vec<FileRow>>, Fault> {
-        look_back(self.options, node_info, |services, _| {
+        read_copy(self.options, node_info, |services, _| {
             let row = |(name, info): (Arc<str>, FileInfo)| FileRow {
                 name: name.to_string(),
                 lines: info.lines,
@@ -170,13 +170,13 @@ impl Method for AskHistory {
         self.options.read_host(node_info, move |host, options| {
             let (strong, history) = (log_of(Some(host))?, HistoryId::of(host));
             let asked = since.unwrap_or_default();
-            match asked.found(strong, history) {
-                Found::Elsewhere => return Err(asked.fault(strong)),
-                // As far as any, unless this node's own state was asked for.
-                Found::Ahead if !options.is_local() => return Err(asked.fault(strong)),
-                Found::Here | Found::Ahead => {}
+            match asked.relation(strong, history) {
+                Relation::Foreign => return Err(asked.fault(strong)),
+                // After a linearizable read this node is up to date, so the position belongs to another history.
+                Relation::Ahead if !options.is_local() => return Err(asked.fault(strong)),
+                Relation::Within | Relation::Ahead => {}
             }
-            // As a text, nothing is the beginning of what is kept.
+            // An empty string means the oldest retained change.
             let after = since.map(|since| since.counter).filter(|counter| !(asked.is_text && *counter == 0));
             let watched = strong.services().files_history(after, Limits::PAGE).map_err(|refusal| refusal.fault())?;
             let line = |(at, event): (Position, FileEvent)| format!("{} {at}", event.command());

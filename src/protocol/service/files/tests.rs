@@ -1,4 +1,4 @@
-//! Compares the files with plain lists of texts.
+//! Compares the files with plain lists of strings.
 
 use proptest::prelude::*;
 
@@ -48,8 +48,8 @@ impl Model {
             let (bytes, most) = (text.len() as u64, limits.text_bytes as u64);
             return Err(Refusal::TooLarge { what: Resource::Line, bytes, most });
         }
-        let place = self.files.iter().position(|(other, _)| other == name);
-        let change = match (op, place) {
+        let index = self.files.iter().position(|(other, _)| other == name);
+        let change = match (op, index) {
             (Op::Create(_), Some(_)) => return Err(Refusal::FileExists { name: name.as_str().into() }),
             (Op::Create(_), None) => {
                 if self.files.len() as u64 == limits.files {
@@ -59,10 +59,10 @@ impl Model {
                 FileChange::Created
             }
             (_, None) => return Err(Refusal::NoFile { name: name.as_str().into() }),
-            (Op::Append(_, text), Some(place)) => {
+            (Op::Append(_, text), Some(index)) => {
                 let mut files = self.files.clone();
-                files[place].1.push(text.clone());
-                if counted(&files[place].1) > limits.file_bytes {
+                files[index].1.push(text.clone());
+                if counted(&files[index].1) > limits.file_bytes {
                     return Err(Refusal::Full { what: Resource::FileBytes, most: limits.file_bytes });
                 }
                 if files.iter().map(|(_, lines)| counted(lines)).sum::<u64>() > limits.files_bytes {
@@ -71,8 +71,8 @@ impl Model {
                 self.files = files;
                 FileChange::Appended(text.as_str().into())
             }
-            (_, Some(place)) => {
-                self.files.remove(place);
+            (_, Some(index)) => {
+                self.files.remove(index);
                 FileChange::Deleted
             }
         };
@@ -82,7 +82,7 @@ impl Model {
 
 proptest! {
     #[test]
-    fn files_do_what_the_model_does(ops in proptest::collection::vec(op(), 0..40)) {
+    fn files_match_model(ops in proptest::collection::vec(op(), 0..40)) {
         let (mut node, mut model) = (Node::new(small()), Model::default());
         for op in ops {
             let got = match &op {
@@ -90,7 +90,7 @@ proptest! {
                 Op::Append(name, text) => node.run(Action::FileAppend { name, text, fence: None }),
                 Op::Delete(name) => node.run(Action::FileDelete { name, fence: None }),
                 Op::Snapshot => {
-                    node.reincarnate();
+                    node.restore_snapshot();
                     continue;
                 }
             };
@@ -125,18 +125,18 @@ proptest! {
 #[test]
 fn messages_are_the_documented_ones() {
     let mut node = Node::default();
-    let said = |reply: Reply| match reply {
+    let describe = |reply: Reply| match reply {
         Reply::File { change, .. } => (change.to_string(), change.command()),
         Reply::Refused(refusal) => (refusal.to_string(), String::new()),
         other => (format!("{other:?}"), String::new()),
     };
     let append = Action::FileAppend { name: "f.txt", text: "it's  me\r\n", fence: None };
     let expect = |message: &str, command: &str| (message.to_owned(), command.to_owned());
-    assert_eq!(said(node.run(append)), expect("FILE 'f.txt' DOESN'T EXIST", ""));
+    assert_eq!(describe(node.run(append)), expect("FILE 'f.txt' DOESN'T EXIST", ""));
     let create = Action::FileCreate { name: "f.txt", fence: None };
-    assert_eq!(said(node.run(create)), expect("CREATED FILE 'f.txt'", "create f.txt"));
-    assert_eq!(said(node.run(create)), expect("FILE 'f.txt' ALREADY EXISTS", ""));
-    assert_eq!(said(node.run(append)), expect("WROTE 'it's  me\r\n' TO FILE 'f.txt'", "append f.txt it's  me\r\n"));
+    assert_eq!(describe(node.run(create)), expect("CREATED FILE 'f.txt'", "create f.txt"));
+    assert_eq!(describe(node.run(create)), expect("FILE 'f.txt' ALREADY EXISTS", ""));
+    assert_eq!(describe(node.run(append)), expect("WROTE 'it's  me\r\n' TO FILE 'f.txt'", "append f.txt it's  me\r\n"));
     let delete = Action::FileDelete { name: "f.txt", fence: None };
-    assert_eq!(said(node.run(delete)), expect("DELETED FILE 'f.txt'", "delete f.txt"));
+    assert_eq!(describe(node.run(delete)), expect("DELETED FILE 'f.txt'", "delete f.txt"));
 }

@@ -48,12 +48,12 @@ impl Entries {
         block.find(low, key).row
     }
 
-    /// Makes the next searches for these keys faster, and changes nothing.
+    /// Prefetches these keys into the CPU cache.
     pub(super) fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a str>) {
         self.tree.prefetch(keys);
     }
 
-    /// Gives a key the entry that `next` makes of its row, if it has one. After an error the rows are as before.
+    /// Sets a key to the entry that `next` computes from its current row, if any. An error leaves the rows unchanged.
     pub(super) fn put<T, E>(
         &mut self,
         key: &str,

@@ -17,20 +17,20 @@ use xxhash_rust::xxh64::Xxh64;
 
 use crate::service::table::{Rows, Table};
 
-/// How long a key lives that does not stay.
+/// The lifetime of an expiring key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Lifetime {
     /// Until this log time, in milliseconds.
     Until(u64),
-    /// As long as the session with this id.
+    /// Until the session with this ID ends.
     Session(u64),
 }
 
-/// The lives of all keys that have one.
+/// The lifetimes of all expiring keys.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(in crate::service) struct Lifetimes {
     keys: Table<Arc<str>, Lifetime>,
-    /// The same by life: first those with a time, in the order in which they end.
+    /// An index by lifetime: keys with a TTL come first, in order of expiry.
     #[serde(skip)]
     ends: OrdSet<(Lifetime, Arc<str>)>,
 }
@@ -40,24 +40,24 @@ impl Lifetimes {
         self.keys.get(key).copied()
     }
 
-    /// Sets how long a key lives; `None` if it stays, or is gone.
-    pub(super) fn set(&mut self, key: &Arc<str>, life: Option<Lifetime>) {
+    /// Sets a key's lifetime; `None` if the key is permanent or deleted.
+    pub(super) fn set(&mut self, key: &Arc<str>, lifetime: Option<Lifetime>) {
         if let Some((key, before)) = self.keys.remove(&**key) {
             self.ends.remove(&(before, key));
         }
-        if let Some(life) = life {
-            self.keys.insert(Arc::clone(key), life);
-            self.ends.insert((life, Arc::clone(key)));
+        if let Some(lifetime) = lifetime {
+            self.keys.insert(Arc::clone(key), lifetime);
+            self.ends.insert((lifetime, Arc::clone(key)));
         }
     }
 
-    /// The keys that live by a session, in order.
+    /// The keys bound to a session, in order.
     pub(super) fn of_session(&self, id: u64) -> impl Iterator<Item = &Arc<str>> {
-        let life = Lifetime::Session(id);
-        self.ends.range((life, Arc::from(""))..).take_while(move |(of, _)| *of == life).map(|(_, key)| key)
+        let lifetime = Lifetime::Session(id);
+        self.ends.range((lifetime, Arc::from(""))..).take_while(move |(of, _)| *of == lifetime).map(|(_, key)| key)
     }
 
-    /// The first key that ends by time, and when.
+    /// The key whose TTL expires first, and its deadline.
     pub(super) fn first(&self) -> Option<(u64, &Arc<str>)> {
         match self.ends.get_min() {
             Some((Lifetime::Until(time_ms), key)) => Some((*time_ms, key)),
@@ -67,7 +67,7 @@ impl Lifetimes {
 
     /// Rebuilds the index, which is not part of a snapshot.
     pub(in crate::service) fn rebuild(&mut self) {
-        self.ends = self.keys.iter().map(|(key, life)| (*life, Arc::clone(key))).collect();
+        self.ends = self.keys.iter().map(|(key, lifetime)| (*lifetime, Arc::clone(key))).collect();
     }
 
     /// The table, for snapshots.

@@ -18,7 +18,7 @@ use xxhash_rust::xxh64::Xxh64;
 
 use super::entries::Row;
 use super::{KvChange, KvEntry, KvEvent};
-use crate::service::journal::{Event as _, Journal, Pager, Watched};
+use crate::service::journal::{Event as _, Journal, Pager, Watched, check_retained};
 use crate::service::limits::Limits;
 use crate::service::reply::{Position, Refusal, Resource};
 use crate::service::table::{Rows, Table};
@@ -28,20 +28,20 @@ pub mod methods;
 #[cfg(test)]
 pub(crate) mod tests;
 
-/// What a change takes beside its texts.
-const ROW: u64 = 192;
-/// How many changes one entry of the log forgets because of their age; the others follow with the next entries.
-const AT_ONCE: usize = 256;
-/// How many changes one look of a watcher goes through.
-const SCANNED: usize = 20_000;
-/// The greatest limits: ten years, and 1 TiB.
+/// The overhead of a change besides its strings.
+const CHANGE_OVERHEAD: u64 = 192;
+/// The maximum number of changes that one log entry compacts by age. Later entries continue.
+const COMPACTION_BATCH: usize = 256;
+/// The maximum number of changes that one check of a watcher scans.
+const MAX_SCANNED: usize = 20_000;
+/// The highest allowed limits: ten years, and 1 TiB.
 const MAX_MS: u64 = 10 * 366 * 24 * 60 * 60 * 1000;
 const MAX_BYTES: u64 = 1 << 40;
 
-/// How long and how much is kept.
+/// The retention limits of the key history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistoryLimits {
-    /// Milliseconds of the log's time.
+    /// The maximum age, in milliseconds of log time.
     pub history_ms: u64,
     /// Bytes of keys, new values and replaced values, and 192 for each change; 0 if history is disabled.
     pub history_bytes: u64,
@@ -53,14 +53,14 @@ impl Default for HistoryLimits {
     }
 }
 
-/// New limits, and what is forgotten at once; one that is `None` stays as it is.
+/// New retention limits, and an optional compaction. A limit that is `None` stays unchanged.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HistoryChange {
     /// See [`HistoryLimits::history_ms`].
     pub history_ms: Option<u64>,
     /// See [`HistoryLimits::history_bytes`].
     pub history_bytes: Option<u64>,
-    /// Forgets what was before this revision.
+    /// Discards the states before this revision.
     pub compact: Option<u64>,
 }
 
@@ -78,18 +78,18 @@ impl HistoryChange {
     }
 }
 
-/// How much history there is.
+/// The usage and limits of the key history.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryUsage {
     /// The limits.
     pub limits: HistoryLimits,
-    /// What is used of the bytes.
+    /// The bytes used.
     pub bytes: u64,
-    /// The oldest revision of which the state is known.
+    /// The oldest revision whose state can be read.
     pub oldest: u64,
 }
 
-/// A change with what was there before.
+/// A change, with the state that it replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KvSeen {
     /// The change.
@@ -98,10 +98,10 @@ pub struct KvSeen {
     pub before: Option<KvBefore>,
 }
 
-/// What a change replaced.
+/// The state of a key before a change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KvBefore {
-    /// The value; `None` if there was no room for it in an answer.
+    /// The value; `None` if it did not fit into the response.
     pub value: Option<Value>,
     /// Its version.
     pub version: u64,
@@ -109,7 +109,7 @@ pub struct KvBefore {
     pub at: Position,
 }
 
-/// The state of a key at some revision, where it lies: a count or a search needs no copy of the value.
+/// A key's state at some revision, borrowed so that a count or a search does not copy the value.
 #[derive(Clone, Copy)]
 pub(super) enum Stored<'a> {
     Present(Row<'a>),
@@ -133,49 +133,52 @@ impl Stored<'_> {
     }
 }
 
-/// A change as it is kept.
+/// A stored change.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Change {
     event: KvEvent,
     epoch: u64,
     time_ms: u64,
     before: Option<KvEntry>,
-    /// The entry that deleted the key before, if its change was still kept; 0 otherwise.
+    /// The revision that last deleted the key, if that change was still retained; otherwise 0.
     deleted: u64,
 }
 
 impl Change {
-    fn bytes(&self, with_new_value: bool) -> u64 {
-        let replaced = self.before.as_ref().map_or(0, |entry| entry.value.as_str().len());
-        let with_new_value = with_new_value && !mutant!(HistoryUndercounted);
-        (if with_new_value { self.event.bytes() } else { self.event.key.len() } + replaced) as u64 + ROW
+    fn seen(&self, with_value: bool) -> KvSeen {
+        let before = self.before.as_ref().map(|entry| KvBefore {
+            value: Some(entry.value.clone()).filter(|_| with_value),
+            version: entry.version,
+            at: entry.at,
+        });
+        KvSeen { event: self.event.clone(), before }
     }
 
-    /// The entry that wrote or deleted what was there before; 0 for none that is known.
+    /// The revision of the key's previous write or deletion; 0 if none is known.
     fn previous(&self) -> u64 {
         self.before.as_ref().map_or(self.deleted, |entry| entry.at.counter)
     }
 }
 
-/// The changes that are kept.
+/// The retained changes.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(in crate::service) struct History {
-    /// By entry, and number within it: a transaction makes several.
+    /// By revision, and by number within the revision, because a transaction makes several.
     changes: Table<(u64, u32), Change>,
     is_kept: bool,
     limits: HistoryLimits,
     bytes: u64,
     /// The oldest revision after which all changes are kept, for watchers.
     dropped: u64,
-    /// The oldest revision of which the state is known. It is later as long as there are changes of which is not known what
-    /// they replaced.
+    /// The oldest revision whose state can be read. It is later than `dropped` while there are changes whose previous
+    /// state is unknown.
     oldest: u64,
-    /// The last change.
+    /// The key of the last change in `changes`.
     last: (u64, u32),
-    /// The last changes of deleted keys. An index that follows from the table.
+    /// The revision of each deleted key's last change: an index derived from the table.
     #[serde(skip)]
     deleted: OrdMap<Arc<str>, u64>,
-    /// The log's time of the present entry.
+    /// The log time of the current entry.
     #[serde(skip)]
     time_ms: u64,
     /// Whether new values count towards the size, as they do from command version 6 on.
@@ -184,7 +187,7 @@ pub(in crate::service) struct History {
 }
 
 impl History {
-    /// Whether changes are added here, and no more to the journal.
+    /// Whether changes are added here instead of to the journal.
     pub(super) const fn is_kept(&self) -> bool {
         self.is_kept
     }
@@ -193,16 +196,16 @@ impl History {
         HistoryUsage { limits: self.limits, bytes: self.bytes, oldest: self.oldest }
     }
 
-    /// Begins with what was kept for watchers, in the entry `at`.
+    /// Starts the history in the entry `at`, with the events that the journal kept for watchers.
     pub(super) fn begin(&mut self, at: Position, journal: &Journal<KvEvent>, change: &HistoryChange) {
         if self.limits.history_bytes == 0 {
             self.limits.history_bytes = change.history_bytes.unwrap_or(0);
         }
         self.is_kept = true;
         self.dropped = journal.dropped();
-        self.oldest = if self.dropped == 0 || mutant!(PastBeginsTooEarly) { self.dropped } else { at.counter };
+        self.oldest = first_readable(self.dropped, at);
         let mut known: OrdMap<Arc<str>, KvEntry> = OrdMap::new();
-        for (at, event) in journal.all().filter(|_| !mutant!(HistoryBeginsEmpty)) {
+        for (at, event) in initial_changes(journal) {
             let before = known.remove(&event.key);
             if let KvChange::Put(value) = &event.change {
                 let entry = KvEntry { value: value.clone(), version: event.version, at: *at };
@@ -212,7 +215,7 @@ impl History {
         }
     }
 
-    /// Drops all changes, and returns the counter after which there is none.
+    /// Drops all changes, and returns the revision of the last one.
     pub(super) fn end(&mut self) -> u64 {
         let Self { limits, time_ms, counts_new_values, dropped, last, .. } = *self;
         *self = Self { limits, time_ms, counts_new_values, ..Self::default() };
@@ -226,7 +229,7 @@ impl History {
         self.shrink();
     }
 
-    /// Changes the limits, and forgets what was before a revision.
+    /// Changes the limits, and compacts up to the requested revision.
     pub(super) fn change(&mut self, change: &HistoryChange) {
         let HistoryLimits { history_ms, history_bytes } = &mut self.limits;
         *history_ms = change.history_ms.unwrap_or(*history_ms);
@@ -247,10 +250,7 @@ impl History {
                 self.deleted.insert(Arc::clone(&event.key), at.counter);
                 0
             }
-            KvChange::Put(_) if before.is_none() => {
-                let deleted = self.deleted.remove(&event.key).unwrap_or(0);
-                if mutant!(DeletionUnlinked) { 0 } else { deleted }
-            }
+            KvChange::Put(_) if before.is_none() => self.take_deletion(&event.key),
             KvChange::Put(_) => 0,
         };
         let change = Change { event, epoch: at.epoch, time_ms: self.time_ms, before, deleted };
@@ -260,36 +260,33 @@ impl History {
         self.shrink();
     }
 
-    /// Forgets the oldest changes, until the rest is no larger than the limit.
+    /// Compacts the oldest changes, until the rest fits the size limit.
     fn shrink(&mut self) {
-        while self.bytes > self.limits.history_bytes && self.forget_first() {}
+        while self.bytes > self.limits.history_bytes && self.compact_first() {}
     }
 
-    /// The time of the next entry has come: forgets some of what is too old.
-    pub(in crate::service) fn pass(&mut self, time_ms: u64, limits: &Limits) {
+    /// Advances to the next entry's time, and compacts a bounded number of expired changes.
+    pub(in crate::service) fn advance_time(&mut self, time_ms: u64, limits: &Limits) {
         self.time_ms = time_ms;
-        // Unless an administrator has chosen a time, watchers get at least what the journal would keep for them.
+        // With the default age limit, watchers get at least as many changes as the journal would keep.
         let is_default = self.counts_new_values && self.limits.history_ms == HistoryLimits::default().history_ms;
         let spared = if is_default { limits.events } else { 0 };
-        for _ in 0..AT_ONCE {
+        for _ in 0..COMPACTION_BATCH {
             let is_old = self.changes.first().is_some_and(|((counter, _), change)| {
                 let is_aged = change.time_ms.saturating_add(self.limits.history_ms) < time_ms;
                 *counter <= self.dropped || is_aged && self.changes.len() > spared
             });
-            if !is_old || !self.forget_first() {
+            if !is_old || !self.compact_first() {
                 return;
             }
         }
     }
 
-    fn forget_first(&mut self) -> bool {
-        let Some(first) = self.changes.first().map(|(place, _)| *place) else { return false };
+    fn compact_first(&mut self) -> bool {
+        let Some(first) = self.changes.first().map(|(key, _)| *key) else { return false };
         let Some((_, change)) = self.changes.remove(&first) else { return false };
         self.bytes -= change.bytes(self.counts_new_values);
-        if !mutant!(ForgetsUnsaid) {
-            self.dropped = self.dropped.max(first.0);
-            self.oldest = self.oldest.max(first.0);
-        }
+        self.mark_compacted(first.0);
         if self.deleted.get(&change.event.key) == Some(&first.0) {
             self.deleted.remove(&change.event.key);
         }
@@ -312,21 +309,17 @@ impl History {
         of_entry.filter(move |change| *change.event.key == *key)
     }
 
-    /// The state of a key at a revision that is known; `present` is the present one.
+    /// A key's state at a retained revision; `present` is its current row.
     pub(super) fn at<'a>(&'a self, key: &str, present: Option<Row<'a>>, revision: u64) -> Option<Stored<'a>> {
         let (mut state, mut counter) = (present.map(Stored::Present), self.latest(key, present));
-        if mutant!(PastIsPresent) {
-            return state;
-        }
-        while counter > revision || mutant!(PastTooEarly) && counter == revision {
+        while must_undo(counter, revision) {
             let first = self.changes_in(counter, key).last()?;
-            let shown = if mutant!(PastWithinTxn) { self.changes_in(counter, key).next()? } else { first };
-            (state, counter) = (shown.before.as_ref().map(Stored::Replaced), first.previous());
+            (state, counter) = (self.state_before(counter, first).map(Stored::Replaced), first.previous());
         }
         state
     }
 
-    /// The changes of a key up to a revision that are kept, the last one first.
+    /// A key's retained changes up to a revision, newest first.
     pub(super) fn of_key<'a>(
         &'a self,
         key: &'a str,
@@ -345,13 +338,8 @@ impl History {
         })
     }
 
-    /// The deleted keys in a range whose last change is kept, in order.
-    pub(super) fn deleted_from<'a>(&'a self, from: Bound<&str>) -> impl Iterator<Item = &'a str> {
-        self.deleted.range::<_, str>((from, Bound::Unbounded)).map(|(key, _)| &**key)
-    }
-
-    /// The changes after the entry `since` of keys that are wanted, as [`Journal::since`] has them. If many others are between
-    /// them, the answer may end before the next one.
+    /// The changes after revision `since` to keys that match `wanted`, as in [`Journal::since`]. The scan is bounded,
+    /// so the response may end before the next matching change.
     pub(super) fn since(
         &self,
         since: u64,
@@ -361,14 +349,11 @@ impl History {
         wanted: impl Fn(&str) -> bool,
     ) -> Result<Watched<KvSeen>, Refusal> {
         let oldest = if with_values { self.dropped.max(self.oldest) } else { self.dropped };
-        if since < oldest && !mutant!(ForgottenIsSkipped) {
-            return Err(Refusal::Forgotten { since, oldest });
-        }
+        check_retained(since, oldest)?;
         let mut page = Pager::new(limit);
-        let first = if mutant!(ToldAgain) { since } else { since.saturating_add(1) };
-        let rows = self.changes.range((first, 0)..);
+        let rows = self.changes.range((first_unseen(since), 0)..);
         for (scanned, ((counter, number), change)) in rows.enumerate() {
-            if scanned >= SCANNED && *number == 0 {
+            if scanned >= MAX_SCANNED && *number == 0 {
                 return Ok(page.until(counter - 1));
             }
             if !wanted(&change.event.key) {
@@ -377,29 +362,15 @@ impl History {
             let at = Position { epoch: change.epoch, counter: *counter };
             let replaced = change.before.as_ref().filter(|_| with_values).map_or(0, |entry| entry.value.as_str().len());
             let bytes = change.event.bytes() + replaced;
-            if !page.has_room(at, bytes) {
-                return Ok(page.until(if mutant!(FullPageSkips) { *counter } else { counter - 1 }));
+            if !page.accepts(at, bytes) {
+                return Ok(page.end_before(*counter));
             }
-            // Within a transaction there may be no room, and the others must follow all the same.
+            // A transaction's changes stay together even if they overflow the response; previous values are then
+            // omitted.
             let seen = change.seen(with_values && page.fits(bytes));
             page.push(at, seen, bytes);
         }
         Ok(page.until(since.max(applied)))
-    }
-
-    /// Rebuilds the index, which is not part of a snapshot.
-    pub(in crate::service) fn rebuild(&mut self, counts_new_values: bool) {
-        self.counts_new_values = counts_new_values;
-        self.deleted = OrdMap::new();
-        if mutant!(DeletedNotRestored) {
-            return;
-        }
-        for ((counter, _), Change { event, .. }) in self.changes.iter() {
-            match event.change {
-                KvChange::Deleted => _ = self.deleted.insert(Arc::clone(&event.key), *counter),
-                KvChange::Put(_) => _ = self.deleted.remove(&event.key),
-            }
-        }
     }
 
     /// The table, for snapshots.
@@ -417,13 +388,71 @@ impl History {
     }
 }
 
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A history that starts in the entry `at` can reconstruct earlier states only if the journal has dropped no event.
+fn first_readable(dropped: u64, at: Position) -> u64 {
+    if dropped == 0 || mutant!(PastBeginsTooEarly) { dropped } else { at.counter }
+}
+
+/// A new history starts with the journal's events, so that watchers miss none.
+fn initial_changes(journal: &Journal<KvEvent>) -> impl Iterator<Item = &(Position, KvEvent)> {
+    journal.all().filter(|_| !mutant!(HistoryBeginsEmpty))
+}
+
+/// A revision denotes the state after its entry, so a read at `revision` undoes exactly the later changes.
+fn must_undo(changed: u64, revision: u64) -> bool {
+    (changed > revision || (changed == revision && mutant!(PastTooEarly))) && !mutant!(PastIsPresent)
+}
+
+/// A watcher gets each change once: it has seen the revision `since`, and resumes with the next.
+fn first_unseen(since: u64) -> u64 {
+    since.saturating_add(u64::from(!mutant!(ToldAgain)))
+}
+
 impl Change {
-    fn seen(&self, with_value: bool) -> KvSeen {
-        let before = self.before.as_ref().map(|entry| KvBefore {
-            value: Some(entry.value.clone()).filter(|_| with_value),
-            version: entry.version,
-            at: entry.at,
-        });
-        KvSeen { event: self.event.clone(), before }
+    /// The size that counts towards the limit: the key, the replaced value and, from version 6 on, the new value.
+    fn bytes(&self, with_new_value: bool) -> u64 {
+        let replaced = self.before.as_ref().map_or(0, |entry| entry.value.as_str().len());
+        let with_new_value = with_new_value && !mutant!(HistoryUndercounted);
+        (if with_new_value { self.event.bytes() } else { self.event.key.len() } + replaced) as u64 + CHANGE_OVERHEAD
+    }
+}
+
+impl History {
+    /// A recreated key links to its deletion, so that its earlier history stays reachable. Returns that revision, or 0.
+    fn take_deletion(&mut self, key: &str) -> u64 {
+        self.deleted.remove(key).filter(|_| !mutant!(DeletionUnlinked)).unwrap_or(0)
+    }
+
+    /// Compaction records its revision, so that reads and watches before it fail instead of returning wrong results.
+    fn mark_compacted(&mut self, revision: u64) {
+        if !mutant!(ForgetsUnsaid) {
+            (self.dropped, self.oldest) = (self.dropped.max(revision), self.oldest.max(revision));
+        }
+    }
+
+    /// A transaction is atomic: a key's state before an entry is the one that the entry's first change of it replaced.
+    fn state_before<'a>(&'a self, revision: u64, first: &'a Change) -> Option<&'a KvEntry> {
+        let last = || self.changes_in(revision, &first.event.key).next();
+        Some(first).filter(|_| !mutant!(PastWithinTxn)).or_else(last)?.before.as_ref()
+    }
+
+    /// A list at an earlier revision must consider the keys deleted since. Returns those from a bound on, in order.
+    pub(super) fn deleted_from<'a>(&'a self, from: Bound<&str>) -> impl Iterator<Item = &'a str> {
+        let deleted = self.deleted.range::<_, str>((from, Bound::Unbounded));
+        deleted.map(|(key, _)| &**key).filter(|_| !mutant!(PastWithoutDeleted))
+    }
+
+    /// The index of deleted keys is not part of a snapshot, so a restore rebuilds it.
+    pub(in crate::service) fn rebuild(&mut self, counts_new_values: bool) {
+        self.counts_new_values = counts_new_values;
+        self.deleted = OrdMap::new();
+        for ((counter, _), Change { event, .. }) in self.changes.iter().filter(|_| !mutant!(DeletedNotRestored)) {
+            match event.change {
+                KvChange::Deleted => _ = self.deleted.insert(Arc::clone(&event.key), *counter),
+                KvChange::Put(_) => _ = self.deleted.remove(&event.key),
+            }
+        }
     }
 }

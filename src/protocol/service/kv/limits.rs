@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
 use crate::service::reply::{Refusal, Resource};
 use crate::values::MAX_VALUE_BYTES;
 
-/// The greatest limit of the number of keys.
+/// The highest allowed limit on the number of keys.
 const MAX_KEYS: u64 = 1_000_000_000;
-/// The greatest limit of the size of all keys and values.
+/// The highest allowed limit on the size of all keys and values.
 const MAX_BYTES: u64 = 1 << 40;
-/// At this part of a limit there is an alarm.
+/// The percentage of a limit at which an alarm is raised.
 const ALARM_PERCENT: u128 = 80;
 
 /// The limits.
@@ -39,7 +39,7 @@ impl Default for KvLimits {
     }
 }
 
-/// New limits; one that is `None` stays as it is.
+/// New limits; a limit that is `None` stays unchanged.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct KvLimitsChange {
@@ -47,7 +47,7 @@ pub struct KvLimitsChange {
     pub keys: Option<u64>,
     /// See [`KvLimits::bytes`].
     pub bytes: Option<u64>,
-    /// See [`KvLimits::value_bytes`]. A message has no room for a value of more than [`MAX_VALUE_BYTES`].
+    /// See [`KvLimits::value_bytes`]. A value of more than [`MAX_VALUE_BYTES`] would not fit into a message.
     pub value_bytes: Option<u64>,
 }
 
@@ -74,7 +74,7 @@ impl KvLimitsChange {
     }
 }
 
-/// How much the store holds.
+/// The store's current usage.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KvUsed {
     /// The number of keys.
@@ -83,17 +83,17 @@ pub struct KvUsed {
     pub bytes: u64,
 }
 
-/// How much the store holds, and how much it may.
+/// The store's usage and limits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KvUsage {
     /// The limits.
     pub limits: KvLimits,
-    /// What is used of them.
+    /// The usage.
     pub used: KvUsed,
 }
 
 impl KvUsage {
-    /// The limits of which 80 % are used: the unit, what is used, and the limit.
+    /// The limits that are at least 80 % used, each as unit, usage and limit.
     fn nearly_reached(self) -> impl Iterator<Item = (&'static str, u64, u64)> {
         let Self { limits, used } = self;
         [("keys", used.keys, limits.keys), ("bytes", used.bytes, limits.bytes)]
@@ -107,7 +107,7 @@ impl KvUsage {
         self.nearly_reached().next().is_some()
     }
 
-    /// What is used of the limits of which 80 % are used, if there are any.
+    /// A message about the limits that are at least 80 % used, if there are any.
     #[must_use]
     pub fn nearly_full(self) -> Option<String> {
         let parts: Vec<String> =
@@ -115,7 +115,7 @@ impl KvUsage {
         (!parts.is_empty()).then(|| format!("keys and values use {}", parts.join(" and ")))
     }
 
-    /// The same for an operator, with what to do.
+    /// Like [`KvUsage::nearly_full`], with advice for the operator.
     #[must_use]
     pub fn alarm(self) -> Option<String> {
         self.nearly_full().map(|what| {
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alarm_names_each_limit_of_which_four_fifths_are_used() {
+    fn alarm_names_each_limit_at_80_percent() {
         assert_eq!(usage(7, 800).alarm(), None);
         let keys = usage(8, 800).alarm().unwrap();
         assert!(keys.contains("use 8 of 10 keys;"), "{keys}");
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_limit_has_a_range() {
+    fn out_of_range_limits_are_refused() {
         let fits = |keys, bytes, value_bytes| KvLimitsChange { keys, bytes, value_bytes }.check();
         assert_eq!(fits(None, None, None), Ok(()));
         assert_eq!(fits(Some(1), Some(1), Some(1)), Ok(()));

@@ -7,7 +7,7 @@ use synod_xmlrpc::Fault;
 use synod_xmlrpc::flattened::flattened;
 
 use super::expiry::Lifetime;
-use super::history::methods::{HistoryRow, KeyOptions, Revision, look_back};
+use super::history::methods::{HistoryRow, KeyOptions, Revision, read_copy};
 use super::history::{HistoryChange, KvBefore, KvSeen};
 use super::limits::{KvLimits, KvLimitsChange, KvUsage, KvUsed};
 use super::query::{Child, Range};
@@ -58,7 +58,7 @@ impl Method for Delete {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        self.options.guarded(node_info, caller, |fence| Action::KvDelete { key: &self.key, fence })
+        self.options.fenced_write(node_info, caller, |fence| Action::KvDelete { key: &self.key, fence })
     }
 }
 
@@ -72,7 +72,7 @@ impl Method for DeletePrefix {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        self.options.guarded(node_info, caller, |fence| Action::KvDeletePrefix { prefix: &self.prefix, fence })
+        self.options.fenced_write(node_info, caller, |fence| Action::KvDeletePrefix { prefix: &self.prefix, fence })
     }
 }
 
@@ -105,7 +105,7 @@ impl Method for Incr {
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         let by = self.by.unwrap_or(1);
-        self.options.guarded(node_info, caller, |fence| Action::KvIncr { key: &self.key, by, fence })
+        self.options.fenced_write(node_info, caller, |fence| Action::KvIncr { key: &self.key, by, fence })
     }
 }
 
@@ -145,12 +145,12 @@ impl Method for Get {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Got>, Fault> {
         let Self { key, options } = self;
         if let Some(revision) = options.at {
-            return look_back(options.of_reads(), node_info, move |services, freshness| {
+            return read_copy(options.read_options(), node_info, move |services, freshness| {
                 let entry = services.kv_get_at(&key, revision.number(services)).map_err(|refusal| refusal.fault())?;
                 Ok(Got::of(entry.as_ref(), freshness))
             });
         }
-        options.of_reads().read(node_info, move |strong, options| {
+        options.read_options().read(node_info, move |strong, options| {
             let services = strong.services();
             let got = Got::of(services.kv_get(&key).as_ref(), options.freshness(strong));
             let (session, expires_in_ms) = lifetime(strong, &key);
@@ -241,13 +241,13 @@ impl Method for List {
             );
         }
         if at.is_some() || scans || options.delimiter.is_some() {
-            return look_back(options.of_reads(), node_info, move |services, freshness| {
+            return read_copy(options.read_options(), node_info, move |services, freshness| {
                 Ok(Listed { freshness, ..listed_at(services, &prefix, &options)? })
             });
         }
-        options.of_reads().read(node_info, move |strong, reading| {
+        options.read_options().read(node_info, move |strong, reading| {
             let (range, after) = (options.range(&prefix), options.after.as_deref());
-            let page = strong.services().kv_list_now(&range, after, options.most());
+            let page = strong.services().kv_list_now(&range, after, options.page_limit());
             let mut listed = Listed { freshness: reading.freshness(strong), ..Listed::of(page, &options) };
             for row in &mut listed.entries {
                 (row.session, row.expires_in_ms) = lifetime(strong, &row.key);
@@ -257,10 +257,10 @@ impl Method for List {
     }
 }
 
-/// A list for which all keys may have to be looked at.
+/// A list that may have to scan all keys.
 fn listed_at(services: &Services, prefix: &str, options: &KeyOptions) -> Result<Listed, Fault> {
     let revision = options.at.unwrap_or(Revision::Now).number(services);
-    let (range, after, most) = (options.range(prefix), options.after.as_deref(), options.most());
+    let (range, after, most) = (options.range(prefix), options.after.as_deref(), options.page_limit());
     let listed = if options.count == Some(true) {
         let count = services.kv_count(&range, after, revision);
         count.map(|count| Listed { count: Some(count), ..Listed::default() })
@@ -334,7 +334,7 @@ pub struct Watched {
     pub position: Option<String>,
 }
 
-/// Something that happened to a key.
+/// A change to a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
 pub struct EventRow {
@@ -349,7 +349,7 @@ pub struct EventRow {
     pub previous: Option<PreviousRow>,
 }
 
-/// What a change has replaced.
+/// The state of a key before a change.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
 pub struct PreviousRow {
@@ -360,17 +360,17 @@ pub struct PreviousRow {
     pub counter: u64,
 }
 
-/// The last argument of `kv.watch`.
+/// The options of `kv.watch`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct WatchOptions {
-    /// Whether values in the answer may contain `<i8>`.
+    /// Whether values in the response may contain `<i8>`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub i8: Option<bool>,
-    /// Whether events have what was there before.
+    /// Whether events include the key's previous state.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prev: Option<bool>,
-    /// How other keys begin that are watched.
+    /// Further prefixes to watch.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub also: Option<Vec<String>>,
 }
@@ -396,11 +396,11 @@ impl Method for Watch {
         let Self { prefix, since, timeout_ms, options } = self;
         let prefixes: Vec<String> = [prefix].into_iter().chain(options.also.into_iter().flatten()).collect();
         let (topic, with_previous) = (Topic::Keys(prefixes.clone()), options.prev == Some(true));
-        // What was looked through without a find is not looked through again, unless the node was restarted meanwhile.
+        // The revision up to which no change matched. The next check resumes there, unless the node was restarted.
         let mut reached: Option<(HistoryId, u64)> = None;
         watch(node_info, topic, since, timeout_ms, move |strong, history, last| {
             let services = strong.services();
-            // Changes of other keys do not wake this call, and need not be kept for it.
+            // Changes to other keys do not wake this call, and their compaction must not fail it.
             let seen = reached.filter(|(of, _)| history.continues(*of)).map(|(_, seen)| strong.unchanged_through(seen));
             let watched =
                 match services.kv_changes(&prefixes, seen.unwrap_or(since.counter), Limits::PAGE, with_previous) {
@@ -474,7 +474,7 @@ impl Method for AskLimits {
     }
 }
 
-/// New limits of keys and values, their history, and Paxos instances; one that is absent stays as it is.
+/// New limits of keys and values, their history, and Paxos instances; an absent limit stays unchanged.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 #[allow(missing_docs, reason = "the members are the interface's, and described with the method")]

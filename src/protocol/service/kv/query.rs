@@ -13,23 +13,23 @@ use crate::service::journal::{Event as _, Pager, Watched};
 use crate::service::kv::history::{HistoryUsage, KvSeen, Stored};
 use crate::service::reply::{Position, Refusal};
 
-/// Which keys a list has.
+/// A range of keys.
 #[derive(Debug, Clone, Copy, Default)]
 #[doc(hidden)]
 pub struct Range<'a> {
-    /// All begin so.
+    /// The prefix of all its keys.
     #[doc(hidden)]
     pub prefix: &'a str,
-    /// The first one, if it exists.
+    /// The inclusive lower bound.
     #[doc(hidden)]
     pub from: Option<&'a str>,
-    /// The first one behind the list.
+    /// The exclusive upper bound.
     #[doc(hidden)]
     pub until: Option<&'a str>,
 }
 
 impl Range<'_> {
-    /// Where the keys begin: behind the key `after`, if there is one.
+    /// The range's lower bound, moved past the cursor key `after` if there is one.
     fn begin<'a>(&'a self, after: Option<&'a str>) -> Bound<&'a str> {
         let first = self.from.unwrap_or_default().max(self.prefix);
         after.filter(|after| *after >= first).map_or(Bound::Included(first), Bound::Excluded)
@@ -43,7 +43,7 @@ impl Range<'_> {
 /// A row in a list of one level.
 pub(super) enum Child {
     Key((Arc<str>, KvEntry)),
-    /// Stands for all keys with this prefix, which ends with the delimiter.
+    /// Represents all keys with this prefix, which ends with the delimiter.
     Prefix(String),
 }
 
@@ -56,12 +56,12 @@ fn past_prefix(prefix: &str) -> Option<String> {
 }
 
 impl Kv {
-    /// The keys as they are, in order.
+    /// The current keys, in order.
     fn rows_from<'a>(&'a self, begin: Bound<&'a str>) -> impl Iterator<Item = (SmolStr, Row<'a>)> {
         self.entries.rows_from(begin).map(|row| (row.key(), row))
     }
 
-    /// The keys of a range behind the key `after` as they were at a revision that is known, in order.
+    /// The keys of a range after the key `after`, at a retained revision, in order.
     fn rows_at<'a>(
         &'a self,
         range: &'a Range<'a>,
@@ -70,8 +70,8 @@ impl Kv {
     ) -> impl Iterator<Item = (SmolStr, Stored<'a>)> {
         let begin = range.begin(after);
         let mut present = self.rows_from(begin).peekable();
-        let mut deleted = self.history.deleted_from(begin).filter(|_| !mutant!(PastWithoutDeleted)).peekable();
-        // A key is in one of them, or in none.
+        let mut deleted = self.history.deleted_from(begin).peekable();
+        // Merges the two sorted sequences; no key is in both.
         let keys = std::iter::from_fn(move || match (present.peek(), deleted.peek()) {
             (Some((key, _)), Some(gone)) if *gone < key.as_str() => deleted.next().map(|key| (key.into(), None)),
             (None, Some(_)) => deleted.next().map(|key| (key.into(), None)),
@@ -81,7 +81,7 @@ impl Kv {
         keys.filter_map(move |(key, entry)| self.history.at(&key, entry, revision).map(|stored| (key, stored)))
     }
 
-    /// The keys that were written last, the newest first, behind the key `after`: see [`Services::kv_newest`].
+    /// The most recently written keys, newest first, after the key `after`: see [`Services::kv_newest`].
     fn newest(
         &self,
         range: &Range<'_>,
@@ -89,9 +89,7 @@ impl Kv {
         revision: u64,
         limit: usize,
     ) -> Result<Page<(Arc<str>, KvEntry)>, Refusal> {
-        // A caller may only be allowed to see the prefix, so a key outside it counts as absent.
-        let is_visible = |key: &str| key.starts_with(range.prefix) || mutant!(CursorOutsidePrefix);
-        let stored = |key| self.history.at(key, self.entries.get(key), revision).filter(|_| is_visible(key));
+        let stored = |key| self.history.at(key, self.entries.get(key), revision).filter(|_| is_visible(key, range));
         let last = match after.map(|after| (after, stored(after))) {
             Some((key, Some(entry))) => Some(order(&(key.into(), entry))),
             Some((key, None)) => return Err(Refusal::NoKey { key: key.into() }),
@@ -104,7 +102,7 @@ impl Kv {
             }
             count += 1;
             best.push(row);
-            // So that the memory follows the limit, and not the number of keys.
+            // Bounds memory use by the limit, instead of the number of keys.
             if best.len() >= 2 * limit + 1000 {
                 best.sort_by_cached_key(order);
                 best.truncate(limit);
@@ -119,7 +117,7 @@ impl Kv {
     }
 }
 
-/// The newest first.
+/// The sort key for newest first.
 fn order((key, stored): &(SmolStr, Stored<'_>)) -> (Reverse<u64>, SmolStr) {
     (Reverse(stored.at().counter), key.clone())
 }
@@ -132,7 +130,7 @@ fn bytes((key, entry): &(Arc<str>, KvEntry)) -> usize {
     key.len() + entry.value.as_str().len()
 }
 
-/// Looks at the past of keys. A revision is the counter of an entry, and shows what was there after it.
+/// Historical reads. A revision is the log index of an entry, and denotes the state after that entry.
 impl Services {
     /// Whether the history of keys is kept.
     #[must_use]
@@ -140,28 +138,14 @@ impl Services {
         self.state.kv.history.is_kept()
     }
 
-    /// How much history there is; `None` if none is kept.
+    /// The usage of the key history; `None` if it is disabled.
     #[must_use]
     pub fn kv_history_usage(&self) -> Option<HistoryUsage> {
         self.keeps_history().then(|| self.state.kv.history.usage())
     }
 
-    /// Checks that the state at a revision is known.
-    fn check_revision(&self, revision: u64) -> Result<(), Refusal> {
-        let (kv, newest) = (&self.state.kv, self.state.applied.counter);
-        let oldest = self.skipped(revision).unwrap_or(0).max(kv.history.usage().oldest);
-        if revision > newest {
-            Err(Refusal::NotYet { revision, newest })
-        } else if !kv.history.is_kept() && revision < kv.journal.last() {
-            Err(Refusal::NoHistory)
-        } else if revision < oldest && !mutant!(CompactedIsRead) {
-            Err(Refusal::Compacted { revision, oldest })
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Checks that changes up to a revision are kept, or up to the present; returns the revision after which all are.
+    /// Checks that the changes up to a revision (by default the latest) are retained. Returns the revision after which
+    /// all are.
     pub(super) fn check_changes(&self, through: Option<u64>) -> Result<u64, Refusal> {
         let kv = &self.state.kv;
         if !kv.history.is_kept() && kv.journal.last() > 0 {
@@ -181,7 +165,7 @@ impl Services {
     /// The state of a key at a revision.
     ///
     /// # Errors
-    /// It is not kept any more, or is still to come.
+    /// The revision has been compacted, or does not exist yet.
     pub fn kv_get_at(&self, key: &str, revision: u64) -> Result<Option<KvEntry>, Refusal> {
         let kv = &self.state.kv;
         self.check_revision(revision)?;
@@ -202,13 +186,13 @@ impl Services {
     }
 
     /// The keys that begin with `prefix` and follow the key `after`, in order: at most `limit`, and as many as one
-    /// answer may contain.
+    /// response may contain.
     #[must_use]
     pub fn kv_list(&self, prefix: &str, after: Option<&str>, limit: usize) -> Page<(Arc<str>, KvEntry)> {
         self.kv_list_now(&Range { prefix, ..Range::default() }, after, limit)
     }
 
-    /// The keys of a range as they are, without a look at the past.
+    /// The current keys of a range, without consulting the history.
     pub(super) fn kv_list_now(
         &self,
         range: &Range<'_>,
@@ -219,7 +203,7 @@ impl Services {
         page(rows.take_while(|(key, _)| range.has(key)).map(|(key, row)| (key.into(), row.entry())), bytes, limit)
     }
 
-    /// The same in the order in which they were written, the newest first.
+    /// Like [`Services::kv_list_at`], ordered by last write, newest first.
     pub(super) fn kv_newest(
         &self,
         range: &Range<'_>,
@@ -231,7 +215,7 @@ impl Services {
         self.state.kv.newest(range, after, revision, limit)
     }
 
-    /// One level of a range at a revision. Each row costs one search, however many keys it stands for.
+    /// One level of a range at a revision. Each row costs one search, however many keys it represents.
     pub(super) fn kv_level(
         &self,
         range: &Range<'_>,
@@ -264,21 +248,21 @@ impl Services {
         Ok(page(children, size, limit))
     }
 
-    /// How many keys a range had at a revision behind the key `after`.
+    /// The number of keys in a range after the key `after`, at a revision.
     pub(super) fn kv_count(&self, range: &Range<'_>, after: Option<&str>, revision: u64) -> Result<u64, Refusal> {
         self.check_revision(revision)?;
         Ok(self.state.kv.rows_at(range, after, revision).count() as u64)
     }
 
-    /// The changes of a key up to a revision that are kept, the newest first.
+    /// A key's retained changes up to a revision, newest first.
     pub fn kv_history(&self, key: &str, through: u64, limit: usize) -> Page<(Position, KvSeen)> {
         let kv = &self.state.kv;
-        // All changes of an entry are in one answer, because the next one begins before that entry.
+        // All changes of an entry are in one response, because the next one begins before that entry.
         let mut pager = Pager::new(limit.max(1));
         for (at, seen) in kv.history.of_key(key, kv.entries.get(key), through) {
             let before = seen.before.as_ref().and_then(|before| before.value.as_ref());
             let bytes = seen.event.bytes() + before.map_or(0, |value| value.as_str().len());
-            if !pager.has_room(at, bytes) {
+            if !pager.accepts(at, bytes) {
                 return Page { entries: pager.until(at.counter).events, more: true };
             }
             pager.push(at, seen, bytes);
@@ -286,7 +270,7 @@ impl Services {
         Page { entries: pager.until(0).events, more: false }
     }
 
-    /// The changes after the entry `since` of keys that begin like one of these.
+    /// The changes after revision `since` to keys with one of these prefixes.
     ///
     /// # Errors
     /// Some of these changes are no longer kept, or the values that they replaced are wanted and not kept.
@@ -297,12 +281,7 @@ impl Services {
         limit: usize,
         with_values: bool,
     ) -> Result<Watched<KvSeen>, Refusal> {
-        let (kv, applied) = (&self.state.kv, self.state.applied.counter + u64::from(mutant!(ToldTooMuch)));
-        let prefixes = if mutant!(FirstPrefixOnly) { prefixes.get(..1).unwrap_or_default() } else { prefixes };
-        // Sorted, and without those that a shorter one covers: then only the last one before a key can match it.
-        let mut prefixes: Vec<&str> = prefixes.iter().map(String::as_str).collect();
-        prefixes.sort_unstable();
-        prefixes.dedup_by(|longer, shorter| longer.starts_with(*shorter));
+        let (kv, applied, prefixes) = (&self.state.kv, self.resume_revision(), covering_prefixes(prefixes));
         let wanted = |key: &str| {
             let before = &prefixes[..prefixes.partition_point(|prefix| *prefix <= key)];
             before.last().is_some_and(|prefix| key.starts_with(prefix))
@@ -316,5 +295,44 @@ impl Services {
         }
         let events = events.into_iter().map(|(at, event)| (at, KvSeen { event, before: None })).collect();
         Ok(Watched { events, next })
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A caller may only be allowed to read the range's prefix, so a cursor key outside it counts as absent.
+fn is_visible(key: &str, range: &Range<'_>) -> bool {
+    key.starts_with(range.prefix) || mutant!(CursorOutsidePrefix)
+}
+
+/// A watch covers all its prefixes. Returns them sorted, and without those that a shorter one covers, so that only the
+/// last prefix before a key can match it.
+fn covering_prefixes(prefixes: &[String]) -> Vec<&str> {
+    let mut covering: Vec<&str> = prefixes.iter().map(String::as_str).collect();
+    covering.truncate(if mutant!(FirstPrefixOnly) { 1 } else { prefixes.len() });
+    covering.sort_unstable();
+    covering.dedup_by(|longer, shorter| longer.starts_with(*shorter));
+    covering
+}
+
+impl Services {
+    /// A read is served only at a revision that is applied and retained.
+    fn check_revision(&self, revision: u64) -> Result<(), Refusal> {
+        let (kv, newest) = (&self.state.kv, self.state.applied.counter);
+        let oldest = self.skipped(revision).unwrap_or(0).max(kv.history.usage().oldest);
+        if revision > newest {
+            Err(Refusal::NotYet { revision, newest })
+        } else if !kv.history.is_kept() && revision < kv.journal.last() {
+            Err(Refusal::NoHistory)
+        } else if revision < oldest && !mutant!(CompactedIsRead) {
+            Err(Refusal::Compacted { revision, oldest })
+        } else {
+            Ok(())
+        }
+    }
+
+    /// A watcher that has caught up resumes after the last applied entry; resuming later would skip a change.
+    fn resume_revision(&self) -> u64 {
+        self.state.applied.counter + u64::from(mutant!(ToldTooMuch))
     }
 }

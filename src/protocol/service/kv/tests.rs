@@ -30,7 +30,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// So small that they are reached, with room for a small integer.
+/// Limits that the tests reach, but that still fit a small integer.
 const LIMITS: KvLimits = KvLimits { keys: 3, bytes: 24, value_bytes: 13 };
 
 /// A minimal implementation of the store.
@@ -40,7 +40,7 @@ struct Model {
     /// Key, value, version and entry, unordered.
     rows: Vec<(String, String, u64, Position)>,
     /// The versions of deleted keys.
-    buried: Vec<u64>,
+    deleted_versions: Vec<u64>,
     events: Vec<(Position, KvEvent)>,
 }
 
@@ -77,14 +77,14 @@ impl Model {
         if current.is_none() && others.len() as u64 + 1 > limits.keys {
             return Reply::Refused(Refusal::Full { what: Resource::Keys, most: limits.keys });
         }
-        let version = 1 + current.unwrap_or_else(|| self.buried.iter().copied().max().unwrap_or(0));
+        let version = 1 + current.unwrap_or_else(|| self.deleted_versions.iter().copied().max().unwrap_or(0));
         self.rows = others;
         self.rows.push((key.into(), value.into(), version, at));
         self.events.push((at, KvEvent { key: key.into(), change: KvChange::Put(Value::new(value)), version }));
         Reply::Put { at, version }
     }
 
-    /// All values that are no result of this function are texts.
+    /// Any value that this function did not write is a string.
     fn incr(&mut self, at: Position, key: &str, by: i64) -> Reply {
         let held = self.rows.iter().find(|row| row.0 == key).map(|row| {
             row.1.strip_prefix("<int>").and_then(|text| text.strip_suffix("</int>")).map(|text| text.parse().unwrap())
@@ -110,7 +110,7 @@ impl Model {
         let version = self.version(key);
         if let Some(version) = version {
             self.rows.retain(|row| row.0 != key);
-            self.buried.push(version);
+            self.deleted_versions.push(version);
             self.events.push((at, KvEvent { key: key.into(), change: KvChange::Deleted, version }));
         }
         Reply::Deleted { at, version }
@@ -138,10 +138,10 @@ fn hash(node: &Node) -> u64 {
 
 proptest! {
     #[test]
-    fn store_does_what_the_model_does(ops in proptest::collection::vec(op(), 0..40)) {
+    fn kv_store_matches_model(ops in proptest::collection::vec(op(), 0..40)) {
         let mut node = Node::new(small());
         node.services.state.kv.limits = LIMITS;
-        let mut model = Model { limits: LIMITS, rows: vec![], buried: vec![], events: vec![] };
+        let mut model = Model { limits: LIMITS, rows: vec![], deleted_versions: vec![], events: vec![] };
         // Every (key, version) ever written.
         let mut written = Vec::new();
         for op in ops {
@@ -168,7 +168,7 @@ proptest! {
                     (got, model.limit(node.at(), &change), String::new())
                 }
                 Op::Snapshot => {
-                    node.reincarnate();
+                    node.restore_snapshot();
                     continue;
                 }
             };

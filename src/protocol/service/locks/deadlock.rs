@@ -64,7 +64,7 @@ mod tests {
     }
 
     #[test]
-    fn owners_that_wait_for_each_other_are_found() {
+    fn wait_cycles_are_detected() {
         let holders = [("a", "ann"), ("b", "bob"), ("e", "eve"), ("f", "fay")];
         let waiters = [("a", "bob"), ("a", "dan"), ("b", "eve"), ("f", "ann"), ("f", "fay"), ("e", "ann")];
         let all: Vec<_> = holders.into_iter().chain(waiters).map(|(name, owner)| (name, owner, Share::Alone)).collect();
@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn a_writer_waits_for_each_reader_but_for_any_holder_of_a_semaphore() {
+    fn read_locks_can_deadlock_but_semaphores_are_ignored() {
         let with =
             |share| [("a", "ann", share), ("a", "cid", share), ("b", "bob", Share::Alone), ("b", "cid", Share::Alone)];
         assert_eq!(cycle(&with(Share::Shared), "a", "bob").as_deref(), Some("bob cid"));

@@ -6,7 +6,6 @@ use imbl::{OrdMap, OrdSet};
 
 use super::{Grant, Waiter};
 
-/// The indexes.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Index {
     /// The lock that each token holds.
@@ -17,14 +16,14 @@ pub(super) struct Index {
     pub(super) waits: OrdMap<(u64, u64), Arc<str>>,
     /// The tickets of the waiters, by owner and lock.
     tickets: OrdSet<(Arc<str>, Arc<str>, u64)>,
-    /// What lives by sessions, and the lock that it is of.
-    sessions: OrdMap<(u64, Bound), Arc<str>>,
+    /// The lock of each wait and grant that is bound to a session, by session ID.
+    sessions: OrdMap<(u64, Binding), Arc<str>>,
 }
 
-/// What lives by a session.
+/// A wait or a grant that is bound to a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Bound {
-    /// The place in a queue with this ticket.
+enum Binding {
+    /// The wait with this ticket.
     Wait(u64),
     /// The grant with this token.
     Grant(u64),
@@ -38,7 +37,7 @@ impl Index {
         self.tokens.insert(grant.token, Arc::clone(name));
         self.ends.insert((grant.expires_ms, grant.token), Arc::clone(name));
         if let Some(session) = grant.terms.span.session() {
-            self.sessions.insert((session, Bound::Grant(grant.token)), Arc::clone(name));
+            self.sessions.insert((session, Binding::Grant(grant.token)), Arc::clone(name));
         }
     }
 
@@ -46,7 +45,7 @@ impl Index {
         self.tokens.remove(&grant.token);
         self.ends.remove(&(grant.expires_ms, grant.token));
         if let Some(session) = grant.terms.span.session() {
-            self.sessions.remove(&(session, Bound::Grant(grant.token)));
+            self.sessions.remove(&(session, Binding::Grant(grant.token)));
         }
     }
 
@@ -54,7 +53,7 @@ impl Index {
         self.waits.insert((waiter.until_ms, ticket), Arc::clone(name));
         self.tickets.insert((Arc::clone(&waiter.owner), Arc::clone(name), ticket));
         if let Some(session) = waiter.terms.span.session() {
-            self.sessions.insert((session, Bound::Wait(ticket)), Arc::clone(name));
+            self.sessions.insert((session, Binding::Wait(ticket)), Arc::clone(name));
         }
     }
 
@@ -62,7 +61,7 @@ impl Index {
         self.waits.remove(&(waiter.until_ms, ticket));
         self.tickets.remove(&(Arc::clone(&waiter.owner), name, ticket));
         if let Some(session) = waiter.terms.span.session() {
-            self.sessions.remove(&(session, Bound::Wait(ticket)));
+            self.sessions.remove(&(session, Binding::Wait(ticket)));
         }
     }
 
@@ -78,13 +77,13 @@ impl Index {
         tickets.take_while(move |(waiter, ..)| waiter == owner).map(|(_, name, _)| name)
     }
 
-    /// The places in queues and the grants that live by a session.
+    /// The waits and the grants that are bound to a session.
     pub(super) fn of_session(&self, id: u64) -> (Numbers, Numbers) {
         let (mut waits, mut grants) = (Vec::new(), Vec::new());
-        for ((_, bound), name) in self.sessions.range((id, Bound::Wait(0))..=(id, Bound::Grant(u64::MAX))) {
-            match bound {
-                Bound::Wait(ticket) => waits.push((*ticket, Arc::clone(name))),
-                Bound::Grant(token) => grants.push((*token, Arc::clone(name))),
+        for ((_, binding), name) in self.sessions.range((id, Binding::Wait(0))..=(id, Binding::Grant(u64::MAX))) {
+            match binding {
+                Binding::Wait(ticket) => waits.push((*ticket, Arc::clone(name))),
+                Binding::Grant(token) => grants.push((*token, Arc::clone(name))),
             }
         }
         (waits, grants)
@@ -92,11 +91,11 @@ impl Index {
 
     /// Whether a grant or a wait belongs to a session.
     pub(super) fn has_session(&self, id: u64) -> bool {
-        self.sessions.range((id, Bound::Wait(0))..=(id, Bound::Grant(u64::MAX))).next().is_some()
+        self.sessions.range((id, Binding::Wait(0))..=(id, Binding::Grant(u64::MAX))).next().is_some()
     }
 
     /// The number of grants of a session.
     pub(super) fn session_grants(&self, id: u64) -> u64 {
-        self.sessions.range((id, Bound::Grant(0))..=(id, Bound::Grant(u64::MAX))).count() as u64
+        self.sessions.range((id, Binding::Grant(0))..=(id, Binding::Grant(u64::MAX))).count() as u64
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::Fault;
 
-use super::waiting::Wanted;
+use super::waiting::LockRequest;
 pub(in crate::service) use super::waiting::held_for_ms;
 use super::{LockInfo, Share};
 use crate::acl::{Concerns as _, Object, Space, Use};
@@ -49,7 +49,7 @@ impl Method for Acquire {
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
         let Self { name, owner, ttl_ms, wait_ms, options } = self;
         let share = options.share()?;
-        Wanted { name, owner, ttl_ms, share }.take(wait_ms, options.of_writes(), node_info, caller)
+        LockRequest { name, owner, ttl_ms, share }.take(wait_ms, options.write_options(), node_info, caller)
     }
 
     fn is_given_up(&self) -> bool {
@@ -57,38 +57,38 @@ impl Method for Acquire {
     }
 }
 
-/// The last argument of `lock.acquire` and `lock.release`.
+/// The options of `lock.acquire` and `lock.release`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct LockOptions {
-    /// `client/sequence`: a call that is repeated with it is applied once.
+    /// A request ID, `client/sequence`, so that a retried call is applied only once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub request: Option<String>,
-    /// The token of the caller's present grant.
+    /// The token of the caller's current grant.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
-    /// As in other writes; of no use here.
+    /// As in other writes; has no use for locks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
-    /// The session that the grant lives by.
+    /// The session to which the grant is bound.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<u64>,
-    /// As in other writes; of no use here.
+    /// As in other writes; has no use for locks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
-    /// How long to try.
+    /// The call's deadline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
-    /// Whether others that share it may hold the lock at the same time.
+    /// Whether to acquire a read lock, which other readers may hold at the same time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shared: Option<bool>,
-    /// At most so many may hold it at the same time.
+    /// Acquires a semaphore with this many permits.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub holders: Option<u64>,
-    /// So many get it at the same moment, and none before.
+    /// Waits at a barrier, which is granted to this many waiters at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub together: Option<u64>,
-    /// Of a release: how long to wait for the others.
+    /// For a release: how long to wait until the other holders have released the lock.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wait_ms: Option<u64>,
 }
@@ -104,22 +104,15 @@ impl Options for LockOptions {
 }
 
 impl LockOptions {
-    /// The options of all writes.
-    fn of_writes(&self) -> WriteOptions {
+    /// The options that all writes share.
+    fn write_options(&self) -> WriteOptions {
         let Self { token, session, ttl_ms, deadline_ms, .. } = *self;
-        // Each is named, so that a new one is not forgotten here.
-        WriteOptions {
-            request: self.request.clone(),
-            token,
-            lock: self.lock.clone(),
-            session,
-            ttl_ms,
-            keep_ttl: None,
-            deadline_ms,
-        }
+        let (request, lock) = (self.request.clone(), self.lock.clone());
+        // All fields are listed, so that the compiler flags a new option.
+        WriteOptions { request, token, lock, session, ttl_ms, keep_ttl: None, deadline_ms }
     }
 
-    /// Who may hold the lock at the same time.
+    /// The requested lock mode.
     fn share(&self) -> Result<Share, Fault> {
         match (self.shared.unwrap_or(false), self.holders, self.together, self.wait_ms) {
             (false, None, None, None) => Ok(Share::Alone),
@@ -167,7 +160,7 @@ impl From<LockStatus> for LockAnswer {
 pub(super) fn lock_answer(reply: Reply) -> Result<LockAnswer, Fault> {
     match AnyWrote::of(reply)? {
         AnyWrote::Lock(answer) => Ok(answer),
-        // No service answers so.
+        // Unreachable: a lock action has no such reply.
         AnyWrote::Txn(_) | AnyWrote::Wrote(_) => Ok(LockStatus::Without.into()),
     }
 }
@@ -225,12 +218,12 @@ impl Method for Release {
                 .fault("the options shared, holders and together apply only to lock.acquire; nothing was done"));
         }
         let action = Action::LockRelease { name: &name, owner: &owner, token };
-        let released = options.of_writes().write(node_info, caller, action, Reply::wrote)?;
+        let released = options.write_options().write(node_info, caller, action, Reply::wrote)?;
         Ok(match (options.wait_ms, released) {
             (Some(wait_ms), Plan::Ask { ask, deadline_ticks, then }) => {
                 let for_ticks = ticks(Duration::from_millis(wait_ms).min(MAX_DEADLINE));
                 let then: Then<Wrote> = Box::new(move |host, done| match then(host, done) {
-                    Plan::Answer(Ok(wrote)) => when_others_have_left(name, wrote, for_ticks),
+                    Plan::Answer(Ok(wrote)) => await_other_holders(name, wrote, for_ticks),
                     other => other,
                 });
                 Plan::Ask { ask, deadline_ticks, then }
@@ -240,11 +233,11 @@ impl Method for Release {
     }
 }
 
-/// Answers a release when all have let go who held the lock at the same time.
-fn when_others_have_left(name: String, wrote: Wrote, for_ticks: u64) -> Plan<Wrote> {
+/// Completes a release once all concurrent holders have released the lock too.
+fn await_other_holders(name: String, wrote: Wrote, for_ticks: u64) -> Plan<Wrote> {
     watch_log(Topic::Lock(name.clone()), for_ticks, move |strong, last| {
         let services = strong.services();
-        // Who got the lock by this release, or later, was not there at the same time.
+        // A client that was granted the lock by this release, or later, is not a concurrent holder.
         let was_there = |oldest: LockInfo| oldest.at.counter < wrote.counter;
         let are_gone =
             services.applied().counter >= wrote.counter && !services.lock_holder(&name).is_some_and(was_there);

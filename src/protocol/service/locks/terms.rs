@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::service::reply::{Refusal, Resource};
 
-/// The terms of a grant, or of a place in a queue. A row has them as one number, as in earlier versions, which knew only
-/// times: the highest bit says that the rest is the id of a session, the next two which kind of share it is, and 13 more for
-/// how many.
+/// The terms of a grant or a waiter. They are stored as one number, as in earlier versions, which had only TTLs. The
+/// highest bit marks the low bits as a session ID, the next two hold the lock mode, and the next 13 its number of
+/// holders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "u64", into = "u64")]
 pub(in crate::service) struct Terms {
@@ -16,48 +16,48 @@ pub(in crate::service) struct Terms {
     pub(in crate::service) share: Share,
 }
 
-/// How long a grant lives, if it is not released.
+/// The lifetime of a grant that is not released.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::service) enum Span {
-    /// For so many milliseconds, or until it is renewed.
+    /// A TTL in milliseconds, which a renewal restarts.
     Time(u64),
-    /// As long as the session with this id.
+    /// Until the session with this ID ends.
     Session(u64),
 }
 
-/// Who may hold a lock at the same time. Those who want different shares exclude each other.
+/// A lock mode. Clients that request different modes exclude each other.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Share {
-    /// One holder.
+    /// An exclusive lock.
     #[default]
     Alone,
-    /// Any number, like the readers of a read-write lock.
+    /// Any number of holders, like the readers of a read-write lock.
     Shared,
-    /// At most so many, as with a semaphore.
+    /// A semaphore with this many permits.
     Holders(u64),
-    /// So many, who get it at the same moment, as at a barrier.
+    /// A barrier, granted to this many waiters at once.
     Together(u64),
-    /// As many as there are items in the queue of this name: each gets one.
+    /// One holder for each item in the queue of the same name.
     Items,
 }
 
-const SESSION: u64 = 1 << 63;
-const KIND: u32 = 61;
-const COUNT: u32 = 48;
-const MOST: u64 = 4096;
+const SESSION_BIT: u64 = 1 << 63;
+const KIND_SHIFT: u32 = 61;
+const COUNT_SHIFT: u32 = 48;
+const MAX_HOLDERS: u64 = 4096;
 
 impl Share {
-    /// Checks the number, if there is one.
+    /// Checks the number of holders, if the mode has one.
     pub(in crate::service) fn check(self) -> Result<(), Refusal> {
         match self {
-            Self::Holders(wanted) | Self::Together(wanted) if !(1..=MOST).contains(&wanted) => {
-                Err(Refusal::BadLimit { what: Resource::Holders, wanted, most: MOST })
+            Self::Holders(wanted) | Self::Together(wanted) if !(1..=MAX_HOLDERS).contains(&wanted) => {
+                Err(Refusal::BadLimit { what: Resource::Holders, wanted, most: MAX_HOLDERS })
             }
             _ => Ok(()),
         }
     }
 
-    /// Whether two clients with these shares cannot mean the same lock: each names another number.
+    /// Whether two modes are of the same kind, but disagree on the number of holders.
     pub(super) const fn contradicts(self, other: Self) -> bool {
         match (self, other) {
             (Self::Holders(one), Self::Holders(other)) | (Self::Together(one), Self::Together(other)) => one != other,
@@ -79,7 +79,7 @@ impl fmt::Display for Share {
 }
 
 impl Span {
-    /// When a grant ends that begins now; never by time, if it lives by a session.
+    /// The deadline of a grant that begins at `time_ms`; `u64::MAX` if it is bound to a session.
     pub(super) const fn end(self, time_ms: u64) -> u64 {
         match self {
             Self::Time(ms) => time_ms.saturating_add(ms),
@@ -94,15 +94,16 @@ impl Span {
 
 impl From<u64> for Terms {
     fn from(bits: u64) -> Self {
-        let (number, count) = (bits & ((1 << COUNT) - 1), (bits >> COUNT) & ((1 << (KIND - COUNT)) - 1));
-        let share = match ((bits >> KIND) & 3, count) {
+        let number = bits & ((1 << COUNT_SHIFT) - 1);
+        let count = (bits >> COUNT_SHIFT) & ((1 << (KIND_SHIFT - COUNT_SHIFT)) - 1);
+        let share = match ((bits >> KIND_SHIFT) & 3, count) {
             (0, _) => Share::Alone,
             (1, 0) => Share::Shared,
             (1, _) => Share::Holders(count),
             (2, _) => Share::Together(count),
             _ => Share::Items,
         };
-        Self { span: if bits & SESSION == 0 { Span::Time(number) } else { Span::Session(number) }, share }
+        Self { span: if bits & SESSION_BIT == 0 { Span::Time(number) } else { Span::Session(number) }, share }
     }
 }
 
@@ -117,9 +118,9 @@ impl From<Terms> for u64 {
         };
         let span = match span {
             Span::Time(ms) => ms,
-            Span::Session(id) => id | SESSION,
+            Span::Session(id) => id | SESSION_BIT,
         };
-        span | kind << KIND | count << COUNT
+        span | kind << KIND_SHIFT | count << COUNT_SHIFT
     }
 }
 
@@ -128,11 +129,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn terms_are_one_number_and_those_of_earlier_versions_are_what_they_were() {
-        let shares =
-            [Share::Alone, Share::Shared, Share::Holders(1), Share::Holders(MOST), Share::Together(2), Share::Items];
-        for share in shares {
-            for span in [Span::Time(0), Span::Time(86_400_000), Span::Session(1), Span::Session((1 << COUNT) - 1)] {
+    fn terms_encoding_round_trips_and_is_backward_compatible() {
+        let counted = [Share::Holders(1), Share::Holders(MAX_HOLDERS), Share::Together(2)];
+        let max_id = (1 << COUNT_SHIFT) - 1;
+        for share in counted.into_iter().chain([Share::Alone, Share::Shared, Share::Items]) {
+            for span in [Span::Time(0), Span::Time(86_400_000), Span::Session(1), Span::Session(max_id)] {
                 let terms = Terms { span, share };
                 assert_eq!(Terms::from(u64::from(terms)), terms);
             }

@@ -1,4 +1,4 @@
-//! Compares the locks with two plain lists: the holders, and the waiters in the order in which they asked.
+//! Compares the locks with two plain lists: the holders, and the waiters in FIFO order.
 
 use proptest::prelude::*;
 
@@ -86,7 +86,7 @@ struct ModelWaiter {
     owner: &'static str,
     ttl_ms: u64,
     until_ms: u64,
-    /// The counter of the entry that asked, which is also its request's number.
+    /// The log index of the acquire, which is also its request's sequence number.
     sequence: u64,
 }
 
@@ -96,8 +96,8 @@ struct Model {
     holders: Vec<Holder>,
     waiters: Vec<ModelWaiter>,
     tokens: u64,
-    /// Each owner's last acquire, its number, and its present answer.
-    answers: Vec<(Acquisition, u64, Reply)>,
+    /// Each owner's last acquire, its sequence number, and its current reply.
+    replies: Vec<(Acquisition, u64, Reply)>,
     notices: Vec<Notice>,
 }
 
@@ -113,33 +113,33 @@ impl Model {
         LockStatus::Held { token, expires_ms }
     }
 
-    fn settle(&mut self, at: Position, asker: &ModelWaiter, standing: LockStatus) {
-        let told = self
-            .answers
+    fn settle(&mut self, at: Position, waiter: &ModelWaiter, standing: LockStatus) {
+        let cached = self
+            .replies
             .iter_mut()
-            .find(|(asked, sequence, _)| (asked.owner, *sequence) == (asker.owner, asker.sequence));
-        if let Some((_, _, reply)) = told {
+            .find(|(call, sequence, _)| (call.owner, *sequence) == (waiter.owner, waiter.sequence));
+        if let Some((_, _, reply)) = cached {
             *reply = Reply::Lock { at, standing };
         }
-        let (name, owner) = (asker.name.into(), asker.owner.into());
+        let (name, owner) = (waiter.name.into(), waiter.owner.into());
         self.notices.push(Notice::Lock { name, owner, standing });
     }
 
     fn end(&mut self, at: Position, name: &str) {
         self.holders.retain(|holder| holder.name != name);
-        if let Some(next) = self.waiters.iter().position(|asker| asker.name == name) {
-            let asker = self.waiters.remove(next);
-            let standing = self.grant(asker.name, asker.owner, asker.ttl_ms);
-            self.settle(at, &asker, standing);
+        if let Some(next) = self.waiters.iter().position(|waiter| waiter.name == name) {
+            let waiter = self.waiters.remove(next);
+            let standing = self.grant(waiter.name, waiter.owner, waiter.ttl_ms);
+            self.settle(at, &waiter, standing);
         }
     }
 
-    fn pass(&mut self, at: Position, later_ms: u64) {
+    fn advance_time(&mut self, at: Position, later_ms: u64) {
         self.time_ms += later_ms;
         for time_ms in 0..=self.time_ms {
-            while let Some(place) = self.waiters.iter().position(|asker| asker.until_ms == time_ms) {
-                let asker = self.waiters.remove(place);
-                self.settle(at, &asker, LockStatus::Without);
+            while let Some(index) = self.waiters.iter().position(|waiter| waiter.until_ms == time_ms) {
+                let waiter = self.waiters.remove(index);
+                self.settle(at, &waiter, LockStatus::Without);
             }
         }
         for time_ms in 0..=self.time_ms {
@@ -152,12 +152,10 @@ impl Model {
         }
     }
 
-    fn acquire(&mut self, at: Position, asked: Acquisition, sequence: u64) -> Result<LockStatus, Refusal> {
-        let Acquisition { name, owner, ttl_ms, wait_ms } = asked;
+    fn acquire(&mut self, at: Position, call: Acquisition, sequence: u64) -> Result<LockStatus, Refusal> {
+        let Acquisition { name, owner, ttl_ms, wait_ms } = call;
         let limits = small();
-        if ttl_ms == 0 || ttl_ms > limits.lock_ms {
-            return Err(Refusal::BadTime { what: Resource::Ttl, ms: ttl_ms, least: 1, most: limits.lock_ms });
-        }
+        check_ttl(ttl_ms)?;
         let until_ms = self.time_ms + wait_ms;
         let held = self.holders.len() as u64;
         match self.holders.iter_mut().find(|holder| holder.name == name) {
@@ -171,31 +169,29 @@ impl Model {
             }
             Some(_) => {}
         }
-        let place = self.waiters.iter().position(|asker| asker.name == name && asker.owner == owner);
-        match (place, wait_ms) {
-            (Some(place), 0) => {
-                let asker = self.waiters.remove(place);
-                self.settle(at, &asker, LockStatus::Without);
+        let index = self.waiters.iter().position(|waiter| waiter.name == name && waiter.owner == owner);
+        match (index, wait_ms) {
+            (Some(index), 0) => {
+                let waiter = self.waiters.remove(index);
+                self.settle(at, &waiter, LockStatus::Without);
                 return Ok(LockStatus::Without);
             }
             (None, 0) => return Ok(LockStatus::Without),
-            (Some(place), _) => self.waiters[place] = ModelWaiter { name, owner, ttl_ms, until_ms, sequence },
+            (Some(index), _) => self.waiters[index] = ModelWaiter { name, owner, ttl_ms, until_ms, sequence },
             (None, _) if self.waiters.len() as u64 == limits.waiters => {
                 return Err(Refusal::Full { what: Resource::Waiters, most: limits.waiters });
             }
             (None, _) => self.waiters.push(ModelWaiter { name, owner, ttl_ms, until_ms, sequence }),
         }
-        let queue: Vec<&ModelWaiter> = self.waiters.iter().filter(|asker| asker.name == name).collect();
-        let position = queue.iter().position(|asker| asker.owner == owner).unwrap() as u64 + 1;
+        let queue: Vec<&ModelWaiter> = self.waiters.iter().filter(|waiter| waiter.name == name).collect();
+        let position = queue.iter().position(|waiter| waiter.owner == owner).unwrap() as u64 + 1;
         Ok(LockStatus::Queued { position })
     }
 
-    fn steal(&mut self, asked: Acquisition) -> Result<LockStatus, Refusal> {
-        let Acquisition { name, owner, ttl_ms, .. } = asked;
+    fn steal(&mut self, call: Acquisition) -> Result<LockStatus, Refusal> {
+        let Acquisition { name, owner, ttl_ms, .. } = call;
         let limits = small();
-        if ttl_ms == 0 || ttl_ms > limits.lock_ms {
-            return Err(Refusal::BadTime { what: Resource::Ttl, ms: ttl_ms, least: 1, most: limits.lock_ms });
-        }
+        check_ttl(ttl_ms)?;
         if self.holder(name).is_none() && self.holders.len() as u64 == limits.locks {
             return Err(Refusal::Full { what: Resource::Locks, most: limits.locks });
         }
@@ -219,10 +215,7 @@ impl Model {
         token: Option<u64>,
         ttl_ms: Option<u64>,
     ) -> Result<LockStatus, Refusal> {
-        let limits = small();
-        if let Some(ms) = ttl_ms.filter(|ttl_ms| *ttl_ms == 0 || *ttl_ms > limits.lock_ms) {
-            return Err(Refusal::BadTime { what: Resource::Ttl, ms, least: 1, most: limits.lock_ms });
-        }
+        ttl_ms.map_or(Ok(()), check_ttl)?;
         if let Some(refusal) = self.not_holder(name, owner, token) {
             return Err(refusal);
         }
@@ -234,11 +227,11 @@ impl Model {
     }
 
     fn release(&mut self, at: Position, name: &str, owner: &str, token: Option<u64>) -> Reply {
-        let place = self.waiters.iter().position(|asker| asker.name == name && asker.owner == owner);
-        match (place, self.not_holder(name, owner, token)) {
-            (Some(place), Some(_)) if token.is_none() => {
-                let asker = self.waiters.remove(place);
-                self.settle(at, &asker, LockStatus::Without);
+        let index = self.waiters.iter().position(|waiter| waiter.name == name && waiter.owner == owner);
+        match (index, self.not_holder(name, owner, token)) {
+            (Some(index), Some(_)) if token.is_none() => {
+                let waiter = self.waiters.remove(index);
+                self.settle(at, &waiter, LockStatus::Without);
                 Reply::Released { at }
             }
             (_, Some(refusal)) => Reply::Refused(refusal),
@@ -260,11 +253,16 @@ impl Model {
     }
 }
 
+fn check_ttl(ms: u64) -> Result<(), Refusal> {
+    let most = small().lock_ms;
+    if ms == 0 || ms > most { Err(Refusal::BadTime { what: Resource::Ttl, ms, least: 1, most }) } else { Ok(()) }
+}
+
 fn answer(at: Position, standing: Result<LockStatus, Refusal>) -> Reply {
     standing.map_or_else(Reply::Refused, |standing| Reply::Lock { at, standing })
 }
 
-/// Compares the visible state of both.
+/// Compares the visible state of the node and the model.
 fn check_equal(node: &Node, model: &Model) {
     let mut holders = model.holders.clone();
     holders.sort_by_key(|holder| holder.name);
@@ -272,7 +270,7 @@ fn check_equal(node: &Node, model: &Model) {
         .iter()
         .map(|holder| {
             let queue: Vec<&str> =
-                model.waiters.iter().filter(|asker| asker.name == holder.name).map(|asker| asker.owner).collect();
+                model.waiters.iter().filter(|waiter| waiter.name == holder.name).map(|waiter| waiter.owner).collect();
             (holder.name, holder.owner, holder.token, holder.expires_ms, queue)
         })
         .collect();
@@ -286,10 +284,10 @@ fn check_equal(node: &Node, model: &Model) {
         .collect();
     assert_eq!(got, expected);
     let deadlines = model.holders.iter().map(|holder| holder.expires_ms);
-    let deadline = deadlines.chain(model.waiters.iter().map(|asker| asker.until_ms)).min();
+    let deadline = deadlines.chain(model.waiters.iter().map(|waiter| waiter.until_ms)).min();
     assert_eq!(node.services.next_deadline(), deadline);
     assert!(deadline.is_none_or(|deadline| deadline > node.services.time_ms()));
-    for (Acquisition { owner, .. }, sequence, reply) in &model.answers {
+    for (Acquisition { owner, .. }, sequence, reply) in &model.replies {
         match node.services.outcome(&RequestKey { client: owner, sequence: *sequence }) {
             Outcome::Applied { reply: kept, .. } => assert_eq!(&kept, reply),
             other => panic!("{owner}/{sequence}: {other:?}"),
@@ -299,7 +297,7 @@ fn check_equal(node: &Node, model: &Model) {
 
 proptest! {
     #[test]
-    fn locks_do_what_the_model_does(ops in proptest::collection::vec((op(), 0..30_u64), 0..60)) {
+    fn locks_match_model(ops in proptest::collection::vec((op(), 0..30_u64), 0..60)) {
         let limits = Limits { clients: 10, clients_bytes: 10_000, ..small() };
         let (mut node, mut model, mut writes) = (Node::new(limits), Model::default(), 0);
         let mut last_token = 0;
@@ -308,51 +306,51 @@ proptest! {
             let time_ms = model.time_ms + later_ms;
             let sequence = node.at().counter + 1;
             let (got, expected) = match op {
-                Op::Acquire(asked) => {
-                    let got = node.command(Some((asked.owner, sequence)), time_ms, asked.action());
-                    model.pass(node.at(), later_ms);
-                    let expected = answer(node.at(), model.acquire(node.at(), asked, sequence));
-                    model.answers.retain(|(other, _, _)| other.owner != asked.owner);
-                    model.answers.push((asked, sequence, expected.clone()));
+                Op::Acquire(call) => {
+                    let got = node.command(Some((call.owner, sequence)), time_ms, call.action());
+                    model.advance_time(node.at(), later_ms);
+                    let expected = answer(node.at(), model.acquire(node.at(), call, sequence));
+                    model.replies.retain(|(other, _, _)| other.owner != call.owner);
+                    model.replies.push((call, sequence, expected.clone()));
                     (got, expected)
                 }
                 Op::Repeat(owner) => {
-                    let last = model.answers.iter().find(|(asked, _, _)| asked.owner == owner);
-                    let Some(&(asked, sequence, _)) = last else { continue };
-                    let got = node.command(Some((owner, sequence)), time_ms, asked.action());
-                    model.pass(node.at(), later_ms);
-                    let now = model.answers.iter().find(|(asked, _, _)| asked.owner == owner);
+                    let last = model.replies.iter().find(|(call, _, _)| call.owner == owner);
+                    let Some(&(call, sequence, _)) = last else { continue };
+                    let got = node.command(Some((owner, sequence)), time_ms, call.action());
+                    model.advance_time(node.at(), later_ms);
+                    let now = model.replies.iter().find(|(call, _, _)| call.owner == owner);
                     (got, now.unwrap().2.clone())
                 }
                 Op::Renew { name, owner, token, ttl_ms } => {
                     let got = node.command(None, time_ms, Action::LockRenew { name, owner, token, ttl_ms });
-                    model.pass(node.at(), later_ms);
+                    model.advance_time(node.at(), later_ms);
                     (got, answer(node.at(), model.renew(name, owner, token, ttl_ms)))
                 }
                 Op::Release { name, owner, token } => {
                     let got = node.command(None, time_ms, Action::LockRelease { name, owner, token });
-                    model.pass(node.at(), later_ms);
+                    model.advance_time(node.at(), later_ms);
                     (got, model.release(node.at(), name, owner, token))
                 }
-                Op::Steal(asked) => {
-                    let Acquisition { name, owner, ttl_ms, .. } = asked;
+                Op::Steal(call) => {
+                    let Acquisition { name, owner, ttl_ms, .. } = call;
                     let got = node.command(None, time_ms, Action::LockSteal { name, owner, ttl_ms });
-                    model.pass(node.at(), later_ms);
-                    (got, answer(node.at(), model.steal(asked)))
+                    model.advance_time(node.at(), later_ms);
+                    (got, answer(node.at(), model.steal(call)))
                 }
                 Op::Write { token, lock } => {
                     let fence = Some(Fence { token, lock });
                     let got = node.command(None, time_ms, Action::KvPut { key: "k", value: "v", fence });
-                    model.pass(node.at(), later_ms);
+                    model.advance_time(node.at(), later_ms);
                     (got, model.write(node.at(), token, lock, &mut writes))
                 }
                 Op::Expire => {
                     let got = node.command(None, time_ms, Action::Expire);
-                    model.pass(node.at(), later_ms);
+                    model.advance_time(node.at(), later_ms);
                     (got, Reply::Ticked)
                 }
                 Op::Snapshot => {
-                    node.reincarnate();
+                    node.restore_snapshot();
                     continue;
                 }
             };
@@ -367,23 +365,23 @@ proptest! {
 }
 
 #[test]
-pub(crate) fn a_stolen_lock_is_the_new_owners() {
+pub(crate) fn stealing_a_lock_fences_the_former_holder() {
     let mut node = Node::default();
     let acquire = |owner, wait_ms| Action::LockAcquire { name: "l", owner, ttl_ms: 100, wait_ms };
     let write = |token| Action::KvPut { key: "k", value: "v", fence: Some(Fence { token, lock: Some("l") }) };
     assert_eq!(held(&node.run(acquire("a", 0))), Some(1));
-    assert_eq!(place(&node.run(acquire("b", 50))), Some(1));
+    assert_eq!(queue_position(&node.run(acquire("b", 50))), Some(1));
     assert_eq!(held(&node.run(Action::LockSteal { name: "l", owner: "c", ttl_ms: 100 })), Some(2));
     assert!(matches!(node.run(write(1)), Reply::Refused(Refusal::TokenOld { newest: Some(2), .. })));
     assert!(matches!(node.run(write(2)), Reply::Put { .. }));
-    // Who waited goes on waiting.
+    // The waiter stays in the queue.
     node.run(Action::LockRelease { name: "l", owner: "c", token: Some(2) });
     assert_eq!(&*node.services.locks_list()[0].owner, "b");
 }
 
-/// They have the lock as soon as it gives up.
+/// The later readers get the lock as soon as the writer gives up.
 #[test]
-pub(crate) fn a_writer_that_waits_is_before_later_readers() {
+pub(crate) fn waiting_writer_blocks_later_readers() {
     let mut node = Node::default();
     let take = |owner, wait_ms, share| {
         let lease = Lease::Time(100);
@@ -391,10 +389,10 @@ pub(crate) fn a_writer_that_waits_is_before_later_readers() {
     };
     assert_eq!(held(&node.run(take("first", 0, Share::Shared))), Some(1));
     assert_eq!(held(&node.run(take("second", 0, Share::Shared))), Some(2));
-    assert_eq!(place(&node.run(take("writer", 50, Share::Alone))), Some(1));
+    assert_eq!(queue_position(&node.run(take("writer", 50, Share::Alone))), Some(1));
     assert_eq!(held(&node.run(take("hasty", 0, Share::Shared))), None);
-    assert_eq!(place(&node.run(take("third", 60, Share::Shared))), Some(2));
-    assert_eq!(place(&node.run(take("fourth", 60, Share::Shared))), Some(3));
+    assert_eq!(queue_position(&node.run(take("third", 60, Share::Shared))), Some(2));
+    assert_eq!(queue_position(&node.run(take("fourth", 60, Share::Shared))), Some(3));
     node.command(None, 50, Action::Expire);
     let holders: Vec<_> = node.services.locks_list().iter().map(|info| info.owner.to_string()).collect();
     assert_eq!(holders, ["first", "second", "third", "fourth"]);
@@ -402,7 +400,7 @@ pub(crate) fn a_writer_that_waits_is_before_later_readers() {
 
 /// A leader may propose any time, even the last one possible.
 #[test]
-fn end_of_time_is_survived() {
+fn maximum_log_time_does_not_overflow() {
     let mut node = Node::default();
     node.command(None, u64::MAX - 1, Action::LockAcquire { name: "l", owner: "a", ttl_ms: 10, wait_ms: 0 });
     for owner in ["b", "c"] {
@@ -413,7 +411,7 @@ fn end_of_time_is_survived() {
     assert_eq!(node.services.next_deadline(), None);
 }
 
-/// Acquires a lock with a request id, and returns the answer.
+/// Acquires a lock with a request ID, and returns the response.
 fn take(node: &mut Node, client: &'static str, sequence: u64, token: Option<u64>) -> Reply {
     let action = Action::LockTake { name: "l", owner: "web1", ttl_ms: 100, wait_ms: 50, token };
     node.command(Some((client, sequence)), 0, action)
@@ -426,7 +424,7 @@ fn held(reply: &Reply) -> Option<u64> {
     }
 }
 
-fn place(reply: &Reply) -> Option<u64> {
+fn queue_position(reply: &Reply) -> Option<u64> {
     match reply {
         Reply::Lock { standing: LockStatus::Queued { position }, .. } => Some(*position),
         _ => None,
@@ -435,36 +433,36 @@ fn place(reply: &Reply) -> Option<u64> {
 
 /// Owners with the same name are distinguished: the holder by its token, waiters by their client.
 #[test]
-fn equal_owners_are_told_apart() {
+fn clients_with_same_owner_name_are_distinguished() {
     let mut node = Node::default();
     assert_eq!(held(&take(&mut node, "a", 1, None)), Some(1));
-    // The client whose answer was lost knows the token; so does any client that sends it.
+    // The client whose response was lost knows the token; so does any client that sends it.
     assert_eq!(held(&take(&mut node, "a", 2, None)), Some(1));
     assert_eq!(held(&take(&mut node, "z", 1, Some(1))), Some(1));
     assert!(matches!(take(&mut node, "z", 2, Some(2)), Reply::Refused(Refusal::NotHolder { .. })));
-    // Other clients with the same owner wait, each in its own place; a client that asks again keeps its place.
-    assert_eq!(place(&take(&mut node, "b", 1, None)), Some(1));
-    assert_eq!(place(&take(&mut node, "c", 1, None)), Some(2));
-    assert_eq!(place(&take(&mut node, "b", 2, None)), Some(1));
-    node.reincarnate();
-    assert_eq!(place(&take(&mut node, "c", 2, None)), Some(2));
+    // Other clients with the same owner wait, each in its own position; a client that retries keeps its position.
+    assert_eq!(queue_position(&take(&mut node, "b", 1, None)), Some(1));
+    assert_eq!(queue_position(&take(&mut node, "c", 1, None)), Some(2));
+    assert_eq!(queue_position(&take(&mut node, "b", 2, None)), Some(1));
+    node.restore_snapshot();
+    assert_eq!(queue_position(&take(&mut node, "c", 2, None)), Some(2));
     assert_eq!(node.services.lock_place("l", &RequestKey { client: "c", sequence: 2 }), Some(2));
     assert_eq!(node.services.lock_place("l", &RequestKey { client: "c", sequence: 1 }), None);
-    // Without a token a client releases its own place in the queue first; if it has none, the grant.
+    // Without a token a client first releases its own queue position; if it has none, the grant.
     let release = |token| Action::LockRelease { name: "l", owner: "web1", token };
     node.command(Some(("b", 3)), 0, release(None));
     assert_eq!(node.services.locks_list()[0].queue.len(), 1);
     node.command(Some(("a", 3)), 0, release(None));
     let list = node.services.locks_list();
     assert_eq!((list[0].token, list[0].queue.len()), (2, 0));
-    let told = node.services.outcome(&RequestKey { client: "c", sequence: 2 });
-    assert!(matches!(told, Outcome::Applied { reply, .. } if held(&reply) == Some(2)));
-    assert_eq!(held(&take(&mut node, "c", 3, None)), Some(2), "it was told the token by that");
+    let cached = node.services.outcome(&RequestKey { client: "c", sequence: 2 });
+    assert!(matches!(cached, Outcome::Applied { reply, .. } if held(&reply) == Some(2)));
+    assert_eq!(held(&take(&mut node, "c", 3, None)), Some(2), "the cached reply gave it the token");
 }
 
 /// Entries from older nodes keep their meaning.
 #[test]
-fn older_entries_mean_what_they_meant() {
+fn legacy_lock_entries_keep_encoding_and_semantics() {
     let acquire = |owner| Action::LockAcquire { name: "l", owner, ttl_ms: 100, wait_ms: 0 };
     let command = |action| crate::service::command::Command { request: None, time_ms: 0, author: 1, action };
     // `LockAcquire` is the tenth action and `Expire` the thirteenth; the new one follows them.

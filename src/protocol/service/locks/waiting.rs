@@ -27,17 +27,17 @@ use crate::strong::{Failure, Strong};
 #[cfg(test)]
 mod tests;
 
-/// What a client asks for.
+/// A client's request for a lock.
 #[derive(Debug)]
-pub(in crate::service) struct Wanted {
+pub(in crate::service) struct LockRequest {
     pub(in crate::service) name: String,
     pub(in crate::service) owner: String,
     pub(in crate::service) ttl_ms: u64,
     pub(in crate::service) share: Share,
 }
 
-impl Wanted {
-    /// The command; one that all members know, if that will do.
+impl LockRequest {
+    /// The oldest action that expresses the request, so that all members are likely to support it.
     fn action<'a>(&'a self, wait_ms: u64, session: Option<SessionKey<'a>>) -> Action<'a> {
         let Self { name, owner, ttl_ms, share } = self;
         match (share, session) {
@@ -50,7 +50,7 @@ impl Wanted {
         }
     }
 
-    /// Takes the lock, and waits for it if the caller does.
+    /// Acquires the lock, waiting for it up to `wait_ms`.
     pub(in crate::service) fn take(
         self,
         wait_ms: Option<u64>,
@@ -58,7 +58,7 @@ impl Wanted {
         node_info: &NodeInfo,
         caller: &Caller<'_>,
     ) -> Result<Plan<LockAnswer>, Fault> {
-        // Here it is not a fence, but what the holder is known by.
+        // Here the token is not a fence, but identifies the holder.
         let token = options.token.take();
         let session = options.session.take().map(|id| SessionKey { id, caller: caller.name });
         let wait_ms = wait_ms.unwrap_or(0);
@@ -73,34 +73,34 @@ impl Wanted {
             let action = Action::LockTake { name, owner, ttl_ms: *ttl_ms, wait_ms, token };
             return options.write(node_info, caller, action, lock_answer);
         }
-        // With an item the caller also gets what is in the state.
+        // Taking a queue item needs the watcher, which reads the item from the state.
         if wait_ms == 0 && self.share != Share::Items {
             return self.take_at_once(&options, session, node_info, caller);
         }
-        options.unguarded()?;
-        // What the caller asked for: the place of a call has a shorter time, below.
+        options.reject_fence_and_expiry()?;
+        // Checks the requested wait, which is capped below for a call without a request ID.
         Limits::default().lock_time(Resource::Wait, wait_ms, 0).map_err(|refusal| refusal.fault())?;
-        // What waits longer than a call may is asked for again: the place in the queue is kept. A client that sets a deadline
-        // is answered by then, with its place if it still waits.
+        // For a wait longer than one call may last, the client calls again and keeps its position. A client that sets a
+        // deadline gets a response by then, with its position if it still waits.
         let most = options.deadline_ms.map_or(MAX_DEADLINE, |ms| Duration::from_millis(ms.into()));
         let wait = Duration::from_millis(wait_ms).min(most);
         let deadline_ticks = deadline(options.deadline_ms)?.max(ticks(wait));
         let (node_info, rules) = (*node_info, caller.rules.cloned());
-        let waiting = move |wanted, by| Waiting { node_info, wanted, ticks: ticks(wait), by, rules };
+        let waiting = move |wanted, requester| Waiting { node_info, wanted, ticks: ticks(wait), requester, rules };
         if let Some(request) = &options.request {
-            let by = By::Client(caller_key(caller.name, request));
-            return waiting(self, by).enqueue(wait_ms, session, deadline_ticks);
+            let requester = Requester::Client(caller_key(caller.name, request));
+            return waiting(self, requester).enqueue(wait_ms, session, deadline_ticks);
         }
         let (id, caller) = (session.map(|session| session.id), caller.name.map(str::to_owned));
         Ok(Plan::WithSlot(Box::new(move |mut slot| {
-            let by = By::Call { request: slot.next_id(node_info.id, node_info.process), slot };
+            let requester = Requester::Call { request: slot.next_id(node_info.id, node_info.process), slot };
             let session = id.map(|id| SessionKey { id, caller: caller.as_deref() });
-            // No later call can ask for the place of this one: it lasts no longer.
-            Plan::or_fault(waiting(self, by).enqueue(millis(wait), session, deadline_ticks))
+            // No later call can resume this position, so it lasts only as long as this call.
+            Plan::or_fault(waiting(self, requester).enqueue(millis(wait), session, deadline_ticks))
         })))
     }
 
-    /// Takes the lock if it is free. If not, the caller is told who holds it, which is in the state after the command.
+    /// Acquires the lock if it is free. Otherwise reports its holder, from the state after the command.
     fn take_at_once(
         self,
         options: &WriteOptions,
@@ -110,14 +110,14 @@ impl Wanted {
     ) -> Result<Plan<LockAnswer>, Fault> {
         let written = options.write(node_info, caller, self.action(0, session), lock_answer)?;
         let Plan::Ask { ask, deadline_ticks, then } = written else { return Ok(written) };
-        let tell = move |host: Option<&Host>, refused: LockAnswer, done: Done| match host.and_then(Host::strong) {
-            Some(strong) if done.readable().is_ok() => told(strong, &self.name, refused),
-            // Also without that it is certain that the lock was not free.
+        let add_holder = move |host: Option<&Host>, refused: LockAnswer, done: Done| match host.and_then(Host::strong) {
+            Some(strong) if done.readable().is_ok() => with_details(strong, &self.name, refused),
+            // Even if the read fails, the lock was certainly not free.
             _ => refused,
         };
         let then = move |host: Option<&Host>, done: Done| match then(host, done) {
             Plan::Answer(Ok(refused)) if !refused.granted => {
-                let then = Box::new(move |host: Option<&Host>, done| Plan::Answer(Ok(tell(host, refused, done))));
+                let then = Box::new(move |host: Option<&Host>, done| Plan::Answer(Ok(add_holder(host, refused, done))));
                 Plan::Ask { ask: Ask::Read, deadline_ticks, then }
             }
             answer => answer,
@@ -130,24 +130,24 @@ fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// A lock that a call waits for.
+/// A call that waits for a lock.
 struct Waiting {
     node_info: NodeInfo,
-    wanted: Wanted,
+    wanted: LockRequest,
     ticks: u64,
-    by: By,
+    requester: Requester,
     rules: Rules,
 }
 
-/// Whose the place in the queue is.
-enum By {
-    /// The client's of this request id, which may ask for it again.
+/// The owner of a queue position.
+enum Requester {
+    /// The client with this request ID, which may resume the wait in a later call.
     Client(String),
-    /// This call's; it ends with the call.
+    /// This call; the position ends with it.
     Call { slot: Slot, request: String },
 }
 
-impl By {
+impl Requester {
     fn request(&self) -> &str {
         let (Self::Client(request) | Self::Call { request, .. }) = self;
         request
@@ -155,79 +155,74 @@ impl By {
 }
 
 impl Waiting {
-    /// Asks for the lock, and for a place in its queue that lasts `wait_ms`.
+    /// Requests the lock, and waits in its queue for up to `wait_ms`.
     fn enqueue(
         self,
         wait_ms: u64,
         session: Option<SessionKey<'_>>,
         deadline_ticks: u64,
     ) -> Result<Plan<LockAnswer>, Fault> {
-        let ask = command(&self.node_info, Some(self.by.request()), self.wanted.action(wait_ms, session))?;
-        Ok(Plan::ask(ask, deadline_ticks, move |done| self.go_on(done)))
+        let ask = command(&self.node_info, Some(self.requester.request()), self.wanted.action(wait_ms, session))?;
+        Ok(Plan::ask(ask, deadline_ticks, move |done| self.on_applied(done)))
     }
 
-    /// The lock was asked for: it was granted, or refused, or there is a place in its queue.
-    fn go_on(self, done: Done) -> Plan<LockAnswer> {
+    /// Continues after the acquire, which was granted, refused or queued.
+    fn on_applied(self, done: Done) -> Plan<LockAnswer> {
         match done.applied() {
             Ok(Reply::Lock { at, standing: LockStatus::Queued { position } }) => self.wait(at, Some(position)),
             // The item is in the state after the grant, which this node may not have reached.
             Ok(Reply::Lock { at, standing: LockStatus::Held { .. } }) if self.wanted.share == Share::Items => {
                 self.wait(at, None)
             }
-            Ok(reply) => match lock_answer(reply) {
-                Ok(answer) => self.answer(answer),
-                Err(fault) => Plan::Answer(Err(fault)),
-            },
+            Ok(reply) => Plan::or_fault(lock_answer(reply).map(|answer| self.answer(answer))),
             Err(failure) => {
                 let answer = Plan::Answer(Err(failed(&self.node_info, &failure, "nothing was written")));
-                // Perhaps it has a place all the same, for which no call would ask again.
-                let may_wait = failure == Failure::Unknown && matches!(self.by, By::Call { .. });
+                // The call may have been queued nevertheless, and no later call would resume that position.
+                let may_wait = failure == Failure::Unknown && matches!(self.requester, Requester::Call { .. });
                 if may_wait { Plan::Beside(Box::new(self.leave()), Box::new(answer)) } else { answer }
             }
         }
     }
 
-    /// Waits in the queue, for as long as the caller does; without a position, only until this node has the granted item.
+    /// Waits in the queue until the caller's timeout; without a position, only until this node has applied the item's
+    /// lease.
     fn wait(self, at: Position, position: Option<u64>) -> Plan<LockAnswer> {
         let (is_granted, position) = (position.is_none(), position.unwrap_or(1));
-        let Wanted { name, owner, .. } = &self.wanted;
-        let queued = Queued { at, position, name: name.clone(), request: self.by.request().to_owned() };
-        // A little longer than the queue lets it wait, so that the queue has the last word.
+        let LockRequest { name, owner, .. } = &self.wanted;
+        let queued = Queued { at, position, name: name.clone(), request: self.requester.request().to_owned() };
+        // Slightly longer than the wait in the queue, so that the replicated timeout decides the outcome.
         let (topic, ticks) = (Topic::Lock(name.clone()), self.ticks + 50);
         let watcher =
             QueueWatcher { queued, is_granted, owner: owner.clone(), rules: self.rules.clone(), call: Some(self) };
         Plan::Watch { topic, ticks, watcher: Box::new(watcher) }
     }
 
-    /// Answers the call. If it was granted the lock, its slot is known as the holder until the slot writes something else, and
-    /// the next call in it would be taken for the holder.
+    /// Completes the call. After a grant, the slot counts as the holder until it writes another command, so it writes a
+    /// no-op. Otherwise the next call in the slot would be mistaken for the holder.
     fn answer(self, answer: LockAnswer) -> Plan<LockAnswer> {
         let (granted, answer) = (answer.granted, Plan::Answer(Ok(answer)));
-        match self.by {
-            By::Call { mut slot, .. } if granted => {
-                let nothing = command_in(&mut slot, &self.node_info, Action::Expire);
-                Plan::Beside(Box::new(last_of(slot, nothing)), Box::new(answer))
+        match self.requester {
+            Requester::Call { mut slot, .. } if granted => {
+                let no_op = command_in(&mut slot, &self.node_info, Action::Expire);
+                Plan::Beside(Box::new(finish_slot(slot, no_op)), Box::new(answer))
             }
             _ => answer,
         }
     }
 
-    /// Gives up the place of a call, and the grant that it may have come to meanwhile.
+    /// Gives up the call's queue position, and releases the lock if it was granted meanwhile.
     fn leave(self) -> Plan<()> {
-        let Self { node_info, wanted, by, .. } = self;
-        let By::Call { mut slot, .. } = by else { return Plan::Answer(Ok(())) };
-        // A caller that asks without waiting gives up its place; should it be granted just then, it goes back.
-        let wanted = Wanted { ttl_ms: 1000, ..wanted };
-        let ask = match command_in(&mut slot, &node_info, wanted.action(0, None)) {
-            Ok(ask) => ask,
-            Err(fault) => return Plan::Answer(Err(fault)),
-        };
+        let Self { node_info, wanted, requester, .. } = self;
+        let Requester::Call { mut slot, .. } = requester else { return Plan::Answer(Ok(())) };
+        // An acquire that does not wait gives up the position. If it is granted instead, the grant is released.
+        let wanted = LockRequest { ttl_ms: 1000, ..wanted };
+        let ask = command_in(&mut slot, &node_info, wanted.action(0, None));
         let then = move |done: Done| match done.applied() {
             Ok(Reply::Lock { standing: LockStatus::Held { token, .. }, .. }) => {
-                let Wanted { name, owner, .. } = &wanted;
+                let LockRequest { name, owner, .. } = &wanted;
                 let release = Action::LockRelease { name, owner, token: Some(token) };
                 let release = command_in(&mut slot, &node_info, release);
-                last_of(slot, release)
+                finish_slot(slot, release)
             }
             Ok(_) => Plan::Answer(Ok(())),
             Err(_) => {
@@ -235,7 +230,7 @@ impl Waiting {
                 Plan::Answer(Ok(()))
             }
         };
-        Plan::ask(ask, ticks(MAX_DEADLINE), then)
+        Plan::or_fault(ask.map(|ask| Plan::ask(ask, ticks(MAX_DEADLINE), then)))
     }
 }
 
@@ -244,19 +239,15 @@ fn command_in(slot: &mut Slot, node_info: &NodeInfo, action: Action<'_>) -> Resu
     command(node_info, Some(&slot.next_id(node_info.id, node_info.process)), action)
 }
 
-/// Writes the last command of a slot, which other calls may use after it; if its outcome is not known, none ever does.
-fn last_of(slot: Slot, ask: Result<Ask, Fault>) -> Plan<()> {
-    let ask = match ask {
-        Ok(ask) => ask,
-        Err(fault) => return Plan::Answer(Err(fault)),
-    };
+/// Writes a slot's last command, and then frees the slot. If the outcome is unknown, the slot is retired instead.
+fn finish_slot(slot: Slot, ask: Result<Ask, Fault>) -> Plan<()> {
     let then = move |done: Done| {
         if done.applied().is_err() {
             slot.retire();
         }
         Plan::Answer(Ok(()))
     };
-    Plan::ask(ask, ticks(MAX_DEADLINE), then)
+    Plan::or_fault(ask.map(|ask| Plan::ask(ask, ticks(MAX_DEADLINE), then)))
 }
 
 /// Watches a request in the queue of a lock.
@@ -272,16 +263,16 @@ struct QueueWatcher {
 impl Watcher<LockAnswer> for QueueWatcher {
     fn check(&mut self, host: &Host, is_last: bool) -> Option<Plan<LockAnswer>> {
         let strong = host.strong()?;
-        let answer = standing(strong.services(), &self.queued, is_last)?;
+        let answer = wait_result(strong.services(), &self.queued, is_last)?;
         if self.is_granted && strong.services().applied() < self.queued.at {
             let text = "outcome unknown: an item was leased, but this node lags behind and cannot read it; retry on \
                         another node, with the same request ID if there is one";
             return Some(Plan::Beside(Box::new(self.cancel()), Box::new(Plan::Answer(Err(UNKNOWN.fault(text))))));
         }
-        let answer = told_after_waiting(strong, &self.queued.name, &self.owner, &self.rules, answer);
+        let answer = with_deadlock(strong, &self.queued.name, &self.owner, &self.rules, answer);
         let must_leave = answer.position.is_some() && self.is_cancellable();
         Some(match self.call.take() {
-            // The call is over and its place is not: a leader was missing, for instance.
+            // The call has timed out but is still queued, for example because there was no leader.
             Some(call) if must_leave => Plan::Beside(
                 Box::new(call.leave()),
                 Box::new(Plan::Answer(Ok(LockAnswer { position: None, ..answer }))),
@@ -292,7 +283,7 @@ impl Watcher<LockAnswer> for QueueWatcher {
     }
 
     fn is_cancellable(&self) -> bool {
-        matches!(self.call, Some(Waiting { by: By::Call { .. }, .. }))
+        matches!(self.call, Some(Waiting { requester: Requester::Call { .. }, .. }))
     }
 
     fn cancel(&mut self) -> Plan<()> {
@@ -304,25 +295,25 @@ impl Watcher<LockAnswer> for QueueWatcher {
 struct Queued {
     /// The entry that put it into the queue.
     at: Position,
-    /// Its place there, at that time.
+    /// Its queue position at that time.
     position: u64,
     name: String,
     request: String,
 }
 
-/// How an owner that waited stands with a lock; `None` while it waits.
-fn standing(services: &Services, queued: &Queued, last: bool) -> Option<LockAnswer> {
+/// The result of a queued request; `None` while it waits, unless this is the last check.
+fn wait_result(services: &Services, queued: &Queued, last: bool) -> Option<LockAnswer> {
     let waits = |position| LockStatus::Queued { position }.into();
     if services.applied() < queued.at {
-        // This node has not applied yet what the leader answered: a grant that it shows may be an old one.
+        // This node has not yet applied the acquire, so a grant in its state may be an older one.
         return last.then(|| waits(queued.position));
     }
     let without = LockStatus::Without.into();
     let Ok(request) = request_key(&queued.request) else { return Some(without) };
-    if let Some(node_info) = services.lock_place(&queued.name, &request) {
-        return last.then(|| waits(node_info));
+    if let Some(position) = services.lock_place(&queued.name, &request) {
+        return last.then(|| waits(position));
     }
-    // What became of the waiting stands where the request's answer is kept. A grant may be over by now.
+    // The outcome of the wait is in the request's cached reply. A grant may have ended since.
     let Outcome::Applied { reply: Reply::Lock { standing: held @ LockStatus::Held { token, .. }, .. }, .. } =
         services.outcome(&request)
     else {
@@ -332,20 +323,20 @@ fn standing(services: &Services, queued: &Queued, last: bool) -> Option<LockAnsw
     Some(if holds { held.into() } else { without })
 }
 
-/// Adds to an answer what the state has to say: to a grant its item, and to one that is none who holds the lock.
-fn told(strong: &Strong, name: &str, answer: LockAnswer) -> LockAnswer {
+/// Adds details from the state to a result: the queue item if it is a grant, otherwise the lock's holder.
+fn with_details(strong: &Strong, name: &str, answer: LockAnswer) -> LockAnswer {
     let services = strong.services();
     if let Some(token) = answer.token {
         return LockAnswer { item: services.queue_taken(token).map(|(id, item)| ItemRow::of(id, item)), ..answer };
     }
-    // Who waits for an item waits for no holder.
+    // A client that waits for a queue item does not wait for a holder.
     let Some(lock) = services.lock_holder(name).filter(|lock| lock.share != Share::Items) else { return answer };
     LockAnswer { holder: Some(lock.owner.to_string()), held_for_ms: held_for_ms(strong, &lock), ..answer }
 }
 
-/// The same for a client that has waited, which is also told if that was in a circle.
-fn told_after_waiting(strong: &Strong, name: &str, owner: &str, rules: &Rules, answer: LockAnswer) -> LockAnswer {
-    let answer = told(strong, name, answer);
+/// Like [`with_details`], for a client that has waited; also reports a deadlock.
+fn with_deadlock(strong: &Strong, name: &str, owner: &str, rules: &Rules, answer: LockAnswer) -> LockAnswer {
+    let answer = with_details(strong, name, answer);
     if answer.holder.is_none() {
         return answer;
     }

@@ -12,7 +12,7 @@ use crate::service::command::Action;
 use crate::service::limits::Limits;
 use crate::service::locks::Share;
 use crate::service::locks::methods::LockAnswer;
-use crate::service::locks::waiting::Wanted;
+use crate::service::locks::waiting::LockRequest;
 use crate::service::reply::{Reply, Wrote};
 use crate::types::Value;
 use crate::values::check_size;
@@ -33,7 +33,7 @@ impl Method for Put {
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         check_size(&self.value, "nothing was written")?;
         let Self { name, value, options } = &self;
-        options.guarded(node_info, caller, |fence| Action::QueuePut { name, value: value.as_str(), fence })
+        options.fenced_write(node_info, caller, |fence| Action::QueuePut { name, value: value.as_str(), fence })
     }
 }
 
@@ -54,7 +54,7 @@ impl Method for Take {
 
     fn start(self, node_info: &NodeInfo, caller: &Caller<'_>) -> Result<Plan<LockAnswer>, Fault> {
         let Self { name, owner, ttl_ms, wait_ms, options } = self;
-        Wanted { name, owner, ttl_ms, share: Share::Items }.take(wait_ms, options, node_info, caller)
+        LockRequest { name, owner, ttl_ms, share: Share::Items }.take(wait_ms, options, node_info, caller)
     }
 
     fn is_given_up(&self) -> bool {

@@ -1,4 +1,4 @@
-//! Who gets which item, and when again; `locks::tests::shares` compares all of it with plain lists.
+//! Delivery and redelivery of items; `locks::tests::shares` compares queues with a model.
 
 use crate::service::command::{Action, Fence, Lease, SessionKey};
 use crate::service::locks::Share;
@@ -13,7 +13,7 @@ fn put(node: &mut Node, value: &str) -> u64 {
     node.at().counter
 }
 
-/// Takes an item without waiting; its id, the token, and how often it was taken.
+/// Takes an item without waiting; returns its ID, the token, and its delivery count.
 fn take(node: &mut Node, owner: &str, lease: Lease<'_>) -> Option<(u64, u64, u64)> {
     match node.run(Action::LockShare { name: "q", owner, wait_ms: 0, lease, share: Share::Items }) {
         Reply::Lock { standing: LockStatus::Held { token, .. }, .. } => {
@@ -29,7 +29,7 @@ fn acknowledge(node: &mut Node, token: u64) -> Reply {
 }
 
 #[test]
-fn an_item_comes_back_to_its_place_until_it_is_acknowledged() {
+fn item_is_redelivered_in_order_until_acknowledged() {
     let mut node = Node::default();
     let ids = ["1", "2", "3"].map(|value| put(&mut node, value));
     let Reply::Opened { at } = node.run(Action::SessionOpen { name: None, caller: None, ttl_ms: TTL_MS }) else {
@@ -40,13 +40,13 @@ fn an_item_comes_back_to_its_place_until_it_is_acknowledged() {
     assert_eq!(take(&mut node, "a", Lease::Session(session)), Some((ids[1], 2, 1)), "each call takes another one");
     assert_eq!(take(&mut node, "b", Lease::Time(5 * TTL_MS)), Some((ids[2], 3, 1)));
     assert_eq!(take(&mut node, "c", Lease::Time(TTL_MS)), None);
-    node.reincarnate();
-    // The second one comes back with its session, and then the first, when its time is over.
+    node.restore_snapshot();
+    // The second item is redelivered when its session ends, and then the first when its TTL expires.
     node.run(Action::SessionClose { session });
     assert_eq!(take(&mut node, "c", Lease::Time(5 * TTL_MS)), Some((ids[1], 4, 2)));
     node.command(None, TTL_MS, Action::Expire);
     assert_eq!(take(&mut node, "c", Lease::Time(5 * TTL_MS)), Some((ids[0], 5, 2)));
-    // Who was too slow neither acknowledges it nor writes.
+    // A client whose lease has ended can neither acknowledge the item nor write.
     for token in [1, 2, 9] {
         assert_eq!(acknowledge(&mut node, token), Reply::Refused(Refusal::NotTaken { name: "q".into(), token }));
     }
@@ -77,7 +77,7 @@ fn queues_are_bounded() {
     assert_eq!(add("q", "123456"), full(Resource::ItemsBytes, 24));
     assert!(matches!(add("q", "12345"), Reply::Opened { .. }));
     assert_eq!(add("q", ""), full(Resource::Items, 3));
-    node.reincarnate();
+    node.restore_snapshot();
     let (_, token, _) = take(&mut node, "a", Lease::Time(TTL_MS)).unwrap();
     acknowledge(&mut node, token);
     put(&mut node, "12345678");

@@ -14,12 +14,12 @@ use crate::paxos::retirement::MAX_PREFIXES;
 use crate::service::limits::Limits;
 use crate::service::locks::Share;
 use crate::service::reply::Position;
-use crate::service::request::OF_CALLER;
+use crate::service::request::USER_SEPARATOR;
 
 /// Why a command was refused. Nothing has changed, but an earlier attempt of the same request may have been applied.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    /// The entry is no valid command. No client can cause this.
+    /// The entry is not a valid command. No client can cause this.
     #[error("this version cannot decode the entry; nothing was done")]
     Malformed,
     /// A compare-and-set failed.
@@ -41,7 +41,7 @@ pub enum Refusal {
     /// No such post.
     #[error("post {id} not found; nothing was changed; list the board to see the post IDs")]
     NoPost {
-        /// The id.
+        /// The ID.
         id: u64,
     },
     /// The file already exists.
@@ -67,7 +67,7 @@ pub enum Refusal {
         token: u64,
         /// The lock, if the caller named one.
         lock: Option<Arc<str>>,
-        /// The token of the present grant of this lock.
+        /// The token of the current grant of this lock.
         newest: Option<u64>,
     },
     /// The caller does not hold the lock.
@@ -98,7 +98,7 @@ pub enum Refusal {
         /// The number of the latest applied call.
         last: u64,
     },
-    /// An earlier, different call had the same request id.
+    /// An earlier, different call had the same request ID.
     #[error(
         "request {client}/{sequence} was already used for a different call; nothing was done; use a new sequence \
          number"
@@ -128,7 +128,7 @@ pub enum Refusal {
     /// A time for a lock is out of range.
     #[error("{what} of {ms} ms is not between {least} and {most}; nothing was done")]
     BadTime {
-        /// Which time.
+        /// The kind of time.
         what: Resource,
         /// The requested time.
         ms: u64,
@@ -156,7 +156,7 @@ pub enum Refusal {
         /// The lowest `since` that still works.
         oldest: u64,
     },
-    /// The leader's disk is full, so the command did not become an entry. This answer comes from the log, not from the
+    /// The leader's disk is full, so the command did not become an entry. This response comes from the log, not from the
     /// services.
     #[error("the leader's disk is full; nothing was written")]
     NoRoom,
@@ -171,20 +171,20 @@ pub enum Refusal {
     /// A limit that the cluster sets is out of range.
     #[error("{wanted} is out of range for the limit on {what}, whose maximum is {most}; nothing was changed")]
     BadLimit {
-        /// What is limited.
+        /// The limited resource.
         what: Resource,
-        /// The wanted limit.
+        /// The requested limit.
         wanted: u64,
-        /// The greatest one allowed.
+        /// The highest allowed limit.
         most: u64,
     },
     /// There is no such session, or not for this caller.
     #[error("session {id} not found or expired; nothing was done; open a new session, and recreate its keys and locks")]
     NoSession {
-        /// The id.
+        /// The ID.
         id: u64,
     },
-    /// The state at this revision is not known any more. Only reads get this.
+    /// The state at this revision has been compacted. Only reads get this.
     #[error(
         "revision {revision} has been compacted (the oldest available revision is {oldest}); nothing was read; use a \
          later revision"
@@ -192,7 +192,7 @@ pub enum Refusal {
     Compacted {
         /// The revision.
         revision: u64,
-        /// The oldest one that is kept.
+        /// The oldest retained revision.
         oldest: u64,
     },
     /// There is no such revision yet. Only reads get this.
@@ -200,10 +200,10 @@ pub enum Refusal {
     NotYet {
         /// The revision.
         revision: u64,
-        /// The newest one.
+        /// The latest revision.
         newest: u64,
     },
-    /// A list cannot go on behind this key. Only reads get this.
+    /// A list's cursor key does not exist. Only reads get this.
     #[error("cursor key '{key}' not found; nothing was read; read all pages at one revision")]
     NoKey {
         /// The key.
@@ -220,19 +220,19 @@ pub enum Refusal {
         /// The most allowed.
         most: u64,
     },
-    /// The lock is used with another share, by others or by the caller itself.
+    /// The lock is in use in another mode, by other clients or by the caller itself.
     #[error(
         "lock '{name}' is in use for {has}, not {wanted}; nothing was done; request the same mode, or release it first"
     )]
     OtherShare {
         /// The lock.
         name: Arc<str>,
-        /// Its share.
+        /// Its current mode.
         has: Share,
-        /// The share that the caller wants.
+        /// The requested mode.
         wanted: Share,
     },
-    /// The token has no item of this queue, or no longer.
+    /// The token holds no lease on an item of this queue.
     #[error(
         "token {token} holds no lease on an item of queue '{name}'; nothing was done; an item whose lease has ended is \
          redelivered"
@@ -266,7 +266,7 @@ pub enum Refusal {
         /// Whether all its comparisons held.
         succeeded: bool,
     },
-    /// The call needs the history of keys. Only reads get this.
+    /// The call needs the key history, which is disabled. Only reads get this.
     #[error(
         "key history is disabled; nothing was read; finish upgrading the cluster, or have an administrator enable it: \
          kv.set_limits({{history_bytes: ...}})"
@@ -397,20 +397,20 @@ impl Refusal {
             Self::ResultEvicted { .. } => RESULT_EVICTED,
             Self::NoSession { .. } => NO_SESSION,
         };
-        kind.fault(in_words(self))
+        kind.fault(client_message(self))
     }
 }
 
-/// The text of a refusal, with the client's name as the client itself knows it.
-fn in_words(refusal: &Refusal) -> String {
+/// A refusal's message, without the user name that scopes the client's name.
+fn client_message(refusal: &Refusal) -> String {
     let text = refusal.to_string();
     let (Refusal::Superseded { client, .. } | Refusal::Reused { client, .. } | Refusal::RequestUnknown { client, .. }) =
         refusal
     else {
         return text;
     };
-    match client.rsplit_once(OF_CALLER) {
-        Some((caller, _)) => text.replace(&format!("{caller}{OF_CALLER}"), ""),
+    match client.rsplit_once(USER_SEPARATOR) {
+        Some((caller, _)) => text.replace(&format!("{caller}{USER_SEPARATOR}"), ""),
         None => text,
     }
 }
@@ -421,13 +421,13 @@ mod tests {
     use crate::service::request::{caller_key, request_key};
 
     #[test]
-    fn a_refusal_tells_a_caller_of_its_client_only() {
+    fn refusal_message_omits_user_scope() {
         for caller in [None, Some("alice")] {
             let written = caller_key(caller, "me/3");
             let client = request_key(&written).unwrap().client;
-            let reused = in_words(&Refusal::Reused { client: client.into(), sequence: 3 });
+            let reused = client_message(&Refusal::Reused { client: client.into(), sequence: 3 });
             assert!(reused.starts_with("request me/3 was already used for a different call"), "{reused}");
-            let superseded = in_words(&Refusal::Superseded { client: client.into(), sequence: 3, last: 4 });
+            let superseded = client_message(&Refusal::Superseded { client: client.into(), sequence: 3, last: 4 });
             assert!(superseded.starts_with("request me/3 was superseded by me/4;"), "{superseded}");
         }
     }

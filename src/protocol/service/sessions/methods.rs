@@ -10,7 +10,7 @@ use crate::faults::BAD_OPTION;
 use crate::method::{Caller, Method, NodeInfo, Options, Plan, deadline, method, methods};
 use crate::service::calls::{Freshness, ReadOptions, WriteOptions, after_read};
 use crate::service::command::{Action, SessionKey};
-use crate::service::kv::history::methods::look_back;
+use crate::service::kv::history::methods::read_copy;
 use crate::service::limits::Limits;
 use crate::service::reply::{Reply, Wrote};
 
@@ -43,11 +43,11 @@ method! {
     writes(own) "session.renew" as Renew(id: u64; options: RenewOptions) -> Renewed
 }
 
-/// The last argument of `session.renew` and `session.renew_all`.
+/// The options of `session.renew` and `session.renew_all`.
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RenewOptions {
-    /// How long to try.
+    /// The call's deadline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
 }
@@ -99,7 +99,7 @@ impl Method for RenewAll {
 }
 
 impl RenewOptions {
-    /// Has the leader renew sessions. Then `answer` gets those that are open, and the name of the caller's credentials.
+    /// Renews sessions at the leader. `answer` then gets the open sessions, and the caller's user name.
     fn renew<T: 'static>(
         self,
         node_info: &NodeInfo,
@@ -174,7 +174,7 @@ impl Method for List {
             after.parse().map_err(|_| BAD_OPTION.fault("after must be a session ID, as a string; nothing was read"))
         })?;
         let limit = self.options.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE);
-        look_back(self.options, node_info, move |services, freshness| {
+        read_copy(self.options, node_info, move |services, freshness| {
             let page = services.sessions_list(after, limit);
             let entries = page.entries.into_iter().map(SessionRow::from).collect();
             Ok(ListedSessions { entries, more: page.more, freshness })

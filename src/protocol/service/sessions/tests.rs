@@ -1,4 +1,4 @@
-//! What lives by a session, and what ends with it.
+//! Tests of keys and locks that are bound to a session or a TTL.
 
 use super::*;
 use crate::service::command::Action;
@@ -31,7 +31,7 @@ fn keys(node: &Node) -> Vec<String> {
 }
 
 #[test]
-pub(crate) fn all_that_lives_by_a_session_ends_with_it_in_one_entry() {
+pub(crate) fn session_end_removes_its_keys_and_locks_atomically() {
     for expires in [false, true] {
         let mut node = Node::default();
         let (one, other) = (open(&mut node, None), open(&mut node, None));
@@ -47,10 +47,10 @@ pub(crate) fn all_that_lives_by_a_session_ends_with_it_in_one_entry() {
         node.command(Some(("other", 1)), 0, take("l", "other", 500, other));
         node.run(take("m", "other", 0, other));
         node.command(Some(("one", 1)), 0, take("m", "one", 500, one));
-        // A renewal with a time does not tear it from its session.
+        // A renewal with a TTL does not unbind the grant from its session.
         node.run(Action::LockRenew { name: "l", owner: "one", token: Some(token), ttl_ms: Some(1) });
         node.command(None, 400, Action::Expire);
-        node.reincarnate();
+        node.restore_snapshot();
         let rows = node.services.sessions_list(0, 9).entries;
         assert_eq!(
             rows.iter().map(|row| (row.id, row.keys, row.locks)).collect::<Vec<_>>(),
@@ -63,13 +63,13 @@ pub(crate) fn all_that_lives_by_a_session_ends_with_it_in_one_entry() {
         let locks = node.services.locks_list();
         let held: Vec<_> = locks.iter().map(|lock| (&*lock.name, &*lock.owner, lock.queue.len())).collect();
         assert_eq!(held, [("l", "other", 0), ("m", "other", 0)], "its places in queues have ended, too");
-        // A watcher gets all of it in one answer, however short that shall be.
+        // A watcher gets all deletions in one response, however small its limit.
         let watched = node.services.kv_watch("", before, 1).unwrap();
-        let told: Vec<_> = watched.events.iter().map(|(at, event)| (at.counter, &*event.key)).collect();
-        assert_eq!(told, [(before + 1, "a"), (before + 1, "b")]);
+        let events: Vec<_> = watched.events.iter().map(|(at, event)| (at.counter, &*event.key)).collect();
+        assert_eq!(events, [(before + 1, "a"), (before + 1, "b")]);
         assert!(watched.events.iter().all(|(_, event)| event.change == KvChange::Deleted));
         assert_eq!(node.services.kv_watch("", before + 1, 1).unwrap().events, []);
-        node.reincarnate();
+        node.restore_snapshot();
         assert!(refused(&put(&mut node, "a", Lease::Session(of(one)))));
         assert!(refused(&node.run(Action::SessionClose { session: of(one) })));
         assert!(refused(&node.run(take("n", "one", 0, one))));
@@ -77,7 +77,7 @@ pub(crate) fn all_that_lives_by_a_session_ends_with_it_in_one_entry() {
 }
 
 #[test]
-fn a_session_is_its_callers() {
+fn session_is_usable_only_by_its_user() {
     let mut node = Node::default();
     let id = open(&mut node, Some("ann"));
     for caller in [None, Some("bob")] {
@@ -91,11 +91,11 @@ fn a_session_is_its_callers() {
 }
 
 #[test]
-fn a_key_with_a_time_ends_by_the_log() {
+fn key_ttl_expires_by_log_time() {
     let mut node = Node::default();
     let ends = |node: &mut Node, time_ms| {
         node.command(None, time_ms, Action::Expire);
-        node.reincarnate();
+        node.restore_snapshot();
         keys(node)
     };
     put(&mut node, "short", Lease::Time(100));
@@ -111,7 +111,7 @@ fn a_key_with_a_time_ends_by_the_log() {
 }
 
 #[test]
-fn an_entry_ends_so_many_keys_and_the_next_ones_the_others() {
+fn keys_expired_per_entry_and_keys_per_session_are_bounded() {
     let mut node = Node::default();
     let count = Limits::PAGE + 5;
     (0..count).for_each(|key| _ = put(&mut node, &format!("k{key}"), Lease::Time(10)));

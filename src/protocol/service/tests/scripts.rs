@@ -65,7 +65,7 @@ impl Replicas {
             }
             // time MS: the time that the leader proposes for the following entries
             "time" => self.time_ms = pos(args)?,
-            // at NODE: the node that takes the following calls
+            // at NODE: the node that receives the following calls
             "at" => self.author = pos(args)?,
             _ => return Ok(false),
         }
@@ -153,7 +153,7 @@ impl Replicas {
             // outcome CLIENT/SEQUENCE
             "outcome" => {
                 let (client, sequence) = request(word(args)?)?;
-                let told = match self.node.services.outcome(&RequestKey { client, sequence }) {
+                let text = match self.node.services.outcome(&RequestKey { client, sequence }) {
                     Outcome::Applied { at, reply } => format!("applied at {at}: {}", shown(&reply)),
                     Outcome::Superseded { last } => format!("superseded by {last}"),
                     Outcome::NotApplied { last: Some(last) } => format!("not applied; {last} was"),
@@ -161,7 +161,7 @@ impl Replicas {
                     Outcome::AppliedEarlier { last } => format!("applied before {last}"),
                     Outcome::Evicted | Outcome::Untracked => "unknown".to_owned(),
                 };
-                writeln!(self.output, "{told}")?;
+                writeln!(self.output, "{text}")?;
             }
             _ => return Ok(false),
         }
@@ -180,17 +180,17 @@ impl Replicas {
             match notice {
                 Notice::Kv { key } => writeln!(self.output, "→ kv {key}")?,
                 Notice::Board => writeln!(self.output, "→ board")?,
-                // Each answer tells this, too.
+                // The replies show this already.
                 Notice::Holders { .. } => {}
                 Notice::Lock { name, owner, standing } => {
-                    writeln!(self.output, "→ lock {name}, {owner}: {}", standing_shown(*standing))?;
+                    writeln!(self.output, "→ lock {name}, {owner}: {}", show_status(*standing))?;
                 }
             }
         }
         if self.twin.apply(&bytes) != reply {
             return Err("the twin answers something else".into());
         }
-        self.twin.reincarnate();
+        self.twin.restore_snapshot();
         if self.twin.services.state_hash() != self.node.services.state_hash() {
             return Err("the twin came to another state".into());
         }
@@ -207,12 +207,12 @@ impl Replicas {
     fn watched<E>(
         &mut self,
         watched: Result<crate::service::journal::Watched<E>, Refusal>,
-        told: impl Fn(&E) -> String,
+        describe: impl Fn(&E) -> String,
     ) -> Fallible {
         match watched {
             Ok(watched) => {
                 for (at, event) in &watched.events {
-                    writeln!(self.output, "{at}: {}", told(event))?;
+                    writeln!(self.output, "{at}: {}", describe(event))?;
                 }
                 writeln!(self.output, "next {}", watched.next)?;
             }
@@ -279,7 +279,7 @@ fn shown(reply: &Reply) -> String {
         Reply::DeletedPrefix { at, count } => format!("{count} deleted at {at}"),
         Reply::Board { at, id } => format!("post {id} at {at}"),
         Reply::File { at, change } => format!("{} at {at}", escaped(&change.to_string())),
-        Reply::Lock { at, standing } => format!("{} at {at}", standing_shown(*standing)),
+        Reply::Lock { at, standing } => format!("{} at {at}", show_status(*standing)),
         Reply::Released { at } => format!("released at {at}"),
         Reply::Limited { at } => format!("limited at {at}"),
         Reply::Opened { at } => format!("opened at {at}"),
@@ -292,14 +292,14 @@ fn shown(reply: &Reply) -> String {
     }
 }
 
-/// Escapes a text onto one line.
+/// Escapes control characters, so that a string fits on one line.
 fn escaped(text: &str) -> String {
     text.chars()
         .map(|char| if char.is_control() { char.escape_debug().to_string() } else { char.to_string() })
         .collect()
 }
 
-fn standing_shown(standing: LockStatus) -> String {
+fn show_status(standing: LockStatus) -> String {
     match standing {
         LockStatus::Held { token, expires_ms } => format!("held with token {token} until {expires_ms}"),
         LockStatus::Queued { position } => format!("queued in place {position}"),

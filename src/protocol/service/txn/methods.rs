@@ -35,7 +35,7 @@ method! {
     ) -> TxnAnswer
 }
 
-/// What must hold of a key or a lock. Each member that is there is a comparison of its own.
+/// Conditions on a key or a lock. Each member that is present is a separate comparison.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct CompareRow {
@@ -59,7 +59,7 @@ pub struct CompareRow {
     pub token: Option<u64>,
 }
 
-/// An operation: the first members say which, and the others belong to one of them.
+/// An operation. One of the first members selects it, and the others are its arguments.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct OperationRow {
@@ -84,22 +84,22 @@ pub struct OperationRow {
     /// Posts this text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub post: Option<String>,
-    /// Of a put.
+    /// For a put: the value.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
-    /// Of a put: the session that the key lives by.
+    /// For a put: the session to which the key is bound.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub session: Option<u64>,
-    /// Of a put: how long the key lives.
+    /// For a put: the key's TTL.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ttl_ms: Option<u64>,
     /// Whether a put keeps the key's TTL or session.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep_ttl: Option<bool>,
-    /// Of an incr.
+    /// For an incr: the increment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub by: Option<i64>,
-    /// Of an append.
+    /// For an append: the line.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<String>,
 }
@@ -109,7 +109,7 @@ impl Typed for CompareRow {
 
     fn check(&self, checker: Checker, _: &str) -> Result<(), Fault> {
         checker.strings(&[("key", &self.key), ("lock", &self.lock)])?;
-        // Only by size, so that every stored value can be compared.
+        // Only the size is checked, so that every stored value can be compared.
         let too_large = self.value.as_ref().filter(|value| value.as_str().len() > MAX_VALUE_BYTES);
         too_large.map_or(Ok(()), |value| check_size(value, "nothing was written"))
     }
@@ -145,7 +145,7 @@ pub struct TxnAnswer {
     pub counter: u64,
 }
 
-/// The result of an operation: only what applies is there.
+/// The result of an operation. Members that do not apply are absent.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[allow(missing_docs, reason = "the members are the interface's, and described with the methods")]
@@ -162,7 +162,7 @@ pub struct TxnResult {
     pub message: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deleted: Option<u64>,
-    /// Of the entry that wrote the key that was read.
+    /// For a get: the epoch of the entry that wrote the key.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
     pub epoch: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "any_u64")]
@@ -179,7 +179,7 @@ impl Method for Transact {
         let otherwise = operations(self.otherwise.as_deref().unwrap_or_default(), caller)?;
         let txn = Txn { compare, then, otherwise };
         let body = txn.encode();
-        self.options.lasting()?;
+        self.options.reject_expiry()?;
         let action = txn.action(&body, self.options.fence()?);
         if txn.sessions().any(|named| Some(named) != action.session()) {
             return Err(malformed("the puts of a transaction may name only one session"));
@@ -230,7 +230,7 @@ impl OperationRow {
         let named = [get, put, delete, delete_prefix, incr, append, post].into_iter().flatten().count();
         let is_one = named == 1
             && value.is_some() == put.is_some()
-            && (put.is_some() || lifetime.lasting().is_ok())
+            && (put.is_some() || lifetime.reject_expiry().is_ok())
             && line.is_some() == append.is_some()
             && (by.is_none() || incr.is_some());
         let action = match (get, put, delete, incr, append, post) {
@@ -255,7 +255,7 @@ impl OperationRow {
     }
 }
 
-/// The names in it say themselves what they are for.
+/// The rows determine the namespace and the kind of access of each name.
 impl Concerns for Vec<CompareRow> {
     fn objects(&self, _: Space, _: Use) -> Vec<Object<'_>> {
         let keys = self.iter().flat_map(|row| &row.key).map(|key| (Space::Kv, key));
@@ -288,7 +288,7 @@ impl Concerns for Option<Vec<OperationRow>> {
 impl TxnAnswer {
     pub(in crate::service) fn of(reply: Reply) -> Result<Self, Fault> {
         let Reply::Txn { at: Position { epoch, counter }, succeeded, results } = reply else {
-            // A refusal; nothing else answers a transaction.
+            // A refusal, the only other reply to a transaction.
             let wrote = reply.wrote()?;
             return Ok(Self { succeeded: false, results: Vec::new(), epoch: wrote.epoch, counter: wrote.counter });
         };

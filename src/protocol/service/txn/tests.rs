@@ -32,7 +32,7 @@ fn operation() -> impl Strategy<Value = (u8, u8, i64)> {
     (0..11_u8, 0..4_u8, -2..12_i64)
 }
 
-/// One of the operations, with the texts that it needs.
+/// The operation of this kind, with the arguments that it needs.
 fn built(kind: u8, name: &'static str, value: &'static str, by: i64) -> Operation<'static> {
     Operation::Write(match kind {
         0 | 1 => Action::KvPut { key: name, value, fence: None },
@@ -51,10 +51,10 @@ fn built(kind: u8, name: &'static str, value: &'static str, by: i64) -> Operatio
 const NAMES: [&str; 4] = ["a", "b", "c", "d"];
 const VALUES: [&str; 4] = ["x", "<int>4</int>", "", "a longer text"];
 
-/// Keys with their values, versions and lives, posts, and files.
+/// Keys with their values, versions and lifetimes; posts; and files.
 type Content = (Vec<(String, String, u64, Option<Lifetime>)>, Vec<Post>, Vec<FileText>);
 
-/// All that clients can read, without the places of the entries.
+/// All data that clients can read, without log positions.
 fn content(node: &Node) -> Content {
     let services = &node.services;
     let keys = services.kv_list("", None, 100).entries.into_iter();
@@ -74,8 +74,8 @@ fn content(node: &Node) -> Content {
 proptest! {
     /// A transaction does what its operations do one after the other; if one of them is refused, it does nothing.
     #[test]
-    fn a_transaction_is_all_of_its_operations_or_nothing(
-        before in prop::collection::vec(operation(), 0..6), drawn in prop::collection::vec(operation(), 0..6),
+    fn transaction_applies_all_operations_or_none(
+        before in prop::collection::vec(operation(), 0..6), generated in prop::collection::vec(operation(), 0..6),
         (keys, bytes) in (1..6_u64, 4..60_u64), has_session in prop::bool::weighted(0.8),
     ) {
         let mut node = Node::new(small());
@@ -93,18 +93,18 @@ proptest! {
                 node.run(action);
             }
         }
-        let operations: Vec<Operation<'_>> = drawn.iter().map(built).collect();
+        let operations: Vec<Operation<'_>> = generated.iter().map(built).collect();
         let (unchanged, mut single) = (content(&node), node.clone());
-        let answers = operations.iter().map(|operation| match operation {
+        let replies = operations.iter().map(|operation| match operation {
             Operation::Get { key } => Reply::Got { entry: single.services.kv_get(key) },
             Operation::Write(action) => single.run(*action),
         });
-        let answers: Vec<Reply> = answers.collect();
-        let refusals: Vec<_> = answers.iter().filter(|answer| matches!(answer, Reply::Refused(_))).collect();
+        let replies: Vec<Reply> = replies.collect();
+        let refusals: Vec<_> = replies.iter().filter(|answer| matches!(answer, Reply::Refused(_))).collect();
         let reply = run(&mut node, &[], &operations, &[]);
         match (refusals.is_empty(), &reply) {
             (false, reply) => {
-                // Not always the first: what needs no state is checked before all the rest.
+                // Not always the first refusal, because the stateless checks run before any operation.
                 prop_assert!(refusals.contains(&reply), "{:?} is none of {:?}", reply, refusals);
                 prop_assert_eq!(content(&node), unchanged);
                 prop_assert!(node.notices.is_empty());
@@ -114,11 +114,11 @@ proptest! {
                 let versions = |replies: &[Reply]| -> Vec<_> {
                     replies.iter().map(|reply| reply.clone().wrote().unwrap()).map(|wrote| (wrote.version, wrote.id)).collect()
                 };
-                prop_assert_eq!(versions(results), versions(&answers));
+                prop_assert_eq!(versions(results), versions(&replies));
             }
             (true, reply) => prop_assert!(false, "{:?}", reply),
         }
-        node.reincarnate();
+        node.restore_snapshot();
     }
 }
 
@@ -143,7 +143,7 @@ fn comparisons_choose_the_branch() {
         (Comparison::Lock { name: "l", token: token + 1 }, false),
         (Comparison::Lock { name: "m", token }, false),
     ] {
-        // One that does not hold is enough.
+        // One failed comparison is enough.
         let compare = [Comparison::Exists { key: "a", exists: true }, comparison];
         let reply = run(&mut node, &compare, &[put("then", "")], &[put("otherwise", "")]);
         let Reply::Txn { succeeded, results, .. } = reply else { panic!("{reply:?}") };
@@ -153,7 +153,7 @@ fn comparisons_choose_the_branch() {
     }
 }
 
-/// Otherwise nodes of different versions would disagree, or the session of a put would not live on.
+/// Otherwise nodes of different versions would disagree, or the put's session would not be renewed.
 #[test]
 fn a_put_with_a_lease_needs_the_action_that_names_its_session() {
     let mut node = Node::default();
@@ -185,7 +185,7 @@ fn a_put_with_a_lease_needs_the_action_that_names_its_session() {
 }
 
 #[test]
-fn a_put_that_its_session_cannot_take_undoes_the_others() {
+fn refused_session_put_rolls_back_transaction() {
     let mut node = Node::default();
     node.run(Action::SessionOpen { name: None, caller: None, ttl_ms: 50 });
     for key in 1..Limits::PAGE {
@@ -204,7 +204,7 @@ fn a_put_that_its_session_cannot_take_undoes_the_others() {
     }
 }
 
-/// A watcher gets all changes of an entry in one answer, whatever the size of its pages, and none twice.
+/// A watcher gets all changes of an entry in one response, whatever the size of its pages, and none twice.
 #[test]
 pub(crate) fn events_of_a_transaction_stay_together() {
     let mut node = Node::default();
@@ -228,12 +228,12 @@ pub(crate) fn events_of_a_transaction_stay_together() {
             assert_eq!(seen, node.services.kv_watch(prefix, 0, 100).unwrap().events, "{prefix} {limit}");
             assert_eq!(seen.len(), count);
         }
-        node.reincarnate();
+        node.restore_snapshot();
     }
 }
 
 #[test]
-pub(crate) fn what_is_too_much_is_refused() {
+pub(crate) fn oversized_transactions_are_refused() {
     let mut node = Node::default();
     let large = "v".repeat(MAX_VALUE_BYTES);
     for key in ["a", "b", "c"] {

@@ -24,20 +24,20 @@ use crate::service::kv::KvEntry;
 use crate::service::reply::Position;
 use crate::types::Value;
 
-/// A larger block is split. The first write after a snapshot copies the block, and the snapshot keeps the old one: larger
-/// blocks would need less of a tree, but more memory for those copies.
-const MOST_BYTES: usize = if crate::config::TESTING { 256 } else { 2048 };
-/// A longer value is large.
-const INLINE_BYTES: usize = MOST_BYTES / 4;
-/// A longer value is not short. To compute the hash of its row again would cost more than eight bytes are worth.
+/// The size above which a block is split. The first write after a snapshot copies the block, and the snapshot keeps the
+/// old one: larger blocks would need a smaller tree, but more memory for those copies.
+const MAX_BYTES: usize = if crate::config::TESTING { 256 } else { 2048 };
+/// The maximum size of a value that is stored inline. A longer value is *large*.
+const INLINE_BYTES: usize = MAX_BYTES / 4;
+/// The maximum size of a *short* value, whose row stores no hash: recomputing it is cheaper than eight bytes.
 const SHORT_BYTES: usize = INLINE_BYTES / 4;
-/// What a large value counts towards the size of a block. A copy of the block must count a reference to each.
-const LARGE_BYTES: usize = MOST_BYTES / 8;
+/// The size that a large value adds to its block. Copying a block increments the reference count of each.
+const LARGE_BYTES: usize = MAX_BYTES / 8;
 
-/// The longest details: a form, three numbers of at most ten bytes each, and a hash.
+/// The maximum size of the details: a form, three numbers of at most ten bytes each, and a hash.
 const DETAILS_BYTES: usize = 1 + 3 * 10 + 8;
 
-/// The tags around the text, by form. The last fits all values.
+/// The XML tags around the text, by form. The last pair matches any value.
 const TAGS: [(&str, &str); 3] = [("<string>", "</string>"), ("<int>", "</int>"), ("", "")];
 /// The form of a large value.
 const LARGE: u8 = TAGS.len() as u8;
@@ -46,16 +46,16 @@ const LARGE: u8 = TAGS.len() as u8;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Block {
     bytes: Arc<[u8]>,
-    /// Where the heads end and the texts begin.
+    /// The offset at which the heads end and the texts begin.
     heads: usize,
     /// The large values, in the order of their rows.
     large: Option<Arc<Vec<Value>>>,
 }
 
-/// A key with its entry, where it lies.
+/// A key and its entry, borrowed from a block.
 #[derive(Debug, Clone, Copy)]
 pub(in crate::service) struct Row<'a> {
-    /// The key is these two together.
+    /// The key is `common`, a prefix of the low key, followed by `rest`.
     common: &'a [u8],
     rest: &'a [u8],
     details: &'a [u8],
@@ -63,13 +63,13 @@ pub(in crate::service) struct Row<'a> {
     large: Option<&'a Value>,
 }
 
-/// The row of a key, if it has one, and where it is or belongs.
+/// A search result: the key's row if it exists, and the row's location or insertion point.
 pub(super) struct Found<'a> {
     pub(super) row: Option<Row<'a>>,
     pub(super) span: RowSpan,
 }
 
-/// What a row has of a block's bytes and large values; nothing, if it does not exist.
+/// The ranges that a row occupies in a block's bytes and large values; empty if the row does not exist.
 pub(super) struct RowSpan {
     head: Range<usize>,
     text: Range<usize>,
@@ -77,7 +77,7 @@ pub(super) struct RowSpan {
 }
 
 impl RowSpan {
-    /// The place of a new row before this one.
+    /// The insertion point before this row.
     const fn before(&self) -> Self {
         Self::empty(self.head.start, self.text.start, self.large.start)
     }
@@ -92,12 +92,12 @@ impl Block {
         self.bytes.is_empty()
     }
 
-    /// Whether one is a copy of the other. A block that has copies does not change.
+    /// Whether both blocks share one allocation. A shared block is never modified in place.
     pub(super) fn is_shared_with(&self, other: &Self) -> bool {
         Arc::ptr_eq(&self.bytes, &other.bytes)
     }
 
-    /// Reads the first and the last byte of the heads, so that they come into the processor's cache.
+    /// Reads the first and the last byte of the heads, to load them into the CPU cache.
     pub(super) fn touch(&self) {
         let heads = &self.bytes[..self.heads];
         black_box((heads.first().copied(), heads.last().copied()));
@@ -108,10 +108,10 @@ impl Block {
     }
 
     pub(super) fn rows<'a>(&'a self, low: &'a str) -> impl Iterator<Item = Row<'a>> {
-        self.placed(low).map(|(row, _)| row)
+        self.rows_with_spans(low).map(|(row, _)| row)
     }
 
-    fn placed<'a>(&'a self, low: &'a str) -> impl Iterator<Item = (Row<'a>, RowSpan)> {
+    fn rows_with_spans<'a>(&'a self, low: &'a str) -> impl Iterator<Item = (Row<'a>, RowSpan)> {
         let (mut unread, mut text_at, mut large_at) = (&self.bytes[..self.heads], self.heads, 0);
         iter::from_fn(move || {
             let head_at = self.heads - unread.len();
@@ -131,9 +131,9 @@ impl Block {
 
     /// Looks for a key that is not below the low key.
     pub(super) fn find<'a>(&'a self, low: &'a str, key: &str) -> Found<'a> {
-        let (common, rest) = divide(low, key);
-        for (row, span) in self.placed(low) {
-            // No key is below the low key, so one that has more in common with it is lower.
+        let (common, rest) = split_prefix(low, key);
+        for (row, span) in self.rows_with_spans(low) {
+            // No key is below the low key, so the key that shares the longer prefix with it is lower.
             match common.cmp(&row.common.len()).then_with(|| row.rest.iter().cmp(rest)) {
                 Ordering::Less => {}
                 Ordering::Equal => return Found { row: Some(row), span },
@@ -143,7 +143,8 @@ impl Block {
         Found { row: None, span: RowSpan::empty(self.heads, self.bytes.len(), self.large().len()) }
     }
 
-    /// Replaces what [`Block::find`] has found for this key: by an entry with the hash of its row, or by nothing.
+    /// Replaces the row that [`Block::find`] located for this key with an entry and its row hash; `None` removes the
+    /// row.
     pub(super) fn replace(&mut self, span: RowSpan, low: &str, key: &str, entry: Option<(&KvEntry, u64)>) {
         let large = entry.map(|(entry, _)| &entry.value).filter(|value| value.as_str().len() > INLINE_BYTES);
         if large.is_some() || !span.large.is_empty() {
@@ -153,11 +154,11 @@ impl Block {
         if let Some((KvEntry { value, version, at }, digest)) = entry {
             let form;
             (form, text) = if large.is_some() { (LARGE, text) } else { without_tags(value.as_str()) };
-            let mut check_limit = [0; DETAILS_BYTES];
+            let mut buffer = [0; DETAILS_BYTES];
             let details = if value.as_str().len() > SHORT_BYTES {
-                postcard::to_slice(&(form, version, at, digest.to_le_bytes()), &mut check_limit)
+                postcard::to_slice(&(form, version, at, digest.to_le_bytes()), &mut buffer)
             } else {
-                postcard::to_slice(&(form, version, at), &mut check_limit)
+                postcard::to_slice(&(form, version, at), &mut buffer)
             };
             push_head(low, key, text.len(), details.unwrap_or_default(), &mut head);
         }
@@ -172,13 +173,13 @@ impl Block {
         }
     }
 
-    /// Takes the second half of the rows off, if the block is too large. Returns it with its low key.
+    /// Splits off the second half of the rows, if the block is too large. Returns that half with its low key.
     pub(super) fn split(&mut self, low: &str) -> Option<(SmolStr, Self)> {
-        if self.bytes.len() + self.large().len() * LARGE_BYTES <= MOST_BYTES {
+        if self.bytes.len() + self.large().len() * LARGE_BYTES <= MAX_BYTES {
             return None;
         }
         let half = Some(self.rows(low).count() / 2).filter(|half| *half > 0)?;
-        let (first, span) = self.placed(low).nth(half)?;
+        let (first, span) = self.rows_with_spans(low).nth(half)?;
         let (middle, mut heads) = (first.key(), Vec::with_capacity(self.heads));
         for row in self.rows(low).skip(half) {
             push_head(&middle, &row.key(), row.text.len(), row.details, &mut heads);
@@ -195,7 +196,7 @@ impl Block {
     }
 }
 
-/// The parts in one allocation, without a vector before it.
+/// Concatenates the parts in one allocation, without an intermediate vector.
 fn joined(parts: &[&[u8]]) -> Arc<[u8]> {
     let mut bytes: Arc<[u8]> = iter::repeat_n(0, parts.iter().map(|part| part.len()).sum()).collect();
     let mut rest = Arc::make_mut(&mut bytes);
@@ -207,13 +208,13 @@ fn joined(parts: &[&[u8]]) -> Arc<[u8]> {
     bytes
 }
 
-/// How many first bytes a key has in common with the low key, and the rest of it.
-fn divide<'a>(low: &str, key: &'a str) -> (usize, &'a [u8]) {
+/// Splits a key into the length of the prefix that it shares with the low key, and the rest.
+fn split_prefix<'a>(low: &str, key: &'a str) -> (usize, &'a [u8]) {
     let common = common_bytes(low, key);
     (common, &key.as_bytes()[common..])
 }
 
-/// How many first bytes two keys have in common.
+/// The length of the common prefix of two keys.
 pub(super) fn common_bytes(one: &str, other: &str) -> usize {
     iter::zip(one.bytes(), other.bytes()).take_while(|(one, other)| one == other).count()
 }
@@ -227,14 +228,14 @@ fn without_tags(value: &str) -> (u8, &[u8]) {
 }
 
 fn push_head(low: &str, key: &str, text_bytes: usize, details: &[u8], out: &mut Vec<u8>) {
-    let (common, rest) = divide(low, key);
+    let (common, rest) = split_prefix(low, key);
     encode(&common, out);
     push_bytes(&[rest], out);
     encode(&text_bytes, out);
     push_bytes(&[details], out);
 }
 
-/// Appends the parts as postcard has one text.
+/// Appends the concatenated parts as one postcard string.
 fn push_bytes(parts: &[&[u8]], out: &mut Vec<u8>) {
     encode(&parts.iter().map(|part| part.len()).sum::<usize>(), out);
     parts.iter().for_each(|part| out.extend_from_slice(part));
@@ -257,7 +258,7 @@ fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     bytes.split_off(..length)
 }
 
-/// A block has only bytes that this file has written, so nothing here can fail.
+/// A block holds only bytes that this module has written, so decoding cannot fail.
 impl<'a> Row<'a> {
     pub(in crate::service) fn key(&self) -> SmolStr {
         let (mut short, length) = ([0; 32], self.common.len() + self.rest.len());
@@ -278,7 +279,7 @@ impl<'a> Row<'a> {
         self.parts().1
     }
 
-    /// The bytes of key and value.
+    /// The total size of the key and the value.
     pub(in crate::service) fn bytes(&self) -> usize {
         self.common.len() + self.rest.len() + self.value().iter().map(|part| part.len()).sum::<usize>()
     }
@@ -295,7 +296,7 @@ impl<'a> Row<'a> {
         (version, at, rest.first_chunk().copied().map(u64::from_le_bytes))
     }
 
-    /// The value is these three together.
+    /// The value in three parts: opening tag, text and closing tag.
     fn value(&self) -> [&'a [u8]; 3] {
         match self.details.first().and_then(|form| TAGS.get(usize::from(*form))) {
             Some((open, close)) => [open.as_bytes(), self.text, close.as_bytes()],
@@ -303,7 +304,7 @@ impl<'a> Row<'a> {
         }
     }
 
-    /// Appends key and entry in postcard, as a snapshot has them.
+    /// Appends the key and the entry in postcard, as in a snapshot.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         let (version, at, _) = self.parts();
         push_bytes(&[self.common, self.rest], out);
@@ -320,7 +321,7 @@ impl<'a> Row<'a> {
         })
     }
 
-    /// The order of the keys, also of rows in different blocks.
+    /// Compares the keys of two rows, which may be in different blocks.
     pub(super) fn order(&self, other: &Self) -> Ordering {
         if self.common == other.common {
             return self.rest.cmp(other.rest);

@@ -1,5 +1,5 @@
-//! The table against the general one, which earlier versions used. In tests blocks and branches are small, so a few hundred
-//! rows make a deep tree.
+//! Compares `Entries` with the general `Table`, which earlier versions used. In tests blocks and branches are small, so
+//! a few hundred rows make a deep tree.
 
 use proptest::prelude::*;
 
@@ -27,7 +27,7 @@ impl Differential {
     }
 }
 
-/// Keys that begin like each other, also within a character, those whose hints are equal, and long ones.
+/// Keys with common prefixes (which may end within a character), keys with equal hints, and long keys.
 fn key() -> impl Strategy<Value = String> {
     prop_oneof![8 => "[abäö]{0,4}", 2 => "[ab]\0{0,5}[ab]?", 1 => "a{30,34}[aä]?", 1 => "b{200}[ab]"]
 }
@@ -44,9 +44,9 @@ fn entry() -> impl Strategy<Value = KvEntry> {
 
 fn written(rows: &dyn Rows, earlier: &dyn Rows) -> Vec<u8> {
     let mut file = Vec::new();
-    let mut pieces = ChunkWriter::after(FilePosition::default(), &mut file);
-    rows.changes(earlier, 3, &mut pieces).unwrap();
-    pieces.finish().unwrap();
+    let mut writer = ChunkWriter::after(FilePosition::default(), &mut file);
+    rows.changes(earlier, 3, &mut writer).unwrap();
+    writer.finish().unwrap();
     file
 }
 
@@ -57,10 +57,10 @@ fn page(rows: &dyn Rows, after: &[u8], most: usize) -> (Option<Vec<u8>>, Vec<u8>
 
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(100))]
-    /// Copies are taken on the way, and one is gone back to, as a transaction does.
+    /// The test takes copies along the way, and rolls back to one of them, as a transaction does.
     #[test]
     #[ignore = "slow"]
-    fn it_is_the_general_table_in_rows_hash_and_bytes(
+    fn entries_match_table_in_rows_hash_and_encoding(
         changes in prop::collection::vec((key(), prop::option::weighted(0.7, entry())), 0..400),
         every in 20..200_usize, back: usize, from in key(), most in 0..2000_usize,
     ) {
@@ -101,7 +101,7 @@ fn numbered(keys: std::ops::Range<u64>) -> impl Iterator<Item = (String, KvEntry
 }
 
 #[test]
-fn a_comparison_with_a_copy_looks_only_at_what_has_changed() {
+fn diff_against_copy_visits_only_changed_blocks() {
     let mut entries = Entries::default();
     numbered(0..5000).for_each(|(key, entry)| entries.insert(&key, entry));
     let earlier = entries.clone();
@@ -109,9 +109,9 @@ fn a_comparison_with_a_copy_looks_only_at_what_has_changed() {
     assert_eq!(earlier.tree.unshared(&entries.tree).count(), 2);
 }
 
-/// As keys with a time in their names do.
+/// This is the access pattern of keys that contain a timestamp.
 #[test]
-fn keys_that_come_and_go_in_order_leave_no_blocks_behind() {
+fn sliding_key_window_leaves_no_empty_blocks() {
     let mut entries = Entries::default();
     for ((key, entry), (old, _)) in numbered(100..20_000).zip(numbered(0..20_000)) {
         entries.insert(&key, entry);

@@ -14,9 +14,10 @@ use smol_str::SmolStr;
 use super::block::{Block, common_bytes};
 
 /// A branch with more children is split.
-const MOST_CHILDREN: usize = if crate::config::TESTING { 3 } else { 32 };
-/// For how many keys at once [`Tree::prefetch`] goes down. A processor has room for about so many misses.
-const SIDE_BY_SIDE: usize = 8;
+const MAX_CHILDREN: usize = if crate::config::TESTING { 3 } else { 32 };
+/// The number of keys that [`Tree::prefetch`] descends for at once. A CPU can have about this many cache misses
+/// outstanding.
+const PREFETCH_BATCH: usize = 8;
 
 /// The tree, and each of its nodes.
 #[derive(Debug, Clone)]
@@ -33,10 +34,10 @@ pub(super) enum Tree {
 pub(super) struct Branch {
     /// At least one, each with its low key.
     children: Vec<(SmolStr, Tree)>,
-    /// What all low keys but the first begin with.
+    /// The common prefix of all low keys but the first.
     prefix: SmolStr,
-    /// The [`hint`] of what follows the prefix in each of these keys, and then the highest number.
-    hints: [u32; MOST_CHILDREN],
+    /// The [`hint`] of what follows the prefix in each of these keys, padded with `u32::MAX`.
+    hints: [u32; MAX_CHILDREN],
 }
 
 impl Branch {
@@ -56,14 +57,14 @@ impl Branch {
         let hint = hint(rest);
         // A sum and not a search: the compiler then compares several at once, and no load waits for another.
         let below = self.hints.iter().map(|own| u32::from(*own < hint)).sum::<u32>() as usize;
-        // Only the whole keys tell the order of those with equal hints.
+        // Keys with equal hints must be compared in full.
         let equal = self.hints[below..self.children.len() - 1].iter().take_while(|own| **own == hint).count();
         let undecided = &self.children[below + 1..][..equal];
         below + undecided.partition_point(|(low, _)| low.as_str() <= key)
     }
 }
 
-/// The first bytes of a text as a number. A lower text never has a higher one.
+/// The first four bytes of a string as a number, which preserves the order of strings except for ties.
 fn hint(text: &str) -> u32 {
     let bytes = text.as_bytes();
     let filled = || array::from_fn(|at| bytes.get(at).copied().unwrap_or(0));
@@ -83,8 +84,8 @@ pub(super) enum Side {
     Other,
 }
 
-/// The nodes that a walk has before it, with their low keys; the next one is last.
-type Ahead<'a> = Vec<(&'a str, &'a Tree)>;
+/// A traversal's stack of unvisited nodes, with their low keys.
+type Stack<'a> = Vec<(&'a str, &'a Tree)>;
 
 impl Tree {
     /// The block to which a key belongs, with its low key.
@@ -98,18 +99,18 @@ impl Tree {
         }
     }
 
-    /// Brings the ways to some keys into the processor's cache. A search waits for memory at each step. This takes the same
-    /// step for several keys in a row, so the processor waits for them together.
+    /// Loads the paths to these keys into the CPU cache. A search stalls on a cache miss at each level. Descending one
+    /// level for several keys at a time overlaps the misses.
     pub(super) fn prefetch<'a>(&self, mut keys: impl Iterator<Item = &'a str>) {
         loop {
-            let mut ways: [_; SIDE_BY_SIDE] = array::from_fn(|_| keys.next().map(|key| (key, self)));
-            if ways[1].is_none() {
+            let mut paths: [_; PREFETCH_BATCH] = array::from_fn(|_| keys.next().map(|key| (key, self)));
+            if paths[1].is_none() {
                 return;
             }
-            while ways.iter().any(Option::is_some) {
-                ways.iter().flatten().for_each(|(_, node)| node.touch());
-                for way in &mut ways {
-                    *way = way.and_then(|(key, node)| match node {
+            while paths.iter().any(Option::is_some) {
+                paths.iter().flatten().for_each(|(_, node)| node.touch());
+                for path in &mut paths {
+                    *path = path.and_then(|(key, node)| match node {
                         Self::Block(_) => None,
                         Self::Branch(branch) => Some((key, &branch.children[branch.child_for(key)].1)),
                     });
@@ -118,13 +119,13 @@ impl Tree {
         }
     }
 
-    /// Reads a little of each line of the cache that a search of this node needs.
+    /// Touches each cache line that a search of this node needs.
     fn touch(&self) {
         match self {
             Self::Block(block) => block.touch(),
             Self::Branch(branch) => {
                 let Branch { children, prefix, hints } = &**branch;
-                black_box((children.len(), prefix.len(), hints[0], hints[MOST_CHILDREN / 2], hints[MOST_CHILDREN - 1]));
+                black_box((children.len(), prefix.len(), hints[0], hints[MAX_CHILDREN / 2], hints[MAX_CHILDREN - 1]));
             }
         }
     }
@@ -157,7 +158,7 @@ impl Tree {
         let (result, second) = child.edit_below(low, key, edit);
         match second {
             Some(second) => {
-                // Most branches stay as they are for long, and should not have room for twice as much.
+                // Most branches rarely change, so do not let the vector double its capacity.
                 children.reserve_exact(1);
                 children.insert(at + 1, second);
             }
@@ -165,7 +166,7 @@ impl Tree {
             None if at > 0 && child.is_empty() => _ = children.remove(at),
             None => return (result, None),
         }
-        let second = (children.len() > MOST_CHILDREN).then(|| {
+        let second = (children.len() > MAX_CHILDREN).then(|| {
             let second = children.split_off(children.len() / 2);
             children.shrink_to_fit();
             (second[0].0.clone(), Self::Branch(Arc::new(Branch::of(second))))
@@ -183,21 +184,21 @@ impl Tree {
 
     /// The block to which a key belongs and all after it, with their low keys.
     pub(super) fn blocks_from<'a>(&'a self, key: &'a str) -> impl Iterator<Item = (&'a str, &'a Block)> {
-        let mut ahead: Ahead<'a> = vec![("", self)];
+        let mut stack: Stack<'a> = vec![("", self)];
         iter::from_fn(move || {
             loop {
-                match ahead.pop()? {
+                match stack.pop()? {
                     (low, Self::Block(block)) => return Some((low, block)),
-                    (_, Self::Branch(branch)) => enter(&branch.children[branch.child_for(key)..], &mut ahead),
+                    (_, Self::Branch(branch)) => enter(&branch.children[branch.child_for(key)..], &mut stack),
                 }
             }
         })
     }
 
-    /// The blocks of both trees, each tree's in order, but without most of those that they share. A shared one is left out
-    /// on both sides or on none.
+    /// The blocks of both trees, each tree's in order, skipping most shared blocks. A shared block is skipped on both
+    /// sides or on neither.
     pub(super) fn unshared<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (Side, &'a str, &'a Block)> {
-        let (mut these, mut others): (Ahead<'a>, Ahead<'a>) = (vec![("", self)], vec![("", other)]);
+        let (mut these, mut others): (Stack<'a>, Stack<'a>) = (vec![("", self)], vec![("", other)]);
         iter::from_fn(move || {
             loop {
                 let side = match (these.last(), others.last()) {
@@ -221,18 +222,18 @@ impl Tree {
                     (Some(_), None) => Side::This,
                     _ => Side::Other,
                 };
-                let ahead = if side == Side::This { &mut these } else { &mut others };
-                match ahead.pop()? {
+                let stack = if side == Side::This { &mut these } else { &mut others };
+                match stack.pop()? {
                     (low, Self::Block(block)) => return Some((side, low, block)),
-                    (_, Self::Branch(branch)) => enter(&branch.children, ahead),
+                    (_, Self::Branch(branch)) => enter(&branch.children, stack),
                 }
             }
         })
     }
 }
 
-fn enter<'a>(children: &'a [(SmolStr, Tree)], ahead: &mut Ahead<'a>) {
-    ahead.extend(children.iter().rev().map(borrowed));
+fn enter<'a>(children: &'a [(SmolStr, Tree)], stack: &mut Stack<'a>) {
+    stack.extend(children.iter().rev().map(borrowed));
 }
 
 fn borrowed((low, node): &(SmolStr, Tree)) -> (&str, &Tree) {

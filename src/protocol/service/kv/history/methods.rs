@@ -18,50 +18,51 @@ use crate::service::kv::methods::EventRow;
 use crate::service::limits::Limits;
 use crate::service::reply::{Position, Reply, Wrote};
 use crate::strong::Strong;
+use crate::types::digits;
 
 methods! {
     /// The methods about the history of keys.
     HistoryMethods for NodeInfo: Look, Compact
 }
 
-/// The last argument of reads of keys.
+/// The options of key reads.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct KeyOptions {
-    /// `linearizable`, or `local`: the state as it is on this node.
+    /// The consistency level.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub read: Option<Consistency>,
-    /// Of a local read: by how much the state may be behind.
+    /// For a local read: the maximum staleness.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_behind_ms: Option<u32>,
-    /// How long to try.
+    /// The call's deadline.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
-    /// Whether the values in the answer may hold `<i8>`.
+    /// Whether the values in the response may hold `<i8>`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub i8: Option<bool>,
-    /// The revision.
+    /// The revision to read at.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Revision>,
-    /// Of a list: only what comes after this key.
+    /// For a list: start after this key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
-    /// Of a list: no more than so many.
+    /// For a list: the maximum number of rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
-    /// Of a list: only this key and those behind it.
+    /// For a list: the inclusive lower bound.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
-    /// Of a list: only what comes before this key.
+    /// For a list: the exclusive upper bound.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
-    /// Of a list: in the order in which the keys were written, the newest first.
+    /// For a list: order by last write, newest first.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub newest: Option<bool>,
-    /// Of a list: only the keys, without their values.
+    /// For a list: return only the keys, without their values.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keys: Option<bool>,
-    /// Of a list: only how many there are.
+    /// For a list: return only the number of keys.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub count: Option<bool>,
     /// Lists one level of keys, whose levels this string separates.
@@ -85,15 +86,15 @@ impl Options for KeyOptions {
 }
 
 impl KeyOptions {
-    /// The options of all reads.
-    pub(in crate::service) fn of_reads(&self) -> ReadOptions {
+    /// The options that all reads share.
+    pub(in crate::service) fn read_options(&self) -> ReadOptions {
         let Self { read, max_behind_ms, deadline_ms, i8, limit, newest, .. } = *self;
-        // Each is named, so that a new one is not forgotten here.
+        // All fields are listed, so that the compiler flags a new option.
         ReadOptions { read, max_behind_ms, deadline_ms, i8, after: self.after.clone(), limit, newest }
     }
 
-    /// The most rows in an answer.
-    pub(in crate::service) fn most(&self) -> usize {
+    /// The maximum number of rows in a response.
+    pub(in crate::service) fn page_limit(&self) -> usize {
         self.limit.map_or(Limits::PAGE, |limit| limit as usize).min(Limits::PAGE)
     }
 }
@@ -101,14 +102,14 @@ impl KeyOptions {
 /// A revision, as callers name it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Revision {
-    /// The newest one.
+    /// The latest revision.
     Now,
-    /// That of an entry.
+    /// The revision with this number.
     At(u64),
 }
 
 impl Revision {
-    /// Its number.
+    /// Resolves the revision to its number.
     pub(in crate::service) fn number(self, services: &Services) -> u64 {
         match self {
             Self::Now => services.applied().counter,
@@ -148,15 +149,13 @@ impl<'de> Deserialize<'de> for Revision {
                     .map_err(|_| E::invalid_value(de::Unexpected::Signed(counter), &self))
             }
 
-            /// The form in which a node sends a counter beyond 32 bits.
+            /// Nodes send a revision beyond 32 bits as a double.
             fn visit_f64<E: de::Error>(self, counter: f64) -> Result<Revision, E> {
                 synod_xmlrpc::any_u64(de::IntoDeserializer::into_deserializer(counter)).map(Revision::At)
             }
 
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Revision, E> {
-                let is_number = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-                let counter = text.parse().ok().filter(|_| is_number).map(Revision::At);
-                let found = if text == NOW { Some(Revision::Now) } else { counter };
+                let found = if text == NOW { Some(Revision::Now) } else { digits(text).map(Revision::At) };
                 found.ok_or_else(|| E::invalid_value(de::Unexpected::Str(text), &self))
             }
         }
@@ -187,11 +186,11 @@ impl Method for Look {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<KeyHistory>, Fault> {
         let Self { key, options } = self;
-        look_back(options.of_reads(), node_info, move |services, _| {
-            let asked = options.at.filter(|at| *at != Revision::Now).map(|at| at.number(services));
-            let oldest = services.check_changes(asked).map_err(|refusal| refusal.fault())?;
+        read_copy(options.read_options(), node_info, move |services, _| {
+            let requested = options.at.filter(|at| *at != Revision::Now).map(|at| at.number(services));
+            let oldest = services.check_changes(requested).map_err(|refusal| refusal.fault())?;
             let through = options.at.unwrap_or(Revision::Now).number(services);
-            let page = services.kv_history(&key, through, options.most());
+            let page = services.kv_history(&key, through, options.page_limit());
             let row = |(at, seen): (Position, KvSeen)| EventRow::of(at, KvSeen { before: None, ..seen });
             Ok(KeyHistory { changes: page.entries.into_iter().map(row).collect(), more: page.more, oldest })
         })
@@ -213,7 +212,7 @@ impl Method for Compact {
     }
 }
 
-/// What `kv.limits` says of the history.
+/// The key history's part of the result of `kv.limits`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the members are the interface's, and described with the method")]
 pub struct HistoryRow {
@@ -230,25 +229,26 @@ impl From<HistoryUsage> for HistoryRow {
 }
 
 /// Reads a copy of the state in the caller's thread. For reads that may visit many more rows than they return.
-pub(in crate::service) fn look_back<A: Send + 'static>(
+pub(in crate::service) fn read_copy<A: Send + 'static>(
     options: ReadOptions,
     node_info: &NodeInfo,
     look: impl FnOnce(&Services, Freshness) -> Result<A, Fault> + Send + 'static,
 ) -> Result<Plan<A>, Fault> {
     let (ask, deadline_ticks, node_info) = (options.ask()?, deadline(options.deadline_ms)?, *node_info);
-    let study = move |strong: &Strong| {
+    let read = move |strong: &Strong| {
         let (services, freshness) = (strong.services().clone(), options.freshness(strong));
         Ok(Plan::Wait(Box::new(move || look(&services, freshness))))
     };
     let start = if let Some(ask) = ask {
-        after_read(node_info, ask, deadline_ticks, "nothing was read", study)
+        after_read(node_info, ask, deadline_ticks, "nothing was read", read)
     } else {
-        // It waits for no change, and looks once.
-        let mut study = Some(study);
+        // A watch of zero ticks, which checks the state once.
+        let mut read = Some(read);
         Plan::watch(Topic::Registry, 0, move |host, _| {
-            study.take().map(|study| Plan::or_fault(log_of(Some(host)).and_then(study)))
+            read.take().map(|read| Plan::or_fault(log_of(Some(host)).and_then(read)))
         })
     };
-    // Beside nothing: a plan that begins by asking the protocols would be answered by the thread that runs them.
+    // The empty background plan keeps the read off the protocol thread, which would complete a plan that begins with an
+    // `Ask`.
     Ok(Plan::Beside(Box::new(Plan::Answer(Ok(()))), Box::new(start)))
 }

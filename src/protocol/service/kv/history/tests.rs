@@ -10,7 +10,7 @@ use crate::service::reply::Reply;
 use crate::service::tests::{Node, small};
 use crate::service::txn::{Operation, Txn};
 
-fn keep(node: &mut Node, history: HistoryChange) -> Reply {
+fn configure(node: &mut Node, history: HistoryChange) -> Reply {
     node.run(Action::KvHistory { limits: KvLimitsChange::default(), history })
 }
 
@@ -40,8 +40,8 @@ fn state_at(node: &Node, revision: u64) -> Result<State, Refusal> {
         .collect())
 }
 
-/// Checks that the node knows these states, and no earlier ones.
-fn knows(node: &Node, states: &[State]) {
+/// Checks that the node reads these states at all retained revisions, and refuses earlier ones.
+fn check_states(node: &Node, states: &[State]) {
     let oldest = node.services.kv_history_usage().unwrap().oldest;
     for (revision, state) in (0..).zip(states) {
         if revision < oldest {
@@ -86,8 +86,9 @@ fn knows(node: &Node, states: &[State]) {
     }
 }
 
-/// Checks that all changes after a revision lead from its state to the present one, each from what was there before.
-fn leads_on(node: &Node, states: &[State]) {
+/// Checks that replaying the changes after any revision gives the current state, and that each has the right previous
+/// state.
+fn check_changes(node: &Node, states: &[State]) {
     let oldest = node.services.kv_history_usage().unwrap().oldest;
     let applied = node.at().counter;
     for since in oldest..=applied {
@@ -112,9 +113,9 @@ fn leads_on(node: &Node, states: &[State]) {
 }
 
 proptest! {
-    /// The history knows the states that there were, also after a snapshot, and says which it does not know.
+    /// The history reproduces earlier states, even after a snapshot, and refuses compacted ones.
     #[test]
-    fn the_past_is_as_it_was(
+    fn historical_reads_match_recorded_states(
         changes in prop::collection::vec((0..5_usize, 0..4_usize, 0..8_u8), 1..40), begins in 0..20_usize,
         bytes in prop::option::of(0..8_u64),
     ) {
@@ -122,13 +123,13 @@ proptest! {
         let mut states = vec![State::new()];
         for (number, (key, value, how)) in changes.into_iter().enumerate() {
             if number == begins {
-                keep(&mut node, HistoryChange { history_bytes: bytes.map(|rows| rows * ROW + 1), ..HistoryChange::default() });
+                configure(&mut node, HistoryChange { history_bytes: bytes.map(|rows| rows * CHANGE_OVERHEAD + 1), ..HistoryChange::default() });
                 states.push(now(&node));
             }
             let action = write(KEYS[key], VALUES[value]);
             match how {
                 0 if node.services.keeps_history() => {
-                    keep(&mut node, HistoryChange { compact: Some(number as u64 / 2), ..HistoryChange::default() });
+                    configure(&mut node, HistoryChange { compact: Some(number as u64 / 2), ..HistoryChange::default() });
                 }
                 1 | 2 => {
                     // Two changes of one key in one entry, and another one between them.
@@ -141,42 +142,42 @@ proptest! {
             }
             states.push(now(&node));
             if how == 3 {
-                node.reincarnate();
+                node.restore_snapshot();
             }
         }
         if node.services.keeps_history() {
-            knows(&node, &states);
-            leads_on(&node, &states);
+            check_states(&node, &states);
+            check_changes(&node, &states);
         }
     }
 }
 
 #[test]
-fn what_is_forgotten_is_refused() {
+fn compacted_revisions_are_refused() {
     let mut node = Node::default();
     for value in ["1", "2", "3", "4"] {
         node.run(write("a", Some(value)));
     }
     assert_eq!(node.services.kv_get_at("a", 2), Err(Refusal::NoHistory));
-    keep(&mut node, HistoryChange { compact: Some(2), ..HistoryChange::default() });
+    configure(&mut node, HistoryChange { compact: Some(2), ..HistoryChange::default() });
     assert_eq!(node.services.kv_get_at("a", 1), Err(Refusal::Compacted { revision: 1, oldest: 2 }));
     assert_eq!(node.services.kv_get_at("a", 2).unwrap().unwrap().value.as_str(), "2");
     assert_eq!(node.services.kv_get_at("a", 6), Err(Refusal::NotYet { revision: 6, newest: 5 }));
     let forgotten = node.services.kv_changes(&[String::new()], 1, 10, false).unwrap_err();
     assert_eq!(forgotten, Refusal::Forgotten { since: 1, oldest: 2 });
     assert_eq!(node.services.kv_watch("", 2, 10).unwrap().events.len(), 2);
-    let ahead = keep(&mut node, HistoryChange { compact: Some(7), ..HistoryChange::default() });
+    let ahead = configure(&mut node, HistoryChange { compact: Some(7), ..HistoryChange::default() });
     assert_eq!(ahead, Reply::Refused(Refusal::NotYet { revision: 7, newest: 6 }));
     for history_ms in [0, MAX_MS + 1] {
-        let refused = keep(&mut node, HistoryChange { history_ms: Some(history_ms), ..HistoryChange::default() });
+        let refused = configure(&mut node, HistoryChange { history_ms: Some(history_ms), ..HistoryChange::default() });
         assert!(matches!(refused, Reply::Refused(Refusal::BadLimit { .. })), "{refused:?}");
     }
 }
 
 #[test]
-fn changes_are_forgotten_with_the_logs_time() {
+fn changes_are_compacted_by_log_time() {
     let mut node = Node::default();
-    keep(&mut node, HistoryChange { history_ms: Some(100), ..HistoryChange::default() });
+    configure(&mut node, HistoryChange { history_ms: Some(100), ..HistoryChange::default() });
     for (time_ms, value) in [(0, "1"), (50, "2"), (100, "3"), (149, "4")] {
         node.command(None, time_ms, write("a", Some(value)));
     }
@@ -192,26 +193,26 @@ fn changes_are_forgotten_with_the_logs_time() {
     assert_eq!((changes(&node, 100), changes(&node, 7)), (2, 1));
 }
 
-/// Of changes that were kept for watchers it is not always known what they replaced.
+/// The journal's events do not always show which state they replaced.
 #[test]
-pub(crate) fn a_history_that_begins_late_knows_no_earlier_state() {
+pub(crate) fn late_history_refuses_earlier_revisions() {
     let mut node = Node::new(small());
     for value in ["1", "2", "3", "4", "5", "6", "7", "8"] {
         node.run(write("a", Some(value)));
     }
-    keep(&mut node, HistoryChange::default());
+    configure(&mut node, HistoryChange::default());
     assert_eq!(node.services.kv_get_at("a", 8), Err(Refusal::Compacted { revision: 8, oldest: 9 }));
     assert_eq!(node.services.kv_get_at("a", 9).unwrap().unwrap().value.as_str(), "8");
-    let told = |with_values| node.services.kv_changes(&[String::new()], 3, 10, with_values);
-    assert_eq!(told(false).unwrap().events.len(), 5);
-    assert_eq!(told(true), Err(Refusal::Forgotten { since: 3, oldest: 9 }));
+    let changes = |with_values| node.services.kv_changes(&[String::new()], 3, 10, with_values);
+    assert_eq!(changes(false).unwrap().events.len(), 5);
+    assert_eq!(changes(true), Err(Refusal::Forgotten { since: 3, oldest: 9 }));
 }
 
-/// Pages go on before the last entry, so an entry is never parted.
+/// The next page starts before the last returned entry, so a page must never split an entry.
 #[test]
-fn a_page_of_a_keys_history_has_whole_entries() {
+fn key_history_pages_never_split_an_entry() {
     let mut node = Node::default();
-    keep(&mut node, HistoryChange::default());
+    configure(&mut node, HistoryChange::default());
     for _ in 0..3 {
         let then = ["1", "2", "3"].map(|value| Operation::Write(write("a", Some(value)))).to_vec();
         let body = Txn { then, ..Txn::default() }.encode();
@@ -228,23 +229,23 @@ fn a_page_of_a_keys_history_has_whole_entries() {
 }
 
 #[test]
-pub(crate) fn a_restart_keeps_the_past_of_a_deleted_key() {
+pub(crate) fn snapshot_keeps_history_of_deleted_key() {
     let mut node = Node::default();
-    keep(&mut node, HistoryChange::default());
+    configure(&mut node, HistoryChange::default());
     node.run(write("a", Some("1")));
     node.run(write("a", None));
-    node.reincarnate();
+    node.restore_snapshot();
     let before = node.at().counter - 1;
     assert_eq!(state_at(&node, before), Ok([("a".to_owned(), ("1".to_owned(), 1))].into()));
 }
 
-/// Clusters of earlier versions do not know the history.
+/// Clusters of earlier versions do not support key history.
 #[test]
-fn without_a_history_the_state_has_no_trace_of_it() {
+fn state_keeps_old_version_until_history_starts() {
     let mut node = Node::default();
     node.run(write("a", Some("1")));
     assert!(!node.services.keeps_history() && node.services.version() == 0);
-    keep(&mut node, HistoryChange::default());
+    configure(&mut node, HistoryChange::default());
     assert!(node.services.keeps_history() && node.services.version() == 3);
     assert_eq!(node.services.kv_history("a", 2, 10).entries.len(), 1, "it begins with the watchers' changes");
 }

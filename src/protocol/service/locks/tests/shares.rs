@@ -1,4 +1,4 @@
-//! Compares locks that several hold, and queues of items, with plain lists of holders, waiters and items.
+//! Compares non-exclusive locks and queues with plain lists of holders, waiters and items.
 
 use std::collections::BTreeMap;
 use std::mem::discriminant;
@@ -25,7 +25,7 @@ struct Acquisition {
 #[derive(Debug, Clone)]
 enum Step {
     Take(Acquisition),
-    /// By the token that stands at this place among the present ones.
+    /// Releases the grant with this index among the current grants.
     Release(usize),
     Renew(usize),
     Leave(&'static str, &'static str),
@@ -38,13 +38,13 @@ enum Step {
 
 /// Steps, each with the milliseconds before it.
 fn steps() -> impl Strategy<Value = Vec<(Step, u64)>> {
-    let manner = (proptest::sample::select(&SHARES[..]), 5..=30_u64);
-    manner.prop_flat_map(|(usual, most_ms)| proptest::collection::vec((step(usual), 0..most_ms), 0..80))
+    let profile = (proptest::sample::select(&SHARES[..]), 5..=30_u64);
+    profile.prop_flat_map(|(usual, most_ms)| proptest::collection::vec((step(usual), 0..most_ms), 0..80))
 }
 
 fn step(usual: Share) -> impl Strategy<Value = Step> {
     let name = || proptest::sample::select(&NAMES[..]);
-    // Mostly one way to use a lock, so that many hold it.
+    // Mostly one lock mode, so that locks get many holders.
     let share = || (0..3_u8, proptest::sample::select(&SHARES[..]));
     let acquisition = || {
         (name(), proptest::sample::select(&OWNERS[..]), 1..100_u64, 0..80_u64, share()).prop_map(
@@ -101,8 +101,8 @@ struct ListModel {
     held: Vec<Held>,
     waits: Vec<ModelWaiter>,
     items: Vec<ModelItem>,
-    /// Each client's last request, and its present answer.
-    told: BTreeMap<&'static str, (u64, Result<LockStatus, Refusal>)>,
+    /// Each client's last request, and its current reply.
+    cached: BTreeMap<&'static str, (u64, Result<LockStatus, Refusal>)>,
 }
 
 impl ListModel {
@@ -126,8 +126,8 @@ impl ListModel {
         LockStatus::Held { token, expires_ms: ends_ms }
     }
 
-    /// Whether one more may hold the lock.
-    fn has_room(&self, Acquisition { name, share, .. }: Acquisition) -> bool {
+    /// Whether the lock can have another holder.
+    fn has_capacity(&self, Acquisition { name, share, .. }: Acquisition) -> bool {
         let holders = self.holders(name);
         holders.iter().all(|held| held.acquisition.share == share)
             && match share {
@@ -143,7 +143,7 @@ impl ListModel {
             let count = if let Share::Together(count) = first.share { usize::try_from(count).unwrap() } else { 1 };
             let next: Vec<ModelWaiter> = self.queue(name).into_iter().take(count).cloned().collect();
             let is_alike = next.iter().all(|waits| waits.acquisition.share == first.share);
-            if !self.has_room(first) || next.len() < count || !is_alike {
+            if !self.has_capacity(first) || next.len() < count || !is_alike {
                 return;
             }
             for waits in next {
@@ -154,12 +154,12 @@ impl ListModel {
         }
     }
 
-    /// The answer to a request changes when its wait ends, if it is still the client's last one.
+    /// The response to a request changes when its wait ends, if it is still the client's last one.
     fn settle(&mut self, waits: &ModelWaiter, standing: LockStatus) {
-        if let Some((sequence, told)) = self.told.get_mut(waits.acquisition.owner)
+        if let Some((sequence, cached)) = self.cached.get_mut(waits.acquisition.owner)
             && *sequence == waits.sequence
         {
-            *told = Ok(standing);
+            *cached = Ok(standing);
         }
     }
 
@@ -172,13 +172,13 @@ impl ListModel {
     }
 
     fn end(&mut self, token: u64) {
-        let place = self.held.iter().position(|held| held.token == token).unwrap();
-        let name = self.held.remove(place).acquisition.name;
+        let index = self.held.iter().position(|held| held.token == token).unwrap();
+        let name = self.held.remove(index).acquisition.name;
         self.items.iter_mut().filter(|item| item.token == Some(token)).for_each(|item| item.token = None);
         self.admit(name);
     }
 
-    fn pass(&mut self, later_ms: u64) {
+    fn advance_time(&mut self, later_ms: u64) {
         self.time_ms += later_ms;
         let now = self.time_ms;
         self.give_up(|waits| waits.until_ms <= now);
@@ -191,12 +191,13 @@ impl ListModel {
     fn take(&mut self, acquisition: Acquisition, sequence: u64) -> Result<LockStatus, Refusal> {
         let Acquisition { name, owner, ttl_ms, wait_ms, share } = acquisition;
         let refuse = |has| Err(Refusal::OtherShare { name: name.into(), has, wanted: share });
-        let knows = match self.told.get(owner) {
+        let known_token = match self.cached.get(owner) {
             Some((_, Ok(LockStatus::Held { token, .. }))) => Some(*token),
             _ => None,
         };
         let expires_ms = self.time_ms + ttl_ms;
-        if let Some(held) = self.held.iter_mut().find(|held| held.acquisition.name == name && Some(held.token) == knows)
+        if let Some(held) =
+            self.held.iter_mut().find(|held| held.acquisition.name == name && Some(held.token) == known_token)
         {
             if held.acquisition.share != share {
                 return refuse(held.acquisition.share);
@@ -204,7 +205,7 @@ impl ListModel {
             (held.ends_ms, held.acquisition.ttl_ms) = (expires_ms, ttl_ms);
             return Ok(LockStatus::Held { token: held.token, expires_ms });
         }
-        if self.queue(name).is_empty() && !matches!(share, Share::Together(_)) && self.has_room(acquisition) {
+        if self.queue(name).is_empty() && !matches!(share, Share::Together(_)) && self.has_capacity(acquisition) {
             return Ok(self.grant(acquisition));
         }
         let held = self.holders(name).into_iter().map(|held| held.acquisition.share);
@@ -219,7 +220,7 @@ impl ListModel {
         }
         let waits = ModelWaiter { acquisition, until_ms: self.time_ms + wait_ms, sequence };
         match self.waits.iter_mut().find(|waits| is_own(waits)) {
-            Some(place) => *place = waits,
+            Some(queued) => *queued = waits,
             None => self.waits.push(waits),
         }
         let position = self.queue(name).iter().position(|waits| is_own(waits)).unwrap() as u64 + 1;
@@ -266,13 +267,13 @@ impl ListModel {
                 items.map(|(id, Item { deliveries, token, .. })| ModelItem { name, id, deliveries, token }).collect();
             assert_eq!(items, self.items.iter().filter(|item| item.name == name).cloned().collect::<Vec<_>>());
         }
-        for (client, (sequence, told)) in &self.told {
+        for (client, (sequence, cached)) in &self.cached {
             let Outcome::Applied { reply, .. } = node.services.outcome(&RequestKey { client, sequence: *sequence })
             else {
                 panic!("{client}/{sequence} is forgotten");
             };
-            match (reply, told) {
-                (Reply::Lock { standing, .. }, Ok(told)) => assert_eq!(standing, *told, "{client}"),
+            match (reply, cached) {
+                (Reply::Lock { standing, .. }, Ok(cached)) => assert_eq!(standing, *cached, "{client}"),
                 (reply, Err(refusal)) => assert_eq!(reply, Reply::Refused(refusal.clone())),
                 (reply, Ok(_)) => panic!("{client}: {reply:?}"),
             }
@@ -284,25 +285,25 @@ impl ListModel {
     }
 }
 
-/// Applies an action, and returns what it was refused for.
+/// Applies an action, and returns its refusal, if any.
 fn refused(node: &mut Node, time_ms: u64, action: Action<'_>) -> Option<Refusal> {
     if let Reply::Refused(refusal) = node.command(None, time_ms, action) { Some(refusal) } else { None }
 }
 
-/// The same as a table that finds defects.
+/// Runs the model test for the mutant suite.
 pub(crate) fn all_steps() {
-    shared_locks_and_queues_do_what_the_lists_do();
+    shared_locks_and_queues_match_model();
 }
 
 proptest! {
-    // The defects that it finds are planted, so their cases are not kept.
+    // Failures under a mutant are intended, so failing cases are not persisted.
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 1024, ..ProptestConfig::default() })]
     #[test]
     #[ignore = "slow"]
-    fn shared_locks_and_queues_do_what_the_lists_do(steps in steps()) {
+    fn shared_locks_and_queues_match_model(steps in steps()) {
         let (mut node, mut lists) = (Node::default(), ListModel::default());
         for (step, later_ms) in steps {
-            lists.pass(later_ms);
+            lists.advance_time(later_ms);
             let time_ms = lists.time_ms;
             let step = match step {
                 Step::Release(at) | Step::Renew(at) | Step::Acknowledge(at) if at >= lists.held.len() => Step::Pass,
@@ -314,11 +315,11 @@ proptest! {
                     let sequence = node.at().counter + 1;
                     let action = Action::LockShare { name, owner, wait_ms, lease: Lease::Time(ttl_ms), share };
                     let reply = node.command(Some((owner, sequence)), time_ms, action);
-                    let told = lists.take(acquisition, sequence);
+                    let cached = lists.take(acquisition, sequence);
                     let expected =
-                        told.clone().map_or_else(Reply::Refused, |standing| Reply::Lock { at: node.at(), standing });
+                        cached.clone().map_or_else(Reply::Refused, |standing| Reply::Lock { at: node.at(), standing });
                     prop_assert_eq!(reply, expected);
-                    lists.told.insert(owner, (sequence, told));
+                    lists.cached.insert(owner, (sequence, cached));
                     lists.admit(name);
                 }
                 Step::Release(at) => {
@@ -371,7 +372,7 @@ proptest! {
                 Step::Pass => _ = node.command(None, time_ms, Action::Expire),
                 Step::Snapshot => {
                     node.command(None, time_ms, Action::Expire);
-                    node.reincarnate();
+                    node.restore_snapshot();
                 }
             }
             lists.check(&node);

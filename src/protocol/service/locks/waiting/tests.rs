@@ -1,4 +1,4 @@
-//! What a client that waits for a lock is told.
+//! Tests of the results that a waiting client gets.
 
 use super::*;
 use crate::method::Method as _;
@@ -13,7 +13,7 @@ fn at(counter: u64) -> Position {
     Position { epoch: 1, counter }
 }
 
-/// Services after one entry for each of these actions, the first with counter 1, a millisecond apart.
+/// Services after one entry for each of these actions, from log index 1 on, a millisecond apart.
 fn services<'a>(actions: impl IntoIterator<Item = Action<'a>>) -> Services {
     let mut services = Services::default();
     for (counter, action) in (1..).zip(actions) {
@@ -37,7 +37,7 @@ fn release(owner: &str) -> Action<'_> {
     Action::LockRelease { name: NAME, owner, token: None }
 }
 
-/// `bob`, queued by the entry with this counter.
+/// `bob`, queued by the entry at this log index.
 fn bob(counter: u64, position: u64) -> Queued {
     Queued { at: at(counter), position, name: NAME.to_owned(), request: format!("bob/{counter}") }
 }
@@ -51,52 +51,52 @@ fn gave_up() -> Option<LockAnswer> {
 }
 
 #[test]
-fn who_waits_is_told_when_the_lock_is_granted() {
+fn waiter_gets_token_when_lock_is_granted() {
     let waiting = [acquire("eve", 0), acquire("bob", MS)];
-    assert_eq!(standing(&services(waiting), &bob(2, 1), false), None, "while eve has it");
+    assert_eq!(wait_result(&services(waiting), &bob(2, 1), false), None, "while eve has it");
     let granted = services(waiting.into_iter().chain([release("eve")]));
-    let answer = standing(&granted, &bob(2, 1), false).unwrap();
+    let answer = wait_result(&granted, &bob(2, 1), false).unwrap();
     let token = granted.locks_list()[0].token;
     assert_eq!(answer, LockAnswer { granted: true, token: Some(token), ..LockAnswer::default() });
 }
 
 #[test]
-fn who_waits_in_vain_is_told_its_place_of_now() {
+fn timed_out_waiter_gets_current_queue_position() {
     let waiting = [acquire("eve", 0), acquire("ann", MS), acquire("bob", MS)];
-    assert_eq!(standing(&services(waiting), &bob(3, 2), true), Some(waits(2)));
+    assert_eq!(wait_result(&services(waiting), &bob(3, 2), true), Some(waits(2)));
     let moved_up = services(waiting.into_iter().chain([release("ann")]));
-    assert_eq!(standing(&moved_up, &bob(3, 2), false), None);
-    assert_eq!(standing(&moved_up, &bob(3, 2), true), Some(waits(1)));
+    assert_eq!(wait_result(&moved_up, &bob(3, 2), false), None);
+    assert_eq!(wait_result(&moved_up, &bob(3, 2), true), Some(waits(1)));
 }
 
 #[test]
-fn who_waits_no_longer_is_told_at_once() {
+fn dequeued_waiter_gets_result_immediately() {
     let queue = [acquire("eve", 0), acquire("bob", MS)];
     let left = services(queue.into_iter().chain([release("bob")]));
-    assert_eq!(standing(&left, &bob(2, 1), false), gave_up(), "bob left the queue");
+    assert_eq!(wait_result(&left, &bob(2, 1), false), gave_up(), "bob left the queue");
     let nobody = services(queue.into_iter().chain([release("bob"), release("eve")]));
-    assert_eq!(standing(&nobody, &bob(2, 1), false), gave_up(), "nobody has the lock any more");
+    assert_eq!(wait_result(&nobody, &bob(2, 1), false), gave_up(), "nobody has the lock any more");
     // A call waits in the queue no longer than it asked for, in log time.
     let later = services([acquire("eve", 0), acquire("bob", 1), Action::Expire, Action::Expire]);
-    assert_eq!(standing(&later, &bob(2, 1), false), gave_up(), "the time is over");
+    assert_eq!(wait_result(&later, &bob(2, 1), false), gave_up(), "the time is over");
 }
 
-/// A node may be behind the leader that answered. Its state is then from before the wait began, and may show an earlier
+/// A node may lag behind the responding leader. Its state is then from before the wait began, and may show an earlier
 /// grant of the same owner, whose token must not be used any more.
 #[test]
-fn a_node_that_is_behind_does_not_take_an_old_grant_for_the_new_one() {
+fn lagging_node_does_not_report_stale_grant() {
     let behind = services([acquire("bob", 0)]);
-    assert_eq!(standing(&behind, &bob(4, 1), false), None);
-    assert_eq!(standing(&behind, &bob(4, 1), true), Some(waits(1)));
+    assert_eq!(wait_result(&behind, &bob(4, 1), false), None);
+    assert_eq!(wait_result(&behind, &bob(4, 1), true), Some(waits(1)));
     let there = services([acquire("bob", 0), release("bob"), acquire("eve", 0), acquire("bob", MS), release("eve")]);
-    let answer = standing(&there, &bob(4, 1), false).unwrap();
+    let answer = wait_result(&there, &bob(4, 1), false).unwrap();
     assert!(answer.granted && answer.token > Some(behind.locks_list()[0].token), "{answer:?}");
-    assert_eq!(standing(&services([]), &bob(1, 1), false), None, "nor a lack of locks for an end of the waiting");
+    assert_eq!(wait_result(&services([]), &bob(1, 1), false), None, "an empty lagging state does not end the wait");
 }
 
-/// A call keeps its place for at most a minute, but is refused with the time that it asked for.
+/// A call waits for at most a minute, but the limit applies to the wait that it requested.
 #[test]
-fn nothing_waits_longer_than_a_lock_may_be_held() {
+fn wait_beyond_lock_time_limit_is_refused() {
     let most = Limits::default().lock_ms;
     let (id, address) = (NodeId::new(1).unwrap(), "127.0.0.1:1".parse().unwrap());
     let node_info = NodeInfo { id, process: 1, address, lab: false };
@@ -113,8 +113,8 @@ fn a_node_that_lacks_a_leased_item_does_not_report_an_empty_queue() {
     let options = crate::host::Options { strong: Some(Default::default()), ..Default::default() };
     let host = Host::new(id, crate::quorum::Members::new([id]).unwrap(), options, Default::default(), 1);
     let node_info = NodeInfo { id, process: 1, address: ([127, 0, 0, 1], 1).into(), lab: false };
-    let wanted = Wanted { name: "q".to_owned(), owner: "me".to_owned(), ttl_ms: 1000, share: Share::Items };
-    let call = Waiting { node_info, wanted, ticks: 0, by: By::Client("me/1".to_owned()), rules: None };
+    let wanted = LockRequest { name: "q".to_owned(), owner: "me".to_owned(), ttl_ms: 1000, share: Share::Items };
+    let call = Waiting { node_info, wanted, ticks: 0, requester: Requester::Client("me/1".to_owned()), rules: None };
     let Plan::Watch { mut watcher, .. } = call.wait(Position { epoch: 1, counter: 5 }, None) else { panic!() };
     assert!(watcher.check(&host, false).is_none());
     let Some(Plan::Beside(_, answer)) = watcher.check(&host, true) else { panic!("no fault") };
