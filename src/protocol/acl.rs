@@ -18,9 +18,9 @@ use super::text::{is_control, shell_word};
 use super::types::{Instance, NodeId};
 
 /// The longest name in a fault, in characters. Valid names are shorter.
-const SHOWN: usize = 512;
+const MAX_SHOWN_CHARS: usize = 512;
 
-/// A kind of names.
+/// A namespace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Space {
     /// The keys of `kv.*`.
@@ -41,12 +41,12 @@ pub enum Space {
     Flood,
     /// The keys of `index.*`.
     Index,
-    /// The nodes that administrators' methods concern. No rule names them.
+    /// The nodes that administrative methods target. No rule names them.
     Node,
 }
 
 impl Space {
-    /// Those that rules can name, as rules and faults call them.
+    /// The namespaces that rules can name, each with its name in rules and its noun in faults.
     const ALL: [(Self, &'static str, &'static str); 9] = [
         (Self::Kv, "kv", "key"),
         (Self::Files, "files", "file"),
@@ -65,16 +65,16 @@ impl Space {
     }
 }
 
-/// What a call does with a name.
+/// A call's kind of access to a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Use {
-    /// It reads what has this name.
+    /// Reads the object with this name.
     Read,
-    /// It reads all whose names begin so.
+    /// Reads all objects with this prefix.
     List,
-    /// It changes what has this name.
+    /// Writes the object with this name.
     Write,
-    /// It deletes all names with this prefix.
+    /// Deletes all objects with this prefix.
     Clear,
 }
 
@@ -88,14 +88,14 @@ impl Use {
     }
 }
 
-/// A name that a call concerns.
+/// A name that a call accesses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Object<'a> {
-    /// The kind of the name.
+    /// The namespace.
     pub space: Space,
-    /// The name, or the beginning of the names.
+    /// The name or prefix.
     pub name: Cow<'a, str>,
-    /// What the call does with it.
+    /// The kind of access.
     pub usage: Use,
 }
 
@@ -105,7 +105,7 @@ impl Object<'_> {
         Object { space: self.space, name: Cow::Owned(self.name.into_owned()), usage: self.usage }
     }
 
-    /// The object whose name is this one's followed by `suffix`.
+    /// Appends `suffix` to the object's name.
     pub(crate) fn with_suffix(mut self, suffix: &str) -> Self {
         self.name.to_mut().push_str(suffix);
         self
@@ -114,7 +114,7 @@ impl Object<'_> {
     /// The rule that allows this object and no more. `None` if no printable rule does: a name that ends in `*`, for
     /// example, would be read as a prefix.
     fn rule(&self) -> Option<Rule> {
-        if self.name.chars().nth(SHOWN).is_some() || self.name.contains(is_control) {
+        if self.name.chars().nth(MAX_SHOWN_CHARS).is_some() || self.name.contains(is_control) {
             return None;
         }
         let (is_prefix, writes) = (self.usage.is_prefix(), self.usage.writes());
@@ -131,14 +131,16 @@ impl Display for Object<'_> {
 }
 
 fn shown(name: &str) -> impl Display + '_ {
-    name.get(..name.char_indices().nth(SHOWN).map_or(name.len(), |(at, _)| at)).unwrap_or_default().escape_debug()
+    name.get(..name.char_indices().nth(MAX_SHOWN_CHARS).map_or(name.len(), |(at, _)| at))
+        .unwrap_or_default()
+        .escape_debug()
 }
 
-/// A parameter that says which names a call concerns. A method about several names has a parameter type with an
-/// implementation of its own.
+/// A parameter that determines which names a call accesses. A method that accesses several names has a parameter type
+/// with its own implementation.
 #[doc(hidden)]
 pub trait Concerns {
-    /// The names, each with its use.
+    /// The names, each with its kind of access.
     fn objects(&self, space: Space, usage: Use) -> Vec<Object<'_>>;
 }
 
@@ -166,10 +168,10 @@ impl Concerns for NodeId {
     }
 }
 
-/// The rules of a caller; `None` stands for one that may use all names.
+/// A caller's access rules; `None` if it is unrestricted.
 pub type Rules = Option<Arc<[Rule]>>;
 
-/// What a caller may do with a name, or with all names that begin alike.
+/// A permission for one name, or for all names with a prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Rule {
@@ -260,10 +262,10 @@ pub(crate) fn may_read_lock(rules: &Rules, name: &str) -> bool {
     allows(rules, &Object { space: Space::Lock, name: Cow::Borrowed(name), usage: Use::Read })
 }
 
-/// Checks that a caller with these rules may use all these objects; `None` are more than rules can name.
+/// Checks that a caller with these rules may use all these objects; `None` is access that rules cannot express.
 ///
 /// # Errors
-/// What is missing, and how the caller gets it.
+/// A message that names the missing permission, and the command that grants it.
 #[doc(hidden)]
 pub fn check(rules: &[Rule], caller: &str, method: &str, objects: Option<&[Object<'_>]>) -> Result<(), String> {
     let Some(objects) = objects else {
@@ -302,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn rules_read_what_they_write_and_say_what_is_wrong() {
+    fn rules_round_trip_and_parse_errors_name_the_problem() {
         for text in ["kv:app/* read,write", "files:my notes read", "lock:* read", "board:strong read", "kv:a:b* read"] {
             assert_eq!(rule(text).to_string(), text);
         }
@@ -322,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_needs_a_rule_for_all_that_it_can_show() {
+    fn list_needs_rule_covering_whole_prefix() {
         let allows = |text: &str, name: &str, usage: Use| {
             rule(text).allows(&Object { space: Space::Kv, name: name.into(), usage })
         };
@@ -343,13 +345,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_is_named_with_the_rule_that_grants_it() {
+    fn denial_suggests_rule_that_grants_access() {
         let rules = [rule("kv:app/* read,write"), rule("lock:app read,write")];
         let check = |objects: Option<&[Object<'_>]>| check(&rules, "ann", "kv.put", objects);
         let of = |name, usage| Object { space: Space::Kv, name: Cow::Borrowed(name), usage };
         assert_eq!(check(Some(&[])), Ok(()));
         assert_eq!(check(Some(&[of("app/x", Use::Write), of("app/", Use::List)])), Ok(()));
-        // One of several is enough for a refusal, and the suggested rule grants what was missing.
+        // One denied object is enough for a refusal, and the suggested rule grants the missing permission.
         for (missing, what) in [
             (of("prod/x", Use::Write), "may not write the key 'prod/x'"),
             (of("prod/x", Use::Read), "may not read the key 'prod/x'"),

@@ -17,22 +17,26 @@ use super::types::{Ballot, Instance, NodeId, Value};
 use super::values::MAX_VALUE_BYTES;
 use super::{Members, Message};
 
-/// Whether every value that the receiver passes on unread is valid and within the size limit.
-pub(crate) fn is_sound(message: &Message) -> bool {
+/// Whether every value that the receiver forwards without parsing is valid and within the size limit.
+pub(crate) fn has_valid_values(message: &Message) -> bool {
     let Message::Registered(message) = message else { return true };
     let is_value = |value: &Value| value.as_str().len() <= MAX_VALUE_BYTES && from_fragment(value.as_str()).is_ok();
     message.values().into_iter().all(is_value)
 }
 
-/// Builds the message of a method from its members, which were read as an untyped value before.
+/// Builds a method's message from members that were already decoded as an untyped value.
 #[doc(hidden)]
 pub fn message(method: &str, members: xmlrpc::Value) -> Result<Message, String> {
     let message =
         Message::read(method, members).map_err(|error| format!("{method} has a missing or invalid member: {error}"))?;
-    if is_sound(&message) { Ok(message) } else { Err(format!("{method} carries a malformed or oversized value")) }
+    if has_valid_values(&message) {
+        Ok(message)
+    } else {
+        Err(format!("{method} carries a malformed or oversized value"))
+    }
 }
 
-/// Reads the members of a method as its message, without an untyped value between.
+/// Decodes a method's members directly as its message, without an intermediate untyped value.
 #[doc(hidden)]
 pub struct MessageOf<'a>(pub &'a str);
 
@@ -41,12 +45,12 @@ impl<'de> DeserializeSeed<'de> for MessageOf<'_> {
 
     fn deserialize<D: Deserializer<'de>>(self, members: D) -> Result<Message, D::Error> {
         let message = Message::read(self.0, members)?;
-        is_sound(&message).then_some(message).ok_or_else(|| de::Error::custom("malformed or oversized value"))
+        has_valid_values(&message).then_some(message).ok_or_else(|| de::Error::custom("malformed or oversized value"))
     }
 }
 
-/// The answer to a message. Which members it has depends on the call. Peers also get the generation, and why a message
-/// was ignored.
+/// The response to a peer message. Its members depend on the method. Peers also get the generation, and the reason if
+/// the message was ignored.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "the members are the interface's, and described in the method table")]
 pub struct Answer {
@@ -95,12 +99,12 @@ pub struct Answer {
     pub lab: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ignored: Option<String>,
-    /// In a lab: the delay after which the answer takes effect.
+    /// In a lab: the delay after which the response takes effect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub late_ms: Option<u32>,
 }
 
-/// A message that answers another, as a struct of its method and its members; `None` if this version does not know it.
+/// A response message, as a struct of its method and its members; `None` if this version does not know the method.
 #[derive(Debug, Clone, PartialEq)]
 #[doc(hidden)]
 pub struct ResponseMessage(Option<Message>);
@@ -137,7 +141,7 @@ impl<'de> Deserialize<'de> for ResponseMessage {
                         ("members", Some(method)) if Message::methods().any(|known| known == method) => {
                             said = Some(parts.next_value_seed(MessageOf(method))?);
                         }
-                        // An answer that this version does not know does not invalidate the others.
+                        // An unknown response does not invalidate the other responses.
                         _ => _ = parts.next_value::<IgnoredAny>()?,
                     }
                 }
@@ -150,7 +154,7 @@ impl<'de> Deserialize<'de> for ResponseMessage {
 }
 
 impl Answer {
-    /// A protocol's answer.
+    /// Wraps a protocol's response message.
     #[doc(hidden)]
     pub fn of(message: &Message) -> Self {
         match message {
@@ -159,7 +163,7 @@ impl Answer {
         }
     }
 
-    /// The message that this answer to `asked` stands for; `None` if the receiver ignored `asked`.
+    /// Converts this response to the request `asked` into a message; `None` if the receiver ignored the request.
     #[doc(hidden)]
     pub fn understood(self, asked: &Message) -> Option<Message> {
         match (self, asked) {
@@ -170,11 +174,11 @@ impl Answer {
     }
 }
 
-/// Adds the member that says no, if the acceptor refused.
+/// Sets the response member that reports the acceptor's refusal.
 #[doc(hidden)]
 pub type Refusal = fn(&mut Answer);
 
-/// The member that says no in the answer to this message.
+/// The [`Refusal`] for the response to this request.
 #[doc(hidden)]
 pub const fn refusal(asked: &Message) -> Refusal {
     match asked {
@@ -190,7 +194,7 @@ mod tests {
     use crate::types::NodeId;
 
     #[test]
-    fn a_value_that_is_none_is_no_message() {
+    fn messages_with_invalid_values_are_rejected() {
         let stamp = Stamp { counter: 1, node: NodeId::new(1).unwrap() };
         let large = format!("<string>{}</string>", "x".repeat(1 << 20));
         for text in ["<int>5</int>", "", "5", "<int>5</int", "</value></data>", "<int>5</int><int>6</int>", &large] {
@@ -204,7 +208,7 @@ mod tests {
             ];
             for sent in messages {
                 let shown: String = text.chars().take(40).collect();
-                assert_eq!(is_sound(&sent), text == "<int>5</int>", "{shown}");
+                assert_eq!(has_valid_values(&sent), text == "<int>5</int>", "{shown}");
             }
         }
     }

@@ -14,61 +14,61 @@ use super::types::{Instance, NodeId};
 use crate::service::reply::Reply;
 use crate::service::sessions::SessionIds;
 
-/// What a client asks for.
+/// A client request.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Ask {
-    /// To have a value chosen. Ends in [`Done::Chosen`].
+    /// Proposes a value. Ends in [`Done::Chosen`].
     Propose(Proposal),
-    /// To have the services apply a command. Ends in [`Done::Applied`].
+    /// Applies a command to the replicated state machine. Ends in [`Done::Applied`].
     Command {
         /// A [`Command`](crate::service::command::Command), encoded.
         command: Vec<u8>,
-        /// Whether it carries a request id, so that it is applied once however often it is appended.
+        /// Whether it carries a request ID, so that it is applied once however often it is appended.
         keyed: bool,
     },
-    /// To have other members. Ends in [`Done::Applied`].
+    /// Changes the membership. Ends in [`Done::Applied`].
     Change(Change),
-    /// To read the newest state of the services. Ends in [`Done::Readable`]: from then on the state here will do.
+    /// A linearizable read of the services. Ends in [`Done::Readable`], after which the local state is recent enough.
     Read,
-    /// To read a state of the services that is behind by at most so many milliseconds. Ends in [`Done::Readable`].
+    /// A read of the services that may be stale by at most this many milliseconds. Ends in [`Done::Readable`].
     ReadWithin(u64),
-    /// To read the newest state, and to let sessions live on. Whether there are such sessions is in the state.
+    /// A linearizable read that also renews sessions. The state then shows which of them are open.
     Renew {
         /// The sessions.
         sessions: SessionIds,
-        /// The name of the client's credentials.
+        /// The client's user name.
         caller: Option<String>,
     },
-    /// To use a protocol of the [`registry`]. Ends in [`Done::Registered`].
+    /// A request to a protocol of the [`registry`]. Ends in [`Done::Registered`].
     Registered(registry::Ask),
-    /// To read a Paxos instance linearizably. Ends in [`Done::Chosen`].
+    /// Reads a Paxos instance linearizably. Ends in [`Done::Chosen`].
     #[doc(hidden)]
     ReadInstance(Instance),
-    /// To pass a committed retirement to the acceptors. Ends in [`Done::Chosen`].
+    /// Announces a committed retirement to the acceptors. Ends in [`Done::Chosen`].
     #[doc(hidden)]
     AnnounceRetirement(Instance),
 }
 
-/// What became of an [`Ask`].
+/// The result of an [`Ask`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Done {
-    /// A value was chosen, or none.
+    /// The outcome of a request about a Paxos instance.
     Chosen(Outcome),
-    /// A command or a change was applied, or will not be.
+    /// The outcome of a command or a membership change.
     Applied {
-        /// What the services said, or why nothing is known of it.
+        /// The state machine's reply, or the reason why there is none.
         result: Result<Reply, Failure>,
-        /// The slot of the entry that was applied, if this node appended it, and no other leader ever had the call.
+        /// The log index of the applied entry, if this node appended it and no other leader ever received the call.
         entry: Option<u64>,
     },
-    /// The state here may be read, or why not.
+    /// The local state may be read, or the read failed.
     Readable(Result<(), Failure>),
-    /// What a protocol of the registry has to say.
+    /// The result from a protocol of the registry.
     Registered(registry::Done),
 }
 
 impl Ask {
-    /// The end of a call that came when the disk of its node was full: nothing was done.
+    /// The result of this request if it arrives while the node's disk is full: nothing was done.
     #[must_use]
     pub fn disk_full_result(&self, node: NodeId) -> Done {
         match self {
@@ -83,25 +83,25 @@ impl Ask {
 }
 
 impl Done {
-    /// The end of a call of this protocol of the registry; `None` for any other call.
+    /// The result of a request to the registered protocol `P`; `None` for any other request.
     #[doc(hidden)]
     pub fn of<P: Registered>(self) -> Option<P::Done> {
         if let Self::Registered(done) = self { P::done(done) } else { None }
     }
 
-    /// The end of an [`Ask::Propose`]. No other call ends so, and one that did would have told nothing: so it is here and
-    /// below.
+    /// The result of an [`Ask::Propose`]. Here and below, a result of the wrong kind cannot occur, and counts as
+    /// indefinite.
     pub(crate) fn chosen(self) -> Outcome {
         if let Self::Chosen(outcome) = self { outcome } else { Outcome::Restarted }
     }
 
-    /// The end of an [`Ask::Command`] or an [`Ask::Change`].
+    /// The result of an [`Ask::Command`] or an [`Ask::Change`].
     #[doc(hidden)]
     pub fn applied(self) -> Result<Reply, Failure> {
         if let Self::Applied { result, .. } = self { result } else { Err(Failure::Restarted) }
     }
 
-    /// The end of an [`Ask::Read`] or an [`Ask::ReadWithin`].
+    /// The result of an [`Ask::Read`] or an [`Ask::ReadWithin`].
     #[doc(hidden)]
     pub fn readable(self) -> Result<(), Failure> {
         if let Self::Readable(result) = self { result } else { Err(Failure::Restarted) }

@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 use super::types::{Malformed, NodeId, digits};
 
-/// The most nodes in a vector clock.
+/// The maximum number of nodes in a vector clock.
 pub const MAX_ENTRIES: usize = 256;
 /// By how much a received clock may exceed the node's own: enough for thousands of messages a second over years.
 pub const MAX_LEAP: u64 = 1 << 40;
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn no_message_uses_a_clock_up() {
+    fn no_message_exhausts_a_clock() {
         let mut clocks = Clocks::new(node(1));
         clocks.receive(&format!("{MAX} 1:{MAX},2:{MAX},3:7").parse().unwrap());
         assert_eq!(clocks.now().to_string(), "1 1:1,3:7");
@@ -331,14 +331,14 @@ mod tests {
     fn play(steps: &[(u8, Option<u8>)]) -> Vec<(NodeId, Option<usize>, Stamp)> {
         let mut clocks: Vec<Clocks> = (1..=4).map(|id| Clocks::new(node(id))).collect();
         let mut events: Vec<(NodeId, Option<usize>, Stamp)> = Vec::new();
-        for &(at, heard) in steps {
+        for &(at, received) in steps {
             let clocks = &mut clocks[usize::from(at % 4)];
-            let heard = heard.map(usize::from).filter(|&event| event < events.len());
-            let stamp = match heard {
+            let received = received.map(usize::from).filter(|&event| event < events.len());
+            let stamp = match received {
                 Some(event) => clocks.receive(&events[event].2),
                 None => clocks.tick(),
             };
-            events.push((clocks.id, heard, stamp));
+            events.push((clocks.id, received, stamp));
         }
         events
     }
@@ -347,13 +347,13 @@ mod tests {
         /// Compares the clocks with the definition of causality: the order on each node, and from each send to its
         /// receipt.
         #[test]
-        fn vector_clocks_tell_exactly_what_could_have_caused_what(steps in prop::collection::vec(any::<(u8, Option<u8>)>(), 1..40)) {
+        fn vector_clocks_capture_causality_exactly(steps in prop::collection::vec(any::<(u8, Option<u8>)>(), 1..40)) {
             let events = play(&steps);
             let mut causes: Vec<std::collections::BTreeSet<usize>> = Vec::new();
-            for (at, (node, heard, _)) in events.iter().enumerate() {
+            for (at, (node, received, _)) in events.iter().enumerate() {
                 let earlier = events[..at].iter().rposition(|(other, ..)| other == node);
                 let mut all = std::collections::BTreeSet::new();
-                for cause in earlier.into_iter().chain(*heard) {
+                for cause in earlier.into_iter().chain(*received) {
                     all.insert(cause);
                     all.extend(causes[cause].iter().copied());
                 }
@@ -374,7 +374,7 @@ mod tests {
         }
 
         #[test]
-        fn stamps_survive_the_wire(steps in prop::collection::vec(any::<(u8, Option<u8>)>(), 1..20)) {
+        fn stamps_round_trip_as_strings(steps in prop::collection::vec(any::<(u8, Option<u8>)>(), 1..20)) {
             for (_, _, stamp) in play(&steps) {
                 prop_assert_eq!(stamp.to_string().parse::<Stamp>().unwrap(), stamp);
             }

@@ -20,7 +20,7 @@ pub struct ClusterId {
     pub generation: u64,
 }
 
-/// The acceptors of single values and registers, as one entry of the log assigned them.
+/// The acceptors of Paxos instances and registers, as assigned by one log entry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct View {
     /// The index of that entry.
@@ -29,8 +29,8 @@ pub struct View {
     pub acceptors: Configuration,
 }
 
-/// What a node knows of its cluster. Formatted as `ID INITIAL NUMBER ACCEPTORS PREVIOUS`, as in
-/// `00c0ffee00c0ffee 1,2,3 17 1,2,4 1,2,3`; `-` is an unknown ID or list, and absent parts at the end are left out.
+/// A node's knowledge of its cluster. Formatted as `ID INITIAL NUMBER ACCEPTORS PREVIOUS`, as in `00c0ffee00c0ffee
+/// 1,2,3 17 1,2,4 1,2,3`; `-` is an unknown ID or list, and absent parts at the end are left out.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Cluster {
     /// Unknown until the entry that chooses it is committed.
@@ -62,7 +62,7 @@ impl Cluster {
         self.view.as_ref().map_or(0, |view| view.number)
     }
 
-    /// This knowledge together with that of another node of the same cluster; `None` if the other adds nothing.
+    /// Merges this with the knowledge of another node of the same cluster; `None` if the other adds nothing.
     #[must_use]
     pub fn merged(&self, other: &Self) -> Option<Self> {
         let is_newer = other.view_number() > self.view_number();
@@ -78,7 +78,7 @@ impl Cluster {
 /// The persistent form of [`Cluster`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Stored {
-    /// What messages carry.
+    /// The part that messages carry.
     pub cluster: Cluster,
     /// The generation to which the view belongs.
     pub generation: u64,
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn merging_keeps_what_is_known_and_takes_the_newer_view() {
+    fn merge_keeps_known_fields_and_takes_newer_view() {
         let merged = |ours: &str, theirs: &str| {
             ours.parse::<Cluster>().unwrap().merged(&theirs.parse().unwrap()).map(|cluster| cluster.to_string())
         };

@@ -14,17 +14,17 @@ use super::types::NodeId;
 pub struct Outgoing {
     /// The receiver.
     pub to: NodeId,
-    /// The sender's generation when it made the message.
+    /// The sender's generation when it created the message.
     pub generation: u64,
-    /// The sender, its incarnation and its start.
+    /// The sender's boot ID, and the incarnations and cluster that it knows.
     pub identity: Arc<Identity>,
-    /// The sender's logical clocks when it made the message.
+    /// The sender's logical clocks when it created the message.
     pub clock: Stamp,
     /// The message.
     pub message: Message,
 }
 
-/// The kinds of messages that are calls, and that a gate can hold.
+/// A message's kind. A gate can hold back requests by their kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "the papers' words")]
 pub enum Kind {
@@ -36,7 +36,7 @@ pub enum Kind {
     Strong(&'static str),
     /// All kinds: a gate for them holds the messages that no gate for their own kind holds.
     All,
-    /// An answer, which travels back with the call. No gate holds it.
+    /// A response, which returns on the request's connection. No gate holds it.
     Answer,
 }
 
@@ -70,7 +70,7 @@ impl FromStr for Kind {
 }
 
 impl Outgoing {
-    /// What kind of message it is.
+    /// The message's kind.
     #[must_use]
     pub fn kind(&self) -> Kind {
         let Some(name) = self.message.method() else { return Kind::Answer };

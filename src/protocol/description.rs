@@ -11,48 +11,48 @@ use super::eventual::state::Stamp;
 use super::types::{Ballot, Instance, Value};
 use super::values;
 
-/// So much of a value is kept: a trace must not hold on to megabytes.
+/// Longer values are truncated, so that a trace does not retain megabytes.
 const MAX_VALUE_BYTES: usize = 200;
 
-/// What an event is about; what does not apply is absent.
+/// The description of a trace event. Fields that do not apply are `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Description {
-    /// Its name; that of a message is its method.
+    /// The event's name; for a message, its method.
     pub name: Option<Cow<'static, str>>,
-    /// The single value that it is about.
+    /// The Paxos instance.
     pub instance: Option<Instance>,
     /// The ballot or epoch.
     pub ballot: Option<Ballot>,
-    /// The value, in its form on the wire.
+    /// The value, in its wire format.
     pub value: Option<Value>,
-    /// Where the value, or the log, was accepted.
+    /// The ballot in which the value, or the log, was accepted.
     pub accepted: Option<Ballot>,
-    /// What was promised instead.
+    /// In a Reject: the ballot that was promised instead.
     pub promised: Option<Ballot>,
-    /// The last entry.
+    /// The log index of the last entry.
     pub counter: Option<u64>,
-    /// How many entries.
+    /// The number of entries.
     pub entries: Option<u64>,
-    /// Up to where the log is chosen.
+    /// The commit index.
     pub committed: Option<u64>,
-    /// The call that is passed on or answered.
+    /// The ID of the forwarded call.
     pub call: Option<u64>,
     /// The entry of the eventual board.
     pub entry: Option<Stamp>,
     /// The stamp of the operation.
     pub stamp: Option<Stamp>,
-    /// What else there is to say.
+    /// A free-form remark.
     pub note: Option<Cow<'static, str>>,
 }
 
 impl Description {
-    /// Only words.
+    /// A description with only a remark.
     #[must_use]
     pub fn text(text: impl Into<Cow<'static, str>>) -> Self {
         Self { note: Some(text.into()), ..Self::default() }
     }
 
-    /// A name, and words.
+    /// A description with a name and a remark.
     #[must_use]
     pub fn named(name: &'static str, note: impl Into<Cow<'static, str>>) -> Self {
         Self { name: Some(Cow::Borrowed(name)), note: Some(note.into()), ..Self::default() }
@@ -74,7 +74,7 @@ impl Description {
         Self { note: Some(note.into()), ..self }
     }
 
-    /// What a client proposes.
+    /// The description of a client's proposal.
     #[must_use]
     pub fn wish(instance: &Instance, value: &Value) -> Self {
         Self { instance: Some(instance.clone()), ..Self::new("propose", None).with_value(value) }
@@ -95,7 +95,7 @@ pub(super) fn shortened(value: &Value) -> Value {
     Value::new(&format!("{}…", &text[..end]))
 }
 
-/// An [`Description`] as strings, the form that a trace stores.
+/// A [`Description`] as strings, the form that a trace stores.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredFacts", into = "StoredFacts")]
 pub struct Facts {
@@ -103,13 +103,13 @@ pub struct Facts {
     pub instance: Option<String>,
     /// The ballot or epoch: `3.8000`.
     pub ballot: Option<String>,
-    /// The value as shown to people, cut after some hundred bytes. A string such as `"5"` has quotes.
+    /// The value for display, truncated to a few hundred bytes. A string such as `"5"` has quotes.
     pub value: Option<String>,
     /// In a Promise: the ballot in which the acceptor accepted the value or the log.
     pub accepted: Option<String>,
     /// In a Reject: the ballot that the acceptor has promised instead.
     pub promised: Option<String>,
-    /// The counter of the last log entry concerned.
+    /// The log index of the last entry concerned.
     pub counter: Option<u64>,
     /// The number of entries.
     pub entries: Option<u64>,

@@ -23,7 +23,7 @@ pub struct FaultKind {
 #[doc(hidden)]
 pub const START_NODES: &str = "start the nodes that are down";
 
-/// No majority answered before the deadline, and no Accept with the value was sent.
+/// No majority responded before the deadline, and no Accept with the value was sent.
 pub const UNAVAILABLE: FaultKind = FaultKind {
     code: 100,
     name: "unavailable",
@@ -39,7 +39,7 @@ pub const PREEMPTED: FaultKind = FaultKind {
     meaning: "competing proposers kept preempting the proposal with higher ballots until the deadline; the value was \
               not written. Retry.",
 };
-/// An Accept with the value was sent, but no majority answered.
+/// An Accept with the value was sent, but no majority responded.
 pub const UNKNOWN: FaultKind = FaultKind {
     code: 102,
     name: "unknown",
@@ -76,7 +76,7 @@ pub const IGNORED: FaultKind = FaultKind {
     definite: true,
     meaning: "the acceptor dropped the message and changed nothing; the fault string gives the reason.",
 };
-/// A limit is reached: on instances, or on what a service holds.
+/// A limit is reached: on Paxos instances, or on a service's data.
 pub const FULL: FaultKind = FaultKind {
     code: 112,
     name: "full",
@@ -100,7 +100,7 @@ pub const BAD_OPTION: FaultKind = FaultKind {
     meaning: "an option or argument is invalid; the fault string names it. Nothing was done.",
 };
 
-/// The caller lacks the role that the method requires, or a rule for the names that the call concerns.
+/// The caller lacks the role that the method requires, or an access rule for the names that the call accesses.
 pub const FORBIDDEN: FaultKind = FaultKind {
     code: 115,
     name: "forbidden",
@@ -151,7 +151,7 @@ pub const SUPERSEDED: FaultKind = FaultKind {
     meaning: "a later request from the same client was already applied: this attempt was not applied, but an earlier \
               attempt may have been. Use increasing sequence numbers.",
 };
-/// Another call had the same request id.
+/// Another call had the same request ID.
 pub const REUSED: FaultKind = FaultKind {
     code: 122,
     name: "reused",
@@ -175,7 +175,7 @@ pub const MEMBER: FaultKind = FaultKind {
     definite: true,
     meaning: "the node is already a member, or another member has its address; the membership was not changed.",
 };
-/// The node is no member.
+/// The node is not a member.
 pub const NO_MEMBER: FaultKind = FaultKind {
     code: 125,
     name: "no member",
@@ -216,7 +216,7 @@ pub const DISK_FULL: FaultKind = FaultKind {
               node resumes automatically. Until then it serves reads with the option read = 'local'.",
 };
 
-/// A register's new value was sent, but no write quorum answered.
+/// A register's new value was sent, but no write quorum responded.
 pub const HALF_WRITTEN: FaultKind = FaultKind {
     code: 130,
     name: "half written",
@@ -288,7 +288,7 @@ pub const NOT_CONFIRMED: FaultKind = FaultKind {
     meaning: "the change was sent, but not all required nodes acknowledged it in time: it may have taken effect on \
               some or all nodes. Read the key, or retry.",
 };
-/// The node's state does not allow this.
+/// The node's state does not allow the call.
 pub const NOT_NOW: FaultKind = FaultKind {
     code: 143,
     name: "not now",
@@ -311,7 +311,7 @@ pub const OVERLAY_FULL: FaultKind = FaultKind {
     meaning: "a node responsible for the key has reached its limit on keys or bytes; nothing was changed. Remove keys.",
 };
 
-/// There is no link between these nodes that could fail.
+/// The nodes have no link into which a fault could be injected.
 pub const NO_LINK: FaultKind = FaultKind {
     code: 150,
     name: "no link",
@@ -338,7 +338,7 @@ pub const OTHER_CLUSTER: FaultKind = FaultKind {
               nothing was done. Locks, sessions and revisions of the earlier cluster are not valid here.",
 };
 
-/// All of them, by code.
+/// All fault kinds, ordered by code.
 pub const FAULTS: [FaultKind; 40] = [
     UNAVAILABLE,
     PREEMPTED,
@@ -401,7 +401,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn codes_are_positive_and_apart() {
+    fn fault_codes_are_positive_and_ascending() {
         for pair in FAULTS.windows(2) {
             assert!(0 < pair[0].code && pair[0].code < pair[1].code);
         }

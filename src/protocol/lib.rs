@@ -83,49 +83,49 @@ use types::{Ballot, Instance, NodeId, RequestId, Value};
 
 pub use crate::compat::in_root::*;
 
-/// What a step asks of the world, in an order that matters.
+/// An output of a step. The driver executes effects in order.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Effect {
-    /// Make this durable before anything that follows.
+    /// Persist the record durably before any later effect.
     Save(Record),
-    /// Keep this too, without haste: nothing that follows rests on it.
+    /// Persist the record asynchronously; later effects do not wait for it.
     Note(Record),
-    /// Send this one way. It may be lost, doubled, late; the protocol copes.
+    /// Send a one-way message. It may be lost, duplicated or delayed.
     Send {
-        /// The receiver; may be the sender itself, or the guest whose message is being answered.
+        /// The receiver; may be the sender itself, or the guest that gets a response.
         to: NodeId,
-        /// What to send.
+        /// The message.
         message: Message,
     },
-    /// Something that the outside wants to know.
+    /// Report an event to the driver.
     Notify(Event),
 }
 
-/// All that nodes say to each other.
+/// A message between nodes, of any protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Message {
     /// Single-decree Paxos.
     Paxos(paxos::Message),
     /// The replicated log.
     Log(log::Message),
-    /// Who coordinates.
+    /// Leader election.
     Bully(bully::Message),
-    /// Calls on their way to the leader, and back.
+    /// Client calls forwarded to the leader, and their results.
     Strong(strong::Message),
-    /// Who remembers what.
+    /// Detection and repair of state loss.
     Recovery(recovery::Message),
     /// A protocol of the [`registry`].
     Registered(registry::Message),
-    /// "I live in a later generation", the answer to a message of an earlier one. The envelope says which.
+    /// The response to a message of an earlier generation. The envelope carries the sender's later generation.
     Elsewhere,
 }
 
-/// Lists the protocols whose messages travel as methods with one struct of members; those of single-decree Paxos travel as a
-/// student would write them ([`paxos::wire`]).
+/// Lists the protocols whose messages are sent as methods with one struct parameter. Single-decree Paxos uses
+/// positional parameters instead, as a student's implementation would ([`paxos::wire`]).
 macro_rules! methods {
     ($($Protocol:ident($message:ty)),+) => {
         impl Message {
-            /// The methods of all these messages, without those of single-decree Paxos.
+            /// The method names of all messages, except those of single-decree Paxos.
             #[doc(hidden)] pub fn methods() -> impl Iterator<Item = &'static str> {
                 let own = [$(wire::names::<$message>()),+];
                 own.into_iter().flatten().copied().chain(registry::Message::methods())
@@ -141,7 +141,7 @@ macro_rules! methods {
                 }
             }
 
-            /// The message of a method, from its members.
+            /// Decodes a method's message from its members.
             pub(crate) fn read<'de, D: Deserializer<'de>>(method: &str, members: D) -> Result<Self, D::Error> {
                 $(if wire::names::<$message>().contains(&method) {
                     return wire::read(method, members).map(Self::$Protocol);
@@ -150,7 +150,7 @@ macro_rules! methods {
             }
         }
 
-        /// Writes the members of such a message.
+        /// Serializes a message's members.
         impl Serialize for Members<'_> {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 match self.0 {
@@ -171,7 +171,7 @@ methods! {
 }
 
 impl Message {
-    /// How many bytes it takes, about, where that can be many.
+    /// The approximate size in bytes of a message that can be large.
     #[doc(hidden)]
     pub fn weight(&self) -> usize {
         match self {
@@ -212,40 +212,40 @@ impl Message {
 #[doc(hidden)]
 pub struct Members<'a>(pub &'a Message);
 
-/// What a protocol tells the outside.
+/// An event that a protocol reports to the driver.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Event {
-    /// What a client asked for has come to its end.
+    /// A client request has completed.
     Done {
-        /// The number under which it was asked.
+        /// The request's number.
         request: RequestId,
-        /// What became of it.
+        /// Its result.
         done: Done,
     },
-    /// Whom this node may have something to say to has changed: the members, and those who come and go.
+    /// The peer set changed: the members, and the nodes that are joining or leaving.
     Correspondents {
-        /// They, and where they listen.
+        /// The peers and their addresses.
         addresses: BTreeMap<NodeId, Arc<str>>,
     },
     /// A proposer starts a ballot.
     Proposing {
-        /// In which instance.
+        /// The instance.
         instance: Instance,
         /// The ballot.
         ballot: Ballot,
     },
-    /// This node now knows what was chosen.
+    /// This node learned the chosen value.
     Decided {
-        /// In which instance.
+        /// The instance.
         instance: Instance,
         /// The ballot in which this node learned it.
         ballot: Ballot,
         /// The value.
         value: Value,
     },
-    /// This node forgot its single decisions; if the generation is a new one, everything else too.
+    /// This node deleted its Paxos instances; if the generation is new, all its other state too.
     Restarted {
-        /// The generation in which it lives now.
+        /// The node's current generation.
         generation: u64,
     },
     /// This lab node deleted its state of one instance.
@@ -255,59 +255,59 @@ pub enum Event {
     },
     /// A message was dropped without effect.
     Ignored {
-        /// Who sent it.
+        /// The sender.
         from: NodeId,
-        /// Why it was dropped.
+        /// The reason.
         reason: &'static str,
     },
 }
 
-/// What a node makes durable. Applied in order to an empty [`durable::Durable`] they give its memory back.
+/// A change of persistent state. Replaying all records on an empty [`durable::Durable`] restores the node's state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Record {
     /// The acceptor will accept nothing below this ballot.
     Promise {
-        /// In which instance.
+        /// The instance.
         instance: Instance,
-        /// What is promised.
+        /// The promised ballot.
         ballot: Ballot,
     },
-    /// The acceptor accepted; raises the promise to the same ballot.
+    /// The acceptor accepted a proposal, which also raises its promise to that ballot.
     Accept {
-        /// In which instance.
+        /// The instance.
         instance: Instance,
-        /// In which ballot.
+        /// The ballot.
         ballot: Ballot,
-        /// What was accepted.
+        /// The accepted value.
         value: Value,
     },
-    /// The acceptor takes over what another one accepted, in place of what it forgot; see [`recovery`].
+    /// The acceptor copied a peer's acceptance, to replace state that it lost; see [`recovery`].
     Inherit {
-        /// In which instance.
+        /// The instance.
         instance: Instance,
-        /// In which ballot.
+        /// The ballot.
         ballot: Ballot,
-        /// What was accepted.
+        /// The accepted value.
         value: Value,
     },
-    /// This node learned what was chosen. May stand twice: once noted, and saved before this node tells a node or a
-    /// client.
+    /// This node learned the chosen value. May occur twice: as a `Note`, and as a `Save` before the node reports the
+    /// value to a peer or a client.
     Decide {
-        /// In which instance.
+        /// The instance.
         instance: Instance,
         /// The ballot in which this node learned it.
         ballot: Ballot,
-        /// What was chosen.
+        /// The chosen value.
         value: Value,
     },
-    /// A production node learned what was chosen. This replaces its other records of the instance, and of all instances
-    /// with a [`Record::Decide`]: see [`paxos::archive`]. It may be repeated.
+    /// A production node learned the chosen value. This replaces its other records of the instance, and of all
+    /// instances with a [`Record::Decide`]: see [`paxos::archive`]. It may be repeated.
     Archive {
-        /// In which instance.
+        /// The instance.
         instance: Instance,
         /// The ballot in which this node learned it.
         ballot: Ballot,
-        /// What was chosen.
+        /// The chosen value.
         value: Value,
     },
     /// This node has learned the values of a peer up to a cursor: see [`paxos::catch_up`].
@@ -317,11 +317,11 @@ pub enum Record {
         /// The position in its sequence.
         cursor: paxos::catch_up::Cursor,
     },
-    /// Something about the replicated log.
+    /// A record of the replicated log.
     Log(log::state::Record),
-    /// Something about this node's memory itself, or about the other nodes'.
+    /// A record of state loss and incarnations, of this node or its peers.
     Recovery(recovery::state::Record),
-    /// What a protocol of the [`registry`] saves.
+    /// A record of a protocol of the [`registry`].
     Registered(Box<registry::Record>),
     /// Earlier records of single-decree Paxos are void: all after a restart, those of the instance `default` after a
     /// reset (see [`host`]).
@@ -356,56 +356,56 @@ pub struct Out {
 }
 
 impl Out {
-    /// Durable before anything that follows.
+    /// Emits an [`Effect::Save`].
     pub fn save(&mut self, record: Record) {
         self.effects.push(Effect::Save(record));
     }
 
-    /// Without haste.
+    /// Emits an [`Effect::Note`].
     pub fn note(&mut self, record: Record) {
         self.effects.push(Effect::Note(record));
     }
 
-    /// One way, to one node.
+    /// Emits an [`Effect::Send`].
     pub fn send(&mut self, to: NodeId, message: impl Into<Message>) {
         self.effects.push(Effect::Send { to, message: message.into() });
     }
 
-    /// Tells the outside.
+    /// Emits an [`Effect::Notify`].
     pub fn notify(&mut self, event: Event) {
         self.effects.push(Effect::Notify(event));
     }
 
-    /// Tells a client what became of what it asked for.
+    /// Completes a client request.
     pub fn done(&mut self, request: RequestId, done: Done) {
         self.notify(Event::Done { request, done });
     }
 
-    /// Drops a message: says why in the log and to a caller who waits, and changes nothing.
+    /// Drops a message without changing state. Logs the reason, and reports it to a waiting caller.
     pub fn ignore(&mut self, from: NodeId, reason: &'static str) {
         debug!("ignored a message from {from}: {reason}");
         self.notify(Event::Ignored { from, reason });
     }
 
-    /// An effect as it stands.
+    /// Appends an effect unchanged.
     #[cfg(feature = "testing")]
     pub(crate) fn push(&mut self, effect: Effect) {
         self.effects.push(effect);
     }
 
-    /// How many effects there are.
+    /// The number of effects.
     #[must_use]
     pub fn len(&self) -> usize {
         self.effects.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no effects.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.effects.is_empty()
     }
 
-    /// Hands the effects over, in order, and forgets them.
+    /// Removes and returns the effects, in order.
     pub fn drain(&mut self) -> std::vec::Drain<'_, Effect> {
         mutants::tamper(&mut self.effects);
         self.effects.drain(..)

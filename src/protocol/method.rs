@@ -7,7 +7,7 @@
 //!
 //! ```text
 //! method! {
-//!     /// Sets a key to a value of any type but nil. Returns epoch, counter and version.
+//!     /// Sets a key to a value of any type but nil. Returns epoch, `counter` and version.
 //!     writes(Kv key) "kv.put" as Put(key: String, value: Value; options: WriteOptions) -> Wrote
 //! }
 //!
@@ -59,9 +59,9 @@ use super::faults::{BAD_OPTION, DISK_FULL};
 use super::host::Host;
 use super::types::{Ballot, Instance, NodeId, Value};
 
-/// The length of a tick.
+/// The duration of a tick.
 pub const TICK: Duration = Duration::from_millis(10);
-/// How long a call is tried if its caller gives no deadline.
+/// The deadline of a call whose caller gives none.
 pub const DEFAULT_DEADLINE: Duration = Duration::from_secs(5);
 /// The longest deadline.
 pub const MAX_DEADLINE: Duration = Duration::from_secs(60);
@@ -71,18 +71,18 @@ pub const ANY: &str = "any";
 /// In a signature: a ballot.
 pub const BALLOT: &str = "ballot";
 
-/// Who may call a method.
+/// The role that a caller needs for a method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
     /// Other nodes.
     Peer,
-    /// Readers: methods that change nothing.
+    /// Readers may call methods that change nothing.
     Reader,
-    /// Clients: methods that change what callers store, too.
+    /// Clients may also call methods that change stored data.
     Client,
-    /// Administrators: methods that change the node itself, such as restarts and the lab. They may also call clients'
-    /// methods, and send messages to an acceptor by hand.
+    /// Administrators may also call methods that change the node itself, such as restarts and the lab's, and send
+    /// messages to an acceptor by hand.
     Admin,
 }
 
@@ -93,11 +93,11 @@ pub trait Definition: Sized + Send + 'static {
     const NAME: &'static str;
     /// The documentation.
     const HELP: &'static str;
-    /// Who may call it.
+    /// The role that a caller needs.
     const ROLE: Role;
     /// Whether only a node in the lab offers it.
     const LAB: bool;
-    /// Whether each call of it stands in the audit log: an administrator's method that does more than look.
+    /// Whether each call is recorded in the audit log, as for all administrative methods that are not read-only.
     const IS_AUDITED: bool;
     /// Its parameters, in order. Only the last ones may be optional.
     const PARAMETERS: &'static [Parameter];
@@ -114,12 +114,12 @@ pub trait Definition: Sized + Send + 'static {
         Ok(())
     }
 
-    /// Whether the caller allows `<i8>` in the answer, if it says so.
+    /// The caller's option `i8`: whether the response may contain `<i8>`.
     fn i8(&self) -> Option<bool> {
         None
     }
 
-    /// The names that the call concerns; `None` if that is more than rules can name.
+    /// The names that the call accesses; `None` if access rules cannot express them.
     fn objects(&self) -> Option<Vec<Object<'_>>> {
         None
     }
@@ -131,10 +131,10 @@ pub trait Method: Definition {
     /// The data about the node that the method needs.
     type Node;
 
-    /// Returns what to do; an error if the call is refused.
+    /// Returns the call's plan, or a fault if the call is refused.
     fn start(self, node: &Self::Node, caller: &Caller<'_>) -> Result<Plan<Self::Answer>, Fault>;
 
-    /// Whether the method may wait for something that is useless once the caller is gone; then a thread watches the
+    /// Whether the call must be abandoned if the caller disconnects while it waits. A thread then watches the
     /// connection.
     fn is_given_up(&self) -> bool {
         false
@@ -145,10 +145,10 @@ pub trait Method: Definition {
 #[derive(Debug, Clone, Copy)]
 #[doc(hidden)]
 pub struct NodeInfo {
-    /// The node's id.
+    /// The node's ID.
     #[doc(hidden)]
     pub id: NodeId,
-    /// A random number drawn when the process started, for unique names.
+    /// A random number generated at process start, for unique names.
     #[doc(hidden)]
     pub process: u64,
     /// The address on which it listens.
@@ -163,24 +163,24 @@ pub struct NodeInfo {
 #[derive(Debug, Clone, Copy, Default)]
 #[doc(hidden)]
 pub struct Caller<'a> {
-    /// The name in its credentials; `None` if callers have no credentials.
+    /// Its user name; `None` if callers have no credentials.
     pub name: Option<&'a str>,
-    /// The names that it may use; `None` if it may use all.
+    /// Its access rules; `None` if it is unrestricted.
     pub rules: Option<&'a Arc<[Rule]>>,
 }
 
-/// Continues a plan after an [`Ask`], with the host's present state; after [`Ask::Propose`] there is no host.
+/// The continuation of a plan after an [`Ask`]. It gets the host's current state, except after [`Ask::Propose`].
 pub(crate) type Then<A> = Box<dyn FnOnce(Option<&Host>, Done) -> Plan<A> + Send>;
 
-/// The steps of a call, until there is an answer.
+/// The remaining steps of a call.
 #[doc(hidden)]
 pub enum Plan<A> {
-    /// The answer.
+    /// Completes the call with this result.
     Answer(Result<A, Fault>),
     /// Makes a request that involves other nodes, with a deadline in ticks, and continues with its result.
     Ask { ask: Ask, deadline_ticks: u64, then: Then<A> },
-    /// Changes this node's state without other nodes. The answer is sent when all records are saved. If the disk has no
-    /// room for them, nothing was done, and the other plan is used.
+    /// Changes this node's state without other nodes. The response is sent when all records are saved. If the disk is
+    /// full, nothing was done, and `disk_full_result` runs instead.
     Act { act: MutateFn<A>, disk_full_result: Box<Self> },
     /// Reads this node's saved state.
     Look(Read<A>),
@@ -198,9 +198,9 @@ pub enum Plan<A> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[doc(hidden)]
 pub enum Topic {
-    /// Keys that begin with one of these texts.
+    /// Keys with one of these prefixes.
     Keys(Vec<String>),
-    /// The strong board.
+    /// The replicated board.
     Board,
     /// The queue of the lock with this name.
     Lock(String),
@@ -213,8 +213,8 @@ pub enum Topic {
 }
 
 impl Topic {
-    /// Whether a call that waits for it can be answered early. Then the client learns that nothing has happened, and where to
-    /// go on; all others wait for a result.
+    /// Whether a call that waits for this topic may return early, with no events and a position to resume from. Calls
+    /// on other topics wait for a result.
     #[doc(hidden)]
     pub const fn is_followed(&self) -> bool {
         matches!(self, Self::Keys(_) | Self::Board | Self::Registry)
@@ -254,7 +254,7 @@ impl<A, F: FnMut(&Host, bool) -> Option<Plan<A>> + Send> Watcher<A> for F {
 }
 
 impl<A> Plan<A> {
-    /// Makes a request, and continues with its result alone.
+    /// Makes a request, and continues with its result but without the host.
     pub(crate) fn ask(ask: Ask, deadline_ticks: u64, then: impl FnOnce(Done) -> Self + Send + 'static) -> Self {
         Self::Ask { ask, deadline_ticks, then: Box::new(|_, done| then(done)) }
     }
@@ -268,7 +268,7 @@ impl<A> Plan<A> {
         Self::Watch { topic, ticks, watcher: Box::new(check) }
     }
 
-    /// The plan, or the answer with the fault.
+    /// Unwraps a plan; a fault becomes a plan that responds with it.
     pub(crate) fn or_fault(plan: Result<Self, Fault>) -> Self {
         plan.unwrap_or_else(|fault| Self::Answer(Err(fault)))
     }
@@ -291,7 +291,7 @@ pub fn disk_full(node: NodeId, nothing: &str) -> Fault {
     ))
 }
 
-/// Rounded up, so that no call times out early.
+/// Converts a duration to ticks, rounded up so that no call times out early.
 pub(crate) fn ticks(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis().div_ceil(TICK.as_millis())).unwrap_or(u64::MAX)
 }
@@ -314,7 +314,7 @@ pub(crate) fn timeout(ms: u32) -> Result<u64, Fault> {
 /// One parameter of a method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Parameter {
-    /// The name, for people; calls identify parameters only by position.
+    /// The name, for documentation; calls identify parameters only by position.
     pub name: &'static str,
     /// How many positions it takes: two values that belong together are one parameter.
     pub places: usize,
@@ -421,12 +421,12 @@ pub trait Options: Default {
         Ok(())
     }
 
-    /// Whether the caller allows `<i8>` in the answer, if it says so.
+    /// The option `i8`: whether the response may contain `<i8>`.
     fn i8(&self) -> Option<bool> {
         None
     }
 
-    /// The names that the call concerns by its options.
+    /// The names that the options make the call access.
     fn objects(&self) -> Vec<Object<'_>> {
         Vec::new()
     }
@@ -436,7 +436,7 @@ pub trait Options: Default {
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct AnswerOptions {
-    /// Whether values in the answer may contain `<i8>`.
+    /// Whether values in the response may contain `<i8>`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub i8: Option<bool>,
 }
@@ -525,7 +525,7 @@ macro_rules! __method {
             }
         }
     };
-    // An empty array for methods without parameters, so that any parameter is one too many.
+    // An empty array for methods without parameters, so that any parameter is rejected.
     (@read $parameters:ident) => {
         <[u8; 0] as serde::Deserialize>::deserialize($parameters).map(|_| Self {})
     };
@@ -602,7 +602,7 @@ pub struct Entry {
     pub shapes: fn() -> Shapes,
 }
 
-/// What is known of the types of a method beyond their names.
+/// The structure of a method's parameters and result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[doc(hidden)]
 pub struct Shapes {
@@ -614,7 +614,7 @@ pub struct Shapes {
 }
 
 impl Shapes {
-    /// Nothing is known.
+    /// Shapes that match any value.
     #[doc(hidden)]
     pub const fn unknown() -> Self {
         Self { parameters: Shape::Any, answer: Shape::Any }
@@ -646,7 +646,7 @@ impl Entry {
 pub trait Methods: Sized + Send + 'static {
     /// The data about the node that these methods need.
     type Node;
-    /// All of them.
+    /// The definitions of all these methods.
     fn all() -> Vec<&'static Entry>;
 
     /// Decodes the parameters of the method with this index in [`Methods::all`].
@@ -665,7 +665,7 @@ pub trait Methods: Sized + Send + 'static {
     fn start<R: Runner>(self, node: &Self::Node, caller: &Caller<'_>, runner: R) -> R::Started;
 }
 
-/// Runs plans with any type of answer.
+/// Runs plans with any result type.
 #[doc(hidden)]
 pub trait Runner {
     /// The immediate result.

@@ -8,7 +8,7 @@ use super::types::Instance;
 use super::{Event, Message, Record};
 
 impl Message {
-    /// What it is about.
+    /// The message's description for a trace.
     #[must_use]
     pub fn about(&self) -> Description {
         let name = self.method().unwrap_or_default();
@@ -23,7 +23,7 @@ impl Message {
         }
     }
 
-    /// All of it in words, where that is more than it is about: a run of the simulation that fails is read line by line.
+    /// The full content, if the description omits some of it. A failed simulation run is debugged from these lines.
     #[must_use]
     pub fn in_full(&self) -> Option<String> {
         match self {
@@ -39,7 +39,7 @@ impl Message {
 }
 
 impl Record {
-    /// What it is about.
+    /// The record's description for a trace.
     #[must_use]
     pub fn about(&self) -> Description {
         match self {
@@ -75,7 +75,7 @@ impl Record {
         }
     }
 
-    /// All of it in words, where that is more than it is about.
+    /// The full content, if the description omits some of it.
     #[must_use]
     pub fn in_full(&self) -> Option<String> {
         match self {
@@ -87,7 +87,7 @@ impl Record {
 }
 
 impl Event {
-    /// What it is about.
+    /// The event's description for a trace.
     #[must_use]
     pub fn about(&self) -> Description {
         match self {
@@ -110,7 +110,7 @@ impl Event {
     }
 }
 
-/// What became of what a client asked for.
+/// Describes the result of a client request.
 fn about_done(request: u64, done: &Done) -> Description {
     let (name, what) = match done {
         Done::Chosen(outcome) => return about_outcome(request, outcome),

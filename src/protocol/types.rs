@@ -5,15 +5,16 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-/// A node's id: a positive number that fits into an XML-RPC `<int>`. In the lab it is the node's port.
+/// A node's ID: a positive number that fits into an XML-RPC `<int>`. In the lab it is the node's port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct NodeId(u32);
 
 impl NodeId {
-    /// A caller that is no member: a person with `ServerProxy`, who may send `prepare` to a lab node. It has no vote.
+    /// A caller that is not a member, such as a person who sends `prepare` to a lab node with `ServerProxy`. It has no
+    /// vote.
     pub const GUEST: Self = Self(0);
 
-    /// A member's id; `None` for 0, which is the guest's, and for a number beyond an XML-RPC `<int>`.
+    /// A member's ID; `None` for 0, which is the guest's, and for a number beyond an XML-RPC `<int>`.
     #[must_use]
     pub fn new(id: u32) -> Option<Self> {
         (id != 0 && i32::try_from(id).is_ok()).then_some(Self(id))
@@ -150,12 +151,12 @@ impl fmt::Display for Value {
     }
 }
 
-/// Identifies a client's call until it is answered. The caller chooses it, and must not reuse it while the call is
+/// Identifies a client's call until it completes. The caller chooses it, and must not reuse it while the call is
 /// waiting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RequestId(pub u64);
 
-/// The error for a malformed text; it says what is expected.
+/// The error for a malformed string; its message describes the expected format.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Malformed(String);
@@ -172,7 +173,7 @@ pub(super) fn digits(text: &str) -> Option<u64> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
 }
 
-/// Shortens a text from outside, so that it cannot fill a log or an error message.
+/// Truncates untrusted input, so that it cannot flood the diagnostic log or an error message.
 fn shorten(text: &str) -> &str {
     let end = (0..=40.min(text.len())).rev().find(|&at| text.is_char_boundary(at)).unwrap_or(0);
     &text[..end]

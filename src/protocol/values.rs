@@ -9,13 +9,13 @@ use synod_xmlrpc::{Fault, Value, from_fragment, to_fragment};
 use super::faults::TOO_LARGE;
 use super::types;
 
-/// The longest XML-RPC form of a value, so that a call with it stays well below the limit of a body.
+/// The longest XML-RPC form of a value, so that a call with it stays well below the HTTP body limit.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
 
-/// Refuses a value whose XML-RPC form is too long; `nothing` says what that means for the call.
+/// Refuses a value whose XML-RPC form is too long; `nothing` describes the outcome for the call.
 ///
-/// The form counts, and not the value as the caller sees it: all nodes store and send the form, and nodes of earlier
-/// versions refuse a longer one, as would the limit of a body. So the fault names both lengths.
+/// The limit applies to the encoded form: all nodes store and send that form, and both earlier versions and the body
+/// limit refuse a longer one. So the fault names both lengths.
 #[doc(hidden)]
 pub fn check_size(value: &types::Value, nothing: &str) -> Result<(), Fault> {
     let bytes = value.as_str().len();
@@ -42,7 +42,7 @@ pub(crate) fn integer(number: i64) -> types::Value {
     types::Value::new(&to_fragment(&Value::Int(number)).unwrap_or_default())
 }
 
-/// Formats a value for people: `5`, `hello`, `[1, "two"]`. A text has quotes only inside another value.
+/// Formats a value for display: `5`, `hello`, `[1, "two"]`. A string has quotes only inside another value.
 #[must_use]
 pub fn shown(value: &types::Value) -> String {
     match from_fragment(value.as_str()) {
@@ -52,7 +52,7 @@ pub fn shown(value: &types::Value) -> String {
     }
 }
 
-/// The same for a decoded value.
+/// Like [`shown`], for a decoded value.
 #[must_use]
 pub fn shown_value(value: &Value) -> String {
     match value {
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_lookalikes_are_marked() {
+    fn only_ambiguous_values_are_quoted_or_tagged() {
         for (fragment, expected) in [
             ("<int>5</int>", "'5'"),
             ("<string>5</string>", r#""5""#),
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn as_people_write() {
+    fn values_are_formatted_for_display() {
         let show = |fragment: &str| shown(&types::Value::new(fragment));
         assert_eq!(show("<int>0</int>"), "0");
         assert_eq!(show("<string></string>"), "");

@@ -15,7 +15,7 @@ use serde::de::{
 use serde::ser::{self, Impossible, SerializeStruct, SerializeStructVariant, Serializer};
 use serde::{Deserialize, Serialize, forward_to_deserialize_any};
 
-/// Implements the types that are one text on the wire: `7.8000`, `8000:12,8001:4`.
+/// Implements serde's traits for types that are one string on the wire: `7.8000`, `8000:12,8001:4`.
 macro_rules! as_text {
     ($($type:ty),*) => {$(
         impl serde::Serialize for $type {
@@ -33,8 +33,8 @@ macro_rules! as_text {
 }
 pub(crate) use as_text;
 
-/// The text of a type that has a number, which one node counts from 1 on, and that node: `3.8000`, on the wire, in the
-/// database and for people. `$should` tells how to write it.
+/// Implements the string form `3.8000` for a pair of a positive sequence number and its node: on the wire, in the
+/// database and for display. `$should` describes the format in errors.
 macro_rules! as_numbered {
     ($Type:ident { $number:ident, $node:ident }, $should:literal) => {
         impl std::fmt::Display for $Type {
@@ -145,21 +145,19 @@ impl<'de> Deserializer<'de> for Names {
 macro_rules! only_variants {
     () => {
         only_variants! {
-            serialize_bool(bool) serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64)
-            serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64) serialize_f32(f32)
-            serialize_f64(f64) serialize_char(char) serialize_str(&str) serialize_bytes(&[u8])
-            serialize_unit_struct(&'static str)
-        }
-
-        fn serialize_none(self) -> Result<Self::Ok, Self::Error> {
-            Err(no_message())
+            Ok: serialize_bool(bool) serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64)
+                serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64) serialize_f32(f32)
+                serialize_f64(f64) serialize_char(char) serialize_str(&str) serialize_bytes(&[u8])
+                serialize_none() serialize_unit() serialize_unit_struct(&'static str);
+            SerializeSeq: serialize_seq(Option<usize>);
+            SerializeTuple: serialize_tuple(usize);
+            SerializeTupleStruct: serialize_tuple_struct(&'static str, usize);
+            SerializeTupleVariant: serialize_tuple_variant(&'static str, u32, &'static str, usize);
+            SerializeMap: serialize_map(Option<usize>);
+            SerializeStruct: serialize_struct(&'static str, usize);
         }
 
         fn serialize_some<T: Serialize + ?Sized>(self, _: &T) -> Result<Self::Ok, Self::Error> {
-            Err(no_message())
-        }
-
-        fn serialize_unit(self) -> Result<Self::Ok, Self::Error> {
             Err(no_message())
         }
 
@@ -171,40 +169,11 @@ macro_rules! only_variants {
             Err(no_message())
         }
 
-        fn serialize_seq(self, _: Option<usize>) -> Result<Self::SerializeSeq, Self::Error> {
-            Err(no_message())
-        }
-
-        fn serialize_tuple(self, _: usize) -> Result<Self::SerializeTuple, Self::Error> {
-            Err(no_message())
-        }
-
-        fn serialize_tuple_struct(self, _: &'static str, _: usize) -> Result<Self::SerializeTupleStruct, Self::Error> {
-            Err(no_message())
-        }
-
-        fn serialize_tuple_variant(
-            self,
-            _: &'static str,
-            _: u32,
-            _: &'static str,
-            _: usize,
-        ) -> Result<Self::SerializeTupleVariant, Self::Error> {
-            Err(no_message())
-        }
-
-        fn serialize_map(self, _: Option<usize>) -> Result<Self::SerializeMap, Self::Error> {
-            Err(no_message())
-        }
-
-        fn serialize_struct(self, _: &'static str, _: usize) -> Result<Self::SerializeStruct, Self::Error> {
-            Err(no_message())
-        }
     };
-    ($($method:ident($type:ty))+) => {
-        $(fn $method(self, _: $type) -> Result<Self::Ok, Self::Error> {
+    ($($Output:ident: $($method:ident($($type:ty),*))+;)+) => {
+        $($(fn $method(self $(, _: $type)*) -> Result<Self::$Output, Self::Error> {
             Err(no_message())
-        })+
+        })+)+
     };
 }
 
@@ -212,7 +181,7 @@ fn no_message<E: ser::Error>() -> E {
     E::custom("not a protocol message")
 }
 
-/// Has no values.
+/// An uninhabited type.
 enum Never {}
 
 /// Extracts the name of a message's variant.
@@ -440,7 +409,7 @@ macro_rules! alone {
 
 alone!(answer, ask, dht, election, flood, have, heartbeat, held, index, query, spread, store, stored, tell);
 
-/// Reads that one member and ignores all others.
+/// Reads the member with this name, and ignores all others.
 struct One<T>(&'static str, PhantomData<T>);
 
 impl One<()> {

@@ -24,7 +24,7 @@ pub struct Slot {
     release: Option<Box<dyn FnOnce(FreeSlot) + Send>>,
 }
 
-/// A slot on its way back to [`Slots::release`].
+/// A dropped slot, to be passed to [`Slots::release`].
 #[derive(Debug)]
 pub struct FreeSlot {
     number: u64,
@@ -54,7 +54,7 @@ impl Slot {
         format!("{node}-waits-{process:016x}-{}/{}", self.number, self.sequence)
     }
 
-    /// Keeps the slot from other calls: the cluster may know a grant by its name.
+    /// Prevents the slot's reuse, because the cluster may still associate a grant with its client name.
     pub(crate) fn retire(mut self) {
         self.release = None;
     }

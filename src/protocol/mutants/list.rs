@@ -1,13 +1,13 @@
 //! All mutants, each with its defect and the tests that must kill it.
 
-/// Who must find a defect.
+/// The tests that must kill a mutant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Finder {
     /// The seeds of the simulation.
     Seeds,
-    /// The seeds of the simulation, by the invariant that nothing is heard before it is saved.
+    /// The seeds of the simulation, through the invariant that no effect is visible before its record is durable.
     SeedsByDisk,
-    /// Golden scripts and tables: among honest nodes it never shows.
+    /// Golden scripts and tables, for a defect that never shows among honest nodes.
     Scripts,
     /// The scripts and properties of elections.
     Elections,
@@ -15,19 +15,19 @@ pub enum Finder {
     Weak,
     /// The seeds of the simulation of the eventual board and the quorum registers.
     WeakSeeds,
-    /// The seeds of the simulation of the replicated log in which the members change.
+    /// The seeds of the simulation of the replicated log with membership changes.
     MemberSeeds,
     /// The seeds of simulated elections.
     ElectionSeeds,
     /// The seeds of the simulation of the replicated log.
     LogSeeds,
-    /// The same, by the invariant that nothing is heard before it is saved.
+    /// The seeds of the replicated log, through the invariant that no effect is visible before its record is durable.
     LogSeedsByDisk,
     /// The scripts and tables of the overlays.
     Overlays,
     /// The seeds of the simulation of overlays.
     OverlaySeeds,
-    /// The seeds of what is forgotten and recovered.
+    /// The seeds of the simulation of state loss and recovery.
     Recovery,
     /// The seeds of the simulation of two-phase commit.
     TransferSeeds,
@@ -44,15 +44,15 @@ macro_rules! mutants {
         }
 
         impl Mutant {
-            /// All there are.
+            /// All mutants.
             pub const ALL: &[Self] = &[$(Self::$name,)*];
 
-            /// What is wrong, in words.
+            /// A description of the defect.
             pub const fn what(self) -> &'static str {
                 match self { $(Self::$name => $what,)* }
             }
 
-            /// Who must find it.
+            /// The tests that must kill the mutant.
             pub const fn finder(self) -> Finder {
                 match self { $(Self::$name => $finder,)* }
             }

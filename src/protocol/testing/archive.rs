@@ -11,7 +11,7 @@ use crate::paxos::archive::{Archive, Source, Summary};
 use crate::paxos::learner::Known;
 use crate::types::Instance;
 
-/// So few that every longer read takes several pages.
+/// Small, so that longer reads take several pages.
 const PAGE_ROWS: usize = 2;
 
 /// Learned values by number.

@@ -53,12 +53,12 @@ pub(crate) trait Subject: Clone + Hash + Debug + Send + Sync + 'static {
     type Input: Clone + PartialEq + Debug + Send + Sync;
     /// The reported events that properties use.
     type Response: Clone + Ord + Hash + Debug + Send + Sync;
-    /// What properties use of all messages ever sent, as far as it takes time to find.
+    /// Facts that properties derive from all messages ever sent, and that are worth caching.
     type Shown: Debug + Send + Sync;
 
     /// Starts a node from its durable state.
     fn start(id: NodeId, durable: Durable) -> Self;
-    /// The same after this number of crashes, for a protocol that draws new random values in each life.
+    /// Like `start`, after this number of crashes, for a protocol that generates new random values at each start.
     fn restart(id: NodeId, durable: Durable, _crashes: u8) -> Self {
         Self::start(id, durable)
     }
@@ -80,7 +80,7 @@ pub(crate) trait Subject: Clone + Hash + Debug + Send + Sync + 'static {
     fn carries(message: &Message) -> bool;
     /// The part of an event that properties use.
     fn response(event: Event) -> Option<Self::Response>;
-    /// What these messages show.
+    /// Derives the facts about these messages.
     fn shown(messages: &Messages) -> Self::Shown;
 }
 
@@ -100,19 +100,19 @@ pub(crate) struct World<S: Subject> {
     pub(crate) mortals: Vec<NodeId>,
     /// The total number of crashes allowed.
     pub(crate) crashes: u8,
-    /// The nodes that may lose their disk, how a node starts after this number of losses, and what it first writes.
+    /// The nodes that may lose their disk; and a node's state and disk after a given number of losses.
     pub(crate) losers: Vec<NodeId>,
     pub(crate) lost: fn(NodeId, u8) -> (S, Durable),
     /// The total number of losses allowed.
     pub(crate) losses: u8,
     /// Pairs of nodes that are never connected.
     pub(crate) cuts: Vec<(NodeId, NodeId)>,
-    /// What must hold in every state.
+    /// The safety properties, which must hold in every state.
     pub(crate) properties: Vec<Named<S>>,
-    /// What must occur in some state, or the exploration proves little.
+    /// The reachability properties, which must hold in some state, or the exploration proves little.
     pub(crate) sights: Vec<Named<S>>,
-    /// Whether each sight has occurred. Then no further state is searched for it.
-    seen: [AtomicBool; MOST_SIGHTS],
+    /// Whether each reachability property has held. It is then no longer evaluated.
+    seen: [AtomicBool; MAX_REACHABLE],
     /// The states to explore further: a protocol that may retry forever would otherwise have no end.
     pub(crate) within: fn(&State<S>) -> bool,
     /// The defect planted in the protocol, if any.
@@ -123,17 +123,17 @@ pub(crate) struct World<S: Subject> {
     networks: Mutex<HashMap<u64, Arc<Network<S>>>>,
 }
 
-/// What leads to a step: the hash of an input, and whether it is saved at once.
+/// The cause of a step: the hash of an input, and whether its `Save` completes immediately.
 type Cause = (u64, bool);
 
-/// The most sights of a world.
-const MOST_SIGHTS: usize = 10;
+/// The maximum number of reachability properties.
+const MAX_REACHABLE: usize = 10;
 
 /// All messages ever sent.
 #[derive(Debug)]
 pub(crate) struct Network<S: Subject> {
     pub(crate) messages: Messages,
-    /// What they show together.
+    /// The facts derived from the messages.
     pub(crate) shown: S::Shown,
     /// The sum of their hashes.
     key: u64,
@@ -201,12 +201,12 @@ type KnownStep<S> = Arc<Step<S>>;
 #[derive(Debug)]
 struct Step<S: Subject> {
     node: Arc<Node<S>>,
-    said: OutputBatch<S>,
+    output: OutputBatch<S>,
 }
 
 /// A state of the cluster. Two states are equal if their keys are; 64-bit hashes represent their content, as in
 /// stateright itself.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct State<S: Subject> {
     pub(crate) nodes: Vec<Arc<Node<S>>>,
     /// All messages ever sent.
@@ -232,7 +232,7 @@ pub(crate) enum Action<I> {
     Saved(usize),
     /// Gives the input with this number.
     Give(usize, I),
-    /// Crashes a node, which loses its memory and unsynced records and restarts.
+    /// Crashes a node, which loses its volatile state and unsynced records, and restarts.
     Crash(usize),
     /// Crashes a node, which also loses its disk.
     Lose(usize),
@@ -284,8 +284,8 @@ impl<S: Subject> World<S> {
     fn after(&self, state: &State<S>, at: usize, step: &Step<S>) -> Option<State<S>> {
         let id = state.nodes[at].id;
         let (mut sent, mut told) = (Vec::new(), Vec::new());
-        for (key, said) in &step.said {
-            match said {
+        for (key, output) in &step.output {
+            match output {
                 Output::Sent(envelope) if !state.network.messages.contains_key(key) => sent.push((*key, envelope)),
                 Output::Told(event) if !state.told.contains(&(id, event.clone())) => told.push((id, event.clone())),
                 _ => {}
@@ -311,24 +311,24 @@ impl<S: Subject> World<S> {
         Some(next)
     }
 
-    /// Whether the sight with this number occurs here, for the first time.
-    fn sees<const NUMBER: usize>(&self, state: &State<S>) -> bool {
+    /// Whether the reachability property with this number holds in this state for the first time.
+    fn first_reaches<const NUMBER: usize>(&self, state: &State<S>) -> bool {
         let seen = &self.seen[NUMBER];
         !seen.load(Ordering::Relaxed) && (self.sights[NUMBER].1)(self, state) && !seen.swap(true, Ordering::Relaxed)
     }
 
-    /// [`World::sees`] for each number.
-    const SEES: [fn(&Self, &State<S>) -> bool; MOST_SIGHTS] = [
-        Self::sees::<0>,
-        Self::sees::<1>,
-        Self::sees::<2>,
-        Self::sees::<3>,
-        Self::sees::<4>,
-        Self::sees::<5>,
-        Self::sees::<6>,
-        Self::sees::<7>,
-        Self::sees::<8>,
-        Self::sees::<9>,
+    /// [`World::first_reaches`] for each number.
+    const FIRST_REACHES: [fn(&Self, &State<S>) -> bool; MAX_REACHABLE] = [
+        Self::first_reaches::<0>,
+        Self::first_reaches::<1>,
+        Self::first_reaches::<2>,
+        Self::first_reaches::<3>,
+        Self::first_reaches::<4>,
+        Self::first_reaches::<5>,
+        Self::first_reaches::<6>,
+        Self::first_reaches::<7>,
+        Self::first_reaches::<8>,
+        Self::first_reaches::<9>,
     ];
 
     fn is_cut(&self, Envelope { from, to, .. }: &Envelope) -> bool {
@@ -347,14 +347,14 @@ impl<S: Subject> World<S> {
         let mut next = node.clone();
         let ran = with(self.mutant, || {
             catch_unwind(AssertUnwindSafe(|| {
-                let said = run(&mut next);
+                let output = run(&mut next);
                 next.subject.check_invariants();
-                said
+                output
             }))
         });
         next.broken |= ran.is_err();
         next.key = next.hashed();
-        let step = Arc::new(Step { node: Arc::new(next), said: ran.unwrap_or_default() });
+        let step = Arc::new(Step { node: Arc::new(next), output: ran.unwrap_or_default() });
         self.steps.lock().insert((node.key, cause), Arc::clone(&step));
         step
     }
@@ -363,11 +363,11 @@ impl<S: Subject> World<S> {
     fn take(&self, state: &State<S>, at: usize, cause: u64, input: impl FnOnce(&mut S, &mut Out)) -> Option<State<S>> {
         let at_once = state.crashes == self.crashes;
         let run = |node: &mut Node<S>| {
-            let mut heard = node.take(input);
+            let mut released = node.take(input);
             while at_once && node.syncing {
-                heard.extend(node.saved());
+                released.extend(node.saved());
             }
-            heard
+            released
         };
         self.after(state, at, &self.step(&state.nodes[at], (cause, at_once), run))
     }
@@ -385,8 +385,8 @@ impl<S: Subject> Node<S> {
 
     fn hashed(&self) -> u64 {
         let waiting: Vec<u64> = self.held_back.keys().copied().collect();
-        let lives = (self.crashes, self.losses);
-        hash_of(&(self.id, &self.subject, &self.disk, &self.unsynced, self.syncing, waiting, lives, self.broken))
+        let faults = (self.crashes, self.losses);
+        hash_of(&(self.id, &self.subject, &self.disk, &self.unsynced, self.syncing, waiting, faults, self.broken))
     }
 
     /// Processes one input, and all messages that the node sends to itself. Effects after a `Save` wait for it; the
@@ -394,9 +394,9 @@ impl<S: Subject> Node<S> {
     fn take(&mut self, input: impl FnOnce(&mut S, &mut Out)) -> OutputBatch<S> {
         let mut out = Out::default();
         input(&mut self.subject, &mut out);
-        let mut heard = OutputBatch::new();
+        let mut released = OutputBatch::new();
         for effect in out.drain() {
-            let said = match effect {
+            let output = match effect {
                 Effect::Save(record) => {
                     self.unsynced.push(record);
                     self.syncing = true;
@@ -416,21 +416,21 @@ impl<S: Subject> Node<S> {
                     None => continue,
                 },
             };
-            let key = hash_of(&said);
+            let key = hash_of(&output);
             if self.syncing {
-                self.held_back.insert(key, said)
+                self.held_back.insert(key, output)
             } else {
-                heard.insert(key, said)
+                released.insert(key, output)
             };
         }
-        self.hand_over(heard)
+        self.deliver_to_self(released)
     }
 
     /// Processes the messages that the node sends to itself, as its next inputs.
-    fn hand_over(&mut self, heard: OutputBatch<S>) -> OutputBatch<S> {
-        let mut all = heard.clone();
-        for said in heard.into_values() {
-            if let Output::Sent(envelope) = said
+    fn deliver_to_self(&mut self, released: OutputBatch<S>) -> OutputBatch<S> {
+        let mut all = released.clone();
+        for output in released.into_values() {
+            if let Output::Sent(envelope) = output
                 && envelope.to == self.id
             {
                 let Envelope { from, identity, message, .. } = &*envelope;
@@ -444,8 +444,8 @@ impl<S: Subject> Node<S> {
     fn saved(&mut self) -> OutputBatch<S> {
         self.unsynced.drain(..).for_each(|record| self.disk.apply(&record));
         self.syncing = false;
-        let heard = std::mem::take(&mut self.held_back);
-        self.hand_over(heard)
+        let released = std::mem::take(&mut self.held_back);
+        self.deliver_to_self(released)
     }
 
     fn crash(&mut self) -> OutputBatch<S> {
@@ -543,24 +543,14 @@ impl<S: Subject> Model for World<S> {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        assert!(self.sights.len() <= MOST_SIGHTS, "too many 'sometimes' properties to check");
+        assert!(self.sights.len() <= MAX_REACHABLE, "too many 'sometimes' properties to check");
         let properties = self.properties.iter().map(|(name, holds)| Property::always(name, *holds));
-        let sights = self.sights.iter().zip(Self::SEES).map(|((name, _), sees)| Property::sometimes(name, sees));
+        let sights = self
+            .sights
+            .iter()
+            .zip(Self::FIRST_REACHES)
+            .map(|((name, _), first_reaches)| Property::sometimes(name, first_reaches));
         properties.chain(sights).collect()
-    }
-}
-
-impl<S: Subject> Clone for State<S> {
-    fn clone(&self) -> Self {
-        Self {
-            nodes: self.nodes.clone(),
-            network: Arc::clone(&self.network),
-            told: Arc::clone(&self.told),
-            told_key: self.told_key,
-            given: self.given.clone(),
-            crashes: self.crashes,
-            losses: self.losses,
-        }
     }
 }
 
