@@ -115,24 +115,24 @@ use super::types::{Ballot, NodeId};
 /// of an idle coordinator begins up to one heartbeat interval before its stall.
 pub const MIN_SILENCE_TICKS: u64 = 23;
 
-/// The most latency that failed elections make a node assume, in ticks.
+/// The highest latency that a node assumes after failed elections, in ticks.
 const MAX_BACKOFF_TICKS: u64 = 16;
 
-/// What the textbook election's timeout adds to the silence, in ticks. A late *ok* would make a second coordinator.
+/// The textbook election's timeout beyond `silence_ticks`. A late *ok* would create a second coordinator.
 const TEXTBOOK_GRACE_TICKS: u64 = 50;
 
-/// The options.
+/// The election's timeouts and pre-emption policy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
     /// The textbook's rule: a node that outranks the coordinator starts an election against it.
     pub preempt: bool,
     /// The interval between heartbeats, in ticks.
     pub heartbeat_ticks: u64,
-    /// After how many ticks without a message a node counts as silent; at least [`MIN_SILENCE_TICKS`].
+    /// The failure detector's timeout, in ticks without a message; at least [`MIN_SILENCE_TICKS`].
     pub silence_ticks: u64,
-    /// How long a candidate waits for an answer, in ticks.
+    /// How long a candidate waits for an Answer, in ticks.
     pub answer_ticks: u64,
-    /// How long a node that was told "ok" waits for a Coordinator message, in ticks.
+    /// How long a node that received "ok" waits for a Coordinator message, in ticks.
     pub coordinator_ticks: u64,
     /// How long a winner waits for its epoch to be promised, in ticks.
     pub epoch_ticks: u64,
@@ -158,11 +158,11 @@ pub struct Bully {
     members: Members,
     /// A former member whose removal is not committed yet: it has no vote, but may still coordinate.
     leaving: Option<NodeId>,
-    /// Nodes that are no members by our log, and have a newer one. They are peers without a vote.
+    /// Non-members, according to the local log, whose own log is newer. They are peers without a vote.
     callers: BTreeSet<NodeId>,
     /// The options, with the timeouts extended by the latency and the back-off.
     options: Options,
-    /// The options as given.
+    /// The configured options.
     base_options: Options,
     /// The measured latency, in ticks.
     latency_ticks: u64,
@@ -178,28 +178,28 @@ pub struct Bully {
     may_lead: bool,
     peers: BTreeMap<NodeId, Peer>,
     phase: Phase,
-    /// The epoch that this node follows, followed last, or coordinates; it ignores lower ones until it looks for a
-    /// coordinator again. Then the value is reset, because one false epoch must not make all later ones implausible.
+    /// The epoch that this node follows or coordinates; lower ones are ignored. It is reset when the node looks for a
+    /// coordinator again, because one bogus epoch must not make all later ones implausible.
     known: Option<Ballot>,
-    /// The number of this node's last election. It starts at a random value, so that answers to an earlier life do not
-    /// count.
+    /// The number of this node's last election. It starts at a random value, so that responses to an earlier
+    /// incarnation do not count.
     number: u64,
     /// A victory that [`Bully::take_victory`] has not returned yet.
     victory: bool,
-    /// When this node last asked all others for a heartbeat.
+    /// When this node last requested a heartbeat from all peers.
     asked: Option<u64>,
     /// When the next heartbeat is due.
     next_beat: u64,
-    /// When the last heartbeat was sent to all, and its content.
+    /// The time and content of the last broadcast heartbeat.
     last_beat: Option<(u64, Heartbeat)>,
     /// The newest command version that this node knows. The election only carries it.
     version: u8,
     /// The log time that heartbeats carry.
     time: Option<LogTime>,
-    /// The earliest time for the next forced election, unless a client commands it: for pre-emption, or in reaction to
-    /// another one.
+    /// The earliest time for the next forced election by pre-emption or in reaction to another one. A client's request
+    /// is not delayed.
     next_forced: u64,
-    /// The election that selects the winner instead, if the lab has switched to it.
+    /// The textbook election, which selects the winner instead in textbook mode.
     textbook: Textbook,
 }
 
@@ -213,7 +213,7 @@ enum Verdict {
     StandBack,
 }
 
-/// The most callers heard at once: as many as a cluster may have members.
+/// The limit on simultaneous callers, which equals the maximum cluster size.
 const MAX_CALLERS: usize = 64;
 
 impl Bully {
@@ -294,7 +294,7 @@ impl Bully {
         self.review(out);
     }
 
-    /// One tick (10 ms) has passed.
+    /// Advances time by one tick (10 ms).
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
         self.expire_callers(out);
@@ -312,13 +312,13 @@ impl Bully {
         }
     }
 
-    /// Sets the rank by the node's log. The host calls this after every step of the log.
+    /// Sets the rank from the end of the node's log. The host calls this after every step of the log.
     pub fn set_rank(&mut self, epoch: Option<Ballot>, counter: u64) {
         (self.rank.epoch, self.rank.counter) = (epoch, counter);
     }
 
-    /// Extends the timeouts by multiples of the measured latency, in ticks. A message may wait for the call before it, and so may
-    /// its response, so one exchange takes up to three round trips.
+    /// Extends the timeouts by multiples of the measured latency, in ticks. A message may queue behind the previous
+    /// call, and so may its response, so one exchange takes up to three round trips.
     pub(crate) fn set_latency(&mut self, ticks: u64) {
         let (base, assumed) = (self.base_options, ticks.max(self.backoff_ticks));
         self.latency_ticks = ticks;
@@ -331,7 +331,7 @@ impl Bully {
         };
     }
 
-    /// An election has timed out, so the next one waits longer.
+    /// Lengthens the timeouts after an election has timed out.
     fn back_off(&mut self) {
         self.backoff_ticks = (2 * self.backoff_ticks).clamp(1, MAX_BACKOFF_TICKS);
         self.set_latency(self.latency_ticks);
@@ -347,7 +347,7 @@ impl Bully {
         self.may_lead = may_lead;
     }
 
-    /// Returns once whether this node has won since the last call, and so needs a new epoch.
+    /// Whether this node has won since the last call, and so needs a new epoch.
     #[must_use]
     pub fn take_victory(&mut self) -> bool {
         std::mem::take(&mut self.victory)
@@ -374,8 +374,8 @@ impl Bully {
     }
 
     /// The log reports that a higher epoch was promised, or that this node's epoch cannot be won: the node steps down
-    /// and looks for a coordinator again. It sends no Resign, because the nodes that promised the higher epoch will
-    /// soon hear from its coordinator.
+    /// and looks for a coordinator again. It sends no Resign, because the higher epoch's coordinator will soon contact
+    /// the nodes that promised it.
     pub fn deposed(&mut self, epoch: Ballot, out: &mut Out) {
         if self.coordinated().is_some_and(|own| own > epoch) || matches!(self.phase, Phase::Following { .. }) {
             return;
@@ -388,8 +388,8 @@ impl Bully {
         self.review(out);
     }
 
-    /// The transport reports that a peer's process has ended, because its connections were closed. If it was the
-    /// coordinator, the node suspects it at once; but it first asks all others, and believes one that vouches.
+    /// The transport reports that a peer's connections were closed, so its process has exited. If it was the
+    /// coordinator, the node suspects it at once, but first polls all peers and believes any that vouches for it.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         let Some(dead) = self.peers.get_mut(&peer) else { return };
         dead.died(self.now);
@@ -412,15 +412,15 @@ impl Bully {
         self.review(out);
     }
 
-    /// A message of another protocol has arrived from a peer, which is a sign of life too.
+    /// Records a peer's message of another protocol, which also shows that the peer is alive.
     pub fn heard(&mut self, from: NodeId) {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.arrived(self.now);
         }
     }
 
-    /// Starts an election by a client's command, even if a coordinator is alive. A node that is not eligible cannot
-    /// start one, except in textbook mode.
+    /// Starts an election on a client's request, even if a coordinator is alive. An ineligible node cannot start one,
+    /// except in textbook mode.
     pub fn elect(&mut self, out: &mut Out) {
         if self.is_textbook() {
             self.textbook.elect(&self.members, out);
@@ -430,8 +430,8 @@ impl Bully {
         }
     }
 
-    /// Sets the cluster's new members. `leaving` is a member whose removal is not committed: it has no vote any more,
-    /// but if it coordinates it goes on until this is called without it.
+    /// Sets the cluster's new members. `leaving` is a member whose removal is not committed: it has no vote, but
+    /// remains coordinator until a later call omits it.
     pub fn set_members(&mut self, members: &Members, leaving: Option<NodeId>, out: &mut Out) {
         if self.members == *members && self.leaving == leaving {
             return;
@@ -495,7 +495,7 @@ impl Bully {
         self.textbook.is_on()
     }
 
-    /// The node that this one takes for the coordinator, even without an epoch. `None` during an election.
+    /// The election's winner as this node sees it, even without an epoch. `None` during an election.
     #[doc(hidden)]
     #[must_use]
     pub fn elected(&self) -> Option<NodeId> {
@@ -507,12 +507,12 @@ impl Bully {
         }
     }
 
-    /// What this node has sent in the last textbook election, if it takes part.
+    /// This node's message counts for the last textbook election, if it takes part.
     pub(crate) fn textbook_messages(&self) -> Option<MessageCounts> {
         (self.textbook.role != Role::Idle).then_some(self.textbook.sent)
     }
 
-    /// Switches the mode; the peers follow.
+    /// Switches the mode; the peers then adopt it.
     pub(crate) fn set_textbook(&mut self, on: bool, out: &mut Out) {
         self.textbook.switch(on);
         self.review(out);
@@ -548,7 +548,7 @@ impl Bully {
         self.peers.get(&node).is_some_and(|peer| peer.is_heard(self.now, self.options.silence_ticks))
     }
 
-    /// The peers that hear this node and that it hears.
+    /// The peers that are connected in both directions.
     fn linked(&self) -> impl Iterator<Item = NodeId> + '_ {
         let silence = self.options.silence_ticks;
         self.peers.iter().filter(move |(_, peer)| peer.is_linked(self.now, silence)).map(|(&id, _)| id)
@@ -575,25 +575,24 @@ impl Bully {
         self.may_lead && self.are_majority(self.linked())
     }
 
-    /// Whether this node has recently heard from the coordinator of this epoch itself.
+    /// Whether the epoch's coordinator has recently claimed it in a direct message.
     fn hears(&self, epoch: Ballot) -> bool {
         let claimed = |peer: &Peer| peer.claimed(self.now, self.options.silence_ticks);
         self.peers.get(&epoch.node).and_then(claimed) == Some(epoch)
     }
 
-    /// The highest epoch with a living coordinator other than this node.
+    /// The highest epoch with a live coordinator other than this node.
     fn living(&self) -> Option<Ballot> {
         let silence = self.options.silence_ticks;
         let vouched = |peer: &Peer| peer.vouched(self.now, silence).filter(|_| !mutant!(VouchesIgnored));
         let said = |peer: &Peer| [peer.claimed(self.now, silence), vouched(peer)];
-        // A majority has promised the epoch of this node's log, so no earlier one goes on, however fresh its last claim is.
         let least = self.known.max(self.rank.epoch.filter(|_| !mutant!(FollowsBelowItsLog)));
         let old = |epoch: &Ballot| Some(*epoch) < least && !mutant!(OldEpochBelieved);
         let believable = |epoch: &Ballot| !old(epoch) && !self.is_resigned(*epoch);
         self.peers.values().flat_map(said).flatten().filter(believable).max()
     }
 
-    /// Whether its owner has resigned, or is not allowed to coordinate.
+    /// Whether the epoch's owner has resigned it, or is not a peer.
     fn is_resigned(&self, epoch: Ballot) -> bool {
         let resigned = |peer: &Peer| peer.resigned == Some(epoch) && !mutant!(ResignedBelieved);
         self.peers.get(&epoch.node).is_none_or(resigned)
@@ -610,7 +609,7 @@ impl Bully {
 
     fn on_coordinator(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) {
         if Some(epoch) < self.coordinated() {
-            // The sender does not know yet that we coordinate.
+            // The sender does not know yet that this node is the coordinator.
             out.send(from, Message::Heartbeat(self.heartbeat(false)));
         }
         if let Some(peer) = self.peers.get_mut(&from) {
@@ -650,7 +649,7 @@ impl Bully {
         self.ask(out);
     }
 
-    /// After every input: reacts to the changed view.
+    /// Reacts to the changed view; runs after every input.
     fn review(&mut self, out: &mut Out) {
         self.follow_the_living(out);
         self.textbook.join_or_leave(self.may_lead, &self.members, out);
@@ -661,7 +660,7 @@ impl Bully {
         self.beat_if_changed(out);
     }
 
-    /// Follows the living coordinator with the highest epoch, or notices that there is none.
+    /// Follows the live coordinator with the highest epoch, or starts looking if there is none.
     fn follow_the_living(&mut self, out: &mut Out) {
         let Some(living) = self.living() else {
             if matches!(self.phase, Phase::Following { .. }) {
@@ -684,7 +683,7 @@ impl Bully {
         }
     }
 
-    /// Steps down after a while without a majority; a connection that is re-established quickly is no reason to.
+    /// Steps down after two heartbeat intervals without a majority, so that a quick reconnect is tolerated.
     fn watch_majority(&mut self, epoch: Ballot, out: &mut Out) {
         let alone_since = match self.phase {
             Phase::Coordinating { alone_since, .. } if !self.is_eligible() && !mutant!(KeepsLostMajority) => {
@@ -703,11 +702,10 @@ impl Bully {
         self.look(false, 0, out);
     }
 
-    // The election: the rules for the candidate and for the receivers.
 
     // The candidate.
 
-    /// After every input: becomes a candidate when it is time, and continues a running election.
+    /// Becomes a candidate when due, or advances the running election.
     fn run_election(&mut self, out: &mut Out) {
         match self.phase {
             Phase::Looking { .. } if !self.is_textbook() => self.stand_if_due(out),
@@ -733,7 +731,7 @@ impl Bully {
         let now = self.now;
         let Phase::Looking { since, evidence, not_before } = &mut self.phase else { return };
         if !eligible && !mutant!(StandsIneligible) {
-            // The node learned of the coordinator while it heard a majority, which it has lost.
+            // Evidence of the coordinator's failure is valid only while the node has a majority.
             (*since, *evidence) = (now, false);
             return;
         }
@@ -765,7 +763,7 @@ impl Bully {
         (self.are_majority(fresh()) && (late || fresh().count() == linked.len())) || mutant!(StandsUnasked)
     }
 
-    /// Whether all members hear this node and report that they are eligible.
+    /// Whether all peers are connected, and have reported since the last poll that they are eligible.
     fn all_are_here(&self) -> bool {
         let silence = self.options.silence_ticks;
         self.peers.values().all(|peer| peer.fresh && peer.eligible && peer.is_linked(self.now, silence))
@@ -776,7 +774,7 @@ impl Bully {
         if forced {
             self.next_forced = self.next_forced.max(self.now + self.options.silence_ticks);
         }
-        // A caller holds an election of its own.
+        // A caller runs its own election.
         let waiting: BTreeSet<NodeId> = self.linked().filter(|peer| !self.callers.contains(peer)).collect();
         let election = Election { rank: self.rank, number: self.number, forced };
         waiting.iter().for_each(|&peer| out.send(peer, Message::Election(election)));
@@ -805,8 +803,8 @@ impl Bully {
         }
     }
 
-    /// The members that must yield for an immediate victory: those that this node or a connected peer hears. An
-    /// unreachable member may know a better candidate, which needs a moment to answer through a node that both hear.
+    /// The members that must yield for an immediate victory: those that this node or a connected peer receives from. An
+    /// unreachable member may know a better candidate, whose objection needs time to arrive through a common neighbour.
     fn waited_for(&self) -> impl Iterator<Item = NodeId> {
         let is_heard = move |member: NodeId| {
             self.peers[&member].is_heard(self.now, self.options.silence_ticks)
@@ -893,7 +891,7 @@ impl Bully {
         matches!(self.phase, Phase::Electing { .. } | Phase::Won { .. } | Phase::Yielding { .. })
     }
 
-    /// The coordinator that makes this candidacy unnecessary: this node, or one that it hears. Against a forced
+    /// The coordinator that makes this candidacy unnecessary: this node, or a directly connected one. Against a forced
     /// candidate only a coordinator of higher rank counts.
     fn current(&self, from: NodeId, forced: bool, outranked: bool) -> Option<Ballot> {
         match self.phase {
@@ -903,16 +901,15 @@ impl Bully {
         }
     }
 
-    /// The candidate has the higher rank, or this node is not eligible.
+    /// Reacts to a candidate of higher rank, or to any candidate if this node cannot take over.
     fn stand_back(&mut self, from: NodeId, rank: Rank, number: u64, out: &mut Out) -> Verdict {
         match self.phase {
-            // This node has already won and sent its Prepare; another candidate's Prepare would only conflict with it.
             Phase::Won { .. } if !mutant!(WinnerStandsBack) => Verdict::TakesOver(self.id),
             Phase::Yielding { to, since, candidate } if to != from => {
                 let better = self.rank_of(to, candidate).is_none_or(|before| rank > before);
                 if !better || !self.hear_each_other(from, to) {
-                    // The two candidates do not hear each other. The better one goes first, if it can still stop the
-                    // other in time.
+                    // The two candidates may be unaware of each other. The better one goes first, if the other can
+                    // still be stopped in time.
                     let in_time = self.now - since <= self.options.answer_ticks / 2;
                     let Some((_, running)) = candidate.filter(|_| better && in_time) else {
                         return Verdict::TakesOver(to);
@@ -923,7 +920,7 @@ impl Bully {
                 Verdict::StandBack
             }
             Phase::Looking { .. } | Phase::Electing { .. } | Phase::Yielding { .. } => {
-                // The candidate may still win; but one that stands repeatedly and never wins must not stop all others.
+                // The candidate may still win, but one that repeatedly fails must not block all others.
                 if !self.is_in_vain(from) {
                     self.yield_to(from, Some((rank, number)));
                 }
@@ -933,12 +930,12 @@ impl Bully {
         }
     }
 
-    /// The rank of the node that this one yields to: from its Election, or else from its last heartbeat.
+    /// A node's rank: from its Election, or else from its last heartbeat.
     fn rank_of(&self, id: NodeId, candidate: Option<(Rank, u64)>) -> Option<Rank> {
         candidate.map(|(rank, _)| rank).or_else(|| self.peers.get(&id)?.rank)
     }
 
-    /// Whether two peers report that they hear each other; then they decide between themselves.
+    /// Whether two peers report receiving from each other; they then settle the election between themselves.
     fn hear_each_other(&self, one: NodeId, other: NodeId) -> bool {
         let hears = |this: NodeId, that| self.peers.get(&this).is_some_and(|peer| peer.says_it_hears(that));
         hears(one, other) && hears(other, one)
@@ -957,7 +954,7 @@ impl Bully {
         self.enter(Phase::Yielding { since, to, candidate });
     }
 
-    /// The textbook's rule: a node that outranks the coordinator it hears starts an election against it.
+    /// The textbook's rule: a node that outranks its connected coordinator starts an election against it.
     fn preempt(&mut self, epoch: Ballot, out: &mut Out) {
         let Some(coordinator) = self.peers.get(&epoch.node) else { return };
         let linked = coordinator.is_linked(self.now, self.options.silence_ticks);
@@ -1008,7 +1005,7 @@ impl Bully {
         }
     }
 
-    /// A member that does not know commands of this version, or has not said so since it started.
+    /// A member that does not support this command version, or has not reported its version since it started.
     pub(crate) fn older_than(&self, version: u8) -> Option<NodeId> {
         let knows = |node: &NodeId| match self.peers.get(node) {
             Some(peer) => peer.version,
@@ -1017,19 +1014,19 @@ impl Bully {
         self.members.iter().find(|node| knows(node) < version)
     }
 
-    /// The newest version of commands that a peer knows; `None` before its first heartbeat.
+    /// The newest command version that a peer supports; `None` before its first heartbeat.
     pub(crate) fn version_of(&self, node: NodeId) -> Option<u8> {
         self.peers.get(&node).filter(|peer| peer.rank.is_some()).map(|peer| peer.version)
     }
 
-    /// Whether a member has said that it knows fewer commands than this node.
+    /// Whether a peer has reported an older command version than this node's.
     pub(crate) fn has_heard_older(&self) -> bool {
         self.peers.values().any(|peer| peer.rank.is_some() && peer.version < self.version)
     }
 
     fn beat(&mut self, asks: bool, out: &mut Out) {
         if !self.members.contains(self.id) && self.leaving != Some(self.id) {
-            // A node that is no member answers those that take it for one; no other node expects to hear from it.
+            // A non-member only responds to heartbeats; no other node expects its broadcasts.
             self.next_beat = self.now + self.options.heartbeat_ticks;
             return;
         }
@@ -1054,7 +1051,7 @@ impl Bully {
         }
     }
 
-    /// Asks all for a heartbeat, at most once per `answer_ticks`.
+    /// Requests a heartbeat from all peers, at most once per `answer_ticks`.
     fn ask(&mut self, out: &mut Out) {
         if self.asked.is_some_and(|asked| self.now - asked < self.options.answer_ticks) {
             return;
@@ -1083,7 +1080,6 @@ impl Bully {
         self.callers.contains(&from) && beat.rank.knows() <= self.rank.knows() && !mutant!(AnyCallerHeard)
     }
 
-    /// Removes a caller.
     fn hang_up(&mut self, caller: NodeId, out: &mut Out) {
         if !self.callers.remove(&caller) {
             return;
@@ -1100,7 +1096,6 @@ impl Bully {
         }
     }
 
-    /// Removes silent callers.
     fn expire_callers(&mut self, out: &mut Out) {
         let (now, silence) = (self.now, self.options.silence_ticks);
         let heard = |node: &NodeId| self.peers.get(node).is_some_and(|peer| peer.is_heard(now, silence));
@@ -1115,7 +1110,7 @@ impl Bully {
         self.callers.contains(&from) || (outside && rank.knows() >= self.rank.knows() && !mutant!(NewcomerIsMute))
     }
 
-    /// The peers whose addresses we have.
+    /// The peers with a known address, which excludes callers.
     fn addressed(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.peers.keys().copied().filter(|peer| !self.callers.contains(peer))
     }

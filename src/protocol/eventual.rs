@@ -121,29 +121,29 @@ use super::registry::{Protocol, Recoverable, Registered, Start, Steps};
 use super::types::{NodeId, RequestId};
 pub use crate::compat::in_eventual::*;
 
-/// By how much one message may raise a node's clock.
+/// The maximum increase of a node's clock per message.
 pub const MAX_LEAP: u64 = 1 << 20;
-/// The highest clock.
+/// The maximum clock value.
 pub const MAX_CLOCK: u64 = 1 << 61;
 
-/// By how much a node's clock advances for each time that it has lost its memory.
+/// The clock advance per state loss, which skips stamps that the node may have used.
 const RENEWED_LEAP: u64 = 1 << 12;
 
-/// The most such advances at once: less than one message may raise a clock.
+/// The maximum number of such advances at once; together they stay below [`MAX_LEAP`].
 const MOST_LEAPS: u64 = 200;
 
-/// The options.
+/// The board's anti-entropy intervals and size limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
-    /// The interval between two questions, each to another node, while some node may lack operations; in ticks.
+    /// The anti-entropy interval while some node may lack operations, in ticks. Each request goes to the next peer.
     pub gossip_ticks: u64,
-    /// The same while all nodes have everything.
+    /// The anti-entropy interval while all nodes are in sync, in ticks.
     pub idle_ticks: u64,
-    /// The most operations in one answer.
+    /// The maximum number of operations per page.
     pub page: usize,
-    /// The most bytes of texts in one answer.
+    /// The maximum text size per page, in bytes.
     pub page_bytes: usize,
-    /// The most tombstones kept, even if some member has not seen them.
+    /// The maximum number of tombstones; beyond it, even unacknowledged ones are collected.
     pub tombstones: usize,
     /// The longest text, in bytes.
     pub text_bytes: usize,
@@ -151,7 +151,7 @@ pub struct Options {
     pub entries: usize,
     /// The total size of texts, in bytes, up to which posts and modifications are accepted.
     pub bytes: usize,
-    /// How many times these limits operations from other nodes may reach.
+    /// The factor by which operations from other nodes may exceed `entries` and `bytes`.
     pub merged: usize,
 }
 
@@ -186,10 +186,10 @@ pub struct Status {
     pub tombstones: usize,
     /// The number of winning operations that some member is not known to have.
     pub pending: usize,
-    /// The number of the last change here.
+    /// The number of the last local change.
     pub changes: u64,
-    /// Whether some other node must send this one everything before this one sends it anything, because this node was
-    /// away too long, has lost memory, or has just joined.
+    /// Whether this node needs a full state transfer from some peer before it sends to that peer, because it was away
+    /// too long, has lost state, or has just joined.
     pub astray: bool,
 }
 
@@ -203,21 +203,18 @@ pub struct Eventual {
     clock: u64,
     /// The last reported progress of each other node.
     known: BTreeMap<NodeId, Have>,
-    /// The running repairs, by the node that is asked.
+    /// The running repairs, by peer.
     repairs: BTreeMap<NodeId, Repair>,
-    /// The clock up to which other nodes cover this node's own operations, if that is more than it remembers and it has
-    /// not received everything since.
+    /// The clock up to which peers cover this node's own operations, while that is beyond its own version vector.
     lost: Option<u64>,
-    /// The nodes that have sent this one their whole board, while it needs more of them because it joined or lost its
-    /// memory.
+    /// The peers that have completed a transfer to this node; `Some` while it needs more, after a join or state loss.
     newcomer: Option<BTreeSet<NodeId>>,
-    /// How often the node has lost its memory, until it has received enough; then its clock advances once for each
-    /// loss.
+    /// The number of state losses, until recovery completes; the clock then advances once per loss.
     leaps: u64,
     /// Changes when an entry is removed before every member is known to have seen it deleted, and when the members
     /// change.
     era: u64,
-    /// What every member covered when the tombstones were last checked, and how many tombstones were left.
+    /// The stable version vector and the number of remaining tombstones at the last collection.
     looked_at: (VectorClock, usize),
     next_repair: u64,
     next_peer: usize,
@@ -240,7 +237,7 @@ impl Steps for Eventual {
         }
     }
 
-    /// A node that is no member takes no part until it is one.
+    /// A non-member does not take part.
     fn meet(&mut self, members: &Members, out: &mut Out) {
         if *members == self.members || mutant!(FoundersForEver) {
             return;
@@ -256,7 +253,7 @@ impl Steps for Eventual {
         self.forget(out);
     }
 
-    /// Clients are answered at once.
+    /// No request is ever pending: clients get their response at once.
     fn abandon(&mut self, _: &mut Out) {}
 
     fn is_blank(&self) -> bool {
@@ -298,15 +295,15 @@ impl Protocol for Eventual {
             leaps: 0,
             era: rng.random::<u64>() >> 2,
             looked_at: Default::default(),
-            // Random, so that an answer to an earlier life is not mistaken for one to this life.
+            // Random, so that a response to an earlier incarnation does not match.
             next_repair: rng.random::<u64>() >> 2,
             next_peer: rng.random_range(0..members.len()),
             now_ticks: 0,
             ask_at: rng.random_range(1..=options.gossip_ticks.max(1)),
             members: members.clone(),
         };
-        // A board that may lack something is told it by others before it takes anything from clients. An empty disk may have
-        // held one.
+        // A possibly incomplete board needs a transfer from peers before it accepts client writes. An empty disk may be
+        // a wiped one.
         if recovery.forgotten.contains(&Part::Board) || !recovery.is_founded {
             eventual.recovering(recovery.life.count())
         } else if founders.contains(id) {
@@ -342,8 +339,8 @@ impl Protocol for Eventual {
         founders.contains(from) || self.members.contains(from)
     }
 
-    /// The changes continue the numbering of the previous board; otherwise a client that waits for changes after one of
-    /// those would miss as many.
+    /// Continues the previous board's change numbers; otherwise a client that watches from one of those would miss
+    /// changes.
     fn follow(&mut self, before: &Self, out: &mut Out) {
         self.board.number_on(before.board.memory().changes_once_forgotten());
         self.save(out);
@@ -388,7 +385,7 @@ impl Recoverable for Eventual {
         Some(Part::Board)
     }
 
-    /// The entries on the board stay.
+    /// Keeps the entries, and resets the version vectors.
     fn on_state_loss(&mut self, losses: u64, _: &mut Out) {
         let mut durable = self.board.memory().clone();
         durable.forget();
@@ -401,8 +398,8 @@ impl Recoverable for Eventual {
         (self.newcomer, self.leaps) = (None, 0);
     }
 
-    /// The last reported version vector of the other node is no longer valid. It may have been the only one to cover the
-    /// operations that this node has lost.
+    /// Discards the peer's last reported version vector. It may have been the only one to cover the operations that
+    /// this node has lost.
     fn renewed(&mut self, node: NodeId) {
         self.known.remove(&node);
         self.lost = self.lost.map(|_| self.own_covered_by_peers().unwrap_or(0));
@@ -410,21 +407,20 @@ impl Recoverable for Eventual {
         self.era += 1;
     }
 
-    /// A restart from the disk must not make this node use a lost stamp. It advances its clock at once, but saves that only
-    /// when it knows its own operations again: see `repeat_own`.
+    /// A restart must not make this node reuse a lost stamp. It advances its clock at once, but persists that only once
+    /// it has recovered its own operations: see `reissue_own`.
     fn recovered(&mut self, _: u64, _: &mut Out) -> bool {
         !self.is_newcomer() && (!self.is_unsure() || mutant!(BoardRecoversEarly))
     }
 }
 
 impl Eventual {
-    /// The node is no founder, but joins the cluster: see [`Refusal::Newcomer`].
     fn joining(self) -> Self {
         let is_newcomer = self.board.memory().versions == VectorClock::default() && !mutant!(NewcomerWrites);
         Self { newcomer: is_newcomer.then(BTreeSet::new), ..self }
     }
 
-    // Clients' operations.
+    // Client operations.
 
     /// Adds a post. The stamp is the id of the new entry; the client may get it once the records of this step are
     /// saved.
@@ -479,7 +475,7 @@ impl Eventual {
         Ok(self.issue(id, text.map(Arc::from), out))
     }
 
-    /// Saves an operation of this node, and sends it to the others.
+    /// Persists a local operation, and propagates it.
     fn issue(&mut self, id: Option<Stamp>, text: Option<Arc<str>>, out: &mut Out) -> Stamp {
         let previous = self.board.memory().versions.of(self.id);
         let seen = if mutant!(ClockSeesNothing) { previous } else { self.clock };
@@ -514,7 +510,7 @@ impl Eventual {
 
     // Messages.
 
-    /// Notes the sender's progress, which every message contains.
+    /// Records the sender's progress, which every message contains.
     fn hear(&mut self, from: NodeId, have: &Have) {
         let leap = if mutant!(ClockLeaps) { MAX_CLOCK } else { MAX_LEAP };
         self.clock = self.clock.max(have.clock.min(self.clock + leap)).min(MAX_CLOCK);
@@ -631,7 +627,7 @@ impl Eventual {
 
     // Tombstones: they are removed once every member has seen the delete, or if there are too many.
 
-    /// Removes the tombstones that are no longer needed.
+    /// Garbage-collects tombstones.
     fn forget(&mut self, out: &mut Out) {
         if self.board.tombstones().is_empty() {
             return;
@@ -649,9 +645,9 @@ impl Eventual {
             going.extend(self.board.tombstones().iter());
         }
         let (left, most) = (self.board.tombstones().len() - going.len(), self.options.tombstones);
-        // The other nodes may not know these deletes. But this node must cover the posts, so that later operations on
-        // them are recognized as old. It removes many at once, so that the era seldom changes: every node that is being
-        // sent everything starts again with each new one.
+        // Peers may not know these deletes. But this node must cover the posts, so that later operations on them are
+        // recognised as obsolete. It collects a batch, so that the era seldom changes: each new era restarts all full
+        // state transfers.
         let too_many = if left > most { left - most + most / 4 } else { 0 };
         let versions = &self.board.memory().versions;
         let known = |place: &&Tombstone| versions.covers(place.id) && versions.covers(place.stamp);
@@ -682,8 +678,8 @@ impl Eventual {
 
     // Recovery: a node that has lost state must never reuse a stamp, and all boards must become equal.
 
-    /// The node may have forgotten its state of the board: it accepts no operations from clients before enough other
-    /// nodes have sent it theirs. See [`crate::recovery`].
+    /// Starts after a possible state loss: the node rejects client writes until enough peers have sent their boards.
+    /// See [`crate::recovery`].
     fn recovering(mut self, losses: u64) -> Self {
         // The store has also reset the version vector; what the node has received since stays.
         self.await_full_state(losses);
@@ -695,13 +691,13 @@ impl Eventual {
         self.leaps = losses.clamp(1, MOST_LEAPS);
     }
 
-    /// Whether other nodes must first send this one the board. A forgetful node without other members waits for a
-    /// person's decision.
+    /// Whether this node must first receive the board from peers. A recovering node without other members waits for a
+    /// forced recovery.
     pub(crate) fn is_newcomer(&self) -> bool {
         self.newcomer.is_some() && (self.leaps > 0 || self.members.len() > 1)
     }
 
-    /// Another node has sent its whole state. After enough of them this node takes part again.
+    /// Counts a completed transfer from a peer. After enough of them this node accepts writes again.
     fn on_full_state(&mut self, from: NodeId) {
         let needed = crate::recovery::needed(&self.members);
         let Some(told) = &mut self.newcomer else { return };
@@ -715,7 +711,7 @@ impl Eventual {
         }
     }
 
-    /// Whether this node may have forgotten operations of its own.
+    /// Whether this node may have lost operations of its own.
     const fn is_unsure(&self) -> bool {
         self.lost.is_some() || self.leaps > 0
     }
@@ -725,7 +721,7 @@ impl Eventual {
         self.known.values().map(|have| have.versions.of(self.id)).max()
     }
 
-    /// Members were removed. Only they may have known the lost operations, so this node no longer waits for these.
+    /// After a membership change, stops waiting for lost operations that only removed members knew.
     fn give_up_lost(&mut self, out: &mut Out) {
         if self.lost.is_some() {
             self.lost = self.own_covered_by_peers().filter(|own| *own > self.board.memory().versions.of(self.id));
@@ -735,9 +731,8 @@ impl Eventual {
         }
     }
 
-    /// This node knows its own operations again, and now repeats those that the other nodes do not cover. It had
-    /// accepted them before it knew of its loss; the others would never ask for them once they cover its next
-    /// operation.
+    /// After recovery, reissues this node's operations that peers do not cover. It accepted them before it detected its
+    /// loss; the peers would never request them once they cover its next operation.
     fn repeat_own(&mut self, out: &mut Out) {
         let durable = self.board.memory();
         let covered = durable.versions.of(self.id);
@@ -751,16 +746,16 @@ impl Eventual {
         self.save(out);
     }
 
-    /// Whether this node was away longer than the other one keeps tombstones, or has lost part of its memory: then it
-    /// must get everything from that node, and sends it nothing before.
+    /// Whether this node was away longer than the peer retains tombstones, or has lost state. It then needs a full
+    /// state transfer from that peer, and sends it nothing before.
     fn is_astray_for(&self, peer: NodeId) -> bool {
         let versions = &self.board.memory().versions;
         let lacks = self.known.get(&peer).is_some_and(|have| !versions.covers_all(&have.forgotten));
         (self.lost.is_some() || lacks) && !mutant!(NeverAstray)
     }
 
-    /// Whether another node has the same version vector but a different board. Then one of the two has lost its memory,
-    /// and covers operations that it does not know.
+    /// Whether a peer has the same version vector but a different board. Then one of the two has lost state, and covers
+    /// operations that it does not have.
     fn disagrees_with(&self, peer: NodeId) -> bool {
         let mine = self.have();
         self.known.get(&peer).is_some_and(|have| have.versions == mine.versions && have.digest != mine.digest)

@@ -27,7 +27,7 @@ use crate::types::{Ballot, Instance, NodeId, Value};
 const CLOCK_SKIP: u64 = 1_000_000;
 const _: () = assert!(CLOCK_SKIP < eventual::MAX_LEAP);
 
-/// What a row describes. The order of the variants is part of the backup format.
+/// The subject of a row. The order of the variants is part of the backup format.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Name {
     /// A Paxos instance.
@@ -65,7 +65,7 @@ impl Row {
     }
 }
 
-/// Follows the rows of a page or chunk. Release 0.2.0 omits and ignores it.
+/// Extra data after the rows of a page or chunk. Release 0.2.0 omits and ignores it.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[doc(hidden)]
 pub struct Supplement {
@@ -125,7 +125,7 @@ impl Page {
     /// Merges the pages that several nodes returned for the same position.
     #[must_use]
     pub fn merge(pages: &[Self]) -> Self {
-        // Beyond the shortest page, some node has not been heard.
+        // Beyond the end of the shortest page, some node's rows are missing.
         let end = pages.iter().filter_map(|page| page.next.clone()).min();
         let mut rows: Vec<&Row> = pages.iter().flat_map(|page| &page.rows).collect();
         rows.retain(|row| end.as_ref().is_none_or(|end| row.name <= *end));

@@ -62,14 +62,14 @@ use super::types::{NodeId, RequestId, Value};
 use super::wire::alone;
 pub use crate::compat::in_overlay::*;
 
-/// The most nodes in a route.
+/// The maximum number of nodes in a route.
 pub const MAX_HOPS: usize = 64;
 
-/// A key: any text of up to 512 bytes.
+/// A key: any string of up to 512 bytes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key(Bounded);
 
-/// An upper bound above every text, which can mark the end of an arc.
+/// A string, or an upper bound above all strings that marks the end of an arc.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Bounded {
     Text(Arc<str>),
@@ -125,7 +125,7 @@ impl<'de> Deserialize<'de> for Key {
     }
 }
 
-/// Orders the versions of a key: by counter, and then by the node that created them.
+/// Orders the versions of a key: by `counter`, and then by the node that created them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stamp {
     /// Higher than that of the replaced version, and than all numbers that the node has used before.
@@ -135,7 +135,7 @@ pub struct Stamp {
 }
 
 impl Stamp {
-    /// The highest valid counter; XML-RPC's integers are signed.
+    /// The highest valid `counter`; XML-RPC's integers are signed.
     pub const MAX_COUNTER: u64 = 1 << 62;
 }
 
@@ -217,7 +217,7 @@ impl Message {
         }
     }
 
-    /// The values that a node copies into answers without reading them.
+    /// The values that a node copies into responses without parsing them.
     fn values(&self) -> Vec<&Value> {
         let versions = match self {
             Self::Dht(chord::Message::Copies { items, .. }) => items.iter().map(|item| &item.version).collect(),
@@ -301,12 +301,12 @@ impl Call {
     }
 }
 
-/// What a client asks for that takes other nodes.
+/// A client request that involves other nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Ask {
-    /// To do something with a key.
+    /// An operation on a key.
     Key(OverlayKind, Call),
-    /// To be part of the hash table's ring, or no longer.
+    /// A request to join or leave the hash table's ring.
     Ring {
         /// Whether to join.
         joins: bool,
@@ -318,11 +318,11 @@ pub enum Ask {
 pub struct Answer {
     /// The value that a get found.
     pub value: Option<Value>,
-    /// The nodes that handled the call: first the one that took it, last the one with the key.
+    /// The nodes that handled the call: first the initiator, last the key's holder.
     pub hops: Vec<NodeId>,
     /// On how many nodes the key was found, written or removed.
     pub copies: usize,
-    /// The number of messages for the call, answers included, if known.
+    /// The number of messages for the call, responses included, if known.
     pub messages: usize,
 }
 
@@ -339,7 +339,7 @@ pub enum Failure {
     Full,
     /// The node's state does not allow the call. Nothing was changed.
     Refused(&'static str),
-    /// The node was restarted, and has forgotten the call.
+    /// The node was restarted during the call, so the outcome is unknown.
     Restarted,
 }
 
@@ -356,7 +356,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// The options.
+/// The options of all overlays.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Options {
     /// The options of the hash table.
@@ -371,7 +371,7 @@ pub struct Overlay {
     chord: Chord,
     flood: Flood,
     index: Index,
-    /// Whether this node may have forgotten which numbers it used; then it uses none.
+    /// Whether this node may have lost its reserved sequence numbers; it then issues none.
     recovering: bool,
 }
 
@@ -404,7 +404,7 @@ impl Steps for Overlay {
         }
     }
 
-    /// No keys, and no number that may have been used.
+    /// No keys, and no reserved sequence numbers.
     fn is_blank(&self) -> bool {
         (self.chord.is_blank() && self.flood.is_blank() && self.index.is_blank()) || mutant!(RestartForgetsKeys)
     }
@@ -415,16 +415,16 @@ impl Recoverable for Overlay {
         Some(Part::Overlay)
     }
 
-    /// Numbers wait for [`Recoverable::recovered`], and the copies are of use as they are.
+    /// The copies stay valid, and the sequence numbers are advanced in [`Recoverable::recovered`].
     fn on_state_loss(&mut self, _: u64, _: &mut Out) {}
 
-    /// While the node may have forgotten which numbers it used, it uses none.
+    /// A recovering node issues no sequence numbers.
     fn set_recovering(&mut self, is_recovering: bool, _: u64) {
         self.recovering = is_recovering;
         self.chord.set_recovering(is_recovering);
     }
 
-    /// Ensures that the node uses no earlier number again.
+    /// Advances the sequence numbers, so that none is reused.
     fn recovered(&mut self, losses: u64, out: &mut Out) -> bool {
         let (dht, flood) = (self.chord.items().highest(), self.flood.items().highest());
         let directory = self.index.directory().highest();
@@ -487,7 +487,7 @@ impl Protocol for Overlay {
     }
 
     fn withheld(done: Self::Done, _: bool) -> Self::Done {
-        // Even if there is no other node: this one may have had it saved before it was told.
+        // Indefinite even on a single node: the change may have been saved before the disk filled up.
         done.and(Err(Failure::Restarted))
     }
 

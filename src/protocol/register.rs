@@ -92,23 +92,23 @@ pub use crate::compat::in_register::*;
 pub const MAX_NAME_BYTES: usize = 512;
 /// The longest value, in bytes.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
-/// By how much a received counter may exceed the node's own.
+/// The maximum by which a received timestamp's `counter` may exceed the stored one.
 pub const MAX_LEAP: u64 = 1 << 40;
-/// The highest counter.
+/// The maximum `counter` of a timestamp.
 pub const MAX_COUNTER: u64 = 1 << 61;
-/// The size of the gap in [`Register::next_counter`], in bits.
+/// The size of the random timestamp gap after a state loss, in bits.
 const RENEWED_GAP_BITS: u64 = 24;
 
-/// The options.
+/// The registers' retry interval and limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
-    /// After how many ticks without an answer a node is asked again.
+    /// The interval after which an unanswered message is resent, in ticks.
     pub again_ticks: u64,
-    /// The most registers.
+    /// The maximum number of registers.
     pub registers: usize,
-    /// The most bytes of all names and values.
+    /// The maximum total size of names and values, in bytes.
     pub bytes: usize,
-    /// The most calls waiting at the same time.
+    /// The maximum number of pending calls.
     pub calls: usize,
 }
 
@@ -136,7 +136,7 @@ pub enum InvalidQuorumSizes {
         /// The number of nodes.
         nodes: usize,
     },
-    /// On a node in service these sizes would let reads miss writes.
+    /// These sizes would let reads miss writes, which a production node does not allow.
     #[error(
         "a read from {read} of {nodes} nodes can miss a write to {write} of them, or another node's write to a \
          majority: in production both sizes must be at least {majority}"
@@ -158,22 +158,22 @@ pub enum InvalidQuorumSizes {
 pub struct Register {
     id: NodeId,
     acceptors: Configuration,
-    /// The nodes of both its sets.
+    /// The current and previous acceptors.
     members: Members,
     options: Options,
     durable: DurableState,
     /// The total size of all names and values.
     bytes: usize,
-    /// `None` for a majority in both.
+    /// `None` means a majority for reads and writes.
     sizes: Option<QuorumSizes>,
     calls: BTreeMap<u64, Call>,
     next_call: u64,
     now_ticks: u64,
-    /// Whether this node may have forgotten values; then it neither answers nor counts itself.
+    /// Whether this node may have lost values; it then neither responds nor counts itself.
     recovering: bool,
-    /// Whether the node has lost its memory before: see [`Register::next_counter`].
+    /// Whether the node has ever lost its state: see [`Register::next_sequence`].
     renewed: bool,
-    /// The registers in which it has left a gap since it was started, or found out about a loss.
+    /// The registers in which it has left a timestamp gap since its start or its last state loss.
     with_gap: BTreeSet<Arc<str>>,
     rng: Pcg64Mcg,
 }
@@ -187,14 +187,14 @@ impl Register {
         top.saturating_add(1 + if is_first { self.rng.random_range(0..1 << RENEWED_GAP_BITS) } else { 0 })
     }
 
-    // Clients' calls.
+    // Client calls.
 
-    /// Reads a register for a client, which is answered before the deadline.
+    /// Reads a register for a client, and responds by the deadline.
     pub fn read(&mut self, request: RequestId, name: &str, deadline_ticks: u64, out: &mut Out) {
         self.begin(request, name, Operation::Read, deadline_ticks, out);
     }
 
-    /// Writes a register for a client, which is answered before the deadline.
+    /// Writes a register for a client, and responds by the deadline.
     pub fn write(&mut self, request: RequestId, name: &str, value: Value, deadline_ticks: u64, out: &mut Out) {
         self.begin(request, name, Operation::Write(value), deadline_ticks, out);
     }
@@ -230,7 +230,7 @@ impl Register {
         self.sizes.unwrap_or(QuorumSizes { read: majority, write: majority })
     }
 
-    /// Whether this many of the acceptors are among those for which `has` holds, and a majority of the previous ones.
+    /// Whether `has` holds for `size` of the acceptors, and for a majority of the previous ones.
     fn is_quorum(&self, size: usize, has: impl Fn(&NodeId) -> bool) -> bool {
         let count = |members: &Members| members.iter().filter(&has).count();
         let Configuration { members, previous } = &self.acceptors;
@@ -278,12 +278,12 @@ impl Register {
         }
     }
 
-    /// Continues a call as far as the answers allow.
+    /// Advances a call as far as the responses allow.
     fn proceed(&mut self, number: u64, out: &mut Out) {
         let Some(call) = self.calls.get(&number) else { return };
         let (read, write) = (call.sizes.read, call.sizes.write);
         if let Phase::Querying(heard) = &call.phase {
-            // A node that may have forgotten values stores nothing before it has recovered.
+            // A recovering node stores nothing.
             let read = read - usize::from(mutant!(ReadQuorumMinusOne));
             if !self.is_quorum(read, |node| heard.contains_key(node)) || self.recovering {
                 return;
@@ -311,8 +311,8 @@ impl Register {
         }
     }
 
-    /// The read quorum has answered: determines the value to store, and the nodes that already have it. `false` if the
-    /// call has ended.
+    /// Starts the store phase: determines the value, and sends it to the nodes that lack it. `false` if the call has
+    /// ended.
     fn enter_store(
         &mut self,
         number: u64,
@@ -362,7 +362,7 @@ impl Register {
         true
     }
 
-    /// Stores a value unless the present one has a higher timestamp.
+    /// Stores a value unless the stored one has a higher timestamp.
     fn store(&mut self, name: Arc<str>, held: Timestamped, out: &mut Out) {
         let is_higher = self.durable.registers.get(&name).is_none_or(|mine| mine.timestamp < held.timestamp);
         if is_higher || mutant!(StoresLower) {
@@ -379,7 +379,7 @@ impl Register {
         timestamp.counter <= MAX_COUNTER && timestamp.counter.saturating_sub(mine) <= MAX_LEAP
     }
 
-    /// Whether there is room for a value with this name. Values from other nodes may exceed the limit by the factor
+    /// Whether a value with this name fits within the limits. Values from other nodes may exceed them by the factor
     /// `times`, so that a write accepted elsewhere does not fail here halfway.
     fn has_room(&self, name: &str, value: &Value, times: usize) -> bool {
         let fits = name.len() <= MAX_NAME_BYTES && value.as_str().len() <= MAX_VALUE_BYTES;
@@ -405,8 +405,8 @@ impl Register {
 
     // Lost state, and a full disk.
 
-    /// A save has failed because the disk is full, and the node returns to what it contains, `kept`. Tells the clients
-    /// what is known: a value is sent to other nodes only after this node has saved its own copy.
+    /// Fails all calls after a save failed on a full disk, which contains `kept`. A failure is definite unless the
+    /// value is in `kept`, because a node saves its own copy before sending it.
     fn end_unsaved(&mut self, kept: &DurableState, out: &mut Out) {
         for (_, call) in std::mem::take(&mut self.calls) {
             let may_have_left = match (&call.operation, &call.phase) {
@@ -450,7 +450,8 @@ impl Steps for Register {
         }
     }
 
-    /// A copy that a node reported before it had the previous acceptors' must not count, so queries start again under new numbers.
+    /// Restarts the queries under new numbers: a copy that a node reported before it inherited the previous acceptors'
+    /// values must not count.
     fn set_acceptors(&mut self, acceptors: &Configuration, out: &mut Out) {
         (self.members, self.acceptors, self.sizes) = (acceptors.nodes(), acceptors.clone(), None);
         for (_, mut call) in std::mem::take(&mut self.calls) {
@@ -491,7 +492,7 @@ impl Recoverable for Register {
         Some(Part::Register)
     }
 
-    /// The running calls began with timestamps that an earlier life may have used.
+    /// The running calls began with timestamps that an earlier incarnation may have used.
     fn on_state_loss(&mut self, _: u64, out: &mut Out) {
         self.with_gap.clear();
         self.abandon(out);
@@ -524,7 +525,7 @@ impl Recoverable for Register {
     fn inherit(&mut self, page: &Page, out: &mut Out) {
         let Page::Held { rows, .. } = page else { return };
         for (name, held) in rows {
-            // However far it is above this node's own: the page counts as answered, so a value left out would be lost.
+            // `MAX_LEAP` does not apply: the page counts as received, so a skipped value would be lost.
             if held.timestamp.counter <= MAX_COUNTER {
                 self.store(name.clone(), held.clone(), out);
             }
@@ -557,7 +558,7 @@ impl Protocol for Register {
     type Memory = DurableState;
 
     fn new(Start { id, founders, .. }: Start<'_>, options: Options, durable: DurableState, mut rng: Pcg64Mcg) -> Self {
-        // Random, so that answers to an earlier life do not count for this one.
+        // Random, so that responses to an earlier incarnation do not count.
         let next_call = rng.random::<u64>() >> 2;
         let bytes = durable.registers.iter().map(|(name, held)| weight(name, held)).sum();
         Self {
@@ -624,7 +625,7 @@ impl Protocol for Register {
     }
 
     fn withheld(done: Self::Done, is_alone: bool) -> Self::Done {
-        // Others may hold what was written.
+        // Other nodes may have stored the value.
         done.and(Err(if is_alone { Failure::NoRoom } else { Failure::Restarted }))
     }
 
@@ -646,7 +647,7 @@ impl Protocol for Register {
     }
 }
 
-/// Answers a client.
+/// Responds to a client.
 fn end(request: RequestId, result: Result<Done, Failure>, out: &mut Out) {
     out.done(request, result.into());
 }
@@ -685,7 +686,7 @@ mod recovery_tests {
         NodeId::new(number).unwrap()
     }
 
-    /// The answer to the client of a call when the disk is full and contains `kept`.
+    /// The client's result when the disk is full and contains `kept`.
     fn known(register: &Register, kept: &DurableState) -> Failure {
         let mut out = Out::default();
         register.clone().end_unsaved(kept, &mut out);
@@ -701,7 +702,7 @@ mod recovery_tests {
         Register::new(start, Options::default(), DurableState::default(), Pcg64Mcg::seed_from_u64(1))
     }
 
-    /// Found by reading: the value was left out, and the node then said that the register had none.
+    /// If the value were skipped, the node would report the register as never written.
     #[test]
     fn a_node_that_recovers_takes_a_value_with_any_counter() {
         for counter in [1, MAX_LEAP + 1, MAX_COUNTER] {
@@ -712,7 +713,7 @@ mod recovery_tests {
         }
     }
 
-    /// Found by reading: with a gap for each write, 140,000 writes were more than another node would believe.
+    /// With a gap for each write, 140,000 writes would exceed `MAX_LEAP`.
     #[test]
     fn each_loss_leaves_one_gap_in_each_register() {
         let mut register = first_of(1);

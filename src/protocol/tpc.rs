@@ -96,36 +96,36 @@ pub use crate::compat::in_tpc::*;
 
 /// The protocol's name.
 const NAME: &str = "tpc";
-/// What an account may hold at most.
+/// The maximum balance of an account.
 pub const MAX_BALANCE: i64 = 1_000_000_000_000;
-/// Accounts of one node.
+/// The maximum number of accounts per node.
 const MAX_ACCOUNTS: usize = 10_000;
-/// Accounts that one transaction may change.
+/// The maximum number of accounts per transaction.
 const MAX_CHANGES: usize = 64;
-/// Transactions that wait for votes at the same time.
+/// The maximum number of transactions that collect votes at the same time.
 const MAX_VOTING: usize = 1000;
-/// So many counters are reserved at a time: a crash loses the rest of them, and each save serves so many.
+/// The number of transaction IDs reserved per save; a crash loses the unused ones.
 const AHEAD: u64 = 1000;
 
-/// After this many ticks without an answer a message is sent again.
+/// The interval after which an unanswered message is resent.
 const AGAIN_TICKS: u64 = 50;
 
 const DAMAGED: &str = "this node's account records are corrupt";
 
-/// What a client asks for: by node and account, what is added; what is taken is negative. All of it, or nothing.
+/// A transaction to run atomically: the balance changes by node and account. Debits are negative.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Ask(pub BTreeMap<NodeId, BTreeMap<Arc<str>, i64>>);
 
-/// The transaction is committed, for good.
+/// The result of a committed transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Done {
-    /// Its name.
+    /// The transaction's ID.
     pub id: TransactionId,
-    /// Who has not acknowledged that in time, and is told until it does.
+    /// The participants that did not acknowledge the commit in time; it is resent until they do.
     pub silent: Vec<NodeId>,
 }
 
-/// Why a client is not told that its transaction is committed. All but the last are definite: nothing was moved.
+/// Why a transaction is not reported as committed. All but the last are definite: nothing was moved.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
 #[allow(missing_docs, reason = "the error messages document them")]
 pub enum Failure {
@@ -142,21 +142,21 @@ pub enum Failure {
     Unknown,
 }
 
-/// What a node knows of the end of a transaction.
+/// A transaction's outcome, as far as a node knows it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
-    /// It is committed, for good.
+    /// The transaction is permanently committed.
     Committed,
-    /// It moved nothing, and never will.
+    /// The transaction moved nothing, and never will.
     Aborted,
-    /// It is not decided, or this node does not know the decision yet.
+    /// The transaction is undecided, or this node does not know the decision yet.
     Undecided,
-    /// This node does not know it, or not any more. If another node coordinates it, that one may.
+    /// This node has no record of the transaction. Its coordinator, if that is another node, may have one.
     Unknown,
 }
 
-/// Whom a transaction waits for.
+/// A blocked transaction, and the node that it waits for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "described with `tpc.status`")]
 pub struct Pending {
@@ -166,15 +166,15 @@ pub struct Pending {
     pub why: String,
 }
 
-/// Coordinator: a transaction whose votes are collected. A crash forgets it: so it is aborted.
+/// Coordinator: a transaction in its voting phase. This state is volatile, so a crash aborts the transaction.
 #[derive(Debug, Clone, Hash)]
 struct Voting {
     changes: BTreeMap<NodeId, BTreeMap<Arc<str>, i64>>,
-    /// Who has voted for it.
+    /// The participants that have voted yes.
     prepared: BTreeSet<NodeId>,
 }
 
-/// One node's part: its accounts, and the transactions that it coordinates.
+/// Two-phase commit on one node: its accounts, and the transactions that it coordinates.
 #[derive(Debug, Clone)]
 pub struct Tpc {
     id: NodeId,
@@ -192,9 +192,9 @@ pub struct Tpc {
     disowned: BTreeSet<TransactionId>,
     last_counter: u64,
     voting: BTreeMap<TransactionId, Voting>,
-    /// Who waits for the end of a transaction, and until which tick.
+    /// The waiting clients, with their deadlines.
     clients: BTreeMap<TransactionId, (RequestId, u64)>,
-    /// Transactions that may wait for other nodes, and the tick since which they do.
+    /// The transactions that may be waiting for other nodes, with the tick at which the wait began.
     since: BTreeMap<TransactionId, u64>,
     now_ticks: u64,
     rng: Pcg64Mcg,
@@ -203,10 +203,10 @@ pub struct Tpc {
 impl Tpc {
     // Clients.
 
-    /// A client opens an account on this node.
+    /// Opens an account on this node.
     ///
     /// # Errors
-    /// Says why it cannot be; nothing was changed.
+    /// The reason for the refusal; nothing was changed.
     pub fn open(&mut self, account: &str, balance: i64, out: &mut Out) -> Result<(), &'static str> {
         if self.is_damaged {
             return Err(DAMAGED);
@@ -225,12 +225,12 @@ impl Tpc {
         Ok(())
     }
 
-    /// A client asks for a transaction. It is answered with [`Done`] or a [`Failure`] within so many ticks.
+    /// Begins a transaction. The client receives [`Done`] or a [`Failure`] within `deadline_ticks`.
     fn begin(&mut self, request: RequestId, Ask(changes): Ask, deadline_ticks: u64, out: &mut Out) {
         if let Some(flaw) = self.flaw(&changes) {
             return out.done(request, Err::<Done, _>(Failure::Invalid(flaw)).into());
         }
-        // How far the counters go is saved in advance, so that none is given twice.
+        // IDs are reserved durably in advance, so that none is issued twice.
         self.last_counter += 1;
         if self.last_counter > self.durable.reserved {
             self.save(&Record::Reserved { counter: self.last_counter + AHEAD }, out);
@@ -244,7 +244,7 @@ impl Tpc {
         self.since.insert(id, self.now_ticks);
     }
 
-    /// Why a transaction cannot be begun, if so.
+    /// Why a transaction cannot begin, if there is a reason.
     fn flaw(&self, changes: &BTreeMap<NodeId, BTreeMap<Arc<str>, i64>>) -> Option<&'static str> {
         let each: Vec<i64> = changes.values().flat_map(BTreeMap::values).copied().collect();
         if self.is_damaged {
@@ -301,14 +301,14 @@ impl Tpc {
         let is_new = !self.durable.prepared.contains_key(&id);
         let refusal = if is_new { self.refusal(&changes) } else { None };
         if is_new && refusal.is_none() {
-            // Before the coordinator hears of it: it may decide by this vote, whatever happens here.
+            // Durable before the vote is sent: the coordinator may commit on it, even if this node crashes.
             self.save(&Record::Prepared { id, changes }, out);
             self.since.insert(id, self.now_ticks);
         }
         out.send(id.coordinator, Message::Vote { id, refusal });
     }
 
-    /// Participant: what is in the way of these changes.
+    /// Participant: the reason to vote no on these changes, if any.
     fn refusal(&self, changes: &BTreeMap<Arc<str>, i64>) -> Option<Refusal> {
         changes.iter().find_map(|(account, &change)| {
             let after = self.durable.accounts.get(account).map(|balance| balance.saturating_add(change));
@@ -332,7 +332,7 @@ impl Tpc {
         let voting = self.voting.get_mut(&id).filter(|voting| voting.changes.contains_key(&from));
         let Some(voting) = voting else { return self.tell(from, id, out) };
         if let Some(refusal) = refusal {
-            // It has nothing to undo.
+            // A participant that voted no has nothing to undo.
             voting.changes.remove(&from);
             return self.abort(id, Failure::Refused(id, from, refusal), out);
         }
@@ -342,24 +342,24 @@ impl Tpc {
         }
     }
 
-    /// Coordinator: all have voted for it.
+    /// Coordinator: commits after all participants have voted yes.
     fn commit(&mut self, id: TransactionId, out: &mut Out) {
         let Some(voting) = self.voting.remove(&id) else { return };
         let participants: BTreeSet<NodeId> = voting.changes.into_keys().collect();
-        // The decision. It holds once it is saved, and no message tells of it before.
+        // The commit point: the decision is durable before any message reveals it.
         self.save(&Record::Committed { id, participants: participants.clone() }, out);
         self.since.insert(id, self.now_ticks);
         participants.into_iter().for_each(|to| out.send(to, Message::Commit { id }));
     }
 
-    /// Coordinator: not all have voted for it. What is not remembered is aborted.
+    /// Coordinator: aborts without a record (presumed abort).
     fn abort(&mut self, id: TransactionId, failure: Failure, out: &mut Out) {
         let Some(voting) = self.voting.remove(&id) else { return };
         voting.changes.into_keys().for_each(|to| out.send(to, Message::Abort { id }));
         self.answer(id, Err(failure), out);
     }
 
-    /// Coordinator: tells a participant what was decided; of what it does not know, that it aborts.
+    /// Coordinator: sends a participant the decision; Abort if the transaction is unknown.
     fn tell(&self, to: NodeId, id: TransactionId, out: &mut Out) {
         if self.voting.contains_key(&id) {
             out.ignore(to, "the transaction is still undecided");
@@ -374,13 +374,13 @@ impl Tpc {
         }
     }
 
-    /// Participant: makes the changes, or drops them.
+    /// Participant: applies or discards the changes.
     fn on_decision(&mut self, id: TransactionId, commits: bool, out: &mut Out) {
         if self.durable.prepared.contains_key(&id) {
             self.disowned.remove(&id);
             let record = Record::Ended { id, commits };
-            // After a crash this node asks again about an abort that it forgot, and gets the same answer. It acknowledges a
-            // commit, and so must have saved it.
+            // An abort need not be durable: after a crash this node inquires again, and gets the same decision. A
+            // commit is acknowledged, and so must be durable.
             if commits { self.save(&record, out) } else { self.note(&record, out) }
         }
         if commits && self.is_reachable(id.coordinator) {
@@ -388,7 +388,7 @@ impl Tpc {
         }
     }
 
-    /// Coordinator: need not tell this participant any more.
+    /// Coordinator: stops resending the commit to this participant.
     fn on_acknowledge(&mut self, from: NodeId, id: TransactionId, out: &mut Out) {
         if self.silent(id).contains(&from) {
             self.note(&Record::Acknowledged { id, by: from }, out);
@@ -398,7 +398,7 @@ impl Tpc {
         }
     }
 
-    /// Coordinator: who has not acknowledged a commit.
+    /// Coordinator: the participants that have not acknowledged a commit.
     fn silent(&self, id: TransactionId) -> Vec<NodeId> {
         self.durable.committed.get(&id).into_iter().flatten().copied().collect()
     }
@@ -429,7 +429,7 @@ impl Tpc {
     }
 
     fn tick(&mut self, out: &mut Out) {
-        // An initial member cannot be new.
+        // An initial member that starts without rows was wiped.
         if self.started_empty && self.initial_members.contains(self.id) {
             self.mark_lost();
             out.save(self.take_deferred());
@@ -461,7 +461,7 @@ impl Tpc {
         }
     }
 
-    /// Whom a transaction waits for, and what they are told again until they answer.
+    /// The nodes that a transaction waits for, each with the message to resend until it responds.
     fn waits(&self, id: TransactionId) -> Vec<(NodeId, Message)> {
         let mut waits: Vec<_> = self.silent(id).into_iter().map(|to| (to, Message::Commit { id })).collect();
         if let Some(Voting { changes, prepared }) = self.voting.get(&id) {
@@ -474,13 +474,13 @@ impl Tpc {
         waits
     }
 
-    /// What this node remembers: its accounts, for one.
+    /// This node's durable state, including its accounts.
     #[must_use]
     pub const fn memory(&self) -> &DurableState {
         &self.durable
     }
 
-    /// What this node knows of the end of a transaction.
+    /// A transaction's outcome, as far as this node knows it.
     #[must_use]
     pub fn outcome(&self, id: TransactionId) -> Outcome {
         let ended = self.durable.ended.get(&id.coordinator).and_then(|ended| ended.get(&id.counter));
@@ -527,7 +527,7 @@ impl Tpc {
         pending
     }
 
-    /// What must hold after every step, whatever came in.
+    /// Asserts the invariants that hold after every step, whatever the input.
     fn check(&self) {
         let mut locked = BTreeSet::new();
         for (account, change) in self.durable.prepared.values().flatten() {
@@ -622,7 +622,7 @@ impl Protocol for Tpc {
             voting: BTreeMap::new(),
             clients: BTreeMap::new(),
             since: durable.committed.keys().chain(durable.prepared.keys()).map(|&id| (id, 0)).collect(),
-            // At random, so that nodes that start together do not all ask in the same tick.
+            // Random, so that nodes that start together do not all inquire in the same tick.
             now_ticks: rng.random_range(0..AGAIN_TICKS),
             durable,
             rng,
@@ -645,7 +645,7 @@ impl Protocol for Tpc {
         Err(Failure::NoRoom)
     }
 
-    /// An aborted transaction stays so. But its id may not be reserved on the disk, and then belongs to a later one too.
+    /// An abort is final. But its ID may not be reserved on disk, so a later transaction may reuse it.
     fn withheld(done: Self::Done, _: bool) -> Self::Done {
         match done {
             Err(Failure::Refused(..) | Failure::Unavailable(..)) if !mutant!(TpcReportsUnsavedId) => {

@@ -14,14 +14,14 @@ pub struct Rank {
     /// The epoch of the last entry in the node's log; `None` if the log is empty.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<Ballot>,
-    /// The counter of that entry.
+    /// The log index of that entry.
     pub counter: u64,
     /// The node.
     pub id: NodeId,
 }
 
 impl Rank {
-    /// The state of the log, without the id.
+    /// The epoch and index of the last log entry.
     pub(super) const fn knows(&self) -> (Option<Ballot>, u64) {
         (self.epoch, self.counter)
     }
@@ -47,7 +47,7 @@ pub enum Message {
 }
 
 impl Message {
-    /// Whether only lab nodes take it.
+    /// Whether only lab nodes accept it.
     pub(crate) const fn is_for_lab(&self) -> bool {
         matches!(self, Self::Textbook(_))
     }
@@ -58,34 +58,33 @@ impl Message {
     }
 }
 
-/// The sender is a candidate.
+/// Announces the sender's candidacy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Election {
     /// The candidate's present rank; the rank in its last heartbeat may be out of date.
     pub rank: Rank,
-    /// The number of the candidate's election. An answer counts only for the running one.
+    /// The number of the candidate's election. An Answer counts only for the running one.
     pub number: u64,
-    /// Whether the election takes place even if a coordinator is alive: by a client's command, or because the node
-    /// pre-empts.
+    /// Whether the election proceeds even if a coordinator is alive: on a client's request, or by pre-emption.
     pub forced: bool,
 }
 
-/// The answer to a candidate.
+/// The response to an [`Election`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Answer {
-    /// The number of the election that it answers.
+    /// The number of the election.
     pub number: u64,
     /// The textbook's "ok": the node that takes over, because it has a higher rank or has already won. It is the
     /// sender, or a node that the sender yields to. `None` means that the sender yields to the candidate, which need
     /// not wait for it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ok: Option<NodeId>,
-    /// The epoch of a coordinator that the sender hears, or of the sender itself: no election is needed.
+    /// The epoch of a live coordinator, either the sender or directly connected to it: no election is needed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub coordinator: Option<Ballot>,
 }
 
-/// The owner of an epoch announces that it coordinates in it, or that it no longer does.
+/// The payload of Coordinator and Resign, which only the epoch's owner sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Announcement {
     /// The epoch.
@@ -100,16 +99,15 @@ pub struct Heartbeat {
     /// The epoch that it follows, or coordinates.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub coordinator: Option<Ballot>,
-    /// Whether it hears that coordinator itself, and so vouches for it; a node never vouches from hearsay.
+    /// Whether the sender receives from that coordinator directly, and so vouches for it. Vouching is not transitive.
     pub hears_coordinator: bool,
-    /// Whether it hears a majority in both directions.
+    /// Whether the sender is connected to a majority in both directions.
     pub eligible: bool,
-    /// The nodes that it hears. The receiver checks whether it is among them.
+    /// The nodes that the sender receives from. The receiver checks whether it is among them.
     pub hears: BTreeSet<NodeId>,
-    /// Whether the receiver must answer at once with a heartbeat.
+    /// Whether the receiver must respond at once with a heartbeat.
     pub asks: bool,
-    /// The newest version of [commands](crate::service::command) that the sender knows. Earlier programs do
-    /// not say it.
+    /// The newest version of [commands](crate::service::command) that the sender supports. Earlier releases omit it.
     #[serde(default)]
     pub version: u8,
     /// The sender's lower bound on log time, while something can expire. The election only carries it.
@@ -182,8 +180,8 @@ pub(super) fn implausible(from: NodeId, message: &Message) -> Option<&'static st
     }
 }
 
-/// Refuses an epoch that skips rounds: a single message must neither use up the rounds, nor make all later epochs
-/// implausible.
+/// Rejects an epoch that skips too many rounds: a single message must neither exhaust the rounds, nor make all later
+/// epochs implausible.
 pub(super) fn leaps(message: &Message, known: Option<Ballot>) -> Option<&'static str> {
     let epoch = match message {
         Message::Election(_) | Message::Textbook(_) => None,

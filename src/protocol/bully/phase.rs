@@ -8,47 +8,43 @@ use crate::types::{Ballot, NodeId};
 /// The node's phase, with its details.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(super) enum Phase {
-    /// It knows no coordinator.
+    /// No coordinator is known.
     Looking {
-        /// Since when it has been eligible without finding one.
+        /// Since when the node has been eligible without finding one.
         since: u64,
-        /// Whether there was a coordinator that has failed.
+        /// Whether a previous coordinator is known to have failed.
         evidence: bool,
         /// The earliest time to become a candidate. Another node should win first, because the log refused this node's
         /// epoch, or because it has just crashed as coordinator.
         not_before: u64,
     },
-    /// It is a candidate.
+    /// The node is a candidate.
     Electing {
-        /// Since when.
         since: u64,
-        /// Whether it goes on even if a coordinator is alive.
+        /// Whether the election proceeds even if a coordinator is alive.
         forced: bool,
         /// The nodes that have yielded.
         answered: BTreeSet<NodeId>,
-        /// The nodes that have not answered yet.
+        /// The nodes that have not responded yet.
         waiting: BTreeSet<NodeId>,
     },
-    /// It yields to another node, which should become coordinator.
+    /// The node yields to another candidate, which should become coordinator.
     Yielding {
-        /// Since when.
         since: u64,
-        /// The other node.
         to: NodeId,
         /// The rank and the election number of that node, if it sent an Election.
         candidate: Option<(Rank, u64)>,
     },
-    /// It has won, and waits for its epoch.
+    /// The node has won, and waits for its epoch.
     Won {
-        /// Since when.
         since: u64,
     },
-    /// It hears a coordinator, or a node that vouches for one.
+    /// The node is connected to a coordinator, or to a peer that vouches for one.
     Following {
         /// The epoch; its owner is the coordinator.
         epoch: Ballot,
     },
-    /// It is the coordinator.
+    /// The node is the coordinator.
     Coordinating {
         /// The epoch, which this node owns.
         epoch: Ballot,
@@ -60,17 +56,17 @@ pub(super) enum Phase {
 /// The node's phase, for observers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum State {
-    /// It knows no coordinator.
+    /// No coordinator is known.
     Looking,
-    /// It is a candidate.
+    /// The node is a candidate.
     Electing,
-    /// It yields to a node of higher rank.
+    /// The node yields to a node of higher rank.
     Yielding,
-    /// It has won, and waits for its epoch.
+    /// The node has won, and waits for its epoch.
     Won,
-    /// It follows a coordinator.
+    /// The node follows a coordinator.
     Following,
-    /// It is the coordinator.
+    /// The node is the coordinator.
     Coordinating,
 }
 
@@ -81,7 +77,7 @@ pub struct Status {
     pub leader: Option<NodeId>,
     /// Its epoch.
     pub epoch: Option<Ballot>,
-    /// Whether this node hears a majority in both directions.
+    /// Whether this node is connected to a majority in both directions.
     pub eligible: bool,
     /// The nodes with which it has a connection in both directions.
     pub hears: BTreeSet<NodeId>,

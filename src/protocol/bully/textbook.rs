@@ -28,7 +28,7 @@ use crate::Out;
 use crate::quorum::Members;
 use crate::types::NodeId;
 
-/// One message must not use up the numbers of mode switches.
+/// One message must not exhaust the switch count.
 const MAX_SWITCH_LEAP: u64 = 1 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,7 +52,7 @@ pub(super) struct Textbook {
     pub(super) role: Role,
     /// Ticks in this role; for a follower, since the coordinator's last *alive*.
     waited_ticks: u64,
-    /// What this node has sent in the last election.
+    /// The messages that this node sent in the last election.
     pub(super) sent: MessageCounts,
 }
 
@@ -125,7 +125,7 @@ impl Textbook {
         }
     }
 
-    /// A peer's process has ended.
+    /// Starts an election if the exited peer was the coordinator.
     pub(super) fn disconnected(&mut self, peer: NodeId, members: &Members, out: &mut Out) {
         if self.role == Role::Follower(peer) {
             self.elect(members, out);

@@ -8,34 +8,33 @@ use super::{Eventual, Out};
 use crate::clock::VectorClock;
 use crate::types::NodeId;
 
-/// A running repair: the answers of one other node.
+/// A running repair: the pages received from one peer.
 #[derive(Debug, Clone)]
 pub(super) struct Repair {
-    /// Its number.
     number: u64,
-    /// Whether it asks for everything.
+    /// Whether it is a full state transfer.
     whole: bool,
     /// `None` until the first page has arrived.
     target: Option<Target>,
     /// The last entry received.
     after: Option<Stamp>,
-    /// The entries received, if the repair asks for everything.
+    /// The entries received in a full state transfer.
     told: BTreeSet<Stamp>,
 }
 
-/// What this node will cover after the last page.
+/// The vectors that this node adopts after the last page.
 #[derive(Debug, Clone)]
 struct Target {
-    /// The version vector of the other node at the first page.
+    /// The peer's version vector at the first page.
     versions: VectorClock,
-    /// The deletes that the other node had forgotten at the last page.
+    /// The peer's `forgotten` vector at the last page.
     forgotten: VectorClock,
     /// See [`Tell::era`].
     era: u64,
 }
 
 impl Eventual {
-    /// Asks another node, or repeats the question if there was no answer, because either message may be lost.
+    /// Starts a repair from a peer, or resends its pending request, because either message may be lost.
     pub(super) fn repair(&mut self, peer: NodeId, out: &mut Out) {
         if !self.repairs.contains_key(&peer) {
             self.next_repair += 1;
@@ -66,9 +65,7 @@ impl Eventual {
         }
     }
 
-    /// Creates a page of the winning operations that the other node does not cover, or of all. If the boards differ,
-    /// this includes operations that this node does not cover either: if their server fails for good while it sends
-    /// them, no node will ever cover them.
+    /// Creates a page of the winning operations that the peer does not cover, or of all.
     fn page(&self, ask: &Ask, whole: bool) -> Tell {
         let (have, Ask { have: theirs, repair, after, .. }) = (self.have(), ask);
         let differs = have.digest != theirs.digest && !mutant!(UncoveredUntold);
@@ -103,7 +100,7 @@ impl Eventual {
         }
         tell.operations.iter().for_each(|operation| self.board.put(operation, tell.whole));
         if !is_continued || (tell.more && ids.is_empty()) {
-            // The other node has removed entries meanwhile, or was restarted, so the repair starts again.
+            // The peer has removed entries or restarted meanwhile, so the repair starts again.
             self.repairs.remove(&from);
             self.save(out);
         } else if tell.more && !mutant!(CoversBeforeTheEnd) {
@@ -119,7 +116,7 @@ impl Eventual {
         }
     }
 
-    /// The last page has arrived: this node now covers what the other one covered.
+    /// Completes a repair after its last page: this node now covers what the peer covered.
     fn finish(&mut self, from: NodeId) {
         let Some(Repair { whole, target: Some(target), told, .. }) = self.repairs.remove(&from) else { return };
         let Target { versions, forgotten, .. } = target;
@@ -138,7 +135,7 @@ impl Eventual {
 }
 
 impl Repair {
-    /// Takes a page. `false` if it does not continue the previous ones, because the other node's board has changed too
+    /// Records a page. `false` if it does not continue the previous ones, because the peer's board has changed too
     /// much.
     fn takes(&mut self, tell: &Tell, clock: u64) -> bool {
         let Tell { have, era, whole, .. } = tell;

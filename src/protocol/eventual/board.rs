@@ -12,7 +12,7 @@ use crate::clock::VectorClock;
 pub use crate::compat::in_eventual_board::*;
 use crate::types::NodeId;
 
-/// The most changes, and the most bytes of their texts, that are kept for clients that watch.
+/// The limits of the change journal for watchers: changes, and bytes of text.
 const MAX_JOURNAL: usize = 4096;
 const MAX_JOURNAL_BYTES: usize = 8 << 20;
 
@@ -21,7 +21,7 @@ const MAX_JOURNAL_BYTES: usize = 8 << 20;
 pub struct Change {
     /// The entry.
     pub id: Stamp,
-    /// The operation that did it.
+    /// The stamp of the operation that caused the change.
     pub by: Stamp,
     /// The kind of change.
     pub what: ChangeKind,
@@ -56,10 +56,10 @@ pub struct Board {
     bytes: usize,
     /// The sum of the hashes of all visible entries; it does not depend on the order of operations.
     sum: u64,
-    /// The latest changes; the last one has the number `memory.changes`.
+    /// The latest changes; the last one has the number `durable.changes`.
     journal: VecDeque<Change>,
     journal_bytes: usize,
-    /// The changes of the present step.
+    /// The changes of the current step.
     put: Vec<Operation>,
     gone: Vec<Stamp>,
     has_changed: bool,
@@ -80,9 +80,9 @@ impl Board {
         board
     }
 
-    /// Merges an operation. It wins unless a present operation beats it, or its entry was deleted and the tombstone
-    /// removed. Merging is commutative and idempotent. If this node's memory is not trusted, because it is being told
-    /// everything, a present operation also yields to one with the same stamp: the node has used that stamp twice.
+    /// Merges an operation. It wins unless the stored operation beats it, or its entry was deleted and the tombstone
+    /// collected. Merging is commutative and idempotent. During a full state transfer local state is distrusted, so the
+    /// stored operation also yields to a different one with the same stamp, which was used twice.
     pub(super) fn put(&mut self, operation: &Operation, is_distrusted: bool) {
         let Operation { id, stamp, text } = operation;
         match self.durable.entries.get(id) {
@@ -144,7 +144,7 @@ impl Board {
         }
     }
 
-    /// Takes over another node's version vector, and the deletes that it had forgotten.
+    /// Merges a peer's version vector and `forgotten` vector.
     pub(super) fn reach(&mut self, versions: &VectorClock, forgotten: &VectorClock) {
         let before = (self.durable.versions.clone(), self.durable.forgotten.clone());
         self.durable.versions.join(versions);
@@ -192,7 +192,7 @@ impl Board {
         }
     }
 
-    /// The state.
+    /// The durable state.
     #[must_use]
     pub const fn memory(&self) -> &DurableState {
         &self.durable

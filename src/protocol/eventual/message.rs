@@ -33,7 +33,7 @@ pub struct Have {
     pub digest: u64,
 }
 
-/// A client's operation on the sender.
+/// A client operation that the sender accepted.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Spread {
     /// The sender's progress, including this operation.
@@ -44,14 +44,14 @@ pub struct Spread {
     pub operation: Operation,
 }
 
-/// Asks for the operations that the sender lacks.
+/// Requests the operations that the sender lacks.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Ask {
     /// The sender's progress.
     pub have: Have,
-    /// The sender's number for this repair; only answers to the running one count.
+    /// The sender's number for this repair; only responses to the running one count.
     pub repair: u64,
-    /// Whether the sender needs everything, because it cannot tell what it lacks.
+    /// Whether the sender needs a full state transfer, because it cannot determine what it lacks.
     pub whole: bool,
     /// Continue after this entry, the last one received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -65,7 +65,7 @@ pub struct Tell {
     pub have: Have,
     /// The number of the repair.
     pub repair: u64,
-    /// The `after` of the question, by which the receiver recognizes a late answer to an earlier question of the same
+    /// The `after` of the request, by which the receiver recognises a late response to an earlier request of the same
     /// repair.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Stamp>,
@@ -76,7 +76,7 @@ pub struct Tell {
     pub whole: bool,
     /// The winning operations, ordered by entry.
     pub operations: Vec<Operation>,
-    /// Whether more follow: the receiver asks again after the last of these.
+    /// Whether more pages follow, which the receiver then requests.
     pub more: bool,
 }
 

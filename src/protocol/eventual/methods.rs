@@ -18,7 +18,7 @@ use crate::service::cursor::WatchCursor;
 use crate::service::limits::Limits;
 use crate::types::NodeId;
 
-/// What a row of a list weighs beside its text.
+/// The size of a list row without its text.
 const ROW_BYTES: usize = 64;
 
 methods! {
@@ -30,20 +30,20 @@ impl Callable for Eventual {
     type Methods = EventualMethods;
 }
 
-/// An entry of the eventual board: in a list, or after something was done to it.
+/// An entry of the eventual board, in a list or as the result of an operation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EntryRow {
-    /// Its name for ever: the stamp of the post that made it, `7.8000`.
+    /// The permanent ID: the stamp of the entry's post, such as `7.8000`.
     pub id: Stamp,
-    /// What it says; absent if it was deleted.
+    /// The text; absent if the entry was deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
     /// The node where it was posted.
     pub author: u32,
-    /// The logical clock of what was done to it last.
+    /// The logical clock of its last operation.
     #[serde(deserialize_with = "any_u64")]
     pub clock: u64,
-    /// The node where that was done.
+    /// The server of its last operation.
     pub server: u32,
 }
 
@@ -118,10 +118,10 @@ method! {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ListOptions {
-    /// Only what comes after this entry.
+    /// Lists only entries after this ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<String>,
-    /// No more than so many.
+    /// The maximum number of entries.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit: Option<u32>,
     /// The last entries instead of the first.
@@ -180,17 +180,17 @@ method! {
 /// The result of `board.eventual.watch`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Changes {
-    /// What happened, in the order in which this node came to know it.
+    /// The changes, in the order in which this node applied them.
     pub events: Vec<ChangeRow>,
-    /// Go on from here, on this node.
+    /// The change number from which to resume on this node.
     pub next: u64,
-    /// The same as a position, which names this node's process: told to who gives its `since` as a text.
+    /// `next` as a position, which also identifies this node's process. Present only if `since` was a string.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<String>,
 }
 
 flattened! {
-    /// Something that happened to an entry.
+    /// A change to an entry.
     #[derive(Debug, Clone, PartialEq, Eq)]
     pub struct ChangeRow {
         /// `posted`, `modified` or `deleted`.
@@ -267,19 +267,19 @@ method! {
 pub struct BoardStatus {
     /// The highest logical clock that this node has seen.
     pub clock: u64,
-    /// Of each server, the clock up to which all its operations are known here.
+    /// The version vector: per server, the clock up to which this node has all its operations.
     pub versions: BTreeMap<String, u64>,
-    /// A hash of all that can be seen, in hexadecimal: equal on nodes that show the same.
+    /// A hash of the visible entries, in hexadecimal; equal on nodes with equal boards.
     pub digest: String,
-    /// Entries that can be seen.
+    /// The number of visible entries.
     pub posts: u64,
-    /// Deleted entries that not every member is known to have seen deleted.
+    /// The number of deleted entries whose delete some member is not known to have.
     pub tombstones: u64,
-    /// Operations that stand here and that some member is not known to have.
+    /// The number of winning operations that some member is not known to have.
     pub pending: u64,
-    /// This node's number of the last change: watch from here.
+    /// The number of the last local change, from which a watch can start.
     pub changes: u64,
-    /// Whether this node was away for so long that it must be told everything before it tells anything.
+    /// Whether this node needs a full state transfer before it sends any operations.
     pub astray: bool,
 }
 
@@ -304,13 +304,13 @@ impl Method for Status {
     }
 }
 
-/// The board, if this node is one of those that keep it.
+/// The board for reads; a fault if this node is not a member.
 fn known(me: NodeId, host: &Host) -> Result<&Eventual, Fault> {
     let eventual = host.protocol::<Eventual>().ok_or_else(no_board)?;
     if eventual.is_member() { Ok(eventual) } else { Err(refused(me, &Refusal::NoMember)) }
 }
 
-/// The same, for operations, which it refuses itself.
+/// The board for writes, which check membership themselves.
 fn board(host: &mut Host) -> Result<&mut Eventual, Fault> {
     host.protocol_mut().ok_or_else(no_board)
 }

@@ -16,7 +16,7 @@ pub enum Refusal {
     TooLarge {
         /// Its length.
         bytes: usize,
-        /// The greatest length allowed.
+        /// The maximum length.
         most: usize,
     },
     /// The board is full.
@@ -27,22 +27,22 @@ pub enum Refusal {
         /// The total size of the texts.
         bytes: usize,
     },
-    /// This node has heard of operations of its own that it does not remember.
+    /// Peers know operations of this node that it has lost.
     #[error("this node has lost eventual board state and must first recover it from another node")]
     Forgetful,
     /// This node has joined, and no other node has sent it the board yet.
     #[error("this node has just joined the cluster and must first receive the eventual board from another member")]
     Newcomer,
-    /// This node has no memory of the board: it is new or has lost its memory, and cannot tell which.
+    /// This node has no board state: it is new or has lost its state, and cannot distinguish the two.
     #[error("this node is new or has lost state, and must first receive the eventual board from other members")]
     Blank,
-    /// The same, and there is no other member to ask.
+    /// Like [`Self::Blank`], but there is no other member to recover from.
     #[error(
         "this node's state is new or corrupt, and there is no other member to recover the eventual board from; if \
          this persists, force recovery with 'synod recover', which gives up the lost entries"
     )]
     Alone,
-    /// This node is no member of the cluster.
+    /// This node is not a member of the cluster.
     #[error("this node is not a cluster member, so it does not replicate the eventual board")]
     NoMember,
     /// The clocks are exhausted.

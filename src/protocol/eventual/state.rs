@@ -19,7 +19,7 @@ use crate::wire::as_numbered;
 pub struct Stamp {
     /// The logical clock of the operation: one above the highest that its server had seen.
     pub clock: u64,
-    /// The node that took the operation from a client.
+    /// The node that accepted the operation from a client.
     pub server: NodeId,
 }
 
@@ -38,9 +38,9 @@ pub struct Operation {
 }
 
 impl Operation {
-    /// Whether this operation wins against another one on the same entry, on every node and in any order: a delete wins
-    /// against everything but a later delete, and of two texts the one with the higher stamp wins. (Two operations have
-    /// the same stamp only if a node has lost its memory; then the text decides, so that all nodes agree.)
+    /// Whether this operation wins against another one on the same entry, on every node and in any order: a delete
+    /// beats everything but a later delete, and between writes the higher stamp wins. (Stamps are equal only after a
+    /// state loss; the text then breaks the tie, so that all nodes agree.)
     #[must_use]
     pub fn beats(&self, other: &Self) -> bool {
         let rank = |operation: &Self| (operation.text.is_none(), operation.stamp);
@@ -200,8 +200,8 @@ impl DurableState {
         self.entries.is_empty() && self.versions == none && self.forgotten == none
     }
 
-    /// The number of the last change after everything is forgotten. Forgetting counts as a change of its own that no
-    /// client is told; so a client that continues from an earlier number learns that it has missed something.
+    /// The number of the last change after the board is cleared. Clearing counts as a change that no watch reports, so
+    /// a client that resumes from an earlier number learns that it has missed something.
     #[must_use]
     pub fn changes_once_forgotten(&self) -> u64 {
         self.changes + u64::from(!self.is_blank())

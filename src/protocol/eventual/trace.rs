@@ -4,7 +4,7 @@ use super::Message;
 use super::state::{Operation, Record};
 use crate::description::Description;
 
-/// How many characters of a text are shown.
+/// The length at which traces truncate text.
 const MAX_TEXT_CHARS: usize = 60;
 
 impl Message {

@@ -107,24 +107,23 @@ use crate::types::{NodeId, RequestId};
 
 /// The interval in which each virtual node stabilises, in ticks.
 pub const PERIOD_TICKS: u64 = 100;
-/// After how many ticks without a message a virtual node has no predecessor any more.
+/// How long a predecessor may be silent before it is dropped.
 const SILENT_TICKS: u64 = 3 * PERIOD_TICKS;
-/// After how many ticks a predecessor that missed its turn is replaced by another candidate.
+/// How long a predecessor may be silent before any other candidate replaces it.
 const LATE_TICKS: u64 = PERIOD_TICKS + PERIOD_TICKS / 2;
-/// For how many ticks a node that did not answer stays out of the tables, even if others name it.
+/// How long a suspected node stays out of the tables, even if others name it.
 const SUSPECT_TICKS: u64 = 3 * PERIOD_TICKS;
-/// How long a joining node may need to find its positions, in ticks.
+/// How long a joining node may need to find its positions.
 const JOINING_TICKS: u64 = 20;
-/// After how many ticks without an answer a node is suspected.
+/// The response timeout, after which a node is suspected.
 const ANSWER_TICKS: u64 = 100;
-/// How many rounds of stabilisation pass between two views from outside, each for another of the node's positions. If
-/// two rings have met at one position, their points learn of each other's predecessors, and so the rings merge
-/// backwards.
+/// The stabilisation rounds between two ring checks from outside, each for the node's next position. Once two rings
+/// have met at one position, their points learn of each other's predecessors, and so the rings merge backwards.
 const OUTSIDE_ROUNDS: u64 = 4;
-/// How many rounds pass between two comparisons of copies; a change of owners causes one at once.
+/// The rounds between two replica comparisons; a change of owners triggers one at once.
 const COMPARE_ROUNDS: u64 = 4;
 
-/// The options; all nodes must have the same.
+/// The ring's parameters, which must be equal on all nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
     /// How many points each node has on the ring.
@@ -144,23 +143,23 @@ impl Default for Options {
 /// The node's relation to the ring.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Phase {
-    /// It is joining, and has found some of its positions.
+    /// The node is looking up its positions.
     Joining {
-        /// The tick before which it asks no other node.
+        /// The earliest tick for its next lookup.
         pause: u64,
         /// A node with a lower id is joining too, and goes first.
         defers: bool,
     },
-    /// It is part of the ring.
+    /// The node is part of the ring.
     Joined,
-    /// It is handing over its keys.
+    /// The node is handing off its keys.
     Leaving {
-        /// The requests that wait for this.
+        /// The requests that wait for the leave.
         waiting: Vec<RequestId>,
-        /// Up to when.
+        /// Their deadline, as a tick.
         deadline: u64,
     },
-    /// It is not part of the ring, and asks nodes that are.
+    /// The node is outside the ring, and routes requests through nodes in it.
     Left,
 }
 
@@ -177,7 +176,7 @@ fn begin_with(durable: &DurableState) -> Phase {
 #[derive(Debug, Clone)]
 pub struct Chord {
     me: NodeId,
-    /// Members to ask from outside the ring.
+    /// The members through which lookups from outside the ring start.
     contacts: Vec<NodeId>,
     options: Options,
     phase: Phase,
@@ -186,40 +185,39 @@ pub struct Chord {
     items: Items,
     /// Provides the stamps of new versions.
     numbers: DurableCounter,
-    /// Whether this node may have forgotten keys.
+    /// Whether this node may have lost keys.
     recovering: bool,
-    /// Nodes that did not answer, and until when they stay out of the tables.
+    /// The suspected nodes, and until when they stay out of the tables.
     suspects: BTreeMap<NodeId, u64>,
     lookups: BTreeMap<u64, Box<Lookup>>,
     operations: BTreeMap<u64, Operation>,
-    /// The arcs for which this node holds copies by their owners' word, by the end of the arc.
+    /// The arcs that this node replicates for other owners, by the end of the arc.
     leases: BTreeMap<Position, Lease>,
-    /// Messages to itself, between virtual nodes of its own.
+    /// Queued messages between this node's own virtual nodes.
     own: VecDeque<Message>,
     rng: Pcg64Mcg,
     now: u64,
     /// Nothing is due before this tick, unless a message arrives.
     due: u64,
-    /// Since when it has been part of the ring.
+    /// The tick at which the node joined the ring.
     joined_at: u64,
     next_turn: u64,
     turns: u64,
     next_id: u64,
-    /// The requests that wait until it has joined, with their deadlines.
+    /// The requests that wait for the join, with their deadlines.
     arrivals: Vec<(RequestId, u64)>,
-    /// How many more comparisons may continue at once in this round.
+    /// The remaining budget of immediate follow-up comparisons in this round.
     follow_ups: usize,
-    /// How many keys it has handed over since it began to leave.
+    /// The number of keys handed off since the leave began.
     handed_over: usize,
 }
 
 impl Chord {
-    /// The node's source of numbers.
     pub(super) const fn numbers_mut(&mut self) -> &mut DurableCounter {
         &mut self.numbers
     }
 
-    /// Creates the state, and takes the stored keys out of `memory`. The node knows these other members, and joins the
+    /// Creates the state, and moves the stored keys out of `durable`. The node knows these other members, and joins the
     /// ring unless it has left it.
     #[must_use]
     pub fn new(
@@ -230,7 +228,7 @@ impl Chord {
         mut rng: Pcg64Mcg,
     ) -> Self {
         let virtuals = points_of(me, options.virtual_nodes.max(1)).into_iter().map(|point| VirtualNode::new(point.at));
-        // Random, so that answers to an earlier life do not count for this one.
+        // Random, so that responses to an earlier incarnation do not count.
         let next_id = u64::from(rng.random::<u32>()) << 24;
         let next_turn = rng.random_range(1..=PERIOD_TICKS / 4);
         Self {
@@ -272,7 +270,7 @@ impl Chord {
         }
     }
 
-    /// Sets whether this node may have forgotten keys; it then does not report that a key does not exist.
+    /// Sets whether this node may have lost keys; it then does not report that a key does not exist.
     pub(super) const fn set_recovering(&mut self, recovering: bool) {
         self.recovering = recovering;
     }
@@ -307,7 +305,7 @@ impl Chord {
         self.answer_itself(out);
     }
 
-    /// One tick (10 ms) has passed.
+    /// Advances time by one tick (10 ms).
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
         if self.now < self.due {
@@ -338,7 +336,7 @@ impl Chord {
         neighbours.chain(lookups).fold(self.next_turn, u64::min)
     }
 
-    /// Notes that something is due at this tick.
+    /// Schedules a wake-up for this tick.
     fn due_at(&mut self, tick: u64) {
         self.due = self.due.min(tick);
     }
@@ -404,7 +402,7 @@ impl Chord {
         }
     }
 
-    /// Messages between virtual nodes of one node need no network.
+    /// Delivers the messages between this node's virtual nodes, which need no network.
     fn answer_itself(&mut self, out: &mut Out) {
         while let Some(message) = self.own.pop_front() {
             match message {
@@ -439,7 +437,7 @@ impl Chord {
 
     // Joining and leaving the ring.
 
-    /// Makes the node join the ring. The request is answered when it has; it continues even after the deadline.
+    /// Joins the ring, and then responds to the request. The join continues even after the deadline.
     pub fn join(&mut self, request: RequestId, deadline_ticks: u64, out: &mut Out) {
         match &self.phase {
             Phase::Joined => self.gone(request, out),
@@ -469,7 +467,7 @@ impl Chord {
         }
     }
 
-    /// The node has found all its positions, and enters the ring.
+    /// Enters the ring, once all positions are located.
     fn enter(&mut self, out: &mut Out) {
         debug!("{} joined the ring", self.me);
         self.phase = Phase::Joined;
@@ -485,7 +483,7 @@ impl Chord {
         }
     }
 
-    /// The node hands over its keys and then leaves the ring. The request is answered when that is done.
+    /// Hands off the keys, leaves the ring, and then responds to the request.
     pub fn leave(&mut self, request: RequestId, deadline_ticks: u64, out: &mut Out) {
         match &mut self.phase {
             Phase::Left => return self.gone(request, out),
@@ -513,7 +511,7 @@ impl Chord {
         self.hand_over(out);
     }
 
-    /// Answers a request to join or to leave.
+    /// Responds to a join or leave request.
     fn gone(&self, request: RequestId, out: &mut Out) {
         let hops = vec![self.me];
         let answer = Answer { value: None, hops, copies: self.handed_over, messages: 0 };
@@ -532,14 +530,14 @@ impl Chord {
 
     // Stabilisation: it keeps successors and predecessors correct, and removes failed nodes.
 
-    /// Asks the successor of a virtual node for its predecessor, and tells it who asks.
+    /// Requests the successor's neighbours, and notifies it of this virtual node.
     fn stabilise(&mut self, index: usize, out: &mut Out) {
         let by = Point { at: self.virtuals[index].at, node: self.me };
         if self.virtuals[index].successors.is_empty() {
             self.refill(index);
         }
         let Some(&successor) = self.virtuals[index].successors.first() else { return };
-        // A previous successor that was asked need not answer any more.
+        // A request to this successor is pending. One to a previous successor is superseded.
         if self.virtuals[index].asked.is_some_and(|(point, _)| point == successor) {
             return;
         }
@@ -550,7 +548,7 @@ impl Chord {
         if successor.node == self.me { self.own.push_back(message) } else { out.send(successor.node, message) }
     }
 
-    /// All successors are gone, so the next known point takes their place.
+    /// Rebuilds a successor list from all known points.
     fn refill(&mut self, index: usize) {
         let own = self.virtuals.iter().map(|table| Point { at: table.at, node: self.me });
         let known = self.virtuals.iter().flat_map(|table| {
@@ -579,7 +577,7 @@ impl Chord {
             self.virtuals[index].predecessor = Some((by, self.now));
         }
         if takes && before.is_none_or(|(point, _)| point != by) {
-            // The previous predecessor has a new successor, and is told at once instead of at its next turn.
+            // Notifies the previous predecessor of its new successor at once, instead of at its next turn.
             if let Some((point, _)) = before.filter(|(point, _)| point.node != by.node) {
                 let news = self.neighbours(index, point.at);
                 self.pass(point.node, news, out);
@@ -619,7 +617,7 @@ impl Chord {
         let table = &self.virtuals[index];
         let current = table.successors.first().copied();
         if current != Some(of) {
-            // The answer is not from the present successor.
+            // The response is not from the current successor.
             return;
         }
         let between = predecessor.filter(|point| {
@@ -642,8 +640,7 @@ impl Chord {
         }
     }
 
-    /// A node is not part of the ring: it is removed from the tables, and returns when it sends a message as part of
-    /// the ring.
+    /// Removes a node from the tables. It returns when it sends a message as part of the ring.
     fn drop_node(&mut self, node: NodeId, out: &mut Out) {
         if node == self.me {
             return;
@@ -672,7 +669,7 @@ impl Chord {
         }
     }
 
-    /// A node does not answer.
+    /// Treats an unresponsive node as failed.
     fn suspect(&mut self, node: NodeId, out: &mut Out) {
         self.quarantine(node, SUSPECT_TICKS);
         debug!("{} suspects {node}", self.me);

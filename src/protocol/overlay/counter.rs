@@ -7,20 +7,21 @@ use crate::Out;
 const AHEAD: u64 = 1000;
 /// By how much a received number may exceed the node's own, so that no single message can exhaust them.
 const MAX_LEAP: u64 = 1 << 40;
-/// More than the numbers used before a node first loses its memory.
+/// An upper bound on the numbers used before a node's first state loss.
 const FIRST_INCARNATION_LIMIT: u64 = 1 << 30;
-/// Above `FIRST_INCARNATION_LIMIT` a node uses only every `STEP`-th number; the remainder is the number of its memory losses.
+/// Above `FIRST_INCARNATION_LIMIT` a node uses only every `STEP`-th number; the remainder is its number of state
+/// losses.
 const STEP: u64 = 1 << 10;
 
-/// A counter that never repeats a number, even after a crash, because its limit is saved in advance.
+/// A sequence that never repeats a number, even after a crash, because its limit is persisted in advance.
 ///
 /// Two versions of a key must never have the same stamp, or their copies would count as equal and stay different. The
 /// reachable versions do not show which numbers are used: another call of this node may be about to write, and a
 /// version from before a crash may be on a node that does not answer.
 ///
-/// A node that has lost its memory cannot know its last number, because numbers follow those of other nodes, and
-/// perhaps no reachable node has seen them. So it advances at least to [`FIRST_INCARNATION_LIMIT`]; from there on the remainder of
-/// its numbers by [`STEP`] is the number of its losses, so that two lives of a node share no number. (After 1024 losses
+/// A node that has lost its state cannot know its last number, because numbers follow those of other nodes, and perhaps
+/// no reachable node has seen them. So it advances at least to [`FIRST_INCARNATION_LIMIT`]; from there on the remainder
+/// of its numbers by [`STEP`] is the number of its losses, so that two incarnations share no number. (After 1024 losses
 /// the remainders repeat.) It also advances above all numbers that it still holds, because a holder distinguishes its
 /// newer copy from the older one by their numbers.
 #[derive(Debug, Clone)]
@@ -36,8 +37,7 @@ impl DurableCounter {
         Self { shelf, last: reserved, reserved }
     }
 
-    /// The node has lost its memory this many times, and holds numbers up to `held`: ensures that it uses no earlier
-    /// number again.
+    /// Skips all numbers that the node may have used, given its number of state losses and its highest stored number.
     pub(super) fn renew(&mut self, losses: u64, held: u64, out: &mut Out) {
         let upto = renewed(self.reserved.max(held), losses);
         (self.last, self.reserved) = (upto, upto);
@@ -75,14 +75,13 @@ impl DurableCounter {
     }
 }
 
-/// The next number above this one with the required remainder; in the first life any number qualifies.
+/// The next number above this one with the required remainder; in the first incarnation any number qualifies.
 const fn following(number: u64, remainder: u64) -> u64 {
     let next = number.saturating_add(1);
     if next < FIRST_INCARNATION_LIMIT { next } else { next.saturating_add((remainder + STEP - next % STEP) % STEP) }
 }
 
-/// The last number that counts as used for a node that has lost its memory this many times and still knows this
-/// reservation.
+/// The last number that counts as used after this many state losses, given the surviving reservation.
 pub(super) const fn renewed(reserved: u64, losses: u64) -> u64 {
     let least = if reserved > FIRST_INCARNATION_LIMIT { reserved } else { FIRST_INCARNATION_LIMIT };
     following(least, losses % STEP)
@@ -96,7 +95,7 @@ pub(crate) mod tests {
     use crate::registry::Registered;
     use crate::registry::state::Persistent as _;
 
-    /// The tests that must also find the planted defects.
+    /// The tests that must also kill mutants.
     pub(crate) const TABLES: &[(&str, fn())] = &[("no_number_is_given_twice", no_number_is_given_twice)];
 
     #[test]
@@ -150,7 +149,7 @@ pub(crate) mod tests {
         give(&mut DurableCounter::new(Namespace::Dht, 0));
         let mut reserved = 0;
         for losses in 1..100 {
-            // After a loss the memory is empty or old.
+            // After a loss the durable state is empty or rolled back.
             let mut numbers = DurableCounter::new(Namespace::Dht, if losses % 3 == 0 { reserved } else { 0 });
             numbers.renew(losses, 0, &mut Out::default());
             reserved = give(&mut numbers);

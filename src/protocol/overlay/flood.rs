@@ -48,22 +48,22 @@ use crate::Out;
 use crate::quorum::Members;
 use crate::types::{NodeId, RequestId, Value};
 
-/// The interval between greetings to a neighbour, in ticks.
+/// The keepalive interval.
 const HELLO_TICKS: u64 = 100;
-/// After how many ticks without a message a neighbour is replaced.
+/// How long a neighbour may be silent before it is replaced.
 const SILENT_TICKS: u64 = 3 * HELLO_TICKS;
-/// The longest time for a hop and the answer, in ticks.
+/// The maximum time for one hop and its response.
 const HOP_TICKS: u64 = 10;
-/// How long the node waits for a newer version after the first answer, in ticks.
+/// How long a get waits for a newer version after the first hit.
 const SETTLE_TICKS: u64 = 10;
-/// After how many ticks without a confirmation `Forget` is repeated.
+/// The interval after which an unconfirmed `Forget` is resent.
 const AGAIN_TICKS: u64 = 50;
-/// How many queries a node remembers.
+/// The number of recent queries kept for deduplication.
 const MAX_SEEN: usize = 4096;
-/// The most answers to one query that are considered.
+/// The maximum number of hits per query.
 const MAX_HITS: usize = 256;
 
-/// The options.
+/// The flooding overlay's degree and TTL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
     /// How many neighbours a node selects. It may have up to three times as many, because others select it.
@@ -87,7 +87,7 @@ pub enum Message {
     Welcome {
         taken: bool,
     },
-    /// The route begins with the asking node.
+    /// The route begins with the origin.
     Query {
         id: u64,
         key: Key,
@@ -167,19 +167,18 @@ struct Running {
 
 #[derive(Debug, Clone)]
 enum State {
-    /// Collects answers until this tick.
+    /// Collects hits until this tick.
     Gathering { until: u64, hits: Vec<(Version, Vec<NodeId>)> },
     /// Waits until these holders confirm that they have deleted the key.
     Forgetting { holders: BTreeSet<NodeId>, upto: Stamp, copies: usize, hops: Vec<NodeId>, again: u64 },
 }
 
 impl Flood {
-    /// The node's source of numbers.
     pub(super) const fn numbers_mut(&mut self) -> &mut DurableCounter {
         &mut self.numbers
     }
 
-    /// Creates the state, takes the stored keys out of `memory`, and looks for neighbours among these members.
+    /// Creates the state, moves the stored keys out of `durable`, and looks for neighbours among these members.
     #[must_use]
     pub fn new(
         me: NodeId,
@@ -242,7 +241,7 @@ impl Flood {
         }
     }
 
-    /// One tick (10 ms) has passed.
+    /// Advances time by one tick (10 ms).
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
         if self.now >= self.next_hello {
@@ -274,7 +273,7 @@ impl Flood {
         }
     }
 
-    /// Repeats `Forget` to the remaining holders, if there is time before the deadline.
+    /// Resends `Forget` to the remaining holders, if there is time before the deadline.
     fn says_again(&mut self, id: u64, out: &mut Out) -> bool {
         let now = self.now;
         let Some(running) = self.calls.get_mut(&id).filter(|running| running.deadline > now) else { return false };
@@ -324,7 +323,7 @@ impl Flood {
         }
     }
 
-    /// Remembers a query; returns whether it is new.
+    /// Records a query; returns whether it is new.
     fn note(&mut self, origin: NodeId, id: u64) -> bool {
         if !self.seen.insert((origin, id)) {
             return mutant!(FloodPassesOnAgain);
@@ -374,7 +373,7 @@ impl Flood {
         }
     }
 
-    /// The query has ended, or enough answers have arrived.
+    /// Continues a call after its query has ended.
     fn gathered(
         &mut self,
         id: u64,

@@ -53,16 +53,15 @@ use super::{Answer, Call, DurableState, Failure, Item, Key, Namespace, Record, S
 use crate::Out;
 use crate::types::{NodeId, RequestId, Value};
 
-/// After how many ticks without an answer a question is repeated.
+/// The interval after which an unanswered request is resent.
 const ANSWER_TICKS: u64 = 50;
-/// How long a node waits before it asks again after an empty or refusing answer, in ticks; so two nodes that disagree
-/// do not keep each other busy.
+/// The delay before a retry after an empty or negative response, so that two nodes that disagree do not busy-loop.
 const AGAIN_TICKS: u64 = 1;
 /// The interval between claims, in ticks.
 const CLAIM_TICKS: u64 = 100;
-/// The most copies in one claim.
+/// The maximum number of copies per claim.
 const MAX_CLAIMS: usize = 64;
-/// The most serial numbers that are issued but not entered; beyond that the oldest become invalid.
+/// The limit on issued but unregistered serial numbers; beyond it the oldest become invalid.
 const MAX_TICKETS: usize = 4096;
 
 /// The messages of the index; see the table above.
@@ -75,8 +74,8 @@ pub enum Message {
         key: Key,
         sets: bool,
     },
-    /// The entry: its node is the holder, and its counter the serial number of the copy. For a set it also has the
-    /// serial number of the new copy, if there is room for one.
+    /// The entry: its `node` is the holder, and its `counter` the serial number of the copy. For a set it also has the
+    /// serial number of the new copy, unless the index is full.
     Holder {
         id: u64,
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -160,7 +159,7 @@ pub struct Index {
     directory: Items,
     /// Provides the serial numbers that the index issues.
     numbers: DurableCounter,
-    /// The issued serial numbers that are not entered yet, with their node and key.
+    /// The issued serial numbers that are not registered yet, with their node and key.
     tickets: BTreeMap<u64, (NodeId, Key)>,
     calls: BTreeMap<u64, Running>,
     now: u64,
@@ -177,7 +176,7 @@ struct Running {
     call: Call,
     deadline: u64,
     state: State,
-    /// When to ask again.
+    /// When to resend.
     until: u64,
     holder: Option<NodeId>,
     /// Whether a message was sent that changes an entry.
@@ -186,24 +185,23 @@ struct Running {
     empty: Option<Stamp>,
     /// The highest serial number with which this node has saved the key since the call began.
     saved: u64,
-    /// The last problem.
+    /// The reason to report at the deadline.
     trouble: &'static str,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// Asks the index for the holder.
+    /// Requests the holder from the index.
     Asking,
-    /// Asks the holder for the value.
+    /// Requests the value from the holder.
     Fetching(Stamp),
-    /// Asks the index to enter this node as the holder.
+    /// Registers this node as the holder.
     Entering { serial: u64 },
-    /// Asks the index to delete this entry.
+    /// Requests the deletion of this entry.
     Striking(Stamp),
 }
 
 impl Index {
-    /// The node's source of numbers.
     pub(super) const fn numbers_mut(&mut self) -> &mut DurableCounter {
         &mut self.numbers
     }
@@ -213,7 +211,7 @@ impl Index {
         self.server = server;
     }
 
-    /// Creates the state, and takes the stored keys out of `memory`.
+    /// Creates the state, and moves the stored keys out of `durable`.
     #[must_use]
     pub fn new(me: NodeId, server: NodeId, durable: &mut DurableState, mut rng: Pcg64Mcg) -> Self {
         Self {
@@ -247,7 +245,7 @@ impl Index {
         self.ask(self.next_id, out);
     }
 
-    /// Sends or repeats the message for the call's present state.
+    /// Sends or resends the message for the call's current state.
     fn ask(&mut self, id: u64, out: &mut Out) {
         let Some(running) = self.calls.get_mut(&id) else { return };
         running.until = self.now + ANSWER_TICKS;
@@ -375,7 +373,7 @@ impl Index {
         }
     }
 
-    // All other nodes, and the index for its own clients.
+    // The requester, which may also be the index.
 
     fn on_holder(&mut self, id: u64, entry: Option<Stamp>, serial: Option<u64>, out: &mut Out) {
         let Some(running) = self.calls.get_mut(&id).filter(|running| running.state == State::Asking) else { return };
@@ -468,7 +466,7 @@ impl Index {
         done(running.request, result, out);
     }
 
-    /// One tick (10 ms) has passed.
+    /// Advances time by one tick (10 ms).
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
         if self.now >= self.next_claim {
@@ -491,7 +489,7 @@ impl Index {
         }
     }
 
-    /// Claims the next copies.
+    /// Reports the next batch of copies to the index.
     fn claim(&mut self, out: &mut Out) {
         self.next_claim = self.now + CLAIM_TICKS;
         let copies: Vec<(Key, u64)> = self

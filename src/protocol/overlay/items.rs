@@ -8,9 +8,9 @@ use xxhash_rust::xxh3::Xxh3;
 use super::ring::Position;
 use super::{Item, Key, Stamp, Version};
 
-/// The most keys per overlay on one node.
+/// The maximum number of keys per overlay on one node.
 pub const MAX_KEYS: usize = 65_536;
-/// The most bytes of these keys and values.
+/// The maximum total size of these keys and values, in bytes.
 pub const MAX_BYTES: usize = 64 << 20;
 
 /// Keys with their newest known versions.
@@ -34,7 +34,7 @@ impl Items {
         self.version(&item.key).is_none_or(|held| held.stamp < item.version.stamp || mutant!(DhtOlderReplaces))
     }
 
-    /// Whether there is room for this version. A removal that replaces another version always fits.
+    /// Whether this version fits within the limits. A removal that replaces another version always fits.
     #[must_use]
     pub fn has_room(&self, item: &Item) -> bool {
         let held = self.version(&item.key);
@@ -45,13 +45,13 @@ impl Items {
             || (self.versions.len() + one_more <= MAX_KEYS && bytes <= MAX_BYTES)
     }
 
-    /// The highest counter of all stamps; 0 if there are no keys.
+    /// The highest `counter` of all stamps; 0 if there are no keys.
     #[must_use]
     pub fn highest(&self) -> u64 {
         self.versions.values().map(|version| version.stamp.counter).max().unwrap_or(0)
     }
 
-    /// Stores a version, whatever the present one is.
+    /// Stores a version unconditionally.
     pub fn put(&mut self, item: Item) {
         let Item { key, version } = item;
         self.bytes += weight(&key, &version);
@@ -77,7 +77,7 @@ impl Items {
         first.chain(second.into_iter().flatten()).map(|((at, key), version)| (*at, key, version))
     }
 
-    /// The keys after this one in order; all keys without one.
+    /// The keys after this one, in ring order; all keys for `None`.
     pub fn behind(&self, key: Option<&Key>) -> impl Iterator<Item = (&Key, &Version)> {
         let from = key.map_or(Unbounded, |key| Excluded((key.position(), key.clone())));
         self.versions.range((from, Unbounded)).map(|((_, key), version)| (key, version))

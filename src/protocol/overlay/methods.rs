@@ -27,10 +27,10 @@ impl Callable for Overlay {
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct OverlayOptions {
-    /// How long to try.
+    /// The request's deadline, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
-    /// Whether the value in the answer may hold `<i8>`.
+    /// Whether the value in the response may contain `<i8>`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub i8: Option<bool>,
 }
@@ -57,7 +57,7 @@ pub struct KeyAnswer {
 
 type Started = Result<Plan<KeyAnswer>, Fault>;
 
-/// Does something with a key, and answers how that went.
+/// Plans an operation on a key, and converts its result.
 fn with_key(
     node_info: &NodeInfo,
     which: OverlayKind,
@@ -96,7 +96,7 @@ fn ask(
     Ok(Plan::ask(ask.into(), deadline_ticks, then))
 }
 
-/// What the three methods about keys do, on each overlay.
+/// Implements the set, get and remove methods of each overlay.
 macro_rules! keys {
     ($($which:ident: $Set:ident, $Get:ident, $Remove:ident;)*) => {$(
         impl Method for $Set {
@@ -262,7 +262,7 @@ pub struct RingAnswer {
     pub own: Vec<OwnRow>,
 }
 
-/// A place on the ring, and who stands there.
+/// A position on the ring, and its node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "wire members, documented in the method help")]
 pub struct PointRow {
@@ -270,7 +270,7 @@ pub struct PointRow {
     pub node: NodeId,
 }
 
-/// One of the node's own places.
+/// One of this node's virtual nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "wire members, documented in the method help")]
 pub struct OwnRow {
@@ -304,7 +304,7 @@ fn ring(chord: &Chord) -> RingAnswer {
         predecessor: table.predecessor.map(|(point, _)| point.node),
         successors: table.successors.iter().map(|point| point.node).collect(),
     });
-    // What has left has no place there.
+    // A node that has left has no positions on the ring.
     let outside = *chord.phase() == Phase::Left;
     let points = chord.points().into_iter().filter(|_| !outside);
     RingAnswer {
@@ -322,7 +322,7 @@ method! {
     reads "dht.fingers" as Fingers() -> [FingerRow]
 }
 
-/// A finger.
+/// A finger table entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "wire members, documented in the method help")]
 pub struct FingerRow {

@@ -18,7 +18,7 @@ use crate::{Effect, Event, Message as AnyMessage, Out};
 /// The longest message delay, in ticks.
 const MAX_DELAY: usize = 2;
 
-/// What a node starts from.
+/// A node's start-up parameters.
 pub struct Start {
     id: NodeId,
     /// The nodes that it knows.
@@ -36,7 +36,7 @@ pub trait Member: Sized {
     fn start(start: Start) -> Self;
     /// Handles a message from another node.
     fn hear(&mut self, from: NodeId, message: Message, out: &mut Out);
-    /// A tick has passed.
+    /// Advances time by one tick.
     fn tick(&mut self, out: &mut Out);
     /// Handles a client's call.
     fn ask(&mut self, request: RequestId, call: Call, deadline_ticks: u64, out: &mut Out);
@@ -116,7 +116,7 @@ pub struct Net<P> {
     pub work: u64,
     /// Messages delivered so far.
     pub delivered: u64,
-    /// How many of those belong to clients' calls.
+    /// The delivered messages that belong to client calls.
     pub asked: u64,
     /// Copies of keys delivered so far, which is the cost of moving keys.
     pub copies: u64,

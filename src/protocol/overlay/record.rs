@@ -3,7 +3,7 @@
 use super::{Item, Key, Overlay};
 use crate::registry::Registered;
 
-/// The separate stores of a node.
+/// A node's separate key spaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Namespace {
     /// Copies of the distributed hash table.
@@ -17,7 +17,7 @@ pub enum Namespace {
 }
 
 impl Namespace {
-    /// All of them, with their names in the database.
+    /// All namespaces, with their names in the database.
     pub const ALL: [(Self, &'static str); 4] =
         [(Self::Dht, "dht"), (Self::Flood, "flood"), (Self::Index, "index"), (Self::Directory, "directory")];
 
@@ -31,30 +31,30 @@ impl Namespace {
 /// The records that a node saves about overlays.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Record {
-    /// A new version of a key, which replaces the present one.
+    /// A new version of a key, which replaces the stored one.
     Hold {
-        /// The store.
+        /// The namespace.
         shelf: Namespace,
         /// The key and its version.
         item: Item,
     },
     /// A key is deleted.
     Release {
-        /// The store.
+        /// The namespace.
         shelf: Namespace,
         /// The key.
         key: Key,
     },
     /// Whether the node shall be part of the ring.
     Membership {
-        /// `true` until the node is told to leave.
+        /// `true` until a client requests a leave.
         joined: bool,
     },
-    /// Numbers that may be used from now on, and must not be used again after a crash.
+    /// Sequence numbers that may be used from now on, and must not be reused after a crash.
     Reserve {
-        /// The store that they belong to.
+        /// Their namespace.
         shelf: Namespace,
-        /// The last of them.
+        /// The last reserved number.
         upto: u64,
     },
 }

@@ -28,7 +28,7 @@ pub struct DurableState {
     pub directory: Items,
     /// Whether the node left the ring.
     pub left: bool,
-    /// For each store the last number that may have been used.
+    /// For each namespace, the last sequence number that may have been used.
     pub reserved: BTreeMap<Namespace, u64>,
 }
 
@@ -60,7 +60,7 @@ impl DurableState {
     }
 }
 
-/// A row for each key of each store.
+/// A row for each key of each namespace.
 const KEYS: Table = Table {
     name: "overlay",
     columns: &["shelf", "key", "counter", "node", "value"],
@@ -83,7 +83,7 @@ const LEFT: Table = Table {
     sql: "CREATE TABLE overlay_left (only INTEGER PRIMARY KEY, crc INTEGER NOT NULL)",
 };
 
-/// The last number that may have been used, for each store.
+/// The last sequence number that may have been used, for each namespace.
 const RESERVED: Table = Table {
     name: "overlay_reserved",
     columns: &["shelf", "upto"],
@@ -152,13 +152,13 @@ impl Persistent for DurableState {
         Some(())
     }
 
-    /// As after a recovery, so that no number is used again.
+    /// Advances the reservations as a recovery does, so that no sequence number is reused.
     fn give_up(&self, losses: u64) -> Vec<Record> {
         let reserve = |(shelf, _)| Record::Reserve { shelf, upto: renewed(self.known(shelf), losses) };
         Namespace::ALL.map(reserve).into()
     }
 
-    /// An older copy of a key is as good as a missing one.
+    /// Restores only the reservations: a stale copy of a key is equivalent to a missing one.
     fn put_back(&mut self, old: &Self) {
         self.reserved.clone_from(&old.reserved);
     }

@@ -7,12 +7,12 @@ use super::QuorumSizes;
 use super::state::{Timestamp, Timestamped};
 use crate::types::{NodeId, RequestId, Value};
 
-/// What a client asks for: to read a register, or to write it if there is a value.
+/// A client request: a write if it has a value, otherwise a read.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Ask {
-    /// Its name.
+    /// The register's name.
     pub name: String,
-    /// What to write.
+    /// The value to write.
     pub value: Option<Value>,
 }
 
@@ -28,11 +28,11 @@ pub enum Done {
 /// Why a call failed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Failure {
-    /// Too few nodes answered in time, or too many calls are waiting; nothing was written.
+    /// Too few nodes responded in time, or too many calls are pending; nothing was written.
     Unavailable {
-        /// The nodes that answered, this one included.
+        /// The nodes that responded, this one included.
         heard: Vec<NodeId>,
-        /// The number of answers needed.
+        /// The number of responses needed.
         needed: usize,
     },
     /// The value was sent with this timestamp, but too few nodes confirmed it in time.
@@ -44,17 +44,16 @@ pub enum Failure {
         /// The number of confirmations needed.
         needed: usize,
     },
-    /// This node has reached its limit on registers, or the register's counter is exhausted; nothing was written.
+    /// This node has reached its limit on registers, or the register's timestamps are exhausted; nothing was written.
     Full,
     /// This node's disk is full; nothing was written.
     NoRoom,
     /// The node was restarted during the call.
     Restarted,
-    /// The node is no acceptor, and is not about to become one; nothing was written.
+    /// The node is not an acceptor, and is not about to become one; nothing was written.
     NoMember,
 }
 
-/// What a client wants.
 #[derive(Debug, Clone, Hash)]
 pub(super) enum Operation {
     Read,
@@ -64,7 +63,7 @@ pub(super) enum Operation {
 /// The phase of a call.
 #[derive(Debug, Clone, Hash)]
 pub(super) enum Phase {
-    /// Collects the copies of the nodes that have answered.
+    /// Collects the copies of the nodes that have responded.
     Querying(BTreeMap<NodeId, Option<Timestamped>>),
     /// Collects the nodes that have this value.
     Storing(Timestamped, BTreeSet<NodeId>),
@@ -83,7 +82,7 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// What is known about the call at its deadline.
+    /// The failure to report at the call's deadline.
     pub(super) fn failure(self) -> Failure {
         match (self.phase, self.operation) {
             (Phase::Querying(heard), _) => {

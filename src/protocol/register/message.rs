@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::state::{Timestamp, Timestamped};
 use crate::wire::alone;
 
-/// The messages of the register; the table in [`super`] lists their senders and occasions. `call` is the asking node's
-/// number for its client's call; an answer counts only for that call.
+/// The messages of the register; the table in [`super`] lists their senders and occasions. `call` is the coordinator's
+/// number for its client's call; a response counts only for that call.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
@@ -22,10 +22,10 @@ pub enum Message {
     Stored(Stored),
 }
 
-/// Asks for the receiver's copy.
+/// Requests the receiver's copy.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Query {
-    /// The asking node's number for the call.
+    /// The coordinator's number for the call.
     pub call: u64,
     /// The register.
     pub name: Arc<str>,
@@ -34,17 +34,17 @@ pub struct Query {
 /// The sender's copy.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Answer {
-    /// The asking node's number for the call.
+    /// The coordinator's number for the call.
     pub call: u64,
     /// `None` if the register was never written.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub held: Option<Timestamped>,
 }
 
-/// Tells the receiver to store a value, unless its own has a higher timestamp.
+/// Instructs the receiver to store a value, unless its own has a higher timestamp.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Store {
-    /// The asking node's number for the call.
+    /// The coordinator's number for the call.
     pub call: u64,
     /// The register.
     pub name: Arc<str>,
@@ -55,7 +55,7 @@ pub struct Store {
 /// Confirms that the sender has this value, or one with a higher timestamp.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Stored {
-    /// The asking node's number for the call.
+    /// The coordinator's number for the call.
     pub call: u64,
     /// The timestamp of the value.
     pub timestamp: Timestamp,

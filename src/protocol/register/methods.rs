@@ -28,10 +28,10 @@ impl Callable for Register {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct RegisterOptions {
-    /// How long to try.
+    /// The request's deadline, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
-    /// Whether the value in the answer may hold `<i8>`.
+    /// Whether the value in the response may contain `<i8>`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub i8: Option<bool>,
 }
@@ -54,10 +54,10 @@ method! {
 pub struct ReadAnswer {
     /// Whether it was ever written.
     pub found: bool,
-    /// What was read.
+    /// The value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value: Option<Value>,
-    /// When that was written, in the register's own order.
+    /// The value's logical timestamp.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timestamp: Option<Timestamp>,
 }
@@ -84,7 +84,7 @@ method! {
 /// The result of `register.write`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Written {
-    /// When it was written, in the register's own order.
+    /// The value's logical timestamp.
     pub timestamp: Timestamp,
 }
 
@@ -121,16 +121,16 @@ fn ask<A: 'static>(
     Ok(Plan::ask(ask, deadline_ticks, then))
 }
 
-/// How many nodes the reads and the writes of this node ask; with two numbers, sets that until the node is started again. In
-/// service both are at least a majority; a lab's node takes any. Returns read, write, nodes and intersect (boolean: no read
-/// misses a write, if all nodes have these sizes).
+/// Returns this node's read and write quorum sizes; given two numbers, sets them until the node restarts. In production
+/// both must be at least a majority; a lab node accepts any size. Returns read, write, nodes and intersect (boolean: no
+/// read misses a write, if all nodes use these sizes).
 #[derive(Debug)]
 #[doc(hidden)]
 pub struct SetQuorum {
     sizes: Option<(u32, u32)>,
 }
 
-/// By hand, since both parameters may be missing, but not one of them.
+/// Implemented by hand, because the parameters may only be omitted together.
 impl Definition for SetQuorum {
     const NAME: &'static str = "register.quorum";
     const HELP: &'static str = "Returns this node's read and write quorum sizes; given two numbers, sets them until \
@@ -157,13 +157,13 @@ impl Definition for SetQuorum {
 /// The result of `register.quorum`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quorum {
-    /// How many nodes a read asks.
+    /// The read quorum size.
     pub read: u64,
-    /// How many nodes a write asks.
+    /// The write quorum size.
     pub write: u64,
-    /// How many nodes there are.
+    /// The number of acceptors.
     pub nodes: u64,
-    /// Whether every read meets every write, and every write every write.
+    /// Whether every write quorum intersects every read quorum and every other write quorum.
     pub intersect: bool,
 }
 

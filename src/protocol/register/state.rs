@@ -11,12 +11,12 @@ use crate::registry::state::{Field, Persistent, Table, Writer};
 use crate::types::{NodeId, Value};
 use crate::wire::as_numbered;
 
-/// Orders the values of a register: by counter, then by the node that wrote. Formatted as `3.8000`.
+/// Orders the values of a register: by `counter`, then by writer. Formatted as `3.8000`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp {
     /// One above the highest that the writer found.
     pub counter: u64,
-    /// The node that took the client's call.
+    /// The node that coordinated the write.
     pub node: NodeId,
 }
 

@@ -6,11 +6,11 @@ use super::TransactionId;
 use super::state::DurableState;
 use crate::types::NodeId;
 
-/// Looks at what the disks of all nodes hold at one moment. `known` keeps how transactions ended, between two looks.
+/// Checks the durable state of all nodes at one instant. `known` accumulates the outcomes across calls.
 ///
 /// # Errors
-/// A transaction was committed at one node and aborted at another, now or earlier; an account is below 0; or the sum of
-/// all money is not what the accounts were opened with, where what is committed elsewhere counts as moved.
+/// A transaction was committed at one node and aborted at another, now or earlier; a balance is negative; or the total
+/// differs from the sum of the opening balances, counting changes that are committed elsewhere as applied.
 pub fn check(nodes: &BTreeMap<NodeId, DurableState>, known: &mut BTreeMap<TransactionId, bool>) -> Result<(), String> {
     for (&node, durable) in nodes {
         let ended = durable.ended.iter().flat_map(|(&coordinator, ended)| {

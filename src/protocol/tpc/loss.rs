@@ -14,7 +14,7 @@ use crate::registry::Registered;
 use crate::registry::state::{Change, Rows};
 use crate::types::NodeId;
 
-/// The size of each incarnation's range of transaction counters.
+/// The size of each incarnation's range of transaction numbers.
 const COUNTERS_PER_INCARNATION: u64 = 1 << 40;
 
 /// The result of `tpc.lost`.
@@ -81,8 +81,8 @@ impl Tpc {
         }
     }
 
-    /// After a forced recovery, a node may join with lower counters than its predecessor with the same ID used. A full
-    /// window of ended transactions would make each of its Prepares look late.
+    /// After a forced recovery, a node may join with lower transaction numbers than its predecessor with the same ID
+    /// used. A full window of ended transactions would make each of its Prepares look late.
     pub(super) fn on_member_added(&mut self, node: NodeId, out: &mut Out) {
         let full = self.durable.ended.get(&node).filter(|ended| node != self.id && ended.len() >= KEPT);
         if full.and_then(BTreeMap::first_key_value).is_some_and(|(&oldest, _)| oldest > COUNTERS_PER_INCARNATION) {
@@ -142,7 +142,7 @@ impl Tpc {
     }
 }
 
-/// The counters issued from this state are above the result.
+/// The transaction numbers issued from this state are above the result.
 ///
 /// The incarnation's count selects a range. Counts can repeat after a forced recovery, so its random bits select an offset
 /// in the lower half of that range. Release 0.2.0 used no offset, which shows in a reservation below it.

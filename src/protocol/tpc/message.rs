@@ -8,19 +8,19 @@ use serde::{Deserialize, Serialize};
 use crate::types::NodeId;
 use crate::wire::as_numbered;
 
-/// Names a transaction for ever: the node that coordinates it, and that node's number for it. Shown `3.8000`.
+/// A transaction's permanent ID: its coordinator and that node's sequence number. Formatted as `3.8000`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TransactionId {
-    /// The node that its client called.
+    /// The node that the client called.
     pub coordinator: NodeId,
-    /// Never given twice by that node. Counters begin at 1.
+    /// The sequence number, from 1; the coordinator never reuses it.
     pub counter: u64,
 }
 
 as_numbered!(TransactionId { counter, coordinator }, "a transaction ID: expected counter.node, such as 3.8000");
 
-/// The table in [`super`] says who sends what, when, and to whom. `changes` has what is added to each account of the
-/// participant; what is taken is negative. A vote without a refusal is one for the transaction.
+/// The messages of two-phase commit; the table in [`super`] lists their senders, receivers and occasions. `changes` has
+/// the participant's balance changes by account; debits are negative. A vote without a refusal means yes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
@@ -42,7 +42,7 @@ pub enum Message {
     Inquire { id: TransactionId },
 }
 
-/// Why a participant votes against a transaction: what is the matter with one of its accounts.
+/// The reason for a no vote: a problem with one of the participant's accounts.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 #[error("account {account} {reason}")]
 #[allow(missing_docs, reason = "the error messages document them")]
@@ -51,7 +51,7 @@ pub struct Refusal {
     pub reason: Reason,
 }
 
-/// What is the matter with an account.
+/// Why an account cannot be changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "lowercase")]
 #[allow(missing_docs, reason = "the error messages document them")]

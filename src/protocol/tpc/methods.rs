@@ -52,7 +52,7 @@ method! {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TransferOptions {
-    /// How long to try.
+    /// The request's deadline, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
 }
@@ -132,7 +132,7 @@ impl Method for Resolve {
     }
 }
 
-/// Methods that only look at what a node knows.
+/// Implements read-only methods on local state.
 macro_rules! looks {
     ($($Method:ident -> $Answer:ty: $look:expr;)+) => {$(
         impl Method for $Method {

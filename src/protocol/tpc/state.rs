@@ -12,43 +12,43 @@ use super::TransactionId;
 use crate::registry::state::{Change, Rows};
 use crate::types::NodeId;
 
-/// A node remembers this many ended transactions per coordinator, to recognise late messages and to answer clients.
+/// The number of ended transactions retained per coordinator, to recognise late messages and to report outcomes.
 pub(super) const KEPT: usize = 1000;
 
-/// What a step makes durable, all of it or nothing.
+/// An atomic change to the durable state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[allow(missing_docs, reason = "the variants document their fields")]
 pub enum Record {
     /// An account was opened with this balance.
     Opened { account: Arc<str>, balance: i64 },
-    /// Participant: this node votes for a transaction that changes these accounts. They are locked.
+    /// Participant: this node votes yes on a transaction, and locks these accounts.
     Prepared { id: TransactionId, changes: BTreeMap<Arc<str>, i64> },
-    /// Participant: this node knows the decision, and has made the changes or dropped them.
+    /// Participant: this node knows the decision, and has applied or discarded the changes.
     Ended { id: TransactionId, commits: bool },
-    /// Coordinator: counters up to this one may have been given.
+    /// Coordinator: sequence numbers up to this one may have been issued.
     Reserved { counter: u64 },
-    /// Coordinator: a transaction commits, and these are to be told. There is no record of one that aborts.
+    /// Coordinator: a transaction commits, and these participants must be notified. Aborts have no record.
     Committed { id: TransactionId, participants: BTreeSet<NodeId> },
     /// Coordinator: a participant has committed too.
     Acknowledged { id: TransactionId, by: NodeId },
 }
 
-/// All of it.
+/// A node's durable state in two-phase commit.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct DurableState {
-    /// What each account of this node holds.
+    /// The balance of each account on this node.
     pub accounts: BTreeMap<Arc<str>, i64>,
     /// The sum of all balances with which accounts were opened.
     pub opened: i64,
-    /// Participant: the transactions that this node has voted for without knowing the decision, and their changes here.
+    /// Participant: the transactions in doubt, with their local changes.
     pub prepared: BTreeMap<TransactionId, BTreeMap<Arc<str>, i64>>,
     /// Coordinator: the committed transactions, each with the participants that have not acknowledged it.
     pub committed: BTreeMap<TransactionId, BTreeSet<NodeId>>,
-    /// By coordinator and counter: the ended transactions, and whether each was committed.
+    /// By coordinator and sequence number: the ended transactions, and whether each was committed.
     pub ended: BTreeMap<NodeId, BTreeMap<u64, bool>>,
-    /// Coordinator: counters up to this one may have been given.
+    /// Coordinator: sequence numbers up to this one may have been issued.
     pub reserved: u64,
-    /// The node's incarnation when it began this memory.
+    /// The node's incarnation when it created this state.
     pub incarnation: u64,
 }
 
@@ -58,7 +58,7 @@ struct Writer(BTreeMap<Arc<str>, Option<Arc<str>>>);
 
 impl Writer {
     fn put(&mut self, key: impl Into<Arc<str>>, value: &impl Serialize) {
-        // Numbers, flags, and maps with texts as keys: all of it is JSON.
+        // Numbers, booleans and maps with string keys always serialise.
         let text = serde_json::to_string(value).unwrap_or_default();
         self.0.insert(key.into(), Some(text.into()));
     }
@@ -69,7 +69,7 @@ impl Writer {
 }
 
 impl DurableState {
-    /// What the rows come to; `None` if one of them is not a row of this protocol.
+    /// Decodes the state from its rows; `None` if one of them is invalid.
     #[must_use]
     pub fn of(rows: &Rows) -> Option<Self> {
         fn read<'a, T: Deserialize<'a>>(text: &'a str) -> Option<T> {
@@ -96,7 +96,7 @@ impl DurableState {
         Some(durable)
     }
 
-    /// Takes one record more, and returns the rows to save.
+    /// Applies a record, and returns the rows to save.
     pub fn apply(&mut self, record: &Record) -> Change {
         let mut rows = Writer::default();
         rows.put("incarnation", &self.incarnation);
@@ -165,7 +165,7 @@ impl DurableState {
         }
     }
 
-    /// Whether a transaction has ended here, or may have: what is older than all that is remembered may.
+    /// Whether a transaction may have ended here: it is recorded as ended, or is older than a full window of records.
     #[must_use]
     pub fn has_ended(&self, id: TransactionId) -> bool {
         self.ended.get(&id.coordinator).is_some_and(|ended| {

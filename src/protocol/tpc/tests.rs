@@ -167,7 +167,7 @@ fn what_cannot_be_is_refused() {
     assert!(cluster.in_flight.is_empty() && cluster.nodes[&one].memory().prepared.is_empty());
 }
 
-/// Damage elsewhere begins a new incarnation too, and leaves the accounts as they are.
+/// Corruption elsewhere also begins a new incarnation, but leaves the accounts intact.
 #[test]
 fn only_the_loss_of_everything_puts_the_accounts_in_doubt() {
     let mut cluster = TpcCluster::of(1);

@@ -20,13 +20,13 @@ impl Message {
     }
 }
 
-/// `A -20, B +20`
+/// Formats changes as `A -20, B +20`.
 pub(super) fn listed(changes: &BTreeMap<Arc<str>, i64>) -> String {
     let each: Vec<String> = changes.iter().map(|(account, change)| format!("{account} {change:+}")).collect();
     each.join(", ")
 }
 
-/// `8000, 8001`
+/// Formats nodes as `8000, 8001`.
 pub(super) fn nodes(nodes: &[NodeId]) -> String {
     let each: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     each.join(", ")

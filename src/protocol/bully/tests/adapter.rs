@@ -1,7 +1,7 @@
-//! A cluster of real [`Bully`]s, each with a stub in place of the log.
+//! A cluster of real [`Bully`]s, each with a stub instead of the log.
 //!
 //! The stub promises epochs like an acceptor: durably, and never a lower one. So a winner becomes coordinator in the same
-//! way as with the real log. It stores no entries; the commit index on its disk stands for their number.
+//! way as with the real log. It stores no entries; the commit index on its disk represents the log length.
 //!
 //! After every step the cluster checks the invariants of [`Bully`], that a majority promised an epoch before any node
 //! coordinates in it, and that epochs grow.

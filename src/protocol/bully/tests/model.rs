@@ -3,15 +3,15 @@
 //!
 //! To keep the number of states finite, some messages are left out. Of the log only Prepare, Promise, Reject, and the
 //! entries that a winner fetches before it begins are delivered; a coordinator's Accepts are always lost, so only the
-//! coordinator has its first entry. The services get no commands. Only heartbeats that ask or answer are delivered, not
-//! those that a timer or a change causes.
+//! coordinator has its first entry. The services get no commands. Only heartbeat requests and responses are delivered,
+//! not the heartbeats that a timer or a change causes.
 //!
-//! A node becomes a candidate only once in each of its lives; with repeated heartbeats it could do so forever.
+//! A node becomes a candidate only once per incarnation; with repeated heartbeats it could do so forever.
 //!
-//! **Time.** Each node has a clock of its own. It jumps by a *moment* (60 ms, long enough for an answer) or by a
-//! *while* (230 ms, after which silent nodes, a Coordinator message and an epoch count as overdue), at any point and as
-//! often as the test allows. A jump runs all its ticks, with no message in between. Since messages can be delayed at
-//! will and the clocks are independent, this covers every order in which timers can fire.
+//! **Time.** Each node has its own clock. It jumps by `ANSWER_TIMEOUT` (60 ms) or by `LONG_TIMEOUT` (230 ms, after
+//! which silent nodes, a Coordinator message and an epoch are overdue), at any point and as often as the test allows. A
+//! jump runs all its ticks, with no message in between. Since messages can be delayed at will and the clocks are
+//! independent, this covers every order in which timers can fire.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::hash::{Hash, Hasher};
@@ -30,9 +30,9 @@ use crate::testing::explore::{self, ExternalInput, Messages, State as World3, Su
 use crate::testing::node;
 use crate::{Effect, Event, Message as HostMessage};
 
-/// A moment, in ticks: the time a candidate waits for answers.
+/// How long a candidate waits for responses, in ticks.
 const MOMENT: u64 = 6;
-/// A while: the time of every other timeout.
+/// Every other timeout, in ticks.
 const WHILE: u64 = MIN_SILENCE_TICKS;
 
 /// The inputs from outside.
@@ -46,13 +46,13 @@ pub(crate) enum Input {
     Disconnected(NodeId),
 }
 
-/// The election and log of one node, with what the test has observed in this life.
+/// The election and log of one node, with the test's observations in this incarnation.
 #[derive(Debug, Clone)]
 pub(crate) struct Elector {
     strong: Strong,
-    /// The highest epoch that this node had promised when its life began, or has asked for since.
+    /// The highest epoch that this node had promised at its start, or has requested since.
     floor: Option<Ballot>,
-    /// The last epoch that it asked for.
+    /// The last epoch that it requested.
     asked: Option<Ballot>,
     /// The number of its last election, and how often it was a candidate.
     number: u64,
@@ -104,7 +104,7 @@ impl Elector {
         }
     }
 
-    /// Takes a step and drops heartbeats that neither ask nor answer.
+    /// Takes a step, and drops heartbeats that are neither requests nor responses.
     fn step_quietly(&mut self, out: &mut Out, input: impl FnOnce(&mut Strong, &mut Out)) {
         let mut own = Out::default();
         self.step(&mut own, input);
@@ -148,12 +148,12 @@ impl Elector {
     }
 }
 
-/// Whether this is a heartbeat that neither asks nor answers. An answer goes to one node, the others go to all.
+/// Whether this is a heartbeat that requests no response: a response if it goes to one node, otherwise a broadcast.
 fn is_statement(effect: &Effect) -> bool {
     matches!(effect, Effect::Send { message: HostMessage::Bully(Message::Heartbeat(beat)), .. } if !beat.asks)
 }
 
-/// The heartbeat of a node that has just started and hears all others.
+/// The heartbeat of a node that has just started and receives from all others.
 fn greeting(from: NodeId) -> HostMessage {
     HostMessage::Bully(Message::Heartbeat(Heartbeat {
         rank: Rank { epoch: None, counter: 0, id: from },
@@ -167,16 +167,16 @@ fn greeting(from: NodeId) -> HostMessage {
     }))
 }
 
-/// What the messages of a network show together.
+/// A summary of all messages in the network.
 #[derive(Debug, Default)]
 pub(crate) struct Shown {
     /// The announced epochs.
     announced: BTreeSet<Ballot>,
-    /// Whether an epoch was announced by another node than its own.
+    /// Whether a node announced an epoch that it does not own.
     is_usurped: bool,
     /// The nodes that promised each epoch with a vote.
     promised: BTreeMap<Ballot, BTreeSet<NodeId>>,
-    /// The highest epoch that each node has asked for, promised or announced.
+    /// The highest epoch that each node has requested, promised or announced.
     highest: BTreeMap<NodeId, Ballot>,
 }
 
@@ -381,17 +381,17 @@ const SUSPICION_ENDS: Named = ("who suspects its coordinator is told that it liv
     })
 });
 
-/// Three nodes that have just started and hear each other. After one more heartbeat a node knows that all are eligible.
+/// A node that has just started and is connected to both others. One more heartbeat shows it that all are eligible.
 fn met(id: NodeId) -> (Elector, Durable) {
     let mut elector = Elector::start(id, Durable::default());
-    // The first heartbeat is answered by a question; only the second counts.
+    // The first heartbeat triggers a poll; only a heartbeat after the poll counts.
     for from in [8000, 8001, 8002].map(node).into_iter().filter(|&other| other != id) {
         elector.on_message(from, &Arc::default(), greeting(from), &mut Out::default());
     }
     (elector, Durable::default())
 }
 
-/// The node from which [`met`] still needs a heartbeat.
+/// The node from which [`connected`] still needs a heartbeat.
 fn first_other(id: u32) -> NodeId {
     node(if id == 8000 { 8001 } else { 8000 })
 }
@@ -451,14 +451,14 @@ fn three(first: fn(NodeId) -> (Elector, Durable), inputs: &[(u32, Input, u8)]) -
     world
 }
 
-/// The same, and the coordinator may crash once.
+/// Lets the coordinator crash once.
 fn mortal(mut world: World<Elector>) -> World<Elector> {
     world.mortals.push(highest());
     world.crashes = 1;
     world
 }
 
-/// The same, but only the first candidate takes part.
+/// Limits the exploration to one candidacy.
 fn one_candidate(mut world: World<Elector>) -> World<Elector> {
     world.within = |state| state.nodes.iter().map(|node| node.subject.stood).sum::<u8>() <= 1;
     world
@@ -469,7 +469,7 @@ fn beginning() -> World<Elector> {
     three(met, &[8000, 8001, 8002].map(|id| (id, Input::Greeting(first_other(id)), 1)))
 }
 
-/// One node knows that all are eligible, and its clock advances, so it does not wait for late answers.
+/// One node knows that all are eligible, and its clock advances, so it does not wait for late responses.
 fn slow_beginning() -> World<Elector> {
     three(met, &[(8001, Input::Greeting(first_other(8001)), 1), (8001, Input::Elapse(MOMENT), 1)])
 }
@@ -484,7 +484,7 @@ fn dead() -> World<Elector> {
     one_candidate(mortal(three(settled, &[(8001, Input::Disconnected(highest()), 1)])))
 }
 
-/// The coordinator hears nothing for a while, twice.
+/// The coordinator receives nothing for up to two long timeouts.
 fn cut_off() -> World<Elector> {
     one_candidate(three(settled, &[(8002, Input::Elapse(WHILE), 2)]))
 }

@@ -1,4 +1,4 @@
-//! Nodes whose logs contain different members: which of them hear each other.
+//! Elections among nodes whose logs have different memberships.
 
 use rand::SeedableRng;
 
@@ -77,7 +77,7 @@ pub(crate) fn a_newcomer_that_does_not_know_yet_makes_a_majority() {
     assert_eq!(cluster.winners(), [2]);
 }
 
-/// The same, with a new node that knows no other member than the crashed one.
+/// Node 1 added node 3 and crashed; node 3 knows no other member.
 #[test]
 pub(crate) fn a_newcomer_answers_a_member_of_whom_it_has_not_heard() {
     let mut cluster = with_logs(&[(2, &[1, 2, 3], 2), (3, &[1], 0)]);
@@ -105,7 +105,7 @@ pub(crate) fn a_member_hears_a_newer_one_of_which_it_does_not_know() {
     assert_eq!(follower.coordinator(), Some((node(3), epoch(2, 3))));
 }
 
-/// Node 3 was removed and does not know it: its log is older, and no node with a newer log hears it.
+/// Node 3 was removed and does not know it: its log is older, so the nodes with newer logs ignore it.
 #[test]
 pub(crate) fn a_removed_node_is_not_heard() {
     let mut cluster = with_logs(&[(1, &[1, 2], 2), (2, &[1, 2], 2), (3, &[1, 2, 3], 1)]);
@@ -116,7 +116,7 @@ pub(crate) fn a_removed_node_is_not_heard() {
     assert!(winners.contains(&2) && !winners.contains(&3), "{winners:?}");
 }
 
-/// Two nodes, each of which considers only the other one a member, do not answer each other's answers.
+/// Two nodes, each of which considers only the other one a member, do not respond to each other's responses.
 #[test]
 pub(crate) fn nobody_answers_answers() {
     let mut cluster = with_logs(&[(1, &[2, 3], 2), (2, &[1, 3], 1), (3, &[1, 2, 3], 3)]);

@@ -28,7 +28,7 @@ fn agreed(cluster: &BullyCluster, core: &[NodeId]) -> Option<Ballot> {
     if epochs.len() == 1 { epochs.into_iter().next().flatten() } else { None }
 }
 
-/// `fault` runs before every tick. If it makes a coordinator outside the core leave, that one does not count.
+/// Asserts that the core elects one coordinator and keeps it. `fault` runs before every tick.
 fn stable_coordinator(cluster: &mut BullyCluster, core: &[NodeId], fault: impl FnMut(&mut BullyCluster)) -> Ballot {
     settles(cluster, core, false, fault)
 }
@@ -69,7 +69,7 @@ fn running(count: u32, seed: u64) -> BullyCluster {
     cluster
 }
 
-/// A network of this shape, from the start, and again after it was complete.
+/// Checks a topology twice: in effect from the start, and imposed on a fully connected cluster.
 fn shape(count: u32, links: &[(u32, u32)], core: &[u32]) {
     for seed in 0..SEEDS {
         for whole_first in [false, true] {
@@ -191,8 +191,7 @@ fn bridge() {
 fn chain() {
     shape(3, &[(0, 1), (1, 2)], &[0, 1, 2]);
     shape(3, &[(1, 2), (2, 0)], &[0, 1, 2]);
-    // The ends of the longer chain hear no majority; they follow their neighbour's coordinator if the neighbour hears
-    // it.
+    // The ends of the longer chain reach no majority; they follow the coordinator that their neighbour vouches for.
     shape(5, &[(0, 1), (1, 2), (2, 3), (3, 4)], &[1, 2, 3]);
 }
 
@@ -261,8 +260,8 @@ fn an_election_is_short_and_cheap() {
     }
 }
 
-/// All nodes are told to start an election at once: each stands for its own, and at most twice more because of the
-/// others.
+/// All nodes are forced to start an election at once: each is a candidate once, and at most twice more in reaction to
+/// the others.
 #[test]
 #[ignore = "slow"]
 pub(crate) fn elections_by_hand_do_not_set_each_other_off() {

@@ -133,7 +133,7 @@ impl Interpreter for BullyCluster {
 }
 
 /// cluster nodes=5 [seed=1] [delay=0] [preempt=true] [heartbeats=true] [up=false] [settled=true]: with the highest id
-/// as long-standing coordinator, [textbook=true]: and then switched to that mode
+/// as established coordinator, [textbook=true]: and then switched to that mode
 fn cluster(args: &mut Args<'_>) -> Fallible<BullyCluster> {
     let options = Options { preempt: key(args, "preempt")?.unwrap_or(false), ..Options::default() };
     let mut cluster = BullyCluster::of(key(args, "nodes")?.unwrap_or(5), options, key(args, "seed")?.unwrap_or(1));

@@ -83,7 +83,7 @@ proptest! {
     }
 }
 
-/// Disturbs a cluster at random: `kind` selects the disturbance, `at` the node, and `what` the rest.
+/// Applies a random fault or operation: `kind` selects the action, `at` the node, and `what` its argument.
 fn disturb(world: &mut BoardCluster, deleted: &mut BTreeSet<Stamp>, (kind, at, what): (u8, u8, u8)) {
     let ids = world.ids();
     let (at, other) = (ids[usize::from(at) % ids.len()], ids[usize::from(what) % ids.len()]);
@@ -127,8 +127,8 @@ fn settles(world: &mut BoardCluster, deleted: &BTreeSet<Stamp>) -> Result<(), Te
             world.start(id);
         }
     }
-    // Each node asks each other one within four intervals. This takes two rounds, and a third for the tombstones, with
-    // long intervals at the end.
+    // Each node polls every peer within four intervals. Convergence takes two rounds, and tombstone collection a third,
+    // with idle intervals at the end.
     world.run(1500);
     let first = world.board(ids[0]).status();
     let versions: VectorClock = first.versions.clone();

@@ -12,7 +12,7 @@ fn three_nodes() -> (BoardCluster, [NodeId; 3]) {
     (world, ids)
 }
 
-/// Long enough for each node to ask every other one several times.
+/// Long enough for several anti-entropy rounds between all pairs.
 fn wait(world: &mut BoardCluster) {
     world.run(3000);
 }
@@ -23,8 +23,8 @@ fn boards(world: &BoardCluster) -> Vec<Vec<String>> {
     world.ids().into_iter().map(|id| texts(id).collect()).collect()
 }
 
-/// The node's next operation has a much higher stamp. Other nodes that covered that stamp considered the earlier
-/// operation received, and never asked for it.
+/// The node's next operation has a much higher stamp. Peers that cover that stamp would consider the earlier operation
+/// received, and never request it.
 #[test]
 fn what_a_node_took_before_it_knew_that_it_had_forgotten_reaches_all() {
     let (mut world, [one, two, three]) = three_nodes();
@@ -40,7 +40,7 @@ fn what_a_node_took_before_it_knew_that_it_had_forgotten_reaches_all() {
     assert_eq!(boards(&world), vec![vec!["before", "after"]; 3]);
 }
 
-/// The node lost the advance of its clock in the crash, and reused its stamps.
+/// A crash must not lose the clock advance, or the node would reuse its stamps.
 #[test]
 fn a_node_that_crashes_after_it_was_told_uses_no_lost_stamp() {
     let (mut world, [one, ..]) = three_nodes();

@@ -10,23 +10,23 @@ use crate::overlay::MAX_HOPS;
 use crate::overlay::ring::{Point, Position};
 use crate::types::NodeId;
 
-/// How many next points an answer names, so that a dead one among them costs no extra step.
+/// The number of closer points per response, so that a failed one costs no extra step.
 const NEARER: usize = 3;
-/// How many nodes outside its tables a node tries to reach the ring.
+/// How many entry nodes a lookup from outside the ring tries, if the node has fewer contacts than this.
 const ENTRANCES: usize = 8;
-/// The most silent nodes named in one question.
+/// The maximum number of suspected nodes listed in a `Find`.
 const MAX_SILENT: usize = 64;
-/// After how many ticks a joining node that must wait asks again.
+/// The delay before a joining node retries its lookup.
 const PAUSE_TICKS: u64 = 20;
 
 /// The purpose of a lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// A client's call, or a key to hand over.
+    /// A client's call, or a key handoff.
     Operation(u64),
     /// Finds a finger.
     Finger { index: usize, exponent: u32 },
-    /// Checks a finger by asking only the node that it points to.
+    /// Checks a finger by querying only the node that it points to.
     Confirm { index: usize, exponent: u32 },
     /// Finds the positions of a joining node.
     Join,
@@ -39,21 +39,21 @@ pub(super) enum Purpose {
 pub(super) struct Lookup {
     pub(super) purpose: Purpose,
     target: Position,
-    /// The node being asked, and the deadline for its answer.
+    /// The queried node, and the deadline for its response.
     asked: Option<(Point, u64)>,
-    /// The nodes that have answered, this node first.
+    /// The nodes that have responded, this node first.
     route: Vec<NodeId>,
-    /// The nodes to ask next, the closest to the target last.
+    /// The nodes to query next, the closest to the target last.
     candidates: Vec<Point>,
-    /// The nodes to ask until one in the ring has answered.
+    /// The entry nodes to try until one in the ring has responded.
     entrances: Vec<NodeId>,
     tried: Vec<NodeId>,
-    /// The distance to the target from the last node that answered.
+    /// The distance to the target from the last node that responded.
     way: Option<u64>,
 }
 
 impl Lookup {
-    /// The deadline for the next answer.
+    /// The deadline for the next response.
     pub(super) const fn until(&self) -> Option<u64> {
         match self.asked {
             Some((_, until)) => Some(until),
@@ -95,7 +95,7 @@ struct Nearest {
 }
 
 impl Nearest {
-    /// Takes the closest of these points, which come in descending order of the ring.
+    /// Keeps the closest of these points, which are in descending ring order.
     fn offer(&mut self, me: NodeId, points: impl Iterator<Item = Point>) {
         for point in points {
             let left = point.at.way_to(self.target);
@@ -140,8 +140,8 @@ impl Chord {
         }
     }
 
-    /// Updates a finger. The node that it points to can tell in one step whether no other node has come in between.
-    /// Only if one has, or if it does not answer, a full lookup follows.
+    /// Refreshes a finger. Its node can confirm in one step that no node has joined in between. A full lookup follows
+    /// only if one has, or if there is no response.
     pub(super) fn fix_finger(&mut self, index: usize, exponent: u32, out: &mut Out) {
         let table = &self.virtuals[index];
         let target = table.start(exponent);
@@ -206,11 +206,11 @@ impl Chord {
         }
     }
 
-    /// The owners, if this node knows them; or the known points closest before them. `silent` are nodes that did not
-    /// answer the asking node; this node may not know that yet.
+    /// The owners, if this node knows them, or else the closest preceding points. `silent` lists the nodes that did not
+    /// respond to the initiator; this node may not have detected their failure yet.
     fn knowledge(&self, target: Position, silent: &[NodeId]) -> Known {
         let count = self.options.successors;
-        // The last of its virtual nodes before the target, and the first one at or behind it.
+        // The last local virtual node before the target, and the first one at or after it.
         let last = self.virtuals.iter().min_by_key(|table| table.at.plus(1).way_to(target));
         let next = self.virtuals.iter().min_by_key(|table| target.way_to(table.at));
         if let Some(table) = next
@@ -220,7 +220,6 @@ impl Chord {
             return Known::Owners(table.own(self.me, count));
         }
         let Some(table) = last else { return Known::Nearer(Vec::new()) };
-        // If all successors are silent for the asking node, that node is cut off, and not this one.
         let is_cut_off = table.successors.iter().all(|point| silent.contains(&point.node));
         let silent = if is_cut_off || mutant!(DhtRoutesToTheDead) { &[] } else { silent };
         let answers = |point: &Point| !silent.contains(&point.node);
@@ -228,7 +227,7 @@ impl Chord {
         if successor.is_none_or(|successor| target.is_within(table.at, successor.at)) {
             return Known::Owners(table.owners(self.me, count, silent));
         }
-        // Closer to the target than any point of its own, so that no node is asked twice.
+        // Closer to the target than any local point, so that no node is queried twice.
         let mut nearest = Nearest { target, way: table.at.way_to(target), points: Vec::with_capacity(NEARER + 1) };
         for table in &self.virtuals {
             let fingers = if mutant!(DhtForgetsFingers) { &[] } else { table.fingers.as_slice() };
@@ -264,7 +263,7 @@ impl Chord {
             return debug!("{} ignores a late lookup response from {from}", self.me);
         };
         if matches!(lookup.purpose, Purpose::Confirm { .. }) {
-            // Another node has come in between.
+            // Another node has joined in between.
             return self.give_up(id, out);
         }
         lookup.route.push(from);
@@ -293,7 +292,7 @@ impl Chord {
         }
     }
 
-    /// The asked node does not answer, or is not part of the ring.
+    /// Tries the next candidate, because the queried node is unresponsive or outside the ring.
     pub(super) fn lookup_goes_on(&mut self, node: NodeId, id: u64, out: &mut Out) {
         if let Some(lookup) = self.lookups.get_mut(&id).filter(|lookup| lookup.waits_for(node)) {
             lookup.asked = None;
@@ -355,7 +354,7 @@ impl Chord {
         }
     }
 
-    /// There is no further node to ask; `is_answered` tells whether any node in the ring was reached.
+    /// Handles a lookup that has run out of candidates; `is_answered` is whether any node in the ring responded.
     fn lost(&mut self, purpose: Purpose, is_answered: bool, out: &mut Out) {
         match purpose {
             Purpose::Operation(id) => self.operation_pauses(id),
@@ -367,10 +366,8 @@ impl Chord {
             Purpose::Join => {
                 let is_ring = (is_answered || !self.known().is_empty()) && !mutant!(DhtEntersUnplaced);
                 let Phase::Joining { pause, defers } = &mut self.phase else { return };
-                // If there is a ring, the way to the position leads only over nodes that do not answer; the ring will
-                // notice them. A node that entered now would take the nodes it happens to know for its neighbours, and
-                // would claim all positions in between. If no node in a ring answered, either no node is up, or all are
-                // still joining like this one; then the one with the lowest id begins the ring.
+                // If no node in a ring responded, either no node is up, or all are still joining; the one with the
+                // lowest ID then creates the ring.
                 if is_ring || std::mem::replace(defers, false) {
                     *pause = self.now + PAUSE_TICKS;
                 } else {
@@ -380,12 +377,12 @@ impl Chord {
         }
     }
 
-    /// A joining node has found the successors of one of its virtual nodes.
+    /// Records the successors that a joining node has found for one of its virtual nodes.
     fn on_successors_found(&mut self, owners: Vec<Point>, out: &mut Out) {
         let Phase::Joining { pause, .. } = &mut self.phase else { return };
         let Some(index) = self.virtuals.iter().position(|table| table.successors.is_empty()) else { return };
         if owners.is_empty() {
-            // Only silent nodes, or this node's own former positions.
+            // The result had only suspected nodes, or this node's own former positions.
             *pause = self.now + PAUSE_TICKS;
             return;
         }
@@ -401,9 +398,9 @@ impl Chord {
         }
     }
 
-    /// Handles the view of the ring from outside. If there is a point between a virtual node and its successor, it
-    /// becomes the new successor. If the ring does not know the virtual node, the node reports its position to the one
-    /// behind, which then has a new predecessor and informs the previous one.
+    /// Handles the result of a ring check from outside. A point between the virtual node and its successor becomes the
+    /// new successor. If the ring omits the virtual node, the node announces its position to the next point, which then
+    /// has a new predecessor and notifies the previous one.
     fn found_outside(&mut self, index: usize, owners: Vec<Point>, out: &mut Out) {
         if mutant!(DhtRingsStayApart) || self.phase != Phase::Joined {
             return;

@@ -54,7 +54,7 @@ pub enum Message {
         #[serde(skip_serializing_if = "Option::is_none")]
         version: Option<Version>,
         room: bool,
-        /// Whether the sender may have forgotten the key.
+        /// Whether the sender may have lost the key.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         unsure: bool,
     },

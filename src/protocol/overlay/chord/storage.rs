@@ -12,30 +12,30 @@ use crate::overlay::ring::{Point, Position};
 use crate::overlay::{Answer, Call, Failure, Item, Key, Namespace, Record, Stamp, Version, done};
 use crate::types::{NodeId, RequestId};
 
-/// After how many ticks a call is repeated that found no way to the owners.
+/// The delay before an operation that did not reach the owners is retried.
 const RETRY_TICKS: u64 = 20;
-/// After how many ticks a node gives up handing over a key; it starts again later.
+/// The deadline for one attempt to hand off a key.
 const HAND_OVER_TICKS: u64 = 500;
 
-/// How long a node counts as a holder of copies after an owner's last message, in ticks.
+/// How long a node counts as a replica after an owner's last message.
 pub(super) const LEASE_TICKS: u64 = 3 * COMPARE_ROUNDS * PERIOD_TICKS;
 
-/// The most keys named in one answer; the others follow once these are equal.
+/// The maximum number of keys per `Holding`; the others follow once these are equal.
 const MAX_HAVE: usize = 512;
 
-/// The most copies in one message.
+/// The maximum number of copies per message.
 const MAX_ITEMS: usize = 64;
 
-/// The most bytes of values in one message, unless a single one is larger.
+/// The maximum size of the values in one message, unless a single one is larger.
 const MAX_BATCH_BYTES: usize = 256 << 10;
 
 /// How many incomplete comparisons may continue at once in a round.
 pub(super) const FOLLOW_UPS: usize = 64;
 
-/// The most arcs remembered for which others expect copies on this node.
+/// The maximum number of arcs that this node tracks as a replica.
 const MAX_LEASES: usize = 4096;
 
-/// How many keys are handed over at the same time.
+/// The maximum number of concurrent key handoffs.
 const HAND_OVERS: usize = 32;
 
 /// An operation on a key.
@@ -48,7 +48,7 @@ pub(super) struct Operation {
     messages: usize,
     /// Whether a new version was sent.
     written: bool,
-    /// The last problem.
+    /// The reason to report at the deadline.
     trouble: &'static str,
 }
 
@@ -64,13 +64,13 @@ enum State {
     Pausing(u64),
     /// Looks up the owners.
     Looking,
-    /// Asks the owners for their versions.
+    /// Reads the owners' versions.
     Asking { owners: Vec<NodeId>, held: BTreeMap<NodeId, Option<Version>>, room: bool, sure: bool, until: u64 },
     /// Sends a version to the owners.
     Writing { owners: BTreeSet<NodeId>, copies: usize, until: u64 },
 }
 
-/// An owner's word that this node holds copies up to the end of an arc.
+/// An owner's time-limited assignment of an arc to this replica.
 #[derive(Debug, Clone)]
 pub(super) struct Lease {
     behind: Position,
@@ -85,7 +85,7 @@ impl Operation {
         }
     }
 
-    /// The key, if the operation hands it over.
+    /// The key, if the operation is a handoff.
     pub(super) fn handed_over(&self) -> Option<&Key> {
         match &self.aim {
             Aim::HandOver { item } => Some(&item.key),
@@ -132,7 +132,7 @@ impl Chord {
 
     fn start(&mut self, id: u64, target: Position, out: &mut Out) {
         if matches!(self.phase, Phase::Joining { .. }) {
-            // The node could only ask others that are joining too. It will soon be part of the ring.
+            // The node could only query others that are joining too. It will soon be part of the ring.
             return self.operation_pauses(id);
         }
         self.look_up(target, Purpose::Operation(id), out);
@@ -157,7 +157,7 @@ impl Chord {
         }
     }
 
-    /// The lookup has found the owners.
+    /// Continues an operation after its lookup has found the owners.
     pub(super) fn operation_goes_on(&mut self, id: u64, owners: Vec<Point>, mut route: Vec<NodeId>, out: &mut Out) {
         let copies = if mutant!(DhtTwoCopies) { self.options.replicas - 1 } else { self.options.replicas };
         let owners: Vec<NodeId> = owners.into_iter().take(copies).map(|owner| owner.node).collect();
@@ -208,7 +208,7 @@ impl Chord {
         out.send(from, Message::Held { id, version, room, unsure });
     }
 
-    /// An owner reports its version, whether it has room for one, and whether it can be sure.
+    /// Records an owner's version, whether it has capacity, and whether its state is complete.
     pub(super) fn on_held(
         &mut self,
         from: NodeId,
@@ -243,7 +243,7 @@ impl Chord {
         self.answered(id, &owners, newest, &stale, room, out);
     }
 
-    /// All owners have reported their versions.
+    /// Continues an operation after all owners have reported their versions.
     fn answered(
         &mut self,
         id: u64,
@@ -324,7 +324,7 @@ impl Chord {
         }
     }
 
-    /// A node does not answer, or is no owner: the operations that wait for it start again with the present owners.
+    /// Retries the operations that wait for an unresponsive node or former owner, with the current owners.
     pub(super) fn operation_misses(&mut self, node: NodeId, id: Option<u64>) {
         let now = self.now;
         let concerned = self.operations.iter_mut().filter(|(own, _)| id.is_none_or(|id| id == **own));
@@ -363,7 +363,6 @@ impl Chord {
         let again: Vec<u64> = self.operations.iter().filter(|(_, op)| due(op)).map(|(&id, _)| id).collect();
         for id in again {
             let Some(mut operation) = self.operations.remove(&id) else { continue };
-            // With a new number, so that late answers to the last attempt do not count.
             let id = if mutant!(DhtLateAnswersCount) { id } else { self.new_id() };
             operation.state = State::Looking;
             let target = operation.key().position();
@@ -445,7 +444,7 @@ impl Chord {
             want.truncate(MAX_ITEMS);
             out.send(from, Message::Want { positions: want });
         }
-        // The rest follows. The limit ensures an end even if the other node takes nothing.
+        // Continues with the remaining keys. The budget ensures termination even if the peer stores nothing.
         if more && self.follow_ups > 0 {
             self.follow_ups -= 1;
             let is_of = |table: &super::VirtualNode| {
@@ -489,7 +488,7 @@ impl Chord {
         }
     }
 
-    /// Stores a version if it is newer than the present one; returns whether it, or a newer one, is now stored.
+    /// Stores a version if it is newer than the stored one; returns whether it, or a newer one, is now stored.
     fn keep(&mut self, item: Item, out: &mut Out) -> bool {
         if item.version.stamp.counter > Stamp::MAX_COUNTER {
             return false;
@@ -505,7 +504,7 @@ impl Chord {
         true
     }
 
-    /// Hands over keys that belong to other nodes; a leaving node hands over all.
+    /// Hands off keys that belong to other nodes; a leaving node hands off all.
     pub(super) fn hand_over(&mut self, out: &mut Out) {
         let leaves = matches!(self.phase, Phase::Leaving { .. });
         if self.items.is_empty() && leaves {
@@ -529,7 +528,7 @@ impl Chord {
         }
     }
 
-    /// Whether this node must hold keys at this position, by its own tables or by an owner's word.
+    /// Whether this node must hold keys at this position, as their first owner or under a lease.
     fn holds(&self, at: Position) -> bool {
         let own = self
             .virtuals
@@ -538,7 +537,7 @@ impl Chord {
         own || self.leases.iter().any(|(&to, lease)| at.is_within(lease.behind, to))
     }
 
-    /// The owners have the key: deletes it, unless it has changed meanwhile.
+    /// Deletes a key that all owners have acknowledged, unless it has changed meanwhile.
     pub(super) fn handed_over(&mut self, item: &Item, out: &mut Out) {
         if self.items.version(&item.key).is_some_and(|held| held.stamp == item.version.stamp) {
             out.save(Record::Release { shelf: Namespace::Dht, key: item.key.clone() }.into());

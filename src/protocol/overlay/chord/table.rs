@@ -15,12 +15,12 @@ pub struct VirtualNode {
     pub predecessor: Option<(Point, u64)>,
     /// The next points in clockwise order; empty if this is the only point.
     pub successors: Vec<Point>,
-    /// The first point at or behind `at + 2ᵉ`, by the exponent e, ascending. Exponents for which this is the successor
+    /// The first point at or after `at + 2ᵉ`, by the exponent e, ascending. Exponents for which this is the successor
     /// have no row.
     pub fingers: Vec<(u32, Point)>,
     /// The last exponent looked up.
     pub(super) fixed: u32,
-    /// The successor that was asked about its neighbours, and the deadline for its answer.
+    /// The successor with a pending `Stabilise`, and the deadline for its response.
     pub(super) asked: Option<(Point, u64)>,
 }
 
@@ -58,7 +58,7 @@ impl VirtualNode {
         self.follow(me, points, others);
     }
 
-    /// Stops waiting for a node.
+    /// Removes a node from all tables.
     pub(super) fn forget(&mut self, node: NodeId) {
         self.successors.retain(|point| point.node != node);
         self.fingers.retain(|(_, point)| point.node != node);
@@ -66,10 +66,10 @@ impl VirtualNode {
         self.asked = self.asked.filter(|(point, _)| point.node != node);
     }
 
-    /// Stores the result of a lookup of `at + 2ᵉ`. It also applies to all larger exponents whose start is not behind
-    /// it, so these need no lookup in this pass.
+    /// Stores the result of a lookup of `at + 2ᵉ`. It also applies to all larger exponents whose start is not after the
+    /// point, so these need no lookup in this pass.
     pub(super) fn set_finger(&mut self, exponent: u32, point: Point) {
-        // Its own point, once around the ring, is behind every start.
+        // Its own point, once around the ring, is after every start.
         let last = self.at.way_to(point.at).checked_ilog2().unwrap_or(u64::BITS - 1).max(exponent);
         for exponent in exponent..=last {
             match self.fingers.binary_search_by_key(&exponent, |(exponent, _)| *exponent) {
@@ -82,16 +82,15 @@ impl VirtualNode {
         }
     }
 
-    /// The present finger for an exponent.
     pub(super) fn finger(&self, exponent: u32) -> Option<Point> {
         let row = self.fingers.binary_search_by_key(&exponent, |(exponent, _)| *exponent).ok()?;
         self.fingers.get(row).map(|(_, point)| *point)
     }
 
-    /// The next exponent to look up: ascending from the smallest whose start is behind the successor, and then again.
+    /// The next exponent to look up, cycling upwards from the smallest whose start is after the successor.
     pub(super) fn next_finger(&mut self) -> Option<u32> {
         let way = self.at.way_to(self.successors.first()?.at);
-        // The start `at + 2ᵉ` must be behind the successor.
+        // The start `at + 2ᵉ` must be after the successor.
         let least = u64::BITS - way.leading_zeros();
         self.fingers.retain(|(exponent, _)| *exponent >= least);
         if least >= u64::BITS {
@@ -192,13 +191,13 @@ mod tests {
         table.set_finger(51, far);
         assert_eq!(table.fingers, [(51, far), (52, far), (53, far)]);
         assert_eq!(table.next_finger(), Some(54), "what is known is not looked up");
-        // A late answer to an earlier lookup does not change which exponent is next.
+        // A late response to an earlier lookup does not change which exponent is next.
         table.set_finger(51, far);
         assert_eq!(table.next_finger(), Some(55));
-        // There is no other point behind this one.
+        // There is no other point after this one.
         table.set_finger(55, point(100, 1));
         assert_eq!((table.finger(63), table.next_finger()), (Some(point(100, 1)), Some(51)));
-        // A point that is not behind the start is accepted only for the exponent that was asked for.
+        // A point before the start is accepted only for the requested exponent.
         table.set_finger(60, point(101, 4));
         assert_eq!([59, 60, 61].map(|exponent| table.finger(exponent).unwrap().node.number()), [1, 4, 1]);
     }

@@ -171,7 +171,7 @@ pub(crate) fn two_of_three_may_go() {
         net.run(600);
         let owners = ring_of(&net).owners(Position::of_key("3"), COPIES);
         assert!(holders(&net, "3").is_superset(&owners.iter().copied().collect()), "{owners:?}");
-        net.run(2 * LEASE_TICKS); // so long one that holds it as well may keep it
+        net.run(2 * LEASE_TICKS); // a surplus replica may keep its copy this long
         assert_eq!(holders(&net, "3").len(), COPIES);
         owners[..2].iter().for_each(|&node| net.crash(node));
         let on = (1..=7).find(|&on| net.node(id(on)).is_some()).unwrap();
@@ -260,7 +260,7 @@ pub(crate) fn leaving_survives_a_crash() {
     assert_eq!(*net.node(id(3)).unwrap().phase(), Phase::Left);
 }
 
-/// If a joining node is told to leave, the requests that wait for the join are answered.
+/// If a joining node must leave, the requests that wait for the join get a response.
 #[test]
 fn who_waits_for_a_join_hears_of_a_leave() {
     let mut net = cluster(2, 3);
@@ -292,7 +292,7 @@ pub(crate) fn readers_repair() {
         set(&mut net, 1, "a", "old").unwrap();
         let owners = ring_of(&net).owners(Position::of_key("a"), COPIES);
         let others: Vec<u32> = (1..=6).filter(|&node| !owners.contains(&id(node))).collect();
-        // The writer cannot reach the first owner, and uses the next node in its place.
+        // The writer cannot reach the first owner, and uses the next node instead.
         net.cut(id(others[0]), owners[0]);
         set(&mut net, others[0], "a", "new").unwrap();
         net.heal();
@@ -436,8 +436,8 @@ fn what_was_sent_out_is_not_called_undone() {
     assert_eq!(net.take(request), Some(Err(Failure::Unknown("not all owners have confirmed it"))));
 }
 
-/// A lookup returns only nodes that answered the asking node, and the owners behind them. So a failure that only the
-/// asking node has noticed does not delay it.
+/// A lookup omits the nodes that did not respond to the initiator, and returns the next owners instead. So a failure
+/// that only the initiator has detected does not delay it.
 pub(crate) fn who_is_silent_is_gone_round() {
     let mut net = cluster(30, 12);
     settle(&mut net);
@@ -473,7 +473,7 @@ pub(crate) fn who_is_silent_is_gone_round() {
     }
 }
 
-/// The fingers that are not the first point behind their start.
+/// The fingers that are not the first point at or after their start.
 fn wrong_fingers(net: &Net<Chord>) -> Vec<String> {
     let ring = ring_of(net);
     let tables = net.running().flat_map(|(id, node)| node.virtuals().iter().map(move |table| (id, table)));
@@ -499,7 +499,7 @@ pub(crate) fn fingers_follow_the_ring() {
     assert_eq!(wrong_fingers(&net), Vec::<String>::new());
 }
 
-/// A correct finger is confirmed by the node that it points to: one question per round, whatever the size of the ring.
+/// A correct finger is confirmed by the node that it points to: one query per round, whatever the size of the ring.
 #[test]
 fn right_fingers_cost_one_question_a_round() {
     let mut net = cluster(40, 8);
@@ -545,7 +545,7 @@ macro_rules! tables {
         mod run {
             $(#[test] fn $name() { super::$name(); })*
         }
-        /// The tests that must also find the planted defects.
+        /// The tests that must also kill mutants.
         pub(crate) const TABLES: &[(&str, fn())] = &[$((stringify!($name), $name)),*];
     };
 }

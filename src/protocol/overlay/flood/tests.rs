@@ -73,7 +73,7 @@ pub(crate) fn it_is_a_map_while_nobody_fails() {
     }
 }
 
-/// Both sides of a partition set the key; afterwards the newer version wins, whichever node is asked.
+/// Both sides of a partition set the key; afterwards every node returns the newer version.
 pub(crate) fn the_newest_version_wins() {
     for seed in 0..6 {
         let mut net = cluster(6, seed);
@@ -95,7 +95,7 @@ pub(crate) fn the_newest_version_wins() {
     }
 }
 
-/// A query costs at most one message per link and direction, plus the answers.
+/// A query costs at most one message per link and direction, plus the hits.
 pub(crate) fn a_query_costs_no_more_than_the_links() {
     let mut net = cluster(40, 3);
     set(&mut net, 1, "a", "1").unwrap();
@@ -156,7 +156,7 @@ macro_rules! tables {
         mod run {
             $(#[test] fn $name() { super::$name(); })*
         }
-        /// The tests that must also find the planted defects.
+        /// The tests that must also kill mutants.
         pub(crate) const TABLES: &[(&str, fn())] = &[$((stringify!($name), $name)),*];
     };
 }

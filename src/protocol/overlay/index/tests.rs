@@ -80,7 +80,7 @@ pub(crate) fn a_route_is_the_index_and_the_holder() {
     assert_eq!(hops(&mut net, 1), [id(1), id(30)]);
 }
 
-/// Without the index no call works, and a call whose message was not sent certainly had no effect.
+/// Without the index every call fails, and the failure is definite if no change was sent.
 pub(crate) fn without_the_index_nothing_goes() {
     let mut net = cluster(4, 1);
     set(&mut net, 2, "a", "1").unwrap();
@@ -110,13 +110,13 @@ pub(crate) fn an_entry_that_is_not_confirmed_is_not_called_undone() {
     assert_eq!(net.take(request), Some(Err(Failure::Unknown("the index has not confirmed it"))));
 }
 
-/// Two calls set a key on one node, and the one with the lower number is answered last: the copy with the higher number
-/// stays, because it may be about to become the entry.
+/// Two calls set a key on one node, and the one with the lower number gets its response last: the copy with the higher
+/// number stays, because it may be about to become the entry.
 pub(crate) fn an_earlier_number_does_not_replace_a_later_copy() {
     let mut net = cluster(3, 4);
     let requests = ["1", "2"].map(|text| net.call(id(2), Call::Set { key: key("a"), value: Value::new(text) }, 200));
     let calls: Vec<u64> = net.node(id(2)).unwrap().calls.keys().copied().collect();
-    // The index gives numbers to both; the test delivers the answers itself.
+    // The index issues numbers to both; the test delivers the responses itself.
     net.cut(id(1), id(2));
     net.run(5);
     net.cut(id(2), id(1));
@@ -231,7 +231,7 @@ macro_rules! tables {
         mod run {
             $(#[test] fn $name() { super::$name(); })*
         }
-        /// The tests that must also find the planted defects.
+        /// The tests that must also kill mutants.
         pub(crate) const TABLES: &[(&str, fn())] = &[$((stringify!($name), $name)),*];
     };
 }

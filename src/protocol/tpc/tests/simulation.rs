@@ -86,7 +86,7 @@ fn money_is_moved_whole_or_not_at_all() {
     assert!(sum[0] > 300 && sum[1] > 300, "too little happens: {sum:?} were aborted and committed");
 }
 
-/// Every row counts: a node that does not save it is found out.
+/// The simulation detects a node that fails to save any one kind of row.
 #[test]
 fn unsaved_rows_are_found_out() {
     for unsaved in ["prepared/", "committed/", "account/", "reserved"] {

@@ -59,7 +59,7 @@ fn sent(out: &mut Out) -> Vec<(NodeId, Message)> {
     out.drain().filter_map(message).collect()
 }
 
-/// The next question of a lookup: its receiver, number and position.
+/// The next `Find` of a lookup: its receiver, ID and target.
 fn question(node: &mut Chord, out: &mut Out) -> (NodeId, u64, Position) {
     let find = |(to, message)| match message {
         Message::Find { id, target, .. } => Some((to, id, target)),
@@ -74,9 +74,9 @@ fn question(node: &mut Chord, out: &mut Out) -> (NodeId, u64, Position) {
     panic!("it asks no node");
 }
 
-/// A joining node that is directed to a node that has just failed must ask again. If it entered the ring before it had
-/// its positions, it would take any known nodes for its neighbours, and answer for all keys in between, which it does
-/// not hold. With a thousand nodes this lost up to five of 5,000 lookups.
+/// A joining node that is directed to a node that has just failed must retry. If it entered the ring before locating
+/// its positions, it would mistake arbitrary nodes for its neighbours, and claim all keys in between, which it does not
+/// hold. With a thousand nodes this fails up to five of 5,000 lookups.
 pub(crate) fn nobody_enters_before_it_has_its_places() {
     let (contact, dead) = (id(1), id(2));
     let (rng, mut out) = (Pcg64Mcg::seed_from_u64(1), Out::default());
@@ -88,7 +88,7 @@ pub(crate) fn nobody_enters_before_it_has_its_places() {
         let nearer = vec![Point { at: place.plus(u64::MAX), node: dead }];
         node.on_message(contact, Message::Next { id, nearer, upkeep: false }, &mut out);
         if index == 0 {
-            // Later it knows that this node does not answer.
+            // In later lookups the node is already suspected.
             assert_eq!(question(&mut node, &mut out).0, dead);
         }
         let (asked, id, target) = question(&mut node, &mut out);
