@@ -90,6 +90,7 @@
 mod message;
 mod peer;
 mod phase;
+mod rules;
 mod textbook;
 mod trace;
 
@@ -98,7 +99,6 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use message::{Announcement, Answer, Election, Heartbeat, LogTime, Message, MessageCounts, Rank};
 #[doc(hidden)]
 pub use message::{TextbookKind, TextbookMessage};
-use message::{implausible, leaps};
 use peer::Peer;
 use phase::Phase;
 pub use phase::{State, Status};
@@ -187,7 +187,7 @@ pub struct Bully {
     /// A victory that [`Bully::take_victory`] has not returned yet.
     victory: bool,
     /// When this node last requested a heartbeat from all peers.
-    asked: Option<u64>,
+    polled_at: Option<u64>,
     /// When the next heartbeat is due.
     next_beat: u64,
     /// The time and content of the last broadcast heartbeat.
@@ -203,16 +203,6 @@ pub struct Bully {
     textbook: Textbook,
 }
 
-/// How a receiver reacts to an Election.
-enum Verdict {
-    /// No election is needed: this coordinator is alive.
-    Follow(Ballot),
-    /// This node takes over, because it has a higher rank or has already won.
-    TakesOver(NodeId),
-    /// The receiver yields, so the candidate need not wait for it.
-    StandBack,
-}
-
 /// The limit on simultaneous callers, which equals the maximum cluster size.
 const MAX_CALLERS: usize = 64;
 
@@ -220,9 +210,7 @@ impl Bully {
     /// Creates the state for a node that knows only the members.
     #[must_use]
     pub fn new(id: NodeId, members: Members, options: Options, mut rng: Pcg64Mcg) -> Self {
-        let least = options.silence_ticks.max(MIN_SILENCE_TICKS);
-        let silence_ticks = if mutant!(SilenceTooShort) { 2 * options.heartbeat_ticks } else { least };
-        let options = Options { silence_ticks, ..options };
+        let options = Options { silence_ticks: rules::silence_timeout(&options), ..options };
         let peers = members.others(id).map(|peer| (peer, Peer::default())).collect();
         let number = rng.random_range(0..1 << 30);
         Self {
@@ -243,7 +231,7 @@ impl Bully {
             known: None,
             number,
             victory: false,
-            asked: None,
+            polled_at: None,
             next_beat: 0,
             last_beat: None,
             version: 0,
@@ -263,19 +251,18 @@ impl Bully {
     /// Handles a message from a node, member or not; see "Who takes part".
     pub fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         let is_peer = self.peers.contains_key(&from) && !self.is_outdated(from, &message);
-        let calls = !is_peer && self.is_call(from, &message);
+        let calls = !is_peer && self.is_new_caller(from, &message);
         if !is_peer && !calls {
-            self.hang_up(from, out);
+            self.remove_caller(from, out);
             return out.ignore(from, "the sender is not a participant in this node's elections");
         }
-        let wrong = implausible(from, &message).filter(|_| !mutant!(AnyonesWord));
-        if let Some(reason) = wrong.or_else(|| leaps(&message, self.known.max(self.rank.epoch))) {
+        if let Some(reason) = self.implausibility(from, &message) {
             return out.ignore(from, reason);
         }
         if calls {
             self.callers.insert(from);
         }
-        if !self.peers.entry(from).or_default().arrived(self.now) {
+        if !self.peers.entry(from).or_default().record_message(self.now) {
             return out.ignore(from, "the sender's process has just exited");
         }
         match message {
@@ -300,15 +287,14 @@ impl Bully {
         self.expire_callers(out);
         self.textbook.on_tick(&self.members, self.textbook_timeout_ticks(), out);
         match self.phase {
-            Phase::Coordinating { epoch, .. } => self.watch_majority(epoch, out),
+            Phase::Coordinating { epoch, .. } => self.check_majority(epoch, out),
             _ if self.is_textbook() => {}
-            Phase::Following { epoch } if self.options.preempt || mutant!(PreemptsUnasked) => self.preempt(epoch, out),
+            Phase::Following { epoch } if self.may_preempt(epoch) => self.preempt(out),
             _ => {}
         }
         self.review(out);
-        let silent = mutant!(CoordinatorFallsSilent) && self.coordinated().is_some();
-        if self.now >= self.next_beat && !silent {
-            self.beat(false, out);
+        if self.is_heartbeat_due() {
+            self.send_heartbeat(false, out);
         }
     }
 
@@ -331,12 +317,6 @@ impl Bully {
         };
     }
 
-    /// Lengthens the timeouts after an election has timed out.
-    fn back_off(&mut self) {
-        self.backoff_ticks = (2 * self.backoff_ticks).clamp(1, MAX_BACKOFF_TICKS);
-        self.set_latency(self.latency_ticks);
-    }
-
     /// Sets the log time that heartbeats carry.
     pub(crate) const fn set_time(&mut self, time: Option<LogTime>) {
         self.time = time;
@@ -356,7 +336,7 @@ impl Bully {
     /// The log reports that a majority has promised this node's epoch: the node becomes coordinator, unless it has lost
     /// its majority meanwhile.
     pub fn established(&mut self, epoch: Ballot, out: &mut Out) {
-        let higher = self.living().filter(|&living| living > epoch);
+        let higher = self.live_epoch().filter(|&live| live > epoch);
         if epoch.node != self.id || higher.is_some() || !self.is_eligible() {
             debug!("epoch {epoch} was established too late or is already superseded");
             return self.deposed(higher.unwrap_or(epoch), out);
@@ -382,9 +362,7 @@ impl Bully {
         }
         let Options { answer_ticks, silence_ticks, .. } = self.options;
         let pause = self.rng.random_range(answer_ticks..=silence_ticks.max(answer_ticks));
-        // A successor is silent while it saves its log. It gets as much time as a coordinator that falls silent.
-        let has_successor = self.coordinated().is_some() && epoch.node != self.id && !mutant!(StandsAgainstSuccessor);
-        self.look(true, pause + if has_successor { self.options.silence_ticks } else { 0 }, out);
+        self.start_looking(true, pause + self.successor_grace_ticks(epoch), out);
         self.review(out);
     }
 
@@ -392,30 +370,16 @@ impl Bully {
     /// coordinator, the node suspects it at once, but first polls all peers and believes any that vouches for it.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         let Some(dead) = self.peers.get_mut(&peer) else { return };
-        dead.died(self.now);
+        dead.record_exit(self.now);
         self.textbook.disconnected(peer, &self.members, out);
-        match &mut self.phase {
-            Phase::Following { epoch } if epoch.node == peer => {
-                // The others may not have noticed yet; only what they send from now on counts.
-                if !mutant!(OldVouchesCount) {
-                    self.peers.values_mut().for_each(Peer::forget_vouch);
-                }
-                self.look(true, 0, out);
-            }
-            Phase::Yielding { to, .. } if *to == peer => self.look(true, 0, out),
-            Phase::Electing { answered, waiting, .. } if !mutant!(WaitsForTheDead) => {
-                answered.remove(&peer);
-                waiting.remove(&peer);
-            }
-            _ => {}
-        }
+        self.suspect(peer, out);
         self.review(out);
     }
 
     /// Records a peer's message of another protocol, which also shows that the peer is alive.
     pub fn heard(&mut self, from: NodeId) {
         if let Some(peer) = self.peers.get_mut(&from) {
-            peer.arrived(self.now);
+            peer.record_message(self.now);
         }
     }
 
@@ -440,22 +404,12 @@ impl Bully {
         self.leaving = leaving.filter(|&node| !members.contains(node));
         self.callers.retain(|node| !members.contains(*node) && self.leaving != Some(*node));
         let stays = self.members.iter().chain(self.leaving).chain(self.callers.iter().copied());
-        let stays = stays.filter(|&peer| peer != self.id);
+        let stays: Vec<NodeId> = stays.filter(|&peer| peer != self.id).collect();
         let mut before = std::mem::take(&mut self.peers);
-        self.peers = stays.map(|peer| (peer, before.remove(&peer).unwrap_or_default())).collect();
-        let may_coordinate = self.may_coordinate();
-        match &mut self.phase {
-            Phase::Electing { answered, waiting, .. } => {
-                answered.retain(|peer| self.peers.contains_key(peer));
-                waiting.retain(|peer| self.peers.contains_key(peer));
-            }
-            Phase::Following { epoch } if !self.peers.contains_key(&epoch.node) => self.look(true, 0, out),
-            Phase::Yielding { to, .. } if !self.peers.contains_key(to) => self.look(true, 0, out),
-            Phase::Coordinating { epoch, .. } if !may_coordinate => {
-                let epoch = *epoch;
-                self.resign(epoch, out);
-            }
-            _ => {}
+        self.peers = stays.iter().map(|&peer| (peer, before.remove(&peer).unwrap_or_default())).collect();
+        self.stop_relying_on(|node| !stays.contains(&node), out);
+        if let Some(epoch) = self.coordinated().filter(|_| !self.may_coordinate()) {
+            self.resign(epoch, out);
         }
         self.review(out);
     }
@@ -483,7 +437,7 @@ impl Bully {
         // A textbook winner is known before it has replaced the previous epoch.
         let is_current = |(leader, _): &(NodeId, Ballot)| self.elected().is_none_or(|elected| elected == *leader);
         let (leader, epoch) = self.coordinator().filter(is_current).unzip();
-        Status { leader, epoch, eligible: self.is_eligible(), hears: self.linked().collect(), state }
+        Status { leader, epoch, eligible: self.is_eligible(), hears: self.connected_peers().collect(), state }
     }
 
     // Textbook mode.
@@ -526,7 +480,7 @@ impl Bully {
     fn request_textbook_epoch(&mut self, out: &mut Out) {
         match self.phase {
             // A default election was running when the mode changed.
-            Phase::Electing { .. } | Phase::Yielding { .. } => self.look(false, 0, out),
+            Phase::Electing { .. } | Phase::Yielding { .. } => self.start_looking(false, 0, out),
             // After losing an epoch it pauses, so that two coordinators do not duel.
             Phase::Won { .. } | Phase::Coordinating { .. } => {
                 self.next_forced = self.now.saturating_add(self.textbook_timeout_ticks());
@@ -545,25 +499,18 @@ impl Bully {
 
     /// Whether a peer has sent a message recently.
     pub(crate) fn is_heard(&self, node: NodeId) -> bool {
-        self.peers.get(&node).is_some_and(|peer| peer.is_heard(self.now, self.options.silence_ticks))
+        self.peers.get(&node).is_some_and(|peer| peer.is_alive(self.now, self.options.silence_ticks))
     }
 
     /// The peers that are connected in both directions.
-    fn linked(&self) -> impl Iterator<Item = NodeId> + '_ {
+    fn connected_peers(&self) -> impl Iterator<Item = NodeId> + '_ {
         let silence = self.options.silence_ticks;
-        self.peers.iter().filter(move |(_, peer)| peer.is_linked(self.now, silence)).map(|(&id, _)| id)
+        self.peers.iter().filter(move |(_, peer)| peer.is_connected(self.now, silence)).map(|(&id, _)| id)
     }
 
     /// Whether all connected peers report this epoch or a later one.
     pub(crate) fn all_follow(&self, epoch: Ballot) -> bool {
-        self.linked().all(|node| node == epoch.node || self.peers[&node].follows(epoch))
-    }
-
-    /// Whether these nodes and this one are a majority of the members.
-    fn are_majority(&self, others: impl Iterator<Item = NodeId>) -> bool {
-        let own = usize::from(self.members.contains(self.id)) + usize::from(mutant!(CountsItselfTwice));
-        let others = others.filter(|&other| self.members.contains(other)).count();
-        self.may_coordinate() && others + own >= self.members.majority()
+        self.connected_peers().all(|node| node == epoch.node || self.peers[&node].follows(epoch))
     }
 
     /// Whether this node is a member, or may coordinate until its removal is committed.
@@ -571,31 +518,27 @@ impl Bully {
         self.members.contains(self.id) || self.leaving == Some(self.id) && self.coordinated().is_some()
     }
 
+    /// Whether this node is neither a member nor leaving, according to its own log.
+    fn is_outsider(&self) -> bool {
+        !self.members.contains(self.id) && self.leaving != Some(self.id)
+    }
+
     fn is_eligible(&self) -> bool {
-        self.may_lead && self.are_majority(self.linked())
+        self.may_lead && self.are_majority(self.connected_peers())
     }
 
     /// Whether the epoch's coordinator has recently claimed it in a direct message.
-    fn hears(&self, epoch: Ballot) -> bool {
+    fn has_fresh_claim(&self, epoch: Ballot) -> bool {
         let claimed = |peer: &Peer| peer.claimed(self.now, self.options.silence_ticks);
         self.peers.get(&epoch.node).and_then(claimed) == Some(epoch)
     }
 
     /// The highest epoch with a live coordinator other than this node.
-    fn living(&self) -> Option<Ballot> {
+    fn live_epoch(&self) -> Option<Ballot> {
         let silence = self.options.silence_ticks;
-        let vouched = |peer: &Peer| peer.vouched(self.now, silence).filter(|_| !mutant!(VouchesIgnored));
-        let said = |peer: &Peer| [peer.claimed(self.now, silence), vouched(peer)];
-        let least = self.known.max(self.rank.epoch.filter(|_| !mutant!(FollowsBelowItsLog)));
-        let old = |epoch: &Ballot| Some(*epoch) < least && !mutant!(OldEpochBelieved);
-        let believable = |epoch: &Ballot| !old(epoch) && !self.is_resigned(*epoch);
-        self.peers.values().flat_map(said).flatten().filter(believable).max()
-    }
-
-    /// Whether the epoch's owner has resigned it, or is not a peer.
-    fn is_resigned(&self, epoch: Ballot) -> bool {
-        let resigned = |peer: &Peer| peer.resigned == Some(epoch) && !mutant!(ResignedBelieved);
-        self.peers.get(&epoch.node).is_none_or(resigned)
+        let reported = |peer: &Peer| [peer.claimed(self.now, silence), peer.vouched(self.now, silence)];
+        let is_live = |epoch: &Ballot| !self.is_superseded(*epoch) && !self.is_resigned(*epoch);
+        self.peers.values().flat_map(reported).flatten().filter(is_live).max()
     }
 
     fn coordinated(&self) -> Option<Ballot> {
@@ -613,7 +556,7 @@ impl Bully {
             out.send(from, Message::Heartbeat(self.heartbeat(false)));
         }
         if let Some(peer) = self.peers.get_mut(&from) {
-            peer.claims(epoch, self.now);
+            peer.record_claim(epoch, self.now);
         }
     }
 
@@ -622,14 +565,14 @@ impl Bully {
             peer.resigned = Some(epoch);
         }
         if self.phase == (Phase::Following { epoch }) {
-            self.look(true, 0, out);
+            self.start_looking(true, 0, out);
         }
     }
 
     // Outgoing messages.
 
     fn broadcast(&self, message: &Message, out: &mut Out) {
-        self.addressed().for_each(|peer| out.send(peer, message.clone()));
+        self.addressable_peers().for_each(|peer| out.send(peer, message.clone()));
     }
 
     // State changes.
@@ -643,52 +586,53 @@ impl Bully {
         }
     }
 
-    fn look(&mut self, evidence: bool, pause: u64, out: &mut Out) {
+    fn start_looking(&mut self, evidence: bool, pause: u64, out: &mut Out) {
         self.known = None;
         self.enter(Phase::Looking { since: self.now, evidence, not_before: self.now + pause });
-        self.ask(out);
+        self.poll_peers(out);
+    }
+
+    /// Stops following, yielding to and waiting for the nodes that are gone.
+    fn stop_relying_on(&mut self, is_gone: impl Fn(NodeId) -> bool, out: &mut Out) {
+        match &mut self.phase {
+            Phase::Electing { answered, waiting, .. } => {
+                answered.retain(|&peer| !is_gone(peer));
+                waiting.retain(|&peer| !is_gone(peer));
+            }
+            Phase::Following { epoch } if is_gone(epoch.node) => self.start_looking(true, 0, out),
+            Phase::Yielding { to, .. } if is_gone(*to) => self.start_looking(true, 0, out),
+            _ => {}
+        }
     }
 
     /// Reacts to the changed view; runs after every input.
     fn review(&mut self, out: &mut Out) {
-        self.follow_the_living(out);
+        self.follow_live_coordinator(out);
         self.textbook.join_or_leave(self.may_lead, &self.members, out);
         if self.is_textbook() {
             self.request_textbook_epoch(out);
         }
         self.run_election(out);
-        self.beat_if_changed(out);
+        self.heartbeat_if_changed(out);
     }
 
     /// Follows the live coordinator with the highest epoch, or starts looking if there is none.
-    fn follow_the_living(&mut self, out: &mut Out) {
-        let Some(living) = self.living() else {
-            if matches!(self.phase, Phase::Following { .. }) {
-                // The coordinator's last announcement has expired.
-                self.look(true, 0, out);
+    fn follow_live_coordinator(&mut self, out: &mut Out) {
+        match self.live_epoch() {
+            Some(epoch) if self.should_follow(epoch) => {
+                self.known = Some(epoch);
+                self.enter(Phase::Following { epoch });
             }
-            return;
-        };
-        let follows = match self.phase {
-            // A forced election goes on unless there is a new coordinator; and a winner's epoch may already be
-            // promised.
-            Phase::Electing { forced: true, .. } | Phase::Won { .. } => Some(living) > self.known,
-            Phase::Coordinating { epoch, .. } => living > epoch || mutant!(OldEpochBelieved),
-            Phase::Following { epoch } => living != epoch,
-            _ => true,
-        };
-        if follows {
-            self.known = Some(living);
-            self.enter(Phase::Following { epoch: living });
+            // The coordinator's last announcement has expired.
+            None if matches!(self.phase, Phase::Following { .. }) => self.start_looking(true, 0, out),
+            _ => {}
         }
     }
 
     /// Steps down after two heartbeat intervals without a majority, so that a quick reconnect is tolerated.
-    fn watch_majority(&mut self, epoch: Ballot, out: &mut Out) {
+    fn check_majority(&mut self, epoch: Ballot, out: &mut Out) {
         let alone_since = match self.phase {
-            Phase::Coordinating { alone_since, .. } if !self.is_eligible() && !mutant!(KeepsLostMajority) => {
-                alone_since.or(Some(self.now))
-            }
+            Phase::Coordinating { alone_since, .. } if self.has_lost_majority() => alone_since.or(Some(self.now)),
             _ => None,
         };
         self.phase = Phase::Coordinating { epoch, alone_since };
@@ -699,9 +643,8 @@ impl Bully {
 
     fn resign(&mut self, epoch: Ballot, out: &mut Out) {
         self.broadcast(&Message::Resign(Announcement { epoch }), out);
-        self.look(false, 0, out);
+        self.start_looking(false, 0, out);
     }
-
 
     // The candidate.
 
@@ -711,62 +654,38 @@ impl Bully {
             Phase::Looking { .. } if !self.is_textbook() => self.stand_if_due(out),
             Phase::Electing { .. } => self.count(out),
             Phase::Yielding { since, to, .. } if self.now - since >= self.options.coordinator_ticks => {
-                if let Some(peer) = self.peers.get_mut(&to) {
-                    peer.vain_until = self.now + 2 * self.options.coordinator_ticks;
-                }
-                if !mutant!(WaitsForEver) {
-                    self.look(true, 0, out);
-                }
+                self.stop_yielding(to, out);
             }
-            Phase::Won { since } if self.is_out() || self.now - since >= self.options.epoch_ticks => {
-                self.look(false, 0, out);
+            Phase::Won { since } if !self.may_win() || self.now - since >= self.options.epoch_ticks => {
+                self.start_looking(false, 0, out);
             }
             _ => {}
         }
     }
 
     fn stand_if_due(&mut self, out: &mut Out) {
-        self.ask_first(out);
-        let eligible = self.is_eligible();
-        let now = self.now;
+        // A node that has just started has not polled yet.
+        if self.polled_at.is_none() {
+            self.poll_peers(out);
+        }
+        let (may_stand, now) = (self.may_stand(), self.now);
         let Phase::Looking { since, evidence, not_before } = &mut self.phase else { return };
-        if !eligible && !mutant!(StandsIneligible) {
+        if !may_stand {
             // Evidence of the coordinator's failure is valid only while the node has a majority.
             (*since, *evidence) = (now, false);
             return;
         }
         let (waited, evidence, not_before) = (now - *since, *evidence, *not_before);
-        let due = if evidence { self.nobody_vouches() } else { self.all_are_here() };
+        let due = if evidence { self.no_peer_vouches() } else { self.all_are_ready() };
         if now >= not_before && (due || waited >= self.options.silence_ticks) {
             self.stand(false, out);
         }
     }
 
-    /// A node that has just started asks all members for a heartbeat.
-    fn ask_first(&mut self, out: &mut Out) {
-        if self.asked.is_none() {
-            self.ask(out);
-        }
-    }
-
-    /// Whether this node may no longer win.
-    fn is_out(&self) -> bool {
-        !self.is_eligible() && !mutant!(WinsIneligible)
-    }
-
-    /// Whether all peers that this node hears have sent a heartbeat since it asked; if some are slow, a majority is
-    /// enough. If one of them had vouched for the coordinator, this node would be following it.
-    fn nobody_vouches(&self) -> bool {
-        let linked: Vec<NodeId> = self.linked().collect();
-        let fresh = || linked.iter().copied().filter(|peer| self.peers[peer].fresh);
-        let late = self.asked.is_some_and(|asked| self.now - asked >= self.options.answer_ticks);
-        (self.are_majority(fresh()) && (late || fresh().count() == linked.len())) || mutant!(StandsUnasked)
-    }
-
     /// Whether all peers are connected, and have reported since the last poll that they are eligible.
-    fn all_are_here(&self) -> bool {
+    fn all_are_ready(&self) -> bool {
         let silence = self.options.silence_ticks;
-        self.peers.values().all(|peer| peer.fresh && peer.eligible && peer.is_linked(self.now, silence))
+        self.peers.values().all(|peer| peer.fresh && peer.eligible && peer.is_connected(self.now, silence))
     }
 
     fn stand(&mut self, forced: bool, out: &mut Out) {
@@ -775,7 +694,7 @@ impl Bully {
             self.next_forced = self.next_forced.max(self.now + self.options.silence_ticks);
         }
         // A caller runs its own election.
-        let waiting: BTreeSet<NodeId> = self.linked().filter(|peer| !self.callers.contains(peer)).collect();
+        let waiting: BTreeSet<NodeId> = self.connected_peers().filter(|peer| !self.callers.contains(peer)).collect();
         let election = Election { rank: self.rank, number: self.number, forced };
         waiting.iter().for_each(|&peer| out.send(peer, Message::Election(election)));
         self.enter(Phase::Electing { since: self.now, forced, answered: BTreeSet::new(), waiting });
@@ -786,62 +705,49 @@ impl Bully {
     fn count(&mut self, out: &mut Out) {
         let Phase::Electing { since, answered, waiting, .. } = &self.phase else { return };
         let late = self.now - since >= self.options.answer_ticks;
-        let has_fallen_silent = |node: &NodeId| {
-            self.peers.get(node).is_some_and(|peer| !peer.dead && !peer.is_heard(self.now, self.options.silence_ticks))
-        };
-        let complete = waiting.iter().all(has_fallen_silent) && self.waited_for().all(|node| answered.contains(&node));
-        let majority = self.are_majority(answered.iter().copied()) || mutant!(WinsUnanswered);
-        let complete = complete || mutant!(WinsUnanswered);
-        let complete = complete || mutant!(WinsByMajority);
-        if self.is_out() || (late && !majority) {
-            self.look(true, self.options.answer_ticks, out);
-            if late && !mutant!(FixedTimeouts) && !mutant!(LatencyIgnored) {
+        let majority = self.majority_has_yielded(answered);
+        if !self.may_win() || (late && !majority) {
+            self.start_looking(true, self.options.answer_ticks, out);
+            if late {
                 self.back_off();
             }
-        } else if majority && (complete || late) {
+        } else if majority && (late || self.all_have_yielded(answered, waiting)) {
             self.enter(Phase::Won { since: self.now });
         }
     }
 
     /// The members that must yield for an immediate victory: those that this node or a connected peer receives from. An
     /// unreachable member may know a better candidate, whose objection needs time to arrive through a common neighbour.
-    fn waited_for(&self) -> impl Iterator<Item = NodeId> {
-        let is_heard = move |member: NodeId| {
-            self.peers[&member].is_heard(self.now, self.options.silence_ticks)
-                || self.linked().any(|peer| self.peers[&peer].says_it_hears(member))
+    fn required_responders(&self) -> impl Iterator<Item = NodeId> {
+        let is_reachable = move |member: NodeId| {
+            self.peers[&member].is_alive(self.now, self.options.silence_ticks)
+                || self.connected_peers().any(|peer| self.peers[&peer].hears.contains(&member))
         };
-        self.addressed().filter(move |member| !self.peers[member].dead && is_heard(*member))
+        self.addressable_peers().filter(move |member| !self.peers[member].dead && is_reachable(*member))
     }
 
     fn on_answer(&mut self, from: NodeId, answer: Answer) {
-        let believed = answer.coordinator.is_some_and(|epoch| !self.is_resigned(epoch));
-        let in_vain = answer.ok.is_some_and(|node| self.is_in_vain(node));
-        let Phase::Electing { forced, answered, waiting, .. } = &mut self.phase else { return };
-        if answer.number != self.number && !mutant!(LateAnswerCounts) {
+        let Phase::Electing { forced, .. } = self.phase else { return };
+        if !self.is_for_current_election(&answer) {
             return;
         }
-        let forced = *forced;
-        match (answer.coordinator, answer.ok) {
-            (Some(epoch), _) if believed && (!forced || epoch.node == from) => {
-                if let Some(peer) = self.peers.get_mut(&from) {
-                    if epoch.node == from {
-                        peer.claims(epoch, self.now);
-                    } else if epoch.node != self.id {
-                        peer.vouches_for(epoch, self.now);
-                    }
-                }
-                if forced {
-                    self.yield_to(from, None);
-                } else {
-                    answered.insert(from);
-                    waiting.remove(&from);
-                }
+        // Only the coordinator's own response stops a forced election.
+        let coordinator =
+            answer.coordinator.filter(|&epoch| !self.is_resigned(epoch) && (!forced || epoch.node == from));
+        if let (Some(epoch), Some(peer)) = (coordinator, self.peers.get_mut(&from)) {
+            if epoch.node == from {
+                peer.record_claim(epoch, self.now);
+            } else if epoch.node != self.id {
+                peer.record_vouch(epoch, self.now);
             }
-            (_, Some(node)) if node != self.id && !in_vain => self.yield_to(node, None),
-            _ => {
-                answered.insert(from);
-                waiting.remove(&from);
-            }
+        }
+        let ok = answer.ok.filter(|&node| node != self.id && !self.is_failed_candidate(node));
+        let rival = if coordinator.is_some() { forced.then_some(from) } else { ok };
+        if let Some(rival) = rival {
+            self.yield_to(rival, None);
+        } else if let Phase::Electing { answered, waiting, .. } = &mut self.phase {
+            answered.insert(from);
+            waiting.remove(&from);
         }
     }
 
@@ -849,19 +755,13 @@ impl Bully {
 
     fn on_election(&mut self, from: NodeId, election: Election, out: &mut Out) {
         let Election { rank, number, forced } = election;
-        let aside = matches!(self.phase, Phase::Looking { not_before, .. } if self.now < not_before);
-        let may_take_over = self.is_eligible() || mutant!(AnswersIneligible);
-        let outranked = self.outranks(rank) && may_take_over && !aside;
-        let settled = self.settled(rank).filter(|_| forced);
-        let verdict = match self.current(from, forced, outranked) {
-            Some(epoch) => Verdict::Follow(epoch),
-            None if outranked => Verdict::TakesOver(settled.unwrap_or(self.id)),
-            None => self.stand_back(from, rank, number, out),
-        };
-        let (ok, coordinator) = match verdict {
-            Verdict::Follow(epoch) => (None, Some(epoch)),
-            Verdict::TakesOver(node) => (Some(node), None),
-            Verdict::StandBack => (None, None),
+        let outranked = self.may_take_over(rank);
+        let settled = self.stronger_coordinator(rank).filter(|_| forced);
+        let coordinator = self.live_coordinator(from, forced, outranked);
+        let ok = match coordinator {
+            Some(_) => None,
+            None if outranked => Some(settled.unwrap_or(self.id)),
+            None => self.concede(from, rank, number, out),
         };
         out.send(from, Message::Answer(Answer { number, ok, coordinator }));
         let stands = matches!(self.phase, Phase::Looking { .. }) || (forced && self.coordinated().is_none());
@@ -870,63 +770,44 @@ impl Bully {
         }
     }
 
-    /// The coordinator, if it outranks the candidate and this node was recently a forced candidate itself without
-    /// winning. When all nodes force elections at once, answering each with another candidacy would cost more than c·n²
-    /// messages.
-    fn settled(&self, candidate: Rank) -> Option<NodeId> {
-        let Phase::Following { epoch } = self.phase else { return None };
-        let outranks = self.rank_of(epoch.node, None).is_some_and(|rank| rank > candidate);
-        (self.now < self.next_forced && outranks && self.hears(epoch) && !mutant!(StandsForEach)).then_some(epoch.node)
-    }
-
-    /// Whether this node has the higher rank.
-    fn outranks(&self, rank: Rank) -> bool {
-        if mutant!(IdBeforeKnowledge) {
-            return rank.id < self.id;
-        }
-        if mutant!(LowerRankWins) { rank >= self.rank } else { rank < self.rank }
-    }
-
     fn is_candidate(&self) -> bool {
         matches!(self.phase, Phase::Electing { .. } | Phase::Won { .. } | Phase::Yielding { .. })
     }
 
     /// The coordinator that makes this candidacy unnecessary: this node, or a directly connected one. Against a forced
     /// candidate only a coordinator of higher rank counts.
-    fn current(&self, from: NodeId, forced: bool, outranked: bool) -> Option<Ballot> {
+    fn live_coordinator(&self, from: NodeId, forced: bool, outranked: bool) -> Option<Ballot> {
         match self.phase {
             Phase::Coordinating { epoch, .. } if self.is_eligible() && (!forced || outranked) => Some(epoch),
-            Phase::Following { epoch } if !forced && epoch.node != from && self.hears(epoch) => Some(epoch),
+            Phase::Following { epoch } if !forced && epoch.node != from && self.has_fresh_claim(epoch) => Some(epoch),
             _ => None,
         }
     }
 
-    /// Reacts to a candidate of higher rank, or to any candidate if this node cannot take over.
-    fn stand_back(&mut self, from: NodeId, rank: Rank, number: u64, out: &mut Out) -> Verdict {
+    /// Reacts to a candidate that this node cannot beat. Returns the Answer's `ok`: `None` if this node yields.
+    fn concede(&mut self, from: NodeId, rank: Rank, number: u64, out: &mut Out) -> Option<NodeId> {
         match self.phase {
-            Phase::Won { .. } if !mutant!(WinnerStandsBack) => Verdict::TakesOver(self.id),
+            _ if self.defends_victory() => Some(self.id),
             Phase::Yielding { to, since, candidate } if to != from => {
                 let better = self.rank_of(to, candidate).is_none_or(|before| rank > before);
-                if !better || !self.hear_each_other(from, to) {
+                if !better || !self.are_connected(from, to) {
                     // The two candidates may be unaware of each other. The better one goes first, if the other can
                     // still be stopped in time.
                     let in_time = self.now - since <= self.options.answer_ticks / 2;
-                    let Some((_, running)) = candidate.filter(|_| better && in_time) else {
-                        return Verdict::TakesOver(to);
-                    };
+                    let Some((_, running)) = candidate.filter(|_| better && in_time) else { return Some(to) };
                     out.send(to, Message::Answer(Answer { number: running, ok: Some(from), coordinator: None }));
                 }
                 self.yield_to(from, Some((rank, number)));
-                Verdict::StandBack
+                None
             }
             Phase::Looking { .. } | Phase::Electing { .. } | Phase::Yielding { .. } => {
                 // The candidate may still win, but one that repeatedly fails must not block all others.
-                if !self.is_in_vain(from) {
+                if !self.is_failed_candidate(from) {
                     self.yield_to(from, Some((rank, number)));
                 }
-                Verdict::StandBack
+                None
             }
-            Phase::Won { .. } | Phase::Following { .. } | Phase::Coordinating { .. } => Verdict::StandBack,
+            Phase::Won { .. } | Phase::Following { .. } | Phase::Coordinating { .. } => None,
         }
     }
 
@@ -936,14 +817,9 @@ impl Bully {
     }
 
     /// Whether two peers report receiving from each other; they then settle the election between themselves.
-    fn hear_each_other(&self, one: NodeId, other: NodeId) -> bool {
-        let hears = |this: NodeId, that| self.peers.get(&this).is_some_and(|peer| peer.says_it_hears(that));
+    fn are_connected(&self, one: NodeId, other: NodeId) -> bool {
+        let hears = |this: NodeId, that| self.peers.get(&this).is_some_and(|peer| peer.hears.contains(&that));
         hears(one, other) && hears(other, one)
-    }
-
-    /// Whether this node recently yielded to that node, and no coordinator resulted.
-    fn is_in_vain(&self, node: NodeId) -> bool {
-        self.peers.get(&node).is_some_and(|peer| peer.vain_until > self.now) && !mutant!(YieldsToFailedCandidate)
     }
 
     fn yield_to(&mut self, to: NodeId, candidate: Option<(Rank, u64)>) {
@@ -954,40 +830,23 @@ impl Bully {
         self.enter(Phase::Yielding { since, to, candidate });
     }
 
-    /// The textbook's rule: a node that outranks its connected coordinator starts an election against it.
-    fn preempt(&mut self, epoch: Ballot, out: &mut Out) {
-        let Some(coordinator) = self.peers.get(&epoch.node) else { return };
-        let linked = coordinator.is_linked(self.now, self.options.silence_ticks);
-        // A heartbeat from before the epoch does not show the coordinator's rank in it.
-        let outranks = coordinator.rank.is_some_and(|rank| rank.epoch == self.rank.epoch && rank < self.rank);
-        if self.now >= self.next_forced && linked && outranks && self.is_eligible() {
-            let silence = self.options.silence_ticks;
-            self.next_forced = self.now + silence + self.rng.random_range(0..=silence);
-            self.stand(true, out);
-        }
+    /// Starts a forced election against the coordinator, and delays the next one by a random pause.
+    fn preempt(&mut self, out: &mut Out) {
+        let silence = self.options.silence_ticks;
+        self.next_forced = self.now + silence + self.rng.random_range(0..=silence);
+        self.stand(true, out);
     }
 
     // Heartbeats.
 
     fn on_heartbeat(&mut self, from: NodeId, beat: &Heartbeat, out: &mut Out) {
-        let (me, now) = (self.id, self.now);
         if let Some(peer) = self.peers.get_mut(&from) {
-            peer.beat(me, from, beat, now);
+            peer.record_heartbeat(self.id, from, beat, self.now);
         }
-        if beat.asks || self.is_asked(from, beat.rank) {
+        if beat.asks || self.needs_response(from, beat.rank) {
             out.send(from, Message::Heartbeat(self.heartbeat(false)));
         }
-        // The sender takes us for a coordinator, but we have restarted since. The others elect a new one now, and we do
-        // not stand: otherwise a node that crashes repeatedly would be elected repeatedly.
-        if let Some(epoch) = beat.coordinator
-            && epoch.node == me
-            && let Phase::Looking { not_before, .. } = &mut self.phase
-            && *not_before <= now
-            && !mutant!(RestartGoesUnsaid)
-        {
-            *not_before = now + self.options.coordinator_ticks;
-            self.broadcast(&Message::Resign(Announcement { epoch }), out);
-        }
+        self.resign_after_restart(beat, out);
     }
 
     fn heartbeat(&self, asks: bool) -> Heartbeat {
@@ -996,9 +855,9 @@ impl Bully {
         Heartbeat {
             rank: self.rank,
             coordinator,
-            hears_coordinator: coordinator.is_some_and(|epoch| epoch.node == self.id || self.hears(epoch)),
+            hears_coordinator: coordinator.is_some_and(|epoch| epoch.node == self.id || self.has_fresh_claim(epoch)),
             eligible: self.is_eligible(),
-            hears: self.peers.iter().filter(|(_, peer)| peer.is_heard(now, silence)).map(|(&id, _)| id).collect(),
+            hears: self.peers.iter().filter(|(_, peer)| peer.is_alive(now, silence)).map(|(&id, _)| id).collect(),
             asks,
             version: self.version,
             time: self.time,
@@ -1007,11 +866,7 @@ impl Bully {
 
     /// A member that does not support this command version, or has not reported its version since it started.
     pub(crate) fn older_than(&self, version: u8) -> Option<NodeId> {
-        let knows = |node: &NodeId| match self.peers.get(node) {
-            Some(peer) => peer.version,
-            None => self.version,
-        };
-        self.members.iter().find(|node| knows(node) < version)
+        self.members.iter().find(|node| self.peers.get(node).map_or(self.version, |peer| peer.version) < version)
     }
 
     /// The newest command version that a peer supports; `None` before its first heartbeat.
@@ -1024,101 +879,67 @@ impl Bully {
         self.peers.values().any(|peer| peer.rank.is_some() && peer.version < self.version)
     }
 
-    fn beat(&mut self, asks: bool, out: &mut Out) {
-        if !self.members.contains(self.id) && self.leaving != Some(self.id) {
+    fn send_heartbeat(&mut self, asks: bool, out: &mut Out) {
+        self.next_beat = self.now + self.options.heartbeat_ticks;
+        if self.is_outsider() {
             // A non-member only responds to heartbeats; no other node expects its broadcasts.
-            self.next_beat = self.now + self.options.heartbeat_ticks;
             return;
         }
         let beat = self.heartbeat(asks);
         self.broadcast(&Message::Heartbeat(beat.clone()), out);
         self.textbook.beat(&self.members, out);
         self.last_beat = Some((self.now, beat));
-        self.next_beat = self.now + self.options.heartbeat_ticks;
     }
 
     /// Sends a heartbeat to all if something has changed since the last one, at most once per tick.
-    fn beat_if_changed(&mut self, out: &mut Out) {
-        let Some((at, said)) = &self.last_beat else { return };
-        let beat = Heartbeat { rank: said.rank, asks: said.asks, time: said.time, ..self.heartbeat(false) };
-        if beat == *said {
+    fn heartbeat_if_changed(&mut self, out: &mut Out) {
+        let Some((at, last)) = &self.last_beat else { return };
+        let beat = Heartbeat { rank: last.rank, asks: last.asks, time: last.time, ..self.heartbeat(false) };
+        if beat == *last {
             return;
         }
         if *at < self.now {
-            self.beat(false, out);
+            self.send_heartbeat(false, out);
         } else {
             self.next_beat = self.now + 1;
         }
     }
 
     /// Requests a heartbeat from all peers, at most once per `answer_ticks`.
-    fn ask(&mut self, out: &mut Out) {
-        if self.asked.is_some_and(|asked| self.now - asked < self.options.answer_ticks) {
+    fn poll_peers(&mut self, out: &mut Out) {
+        if self.polled_at.is_some_and(|polled_at| self.now - polled_at < self.options.answer_ticks) {
             return;
         }
-        self.asked = Some(self.now);
+        self.polled_at = Some(self.now);
         self.peers.values_mut().for_each(|peer| peer.fresh = false);
-        self.beat(true, out);
+        self.send_heartbeat(true, out);
     }
 
     // Callers: see "Who takes part".
 
-    /// Whether a message comes from a node that is no member by our log, but has a newer log, in which it may be one.
-    fn is_call(&self, from: NodeId, message: &Message) -> bool {
-        let rank = match message {
-            Message::Heartbeat(Heartbeat { rank, .. }) | Message::Election(Election { rank, .. }) => rank,
-            Message::Answer(_) | Message::Coordinator(_) | Message::Resign(_) | Message::Textbook(_) => return false,
-        };
-        let room = self.callers.len() < MAX_CALLERS && from != self.id && from != NodeId::GUEST;
-        let knows_more = rank.knows() > self.rank.knows() || mutant!(AnyCallerHeard);
-        room && knows_more && !mutant!(CallersUnheard)
-    }
-
-    /// Whether a caller's log is no longer newer than ours.
-    fn is_outdated(&self, from: NodeId, message: &Message) -> bool {
-        let Message::Heartbeat(beat) = message else { return false };
-        self.callers.contains(&from) && beat.rank.knows() <= self.rank.knows() && !mutant!(AnyCallerHeard)
-    }
-
-    fn hang_up(&mut self, caller: NodeId, out: &mut Out) {
-        if !self.callers.remove(&caller) {
-            return;
-        }
-        self.peers.remove(&caller);
-        match &mut self.phase {
-            Phase::Electing { answered, waiting, .. } => {
-                answered.remove(&caller);
-                waiting.remove(&caller);
-            }
-            Phase::Following { epoch } if epoch.node == caller => self.look(true, 0, out),
-            Phase::Yielding { to, .. } if *to == caller => self.look(true, 0, out),
-            _ => {}
+    fn remove_caller(&mut self, caller: NodeId, out: &mut Out) {
+        if self.callers.remove(&caller) {
+            self.peers.remove(&caller);
+            self.stop_relying_on(|node| node == caller, out);
         }
     }
 
     fn expire_callers(&mut self, out: &mut Out) {
         let (now, silence) = (self.now, self.options.silence_ticks);
-        let heard = |node: &NodeId| self.peers.get(node).is_some_and(|peer| peer.is_heard(now, silence));
-        let silent: Vec<NodeId> = self.callers.iter().copied().filter(|node| !heard(node)).collect();
-        silent.into_iter().for_each(|node| self.hang_up(node, out));
-    }
-
-    /// Whether the sender of a heartbeat hears from us only in answer, because one of the two is no member by the
-    /// other's log.
-    fn is_asked(&self, from: NodeId, rank: Rank) -> bool {
-        let outside = !self.members.contains(self.id) && self.leaving != Some(self.id);
-        self.callers.contains(&from) || (outside && rank.knows() >= self.rank.knows() && !mutant!(NewcomerIsMute))
+        let is_alive = |node: &NodeId| self.peers.get(node).is_some_and(|peer| peer.is_alive(now, silence));
+        let silent: Vec<NodeId> = self.callers.iter().copied().filter(|node| !is_alive(node)).collect();
+        silent.into_iter().for_each(|node| self.remove_caller(node, out));
     }
 
     /// The peers with a known address, which excludes callers.
-    fn addressed(&self) -> impl Iterator<Item = NodeId> + '_ {
+    fn addressable_peers(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.peers.keys().copied().filter(|peer| !self.callers.contains(peer))
     }
 
     /// Asserts the invariants that hold after every step, whatever the input.
     pub fn check_invariants(&self) {
-        let voices = self.addressed().filter(|&peer| Some(peer) != self.leaving);
-        assert!(voices.eq(self.members.others(self.id)), "the peers do not match the members");
+        let voters = self.addressable_peers().filter(|&peer| Some(peer) != self.leaving);
+        assert!(voters.eq(self.members.others(self.id)), "the peers do not match the members");
         assert!(self.callers.iter().all(|caller| self.peers.contains_key(caller)), "a caller is not a peer");
         assert!(self.callers.iter().all(|caller| !self.members.contains(*caller)), "a caller is a member");
         assert!(!self.victory || matches!(self.phase, Phase::Won { .. }), "a pending victory outside the Won phase");

@@ -105,7 +105,7 @@ use std::sync::Arc;
 use anti_entropy::Repair;
 use board::{Board, Tombstone};
 pub use message::Message;
-use message::{Have, Spread};
+use message::{Ask, Have, Spread, Tell};
 use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 pub use refusal::Refusal;
@@ -127,10 +127,10 @@ pub const MAX_LEAP: u64 = 1 << 20;
 pub const MAX_CLOCK: u64 = 1 << 61;
 
 /// The clock advance per state loss, which skips stamps that the node may have used.
-const RENEWED_LEAP: u64 = 1 << 12;
+const STATE_LOSS_LEAP: u64 = 1 << 12;
 
 /// The maximum number of such advances at once; together they stay below [`MAX_LEAP`].
-const MOST_LEAPS: u64 = 200;
+const MAX_STATE_LOSS_LEAPS: u64 = 200;
 
 /// The board's anti-entropy intervals and size limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -215,42 +215,40 @@ pub struct Eventual {
     /// change.
     era: u64,
     /// The stable version vector and the number of remaining tombstones at the last collection.
-    looked_at: (VectorClock, usize),
+    last_collection: (VectorClock, usize),
     next_repair: u64,
     next_peer: usize,
     now_ticks: u64,
-    ask_at: u64,
+    poll_at: u64,
 }
 
 impl Steps for Eventual {
     fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
-        if self.now_ticks < self.ask_at || self.members.len() < 2 || !self.is_member() {
+        if self.now_ticks < self.poll_at || self.members.len() < 2 || !self.is_member() {
             return;
         }
-        let pause = if self.is_level() { self.options.idle_ticks } else { self.options.gossip_ticks };
-        self.ask_at = self.now_ticks + pause.max(1);
+        let pause = if self.is_in_sync() { self.options.idle_ticks } else { self.options.gossip_ticks };
+        self.poll_at = self.now_ticks + pause.max(1);
         self.next_peer = (self.next_peer + 1) % (self.members.len() - 1);
-        let peer = self.members.others(self.id).nth(self.next_peer);
-        if let Some(peer) = peer {
-            self.repair(peer, out);
-        }
+        let Some(peer) = self.members.others(self.id).nth(self.next_peer) else { return };
+        self.repair(peer, out);
     }
 
     /// A non-member does not take part.
     fn meet(&mut self, members: &Members, out: &mut Out) {
-        if *members == self.members || mutant!(FoundersForEver) {
+        if !self.is_new_membership(members) {
             return;
         }
         self.members = members.clone();
         // If a removed node returns, its earlier progress must not count, because it may have lost its disk.
         self.known.retain(|peer, _| members.contains(*peer));
         self.repairs.retain(|peer, _| members.contains(*peer));
-        self.give_up_lost(out);
+        self.abandon_unrecoverable(out);
         // A node that returns during a repair must start again, because tombstones were removed without it.
         self.era += 1;
-        self.ask_at = self.now_ticks + 1;
-        self.forget(out);
+        self.poll_at = self.now_ticks + 1;
+        self.collect_tombstones(out);
     }
 
     /// No request is ever pending: clients get their response at once.
@@ -283,7 +281,7 @@ impl Protocol for Eventual {
     fn new(start: Start<'_>, options: Options, durable: DurableState, mut rng: Pcg64Mcg) -> Self {
         let Start { id, founders, members, recovery } = start;
         let clock = durable.clock();
-        let eventual = Self {
+        let mut eventual = Self {
             id,
             options,
             board: Board::new(durable),
@@ -294,45 +292,41 @@ impl Protocol for Eventual {
             newcomer: None,
             leaps: 0,
             era: rng.random::<u64>() >> 2,
-            looked_at: Default::default(),
+            last_collection: Default::default(),
             // Random, so that a response to an earlier incarnation does not match.
             next_repair: rng.random::<u64>() >> 2,
             next_peer: rng.random_range(0..members.len()),
             now_ticks: 0,
-            ask_at: rng.random_range(1..=options.gossip_ticks.max(1)),
+            poll_at: rng.random_range(1..=options.gossip_ticks.max(1)),
             members: members.clone(),
         };
         // A possibly incomplete board needs a transfer from peers before it accepts client writes. An empty disk may be
         // a wiped one.
         if recovery.forgotten.contains(&Part::Board) || !recovery.is_founded {
-            eventual.recovering(recovery.life.count())
-        } else if founders.contains(id) {
-            eventual
-        } else {
-            eventual.joining()
+            // The store has also reset the version vector; what the node has received since stays.
+            eventual.await_full_state(recovery.life.count());
+        } else if !founders.contains(id) {
+            eventual.await_board_if_blank();
         }
+        eventual
     }
 
     fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
         if from == self.id || !self.members.contains(from) {
             return out.ignore(from, "eventual board messages are accepted only from other members");
         }
-        self.hear(
-            from,
-            match &message {
-                Message::Spread(spread) => &spread.have,
-                Message::Have(have) => have,
-                Message::Ask(ask) => &ask.have,
-                Message::Tell(tell) => &tell.have,
-            },
-        );
+        let (Message::Spread(Spread { have, .. })
+        | Message::Have(have)
+        | Message::Ask(Ask { have, .. })
+        | Message::Tell(Tell { have, .. })) = &message;
+        self.record_progress(from, have);
         match message {
             Message::Spread(spread) => self.on_spread(from, spread, out),
             Message::Have(_) => {}
             Message::Ask(ask) => self.on_ask(from, ask, out),
             Message::Tell(tell) => self.on_tell(from, tell, out),
         }
-        self.forget(out);
+        self.collect_tombstones(out);
     }
 
     fn hears(&self, from: NodeId, founders: &Members, _: &Members) -> bool {
@@ -342,7 +336,7 @@ impl Protocol for Eventual {
     /// Continues the previous board's change numbers; otherwise a client that watches from one of those would miss
     /// changes.
     fn follow(&mut self, before: &Self, out: &mut Out) {
-        self.board.number_on(before.board.memory().changes_once_forgotten());
+        self.board.continue_numbering(before.board.memory().changes_once_forgotten());
         self.save(out);
     }
 
@@ -410,16 +404,11 @@ impl Recoverable for Eventual {
     /// A restart must not make this node reuse a lost stamp. It advances its clock at once, but persists that only once
     /// it has recovered its own operations: see `reissue_own`.
     fn recovered(&mut self, _: u64, _: &mut Out) -> bool {
-        !self.is_newcomer() && (!self.is_unsure() || mutant!(BoardRecoversEarly))
+        self.is_recovery_complete()
     }
 }
 
 impl Eventual {
-    fn joining(self) -> Self {
-        let is_newcomer = self.board.memory().versions == VectorClock::default() && !mutant!(NewcomerWrites);
-        Self { newcomer: is_newcomer.then(BTreeSet::new), ..self }
-    }
-
     // Client operations.
 
     /// Adds a post. The stamp is the id of the new entry; the client may get it once the records of this step are
@@ -428,7 +417,7 @@ impl Eventual {
     /// # Errors
     /// The reason why nothing was changed.
     pub fn post(&mut self, text: &str, out: &mut Out) -> Result<Stamp, Refusal> {
-        self.take(None, Some(text), out)
+        self.submit(None, Some(text), out)
     }
 
     /// Replaces the text of an entry. Returns the operation's stamp.
@@ -436,7 +425,7 @@ impl Eventual {
     /// # Errors
     /// The reason why nothing was changed.
     pub fn modify(&mut self, id: Stamp, text: &str, out: &mut Out) -> Result<Stamp, Refusal> {
-        self.take(Some(id), Some(text), out)
+        self.submit(Some(id), Some(text), out)
     }
 
     /// Deletes an entry. Returns the operation's stamp.
@@ -444,10 +433,10 @@ impl Eventual {
     /// # Errors
     /// The reason why nothing was changed.
     pub fn delete(&mut self, id: Stamp, out: &mut Out) -> Result<Stamp, Refusal> {
-        self.take(Some(id), None, out)
+        self.submit(Some(id), None, out)
     }
 
-    fn take(&mut self, id: Option<Stamp>, text: Option<&str>, out: &mut Out) -> Result<Stamp, Refusal> {
+    fn submit(&mut self, id: Option<Stamp>, text: Option<&str>, out: &mut Out) -> Result<Stamp, Refusal> {
         if !self.is_member() {
             return Err(Refusal::NoMember);
         }
@@ -466,7 +455,7 @@ impl Eventual {
         if let Some(text) = text {
             self.check_capacity(text.len(), id.is_none())?;
         }
-        if self.lost.is_some() && !mutant!(NeverAstray) {
+        if self.lacks_own_operations() {
             return Err(Refusal::Forgetful);
         }
         if self.clock >= MAX_CLOCK {
@@ -478,8 +467,7 @@ impl Eventual {
     /// Persists a local operation, and propagates it.
     fn issue(&mut self, id: Option<Stamp>, text: Option<Arc<str>>, out: &mut Out) -> Stamp {
         let previous = self.board.memory().versions.of(self.id);
-        let seen = if mutant!(ClockSeesNothing) { previous } else { self.clock };
-        let stamp = Stamp { clock: seen + 1, server: self.id };
+        let stamp = self.next_stamp();
         self.clock = self.clock.max(stamp.clock);
         let operation = Operation { id: id.unwrap_or(stamp), stamp, text };
         self.board.put(&operation, false);
@@ -487,13 +475,13 @@ impl Eventual {
         self.save(out);
         let have = self.have();
         for to in self.members.others(self.id) {
-            if !self.is_astray_for(to) {
+            if !self.needs_full_state_from(to) {
                 let spread = Spread { have: have.clone(), previous, operation: operation.clone() };
                 out.send(to, Message::Spread(spread));
             }
         }
-        self.ask_at = self.ask_at.min(self.now_ticks + self.options.gossip_ticks);
-        self.forget(out);
+        self.poll_at = self.poll_at.min(self.now_ticks + self.options.gossip_ticks);
+        self.collect_tombstones(out);
         stamp
     }
 
@@ -511,9 +499,8 @@ impl Eventual {
     // Messages.
 
     /// Records the sender's progress, which every message contains.
-    fn hear(&mut self, from: NodeId, have: &Have) {
-        let leap = if mutant!(ClockLeaps) { MAX_CLOCK } else { MAX_LEAP };
-        self.clock = self.clock.max(have.clock.min(self.clock + leap)).min(MAX_CLOCK);
+    fn record_progress(&mut self, from: NodeId, have: &Have) {
+        self.advance_clock(have.clock);
         let own = have.versions.of(self.id).min(self.clock);
         if own > self.board.memory().versions.of(self.id) {
             if self.lost.is_none() {
@@ -530,14 +517,13 @@ impl Eventual {
         if operation.stamp.server != from {
             return out.ignore(from, "the operation did not originate at the sender");
         }
-        if let Err(reason) = self.is_credible(&operation) {
+        if let Err(reason) = self.validate(&operation) {
             return out.ignore(from, reason);
         }
-        let covered = self.board.memory().versions.of(from);
-        if covered < previous && !mutant!(GapsIgnored) {
+        if self.has_gap(from, previous) {
             return self.repair(from, out);
         }
-        if covered < operation.stamp.clock {
+        if !self.board.memory().versions.covers(operation.stamp) {
             self.board.put(&operation, false);
             self.board.cover(from, operation.stamp.clock);
             self.save(out);
@@ -546,7 +532,7 @@ impl Eventual {
     }
 
     /// Checks whether a correct node can have sent this operation.
-    fn is_credible(&self, operation: &Operation) -> Result<(), &'static str> {
+    fn validate(&self, operation: &Operation) -> Result<(), &'static str> {
         let Operation { id, stamp, text } = operation;
         if stamp.clock > self.clock || id.clock > self.clock {
             return Err("the stamp is too far in the future");
@@ -565,7 +551,7 @@ impl Eventual {
     }
 
     /// Whether every member is known to have everything that this node has.
-    fn is_level(&self) -> bool {
+    fn is_in_sync(&self) -> bool {
         let mine = &self.board.memory().versions;
         self.repairs.is_empty()
             && self.members.others(self.id).all(|peer| self.known.get(&peer).is_some_and(|have| have.versions == *mine))
@@ -615,7 +601,7 @@ impl Eventual {
             tombstones: self.board.tombstones().len(),
             pending: self.board.entries(None).filter(|(_, entry)| !everywhere.covers(entry.stamp)).count(),
             changes: self.board.memory().changes,
-            astray: self.is_newcomer() || self.members.others(self.id).any(|peer| self.is_astray_for(peer)),
+            astray: self.is_newcomer() || self.members.others(self.id).any(|peer| self.needs_full_state_from(peer)),
         }
     }
 
@@ -628,36 +614,31 @@ impl Eventual {
     // Tombstones: they are removed once every member has seen the delete, or if there are too many.
 
     /// Garbage-collects tombstones.
-    fn forget(&mut self, out: &mut Out) {
+    fn collect_tombstones(&mut self, out: &mut Out) {
         if self.board.tombstones().is_empty() {
             return;
         }
-        let everywhere = self.covered_everywhere();
-        let looked_at = (everywhere, self.board.tombstones().len());
-        if looked_at == self.looked_at {
+        let last_collection = (self.covered_everywhere(), self.board.tombstones().len());
+        if last_collection == self.last_collection {
             return;
         }
-        let everywhere = &looked_at.0;
-        let can_go = |place: &&Tombstone| everywhere.covers(place.stamp) && everywhere.covers(place.id);
-        let mut going: BTreeSet<Tombstone> = self.board.tombstones().iter().filter(can_go).copied().collect();
-        let forgets_all = mutant!(ForgetsTooSoon);
-        if forgets_all || mutant!(ForgetsThatItForgot) {
-            going.extend(self.board.tombstones().iter());
-        }
+        let can_go = |tombstone: &&Tombstone| is_collectable(tombstone, &last_collection.0);
+        let going: BTreeSet<Tombstone> = self.board.tombstones().iter().filter(can_go).copied().collect();
         let (left, most) = (self.board.tombstones().len() - going.len(), self.options.tombstones);
         // Peers may not know these deletes. But this node must cover the posts, so that later operations on them are
         // recognised as obsolete. It collects a batch, so that the era seldom changes: each new era restarts all full
         // state transfers.
         let too_many = if left > most { left - most + most / 4 } else { 0 };
         let versions = &self.board.memory().versions;
-        let known = |place: &&Tombstone| versions.covers(place.id) && versions.covers(place.stamp);
-        let oldest = self.board.tombstones().iter().filter(|place| !going.contains(place)).filter(known).take(too_many);
+        let known = |tombstone: &&Tombstone| versions.covers(tombstone.id) && versions.covers(tombstone.stamp);
+        let oldest =
+            self.board.tombstones().iter().filter(|tombstone| !going.contains(tombstone)).filter(known).take(too_many);
         let oldest: Vec<Tombstone> = oldest.copied().collect();
         self.era += u64::from(!oldest.is_empty());
-        for place in going.into_iter().chain(oldest) {
-            self.board.forget(place);
+        for tombstone in going.into_iter().chain(oldest) {
+            self.board.collect_tombstone(tombstone);
         }
-        self.looked_at = (looked_at.0, self.board.tombstones().len());
+        self.last_collection = (last_collection.0, self.board.tombstones().len());
         if let Some(record) = self.board.take_record() {
             // This need not be durable: after a crash the tombstone simply exists again.
             out.note(Self::to_save(record));
@@ -678,19 +659,6 @@ impl Eventual {
 
     // Recovery: a node that has lost state must never reuse a stamp, and all boards must become equal.
 
-    /// Starts after a possible state loss: the node rejects client writes until enough peers have sent their boards.
-    /// See [`crate::recovery`].
-    fn recovering(mut self, losses: u64) -> Self {
-        // The store has also reset the version vector; what the node has received since stays.
-        self.await_full_state(losses);
-        self
-    }
-
-    fn await_full_state(&mut self, losses: u64) {
-        self.newcomer = (!mutant!(ForgottenVotes)).then(BTreeSet::new);
-        self.leaps = losses.clamp(1, MOST_LEAPS);
-    }
-
     /// Whether this node must first receive the board from peers. A recovering node without other members waits for a
     /// forced recovery.
     pub(crate) fn is_newcomer(&self) -> bool {
@@ -700,19 +668,19 @@ impl Eventual {
     /// Counts a completed transfer from a peer. After enough of them this node accepts writes again.
     fn on_full_state(&mut self, from: NodeId) {
         let needed = crate::recovery::needed(&self.members);
-        let Some(told) = &mut self.newcomer else { return };
-        told.insert(from);
-        if told.iter().filter(|node| self.members.contains(**node)).count() >= needed {
+        let Some(received) = &mut self.newcomer else { return };
+        received.insert(from);
+        if received.iter().filter(|node| self.members.contains(**node)).count() >= needed {
             self.newcomer = None;
             // This node may have used stamps unknown to the others. Its next ones must be above those, and above those
             // that it used after an earlier loss.
-            let leap = std::mem::take(&mut self.leaps) * RENEWED_LEAP;
+            let leap = std::mem::take(&mut self.leaps) * STATE_LOSS_LEAP;
             self.clock = self.clock.saturating_add(leap).min(MAX_CLOCK);
         }
     }
 
     /// Whether this node may have lost operations of its own.
-    const fn is_unsure(&self) -> bool {
+    const fn may_have_lost_operations(&self) -> bool {
         self.lost.is_some() || self.leaps > 0
     }
 
@@ -722,23 +690,23 @@ impl Eventual {
     }
 
     /// After a membership change, stops waiting for lost operations that only removed members knew.
-    fn give_up_lost(&mut self, out: &mut Out) {
+    fn abandon_unrecoverable(&mut self, out: &mut Out) {
         if self.lost.is_some() {
             self.lost = self.own_covered_by_peers().filter(|own| *own > self.board.memory().versions.of(self.id));
-            if !self.is_unsure() {
-                self.repeat_own(out);
+            if !self.may_have_lost_operations() {
+                self.reissue_own(out);
             }
         }
     }
 
     /// After recovery, reissues this node's operations that peers do not cover. It accepted them before it detected its
     /// loss; the peers would never request them once they cover its next operation.
-    fn repeat_own(&mut self, out: &mut Out) {
+    fn reissue_own(&mut self, out: &mut Out) {
         let durable = self.board.memory();
         let covered = durable.versions.of(self.id);
-        let is_untold = |stamp: Stamp| stamp.server == self.id && stamp.clock > covered;
-        let untold = durable.entries.iter().filter(|(_, entry)| is_untold(entry.stamp));
-        for (id, text) in untold.map(|(id, entry)| (*id, entry.text.clone())).collect::<Vec<_>>() {
+        let is_unsent = |stamp: Stamp| stamp.server == self.id && stamp.clock > covered;
+        let unsent = durable.entries.iter().filter(|(_, entry)| is_unsent(entry.stamp));
+        for (id, text) in unsent.map(|(id, entry)| (*id, entry.text.clone())).collect::<Vec<_>>() {
             self.issue(Some(id), text, out);
         }
         // The advanced clock must survive a crash, or this node would reuse the lost stamps.
@@ -746,19 +714,74 @@ impl Eventual {
         self.save(out);
     }
 
-    /// Whether this node was away longer than the peer retains tombstones, or has lost state. It then needs a full
-    /// state transfer from that peer, and sends it nothing before.
-    fn is_astray_for(&self, peer: NodeId) -> bool {
-        let versions = &self.board.memory().versions;
-        let lacks = self.known.get(&peer).is_some_and(|have| !versions.covers_all(&have.forgotten));
-        (self.lost.is_some() || lacks) && !mutant!(NeverAstray)
-    }
-
     /// Whether a peer has the same version vector but a different board. Then one of the two has lost state, and covers
     /// operations that it does not have.
     fn disagrees_with(&self, peer: NodeId) -> bool {
         let mine = self.have();
         self.known.get(&peer).is_some_and(|have| have.versions == mine.versions && have.digest != mine.digest)
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A tombstone is unnecessary once every member covers both the delete and the post.
+fn is_collectable(tombstone: &Tombstone, everywhere: &VectorClock) -> bool {
+    let is_stable = everywhere.covers(tombstone.stamp) && everywhere.covers(tombstone.id);
+    is_stable || mutant!(ForgetsTooSoon) || mutant!(ForgetsThatItForgot)
+}
+
+impl Eventual {
+    /// Lamport's clock condition: a new operation is ordered after all that its server has seen.
+    fn next_stamp(&self) -> Stamp {
+        let seen = if !mutant!(ClockSeesNothing) { self.clock } else { self.board.memory().versions.of(self.id) };
+        Stamp { clock: seen + 1, server: self.id }
+    }
+
+    /// The clock follows received clocks, but no single message may exhaust it.
+    fn advance_clock(&mut self, received: u64) {
+        let leap = if !mutant!(ClockLeaps) { MAX_LEAP } else { MAX_CLOCK };
+        self.clock = self.clock.max(received.min(self.clock + leap)).min(MAX_CLOCK);
+    }
+
+    /// A node covers a server's operations in order, so a missing predecessor needs a repair.
+    fn has_gap(&self, server: NodeId, previous: u64) -> bool {
+        self.board.memory().versions.of(server) < previous && !mutant!(GapsIgnored)
+    }
+
+    /// The board follows every membership change in the replicated log.
+    fn is_new_membership(&self, members: &Members) -> bool {
+        *members != self.members && !mutant!(FoundersForEver)
+    }
+
+    /// A joining node without a board must receive one before it accepts writes: see [`Refusal::Newcomer`].
+    fn await_board_if_blank(&mut self) {
+        let is_blank = self.board.memory().versions == VectorClock::default();
+        self.newcomer = (is_blank && !mutant!(NewcomerWrites)).then(BTreeSet::new);
+    }
+
+    /// After a possible state loss, a node rejects client writes until enough peers have sent their boards. See
+    /// [`crate::recovery`].
+    fn await_full_state(&mut self, losses: u64) {
+        self.newcomer = (!mutant!(ForgottenVotes)).then(BTreeSet::new);
+        self.leaps = losses.clamp(1, MAX_STATE_LOSS_LEAPS);
+    }
+
+    /// Whether this node was away longer than the peer retains tombstones, or has lost state. It then needs a full
+    /// state transfer from that peer, and sends it nothing before.
+    fn needs_full_state_from(&self, peer: NodeId) -> bool {
+        let versions = &self.board.memory().versions;
+        let lacks = self.known.get(&peer).is_some_and(|have| !versions.covers_all(&have.forgotten));
+        (self.lost.is_some() || lacks) && !mutant!(NeverAstray)
+    }
+
+    /// A node that has lost operations of its own must not issue new ones, which would appear to cover them.
+    fn lacks_own_operations(&self) -> bool {
+        self.lost.is_some() && !mutant!(NeverAstray)
+    }
+
+    /// Recovery lasts until the node has both the board and its own operations again.
+    fn is_recovery_complete(&self) -> bool {
+        !self.is_newcomer() && (!self.may_have_lost_operations() || mutant!(BoardRecoversEarly))
     }
 }
 

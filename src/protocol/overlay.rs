@@ -149,6 +149,13 @@ pub struct Version {
     pub value: Option<Value>,
 }
 
+impl Version {
+    /// The size of the value, in bytes.
+    fn bytes(&self) -> usize {
+        self.value.as_ref().map_or(0, |value| value.as_str().len())
+    }
+}
+
 /// Between nodes a value is sent as the bytes of its stored text, which need no escapes and so stay small.
 mod as_bytes {
     use super::{Deserializer, Serializer, Value, fmt};
@@ -201,10 +208,9 @@ pub enum Message {
 impl Message {
     /// The approximate size of its keys and values, in bytes.
     pub(crate) fn weight(&self) -> usize {
-        let of = |version: &Version| version.value.as_ref().map_or(0, |value| value.as_str().len());
         match self {
             Self::Dht(chord::Message::Copies { items, .. }) => {
-                items.iter().map(|item| item.key.as_str().len() + of(&item.version) + 64).sum()
+                items.iter().map(|item| item.key.as_str().len() + item.version.bytes() + 64).sum()
             }
             Self::Dht(chord::Message::Holding { have, .. }) => 256 * have.len(),
             Self::Index(index::Message::Claim { copies }) => {
@@ -212,7 +218,7 @@ impl Message {
             }
             Self::Dht(chord::Message::Held { version: Some(version), .. })
             | Self::Flood(flood::Message::Hit { version, .. })
-            | Self::Index(index::Message::Held { version: Some(version), .. }) => of(version),
+            | Self::Index(index::Message::Held { version: Some(version), .. }) => version.bytes(),
             _ => 0,
         }
     }
@@ -397,16 +403,13 @@ impl Steps for Overlay {
     }
 
     fn abandon(&mut self, out: &mut Out) {
-        let waiting: Vec<RequestId> =
-            self.chord.waiting().chain(self.flood.waiting()).chain(self.index.waiting()).collect();
-        for request in waiting {
+        for request in self.chord.waiting().chain(self.flood.waiting()).chain(self.index.waiting()) {
             done(request, Err(Failure::Restarted), out);
         }
     }
 
-    /// No keys, and no reserved sequence numbers.
     fn is_blank(&self) -> bool {
-        (self.chord.is_blank() && self.flood.is_blank() && self.index.is_blank()) || mutant!(RestartForgetsKeys)
+        self.has_no_durable_state()
     }
 }
 
@@ -559,4 +562,13 @@ impl Overlay {
 /// Ends a call with its result.
 fn done(request: RequestId, result: Result<Answer, Failure>, out: &mut Out) {
     out.done(request, result.into());
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Overlay {
+    /// A node is blank only if no overlay has a key or a reserved sequence number.
+    fn has_no_durable_state(&self) -> bool {
+        (self.chord.is_blank() && self.flood.is_blank() && self.index.is_blank()) || mutant!(RestartForgetsKeys)
+    }
 }

@@ -97,7 +97,7 @@ pub const MAX_LEAP: u64 = 1 << 40;
 /// The maximum `counter` of a timestamp.
 pub const MAX_COUNTER: u64 = 1 << 61;
 /// The size of the random timestamp gap after a state loss, in bits.
-const RENEWED_GAP_BITS: u64 = 24;
+const STATE_LOSS_GAP_BITS: u64 = 24;
 
 /// The registers' retry interval and limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -179,14 +179,6 @@ pub struct Register {
 }
 
 impl Register {
-    /// The counter for a new value, above all that were found. A node that has lost its memory does not know which
-    /// counters it has used for values that reached too few nodes to be found; so it leaves a random gap. It leaves one, and
-    /// not one for each write: those would soon add up to more than [`MAX_LEAP`], and a node that was down could not follow.
-    fn next_counter(&mut self, name: &Arc<str>, top: u64) -> u64 {
-        let is_first = self.renewed && (self.with_gap.insert(name.clone()) || mutant!(GapAtEveryWrite));
-        top.saturating_add(1 + if is_first { self.rng.random_range(0..1 << RENEWED_GAP_BITS) } else { 0 })
-    }
-
     // Client calls.
 
     /// Reads a register for a client, and responds by the deadline.
@@ -206,7 +198,7 @@ impl Register {
             return end(request, Err(failure), out);
         }
         if let Operation::Write(value) = &operation
-            && !self.has_room(name, value, 1)
+            && !self.has_capacity(name, value, 1)
         {
             return end(request, Err(Failure::Full), out);
         }
@@ -216,10 +208,10 @@ impl Register {
             out.send(to, Message::Query(Query { call, name: name.clone() }));
         }
         let mine = (!self.recovering).then(|| (self.id, self.durable.registers.get(&name).cloned()));
-        let again_at = self.now_ticks + self.options.again_ticks;
+        let resend_at = self.now_ticks + self.options.again_ticks;
         let deadline = self.now_ticks.saturating_add(deadline_ticks);
         let phase = Phase::Querying(mine.into_iter().collect());
-        self.calls.insert(call, Call { request, name, operation, sizes, phase, deadline, again_at });
+        self.calls.insert(call, Call { request, name, operation, sizes, phase, deadline, resend_at });
         self.proceed(call, out);
     }
 
@@ -260,11 +252,11 @@ impl Register {
         let Some(name) = self.calls.get(&number).map(|call| call.name.clone()) else {
             return out.ignore(from, "no pending request matches this response");
         };
-        if held.as_ref().is_some_and(|held| !self.is_credible(&name, held.timestamp)) {
+        if held.as_ref().is_some_and(|held| !self.is_plausible(&name, held.timestamp)) {
             return out.ignore(from, "the timestamp is too far above the stored one");
         }
-        if let Some(Call { phase: Phase::Querying(heard), .. }) = self.calls.get_mut(&number) {
-            heard.entry(from).or_insert(held);
+        if let Some(Call { phase: Phase::Querying(responses), .. }) = self.calls.get_mut(&number) {
+            responses.entry(from).or_insert(held);
             self.proceed(number, out);
         }
     }
@@ -281,91 +273,66 @@ impl Register {
     /// Advances a call as far as the responses allow.
     fn proceed(&mut self, number: u64, out: &mut Out) {
         let Some(call) = self.calls.get(&number) else { return };
-        let (read, write) = (call.sizes.read, call.sizes.write);
-        if let Phase::Querying(heard) = &call.phase {
+        if let Phase::Querying(responses) = &call.phase {
             // A recovering node stores nothing.
-            let read = read - usize::from(mutant!(ReadQuorumMinusOne));
-            if !self.is_quorum(read, |node| heard.contains_key(node)) || self.recovering {
+            if !self.has_read_quorum(call, responses) || self.recovering {
                 return;
             }
-            let highest = heard.values().flatten().max_by_key(|held| held.timestamp);
-            let first = || heard.values().flatten().next();
-            let highest = if mutant!(ReadTakesTheFirst) { first() } else { highest }.cloned();
-            let holds = |held: &Option<Timestamped>| held.as_ref().map(|held| held.timestamp);
-            let top = holds(&highest);
-            let holders = heard.iter().filter(|(_, held)| holds(held) == top).map(|(node, _)| *node).collect();
-            if !self.enter_store(number, highest, holders, out) {
-                return;
-            }
+            let highest = newest(responses).cloned();
+            let holders = self.holders(responses, highest.as_ref().map(|held| held.timestamp));
+            self.enter_store(number, highest, holders, out);
         }
-        let Some(Call { phase: Phase::Storing(held, stored), operation, request, .. }) = self.calls.get(&number) else {
-            return;
-        };
-        if self.is_quorum(write - usize::from(mutant!(WriteQuorumMinusOne)), |node| stored.contains(node)) {
-            let done = match operation {
+        if let Some(call @ Call { phase: Phase::Storing(held, stored), .. }) = self.calls.get(&number)
+            && self.has_write_quorum(call, stored)
+        {
+            let done = match call.operation {
                 Operation::Read => Done::Read(Some(held.clone())),
                 Operation::Write(_) => Done::Written(held.timestamp),
             };
-            end(*request, Ok(done), out);
-            self.calls.remove(&number);
+            self.finish(number, Ok(done), out);
         }
     }
 
-    /// Starts the store phase: determines the value, and sends it to the nodes that lack it. `false` if the call has
-    /// ended.
-    fn enter_store(
-        &mut self,
-        number: u64,
-        highest: Option<Timestamped>,
-        holders: BTreeSet<NodeId>,
-        out: &mut Out,
-    ) -> bool {
-        let Some(call) = self.calls.get(&number) else { return false };
-        let (name, write, is_read) = (call.name.clone(), call.sizes.write, matches!(call.operation, Operation::Read));
+    /// Starts the store phase: determines the value, and sends it to the nodes that lack it.
+    fn enter_store(&mut self, number: u64, highest: Option<Timestamped>, holders: BTreeSet<NodeId>, out: &mut Out) {
+        let Some(call) = self.calls.get(&number) else { return };
+        let (name, write) = (call.name.clone(), call.sizes.write);
         let (held, mut stored) = match (&call.operation, highest) {
-            (Operation::Read, None) => {
-                end(call.request, Ok(Done::Read(None)), out);
-                self.calls.remove(&number);
-                return false;
-            }
+            (Operation::Read, None) => return self.finish(number, Ok(Done::Read(None)), out),
             (Operation::Read, Some(held)) => (held, holders),
             (Operation::Write(value), highest) => {
-                let mine = self.durable.registers.get(&name).filter(|_| !mutant!(OwnTimestampForgotten));
-                let found = highest.filter(|_| !mutant!(WritesWithoutAsking));
-                let top = found.iter().chain(mine).map(|held| held.timestamp.counter).max().unwrap_or(0);
+                let top = self.highest_sequence(&name, highest.as_ref());
                 if top >= MAX_COUNTER {
-                    end(call.request, Err(Failure::Full), out);
-                    self.calls.remove(&number);
-                    return false;
+                    return self.finish(number, Err(Failure::Full), out);
                 }
                 let value = value.clone();
-                let timestamp = Timestamp { counter: self.next_counter(&name, top), node: self.id };
+                let timestamp = Timestamp { counter: self.next_sequence(&name, top), node: self.id };
                 (Timestamped { timestamp, value }, BTreeSet::new())
             }
         };
-        let is_enough =
-            self.is_quorum(write, |node| stored.contains(node)) || (is_read && mutant!(ReadsDoNotWriteBack));
-        if !is_enough {
+        if !self.is_quorum(write, |node| stored.contains(node)) {
             // In this node's own copy first, so that the timestamp is never reused.
             self.store(name.clone(), held.clone(), out);
             stored.insert(self.id);
             for to in self.members.others(self.id).filter(|to| !stored.contains(to)) {
                 out.send(to, Message::Store(Store { call: number, name: name.clone(), held: held.clone() }));
             }
-        } else if mutant!(ReadsDoNotWriteBack) {
-            stored.extend(self.members.iter());
         }
         if let Some(call) = self.calls.get_mut(&number) {
             call.phase = Phase::Storing(held, stored);
-            call.again_at = self.now_ticks + self.options.again_ticks;
+            call.resend_at = self.now_ticks + self.options.again_ticks;
         }
-        true
+    }
+
+    fn finish(&mut self, number: u64, result: Result<Done, Failure>, out: &mut Out) {
+        if let Some(call) = self.calls.remove(&number) {
+            end(call.request, result, out);
+        }
     }
 
     /// Stores a value unless the stored one has a higher timestamp.
     fn store(&mut self, name: Arc<str>, held: Timestamped, out: &mut Out) {
-        let is_higher = self.durable.registers.get(&name).is_none_or(|mine| mine.timestamp < held.timestamp);
-        if is_higher || mutant!(StoresLower) {
+        if self.is_newer(&name, held.timestamp) {
             let before = self.durable.registers.get(&name).map_or(0, |mine| weight(&name, mine));
             self.bytes = self.bytes - before + weight(&name, &held);
             let record = Record { name, held };
@@ -374,14 +341,14 @@ impl Register {
         }
     }
 
-    fn is_credible(&self, name: &str, timestamp: Timestamp) -> bool {
+    fn is_plausible(&self, name: &str, timestamp: Timestamp) -> bool {
         let mine = self.durable.registers.get(name).map_or(0, |held| held.timestamp.counter);
         timestamp.counter <= MAX_COUNTER && timestamp.counter.saturating_sub(mine) <= MAX_LEAP
     }
 
     /// Whether a value with this name fits within the limits. Values from other nodes may exceed them by the factor
     /// `times`, so that a write accepted elsewhere does not fail here halfway.
-    fn has_room(&self, name: &str, value: &Value, times: usize) -> bool {
+    fn has_capacity(&self, name: &str, value: &Value, times: usize) -> bool {
         let fits = name.len() <= MAX_NAME_BYTES && value.as_str().len() <= MAX_VALUE_BYTES;
         let bytes = self.bytes + name.len() + value.as_str().len();
         let Options { registers, bytes: most, .. } = self.options;
@@ -426,19 +393,15 @@ impl Steps for Register {
     fn on_tick(&mut self, out: &mut Out) {
         self.now_ticks += 1;
         let now = self.now_ticks;
-        let over: Vec<u64> =
-            self.calls.iter().filter(|(_, call)| call.deadline <= now).map(|(&number, _)| number).collect();
-        for number in over {
-            if let Some(call) = self.calls.remove(&number) {
-                end(call.request, Err(call.failure()), out);
-            }
+        for (_, call) in self.calls.extract_if(.., |_, call| call.deadline <= now) {
+            end(call.request, Err(call.failure()), out);
         }
-        for (&number, call) in self.calls.iter_mut().filter(|(_, call)| call.again_at <= now) {
-            call.again_at = now + self.options.again_ticks;
+        for (&number, call) in self.calls.iter_mut().filter(|(_, call)| call.resend_at <= now) {
+            call.resend_at = now + self.options.again_ticks;
             let name = &call.name;
             for to in self.members.others(self.id) {
                 match &call.phase {
-                    Phase::Querying(heard) if !heard.contains_key(&to) => {
+                    Phase::Querying(responses) if !responses.contains_key(&to) => {
                         out.send(to, Message::Query(Query { call: number, name: name.clone() }));
                     }
                     Phase::Storing(held, stored) if !stored.contains(&to) => {
@@ -455,11 +418,12 @@ impl Steps for Register {
     fn set_acceptors(&mut self, acceptors: &Configuration, out: &mut Out) {
         (self.members, self.acceptors, self.sizes) = (acceptors.nodes(), acceptors.clone(), None);
         for (_, mut call) in std::mem::take(&mut self.calls) {
-            if let Phase::Querying(heard) = &mut call.phase {
-                heard.clear();
-                heard.extend((!self.recovering).then(|| (self.id, self.durable.registers.get(&call.name).cloned())));
+            if let Phase::Querying(responses) = &mut call.phase {
+                responses.clear();
+                responses
+                    .extend((!self.recovering).then(|| (self.id, self.durable.registers.get(&call.name).cloned())));
             }
-            (call.sizes, call.again_at) = (self.sizes(), self.now_ticks);
+            (call.sizes, call.resend_at) = (self.sizes(), self.now_ticks);
             self.next_call += 1;
             self.calls.insert(self.next_call, call);
             self.proceed(self.next_call, out);
@@ -505,7 +469,7 @@ impl Recoverable for Register {
     fn renewed(&mut self, node: NodeId) {
         for call in self.calls.values_mut() {
             match &mut call.phase {
-                Phase::Querying(heard) => _ = heard.remove(&node),
+                Phase::Querying(responses) => _ = responses.remove(&node),
                 Phase::Storing(_, stored) => _ = stored.remove(&node),
             }
         }
@@ -538,8 +502,8 @@ impl Recoverable for Register {
         let waiting: Vec<u64> = self.calls.keys().copied().collect();
         for number in waiting {
             let Some(call) = self.calls.get_mut(&number) else { continue };
-            if let Phase::Querying(heard) = &mut call.phase {
-                heard.insert(self.id, self.durable.registers.get(&call.name).cloned());
+            if let Phase::Querying(responses) = &mut call.phase {
+                responses.insert(self.id, self.durable.registers.get(&call.name).cloned());
                 self.proceed(number, out);
             }
         }
@@ -593,10 +557,10 @@ impl Protocol for Register {
             }
             Message::Store(Store { call, name, held }) => {
                 let timestamp = held.timestamp;
-                if !self.is_credible(&name, timestamp) {
+                if !self.is_plausible(&name, timestamp) {
                     return out.ignore(from, "the timestamp is too far above the stored one");
                 }
-                if !self.has_room(&name, &held.value, 2) {
+                if !self.has_capacity(&name, &held.value, 2) {
                     return out.ignore(from, "register limit reached");
                 }
                 self.store(name, held, out);
@@ -666,6 +630,52 @@ impl std::hash::Hash for Register {
     }
 }
 
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A query's result is the copy with the highest timestamp.
+fn newest(responses: &BTreeMap<NodeId, Option<Timestamped>>) -> Option<&Timestamped> {
+    let mut copies = responses.values().flatten();
+    if !mutant!(ReadTakesTheFirst) { copies.max_by_key(|held| held.timestamp) } else { copies.next() }
+}
+
+impl Register {
+    /// The query phase needs a read quorum, which intersects every write quorum.
+    fn has_read_quorum(&self, call: &Call, responses: &BTreeMap<NodeId, Option<Timestamped>>) -> bool {
+        self.is_quorum(call.sizes.read - usize::from(mutant!(ReadQuorumMinusOne)), |node| responses.contains_key(node))
+    }
+
+    /// The store phase needs a write quorum, which intersects every read quorum.
+    fn has_write_quorum(&self, call: &Call, stored: &BTreeSet<NodeId>) -> bool {
+        self.is_quorum(call.sizes.write - usize::from(mutant!(WriteQuorumMinusOne)), |node| stored.contains(node))
+    }
+
+    /// Only the nodes that reported a timestamp count as having its value. A read writes it back to the others.
+    fn holders(&self, responses: &BTreeMap<NodeId, Option<Timestamped>>, top: Option<Timestamp>) -> BTreeSet<NodeId> {
+        let reported = responses.iter().filter(|(_, held)| held.as_ref().map(|held| held.timestamp) == top);
+        reported.map(|(&node, _)| node).chain(self.members.iter().filter(|_| mutant!(ReadsDoNotWriteBack))).collect()
+    }
+
+    /// A write must exceed both the query's result and the local copy, which concurrent writes may have raised since.
+    fn highest_sequence(&self, name: &str, found: Option<&Timestamped>) -> u64 {
+        let found = found.filter(|_| !mutant!(WritesWithoutAsking));
+        let own = self.durable.registers.get(name).filter(|_| !mutant!(OwnTimestampForgotten));
+        found.into_iter().chain(own).map(|held| held.timestamp.counter).max().unwrap_or(0)
+    }
+
+    /// The `counter` for a new value, above all that were found. A node that has lost state does not know which
+    /// timestamps it used for values that reached too few nodes to be found, so it leaves a random gap. It leaves only
+    /// one per register: a gap per write would soon exceed [`MAX_LEAP`], and a node that was down could not follow.
+    fn next_sequence(&mut self, name: &Arc<str>, top: u64) -> u64 {
+        let is_first = self.renewed && (self.with_gap.insert(name.clone()) || mutant!(GapAtEveryWrite));
+        top.saturating_add(1 + if is_first { self.rng.random_range(0..1 << STATE_LOSS_GAP_BITS) } else { 0 })
+    }
+
+    /// A node's timestamps never decrease.
+    fn is_newer(&self, name: &str, timestamp: Timestamp) -> bool {
+        self.durable.registers.get(name).is_none_or(|own| own.timestamp < timestamp) || mutant!(StoresLower)
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests;
 
@@ -687,7 +697,7 @@ mod recovery_tests {
     }
 
     /// The client's result when the disk is full and contains `kept`.
-    fn known(register: &Register, kept: &DurableState) -> Failure {
+    fn disk_full_failure(register: &Register, kept: &DurableState) -> Failure {
         let mut out = Out::default();
         register.clone().end_unsaved(kept, &mut out);
         match out.drain().collect::<Vec<_>>().pop() {
@@ -704,7 +714,7 @@ mod recovery_tests {
 
     /// If the value were skipped, the node would report the register as never written.
     #[test]
-    fn a_node_that_recovers_takes_a_value_with_any_counter() {
+    fn recovering_node_inherits_any_valid_timestamp() {
         for counter in [1, MAX_LEAP + 1, MAX_COUNTER] {
             let held = Timestamped { timestamp: Timestamp { counter, node: id(2) }, value: Value::new("v") };
             let mut register = first_of(3);
@@ -736,11 +746,11 @@ mod recovery_tests {
     }
 
     #[test]
-    fn a_value_is_unwritten_until_it_is_saved_here() {
+    fn disk_full_is_definite_until_the_local_save() {
         let mut register = first_of(3);
         let (mut kept, mut out) = (DurableState::default(), Out::default());
         register.write(RequestId(1), "r", Value::new("<int>1</int>"), 100, &mut out);
-        assert_eq!(known(&register, &kept), Failure::NoRoom, "no node has received the value");
+        assert_eq!(disk_full_failure(&register, &kept), Failure::NoRoom, "no node has received the value");
         let asked = out.drain().find_map(|effect| match effect {
             Effect::Send { message: AnyMessage::Registered(Registry::Register(Message::Query(query))), .. } => {
                 Some(query.call)
@@ -752,9 +762,9 @@ mod recovery_tests {
         let effects: Vec<_> = out.drain().collect();
         let Some(Effect::Save(record)) = effects.first() else { panic!("{effects:?}") };
         assert!(effects.len() > 1, "the value is sent after the save");
-        assert_eq!(known(&register, &kept), Failure::NoRoom, "an unsaved value is never sent");
+        assert_eq!(disk_full_failure(&register, &kept), Failure::NoRoom, "an unsaved value is never sent");
         kept.apply(Register::saved(record).unwrap());
-        let known = known(&register, &kept);
+        let known = disk_full_failure(&register, &kept);
         assert!(matches!(&known, Failure::Unknown { stored, .. } if *stored == [id(1)]), "{known:?}");
     }
 }

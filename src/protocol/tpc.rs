@@ -105,12 +105,12 @@ const MAX_CHANGES: usize = 64;
 /// The maximum number of transactions that collect votes at the same time.
 const MAX_VOTING: usize = 1000;
 /// The number of transaction IDs reserved per save; a crash loses the unused ones.
-const AHEAD: u64 = 1000;
+const RESERVED_IDS: u64 = 1000;
 
 /// The interval after which an unanswered message is resent.
-const AGAIN_TICKS: u64 = 50;
+const RESEND_TICKS: u64 = 50;
 
-const DAMAGED: &str = "this node's account records are corrupt";
+const CORRUPT: &str = "this node's account records are corrupt";
 
 /// A transaction to run atomically: the balance changes by node and account. Debits are negative.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
@@ -182,7 +182,7 @@ pub struct Tpc {
     initial_members: Members,
     durable: DurableState,
     /// Whether some rows cannot be decoded. They have passed their checksums, so they are left untouched.
-    is_damaged: bool,
+    is_corrupt: bool,
     lost: Lost,
     /// Whether the node started without rows and must recover everything: it is new, or it was wiped.
     started_empty: bool,
@@ -190,7 +190,7 @@ pub struct Tpc {
     deferred: BTreeMap<Arc<str>, Option<Arc<str>>>,
     /// Participant: the prepared transactions whose coordinator has reported that it lost the outcome.
     disowned: BTreeSet<TransactionId>,
-    last_counter: u64,
+    last_sequence: u64,
     voting: BTreeMap<TransactionId, Voting>,
     /// The waiting clients, with their deadlines.
     clients: BTreeMap<TransactionId, (RequestId, u64)>,
@@ -208,8 +208,8 @@ impl Tpc {
     /// # Errors
     /// The reason for the refusal; nothing was changed.
     pub fn open(&mut self, account: &str, balance: i64, out: &mut Out) -> Result<(), &'static str> {
-        if self.is_damaged {
-            return Err(DAMAGED);
+        if self.is_corrupt {
+            return Err(CORRUPT);
         }
         if account.is_empty() || account.len() > 255 || !(0..=MAX_BALANCE).contains(&balance) {
             return Err("a name must have 1 to 255 bytes, and a balance must be between 0 and 1000000000000");
@@ -227,15 +227,15 @@ impl Tpc {
 
     /// Begins a transaction. The client receives [`Done`] or a [`Failure`] within `deadline_ticks`.
     fn begin(&mut self, request: RequestId, Ask(changes): Ask, deadline_ticks: u64, out: &mut Out) {
-        if let Some(flaw) = self.flaw(&changes) {
-            return out.done(request, Err::<Done, _>(Failure::Invalid(flaw)).into());
+        if let Some(invalidity) = self.invalidity(&changes) {
+            return out.done(request, Err::<Done, _>(Failure::Invalid(invalidity)).into());
         }
         // IDs are reserved durably in advance, so that none is issued twice.
-        self.last_counter += 1;
-        if self.last_counter > self.durable.reserved {
-            self.save(&Record::Reserved { counter: self.last_counter + AHEAD }, out);
+        self.last_sequence += 1;
+        if self.last_sequence > self.durable.reserved {
+            self.save(&Record::Reserved { counter: self.last_sequence + RESERVED_IDS }, out);
         }
-        let id = TransactionId { coordinator: self.id, counter: self.last_counter };
+        let id = TransactionId { coordinator: self.id, counter: self.last_sequence };
         for (&to, changes) in &changes {
             out.send(to, Message::Prepare { id, changes: changes.clone() });
         }
@@ -245,10 +245,10 @@ impl Tpc {
     }
 
     /// Why a transaction cannot begin, if there is a reason.
-    fn flaw(&self, changes: &BTreeMap<NodeId, BTreeMap<Arc<str>, i64>>) -> Option<&'static str> {
+    fn invalidity(&self, changes: &BTreeMap<NodeId, BTreeMap<Arc<str>, i64>>) -> Option<&'static str> {
         let each: Vec<i64> = changes.values().flat_map(BTreeMap::values).copied().collect();
-        if self.is_damaged {
-            Some(DAMAGED)
+        if self.is_corrupt {
+            Some(CORRUPT)
         } else if self.voting.len() >= MAX_VOTING {
             Some("too many transactions are waiting for votes on this node")
         } else if changes.keys().chain([&self.id]).any(|node| !self.members.contains(*node)) {
@@ -271,7 +271,7 @@ impl Tpc {
         if !self.members.contains(from) && !may_complete {
             return out.ignore(from, "the sender is not a member");
         }
-        if self.is_damaged {
+        if self.is_corrupt {
             return out.ignore(from, "this node's account records are corrupt");
         }
         let me = self.id;
@@ -281,7 +281,7 @@ impl Tpc {
             Message::Abort { id } if id.coordinator == from || self.is_orphaned(id) => self.on_decision(id, false, out),
             Message::Vote { id, refusal } if id.coordinator == me => self.on_vote(from, id, refusal, out),
             Message::Acknowledge { id } if id.coordinator == me => self.on_acknowledge(from, id, out),
-            Message::Inquire { id } if id.coordinator == me => self.tell(from, id, out),
+            Message::Inquire { id } if id.coordinator == me => self.send_decision(from, id, out),
             Message::Inquire { id } => self.on_orphan_inquiry(from, id, out),
             _ => out.ignore(from, "another node coordinates this transaction"),
         }
@@ -292,7 +292,7 @@ impl Tpc {
         if !(1..=MAX_CHANGES).contains(&changes.len()) {
             return out.ignore(id.coordinator, "a transaction must change 1 to 64 accounts on a node");
         }
-        if self.durable.has_ended(id) && !mutant!(TpcVotesAgain) {
+        if self.is_late_prepare(id) {
             return out.ignore(id.coordinator, "late Prepare: the transaction has already ended on this node");
         }
         if self.durable.prepared.get(&id).is_some_and(|prepared| *prepared != changes) {
@@ -314,7 +314,7 @@ impl Tpc {
             let after = self.durable.accounts.get(account).map(|balance| balance.saturating_add(change));
             let reason = match after {
                 None => Reason::Missing,
-                Some(_) if self.is_locked(account) && !mutant!(TpcLocksNothing) => Reason::Busy,
+                Some(_) if self.is_locked(account) => Reason::Busy,
                 Some(..0) => Reason::Short,
                 Some(0..=MAX_BALANCE) => return None,
                 Some(_) => Reason::Full,
@@ -323,21 +323,17 @@ impl Tpc {
         })
     }
 
-    fn is_locked(&self, account: &str) -> bool {
-        self.durable.prepared.values().any(|changes| changes.contains_key(account))
-    }
-
     /// Coordinator: counts a vote.
     fn on_vote(&mut self, from: NodeId, id: TransactionId, refusal: Option<Refusal>, out: &mut Out) {
         let voting = self.voting.get_mut(&id).filter(|voting| voting.changes.contains_key(&from));
-        let Some(voting) = voting else { return self.tell(from, id, out) };
+        let Some(voting) = voting else { return self.send_decision(from, id, out) };
         if let Some(refusal) = refusal {
             // A participant that voted no has nothing to undo.
             voting.changes.remove(&from);
             return self.abort(id, Failure::Refused(id, from, refusal), out);
         }
         voting.prepared.insert(from);
-        if voting.prepared.len() == voting.changes.len() || mutant!(TpcCommitsWithoutAll) {
+        if is_unanimous(voting) {
             self.commit(id, out);
         }
     }
@@ -356,14 +352,14 @@ impl Tpc {
     fn abort(&mut self, id: TransactionId, failure: Failure, out: &mut Out) {
         let Some(voting) = self.voting.remove(&id) else { return };
         voting.changes.into_keys().for_each(|to| out.send(to, Message::Abort { id }));
-        self.answer(id, Err(failure), out);
+        self.respond(id, Err(failure), out);
     }
 
     /// Coordinator: sends a participant the decision; Abort if the transaction is unknown.
-    fn tell(&self, to: NodeId, id: TransactionId, out: &mut Out) {
+    fn send_decision(&self, to: NodeId, id: TransactionId, out: &mut Out) {
         if self.voting.contains_key(&id) {
             out.ignore(to, "the transaction is still undecided");
-        } else if self.is_forgotten(id) && !self.silent(id).contains(&to) {
+        } else if self.is_from_lost_history(id) && !self.unacknowledged(id).contains(&to) {
             if to != self.id {
                 out.send(to, Message::Inquire { id });
             }
@@ -390,20 +386,20 @@ impl Tpc {
 
     /// Coordinator: stops resending the commit to this participant.
     fn on_acknowledge(&mut self, from: NodeId, id: TransactionId, out: &mut Out) {
-        if self.silent(id).contains(&from) {
+        if self.unacknowledged(id).contains(&from) {
             self.note(&Record::Acknowledged { id, by: from }, out);
-            if self.silent(id).is_empty() {
-                self.answer(id, Ok(Done { id, silent: Vec::new() }), out);
+            if self.unacknowledged(id).is_empty() {
+                self.respond(id, Ok(Done { id, silent: Vec::new() }), out);
             }
         }
     }
 
     /// Coordinator: the participants that have not acknowledged a commit.
-    fn silent(&self, id: TransactionId) -> Vec<NodeId> {
+    fn unacknowledged(&self, id: TransactionId) -> Vec<NodeId> {
         self.durable.committed.get(&id).into_iter().flatten().copied().collect()
     }
 
-    fn answer(&mut self, id: TransactionId, result: Result<Done, Failure>, out: &mut Out) {
+    fn respond(&mut self, id: TransactionId, result: Result<Done, Failure>, out: &mut Out) {
         if let Some((request, _)) = self.clients.remove(&id) {
             out.done(request, result.into());
         }
@@ -428,42 +424,9 @@ impl Tpc {
         Self::to_save(Change { protocol: NAME, rows: std::mem::take(&mut self.deferred) })
     }
 
-    fn tick(&mut self, out: &mut Out) {
-        // An initial member that starts without rows was wiped.
-        if self.started_empty && self.initial_members.contains(self.id) {
-            self.mark_lost();
-            out.save(self.take_deferred());
-        }
-        self.now_ticks += 1;
-        let over = self.clients.iter().filter(|(_, (_, deadline))| *deadline <= self.now_ticks);
-        for id in over.map(|(&id, _)| id).collect::<Vec<_>>() {
-            if let Some(Voting { changes, prepared }) = self.voting.get(&id) {
-                let silent = changes.keys().filter(|node| !prepared.contains(*node)).copied().collect();
-                self.abort(id, Failure::Unavailable(id, silent), out);
-            } else {
-                self.answer(id, Ok(Done { id, silent: self.silent(id) }), out);
-            }
-        }
-        let now = self.now_ticks;
-        let due = self.since.iter().filter(|(_, since)| now > **since && (now - **since).is_multiple_of(AGAIN_TICKS));
-        for id in due.map(|(&id, _)| id).collect::<Vec<_>>() {
-            let waits = self.waits(id);
-            if waits.is_empty() {
-                self.since.remove(&id);
-            }
-            for (to, question) in waits.into_iter().filter(|(to, _)| self.is_reachable(*to)) {
-                out.send(to, question);
-            }
-            if self.is_orphaned(id) {
-                let others = self.members.others(self.id).filter(|&to| to != id.coordinator);
-                others.for_each(|to| out.send(to, Message::Inquire { id }));
-            }
-        }
-    }
-
     /// The nodes that a transaction waits for, each with the message to resend until it responds.
     fn waits(&self, id: TransactionId) -> Vec<(NodeId, Message)> {
-        let mut waits: Vec<_> = self.silent(id).into_iter().map(|to| (to, Message::Commit { id })).collect();
+        let mut waits: Vec<_> = self.unacknowledged(id).into_iter().map(|to| (to, Message::Commit { id })).collect();
         if let Some(Voting { changes, prepared }) = self.voting.get(&id) {
             let silent = changes.iter().filter(|(node, _)| !prepared.contains(*node));
             waits.extend(silent.map(|(&to, changes)| (to, Message::Prepare { id, changes: changes.clone() })));
@@ -484,7 +447,7 @@ impl Tpc {
     #[must_use]
     pub fn outcome(&self, id: TransactionId) -> Outcome {
         let ended = self.durable.ended.get(&id.coordinator).and_then(|ended| ended.get(&id.counter));
-        let is_given = id.coordinator == self.id && !self.is_forgotten(id);
+        let is_given = id.coordinator == self.id && !self.is_from_lost_history(id);
         match ended {
             Some(true) => Outcome::Committed,
             _ if self.durable.committed.contains_key(&id) => Outcome::Committed,
@@ -526,24 +489,40 @@ impl Tpc {
         }
         pending
     }
-
-    /// Asserts the invariants that hold after every step, whatever the input.
-    fn check(&self) {
-        let mut locked = BTreeSet::new();
-        for (account, change) in self.durable.prepared.values().flatten() {
-            assert!(locked.insert(account), "two transactions have locked {account}");
-            let after = self.durable.accounts.get(account).map_or(-1, |balance| balance + change);
-            assert!((0..=MAX_BALANCE).contains(&after), "a prepared change to {account} cannot be applied");
-        }
-        assert!(self.last_counter <= self.durable.reserved, "transaction number {} could be reused", self.last_counter);
-        let decided = |id: &TransactionId| self.durable.committed.contains_key(id);
-        assert!(!self.voting.keys().any(decided), "still collecting votes for a committed transaction");
-    }
 }
 
 impl Steps for Tpc {
     fn on_tick(&mut self, out: &mut Out) {
-        self.tick(out);
+        // An initial member that starts without rows was wiped.
+        if self.started_empty && self.initial_members.contains(self.id) {
+            self.mark_lost();
+            out.save(self.take_deferred());
+        }
+        self.now_ticks += 1;
+        let over = self.clients.iter().filter(|(_, (_, deadline))| *deadline <= self.now_ticks);
+        for id in over.map(|(&id, _)| id).collect::<Vec<_>>() {
+            if let Some(Voting { changes, prepared }) = self.voting.get(&id) {
+                let silent = changes.keys().filter(|node| !prepared.contains(*node)).copied().collect();
+                self.abort(id, Failure::Unavailable(id, silent), out);
+            } else {
+                self.respond(id, Ok(Done { id, silent: self.unacknowledged(id) }), out);
+            }
+        }
+        let now = self.now_ticks;
+        let due = self.since.iter().filter(|(_, since)| now > **since && (now - **since).is_multiple_of(RESEND_TICKS));
+        for id in due.map(|(&id, _)| id).collect::<Vec<_>>() {
+            let waits = self.waits(id);
+            if waits.is_empty() {
+                self.since.remove(&id);
+            }
+            for (to, question) in waits.into_iter().filter(|(to, _)| self.is_reachable(*to)) {
+                out.send(to, question);
+            }
+            if self.is_orphaned(id) {
+                let others = self.members.others(self.id).filter(|&to| to != id.coordinator);
+                others.for_each(|to| out.send(to, Message::Inquire { id }));
+            }
+        }
     }
 
     fn meet(&mut self, members: &Members, out: &mut Out) {
@@ -567,17 +546,30 @@ impl Steps for Tpc {
     }
 
     fn is_blank(&self) -> bool {
-        self.durable.accounts.is_empty() && self.last_counter == loss::first_counter(&self.durable)
+        self.durable.accounts.is_empty() && self.last_sequence == loss::sequence_base(&self.durable)
     }
 
+    /// Asserts the invariants that hold after every step, whatever the input.
     fn check_invariants(&self) {
-        self.check();
+        let mut locked = BTreeSet::new();
+        for (account, change) in self.durable.prepared.values().flatten() {
+            assert!(locked.insert(account), "two transactions have locked {account}");
+            let after = self.durable.accounts.get(account).map_or(-1, |balance| balance + change);
+            assert!((0..=MAX_BALANCE).contains(&after), "a prepared change to {account} cannot be applied");
+        }
+        assert!(
+            self.last_sequence <= self.durable.reserved,
+            "transaction number {} could be reused",
+            self.last_sequence
+        );
+        let decided = |id: &TransactionId| self.durable.committed.contains_key(id);
+        assert!(!self.voting.keys().any(decided), "still collecting votes for a committed transaction");
     }
 }
 
 impl Recoverable for Tpc {
     fn on_state_loss(&mut self, losses: u64, out: &mut Out) {
-        if self.is_damaged {
+        if self.is_corrupt {
             return;
         }
         let incarnation = BootId::renewed(losses.saturating_sub(1) << 32, self.rng.random(), true);
@@ -604,26 +596,26 @@ impl Protocol for Tpc {
     fn new(Start { id, founders, members, recovery }: Start<'_>, (): (), rows: Rows, mut rng: Pcg64Mcg) -> Self {
         let incarnation = recovery.life.incarnation;
         let known = DurableState::of(&rows);
-        let is_damaged = known.is_none();
+        let is_corrupt = known.is_none();
         let mut durable = known
             .filter(|_| !rows.is_empty())
             .unwrap_or_else(|| DurableState { incarnation, ..DurableState::default() });
-        durable.reserved = durable.reserved.max(loss::first_counter(&durable));
+        durable.reserved = durable.reserved.max(loss::sequence_base(&durable));
         let mut tpc = Self {
             id,
             members: members.clone(),
             initial_members: founders.clone(),
-            is_damaged,
+            is_corrupt,
             lost: Lost::of(&rows),
             started_empty: rows.is_empty() && recovery.forgotten.len() == Part::ALL.len(),
             deferred: BTreeMap::new(),
             disowned: BTreeSet::new(),
-            last_counter: durable.reserved,
+            last_sequence: durable.reserved,
             voting: BTreeMap::new(),
             clients: BTreeMap::new(),
             since: durable.committed.keys().chain(durable.prepared.keys()).map(|&id| (id, 0)).collect(),
             // Random, so that nodes that start together do not all inquire in the same tick.
-            now_ticks: rng.random_range(0..AGAIN_TICKS),
+            now_ticks: rng.random_range(0..RESEND_TICKS),
             durable,
             rng,
         };
@@ -645,14 +637,8 @@ impl Protocol for Tpc {
         Err(Failure::NoRoom)
     }
 
-    /// An abort is final. But its ID may not be reserved on disk, so a later transaction may reuse it.
     fn withheld(done: Self::Done, _: bool) -> Self::Done {
-        match done {
-            Err(Failure::Refused(..) | Failure::Unavailable(..)) if !mutant!(TpcReportsUnsavedId) => {
-                Err(Failure::NoRoom)
-            }
-            done => done.and(Err(Failure::Unknown)),
-        }
+        Err(done.map_or_else(hide_unsaved_id, |_| Failure::Unknown))
     }
 
     fn about(message: &Message, method: &'static str) -> Description {
@@ -664,6 +650,32 @@ impl Protocol for Tpc {
             Ok(done) => format!("{} is committed", done.id),
             Err(failure) => failure.to_string(),
         }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// Atomicity: a transaction commits only if every participant has voted yes.
+fn is_unanimous(voting: &Voting) -> bool {
+    voting.prepared.len() == voting.changes.len() || mutant!(TpcCommitsWithoutAll)
+}
+
+/// An abort is final, but on a full disk its ID is not reported: the reservation may be unsaved, so a later transaction
+/// may reuse the ID.
+fn hide_unsaved_id(failure: Failure) -> Failure {
+    let has_id = matches!(failure, Failure::Refused(..) | Failure::Unavailable(..));
+    if has_id && !mutant!(TpcReportsUnsavedId) { Failure::NoRoom } else { failure }
+}
+
+impl Tpc {
+    /// A participant never votes again on an ended transaction, which could apply it twice.
+    fn is_late_prepare(&self, id: TransactionId) -> bool {
+        self.durable.has_ended(id) && !mutant!(TpcVotesAgain)
+    }
+
+    /// A prepared transaction locks its accounts until the decision.
+    fn is_locked(&self, account: &str) -> bool {
+        self.durable.prepared.values().any(|changes| changes.contains_key(account)) && !mutant!(TpcLocksNothing)
     }
 }
 

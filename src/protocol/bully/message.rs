@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::types::{Ballot, MAX_ROUND_LEAP, NodeId};
+use crate::types::{Ballot, NodeId};
 use crate::wire::alone;
 
 /// A node's rank: the node with the newer log wins, and the id breaks ties. The order of the fields defines the order
@@ -22,7 +22,7 @@ pub struct Rank {
 
 impl Rank {
     /// The epoch and index of the last log entry.
-    pub(super) const fn knows(&self) -> (Option<Ballot>, u64) {
+    pub(super) const fn log_end(&self) -> (Option<Ballot>, u64) {
         (self.epoch, self.counter)
     }
 }
@@ -163,34 +163,4 @@ pub struct MessageCounts {
     pub ok: u64,
     /// *I won* messages, to lower IDs.
     pub won: u64,
-}
-
-/// Why a message is invalid in any state, if it is.
-pub(super) fn implausible(from: NodeId, message: &Message) -> Option<&'static str> {
-    match message {
-        Message::Election(Election { rank, .. }) | Message::Heartbeat(Heartbeat { rank, .. }) if rank.id != from => {
-            Some("the rank is not the sender's")
-        }
-        Message::Coordinator(Announcement { epoch }) | Message::Resign(Announcement { epoch })
-            if epoch.node != from =>
-        {
-            Some("the sender does not own the epoch")
-        }
-        _ => None,
-    }
-}
-
-/// Rejects an epoch that skips too many rounds: a single message must neither exhaust the rounds, nor make all later
-/// epochs implausible.
-pub(super) fn leaps(message: &Message, known: Option<Ballot>) -> Option<&'static str> {
-    let epoch = match message {
-        Message::Election(_) | Message::Textbook(_) => None,
-        Message::Answer(answer) => answer.coordinator,
-        Message::Coordinator(Announcement { epoch }) | Message::Resign(Announcement { epoch }) => Some(*epoch),
-        Message::Heartbeat(beat) => beat.coordinator,
-    };
-    let bound = known.map_or(0, |known| known.round).saturating_add(MAX_ROUND_LEAP);
-    epoch
-        .is_some_and(|epoch| epoch.round > bound && !mutant!(EpochsLeap))
-        .then_some("the epoch is too far above the highest known epoch")
 }

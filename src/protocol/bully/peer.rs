@@ -6,19 +6,19 @@ use super::message::{Heartbeat, Rank};
 use crate::types::{Ballot, NodeId};
 
 /// How long after a peer's exit its in-flight messages may still arrive; they are dropped.
-const LAST_WORDS_TICKS: u64 = 2;
+const IN_FLIGHT_TICKS: u64 = 2;
 
 /// A peer's state as this node knows it.
 #[derive(Debug, Clone, Default, Hash)]
 pub(super) struct Peer {
     /// When its last message arrived.
-    heard: Option<u64>,
+    last_message_at: Option<u64>,
     /// When its last heartbeat arrived.
     beat: Option<u64>,
     /// The nodes that it receives from, according to its last heartbeat.
-    hears: BTreeSet<NodeId>,
+    pub(super) hears: BTreeSet<NodeId>,
     /// Whether this node is among them.
-    hears_us: bool,
+    receives_from_us: bool,
     /// Whether it reported being connected to a majority in both directions.
     pub(super) eligible: bool,
     /// The rank in its last heartbeat.
@@ -26,7 +26,7 @@ pub(super) struct Peer {
     /// The epoch in which it claims to coordinate, and the time of its last claim.
     claim: Option<(Ballot, u64)>,
     /// The epoch of another coordinator that it vouches for.
-    vouches: Option<Ballot>,
+    pub(super) vouches: Option<Ballot>,
     /// The last epoch that it resigned; late claims and vouches for this one are ignored.
     pub(super) resigned: Option<Ballot>,
     /// The newest command version that it supports.
@@ -36,26 +36,16 @@ pub(super) struct Peer {
     /// Whether its process has exited with no message since, so that no election waits for it.
     pub(super) dead: bool,
     /// Until when this node does not yield to it, because the last yield produced no coordinator.
-    pub(super) vain_until: u64,
+    pub(super) failed_until: u64,
     /// Until when its late messages are dropped.
     dropped_until: u64,
 }
 
 impl Peer {
-    /// Records a message from the peer. `false` if it predates the peer's exit and must be ignored.
-    pub(super) fn arrived(&mut self, now: u64) -> bool {
-        if now < self.dropped_until && !mutant!(LastWordsCount) {
-            return false;
-        }
-        self.heard = Some(now);
-        self.dead = false;
-        true
-    }
-
     /// Records the peer's heartbeat at node `me`.
-    pub(super) fn beat(&mut self, me: NodeId, from: NodeId, beat: &Heartbeat, now: u64) {
+    pub(super) fn record_heartbeat(&mut self, me: NodeId, from: NodeId, beat: &Heartbeat, now: u64) {
         self.beat = Some(now);
-        self.hears_us = beat.hears.contains(&me);
+        self.receives_from_us = beat.hears.contains(&me);
         self.hears.clone_from(&beat.hears);
         self.eligible = beat.eligible;
         self.rank = Some(beat.rank);
@@ -72,23 +62,19 @@ impl Peer {
     }
 
     /// Records the peer's claim to be coordinator.
-    pub(super) fn claims(&mut self, epoch: Ballot, now: u64) {
+    pub(super) fn record_claim(&mut self, epoch: Ballot, now: u64) {
         self.claim = Some((epoch, now));
     }
 
     /// Records a vouch that arrived outside a heartbeat.
-    pub(super) fn vouches_for(&mut self, epoch: Ballot, now: u64) {
+    pub(super) fn record_vouch(&mut self, epoch: Ballot, now: u64) {
         self.vouches = Some(epoch);
         self.beat = Some(now);
     }
 
     /// Resets the state after the peer's process has exited.
-    pub(super) fn died(&mut self, now: u64) {
-        *self = Self { dead: true, dropped_until: now + LAST_WORDS_TICKS, resigned: self.resigned, ..Self::default() };
-    }
-
-    pub(super) fn forget_vouch(&mut self) {
-        self.vouches = None;
+    pub(super) fn record_exit(&mut self, now: u64) {
+        *self = Self { dead: true, dropped_until: now + IN_FLIGHT_TICKS, resigned: self.resigned, ..Self::default() };
     }
 
     /// Whether its last heartbeat vouches for this epoch or a later one.
@@ -97,26 +83,36 @@ impl Peer {
     }
 
     /// Whether the peer has sent a message within the silence timeout.
-    pub(super) fn is_heard(&self, now: u64, silence: u64) -> bool {
-        self.heard.is_some_and(|heard| now - heard < silence)
-    }
-
-    pub(super) fn says_it_hears(&self, other: NodeId) -> bool {
-        self.hears.contains(&other)
-    }
-
-    /// Whether this node and the peer are connected in both directions.
-    pub(super) fn is_linked(&self, now: u64, silence: u64) -> bool {
-        (self.hears_us || mutant!(HearsOneWay)) && self.is_heard(now, silence)
+    pub(super) fn is_alive(&self, now: u64, silence: u64) -> bool {
+        self.last_message_at.is_some_and(|last_message_at| now - last_message_at < silence)
     }
 
     /// The epoch that the peer recently claimed to coordinate.
     pub(super) fn claimed(&self, now: u64, silence: u64) -> Option<Ballot> {
         self.claim.filter(|&(_, at)| now - at < silence).map(|(epoch, _)| epoch)
     }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Peer {
+    /// Records a message from the peer. `false` if it may predate the peer's exit, and so must not revive it.
+    pub(super) fn record_message(&mut self, now: u64) -> bool {
+        if now < self.dropped_until && !mutant!(LastWordsCount) {
+            return false;
+        }
+        self.last_message_at = Some(now);
+        self.dead = false;
+        true
+    }
+
+    /// Whether this node and the peer are connected in both directions.
+    pub(super) fn is_connected(&self, now: u64, silence: u64) -> bool {
+        (self.receives_from_us || mutant!(HearsOneWay)) && self.is_alive(now, silence)
+    }
 
     /// The epoch that the peer recently vouched for.
     pub(super) fn vouched(&self, now: u64, silence: u64) -> Option<Ballot> {
-        self.vouches.filter(|_| self.beat.is_some_and(|beat| now - beat < silence))
+        self.vouches.filter(|_| self.beat.is_some_and(|beat| now - beat < silence) && !mutant!(VouchesIgnored))
     }
 }

@@ -36,9 +36,7 @@ pub(super) enum Phase {
         candidate: Option<(Rank, u64)>,
     },
     /// The node has won, and waits for its epoch.
-    Won {
-        since: u64,
-    },
+    Won { since: u64 },
     /// The node is connected to a coordinator, or to a peer that vouches for one.
     Following {
         /// The epoch; its owner is the coordinator.

@@ -56,14 +56,14 @@ impl Message {
                 };
                 format!("Answer({number}, {what})")
             }
-            Self::Coordinator(said) => format!("Coordinator({})", said.epoch),
+            Self::Coordinator(announcement) => format!("Coordinator({})", announcement.epoch),
             Self::Heartbeat(Heartbeat { rank, coordinator, hears, asks, .. }) => {
                 let hears: Vec<String> = hears.iter().map(ToString::to_string).collect();
                 let asks = if *asks { ", reply requested" } else { "" };
                 let (counter, known) = (rank.counter, shown(*coordinator));
                 format!("Heartbeat(length {counter}, coordinator {known}, receives from {}{asks})", hears.join(" "))
             }
-            Self::Resign(said) => format!("Resign({})", said.epoch),
+            Self::Resign(announcement) => format!("Resign({})", announcement.epoch),
             Self::Textbook(message) => format!("Textbook({:?}, switch {})", message.kind, message.switches),
         }
     }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::message::{Ask, Message, Tell};
-use super::state::{Entry, Operation, Stamp};
+use super::message::{Ask, Have, Message, Tell};
+use super::state::{Operation, Stamp};
 use super::{Eventual, Out};
 use crate::clock::VectorClock;
 use crate::types::NodeId;
@@ -19,7 +19,7 @@ pub(super) struct Repair {
     /// The last entry received.
     after: Option<Stamp>,
     /// The entries received in a full state transfer.
-    told: BTreeSet<Stamp>,
+    received: BTreeSet<Stamp>,
 }
 
 /// The vectors that this node adopts after the last page.
@@ -38,27 +38,24 @@ impl Eventual {
     pub(super) fn repair(&mut self, peer: NodeId, out: &mut Out) {
         if !self.repairs.contains_key(&peer) {
             self.next_repair += 1;
-            let (number, whole) = (self.next_repair, self.is_astray_for(peer) || self.disagrees_with(peer));
-            let repair = Repair { number, whole, target: None, after: None, told: BTreeSet::new() };
+            let (number, whole) = (self.next_repair, self.needs_full_state_from(peer) || self.disagrees_with(peer));
+            let repair = Repair { number, whole, target: None, after: None, received: BTreeSet::new() };
             self.repairs.insert(peer, repair);
         }
         let have = self.have();
         if let Some(repair) = self.repairs.get(&peer) {
-            let ask = Ask { have, repair: repair.number, whole: repair.whole, after: repair.after };
-            out.send(peer, Message::Ask(ask));
+            out.send(peer, Message::Ask(Ask { have, repair: repair.number, whole: repair.whole, after: repair.after }));
         }
     }
 
     pub(super) fn on_ask(&mut self, from: NodeId, ask: Ask, out: &mut Out) {
-        let is_theirs_older = !ask.have.versions.covers_all(&self.board.memory().forgotten);
-        if self.is_astray_for(from) && !is_theirs_older && !ask.whole {
+        let whole = self.must_send_full_state(&ask);
+        if self.needs_full_state_from(from) && !whole {
             // If both nodes need everything from each other, both send it, and neither removes an entry that it should
             // keep.
             out.ignore(from, "this node is too far behind and needs a full state transfer first");
         } else {
-            let whole = (ask.whole || is_theirs_older) && !mutant!(NeverAstray);
-            let tell = self.page(&ask, whole);
-            out.send(from, Message::Tell(tell));
+            out.send(from, Message::Tell(self.page(&ask, whole)));
         }
         if !self.board.memory().versions.covers_all(&ask.have.versions) && !self.repairs.contains_key(&from) {
             self.repair(from, out);
@@ -68,11 +65,8 @@ impl Eventual {
     /// Creates a page of the winning operations that the peer does not cover, or of all.
     fn page(&self, ask: &Ask, whole: bool) -> Tell {
         let (have, Ask { have: theirs, repair, after, .. }) = (self.have(), ask);
-        let differs = have.digest != theirs.digest && !mutant!(UncoveredUntold);
-        let lacks = |entry: &Entry| {
-            whole || (!theirs.versions.covers(entry.stamp) && (differs || have.versions.covers(entry.stamp)))
-        };
-        let mut rows = self.board.entries(*after).filter(|(_, entry)| lacks(entry)).peekable();
+        let mut rows =
+            self.board.entries(*after).filter(|(_, entry)| whole || may_lack(theirs, &have, entry.stamp)).peekable();
         let (mut operations, mut bytes) = (Vec::new(), 0);
         while operations.len() < self.options.page && bytes < self.options.page_bytes {
             let Some((id, entry)) = rows.next() else { break };
@@ -93,8 +87,8 @@ impl Eventual {
         if tell.after != repair.after || !follows {
             return out.ignore(from, "duplicate or out-of-order page");
         }
-        let is_continued = repair.takes(&tell, clock);
-        if let Some(reason) = tell.operations.iter().find_map(|operation| self.is_credible(operation).err()) {
+        let is_continued = repair.record_page(&tell, clock);
+        if let Some(reason) = tell.operations.iter().find_map(|operation| self.validate(operation).err()) {
             self.repairs.remove(&from);
             return out.ignore(from, reason);
         }
@@ -103,33 +97,33 @@ impl Eventual {
             // The peer has removed entries or restarted meanwhile, so the repair starts again.
             self.repairs.remove(&from);
             self.save(out);
-        } else if tell.more && !mutant!(CoversBeforeTheEnd) {
+        } else if !is_last_page(&tell) {
             self.save(out);
             self.repair(from, out);
         } else {
-            let was_unsure = self.is_unsure();
+            let was_recovering = self.may_have_lost_operations();
             self.finish(from);
             self.save(out);
-            if was_unsure && !self.is_unsure() {
-                self.repeat_own(out);
+            if was_recovering && !self.may_have_lost_operations() {
+                self.reissue_own(out);
             }
         }
     }
 
     /// Completes a repair after its last page: this node now covers what the peer covered.
     fn finish(&mut self, from: NodeId) {
-        let Some(Repair { whole, target: Some(target), told, .. }) = self.repairs.remove(&from) else { return };
+        let Some(Repair { whole, target: Some(target), received, .. }) = self.repairs.remove(&from) else { return };
         let Target { versions, forgotten, .. } = target;
         if whole {
             let durable = self.board.memory();
             // Entries that the other node covers but does not have were deleted there.
-            let gone = durable.entries.keys().filter(|id| versions.covers(**id) && !told.contains(id));
+            let gone = durable.entries.keys().filter(|id| versions.covers(**id) && !received.contains(id));
             let gone: Vec<Stamp> = gone.copied().collect();
             self.era += u64::from(!gone.is_empty());
             gone.into_iter().for_each(|id| self.board.drop_entry(id));
-            self.lost = self.lost.filter(|own| versions.of(self.id) < *own && !mutant!(LossForgiven));
+            self.lost = self.lost.filter(|&own| is_still_lost(own, versions.of(self.id)));
         }
-        self.board.reach(&versions, &forgotten);
+        self.board.merge_vectors(&versions, &forgotten);
         self.on_full_state(from);
     }
 }
@@ -137,7 +131,7 @@ impl Eventual {
 impl Repair {
     /// Records a page. `false` if it does not continue the previous ones, because the peer's board has changed too
     /// much.
-    fn takes(&mut self, tell: &Tell, clock: u64) -> bool {
+    fn record_page(&mut self, tell: &Tell, clock: u64) -> bool {
         let Tell { have, era, whole, .. } = tell;
         let target = self.target.get_or_insert_with(|| {
             self.whole = *whole;
@@ -148,8 +142,39 @@ impl Repair {
         target.forgotten.join(&have.forgotten.capped(clock));
         self.after = tell.operations.last().map(|operation| operation.id).or(self.after);
         if *whole {
-            self.told.extend(tell.operations.iter().map(|operation| operation.id));
+            self.received.extend(tell.operations.iter().map(|operation| operation.id));
         }
-        self.whole == *whole && (target.era == *era || mutant!(ErasIgnored))
+        self.whole == *whole && is_same_era(target, tell)
     }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Eventual {
+    /// A peer gets the full state on request, or if it does not cover the deletes whose tombstones were collected.
+    fn must_send_full_state(&self, ask: &Ask) -> bool {
+        (ask.whole || !ask.have.versions.covers_all(&self.board.memory().forgotten)) && !mutant!(NeverAstray)
+    }
+}
+
+/// A peer is sent the operations that it does not cover. If the boards differ, this includes those that this node does
+/// not cover either: if their server fails permanently while it sends them, no node will ever cover them.
+fn may_lack(peer: &Have, own: &Have, stamp: Stamp) -> bool {
+    let differs = own.digest != peer.digest && !mutant!(UncoveredUntold);
+    !peer.versions.covers(stamp) && (differs || own.versions.covers(stamp))
+}
+
+/// The version vector advances only after the last page; before that the state is incomplete.
+fn is_last_page(tell: &Tell) -> bool {
+    !tell.more || mutant!(CoversBeforeTheEnd)
+}
+
+/// All pages of a repair must be from one era, or the requester could miss a delete.
+fn is_same_era(target: &Target, tell: &Tell) -> bool {
+    target.era == tell.era || mutant!(ErasIgnored)
+}
+
+/// Only a transfer that covers all of a node's lost operations restores them.
+fn is_still_lost(lost_clock: u64, transferred_clock: u64) -> bool {
+    transferred_clock < lost_clock && !mutant!(LossForgiven)
 }

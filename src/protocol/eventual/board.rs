@@ -87,13 +87,13 @@ impl Board {
         let Operation { id, stamp, text } = operation;
         match self.durable.entries.get(id) {
             Some(entry) => {
-                let standing = Operation { id: *id, stamp: entry.stamp, text: entry.text.clone() };
-                let is_used_twice = is_distrusted && operation.stamp == standing.stamp && *operation != standing;
-                if !operation.beats(&standing) && !is_used_twice {
+                let stored = Operation { id: *id, stamp: entry.stamp, text: entry.text.clone() };
+                let is_used_twice = is_distrusted && operation.stamp == stored.stamp && *operation != stored;
+                if !operation.beats(&stored) && !is_used_twice {
                     return;
                 }
             }
-            None if self.durable.versions.covers(*id) && !mutant!(CoveredComesBack) => return,
+            None if self.was_deleted(*id) => return,
             None => {}
         }
         let before = self.unlink(*id);
@@ -107,9 +107,9 @@ impl Board {
         }
         let was_seen = before.is_some_and(|entry| entry.text.is_some());
         match (was_seen, text) {
-            (false, Some(text)) => self.tell(*id, *stamp, ChangeKind::Posted(text.clone())),
-            (true, Some(text)) => self.tell(*id, *stamp, ChangeKind::Modified(text.clone())),
-            (true, None) => self.tell(*id, *stamp, ChangeKind::Deleted),
+            (false, Some(text)) => self.journal_change(*id, *stamp, ChangeKind::Posted(text.clone())),
+            (true, Some(text)) => self.journal_change(*id, *stamp, ChangeKind::Modified(text.clone())),
+            (true, None) => self.journal_change(*id, *stamp, ChangeKind::Deleted),
             (false, None) => {}
         }
         self.durable.entries.insert(*id, entry);
@@ -121,19 +121,11 @@ impl Board {
     pub(super) fn drop_entry(&mut self, id: Stamp) {
         let Some(entry) = self.unlink(id) else { return };
         if entry.text.is_some() {
-            self.tell(id, entry.stamp, ChangeKind::Deleted);
+            self.journal_change(id, entry.stamp, ChangeKind::Deleted);
         }
         self.durable.entries.remove(&id);
         self.gone.push(id);
         self.has_changed = true;
-    }
-
-    /// Removes a tombstone, and notes its delete in `forgotten`.
-    pub(super) fn forget(&mut self, tombstone: Tombstone) {
-        self.drop_entry(tombstone.id);
-        if !mutant!(ForgetsThatItForgot) {
-            self.durable.forgotten.raise_to(tombstone.stamp.server, tombstone.stamp.clock);
-        }
     }
 
     /// Notes that all operations of a server up to this clock are known.
@@ -145,7 +137,7 @@ impl Board {
     }
 
     /// Merges a peer's version vector and `forgotten` vector.
-    pub(super) fn reach(&mut self, versions: &VectorClock, forgotten: &VectorClock) {
+    pub(super) fn merge_vectors(&mut self, versions: &VectorClock, forgotten: &VectorClock) {
         let before = (self.durable.versions.clone(), self.durable.forgotten.clone());
         self.durable.versions.join(versions);
         let mut forgotten = forgotten.clone();
@@ -155,7 +147,7 @@ impl Board {
     }
 
     /// Continues the numbering of changes from an earlier board.
-    pub(super) fn number_on(&mut self, changes: u64) {
+    pub(super) fn continue_numbering(&mut self, changes: u64) {
         self.has_changed |= self.durable.changes != changes;
         self.durable.changes = changes;
     }
@@ -182,7 +174,7 @@ impl Board {
         Some(entry)
     }
 
-    fn tell(&mut self, id: Stamp, by: Stamp, what: ChangeKind) {
+    fn journal_change(&mut self, id: Stamp, by: Stamp, what: ChangeKind) {
         self.durable.changes += 1;
         self.journal_bytes += what.bytes();
         self.journal.push_back(Change { id, by, what });
@@ -286,4 +278,21 @@ fn hash(id: Stamp, entry: &Entry) -> u64 {
     }
     hash.update(entry.text.as_deref().unwrap_or_default().as_bytes());
     hash.digest()
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Board {
+    /// An absent entry whose post is covered was deleted, and must not reappear.
+    fn was_deleted(&self, absent: Stamp) -> bool {
+        self.durable.versions.covers(absent) && !mutant!(CoveredComesBack)
+    }
+
+    /// A collected tombstone's delete is recorded in `forgotten`, so that a peer can detect that it missed it.
+    pub(super) fn collect_tombstone(&mut self, tombstone: Tombstone) {
+        self.drop_entry(tombstone.id);
+        if !mutant!(ForgetsThatItForgot) {
+            self.durable.forgotten.raise_to(tombstone.stamp.server, tombstone.stamp.clock);
+        }
+    }
 }

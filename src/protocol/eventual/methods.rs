@@ -147,7 +147,7 @@ impl Method for List {
             return Err(BAD_OPTION.fault("the options 'after' and 'newest' are mutually exclusive"));
         }
         let me = node_info.id;
-        Ok(Plan::Look(Box::new(move |host| Ok(rows(known(me, host)?.board(), after, limit, newest)))))
+        Ok(Plan::Look(Box::new(move |host| Ok(rows(readable_board(me, host)?.board(), after, limit, newest)))))
     }
 }
 
@@ -206,7 +206,7 @@ impl Method for Watch {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Changes>, Fault> {
         let (me, since) = (node_info.id, self.since);
-        let look = move |host: &Host, last: bool| match known(me, host) {
+        let look = move |host: &Host, last: bool| match readable_board(me, host) {
             Ok(eventual) => {
                 changes(eventual.board(), since, host.recovery().memory().life.nonce, last).map(Plan::Answer)
             }
@@ -289,7 +289,7 @@ impl Method for Status {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<BoardStatus>, Fault> {
         let me = node_info.id;
         Ok(Plan::Look(Box::new(move |host| {
-            let status = known(me, host)?.status();
+            let status = readable_board(me, host)?.status();
             Ok(BoardStatus {
                 clock: status.clock,
                 versions: status.versions.iter().map(|(node, clock)| (node.to_string(), clock)).collect(),
@@ -305,7 +305,7 @@ impl Method for Status {
 }
 
 /// The board for reads; a fault if this node is not a member.
-fn known(me: NodeId, host: &Host) -> Result<&Eventual, Fault> {
+fn readable_board(me: NodeId, host: &Host) -> Result<&Eventual, Fault> {
     let eventual = host.protocol::<Eventual>().ok_or_else(no_board)?;
     if eventual.is_member() { Ok(eventual) } else { Err(refused(me, &Refusal::NoMember)) }
 }

@@ -37,24 +37,6 @@ pub struct Operation {
     pub text: Option<Arc<str>>,
 }
 
-impl Operation {
-    /// Whether this operation wins against another one on the same entry, on every node and in any order: a delete
-    /// beats everything but a later delete, and between writes the higher stamp wins. (Stamps are equal only after a
-    /// state loss; the text then breaks the tie, so that all nodes agree.)
-    #[must_use]
-    pub fn beats(&self, other: &Self) -> bool {
-        let rank = |operation: &Self| (operation.text.is_none(), operation.stamp);
-        let (mine, theirs) = (rank(self), rank(other));
-        if mutant!(LastArrivalWins) {
-            return true;
-        }
-        if mutant!(StampsBeatDeletes) {
-            return self.stamp > other.stamp;
-        }
-        mine > theirs || (mine == theirs && self.text > other.text)
-    }
-}
-
 /// An entry as the node stores it: the winning operation.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Entry {
@@ -110,7 +92,7 @@ const ENTRIES: Table = Table {
 };
 
 /// A row for each version vector, and one for the number of changes.
-const REACH: Table = Table {
+const VECTORS: Table = Table {
     name: "eventual_reach",
     columns: &["name", "value"],
     keys: 1,
@@ -119,13 +101,13 @@ const REACH: Table = Table {
     sql: "CREATE TABLE eventual_reach (name TEXT PRIMARY KEY, value TEXT NOT NULL, crc INTEGER NOT NULL) WITHOUT ROWID",
 };
 
-fn write_reach<W: Writer>(writer: &mut W, name: &str, value: &impl fmt::Display) -> Result<(), W::Error> {
-    writer.put(REACH.name, &[Field::Text(name), Field::Text(&value.to_string())])
+fn write_vector_row<W: Writer>(writer: &mut W, name: &str, value: &impl fmt::Display) -> Result<(), W::Error> {
+    writer.put(VECTORS.name, &[Field::Text(name), Field::Text(&value.to_string())])
 }
 
 impl Persistent for DurableState {
     type Record = Record;
-    const TABLES: &'static [Table] = &[ENTRIES, REACH];
+    const TABLES: &'static [Table] = &[ENTRIES, VECTORS];
 
     fn apply(&mut self, record: &Record) {
         for Operation { id, stamp, text } in &record.put {
@@ -146,9 +128,9 @@ impl Persistent for DurableState {
             writer.put(ENTRIES.name, &[id.as_str(), &stamp, deleted, text].map(Field::Text))?;
         }
         record.gone.iter().try_for_each(|id| writer.remove(ENTRIES.name, &[Field::Text(&id.to_string())]))?;
-        write_reach(writer, "changes", &record.changes)?;
-        write_reach(writer, "forgotten", &record.forgotten)?;
-        write_reach(writer, "versions", &record.versions)
+        write_vector_row(writer, "changes", &record.changes)?;
+        write_vector_row(writer, "forgotten", &record.forgotten)?;
+        write_vector_row(writer, "versions", &record.versions)
     }
 
     fn read(&mut self, _: &str, table: &str, row: &[Field<'_>]) -> Option<()> {
@@ -178,8 +160,8 @@ impl Persistent for DurableState {
     }
 
     fn write_forgetting<W: Writer>(writer: &mut W) -> Result<(), W::Error> {
-        write_reach(writer, "forgotten", &VectorClock::default())?;
-        write_reach(writer, "versions", &VectorClock::default())
+        write_vector_row(writer, "forgotten", &VectorClock::default())?;
+        write_vector_row(writer, "versions", &VectorClock::default())
     }
 
     fn about(record: &Record) -> Description {
@@ -226,5 +208,19 @@ impl VectorClock {
     #[must_use]
     pub fn covers_all(&self, other: &Self) -> bool {
         other.iter().all(|(node, clock)| self.of(node) >= clock)
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Operation {
+    /// Whether this operation wins against another one on the same entry, on every node and in any order: a delete
+    /// beats everything but a later delete, and between writes the higher stamp wins. (Stamps are equal only after a
+    /// state loss; the text then breaks the tie, so that all nodes agree.)
+    #[must_use]
+    pub fn beats(&self, other: &Self) -> bool {
+        let wins = (self.text.is_none(), self.stamp, &self.text) > (other.text.is_none(), other.stamp, &other.text);
+        let wins = if !mutant!(StampsBeatDeletes) { wins } else { self.stamp > other.stamp };
+        wins || mutant!(LastArrivalWins)
     }
 }

@@ -95,7 +95,7 @@ use storage::{Lease, Operation};
 use synod_base::debug;
 pub use table::{MAX_LIST, VirtualNode};
 
-use super::counter::DurableCounter;
+use super::counter::DurableSequence;
 use super::items::Items;
 use super::ring::{Point, Position, points_of};
 use super::{DurableState, Failure, Namespace};
@@ -163,15 +163,6 @@ pub enum Phase {
     Left,
 }
 
-/// The phase of a starting node: it joins, or stays outside and continues to hand over its remaining keys.
-fn begin_with(durable: &DurableState) -> Phase {
-    match (durable.left, durable.dht.is_empty() || mutant!(DhtLeavesWithKeys)) {
-        (false, _) => Phase::Joining { pause: 0, defers: false },
-        (true, true) => Phase::Left,
-        (true, false) => Phase::Leaving { waiting: Vec::new(), deadline: 0 },
-    }
-}
-
 /// The hash table on one node.
 #[derive(Debug, Clone)]
 pub struct Chord {
@@ -184,7 +175,7 @@ pub struct Chord {
     virtuals: Vec<VirtualNode>,
     items: Items,
     /// Provides the stamps of new versions.
-    numbers: DurableCounter,
+    numbers: DurableSequence,
     /// Whether this node may have lost keys.
     recovering: bool,
     /// The suspected nodes, and until when they stay out of the tables.
@@ -205,7 +196,7 @@ pub struct Chord {
     turns: u64,
     next_id: u64,
     /// The requests that wait for the join, with their deadlines.
-    arrivals: Vec<(RequestId, u64)>,
+    pending_joins: Vec<(RequestId, u64)>,
     /// The remaining budget of immediate follow-up comparisons in this round.
     follow_ups: usize,
     /// The number of keys handed off since the leave began.
@@ -213,7 +204,7 @@ pub struct Chord {
 }
 
 impl Chord {
-    pub(super) const fn numbers_mut(&mut self) -> &mut DurableCounter {
+    pub(super) const fn numbers_mut(&mut self) -> &mut DurableSequence {
         &mut self.numbers
     }
 
@@ -235,10 +226,10 @@ impl Chord {
             me,
             contacts,
             options,
-            phase: begin_with(durable),
+            phase: initial_phase(durable),
             virtuals: virtuals.collect(),
             items: std::mem::take(&mut durable.dht),
-            numbers: DurableCounter::new(Namespace::Dht, durable.reserved(Namespace::Dht)),
+            numbers: DurableSequence::new(Namespace::Dht, durable.reserved(Namespace::Dht)),
             recovering: false,
             suspects: BTreeMap::new(),
             lookups: BTreeMap::new(),
@@ -252,7 +243,7 @@ impl Chord {
             next_turn,
             turns: 0,
             next_id,
-            arrivals: Vec::new(),
+            pending_joins: Vec::new(),
             follow_ups: 0,
             handed_over: 0,
         }
@@ -290,10 +281,7 @@ impl Chord {
             Message::Neighbours { to, of, predecessor, successors } => {
                 self.on_neighbours(from, to, of, predecessor, successors, out);
             }
-            Message::Leaving {} => {
-                self.quarantine(from, SUSPECT_TICKS);
-                self.drop_node(from, out);
-            }
+            Message::Leaving {} => self.exclude(from, SUSPECT_TICKS, out),
             Message::Fetch { id, key } => self.on_fetch(from, id, &key, out),
             Message::Held { id, version, room, unsure } => self.on_held(from, id, version, (room, !unsure), out),
             Message::Copies { id, items } => self.on_copies(from, id, items, out),
@@ -302,14 +290,14 @@ impl Chord {
             Message::Holding { from: behind, to, have } => self.on_holding(from, behind, to, &have, out),
             Message::Want { positions } => self.on_want(from, &positions, out),
         }
-        self.answer_itself(out);
+        self.deliver_local(out);
     }
 
     /// Advances time by one tick (10 ms).
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
         if self.now < self.due {
-            debug_assert!(self.now < self.earliest(), "something was due at {}", self.now);
+            debug_assert!(self.now < self.next_due(), "something was due at {}", self.now);
             return;
         }
         for index in 0..self.virtuals.len() {
@@ -322,12 +310,12 @@ impl Chord {
         if self.now >= self.next_turn {
             self.turn(out);
         }
-        self.answer_itself(out);
-        self.due = self.earliest();
+        self.deliver_local(out);
+        self.due = self.next_due();
     }
 
     /// The earliest tick at which anything is due.
-    fn earliest(&self) -> u64 {
+    fn next_due(&self) -> u64 {
         if !self.operations.is_empty() {
             return self.now;
         }
@@ -344,7 +332,7 @@ impl Chord {
     /// The transport reports that a peer's process has ended.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         self.suspect(peer, out);
-        self.answer_itself(out);
+        self.deliver_local(out);
     }
 
     /// Runs the turn of one virtual node.
@@ -360,11 +348,8 @@ impl Chord {
         }
         match &mut self.phase {
             Phase::Joining { pause, .. } => {
-                let now = self.now;
-                for (request, _) in self.arrivals.extract_if(.., |(_, deadline)| *deadline <= now) {
-                    let why = "the join is still in progress (see dht.ring)";
-                    done(request, Err(Failure::Unknown(why)), out);
-                }
+                let overdue = self.pending_joins.extract_if(.., |(_, deadline)| *deadline <= self.now);
+                fail_all(overdue.map(|(request, _)| request), "the join is still in progress (see dht.ring)", out);
                 if *pause <= self.now && !self.lookups.values().any(|lookup| lookup.purpose == Purpose::Join) {
                     self.join_next_position(out);
                 }
@@ -383,7 +368,7 @@ impl Chord {
                 }
                 if index == 0 && round % OUTSIDE_ROUNDS == 1 {
                     let index = usize::try_from(round / OUTSIDE_ROUNDS % count).unwrap_or(0);
-                    self.look_at_own(index, out);
+                    self.check_from_outside(index, out);
                 }
                 if index == 0 && self.now > self.joined_at + storage::LEASE_TICKS {
                     self.hand_over(out);
@@ -391,10 +376,7 @@ impl Chord {
             }
             Phase::Leaving { waiting, deadline } => {
                 if *deadline <= self.now {
-                    for request in std::mem::take(waiting) {
-                        let why = "the key handoff is still in progress (see dht.ring)";
-                        done(request, Err(Failure::Unknown(why)), out);
-                    }
+                    fail_all(waiting.drain(..), "the key handoff is still in progress (see dht.ring)", out);
                 }
                 self.hand_over(out);
             }
@@ -403,7 +385,7 @@ impl Chord {
     }
 
     /// Delivers the messages between this node's virtual nodes, which need no network.
-    fn answer_itself(&mut self, out: &mut Out) {
+    fn deliver_local(&mut self, out: &mut Out) {
         while let Some(message) = self.own.pop_front() {
             match message {
                 Message::Stabilise { of, by } => self.on_stabilise(self.me, of, by, out),
@@ -418,7 +400,7 @@ impl Chord {
         }
     }
 
-    fn say_outside(&self, to: NodeId, id: Option<u64>, out: &mut Out) {
+    fn send_outside(&self, to: NodeId, id: Option<u64>, out: &mut Out) {
         let joining = matches!(self.phase, Phase::Joining { .. });
         out.send(to, Message::Outside { id, joining });
     }
@@ -427,11 +409,10 @@ impl Chord {
         if let (Phase::Joining { defers, .. }, true) = (&mut self.phase, joining && from < self.me) {
             *defers = true;
         }
-        self.quarantine(from, if joining { JOINING_TICKS } else { SUSPECT_TICKS });
-        self.drop_node(from, out);
+        self.exclude(from, if joining { JOINING_TICKS } else { SUSPECT_TICKS }, out);
         if let Some(id) = id {
-            self.lookup_goes_on(from, id, out);
-            self.operation_misses(from, Some(id));
+            self.skip_node(from, id, out);
+            self.retry_operations(from, Some(id));
         }
     }
 
@@ -439,32 +420,23 @@ impl Chord {
 
     /// Joins the ring, and then responds to the request. The join continues even after the deadline.
     pub fn join(&mut self, request: RequestId, deadline_ticks: u64, out: &mut Out) {
-        match &self.phase {
-            Phase::Joined => self.gone(request, out),
-            Phase::Joining { .. } => {}
-            Phase::Leaving { .. } | Phase::Left => {
-                if let Phase::Leaving { waiting, .. } = &mut self.phase {
-                    let why = "dht.join interrupted the key handoff";
-                    std::mem::take(waiting)
-                        .into_iter()
-                        .for_each(|request| done(request, Err(Failure::Unknown(why)), out));
-                }
-                out.save(Record::Membership { joined: true }.into());
-                self.join_positions();
-            }
+        match &mut self.phase {
+            Phase::Joined => return self.respond_membership(request, out),
+            Phase::Leaving { waiting, .. } => fail_all(waiting.drain(..), "dht.join interrupted the key handoff", out),
+            Phase::Joining { .. } | Phase::Left => {}
         }
-        if self.phase != Phase::Joined {
-            self.arrivals.push((request, self.now.saturating_add(deadline_ticks)));
+        if !matches!(self.phase, Phase::Joining { .. }) {
+            out.save(Record::Membership { joined: true }.into());
+            self.join_positions();
         }
+        self.pending_joins.push((request, self.now.saturating_add(deadline_ticks)));
     }
 
     fn join_positions(&mut self) {
         self.phase = Phase::Joining { pause: 0, defers: false };
         self.next_turn = self.now + 1;
         self.due_at(self.next_turn);
-        for table in &mut self.virtuals {
-            *table = VirtualNode::new(table.at);
-        }
+        self.virtuals.iter_mut().for_each(|table| *table = VirtualNode::new(table.at));
     }
 
     /// Enters the ring, once all positions are located.
@@ -472,8 +444,8 @@ impl Chord {
         debug!("{} joined the ring", self.me);
         self.phase = Phase::Joined;
         self.handed_over = 0;
-        for (request, _) in std::mem::take(&mut self.arrivals) {
-            self.gone(request, out);
+        for (request, _) in std::mem::take(&mut self.pending_joins) {
+            self.respond_membership(request, out);
         }
         self.joined_at = self.now;
         self.leases.clear();
@@ -486,7 +458,7 @@ impl Chord {
     /// Hands off the keys, leaves the ring, and then responds to the request.
     pub fn leave(&mut self, request: RequestId, deadline_ticks: u64, out: &mut Out) {
         match &mut self.phase {
-            Phase::Left => return self.gone(request, out),
+            Phase::Left => return self.respond_membership(request, out),
             Phase::Leaving { waiting, .. } => return waiting.push(request),
             Phase::Joining { .. } | Phase::Joined => {}
         }
@@ -494,37 +466,29 @@ impl Chord {
             let why = "it is the only node in its ring, so no other node can take over its keys";
             return done(request, Err(Failure::Refused(why)), out);
         }
-        for (request, _) in std::mem::take(&mut self.arrivals) {
-            let why = "dht.leave interrupted the join";
-            done(request, Err(Failure::Unknown(why)), out);
-        }
+        fail_all(self.pending_joins.drain(..).map(|(request, _)| request), "dht.leave interrupted the join", out);
         out.save(Record::Membership { joined: false }.into());
-        let known = self.known();
         self.handed_over = 0;
         self.lookups.retain(|_, lookup| matches!(lookup.purpose, Purpose::Operation(_)));
         let deadline = self.now.saturating_add(deadline_ticks);
         self.phase = Phase::Leaving { waiting: vec![request], deadline };
-        if !mutant!(DhtLeavesUnsaid) {
-            known.iter().for_each(|&node| out.send(node, Message::Leaving {}));
-        }
+        self.announce_leave(out);
         debug!("{} is leaving the ring, with {} keys to hand off", self.me, self.items.len());
         self.hand_over(out);
     }
 
     /// Responds to a join or leave request.
-    fn gone(&self, request: RequestId, out: &mut Out) {
+    fn respond_membership(&self, request: RequestId, out: &mut Out) {
         let hops = vec![self.me];
         let answer = Answer { value: None, hops, copies: self.handed_over, messages: 0 };
         done(request, Ok(answer), out);
     }
 
-    fn has_left(&mut self, out: &mut Out) {
+    fn complete_leave(&mut self, out: &mut Out) {
         let phase = std::mem::replace(&mut self.phase, Phase::Left);
-        for table in &mut self.virtuals {
-            *table = VirtualNode::new(table.at);
-        }
+        self.virtuals.iter_mut().for_each(|table| *table = VirtualNode::new(table.at));
         if let Phase::Leaving { waiting, .. } = phase {
-            waiting.into_iter().for_each(|request| self.gone(request, out));
+            waiting.into_iter().for_each(|request| self.respond_membership(request, out));
         }
     }
 
@@ -544,8 +508,7 @@ impl Chord {
         let until = self.now + ANSWER_TICKS;
         self.virtuals[index].asked = Some((successor, until));
         self.due_at(until);
-        let message = Message::Stabilise { of: successor.at, by };
-        if successor.node == self.me { self.own.push_back(message) } else { out.send(successor.node, message) }
+        self.pass(successor.node, Message::Stabilise { of: successor.at, by }, out);
     }
 
     /// Rebuilds a successor list from all known points.
@@ -561,7 +524,7 @@ impl Chord {
 
     fn on_stabilise(&mut self, from: NodeId, of: Position, by: Point, out: &mut Out) {
         if self.phase != Phase::Joined {
-            return self.say_outside(from, None, out);
+            return self.send_outside(from, None, out);
         }
         let Some(index) = self.virtuals.iter().position(|table| table.at == of) else {
             return out.ignore(from, "this node has no virtual node at that position");
@@ -570,9 +533,7 @@ impl Chord {
             return out.ignore(from, "invalid sender position");
         }
         let before = self.virtuals[index].predecessor;
-        let is_closer = |point: Point| by.at.is_within(point.at, of) && !mutant!(DhtKeepsPredecessor);
-        let takes =
-            before.is_none_or(|(point, heard)| by == point || is_closer(point) || heard + LATE_TICKS <= self.now);
+        let takes = before.is_none_or(|current| self.accepts_predecessor(by, current, of));
         if takes {
             self.virtuals[index].predecessor = Some((by, self.now));
         }
@@ -614,9 +575,7 @@ impl Chord {
         let (me, others) = (self.me, self.options.successors);
         let table = &mut self.virtuals[index];
         table.asked = table.asked.filter(|(point, _)| *point != of);
-        let table = &self.virtuals[index];
-        let current = table.successors.first().copied();
-        if current != Some(of) {
+        if table.successors.first() != Some(&of) {
             // The response is not from the current successor.
             return;
         }
@@ -625,10 +584,8 @@ impl Chord {
             0 < way && way < table.at.way_to(of.at)
         });
         let replicas = table.replicas(me, self.options.replicas);
-        let suspects = &self.suspects;
         let list = between.into_iter().chain([of]).chain(successors).take(MAX_LIST + 2);
-        let table = &mut self.virtuals[index];
-        if !table.follow(me, list.filter(|point| !suspects.contains_key(&point.node)), others) {
+        if !table.follow(me, list.filter(|point| !self.suspects.contains_key(&point.node)), others) {
             return;
         }
         let has_changed = table.successors.first() != Some(&of);
@@ -640,15 +597,17 @@ impl Chord {
         }
     }
 
-    /// Removes a node from the tables. It returns when it sends a message as part of the ring.
-    fn drop_node(&mut self, node: NodeId, out: &mut Out) {
+    /// Removes a node from the tables for this many ticks, even if others still name it. It returns sooner if it sends a
+    /// message as part of the ring.
+    fn exclude(&mut self, node: NodeId, ticks: u64, out: &mut Out) {
         if node == self.me {
             return;
         }
+        self.suspects.insert(node, self.now + ticks);
         let (me, copies) = (self.me, self.options.replicas);
         let seen = |table: &VirtualNode| (table.successors.first().copied(), table.replicas(me, copies));
         let before: Vec<_> = self.virtuals.iter().map(seen).collect();
-        self.virtuals.iter_mut().for_each(|table| table.forget(node));
+        self.virtuals.iter_mut().for_each(|table| table.remove_node(node));
         if self.phase != Phase::Joined {
             return;
         }
@@ -662,22 +621,14 @@ impl Chord {
         }
     }
 
-    /// Keeps a node out of the tables for this many ticks, even if others still name it.
-    fn quarantine(&mut self, node: NodeId, ticks: u64) {
-        if node != self.me {
-            self.suspects.insert(node, self.now + ticks);
-        }
-    }
-
     /// Treats an unresponsive node as failed.
     fn suspect(&mut self, node: NodeId, out: &mut Out) {
-        self.quarantine(node, SUSPECT_TICKS);
         debug!("{} suspects {node}", self.me);
-        self.drop_node(node, out);
+        self.exclude(node, SUSPECT_TICKS, out);
         let waiting: Vec<u64> =
             self.lookups.iter().filter(|(_, lookup)| lookup.waits_for(node)).map(|(&id, _)| id).collect();
-        waiting.into_iter().for_each(|id| self.lookup_goes_on(node, id, out));
-        self.operation_misses(node, None);
+        waiting.into_iter().for_each(|id| self.skip_node(node, id, out));
+        self.retry_operations(node, None);
     }
 
     // Helpers and observers.
@@ -745,6 +696,37 @@ impl Chord {
         }
         for lookup in self.lookups.values() {
             lookup.check_invariants();
+        }
+    }
+}
+
+/// Ends join or leave requests with an unknown outcome.
+fn fail_all(requests: impl Iterator<Item = RequestId>, why: &'static str, out: &mut Out) {
+    requests.for_each(|request| done(request, Err(Failure::Unknown(why)), out));
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A starting node joins unless it has left. Then it first finishes handing off its remaining keys.
+fn initial_phase(durable: &DurableState) -> Phase {
+    match (durable.left, durable.dht.is_empty() || mutant!(DhtLeavesWithKeys)) {
+        (false, _) => Phase::Joining { pause: 0, defers: false },
+        (true, true) => Phase::Left,
+        (true, false) => Phase::Leaving { waiting: Vec::new(), deadline: 0 },
+    }
+}
+
+impl Chord {
+    /// `notify` (§4.4): a virtual node adopts a closer predecessor, or any if the current one is overdue.
+    fn accepts_predecessor(&self, candidate: Point, (current, seen_at): (Point, u64), own: Position) -> bool {
+        let is_closer = candidate.at.is_within(current.at, own) && !mutant!(DhtKeepsPredecessor);
+        candidate == current || is_closer || seen_at + LATE_TICKS <= self.now
+    }
+
+    /// A leaving node notifies all nodes in its tables, so that they need not wait for a timeout.
+    fn announce_leave(&self, out: &mut Out) {
+        if !mutant!(DhtLeavesUnsaid) {
+            self.known().into_iter().for_each(|node| out.send(node, Message::Leaving {}));
         }
     }
 }

@@ -4,7 +4,7 @@ use super::{Namespace, Record, Stamp};
 use crate::Out;
 
 /// How many numbers are reserved with one save; a crash loses the unused ones.
-const AHEAD: u64 = 1000;
+const BATCH: u64 = 1000;
 /// By how much a received number may exceed the node's own, so that no single message can exhaust them.
 const MAX_LEAP: u64 = 1 << 40;
 /// An upper bound on the numbers used before a node's first state loss.
@@ -25,13 +25,13 @@ const STEP: u64 = 1 << 10;
 /// the remainders repeat.) It also advances above all numbers that it still holds, because a holder distinguishes its
 /// newer copy from the older one by their numbers.
 #[derive(Debug, Clone)]
-pub(super) struct DurableCounter {
+pub(super) struct DurableSequence {
     shelf: Namespace,
     last: u64,
     reserved: u64,
 }
 
-impl DurableCounter {
+impl DurableSequence {
     /// Continues after the reserved numbers.
     pub(super) const fn new(shelf: Namespace, reserved: u64) -> Self {
         Self { shelf, last: reserved, reserved }
@@ -54,22 +54,13 @@ impl DurableCounter {
         if above > self.last.saturating_add(MAX_LEAP) {
             return None;
         }
-        let last = if mutant!(NumbersFollowWhatIsHeld) { 0 } else { self.last };
-        let remainder = if self.reserved < FIRST_INCARNATION_LIMIT { 0 } else { self.reserved % STEP };
-        let next = following(last.max(above), remainder);
+        let next = self.first_unused_above(above);
         if next > Stamp::MAX_COUNTER {
             return None;
         }
         self.last = next;
         if self.last > self.reserved {
-            self.reserved = if next < FIRST_INCARNATION_LIMIT {
-                (next + AHEAD).min(FIRST_INCARNATION_LIMIT - 1)
-            } else {
-                next + AHEAD * STEP
-            };
-            if !mutant!(NumbersUnreserved) {
-                out.save(Record::Reserve { shelf: self.shelf, upto: self.reserved }.into());
-            }
+            self.reserve(out);
         }
         Some(self.last)
     }
@@ -87,6 +78,25 @@ pub(super) const fn renewed(reserved: u64, losses: u64) -> u64 {
     following(least, losses % STEP)
 }
 
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl DurableSequence {
+    /// A new number is above every number that this node has issued, not only above the version that it replaces.
+    fn first_unused_above(&self, above: u64) -> u64 {
+        let last = if !mutant!(NumbersFollowWhatIsHeld) { self.last } else { 0 };
+        following(last.max(above), if self.reserved < FIRST_INCARNATION_LIMIT { 0 } else { self.reserved % STEP })
+    }
+
+    /// A number is reserved durably before it is used, together with the next batch.
+    fn reserve(&mut self, out: &mut Out) {
+        let (last, limit) = (self.last, FIRST_INCARNATION_LIMIT);
+        self.reserved = if last < limit { (last + BATCH).min(limit - 1) } else { last + BATCH * STEP };
+        if !mutant!(NumbersUnreserved) {
+            out.save(Record::Reserve { shelf: self.shelf, upto: self.reserved }.into());
+        }
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
@@ -96,18 +106,18 @@ pub(crate) mod tests {
     use crate::registry::state::Persistent as _;
 
     /// The tests that must also kill mutants.
-    pub(crate) const TABLES: &[(&str, fn())] = &[("no_number_is_given_twice", no_number_is_given_twice)];
+    pub(crate) const TABLES: &[(&str, fn())] = &[("no_number_is_issued_twice", no_number_is_issued_twice)];
 
     #[test]
-    fn given_once() {
-        no_number_is_given_twice();
+    fn numbers_are_unique_across_crashes() {
+        no_number_is_issued_twice();
     }
 
-    fn no_number_is_given_twice() {
+    fn no_number_is_issued_twice() {
         let mut durable = DurableState::default();
         let mut given = std::collections::BTreeSet::new();
         for above in [0, 0, 7, 3, 20_000, 0] {
-            let mut numbers = DurableCounter::new(Namespace::Dht, durable.reserved(Namespace::Dht));
+            let mut numbers = DurableSequence::new(Namespace::Dht, durable.reserved(Namespace::Dht));
             for _ in 0..1500 {
                 let mut out = Out::default();
                 let number = numbers.next(above, &mut out).unwrap();
@@ -123,22 +133,22 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_leap_is_not_believed() {
-        let mut numbers = DurableCounter::new(Namespace::Dht, 0);
+    fn implausibly_high_numbers_are_rejected() {
+        let mut numbers = DurableSequence::new(Namespace::Dht, 0);
         let mut out = Out::default();
         assert_eq!(numbers.next(Stamp::MAX_COUNTER, &mut out), None);
         assert_eq!(numbers.next(u64::MAX, &mut out), None);
         assert_eq!(numbers.next(0, &mut out), Some(1), "what was not believed has changed nothing");
-        let mut numbers = DurableCounter::new(Namespace::Dht, Stamp::MAX_COUNTER - STEP);
+        let mut numbers = DurableSequence::new(Namespace::Dht, Stamp::MAX_COUNTER - STEP);
         assert_eq!(numbers.next(Stamp::MAX_COUNTER - 1, &mut out), Some(Stamp::MAX_COUNTER));
         assert_eq!(numbers.next(0, &mut out), None, "they are used up");
     }
 
     /// The node follows another one with high numbers, loses its own, and follows the same node again.
     #[test]
-    fn lives_have_no_number_in_common() {
+    fn incarnations_share_no_number() {
         let mut given = std::collections::BTreeSet::new();
-        let mut give = |numbers: &mut DurableCounter| {
+        let mut give = |numbers: &mut DurableSequence| {
             let mut out = Out::default();
             for above in [0, FIRST_INCARNATION_LIMIT - 2, 0, 0, 3 * FIRST_INCARNATION_LIMIT + 7, 0] {
                 let number = numbers.next(above, &mut out).unwrap();
@@ -146,14 +156,14 @@ pub(crate) mod tests {
             }
             numbers.reserved
         };
-        give(&mut DurableCounter::new(Namespace::Dht, 0));
+        give(&mut DurableSequence::new(Namespace::Dht, 0));
         let mut reserved = 0;
         for losses in 1..100 {
             // After a loss the durable state is empty or rolled back.
-            let mut numbers = DurableCounter::new(Namespace::Dht, if losses % 3 == 0 { reserved } else { 0 });
+            let mut numbers = DurableSequence::new(Namespace::Dht, if losses % 3 == 0 { reserved } else { 0 });
             numbers.renew(losses, 0, &mut Out::default());
             reserved = give(&mut numbers);
-            assert_eq!(give(&mut DurableCounter::new(Namespace::Dht, reserved)) % STEP, losses, "after a crash, too");
+            assert_eq!(give(&mut DurableSequence::new(Namespace::Dht, reserved)) % STEP, losses, "after a crash, too");
         }
     }
 }

@@ -41,7 +41,7 @@ use rand::seq::SliceRandom;
 use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
 
-use super::counter::DurableCounter;
+use super::counter::DurableSequence;
 use super::items::Items;
 use super::{Answer, Call, DurableState, Failure, Item, Key, MAX_HOPS, Namespace, Record, Stamp, Version, done};
 use crate::Out;
@@ -57,7 +57,7 @@ const HOP_TICKS: u64 = 10;
 /// How long a get waits for a newer version after the first hit.
 const SETTLE_TICKS: u64 = 10;
 /// The interval after which an unconfirmed `Forget` is resent.
-const AGAIN_TICKS: u64 = 50;
+const RETRY_TICKS: u64 = 50;
 /// The number of recent queries kept for deduplication.
 const MAX_SEEN: usize = 4096;
 /// The maximum number of hits per query.
@@ -143,7 +143,7 @@ pub struct Flood {
     options: Options,
     items: Items,
     /// Provides the stamps of new versions.
-    numbers: DurableCounter,
+    numbers: DurableSequence,
     /// Each neighbour, with the tick of its last message.
     neighbours: BTreeMap<NodeId, u64>,
     seen: BTreeSet<(NodeId, u64)>,
@@ -174,7 +174,7 @@ enum State {
 }
 
 impl Flood {
-    pub(super) const fn numbers_mut(&mut self) -> &mut DurableCounter {
+    pub(super) const fn numbers_mut(&mut self) -> &mut DurableSequence {
         &mut self.numbers
     }
 
@@ -193,7 +193,7 @@ impl Flood {
             contacts,
             options,
             items: std::mem::take(&mut durable.flood),
-            numbers: DurableCounter::new(Namespace::Flood, durable.reserved(Namespace::Flood)),
+            numbers: DurableSequence::new(Namespace::Flood, durable.reserved(Namespace::Flood)),
             neighbours: BTreeMap::new(),
             seen: BTreeSet::new(),
             order: VecDeque::new(),
@@ -233,11 +233,11 @@ impl Flood {
             Message::Hit { id, version, route } => self.on_hit(from, id, version, route),
             Message::Forget { id, key, upto } => {
                 if self.items.version(&key).is_some_and(|held| held.stamp <= upto) {
-                    self.forget(key, out);
+                    self.delete(key, out);
                 }
                 out.send(from, Message::Forgot { id });
             }
-            Message::Forgot { id } => self.on_forgot(from, id, out),
+            Message::Forgot { id } => self.on_deleted(from, id, out),
         }
     }
 
@@ -245,10 +245,7 @@ impl Flood {
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
         if self.now >= self.next_hello {
-            self.greet(out);
-        }
-        if self.calls.is_empty() {
-            return;
+            self.send_keepalives(out);
         }
         let now = self.now;
         let is_due = |running: &Running| match running.state {
@@ -257,35 +254,22 @@ impl Flood {
         };
         let due: Vec<u64> = self.calls.iter().filter(|(_, running)| is_due(running)).map(|(&id, _)| id).collect();
         for id in due {
-            if self.says_again(id, out) {
-                continue;
-            }
-            let Some(running) = self.calls.remove(&id) else { continue };
-            match running.state {
-                State::Gathering { hits, .. } => {
-                    self.gathered(id, running.request, running.call, running.deadline, hits, out);
+            let Some(mut running) = self.calls.remove(&id) else { continue };
+            match &mut running.state {
+                State::Gathering { .. } => self.on_query_complete(id, running, out),
+                State::Forgetting { holders, upto, again, .. } if running.deadline > now => {
+                    *again = now + RETRY_TICKS;
+                    request_deletion(holders, id, running.call.key(), *upto, out);
+                    self.calls.insert(id, running);
                 }
                 State::Forgetting { .. } => {
-                    let why = "a holder has not confirmed the deletion";
-                    done(running.request, Err(Failure::Unknown(why)), out);
+                    done(running.request, Err(Failure::Unknown("a holder has not confirmed the deletion")), out);
                 }
             }
         }
     }
 
-    /// Resends `Forget` to the remaining holders, if there is time before the deadline.
-    fn says_again(&mut self, id: u64, out: &mut Out) -> bool {
-        let now = self.now;
-        let Some(running) = self.calls.get_mut(&id).filter(|running| running.deadline > now) else { return false };
-        let State::Forgetting { holders, upto, again, .. } = &mut running.state else { return false };
-        *again = now + AGAIN_TICKS;
-        for &node in &*holders {
-            out.send(node, Message::Forget { id, key: running.call.key().clone(), upto: *upto });
-        }
-        true
-    }
-
-    fn greet(&mut self, out: &mut Out) {
+    fn send_keepalives(&mut self, out: &mut Out) {
         self.next_hello = self.now + HELLO_TICKS;
         let now = self.now;
         self.neighbours.retain(|_, heard| *heard + SILENT_TICKS > now);
@@ -316,17 +300,16 @@ impl Flood {
         let mine = self.items.version(&key).map(|version| (version.clone(), vec![self.me]));
         let state = State::Gathering { until, hits: mine.into_iter().collect() };
         self.calls.insert(id, Running { request, call, deadline, state });
-        self.note(self.me, id);
+        self.mark_seen(self.me, id);
         for &node in self.neighbours.keys() {
-            let route = vec![self.me];
-            out.send(node, Message::Query { id, key: key.clone(), time_to_live: ttl, route });
+            out.send(node, Message::Query { id, key: key.clone(), time_to_live: ttl, route: vec![self.me] });
         }
     }
 
     /// Records a query; returns whether it is new.
-    fn note(&mut self, origin: NodeId, id: u64) -> bool {
+    fn mark_seen(&mut self, origin: NodeId, id: u64) -> bool {
         if !self.seen.insert((origin, id)) {
-            return mutant!(FloodPassesOnAgain);
+            return false;
         }
         self.order.push_back((origin, id));
         if self.order.len() > MAX_SEEN
@@ -342,14 +325,14 @@ impl Flood {
         if route.len() >= MAX_HOPS || route.last() != Some(&from) {
             return out.ignore(from, "the query's route is invalid");
         }
-        if route.contains(&self.me) && !mutant!(FloodPassesOnAgain) || !self.note(origin, id) {
+        if !self.is_first_visit(origin, id, &route) {
             return;
         }
         route.push(self.me);
         if let Some(version) = self.items.version(&key) {
             out.send(origin, Message::Hit { id, version: version.clone(), route: route.clone() });
         }
-        let left = if mutant!(FloodLivesForEver) { ttl } else { ttl.min(self.options.time_to_live).saturating_sub(1) };
+        let left = self.remaining_ttl(ttl);
         if left == 0 {
             return;
         }
@@ -374,21 +357,9 @@ impl Flood {
     }
 
     /// Continues a call after its query has ended.
-    fn gathered(
-        &mut self,
-        id: u64,
-        request: RequestId,
-        call: Call,
-        deadline: u64,
-        hits: Vec<(Version, Vec<NodeId>)>,
-        out: &mut Out,
-    ) {
-        let newest = if mutant!(FloodFirstHitCounts) {
-            hits.first()
-        } else {
-            hits.iter().max_by_key(|(version, _)| version.stamp)
-        };
-        let newest = newest.cloned();
+    fn on_query_complete(&mut self, id: u64, running: Running, out: &mut Out) {
+        let Running { request, call, deadline, state: State::Gathering { hits, .. } } = running else { return };
+        let newest = newest_hit(&hits).cloned();
         let holders: BTreeSet<NodeId> =
             hits.iter().filter_map(|(_, route)| route.last().copied()).filter(|&node| node != self.me).collect();
         let copies = hits.len();
@@ -400,13 +371,11 @@ impl Flood {
             }
             (Call::Remove { .. }, None) => Err(Failure::NotFound),
             (call @ Call::Remove { .. }, Some((version, hops))) => {
-                let (key, upto) = (call.key().clone(), version.stamp);
-                self.forget(key.clone(), out);
-                for &node in &holders {
-                    out.send(node, Message::Forget { id, key: key.clone(), upto });
-                }
+                let upto = version.stamp;
+                self.delete(call.key().clone(), out);
+                request_deletion(&holders, id, call.key(), upto, out);
                 if !holders.is_empty() {
-                    let again = self.now + AGAIN_TICKS;
+                    let again = self.now + RETRY_TICKS;
                     let state = State::Forgetting { holders, upto, copies, hops, again };
                     self.calls.insert(id, Running { request, call, deadline, state });
                     return;
@@ -426,33 +395,26 @@ impl Flood {
         holders: &BTreeSet<NodeId>,
         out: &mut Out,
     ) -> Result<Answer, Failure> {
-        // Another call may have set the key on this node meanwhile.
-        let known = newest.max(self.items.version(&key).map(|held| held.stamp)).map_or(0, |stamp| stamp.counter);
-        let known = if mutant!(FloodStampsAnew) { 0 } else { known };
-        let counter = self.numbers.next(known, out).ok_or(Failure::Full)?;
-        let stamp = Stamp { counter, node: self.me };
+        let stamp = self.next_stamp(&key, newest, out).ok_or(Failure::Full)?;
         let item = Item { key: key.clone(), version: Version { stamp, value: Some(value) } };
         if !self.items.has_room(&item) {
             return Err(Failure::Full);
         }
-        if !mutant!(FloodHoldsUnsaved) {
-            out.save(Record::Hold { shelf: Namespace::Flood, item: item.clone() }.into());
-        }
-        self.items.put(item);
+        self.store(item, out);
         if let Some(upto) = newest {
-            holders.iter().for_each(|&node| out.send(node, Message::Forget { id, key: key.clone(), upto }));
+            request_deletion(holders, id, &key, upto, out);
         }
         Ok(Answer { value: None, hops: vec![self.me], copies: 1, messages: 0 })
     }
 
-    fn forget(&mut self, key: Key, out: &mut Out) {
+    fn delete(&mut self, key: Key, out: &mut Out) {
         if self.items.version(&key).is_some() {
             self.items.forget(&key);
             out.save(Record::Release { shelf: Namespace::Flood, key }.into());
         }
     }
 
-    fn on_forgot(&mut self, from: NodeId, id: u64, out: &mut Out) {
+    fn on_deleted(&mut self, from: NodeId, id: u64, out: &mut Out) {
         let Some(running) = self.calls.get_mut(&id) else { return };
         let State::Forgetting { holders, copies, hops, .. } = &mut running.state else { return };
         holders.remove(&from);
@@ -477,6 +439,44 @@ impl Flood {
     #[must_use]
     pub const fn items(&self) -> &Items {
         &self.items
+    }
+}
+
+fn request_deletion(holders: &BTreeSet<NodeId>, id: u64, key: &Key, upto: Stamp, out: &mut Out) {
+    holders.iter().for_each(|&node| out.send(node, Message::Forget { id, key: key.clone(), upto }));
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// The highest stamp wins, regardless of the order of the hits.
+fn newest_hit(hits: &[(Version, Vec<NodeId>)]) -> Option<&(Version, Vec<NodeId>)> {
+    if !mutant!(FloodFirstHitCounts) { hits.iter().max_by_key(|(version, _)| version.stamp) } else { hits.first() }
+}
+
+impl Flood {
+    /// A node handles and forwards a query at most once.
+    fn is_first_visit(&mut self, origin: NodeId, id: u64, route: &[NodeId]) -> bool {
+        let is_loop = route.contains(&self.me) && !mutant!(FloodPassesOnAgain);
+        !is_loop && (self.mark_seen(origin, id) || mutant!(FloodPassesOnAgain))
+    }
+
+    /// Every hop decrements the TTL, which never exceeds the local limit.
+    fn remaining_ttl(&self, ttl: u32) -> u32 {
+        if !mutant!(FloodLivesForEver) { ttl.min(self.options.time_to_live).saturating_sub(1) } else { ttl }
+    }
+
+    /// A new version is above the newest hit, and above the local copy, which another call may have set meanwhile.
+    fn next_stamp(&mut self, key: &Key, newest: Option<Stamp>, out: &mut Out) -> Option<Stamp> {
+        let known = newest.max(self.items.stamp(key)).filter(|_| !mutant!(FloodStampsAnew));
+        Some(Stamp { counter: self.numbers.next(known.map_or(0, |stamp| stamp.counter), out)?, node: self.me })
+    }
+
+    /// A set is durable before it is acknowledged.
+    fn store(&mut self, item: Item, out: &mut Out) {
+        if !mutant!(FloodHoldsUnsaved) {
+            out.save(Record::Hold { shelf: Namespace::Flood, item: item.clone() }.into());
+        }
+        self.items.put(item);
     }
 }
 

@@ -47,7 +47,7 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
 
-use super::counter::DurableCounter;
+use super::counter::DurableSequence;
 use super::items::Items;
 use super::{Answer, Call, DurableState, Failure, Item, Key, Namespace, Record, Stamp, Version, done};
 use crate::Out;
@@ -56,7 +56,7 @@ use crate::types::{NodeId, RequestId, Value};
 /// The interval after which an unanswered request is resent.
 const ANSWER_TICKS: u64 = 50;
 /// The delay before a retry after an empty or negative response, so that two nodes that disagree do not busy-loop.
-const AGAIN_TICKS: u64 = 1;
+const RETRY_TICKS: u64 = 1;
 /// The interval between claims, in ticks.
 const CLAIM_TICKS: u64 = 100;
 /// The maximum number of copies per claim.
@@ -158,7 +158,7 @@ pub struct Index {
     items: Items,
     directory: Items,
     /// Provides the serial numbers that the index issues.
-    numbers: DurableCounter,
+    numbers: DurableSequence,
     /// The issued serial numbers that are not registered yet, with their node and key.
     tickets: BTreeMap<u64, (NodeId, Key)>,
     calls: BTreeMap<u64, Running>,
@@ -186,7 +186,7 @@ struct Running {
     /// The highest serial number with which this node has saved the key since the call began.
     saved: u64,
     /// The reason to report at the deadline.
-    trouble: &'static str,
+    last_error: &'static str,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -202,7 +202,7 @@ enum State {
 }
 
 impl Index {
-    pub(super) const fn numbers_mut(&mut self) -> &mut DurableCounter {
+    pub(super) const fn numbers_mut(&mut self) -> &mut DurableSequence {
         &mut self.numbers
     }
 
@@ -219,7 +219,7 @@ impl Index {
             server,
             items: std::mem::take(&mut durable.index),
             directory: std::mem::take(&mut durable.directory),
-            numbers: DurableCounter::new(Namespace::Directory, durable.reserved(Namespace::Directory)),
+            numbers: DurableSequence::new(Namespace::Directory, durable.reserved(Namespace::Directory)),
             tickets: BTreeMap::new(),
             calls: BTreeMap::new(),
             now: 0,
@@ -237,10 +237,9 @@ impl Index {
     pub fn call(&mut self, request: RequestId, call: Call, deadline_ticks: u64, out: &mut Out) {
         self.next_id += 1;
         let deadline = self.now.saturating_add(deadline_ticks);
-        let (holder, empty, trouble) = (None, None, "the index is not responding");
-        let state = State::Asking;
+        let (state, holder, empty, last_error) = (State::Asking, None, None, "the index is not responding");
         let (until, written, saved) = (0, false, 0);
-        let running = Running { request, call, deadline, state, until, holder, written, empty, saved, trouble };
+        let running = Running { request, call, deadline, state, until, holder, written, empty, saved, last_error };
         self.calls.insert(self.next_id, running);
         self.ask(self.next_id, out);
     }
@@ -275,19 +274,12 @@ impl Index {
             Message::Strike { id, key, entry } => self.on_strike(from, id, key, entry, out),
             Message::Claim { copies } => self.on_claim(from, copies, out),
             Message::Fetch { id, key } => {
-                let version = self.items.version(&key).cloned();
-                out.send(from, Message::Held { id, version });
+                out.send(from, Message::Held { id, version: self.items.version(&key).cloned() })
             }
             Message::Drop { .. } | Message::Holder { .. } | Message::Entered { .. } if from != self.server => {
                 out.ignore(from, "the sender is not the index");
             }
-            Message::Drop { key, serial } => {
-                let held = self.items.version(&key).map(|version| version.stamp.counter);
-                if held == Some(serial) || mutant!(IndexDropsAny) && held.is_some() {
-                    self.items.forget(&key);
-                    out.save(Record::Release { shelf: Namespace::Index, key }.into());
-                }
-            }
+            Message::Drop { key, serial } => self.drop_copy(key, serial, out),
             Message::Holder { id, entry, serial } => self.on_holder(id, entry, serial, out),
             Message::Entered { id, serial, done } => self.on_entered(id, serial, done, out),
             Message::Held { id, version } => self.on_held(from, id, version, out),
@@ -297,7 +289,7 @@ impl Index {
     // The index.
 
     fn on_ask(&mut self, from: NodeId, id: u64, key: Key, sets: bool, out: &mut Out) {
-        let entry = self.directory.version(&key).map(|version| version.stamp);
+        let entry = self.directory.stamp(&key);
         let has_room = entry.is_some() || self.directory.has_room(&entry_of(&key, Stamp { counter: 0, node: from }));
         let serial = if sets && has_room { self.numbers.next(0, out) } else { None };
         if let Some(serial) = serial {
@@ -311,17 +303,15 @@ impl Index {
 
     fn on_enter(&mut self, from: NodeId, id: u64, key: Key, serial: u64, out: &mut Out) {
         let stamp = Stamp { counter: serial, node: from };
-        let before = self.directory.version(&key).map(|version| version.stamp);
-        let is_good =
-            self.tickets.get(&serial).is_some_and(|ticket| *ticket == (from, key.clone())) || mutant!(IndexEntersAgain);
-        if before == Some(stamp) || mutant!(IndexKeepsFirst) && before.is_some() {
+        let before = self.directory.stamp(&key);
+        if is_registered(before, stamp) {
             return out.send(from, Message::Entered { id, serial, done: true });
         }
         let item = entry_of(&key, stamp);
-        if !is_good || (before.is_none() && !self.directory.has_room(&item)) {
+        if !self.is_issued(serial, from, &key) || (before.is_none() && !self.directory.has_room(&item)) {
             return out.send(from, Message::Entered { id, serial, done: false });
         }
-        self.void(from, &key, serial);
+        self.invalidate_serials(from, &key, serial);
         self.enter(item, out);
         out.send(from, Message::Entered { id, serial, done: true });
         // A holder that sets the key again has only its new copy.
@@ -330,27 +320,11 @@ impl Index {
         }
     }
 
-    /// A holder has only its newest copy, so its serial numbers up to this one become invalid.
-    fn void(&mut self, holder: NodeId, key: &Key, upto: u64) {
-        let upto_here = |serial: u64| if mutant!(IndexEntersEarlier) { serial == upto } else { serial <= upto };
-        self.tickets.retain(|&serial, (to, of)| !(upto_here(serial) && *to == holder && of == key));
-    }
-
-    fn enter(&mut self, item: Item, out: &mut Out) {
-        if !mutant!(IndexEntryUnsaved) {
-            out.save(Record::Hold { shelf: Namespace::Directory, item: item.clone() }.into());
-        }
-        self.directory.put(item);
-    }
-
     fn on_strike(&mut self, from: NodeId, id: u64, key: Key, entry: Stamp, out: &mut Out) {
-        let before = self.directory.version(&key).map(|version| version.stamp);
-        let done = before.is_none_or(|before| before == entry || mutant!(IndexStrikesAny));
+        let before = self.directory.stamp(&key);
+        let done = before.is_none_or(|before| may_strike(before, entry));
         if let Some(before) = before.filter(|_| done) {
-            if !mutant!(IndexStrikesNothing) {
-                out.save(Record::Release { shelf: Namespace::Directory, key: key.clone() }.into());
-                self.directory.forget(&key);
-            }
+            self.strike(&key, out);
             out.send(before.node, Message::Drop { key, serial: before.counter });
         }
         out.send(from, Message::Entered { id, serial: entry.counter, done });
@@ -361,10 +335,10 @@ impl Index {
             return out.ignore(from, "too many copies in one claim");
         }
         for (key, serial) in copies {
-            let Some(entry) = self.directory.version(&key).map(|version| version.stamp) else { continue };
-            if entry.node != from && !mutant!(IndexLeavesCopies) {
+            let Some(entry) = self.directory.stamp(&key) else { continue };
+            if is_superseded(entry, from) {
                 // The number may be about to become an entry, which must not refer to a deleted copy.
-                self.void(from, &key, serial);
+                self.invalidate_serials(from, &key, serial);
                 out.send(from, Message::Drop { key, serial });
             } else if entry.node == from && entry.counter < serial && self.tickets.remove(&serial).is_some() {
                 // The holder has a newer copy, but its `Enter` did not arrive.
@@ -385,7 +359,7 @@ impl Index {
                 return self.finish(id, Err(Failure::Unavailable(why)), out);
             }
             (Call::Get { .. }, Some(entry)) => {
-                (running.state, running.trouble) = (State::Fetching(entry), "the key's holder is not responding");
+                (running.state, running.last_error) = (State::Fetching(entry), "the key's holder is not responding");
             }
             // The entry is gone, perhaps because of this call itself.
             (Call::Remove { .. }, None) if running.written => return self.finish(id, Ok(None), out),
@@ -393,9 +367,8 @@ impl Index {
             (Call::Remove { .. }, Some(entry)) => (running.state, running.written) = (State::Striking(entry), true),
             (Call::Set { key, value }, _) => {
                 let Some(counter) = serial else { return self.finish(id, Err(Failure::Full), out) };
-                if counter < running.saved && !mutant!(IndexOlderReplaces) {
-                    // The later copy is the entry, or about to become it, and must stay.
-                    (running.state, running.until) = (State::Asking, self.now + AGAIN_TICKS);
+                if would_replace_newer(running, counter) {
+                    (running.state, running.until) = (State::Asking, self.now + RETRY_TICKS);
                     return;
                 }
                 let version = Version { stamp: Stamp { counter, node: self.me }, value: Some(value.clone()) };
@@ -404,9 +377,7 @@ impl Index {
                     return self.finish(id, Err(Failure::Full), out);
                 }
                 (running.state, running.written) = (State::Entering { serial: counter }, true);
-                if !mutant!(IndexEntersUnsaved) {
-                    out.save(Record::Hold { shelf: Namespace::Index, item: item.clone() }.into());
-                }
+                persist_copy(&item, out);
                 for other in self.calls.values_mut().filter(|other| *other.call.key() == item.key) {
                     other.saved = other.saved.max(counter);
                 }
@@ -423,14 +394,12 @@ impl Index {
             State::Striking(entry) => entry.counter == of,
             State::Asking | State::Fetching(_) => false,
         };
-        if !concerned {
-            return;
+        if concerned && is_done {
+            self.finish(id, Ok(None), out);
+        } else if concerned {
+            // Another call has set or removed the key meanwhile, or the index no longer accepts the number.
+            (running.state, running.until) = (State::Asking, self.now + RETRY_TICKS);
         }
-        if is_done {
-            return self.finish(id, Ok(None), out);
-        }
-        // Another call has set or removed the key meanwhile, or the index no longer accepts the number.
-        (running.state, running.until) = (State::Asking, self.now + AGAIN_TICKS);
     }
 
     fn on_held(&mut self, from: NodeId, id: u64, version: Option<Version>, out: &mut Out) {
@@ -444,7 +413,7 @@ impl Index {
             // The key was set elsewhere or removed meanwhile; the index knows.
             None => {
                 running.empty = Some(entry);
-                (running.state, running.until) = (State::Asking, self.now + AGAIN_TICKS);
+                (running.state, running.until) = (State::Asking, self.now + RETRY_TICKS);
             }
         }
     }
@@ -477,8 +446,8 @@ impl Index {
         for id in due {
             let Some(running) = self.calls.get_mut(&id) else { continue };
             if running.deadline <= self.now {
-                let trouble = running.trouble;
-                self.finish(id, Err(Failure::Unavailable(trouble)), out);
+                let last_error = running.last_error;
+                self.finish(id, Err(Failure::Unavailable(last_error)), out);
                 continue;
             }
             // There may be another holder by now.
@@ -492,12 +461,8 @@ impl Index {
     /// Reports the next batch of copies to the index.
     fn claim(&mut self, out: &mut Out) {
         self.next_claim = self.now + CLAIM_TICKS;
-        let copies: Vec<(Key, u64)> = self
-            .items
-            .behind(self.claimed.as_ref())
-            .take(MAX_CLAIMS)
-            .map(|(key, version)| (key.clone(), version.stamp.counter))
-            .collect();
+        let batch = self.items.behind(self.claimed.as_ref()).take(MAX_CLAIMS);
+        let copies: Vec<(Key, u64)> = batch.map(|(key, version)| (key.clone(), version.stamp.counter)).collect();
         // After the last copy, starts again with the first.
         self.claimed = copies.last().filter(|_| copies.len() == MAX_CLAIMS).map(|(key, _)| key.clone());
         if !copies.is_empty() {
@@ -532,6 +497,72 @@ impl Index {
 /// The directory entry for a key.
 fn entry_of(key: &Key, stamp: Stamp) -> Item {
     Item { key: key.clone(), version: Version { stamp, value: None } }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// Only the current entry's own `Enter` is a duplicate; any other one replaces the entry.
+fn is_registered(current: Option<Stamp>, entry: Stamp) -> bool {
+    current.is_some_and(|current| current == entry || mutant!(IndexKeepsFirst))
+}
+
+/// A removal deletes only the entry that it has read, not a replacement.
+fn may_strike(current: Stamp, entry: Stamp) -> bool {
+    current == entry || mutant!(IndexStrikesAny)
+}
+
+/// A copy is superseded once the entry names another holder.
+fn is_superseded(entry: Stamp, holder: NodeId) -> bool {
+    entry.node != holder && !mutant!(IndexLeavesCopies)
+}
+
+/// A set must not overwrite the higher-numbered copy of a concurrent set, which is or may become the entry.
+fn would_replace_newer(running: &Running, serial: u64) -> bool {
+    serial < running.saved && !mutant!(IndexOlderReplaces)
+}
+
+/// A copy is durable before it is registered.
+fn persist_copy(item: &Item, out: &mut Out) {
+    if !mutant!(IndexEntersUnsaved) {
+        out.save(Record::Hold { shelf: Namespace::Index, item: item.clone() }.into());
+    }
+}
+
+impl Index {
+    /// A serial number is valid for one entry, of the node and key that it was issued for.
+    fn is_issued(&self, serial: u64, holder: NodeId, key: &Key) -> bool {
+        self.tickets.get(&serial).is_some_and(|(to, of)| *to == holder && of == key) || mutant!(IndexEntersAgain)
+    }
+
+    /// A holder has only its newest copy, so its serial numbers up to this one become invalid.
+    fn invalidate_serials(&mut self, holder: NodeId, key: &Key, upto: u64) {
+        let is_void = |serial: u64| if !mutant!(IndexEntersEarlier) { serial <= upto } else { serial == upto };
+        self.tickets.retain(|&serial, (to, of)| !(is_void(serial) && *to == holder && of == key));
+    }
+
+    /// An entry is durable before it is confirmed.
+    fn enter(&mut self, item: Item, out: &mut Out) {
+        if !mutant!(IndexEntryUnsaved) {
+            out.save(Record::Hold { shelf: Namespace::Directory, item: item.clone() }.into());
+        }
+        self.directory.put(item);
+    }
+
+    /// An entry is deleted durably before the removal is confirmed.
+    fn strike(&mut self, key: &Key, out: &mut Out) {
+        if !mutant!(IndexStrikesNothing) {
+            out.save(Record::Release { shelf: Namespace::Directory, key: key.clone() }.into());
+            self.directory.forget(key);
+        }
+    }
+
+    /// A holder deletes only the copy that the index names, not a newer one.
+    fn drop_copy(&mut self, key: Key, serial: u64, out: &mut Out) {
+        if self.items.stamp(&key).is_some_and(|held| held.counter == serial || mutant!(IndexDropsAny)) {
+            self.items.forget(&key);
+            out.save(Record::Release { shelf: Namespace::Index, key }.into());
+        }
+    }
 }
 
 #[cfg(test)]

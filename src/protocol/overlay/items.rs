@@ -28,10 +28,8 @@ impl Items {
         self.versions.get(&(key.position(), key.clone()))
     }
 
-    /// Whether this version would replace the present one.
-    #[must_use]
-    pub fn is_news(&self, item: &Item) -> bool {
-        self.version(&item.key).is_none_or(|held| held.stamp < item.version.stamp || mutant!(DhtOlderReplaces))
+    pub(super) fn stamp(&self, key: &Key) -> Option<Stamp> {
+        self.version(key).map(|version| version.stamp)
     }
 
     /// Whether this version fits within the limits. A removal that replaces another version always fits.
@@ -68,12 +66,11 @@ impl Items {
 
     /// All keys in (from, to], clockwise.
     pub fn between(&self, from: Position, to: Position) -> impl Iterator<Item = (Position, &Key, &Version)> {
-        let end = |at: Position| Key::highest(at);
         // The end of the ring and its beginning, if the arc contains position 0.
         let wraps = from >= to;
-        let first_end = if wraps { Unbounded } else { Included(end(to)) };
-        let second = wraps.then(|| self.versions.range((Unbounded, Included(end(to)))));
-        let first = self.versions.range((Excluded(end(from)), first_end));
+        let first_end = if wraps { Unbounded } else { Included(Key::highest(to)) };
+        let second = wraps.then(|| self.versions.range((Unbounded, Included(Key::highest(to)))));
+        let first = self.versions.range((Excluded(Key::highest(from)), first_end));
         first.chain(second.into_iter().flatten()).map(|((at, key), version)| (*at, key, version))
     }
 
@@ -121,7 +118,17 @@ impl Items {
 }
 
 fn weight(key: &Key, version: &Version) -> usize {
-    64 + key.as_str().len() + version.value.as_ref().map_or(0, |value| value.as_str().len())
+    64 + key.as_str().len() + version.bytes()
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Items {
+    /// Whether this version may replace the stored one: only a higher stamp does.
+    #[must_use]
+    pub fn is_news(&self, item: &Item) -> bool {
+        self.version(&item.key).is_none_or(|held| held.stamp < item.version.stamp || mutant!(DhtOlderReplaces))
+    }
 }
 
 #[cfg(test)]
@@ -137,7 +144,7 @@ pub(crate) mod tests {
     proptest::proptest! {
         /// Compares the arc with a test of every single key.
         #[test]
-        fn an_arc_is_what_lies_in_it(keys in proptest::collection::btree_set("[a-z]{1,3}", 0..40), from: u64, to: u64) {
+        fn between_returns_exactly_the_keys_in_the_arc(keys in proptest::collection::btree_set("[a-z]{1,3}", 0..40), from: u64, to: u64) {
             let mut items = Items::default();
             keys.iter().for_each(|key| items.put(item(key, 1, None)));
             let (from, to) = (Position(from), Position(to));
@@ -151,11 +158,11 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn counted() {
-        what_is_held_is_counted();
+    fn size_accounting() {
+        stored_bytes_are_tracked();
     }
 
-    pub(crate) fn what_is_held_is_counted() {
+    pub(crate) fn stored_bytes_are_tracked() {
         let mut items = Items::default();
         items.put(item("a", 1, Some("12345")));
         items.put(item("a", 2, Some("1")));

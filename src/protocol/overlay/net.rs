@@ -105,7 +105,7 @@ pub struct Net<P> {
     options: Options,
     server: NodeId,
     /// The messages in transit by remaining ticks.
-    mail: [Vec<Packet>; MAX_DELAY + 1],
+    in_transit: [Vec<Packet>; MAX_DELAY + 1],
     outcomes: BTreeMap<RequestId, Outcome>,
     cuts: BTreeSet<(NodeId, NodeId)>,
     rng: Pcg64Mcg,
@@ -136,7 +136,7 @@ impl<P: Member> Net<P> {
             slots: Vec::new(),
             options,
             server: id(1),
-            mail: [const { Vec::new() }; MAX_DELAY + 1],
+            in_transit: [const { Vec::new() }; MAX_DELAY + 1],
             outcomes: BTreeMap::new(),
             cuts: BTreeSet::new(),
             rng: Pcg64Mcg::seed_from_u64(seed),
@@ -208,13 +208,12 @@ impl<P: Member> Net<P> {
     pub fn step(&mut self, id: NodeId, act: impl FnOnce(&mut P, &mut Out)) {
         let Some(node) = self.slots[index(id)].node.as_mut() else { return };
         act(node, &mut self.out);
-        self.carry_out(id);
+        self.execute_effects(id);
     }
 
     /// Sends a client's call to a node; [`Net::take`] returns the outcome for this request id.
     pub fn call(&mut self, on: NodeId, call: Call, deadline_ticks: u64) -> RequestId {
-        self.next_request += 1;
-        let request = RequestId(self.next_request);
+        let request = self.name();
         self.step(on, |node, out| node.ask(request, call, deadline_ticks, out));
         request
     }
@@ -246,8 +245,8 @@ impl<P: Member> Net<P> {
     pub fn tick(&mut self) {
         self.now += 1;
         let slot = usize::try_from(self.now).unwrap_or(0) % (MAX_DELAY + 1);
-        let mut letters = std::mem::take(&mut self.mail[slot]);
-        for Packet { from, to, message } in letters.drain(..) {
+        let mut packets = std::mem::take(&mut self.in_transit[slot]);
+        for Packet { from, to, message } in packets.drain(..) {
             if !self.cuts.is_empty() && self.cuts.contains(&(from, to)) {
                 continue;
             }
@@ -258,18 +257,18 @@ impl<P: Member> Net<P> {
                 self.copies += items.len() as u64;
             }
             node.hear(from, message, &mut self.out);
-            self.carry_out(to);
+            self.execute_effects(to);
         }
         // Reuses the allocation for later messages.
-        if self.mail[slot].is_empty() {
-            self.mail[slot] = letters;
+        if self.in_transit[slot].is_empty() {
+            self.in_transit[slot] = packets;
         }
         for at in 0..self.slots.len() {
             let Some(node) = self.slots[at].node.as_mut() else { continue };
             node.tick(&mut self.out);
             self.work += 1;
             if !self.out.is_empty() {
-                self.carry_out(id(u32::try_from(at + 1).unwrap_or(u32::MAX)));
+                self.execute_effects(id(u32::try_from(at + 1).unwrap_or(u32::MAX)));
             }
         }
     }
@@ -285,7 +284,7 @@ impl<P: Member> Net<P> {
         self.now
     }
 
-    fn carry_out(&mut self, from: NodeId) {
+    fn execute_effects(&mut self, from: NodeId) {
         let mut own = Vec::new();
         for effect in self.out.drain() {
             match effect {
@@ -300,7 +299,7 @@ impl<P: Member> Net<P> {
                     let delay = if self.rng.random_bool(0.5) { 1 } else { MAX_DELAY as u64 };
                     let slot = usize::try_from(self.now + delay).unwrap_or(0) % (MAX_DELAY + 1);
                     if index(to) < self.slots.len() {
-                        self.mail[slot].push(Packet { from, to, message });
+                        self.in_transit[slot].push(Packet { from, to, message });
                     }
                 }
                 Effect::Save(record) | Effect::Note(record) if self.durable => {
@@ -319,7 +318,7 @@ impl<P: Member> Net<P> {
         for message in own {
             let Some(node) = self.slots[index(from)].node.as_mut() else { return };
             node.hear(from, message, &mut self.out);
-            self.carry_out(from);
+            self.execute_effects(from);
         }
     }
 }

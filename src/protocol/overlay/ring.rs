@@ -212,7 +212,7 @@ mod tests {
     }
 
     /// A simple model: all points in a list, searched from the beginning.
-    fn dumb_owners(nodes: &[NodeId], virtual_nodes: u32, at: Position, count: usize) -> Vec<NodeId> {
+    fn model_owners(nodes: &[NodeId], virtual_nodes: u32, at: Position, count: usize) -> Vec<NodeId> {
         let mut points: Vec<Point> = nodes.iter().flat_map(|&node| points_of(node, virtual_nodes)).collect();
         points.sort_by_key(|point| at.way_to(point.at));
         let mut owners: Vec<NodeId> = Vec::new();
@@ -232,7 +232,7 @@ mod tests {
             let mut ring = Ring::default();
             nodes.iter().for_each(|&node| ring.add(node, v));
             let owners = ring.owners(Position(key), 3);
-            assert_eq!(owners, dumb_owners(&nodes, v, Position(key), 3));
+            assert_eq!(owners, model_owners(&nodes, v, Position(key), 3));
             assert_eq!(owners.len(), nodes.len().min(3));
             let sum: f64 = ring.shares().values().sum();
             assert!((sum - 1.0).abs() < 1e-9, "{sum}");
@@ -240,7 +240,7 @@ mod tests {
 
         /// A new node takes keys from others and moves no other keys; when it leaves, the same keys return.
         #[test]
-        fn only_the_newcomers_keys_move(nodes in proptest::collection::btree_set(1..10_000_u32, 2..30), v in 1..6_u32) {
+        fn join_moves_only_the_new_nodes_keys(nodes in proptest::collection::btree_set(1..10_000_u32, 2..30), v in 1..6_u32) {
             let mut nodes: Vec<NodeId> = nodes.into_iter().map(id).collect();
             let newcomer = nodes.pop().unwrap();
             let mut ring = Ring::default();

@@ -148,3 +148,14 @@ pub(crate) fn listed(items: &crate::overlay::items::Items) -> String {
     items.sort();
     if items.is_empty() { "nothing".to_owned() } else { items.join(", ") }
 }
+
+/// Declares functions as tests, and lists them in `TABLES` for the mutant suite.
+macro_rules! tables {
+    ($($name:ident)*) => {
+        mod run {
+            $(#[test] fn $name() { super::$name(); })*
+        }
+        pub(crate) const TABLES: &[(&str, fn())] = &[$((stringify!($name), $name)),*];
+    };
+}
+pub(crate) use tables;

@@ -169,7 +169,7 @@ impl Persistent for DurableState {
 
     fn weight(record: &Record) -> usize {
         match record {
-            Record::Hold { item, .. } => item.version.value.as_ref().map_or(0, |value| value.as_str().len()),
+            Record::Hold { item, .. } => item.version.bytes(),
             _ => 0,
         }
     }

@@ -78,7 +78,7 @@ pub(super) struct Call {
     pub(super) sizes: QuorumSizes,
     pub(super) phase: Phase,
     pub(super) deadline: u64,
-    pub(super) again_at: u64,
+    pub(super) resend_at: u64,
 }
 
 impl Call {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use synod_base::warn;
 
-use super::state::{DurableState, KEPT};
+use super::state::{DurableState, MAX_ENDED};
 use super::{Message, Outcome, Tpc, TransactionId};
 use crate::Out;
 use crate::recovery::state::BootId;
@@ -15,7 +15,7 @@ use crate::registry::state::{Change, Rows};
 use crate::types::NodeId;
 
 /// The size of each incarnation's range of transaction numbers.
-const COUNTERS_PER_INCARNATION: u64 = 1 << 40;
+const IDS_PER_INCARNATION: u64 = 1 << 40;
 
 /// The result of `tpc.lost`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,8 +49,8 @@ impl Tpc {
     pub(super) fn close_accounts(&mut self, incarnation: u64) {
         let DurableState { accounts, prepared, committed, ended, .. } = std::mem::take(&mut self.durable);
         self.durable = DurableState { committed, ended, incarnation, ..DurableState::default() };
-        self.last_counter = first_counter(&self.durable);
-        self.durable.reserved = self.last_counter;
+        self.last_sequence = sequence_base(&self.durable);
+        self.durable.reserved = self.last_sequence;
         if !accounts.is_empty() {
             warn!("state loss closed {} of this node's accounts; tpc.lost lists them", accounts.len());
         }
@@ -84,22 +84,22 @@ impl Tpc {
     /// After a forced recovery, a node may join with lower transaction numbers than its predecessor with the same ID
     /// used. A full window of ended transactions would make each of its Prepares look late.
     pub(super) fn on_member_added(&mut self, node: NodeId, out: &mut Out) {
-        let full = self.durable.ended.get(&node).filter(|ended| node != self.id && ended.len() >= KEPT);
-        if full.and_then(BTreeMap::first_key_value).is_some_and(|(&oldest, _)| oldest > COUNTERS_PER_INCARNATION) {
+        let full = self.durable.ended.get(&node).filter(|ended| node != self.id && ended.len() >= MAX_ENDED);
+        if full.and_then(BTreeMap::first_key_value).is_some_and(|(&oldest, _)| oldest > IDS_PER_INCARNATION) {
             self.clear_ended(node);
             out.save(self.take_deferred());
         }
     }
 
     /// Coordinator: whether the ID was issued in a lost history, so that a missing record does not imply an abort.
-    pub(super) const fn is_forgotten(&self, id: TransactionId) -> bool {
-        id.counter <= first_counter(&self.durable) || id.counter > self.last_counter
+    pub(super) const fn is_from_lost_history(&self, id: TransactionId) -> bool {
+        id.counter <= sequence_base(&self.durable) || id.counter > self.last_sequence
     }
 
     /// Participant: whether the transaction is in doubt, and its coordinator cannot be expected to end it.
     pub(super) fn is_orphaned(&self, id: TransactionId) -> bool {
         let is_gone = if id.coordinator == self.id {
-            self.is_forgotten(id) && !self.voting.contains_key(&id) && !self.durable.committed.contains_key(&id)
+            self.is_from_lost_history(id) && !self.voting.contains_key(&id) && !self.durable.committed.contains_key(&id)
         } else {
             self.disowned.contains(&id) || !self.members.contains(id.coordinator)
         };
@@ -146,8 +146,8 @@ impl Tpc {
 ///
 /// The incarnation's count selects a range. Counts can repeat after a forced recovery, so its random bits select an offset
 /// in the lower half of that range. Release 0.2.0 used no offset, which shows in a reservation below it.
-pub(super) const fn first_counter(durable: &DurableState) -> u64 {
-    let range = (durable.incarnation >> 32) * COUNTERS_PER_INCARNATION;
+pub(super) const fn sequence_base(durable: &DurableState) -> u64 {
+    let range = (durable.incarnation >> 32) * IDS_PER_INCARNATION;
     let first = range + ((durable.incarnation & 0xff_ffff) << 15);
     if range < durable.reserved && durable.reserved < first { range } else { first }
 }

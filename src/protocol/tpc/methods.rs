@@ -133,7 +133,7 @@ impl Method for Resolve {
 }
 
 /// Implements read-only methods on local state.
-macro_rules! looks {
+macro_rules! read_only_methods {
     ($($Method:ident -> $Answer:ty: $look:expr;)+) => {$(
         impl Method for $Method {
             type Node = NodeInfo;
@@ -146,7 +146,7 @@ macro_rules! looks {
     )+};
 }
 
-looks! {
+read_only_methods! {
     Balance -> i64: |of, tpc| {
         let balance = tpc.memory().accounts.get(of.account.as_str()).copied();
         balance.ok_or_else(|| {

@@ -13,7 +13,7 @@ use crate::registry::state::{Change, Rows};
 use crate::types::NodeId;
 
 /// The number of ended transactions retained per coordinator, to recognise late messages and to report outcomes.
-pub(super) const KEPT: usize = 1000;
+pub(super) const MAX_ENDED: usize = 1000;
 
 /// An atomic change to the durable state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -158,7 +158,7 @@ impl DurableState {
         let ended = self.ended.entry(id.coordinator).or_default();
         ended.insert(id.counter, commits);
         rows.put(format!("ended/{id}"), &commits);
-        if ended.len() > KEPT
+        if ended.len() > MAX_ENDED
             && let Some((counter, _)) = ended.pop_first()
         {
             rows.remove(format!("ended/{}", TransactionId { counter, ..id }));
@@ -169,7 +169,7 @@ impl DurableState {
     #[must_use]
     pub fn has_ended(&self, id: TransactionId) -> bool {
         self.ended.get(&id.coordinator).is_some_and(|ended| {
-            let oldest = ended.first_key_value().filter(|_| ended.len() >= KEPT);
+            let oldest = ended.first_key_value().filter(|_| ended.len() >= MAX_ENDED);
             ended.contains_key(&id.counter) || oldest.is_some_and(|(&oldest, _)| id.counter < oldest)
         })
     }

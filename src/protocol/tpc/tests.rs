@@ -147,21 +147,21 @@ fn transfer(amount: i64, from: (NodeId, &str), to: (NodeId, &str)) -> Ask {
 }
 
 #[test]
-fn what_cannot_be_is_refused() {
+fn invalid_accounts_transactions_and_senders_are_rejected() {
     let mut cluster = TpcCluster::of(2);
-    let [one, other, stranger] = [8000, 8001, 9000].map(|id| NodeId::new(id).unwrap());
+    let [one, other, non_member] = [8000, 8001, 9000].map(|id| NodeId::new(id).unwrap());
     let mut open = |account: &str, balance| cluster.step(one, |node, out| node.open(account, balance, out)).unwrap();
     assert_eq!((open("A", 5), open("A", 5).is_ok()), (Ok(()), false));
     assert!(open("", 5).is_err() && open("B", -1).is_err() && open("B", MAX_BALANCE + 1).is_err());
     let one_sided = Ask([(one, [("A".into(), 5)].into())].into());
     for ask in
-        [Ask::default(), one_sided, transfer(1, (one, "A"), (stranger, "B")), transfer(1, (one, "A"), (one, "A"))]
+        [Ask::default(), one_sided, transfer(1, (one, "A"), (non_member, "B")), transfer(1, (one, "A"), (one, "A"))]
     {
         cluster.ask(one, ask, 10);
         assert!(matches!(cluster.adapter.results.pop(), Some(Err(Failure::Invalid(_)))));
     }
     let message = Message::Prepare { id: "1.8000".parse().unwrap(), changes: [("A".into(), 5)].into() };
-    for from in [other, stranger, NodeId::GUEST] {
+    for from in [other, non_member, NodeId::GUEST] {
         cluster.step(one, |node, out| node.on_message(from, message.clone(), out));
     }
     assert!(cluster.in_flight.is_empty() && cluster.nodes[&one].memory().prepared.is_empty());
@@ -169,7 +169,7 @@ fn what_cannot_be_is_refused() {
 
 /// Corruption elsewhere also begins a new incarnation, but leaves the accounts intact.
 #[test]
-fn only_the_loss_of_everything_puts_the_accounts_in_doubt() {
+fn only_total_state_loss_closes_the_accounts() {
     let mut cluster = TpcCluster::of(1);
     let id = NodeId::new(8000).unwrap();
     cluster.step(id, |node, out| node.open("A", 5, out)).unwrap().unwrap();
@@ -177,11 +177,11 @@ fn only_the_loss_of_everything_puts_the_accounts_in_doubt() {
     let (part, all) = (BootId::renewed(0, 7, false), BootId::renewed(0, 7, true));
     assert_eq!(start(part, &cluster.disks[&id].registered.tpc).memory().accounts["A"], 5);
     assert!(start(all, &cluster.disks[&id].registered.tpc).memory().accounts.is_empty());
-    assert!(start(all, &Rows::new()).last_counter > 0, "its counters must be new ones");
+    assert!(start(all, &Rows::new()).last_sequence > 0, "its counters must be new ones");
 }
 
 #[test]
-fn an_old_prepare_is_known_for_one() {
+fn transactions_older_than_the_window_count_as_ended() {
     let mut durable = DurableState::default();
     let id = |counter| TransactionId { coordinator: NodeId::new(8000).unwrap(), counter };
     for counter in 10..5000 {
@@ -203,7 +203,7 @@ pub(crate) fn a_full_disk_hides_the_id_of_an_aborted_transaction() {
 }
 
 #[test]
-fn messages_travel_as_methods() {
+fn messages_round_trip_through_the_wire_format() {
     let id: TransactionId = "3.8000".parse().unwrap();
     let refusal = Refusal { account: "A".into(), reason: Reason::Busy };
     let all = [

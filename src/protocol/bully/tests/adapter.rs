@@ -34,7 +34,7 @@ pub(super) struct BullyAdapter {
     /// The longest delay of a message, in ticks.
     pub(super) delay: u64,
     pub(super) prints_heartbeats: bool,
-    /// The fields `phase` and `asked` of the node before the current step.
+    /// The fields `phase` and `polled_at` of the node before the current step.
     before: Option<(Phase, Option<u64>)>,
     /// Whether the heartbeats of the current step are the periodic ones.
     is_periodic: bool,
@@ -105,17 +105,17 @@ impl Adapter for BullyAdapter {
     }
 
     fn begin_step(&mut self, bully: &Bully) {
-        self.before = Some((bully.phase.clone(), bully.asked));
+        self.before = Some((bully.phase.clone(), bully.polled_at));
     }
 
     fn end_step(cluster: &mut BullyCluster, id: NodeId, mut out: Out) {
-        let (before, asked) = cluster.adapter.before.take().unwrap();
+        let (before, polled_at) = cluster.adapter.before.take().unwrap();
         let bully = cluster.nodes.get_mut(&id).unwrap();
         bully.finish(&mut out);
         let won = bully.take_victory();
         assert!(!bully.take_victory(), "{id}: a victory is taken once");
         let phase = bully.phase.clone();
-        cluster.adapter.is_periodic = bully.asked == asked && bully.now == cluster.now && before == phase;
+        cluster.adapter.is_periodic = bully.polled_at == polled_at && bully.now == cluster.now && before == phase;
         if discriminant(&before) != discriminant(&phase) || epoch_of(&before) != epoch_of(&phase) {
             cluster.trace(id, &format::phase(&phase));
         }

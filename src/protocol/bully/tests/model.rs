@@ -31,9 +31,9 @@ use crate::testing::node;
 use crate::{Effect, Event, Message as HostMessage};
 
 /// How long a candidate waits for responses, in ticks.
-const MOMENT: u64 = 6;
+const ANSWER_TIMEOUT: u64 = 6;
 /// Every other timeout, in ticks.
-const WHILE: u64 = MIN_SILENCE_TICKS;
+const LONG_TIMEOUT: u64 = MIN_SILENCE_TICKS;
 
 /// The inputs from outside.
 #[derive(Debug, Clone, PartialEq)]
@@ -56,11 +56,11 @@ pub(crate) struct Elector {
     asked: Option<Ballot>,
     /// The number of its last election, and how often it was a candidate.
     number: u64,
-    stood: u8,
+    candidacies: u8,
     /// The epoch of the initial coordinator, if there was one.
     origin: Option<Ballot>,
     /// The first rule that it has violated.
-    wrong: Option<&'static str>,
+    violation: Option<&'static str>,
 }
 
 const INELIGIBLE: &str = "stands, takes over or announces itself without a majority";
@@ -70,7 +70,7 @@ impl Hash for Bully {
     /// Hashes everything that can change.
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         (self.id, self.now, self.rank, self.may_lead, &self.peers, &self.phase, self.known).hash(hasher);
-        (self.number, self.victory, self.asked, self.next_beat, &self.last_beat, self.next_forced).hash(hasher);
+        (self.number, self.victory, self.polled_at, self.next_beat, &self.last_beat, self.next_forced).hash(hasher);
         // The generator's next value represents its state.
         self.rng.clone().next_u64().hash(hasher);
     }
@@ -78,20 +78,20 @@ impl Hash for Bully {
 
 impl Hash for Elector {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        (self.strong.bully(), self.strong.log(), self.floor, self.asked, self.stood, self.wrong).hash(hasher);
+        (self.strong.bully(), self.strong.log(), self.floor, self.asked, self.candidacies, self.violation).hash(hasher);
     }
 }
 
 impl Elector {
     fn new(id: NodeId, mut durable: Durable, seed: u64) -> Self {
         let members = Members::new([8000, 8001, 8002].map(node)).unwrap();
-        let bully = Options { epoch_ticks: WHILE, coordinator_ticks: WHILE, ..Options::default() };
-        let log = log::Options { campaign_ticks: WHILE, ..log::Options::default() };
+        let bully = Options { epoch_ticks: LONG_TIMEOUT, coordinator_ticks: LONG_TIMEOUT, ..Options::default() };
+        let log = log::Options { campaign_ticks: LONG_TIMEOUT, ..log::Options::default() };
         let options = strong::Options { bully, log, ..strong::Options::default() };
         durable.log.proven = true;
         let floor = durable.log.promised;
         let strong = Strong::new(id, members, options, durable.log, Pcg64Mcg::seed_from_u64(seed));
-        Self { strong, floor, asked: None, number: 0, stood: 0, origin: None, wrong: None }
+        Self { strong, floor, asked: None, number: 0, candidacies: 0, origin: None, violation: None }
     }
 
     fn step(&mut self, out: &mut Out, input: impl FnOnce(&mut Strong, &mut Out)) {
@@ -99,7 +99,7 @@ impl Elector {
         self.strong.flush(out);
         for effect in &out.effects {
             if let Effect::Send { message, .. } = effect {
-                self.witness(message);
+                self.observe(message);
             }
         }
     }
@@ -109,34 +109,37 @@ impl Elector {
         let mut own = Out::default();
         self.step(&mut own, input);
         let effects: Vec<Effect> = own.drain().collect();
-        let to_all = effects.iter().filter(|effect| is_statement(effect)).count() > 1;
-        effects.into_iter().filter(|effect| !(to_all && is_statement(effect))).for_each(|effect| out.push(effect));
+        let to_all = effects.iter().filter(|effect| is_plain_heartbeat(effect)).count() > 1;
+        effects
+            .into_iter()
+            .filter(|effect| !(to_all && is_plain_heartbeat(effect)))
+            .for_each(|effect| out.push(effect));
     }
 
     /// Checks a message that was sent.
-    fn witness(&mut self, message: &HostMessage) {
+    fn observe(&mut self, message: &HostMessage) {
         let me = self.strong.bully().id;
         if let HostMessage::Bully(Message::Election(Election { number, .. })) = message
             && self.number != *number
         {
-            (self.number, self.stood) = (*number, self.stood + 1);
+            (self.number, self.candidacies) = (*number, self.candidacies + 1);
         }
         match message {
             HostMessage::Log(LogMessage::Prepare { epoch }) if self.asked != Some(*epoch) => {
                 if Some(*epoch) <= self.floor {
-                    self.wrong = Some(EPOCH_AGAIN);
+                    self.violation = Some(EPOCH_AGAIN);
                 }
                 (self.floor, self.asked) = (self.floor.max(Some(*epoch)), Some(*epoch));
             }
             HostMessage::Bully(Message::Election(_) | Message::Coordinator(_))
                 if !self.strong.bully().is_eligible() =>
             {
-                self.wrong = Some(INELIGIBLE);
+                self.violation = Some(INELIGIBLE);
             }
             HostMessage::Bully(Message::Answer(Answer { ok: Some(taker), .. }))
                 if *taker == me && !self.strong.bully().is_eligible() =>
             {
-                self.wrong = Some(INELIGIBLE);
+                self.violation = Some(INELIGIBLE);
             }
             _ => {}
         }
@@ -149,7 +152,7 @@ impl Elector {
 }
 
 /// Whether this is a heartbeat that requests no response: a response if it goes to one node, otherwise a broadcast.
-fn is_statement(effect: &Effect) -> bool {
+fn is_plain_heartbeat(effect: &Effect) -> bool {
     matches!(effect, Effect::Send { message: HostMessage::Bully(Message::Heartbeat(beat)), .. } if !beat.asks)
 }
 
@@ -259,31 +262,31 @@ impl Subject for Elector {
     }
 }
 
-type Here = World3<Elector>;
+type ModelState = World3<Elector>;
 type Named = explore::Named<Elector>;
 
 /// All messages ever sent, with their senders.
-fn said(state: &Here) -> impl Iterator<Item = (NodeId, &HostMessage)> {
+fn sent(state: &ModelState) -> impl Iterator<Item = (NodeId, &HostMessage)> {
     state.network.messages.values().map(|envelope| (envelope.from, &envelope.message))
 }
 
 /// The epochs that any node coordinates or follows, or that their owners announced.
-fn used(state: &Here) -> impl Iterator<Item = Ballot> + '_ {
+fn used(state: &ModelState) -> impl Iterator<Item = Ballot> + '_ {
     let known = state.nodes.iter().filter_map(|node| node.subject.strong.leader().map(|(_, epoch)| epoch));
     state.network.shown.announced.iter().copied().chain(known)
 }
 
-fn no_invariant_of_a_node_is_broken(_: &World<Elector>, state: &Here) -> bool {
+fn no_invariant_of_a_node_is_broken(_: &World<Elector>, state: &ModelState) -> bool {
     state.nodes.iter().all(|node| !node.broken)
 }
 
-fn one_coordinator_an_epoch(_: &World<Elector>, state: &Here) -> bool {
+fn one_coordinator_per_epoch(_: &World<Elector>, state: &ModelState) -> bool {
     let coordinated = |at: usize| state.nodes[at].subject.coordinates();
     let is_shared = |at: usize| coordinated(at).is_some() && (0..at).any(|other| coordinated(other) == coordinated(at));
     !state.network.shown.is_usurped && !(0..state.nodes.len()).any(is_shared)
 }
 
-fn a_majority_promised_an_epoch_before_its_use(_: &World<Elector>, state: &Here) -> bool {
+fn a_majority_promised_an_epoch_before_its_use(_: &World<Elector>, state: &ModelState) -> bool {
     let origin = origin(state);
     used(state).filter(|&epoch| Some(epoch) != origin).all(|used| {
         let promised = state.network.shown.promised.get(&used);
@@ -292,27 +295,27 @@ fn a_majority_promised_an_epoch_before_its_use(_: &World<Elector>, state: &Here)
     })
 }
 
-fn nothing_is_heard_before_it_is_saved(_: &World<Elector>, state: &Here) -> bool {
+fn epochs_are_durable_before_they_are_sent(_: &World<Elector>, state: &ModelState) -> bool {
     let highest = |id: NodeId| state.network.shown.highest.get(&id).copied();
     state.nodes.iter().all(|node| node.disk.log.promised >= highest(node.id))
 }
 
-fn epochs_grow(_: &World<Elector>, state: &Here) -> bool {
+fn epochs_grow(_: &World<Elector>, state: &ModelState) -> bool {
     state.nodes.iter().all(|node| {
-        let remembers = node.subject.strong.log().memory().promised;
-        node.subject.wrong != Some(EPOCH_AGAIN) && remembers >= node.disk.log.promised
+        let promised = node.subject.strong.log().memory().promised;
+        node.subject.violation != Some(EPOCH_AGAIN) && promised >= node.disk.log.promised
     })
 }
 
-fn only_the_eligible_stand_and_win(_: &World<Elector>, state: &Here) -> bool {
+fn only_eligible_nodes_run_and_win(_: &World<Elector>, state: &ModelState) -> bool {
     state.nodes.iter().all(|node| {
         let status = node.subject.strong.bully().status();
         let stands = matches!(status.state, State::Electing | State::Won);
-        node.subject.wrong != Some(INELIGIBLE) && (status.eligible || !stands)
+        node.subject.violation != Some(INELIGIBLE) && (status.eligible || !stands)
     })
 }
 
-fn who_leads_coordinates(_: &World<Elector>, state: &Here) -> bool {
+fn log_leader_is_coordinator(_: &World<Elector>, state: &ModelState) -> bool {
     state.nodes.iter().all(|node| {
         let leads = node.subject.strong.log().leads();
         leads.is_none() || leads == node.subject.coordinates()
@@ -321,21 +324,21 @@ fn who_leads_coordinates(_: &World<Elector>, state: &Here) -> bool {
 
 const SAFETY: &[Named] = &[
     ("no invariant of a node is broken", no_invariant_of_a_node_is_broken),
-    ("an epoch has one coordinator", one_coordinator_an_epoch),
+    ("an epoch has one coordinator", one_coordinator_per_epoch),
     ("a majority promised an epoch before its use", a_majority_promised_an_epoch_before_its_use),
-    ("nothing is heard before it is saved", nothing_is_heard_before_it_is_saved),
+    ("nothing is heard before it is saved", epochs_are_durable_before_they_are_sent),
     ("epochs grow, also across a crash", epochs_grow),
-    ("only who has a majority stands, takes over and wins", only_the_eligible_stand_and_win),
-    ("who leads the log coordinates", who_leads_coordinates),
+    ("only who has a majority stands, takes over and wins", only_eligible_nodes_run_and_win),
+    ("who leads the log coordinates", log_leader_is_coordinator),
 ];
 
 /// The epoch of the initial coordinator, if there was one.
-fn origin(state: &Here) -> Option<Ballot> {
+fn origin(state: &ModelState) -> Option<Ballot> {
     state.nodes.iter().find_map(|node| node.subject.origin)
 }
 
 /// The coordinators of epochs that began during the run.
-fn coordinators(state: &Here) -> impl Iterator<Item = NodeId> {
+fn coordinators(state: &ModelState) -> impl Iterator<Item = NodeId> {
     let origin = origin(state);
     let begun = move |epoch: &Ballot| Some(*epoch) != origin;
     state.nodes.iter().filter_map(|node| node.subject.coordinates()).filter(begun).map(|epoch| epoch.node)
@@ -351,16 +354,16 @@ fn highest() -> NodeId {
 const A_COORDINATOR: Named = ("a coordinator is chosen", |_, state| coordinators(state).next().is_some());
 
 const A_HIGHER_WINS: Named = ("a higher rank wins over a lower one that stood", |_, state| {
-    let stood =
-        |from| said(state).any(|(by, said)| by == from && matches!(said, HostMessage::Bully(Message::Election(_))));
-    (stood(node(8000)) || stood(node(8001))) && coordinators(state).any(|id| id == highest())
+    let candidacies =
+        |from| sent(state).any(|(by, sent)| by == from && matches!(sent, HostMessage::Bully(Message::Election(_))));
+    (candidacies(node(8000)) || candidacies(node(8001))) && coordinators(state).any(|id| id == highest())
 });
 
 const A_LOWER_WINS: Named =
     ("a lower rank wins without the highest", |_, state| coordinators(state).any(|id| id != highest()));
 
 const ONE_RESIGNS: Named = ("a coordinator steps down", |_, state| {
-    said(state).any(|(_, message)| matches!(message, HostMessage::Bully(Message::Resign(_))))
+    sent(state).any(|(_, message)| matches!(message, HostMessage::Bully(Message::Resign(_))))
 });
 
 const TWO_COORDINATE: Named = ("two coordinate, in different epochs", |_, state| {
@@ -372,8 +375,8 @@ const AFTER_A_CRASH: Named =
 
 const SUSPICION_ENDS: Named = ("who suspects its coordinator is told that it lives", |_, state| {
     let asks = |from| {
-        let question = |said: &HostMessage| matches!(said, HostMessage::Bully(Message::Heartbeat(beat)) if beat.asks);
-        said(state).any(|(by, said)| by == from && question(said))
+        let question = |sent: &HostMessage| matches!(sent, HostMessage::Bully(Message::Heartbeat(beat)) if beat.asks);
+        sent(state).any(|(by, sent)| by == from && question(sent))
     };
     state.nodes.iter().any(|node| {
         let follows = node.subject.strong.leader().map(|(_, epoch)| epoch);
@@ -382,7 +385,7 @@ const SUSPICION_ENDS: Named = ("who suspects its coordinator is told that it liv
 });
 
 /// A node that has just started and is connected to both others. One more heartbeat shows it that all are eligible.
-fn met(id: NodeId) -> (Elector, Durable) {
+fn connected(id: NodeId) -> (Elector, Durable) {
     let mut elector = Elector::start(id, Durable::default());
     // The first heartbeat triggers a poll; only a heartbeat after the poll counts.
     for from in [8000, 8001, 8002].map(node).into_iter().filter(|&other| other != id) {
@@ -401,37 +404,37 @@ fn settled(id: NodeId) -> (Elector, Durable) {
     let started = |id| (node(id), (Elector::start(node(id), Durable::default()), Durable::default()));
     let mut nodes: BTreeMap<NodeId, (Elector, Durable)> = [8000, 8001, 8002].map(started).into();
     for _ in 0..40 {
-        let mut flying = VecDeque::new();
+        let mut in_flight = VecDeque::new();
         for (&from, (elector, durable)) in &mut nodes {
             let mut out = Out::default();
             elector.step(&mut out, Strong::on_tick);
-            flying.extend(carried_out(from, durable, out));
+            in_flight.extend(execute_effects(from, durable, out));
         }
-        while let Some((from, to, message)) = flying.pop_front() {
+        while let Some((from, to, message)) = in_flight.pop_front() {
             let Some((elector, durable)) = nodes.get_mut(&to) else { continue };
             let mut out = Out::default();
             elector.step(&mut out, |strong, out| strong.on_message(from, message, out));
-            flying.extend(carried_out(to, durable, out));
+            in_flight.extend(execute_effects(to, durable, out));
         }
     }
     let (mut elector, durable) = nodes.remove(&id).expect("it is one of the three");
-    elector.stood = 0;
+    elector.candidacies = 0;
     elector.origin = elector.strong.leader().map(|(_, epoch)| epoch);
     assert_eq!(elector.origin.map(|epoch| epoch.node), Some(highest()), "{id} has not settled");
     (elector, durable)
 }
 
 /// Saves the records of a step and returns its messages.
-fn carried_out(from: NodeId, durable: &mut Durable, mut out: Out) -> Vec<(NodeId, NodeId, HostMessage)> {
-    let mut said = Vec::new();
+fn execute_effects(from: NodeId, durable: &mut Durable, mut out: Out) -> Vec<(NodeId, NodeId, HostMessage)> {
+    let mut sent = Vec::new();
     for effect in out.drain() {
         match effect {
             Effect::Save(record) | Effect::Note(record) => durable.apply(&record),
-            Effect::Send { to, message } => said.push((from, to, message)),
+            Effect::Send { to, message } => sent.push((from, to, message)),
             Effect::Notify(_) => {}
         }
     }
-    said
+    sent
 }
 
 /// Three nodes, with the possible inputs of each and how often they may occur.
@@ -446,13 +449,13 @@ fn three(first: fn(NodeId) -> (Elector, Durable), inputs: &[(u32, Input, u8)]) -
         after_loss: false,
     };
     world.inputs = inputs.iter().map(given).collect();
-    world.within = |state| state.nodes.iter().all(|node| node.subject.stood <= 1);
+    world.within = |state| state.nodes.iter().all(|node| node.subject.candidacies <= 1);
     world.properties = SAFETY.to_vec();
     world
 }
 
 /// Lets the coordinator crash once.
-fn mortal(mut world: World<Elector>) -> World<Elector> {
+fn with_coordinator_crash(mut world: World<Elector>) -> World<Elector> {
     world.mortals.push(highest());
     world.crashes = 1;
     world
@@ -460,18 +463,18 @@ fn mortal(mut world: World<Elector>) -> World<Elector> {
 
 /// Limits the exploration to one candidacy.
 fn one_candidate(mut world: World<Elector>) -> World<Elector> {
-    world.within = |state| state.nodes.iter().map(|node| node.subject.stood).sum::<u8>() <= 1;
+    world.within = |state| state.nodes.iter().map(|node| node.subject.candidacies).sum::<u8>() <= 1;
     world
 }
 
 /// There is no coordinator yet.
-fn beginning() -> World<Elector> {
-    three(met, &[8000, 8001, 8002].map(|id| (id, Input::Greeting(first_other(id)), 1)))
+fn startup() -> World<Elector> {
+    three(connected, &[8000, 8001, 8002].map(|id| (id, Input::Greeting(first_other(id)), 1)))
 }
 
 /// One node knows that all are eligible, and its clock advances, so it does not wait for late responses.
-fn slow_beginning() -> World<Elector> {
-    three(met, &[(8001, Input::Greeting(first_other(8001)), 1), (8001, Input::Elapse(MOMENT), 1)])
+fn slow_startup() -> World<Elector> {
+    three(connected, &[(8001, Input::Greeting(first_other(8001)), 1), (8001, Input::Elapse(ANSWER_TIMEOUT), 1)])
 }
 
 /// Both followers suspect a crash of the coordinator, which is alive.
@@ -481,17 +484,17 @@ fn suspected() -> World<Elector> {
 
 /// The coordinator crashes and restarts; one follower notices, or suspects it before.
 fn dead() -> World<Elector> {
-    one_candidate(mortal(three(settled, &[(8001, Input::Disconnected(highest()), 1)])))
+    one_candidate(with_coordinator_crash(three(settled, &[(8001, Input::Disconnected(highest()), 1)])))
 }
 
 /// The coordinator receives nothing for up to two long timeouts.
 fn cut_off() -> World<Elector> {
-    one_candidate(three(settled, &[(8002, Input::Elapse(WHILE), 2)]))
+    one_candidate(three(settled, &[(8002, Input::Elapse(LONG_TIMEOUT), 2)]))
 }
 
 /// Both followers notice the coordinator's crash.
-fn seen_to_die() -> World<Elector> {
-    one_candidate(mortal(suspected()))
+fn crash_seen_by_both() -> World<Elector> {
+    one_candidate(with_coordinator_crash(suspected()))
 }
 
 /// Explores every state.
@@ -503,11 +506,11 @@ fn exhaust(mut world: World<Elector>, sights: &[Named]) -> usize {
 }
 
 pub(crate) fn everybody_starts_at_once() {
-    assert_eq!(exhaust(beginning(), &[A_COORDINATOR, A_HIGHER_WINS]), 19_164);
+    assert_eq!(exhaust(startup(), &[A_COORDINATOR, A_HIGHER_WINS]), 19_164);
 }
 
 pub(crate) fn some_are_slow_at_the_start() {
-    assert_eq!(exhaust(slow_beginning(), &[A_HIGHER_WINS, A_LOWER_WINS]), 311_025);
+    assert_eq!(exhaust(slow_startup(), &[A_HIGHER_WINS, A_LOWER_WINS]), 311_025);
 }
 
 pub(crate) fn the_coordinator_is_suspected() {
@@ -526,7 +529,7 @@ pub(crate) fn the_coordinator_is_cut_off() {
 
 /// Too large for CI.
 pub(crate) fn both_followers_see_the_coordinator_die() {
-    assert!(exhaust(seen_to_die(), &[A_LOWER_WINS, AFTER_A_CRASH, TWO_COORDINATE]) > 1);
+    assert!(exhaust(crash_seen_by_both(), &[A_LOWER_WINS, AFTER_A_CRASH, TWO_COORDINATE]) > 1);
 }
 
 /// A defect, the cluster in which it is found, and the violated property.

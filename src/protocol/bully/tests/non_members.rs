@@ -70,7 +70,7 @@ fn epoch(round: u64, id: u32) -> Ballot {
 
 /// Node 1 added node 3, and crashed before node 3 had the entry.
 #[test]
-pub(crate) fn a_newcomer_that_does_not_know_yet_makes_a_majority() {
+pub(crate) fn new_member_completes_a_majority_before_it_has_the_change() {
     let mut cluster = with_logs(&[(2, &[1, 2, 3], 2), (3, &[1, 2], 1)]);
     cluster.run(60);
     assert!(cluster.eligible(2) && !cluster.eligible(3), "only who is a member by its own log may stand");
@@ -79,7 +79,7 @@ pub(crate) fn a_newcomer_that_does_not_know_yet_makes_a_majority() {
 
 /// Node 1 added node 3 and crashed; node 3 knows no other member.
 #[test]
-pub(crate) fn a_newcomer_answers_a_member_of_whom_it_has_not_heard() {
+pub(crate) fn new_member_responds_to_an_unknown_member() {
     let mut cluster = with_logs(&[(2, &[1, 2, 3], 2), (3, &[1], 0)]);
     cluster.run(60);
     assert_eq!(cluster.winners(), [2]);
@@ -87,7 +87,7 @@ pub(crate) fn a_newcomer_answers_a_member_of_whom_it_has_not_heard() {
 
 /// Node 1 added node 3 as a member, and crashed before node 2 had the entry.
 #[test]
-pub(crate) fn a_member_hears_a_newer_one_of_which_it_does_not_know() {
+pub(crate) fn member_follows_an_unknown_node_with_a_newer_log() {
     let mut cluster = with_logs(&[(2, &[1, 2], 1), (3, &[1, 2, 3], 2)]);
     cluster.run(60);
     assert!(cluster.eligible(3) && !cluster.eligible(2), "by its own log node 2 has one of two");
@@ -107,7 +107,7 @@ pub(crate) fn a_member_hears_a_newer_one_of_which_it_does_not_know() {
 
 /// Node 3 was removed and does not know it: its log is older, so the nodes with newer logs ignore it.
 #[test]
-pub(crate) fn a_removed_node_is_not_heard() {
+pub(crate) fn removed_node_with_a_stale_log_is_ignored() {
     let mut cluster = with_logs(&[(1, &[1, 2], 2), (2, &[1, 2], 2), (3, &[1, 2, 3], 1)]);
     cluster.run(60);
     assert!(!cluster.eligible(3));
@@ -118,7 +118,7 @@ pub(crate) fn a_removed_node_is_not_heard() {
 
 /// Two nodes, each of which considers only the other one a member, do not respond to each other's responses.
 #[test]
-pub(crate) fn nobody_answers_answers() {
+pub(crate) fn heartbeat_responses_do_not_loop() {
     let mut cluster = with_logs(&[(1, &[2, 3], 2), (2, &[1, 3], 1), (3, &[1, 2, 3], 3)]);
     cluster.run(100);
     let sent = &cluster.adapter.sent;
@@ -127,7 +127,7 @@ pub(crate) fn nobody_answers_answers() {
 
 /// A caller that falls silent, or whose log is no longer newer, is removed.
 #[test]
-pub(crate) fn callers_are_forgotten() {
+pub(crate) fn silent_or_outdated_callers_are_removed() {
     let mut cluster = with_logs(&[(2, &[1, 2], 1), (3, &[1, 2, 3], 2)]);
     cluster.run(10);
     assert_eq!(cluster.nodes[&node(2)].callers.len(), 1);

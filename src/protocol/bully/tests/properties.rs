@@ -70,7 +70,7 @@ fn running(count: u32, seed: u64) -> BullyCluster {
 }
 
 /// Checks a topology twice: in effect from the start, and imposed on a fully connected cluster.
-fn shape(count: u32, links: &[(u32, u32)], core: &[u32]) {
+fn check_topology(count: u32, links: &[(u32, u32)], core: &[u32]) {
     for seed in 0..SEEDS {
         for whole_first in [false, true] {
             let mut cluster = running(count, seed);
@@ -84,7 +84,7 @@ fn shape(count: u32, links: &[(u32, u32)], core: &[u32]) {
 }
 
 #[test]
-fn all_up() {
+fn connected_cluster_elects_once() {
     for seed in 0..SEEDS {
         for count in [1, 2, 3, 4, 5, 7] {
             let mut cluster = running(count, seed);
@@ -120,7 +120,7 @@ fn the_coordinator_dies_and_another_takes_over() {
 }
 
 #[test]
-fn one_is_down_from_the_start() {
+fn election_succeeds_with_one_node_down() {
     for seed in 0..SEEDS {
         let mut cluster = running(5, seed);
         cluster.kill(node(8004), true);
@@ -154,7 +154,7 @@ fn deaf_and_mute_nodes() {
 }
 
 #[test]
-fn the_highest_id_comes_and_goes() {
+fn flapping_highest_id_does_not_disturb_the_coordinator() {
     for seed in 0..SEEDS {
         for silently in [true, false] {
             let mut cluster = running(5, seed);
@@ -177,22 +177,22 @@ fn the_highest_id_comes_and_goes() {
 
 #[test]
 fn ring() {
-    shape(5, &[(0, 1), (1, 2), (2, 3), (3, 4), (4, 0)], &[0, 1, 2, 3, 4]);
-    shape(5, &[(0, 3), (3, 1), (1, 4), (4, 2), (2, 0)], &[0, 1, 2, 3, 4]);
+    check_topology(5, &[(0, 1), (1, 2), (2, 3), (3, 4), (4, 0)], &[0, 1, 2, 3, 4]);
+    check_topology(5, &[(0, 3), (3, 1), (1, 4), (4, 2), (2, 0)], &[0, 1, 2, 3, 4]);
 }
 
 #[test]
 fn bridge() {
-    shape(5, &[(0, 1), (3, 4), (2, 0), (2, 1), (2, 3), (2, 4)], &[0, 1, 2, 3, 4]);
-    shape(5, &[(1, 2), (3, 4), (0, 1), (0, 2), (0, 3), (0, 4)], &[0, 1, 2, 3, 4]);
+    check_topology(5, &[(0, 1), (3, 4), (2, 0), (2, 1), (2, 3), (2, 4)], &[0, 1, 2, 3, 4]);
+    check_topology(5, &[(1, 2), (3, 4), (0, 1), (0, 2), (0, 3), (0, 4)], &[0, 1, 2, 3, 4]);
 }
 
 #[test]
 fn chain() {
-    shape(3, &[(0, 1), (1, 2)], &[0, 1, 2]);
-    shape(3, &[(1, 2), (2, 0)], &[0, 1, 2]);
+    check_topology(3, &[(0, 1), (1, 2)], &[0, 1, 2]);
+    check_topology(3, &[(1, 2), (2, 0)], &[0, 1, 2]);
     // The ends of the longer chain reach no majority; they follow the coordinator that their neighbour vouches for.
-    shape(5, &[(0, 1), (1, 2), (2, 3), (3, 4)], &[1, 2, 3]);
+    check_topology(5, &[(0, 1), (1, 2), (2, 3), (3, 4)], &[1, 2, 3]);
 }
 
 #[test]
@@ -200,19 +200,19 @@ fn chain() {
 fn star() {
     for centre in 0..5 {
         let links: Vec<(u32, u32)> = (0..5).filter(|&leaf| leaf != centre).map(|leaf| (centre, leaf)).collect();
-        shape(5, &links, &[0, 1, 2, 3, 4]);
+        check_topology(5, &links, &[0, 1, 2, 3, 4]);
     }
 }
 
 #[test]
 fn a_minority_is_cut_off() {
-    shape(5, &[(0, 1), (1, 2), (0, 2), (3, 4)], &[0, 1, 2]);
-    shape(5, &[(4, 1), (1, 2), (4, 2), (3, 0)], &[1, 2, 4]);
+    check_topology(5, &[(0, 1), (1, 2), (0, 2), (3, 4)], &[0, 1, 2]);
+    check_topology(5, &[(4, 1), (1, 2), (4, 2), (3, 0)], &[1, 2, 4]);
 }
 
 /// Without any majority there is no coordinator; when the majority returns, one is elected.
 #[test]
-fn quorum_loss_and_back() {
+fn coordinator_is_elected_after_quorum_returns() {
     for seed in 0..SEEDS {
         let mut cluster = running(5, seed);
         let all = cluster.ids();
@@ -264,7 +264,7 @@ fn an_election_is_short_and_cheap() {
 /// the others.
 #[test]
 #[ignore = "slow"]
-pub(crate) fn elections_by_hand_do_not_set_each_other_off() {
+pub(crate) fn forced_elections_do_not_cascade() {
     for seed in 0..10 * SEEDS {
         for count in [3, 5, 7] {
             let mut cluster = running(count, seed);

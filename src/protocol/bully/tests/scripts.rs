@@ -12,7 +12,7 @@ use crate::quorum::Members;
 use crate::types::NodeId;
 
 synod_testkit::scripts! { BullyCluster::of(5, Options::default(), 1), "bully":
-    believable_lie_heals
+    recovers_from_plausible_forged_message
     bridge
     chain
     chain_of_five
@@ -23,7 +23,7 @@ synod_testkit::scripts! { BullyCluster::of(5, Options::default(), 1), "bully":
     coordinator_restarts_unnoticed
     deaf_coordinator_resigns
     deaf_node_starts_nothing
-    elect_by_hand
+    forced_election
     epoch_refused
     false_alarm
     flapping_highest
@@ -31,7 +31,7 @@ synod_testkit::scripts! { BullyCluster::of(5, Options::default(), 1), "bully":
     highest_id_wins_at_start
     implausible_messages
     isolated_coordinator
-    last_words_of_a_dead_coordinator
+    late_messages_of_a_crashed_coordinator
     late_answer_counts_for_nothing
     lost_answers
     machine_of_the_coordinator_dies
@@ -47,7 +47,7 @@ synod_testkit::scripts! { BullyCluster::of(5, Options::default(), 1), "bully":
     ring_of_strangers
     silent_higher_rank
     stale_coordinator
-    stall_is_no_death
+    short_stall_starts_no_election
     star
     textbook_best_and_worst_case
     textbook_crash_and_return
@@ -57,8 +57,8 @@ synod_testkit::scripts! { BullyCluster::of(5, Options::default(), 1), "bully":
     textbook_winner_crashes
     vouching
     vouching_ends_with_the_coordinator
-    who_dies_is_not_waited_for
-    who_knows_more_wins
+    crashed_peer_is_not_waited_for
+    newer_log_wins
     winner_dies
     winner_is_cut_off
     winner_waits_for_its_epoch
@@ -75,7 +75,7 @@ impl Interpreter for BullyCluster {
             // stop | resume ID: the process is suspended, and incoming messages wait
             "stop" => _ = self.paused.insert(pos(args)?),
             "resume" => _ = self.paused.remove(&pos::<NodeId>(args)?),
-            // know ID counter=N [epoch=B]: sets the end of its log
+            // `know ID counter=N [epoch=B]`: sets the end of its log
             "know" => self.set_log(pos(args)?, key(args, "epoch")?, key(args, "counter")?.unwrap_or(0)),
             // promised ID B: its log promises this epoch to a candidate that no other node knows of
             "promised" => self.set_promised(pos(args)?, pos(args)?),
@@ -154,8 +154,8 @@ fn cluster(args: &mut Args<'_>) -> Fallible<BullyCluster> {
     Ok(cluster)
 }
 
-/// election counter=N [epoch=B] [of=ID] | answer [ok=ID] [coordinator=B] [late=true] | coordinator B | resign B |
-/// heartbeat [coordinator=B] [hears=true] [of=ID]
+/// `election counter=N [epoch=B] [of=ID] | answer [ok=ID] [coordinator=B] [late=true] | coordinator B | resign B |
+/// heartbeat [coordinator=B] [hears=true] [of=ID]`
 fn forged(cluster: &BullyCluster, from: NodeId, to: NodeId, args: &mut Args<'_>) -> Fallible<Message> {
     let kind = word(args)?;
     let of = key(args, "of")?.unwrap_or(from);

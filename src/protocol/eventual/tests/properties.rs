@@ -48,7 +48,7 @@ fn merged<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> DurableSta
 
 proptest! {
     #[test]
-    fn merging_commutes_associates_and_repeats_without_effect(
+    fn merge_is_commutative_associative_and_idempotent(
         choices in prop::collection::vec(any::<(u8, u8, u8)>(), 1..30),
         order in prop::collection::vec(any::<u8>(), 30),
         split in 0..30_usize,
@@ -62,11 +62,11 @@ proptest! {
         prop_assert_eq!(&merged(shuffled.iter().chain(&shuffled).copied()), &all, "repeats");
         // Merges two results that were merged separately; only winning operations are sent.
         let (one, other) = shuffled.split_at(split.min(shuffled.len()));
-        let told = |part: &[&Operation]| -> Vec<Operation> {
+        let received = |part: &[&Operation]| -> Vec<Operation> {
             let entries = merged(part.iter().copied()).entries;
             entries.into_iter().map(|(id, entry)| Operation { id, stamp: entry.stamp, text: entry.text }).collect()
         };
-        let (one, other) = (told(one), told(other));
+        let (one, other) = (received(one), received(other));
         prop_assert_eq!(&merged(one.iter().chain(&other)), &all, "associates");
         prop_assert_eq!(&merged(other.iter().chain(&one)), &all, "in the other order");
         // A delete wins, even against higher stamps.
@@ -76,7 +76,7 @@ proptest! {
     }
 
     #[test]
-    fn what_cannot_be_read_is_no_stamp(text in "[0-9.a]{0,12}") {
+    fn parsed_stamps_have_a_positive_clock(text in "[0-9.a]{0,12}") {
         if let Ok(stamp) = text.parse::<Stamp>() {
             prop_assert!(stamp.clock > 0);
         }

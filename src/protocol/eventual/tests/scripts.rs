@@ -17,7 +17,7 @@ synod_testkit::scripts! { BoardCluster::of(3, Options::default()), "eventual":
     both_sides_modify_and_delete
     delete_stamped_lower_between_pages
     far_future_is_clamped
-    joined_node_is_told_first
+    new_member_receives_the_board_first
     lost_operation_is_repaired
     old_modification_of_a_deleted_entry
     page_by_page
@@ -25,11 +25,11 @@ synod_testkit::scripts! { BoardCluster::of(3, Options::default()), "eventual":
     refused
     removed_node_comes_back
     removed_node_is_not_waited_for
-    told_in_part_by_the_dead
+    sender_crashes_during_repair
     tombstone_gone_between_pages
     tombstone_waits_for_all
     wiped_node
-    wiped_node_waits_for_who_knows;
+    wiped_node_waits_for_its_lost_operations;
     "register":
     crash_between_the_rounds
     minority

@@ -2,7 +2,7 @@
 
 use super::adapter::BoardCluster;
 use crate::eventual::Options;
-use crate::eventual::RENEWED_LEAP;
+use crate::eventual::STATE_LOSS_LEAP;
 use crate::registry::Recoverable;
 use crate::types::NodeId;
 
@@ -26,7 +26,7 @@ fn boards(world: &BoardCluster) -> Vec<Vec<String>> {
 /// The node's next operation has a much higher stamp. Peers that cover that stamp would consider the earlier operation
 /// received, and never request it.
 #[test]
-fn what_a_node_took_before_it_knew_that_it_had_forgotten_reaches_all() {
+fn operations_accepted_before_loss_detection_propagate() {
     let (mut world, [one, two, three]) = three_nodes();
     world.partition(&[one], &[two, three]);
     world.act(one, |board, out| board.post("before", out)).unwrap();
@@ -42,7 +42,7 @@ fn what_a_node_took_before_it_knew_that_it_had_forgotten_reaches_all() {
 
 /// A crash must not lose the clock advance, or the node would reuse its stamps.
 #[test]
-fn a_node_that_crashes_after_it_was_told_uses_no_lost_stamp() {
+fn crash_after_state_transfer_reuses_no_stamp() {
     let (mut world, [one, ..]) = three_nodes();
     world.act(one, |board, out| board.on_state_loss(1, out));
     while world.board(one).is_newcomer() {
@@ -51,12 +51,12 @@ fn a_node_that_crashes_after_it_was_told_uses_no_lost_stamp() {
     world.crash(one);
     world.start(one);
     let stamp = world.act(one, |board, out| board.post("after", out)).unwrap();
-    assert!(stamp.clock > RENEWED_LEAP, "{stamp}");
+    assert!(stamp.clock > STATE_LOSS_LEAP, "{stamp}");
 }
 
 /// A node covers an operation that it does not know, because it lost it after it had reported that it covers it.
 #[test]
-fn boards_that_cover_the_same_and_differ_become_the_same() {
+fn different_boards_with_equal_version_vectors_converge() {
     let (mut world, [one, two, _]) = three_nodes();
     let id = world.act(one, |board, out| board.post("lost", out)).unwrap();
     wait(&mut world);
@@ -80,7 +80,7 @@ fn a_node_does_not_wait_for_lost_operations_whose_only_other_copy_is_lost_too() 
     world.act(two, |board, out| board.on_state_loss(1, out));
     world.act(one, |board, out| {
         board.on_state_loss(1, out);
-        board.hear(two, &report);
+        board.record_progress(two, &report);
         board.renewed(two);
     });
     wait(&mut world);
@@ -99,7 +99,7 @@ pub(crate) fn recovery_lasts_until_the_advanced_clock_is_durable() {
     let report = world.board(two).have();
     world.act(one, |board, out| {
         board.on_state_loss(1, out);
-        board.hear(two, &report);
+        board.record_progress(two, &report);
         board.on_full_state(two);
         assert!(!board.is_newcomer());
         assert!(!board.recovered(1, out));
@@ -109,5 +109,5 @@ pub(crate) fn recovery_lasts_until_the_advanced_clock_is_durable() {
     world.crash(one);
     world.start(one);
     let stamp = world.act(one, |board, out| board.post("after", out)).unwrap();
-    assert!(stamp.clock > RENEWED_LEAP, "{stamp}");
+    assert!(stamp.clock > STATE_LOSS_LEAP, "{stamp}");
 }

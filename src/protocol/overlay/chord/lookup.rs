@@ -3,7 +3,7 @@
 use rand::seq::SliceRandom;
 use synod_base::debug;
 
-use super::table::MAX_LIST;
+use super::table::{MAX_LIST, VirtualNode};
 use super::{ANSWER_TICKS, Chord, Message, Phase};
 use crate::Out;
 use crate::overlay::MAX_HOPS;
@@ -13,7 +13,7 @@ use crate::types::NodeId;
 /// The number of closer points per response, so that a failed one costs no extra step.
 const NEARER: usize = 3;
 /// How many entry nodes a lookup from outside the ring tries, if the node has fewer contacts than this.
-const ENTRANCES: usize = 8;
+const ENTRY_NODES: usize = 8;
 /// The maximum number of suspected nodes listed in a `Find`.
 const MAX_SILENT: usize = 64;
 /// The delay before a joining node retries its lookup.
@@ -46,7 +46,7 @@ pub(super) struct Lookup {
     /// The nodes to query next, the closest to the target last.
     candidates: Vec<Point>,
     /// The entry nodes to try until one in the ring has responded.
-    entrances: Vec<NodeId>,
+    entry_nodes: Vec<NodeId>,
     tried: Vec<NodeId>,
     /// The distance to the target from the last node that responded.
     way: Option<u64>,
@@ -54,11 +54,8 @@ pub(super) struct Lookup {
 
 impl Lookup {
     /// The deadline for the next response.
-    pub(super) const fn until(&self) -> Option<u64> {
-        match self.asked {
-            Some((_, until)) => Some(until),
-            None => None,
-        }
+    pub(super) fn until(&self) -> Option<u64> {
+        self.asked.map(|(_, until)| until)
     }
 
     pub(super) fn waits_for(&self, node: NodeId) -> bool {
@@ -129,7 +126,7 @@ impl Chord {
             return self.look_up_from_outside(target, purpose, out);
         }
         let route = vec![self.me];
-        match self.knowledge(target, &[]) {
+        match self.resolve_locally(target, &[]) {
             Known::Owners(owners) => self.found(purpose, owners, route, out),
             Known::Nearer(points) => {
                 let mut lookup = self.lookup(target, purpose);
@@ -148,47 +145,36 @@ impl Chord {
         let Some(point) = table.finger(exponent).filter(|point| point.node != self.me) else {
             return self.look_up(target, Purpose::Finger { index, exponent }, out);
         };
-        if mutant!(DhtFingersStay) {
-            return;
-        }
-        let mut lookup = self.lookup(target, Purpose::Confirm { index, exponent });
-        lookup.candidates.push(point);
-        self.begin_lookup(lookup, out);
+        self.confirm_finger(point, target, Purpose::Confirm { index, exponent }, out);
     }
 
     fn begin_lookup(&mut self, lookup: Lookup, out: &mut Out) {
         let id = self.new_id();
         self.lookups.insert(id, Box::new(lookup));
-        self.ask_next(id, out);
+        self.query_next(id, out);
     }
 
     /// Looks up the owners of a position, starting from another node.
     pub(super) fn look_up_from_outside(&mut self, target: Position, purpose: Purpose, out: &mut Out) {
         let mut lookup = self.lookup(target, purpose);
-        let mut entrances = self.contacts.clone();
+        let mut entry_nodes = self.contacts.clone();
         if self.phase != Phase::Joined {
-            entrances.extend(self.known().into_iter().filter(|node| !self.contacts.contains(node)));
+            entry_nodes.extend(self.known().into_iter().filter(|node| !self.contacts.contains(node)));
         }
-        entrances.retain(|node| !self.suspects.contains_key(node));
-        if entrances.is_empty() {
-            entrances.clone_from(&self.contacts);
+        entry_nodes.retain(|node| !self.suspects.contains_key(node));
+        if entry_nodes.is_empty() {
+            entry_nodes.clone_from(&self.contacts);
         }
-        entrances.shuffle(&mut self.rng);
+        entry_nodes.shuffle(&mut self.rng);
         let outside = matches!(purpose, Purpose::Outside { .. });
-        entrances.truncate(if outside { 1 } else { ENTRANCES.max(self.contacts.len().min(MAX_HOPS)) });
-        lookup.entrances = entrances;
+        entry_nodes.truncate(if outside { 1 } else { ENTRY_NODES.max(self.contacts.len().min(MAX_HOPS)) });
+        lookup.entry_nodes = entry_nodes;
         self.begin_lookup(lookup, out);
-    }
-
-    /// Looks up the unknown successor of a virtual node.
-    pub(super) fn look_up_successor(&mut self, index: usize, out: &mut Out) {
-        let target = self.virtuals[index].at.plus(1);
-        self.look_up_from_outside(target, Purpose::Join, out);
     }
 
     /// Looks up a virtual node's own position from outside. The node's own ring names it as the owner, followed by its
     /// successors.
-    pub(super) fn look_at_own(&mut self, index: usize, out: &mut Out) {
+    pub(super) fn check_from_outside(&mut self, index: usize, out: &mut Out) {
         let target = self.virtuals[index].at;
         self.look_up_from_outside(target, Purpose::Outside { index }, out);
     }
@@ -200,7 +186,7 @@ impl Chord {
             asked: None,
             route: vec![self.me],
             candidates: Vec::new(),
-            entrances: Vec::new(),
+            entry_nodes: Vec::new(),
             tried: vec![self.me],
             way: None,
         }
@@ -208,7 +194,7 @@ impl Chord {
 
     /// The owners, if this node knows them, or else the closest preceding points. `silent` lists the nodes that did not
     /// respond to the initiator; this node may not have detected their failure yet.
-    fn knowledge(&self, target: Position, silent: &[NodeId]) -> Known {
+    fn resolve_locally(&self, target: Position, silent: &[NodeId]) -> Known {
         let count = self.options.successors;
         // The last local virtual node before the target, and the first one at or after it.
         let last = self.virtuals.iter().min_by_key(|table| table.at.plus(1).way_to(target));
@@ -220,8 +206,7 @@ impl Chord {
             return Known::Owners(table.own(self.me, count));
         }
         let Some(table) = last else { return Known::Nearer(Vec::new()) };
-        let is_cut_off = table.successors.iter().all(|point| silent.contains(&point.node));
-        let silent = if is_cut_off || mutant!(DhtRoutesToTheDead) { &[] } else { silent };
+        let silent = nodes_to_avoid(table, silent);
         let answers = |point: &Point| !silent.contains(&point.node);
         let successor = table.successors.iter().copied().find(answers);
         if successor.is_none_or(|successor| target.is_within(table.at, successor.at)) {
@@ -230,8 +215,7 @@ impl Chord {
         // Closer to the target than any local point, so that no node is queried twice.
         let mut nearest = Nearest { target, way: table.at.way_to(target), points: Vec::with_capacity(NEARER + 1) };
         for table in &self.virtuals {
-            let fingers = if mutant!(DhtForgetsFingers) { &[] } else { table.fingers.as_slice() };
-            nearest.offer(self.me, fingers.iter().rev().map(|(_, point)| *point).filter(answers));
+            nearest.offer(self.me, fingers_farthest_first(table).filter(answers));
             nearest.offer(self.me, table.successors.iter().rev().copied().filter(answers));
         }
         Known::Nearer(nearest.points.into_iter().map(|(_, point)| point).collect())
@@ -247,12 +231,12 @@ impl Chord {
         out: &mut Out,
     ) {
         if self.phase != Phase::Joined {
-            return self.say_outside(from, Some(id), out);
+            return self.send_outside(from, Some(id), out);
         }
         if silent.len() > MAX_SILENT {
             return out.ignore(from, "too many unresponsive nodes listed");
         }
-        match self.knowledge(target, silent) {
+        match self.resolve_locally(target, silent) {
             Known::Owners(owners) => out.send(from, Message::Found { id, owners, upkeep }),
             Known::Nearer(nearer) => out.send(from, Message::Next { id, nearer, upkeep }),
         }
@@ -273,13 +257,13 @@ impl Chord {
             lookup.way = Some(point.at.way_to(lookup.target));
         }
         // The first nodes may be anywhere; from the first point in the ring on, the lookup only comes closer.
-        lookup.entrances.clear();
+        lookup.entry_nodes.clear();
         if lookup.way.is_none() {
             lookup.way =
                 nearer.iter().map(|point| point.at.way_to(lookup.target)).max().map(|way| way.saturating_add(1));
         }
         lookup.offer(nearer);
-        self.ask_next(id, out);
+        self.query_next(id, out);
     }
 
     pub(super) fn on_found(&mut self, from: NodeId, id: u64, owners: Vec<Point>, out: &mut Out) {
@@ -293,10 +277,10 @@ impl Chord {
     }
 
     /// Tries the next candidate, because the queried node is unresponsive or outside the ring.
-    pub(super) fn lookup_goes_on(&mut self, node: NodeId, id: u64, out: &mut Out) {
+    pub(super) fn skip_node(&mut self, node: NodeId, id: u64, out: &mut Out) {
         if let Some(lookup) = self.lookups.get_mut(&id).filter(|lookup| lookup.waits_for(node)) {
             lookup.asked = None;
-            self.ask_next(id, out);
+            self.query_next(id, out);
         }
     }
 
@@ -306,11 +290,11 @@ impl Chord {
         silent.into_iter().for_each(|node| self.suspect(node, out));
     }
 
-    fn ask_next(&mut self, id: u64, out: &mut Out) {
+    fn query_next(&mut self, id: u64, out: &mut Out) {
         let Some(lookup) = self.lookups.get_mut(&id) else { return };
         let point = loop {
             let known = lookup.candidates.pop();
-            let point = known.or_else(|| lookup.entrances.pop().map(|node| Point { at: lookup.target, node }));
+            let point = known.or_else(|| lookup.entry_nodes.pop().map(|node| Point { at: lookup.target, node }));
             let Some(point) = point.filter(|_| lookup.route.len() < MAX_HOPS) else { break None };
             let suspected = known.is_some() && self.suspects.contains_key(&point.node);
             if !suspected && !lookup.tried.contains(&point.node) {
@@ -334,7 +318,7 @@ impl Chord {
 
     fn give_up(&mut self, id: u64, out: &mut Out) {
         if let Some(lookup) = self.lookups.remove(&id) {
-            self.lost(lookup.purpose, lookup.route.len() > 1, out);
+            self.on_lookup_failed(lookup.purpose, lookup.route.len() > 1, out);
         }
     }
 
@@ -343,7 +327,7 @@ impl Chord {
         let leaves = self.phase != Phase::Joined;
         owners.retain(|owner| !(self.suspects.contains_key(&owner.node) || leaves && owner.node == self.me));
         match purpose {
-            Purpose::Operation(id) => self.operation_goes_on(id, owners, route, out),
+            Purpose::Operation(id) => self.on_owners_found(id, owners, route, out),
             Purpose::Finger { index, exponent } | Purpose::Confirm { index, exponent } => {
                 if let Some(&owner) = owners.first() {
                     self.virtuals[index].set_finger(exponent, owner);
@@ -355,16 +339,16 @@ impl Chord {
     }
 
     /// Handles a lookup that has run out of candidates; `is_answered` is whether any node in the ring responded.
-    fn lost(&mut self, purpose: Purpose, is_answered: bool, out: &mut Out) {
+    fn on_lookup_failed(&mut self, purpose: Purpose, is_answered: bool, out: &mut Out) {
         match purpose {
-            Purpose::Operation(id) => self.operation_pauses(id),
+            Purpose::Operation(id) => self.pause_operation(id),
             Purpose::Confirm { index, exponent } => {
                 let target = self.virtuals[index].start(exponent);
                 self.look_up(target, Purpose::Finger { index, exponent }, out);
             }
             Purpose::Finger { .. } | Purpose::Outside { .. } => {}
             Purpose::Join => {
-                let is_ring = (is_answered || !self.known().is_empty()) && !mutant!(DhtEntersUnplaced);
+                let is_ring = self.knows_of_ring(is_answered);
                 let Phase::Joining { pause, defers } = &mut self.phase else { return };
                 // If no node in a ring responded, either no node is up, or all are still joining; the one with the
                 // lowest ID then creates the ring.
@@ -393,7 +377,7 @@ impl Chord {
     /// A joining node looks up the first of its positions without known successors.
     pub(super) fn join_next_position(&mut self, out: &mut Out) {
         match self.virtuals.iter().position(|table| table.successors.is_empty()) {
-            Some(next) => self.look_up_successor(next, out),
+            Some(next) => self.look_up_from_outside(self.virtuals[next].at.plus(1), Purpose::Join, out),
             None => self.enter(out),
         }
     }
@@ -402,7 +386,7 @@ impl Chord {
     /// new successor. If the ring omits the virtual node, the node announces its position to the next point, which then
     /// has a new predecessor and notifies the previous one.
     fn found_outside(&mut self, index: usize, owners: Vec<Point>, out: &mut Out) {
-        if mutant!(DhtRingsStayApart) || self.phase != Phase::Joined {
+        if !self.merges_rings() {
             return;
         }
         let table = &mut self.virtuals[index];
@@ -414,8 +398,49 @@ impl Chord {
             debug!("{}: found another ring or a newly joined node", self.me);
             table.asked = None;
             self.stabilise(index, out);
-        } else if let Some(behind) = behind.filter(|_| !mutant!(DhtSaysNothingOutside)) {
-            self.pass(behind.node, Message::Stabilise { of: behind.at, by }, out);
+        } else if let Some(behind) = behind {
+            self.announce_position(by, behind, out);
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A lookup routes around the nodes that its initiator suspects. If it suspects all successors, however, the initiator
+/// is the one that is cut off.
+fn nodes_to_avoid<'a>(table: &VirtualNode, silent: &'a [NodeId]) -> &'a [NodeId] {
+    let is_cut_off = table.successors.iter().all(|point| silent.contains(&point.node));
+    if is_cut_off || mutant!(DhtRoutesToTheDead) { &[] } else { silent }
+}
+
+/// `closest_preceding_node` (§4.3): a lookup tries the fingers from the farthest, which halves the distance per hop.
+fn fingers_farthest_first(table: &VirtualNode) -> impl Iterator<Item = Point> {
+    table.fingers.iter().rev().map(|(_, point)| *point).filter(|_| !mutant!(DhtForgetsFingers))
+}
+
+impl Chord {
+    /// `fix_fingers` (§4.4): every finger is refreshed periodically, starting with a query to its own node.
+    fn confirm_finger(&mut self, finger: Point, target: Position, purpose: Purpose, out: &mut Out) {
+        if !mutant!(DhtFingersStay) {
+            self.begin_lookup(Lookup { candidates: vec![finger], ..self.lookup(target, purpose) }, out);
+        }
+    }
+
+    /// While a ring exists, a node enters only after locating all its positions; failed nodes on the route will be
+    /// detected. Otherwise it would mistake arbitrary nodes for its neighbours, and claim all positions in between.
+    fn knows_of_ring(&self, is_answered: bool) -> bool {
+        (is_answered || !self.known().is_empty()) && !mutant!(DhtEntersUnplaced)
+    }
+
+    /// Every node in a ring acts on its checks from outside, so that separate rings merge.
+    fn merges_rings(&self) -> bool {
+        self.phase == Phase::Joined && !mutant!(DhtRingsStayApart)
+    }
+
+    /// A virtual node that a ring omits notifies its successor in that ring.
+    fn announce_position(&mut self, own: Point, successor: Point, out: &mut Out) {
+        if !mutant!(DhtSaysNothingOutside) {
+            self.pass(successor.node, Message::Stabilise { of: successor.at, by: own }, out);
         }
     }
 }

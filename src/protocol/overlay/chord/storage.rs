@@ -36,12 +36,12 @@ pub(super) const FOLLOW_UPS: usize = 64;
 const MAX_LEASES: usize = 4096;
 
 /// The maximum number of concurrent key handoffs.
-const HAND_OVERS: usize = 32;
+const MAX_HANDOFFS: usize = 32;
 
 /// An operation on a key.
 #[derive(Debug, Clone)]
 pub(super) struct Operation {
-    aim: Aim,
+    task: Task,
     deadline: u64,
     state: State,
     route: Vec<NodeId>,
@@ -49,11 +49,11 @@ pub(super) struct Operation {
     /// Whether a new version was sent.
     written: bool,
     /// The reason to report at the deadline.
-    trouble: &'static str,
+    last_error: &'static str,
 }
 
 #[derive(Debug, Clone)]
-enum Aim {
+enum Task {
     Client { request: RequestId, call: Call },
     HandOver { item: Item },
 }
@@ -79,17 +79,17 @@ pub(super) struct Lease {
 
 impl Operation {
     fn key(&self) -> &Key {
-        match &self.aim {
-            Aim::Client { call, .. } => call.key(),
-            Aim::HandOver { item } => &item.key,
+        match &self.task {
+            Task::Client { call, .. } => call.key(),
+            Task::HandOver { item } => &item.key,
         }
     }
 
     /// The key, if the operation is a handoff.
     pub(super) fn handed_over(&self) -> Option<&Key> {
-        match &self.aim {
-            Aim::HandOver { item } => Some(&item.key),
-            Aim::Client { .. } => None,
+        match &self.task {
+            Task::HandOver { item } => Some(&item.key),
+            Task::Client { .. } => None,
         }
     }
 
@@ -105,24 +105,20 @@ impl Operation {
 impl Chord {
     /// Handles a client's call.
     pub fn call(&mut self, request: RequestId, call: Call, deadline_ticks: u64, out: &mut Out) {
-        self.begin(Aim::Client { request, call }, deadline_ticks, out);
-        self.answer_itself(out);
+        self.begin(Task::Client { request, call }, deadline_ticks, out);
+        self.deliver_local(out);
     }
 
-    fn begin_hand_over(&mut self, item: Item, out: &mut Out) {
-        self.begin(Aim::HandOver { item }, HAND_OVER_TICKS, out);
-    }
-
-    fn begin(&mut self, aim: Aim, deadline_ticks: u64, out: &mut Out) {
+    fn begin(&mut self, task: Task, deadline_ticks: u64, out: &mut Out) {
         let id = self.new_id();
         let operation = Operation {
-            aim,
+            task,
             deadline: self.now.saturating_add(deadline_ticks),
             state: State::Looking,
             route: Vec::new(),
             messages: 0,
             written: false,
-            trouble: "no node in the ring responded",
+            last_error: "no node in the ring responded",
         };
         let target = operation.key().position();
         self.operations.insert(id, operation);
@@ -133,7 +129,7 @@ impl Chord {
     fn start(&mut self, id: u64, target: Position, out: &mut Out) {
         if matches!(self.phase, Phase::Joining { .. }) {
             // The node could only query others that are joining too. It will soon be part of the ring.
-            return self.operation_pauses(id);
+            return self.pause_operation(id);
         }
         self.look_up(target, Purpose::Operation(id), out);
     }
@@ -144,39 +140,38 @@ impl Chord {
             Phase::Leaving { waiting, .. } => waiting.as_slice(),
             _ => &[],
         };
-        let calls = self.operations.values().filter_map(|operation| match operation.aim {
-            Aim::Client { request, .. } => Some(request),
-            Aim::HandOver { .. } => None,
+        let calls = self.operations.values().filter_map(|operation| match operation.task {
+            Task::Client { request, .. } => Some(request),
+            Task::HandOver { .. } => None,
         });
-        calls.chain(leaving.iter().copied()).chain(self.arrivals.iter().map(|(request, _)| *request))
+        calls.chain(leaving.iter().copied()).chain(self.pending_joins.iter().map(|(request, _)| *request))
     }
 
-    pub(super) fn operation_pauses(&mut self, id: u64) {
+    pub(super) fn pause_operation(&mut self, id: u64) {
         if let Some(operation) = self.operations.get_mut(&id) {
             operation.state = State::Pausing(self.now + RETRY_TICKS);
         }
     }
 
     /// Continues an operation after its lookup has found the owners.
-    pub(super) fn operation_goes_on(&mut self, id: u64, owners: Vec<Point>, mut route: Vec<NodeId>, out: &mut Out) {
-        let copies = if mutant!(DhtTwoCopies) { self.options.replicas - 1 } else { self.options.replicas };
-        let owners: Vec<NodeId> = owners.into_iter().take(copies).map(|owner| owner.node).collect();
+    pub(super) fn on_owners_found(&mut self, id: u64, owners: Vec<Point>, mut route: Vec<NodeId>, out: &mut Out) {
+        let owners = self.replica_set(owners);
         let Some(operation) = self.operations.get_mut(&id) else { return };
-        let Some(&owner) = owners.first() else { return self.operation_pauses(id) };
+        let Some(&owner) = owners.first() else { return self.pause_operation(id) };
         operation.messages += 2 * (route.len() - 1) + 2 * owners.len();
         // Leaves out a detour that returns to the owner.
         route.truncate(route.iter().position(|&node| node == owner).unwrap_or(route.len()));
         route.push(owner);
         operation.route = route;
         let until = self.now + ANSWER_TICKS;
-        match &operation.aim {
-            Aim::Client { call, .. } => {
+        match &operation.task {
+            Task::Client { call, .. } => {
                 for &owner in &owners {
                     out.send(owner, Message::Fetch { id, key: call.key().clone() });
                 }
                 operation.state = State::Asking { owners, held: BTreeMap::new(), room: true, sure: true, until };
             }
-            Aim::HandOver { item } => {
+            Task::HandOver { item } => {
                 let item = item.clone();
                 if owners.contains(&self.me) {
                     self.operations.remove(&id);
@@ -200,7 +195,7 @@ impl Chord {
 
     pub(super) fn on_fetch(&self, from: NodeId, id: u64, key: &Key, out: &mut Out) {
         if self.phase == Phase::Left {
-            return self.say_outside(from, Some(id), out);
+            return self.send_outside(from, Some(id), out);
         }
         let version = self.items.version(key).cloned();
         let room = version.is_some() || self.items.len() < crate::overlay::items::MAX_KEYS;
@@ -225,26 +220,23 @@ impl Chord {
         let version = version.filter(|version| version.stamp.counter <= Stamp::MAX_COUNTER);
         held.insert(from, version);
         (*room, *sure) = (*room && has_room, *sure && is_sure);
-        if held.len() < owners.len() && !mutant!(DhtFirstAnswerCounts) {
+        if !all_have_responded(held, owners) {
             return;
         }
         let newest = held.values().flatten().max_by_key(|version| version.stamp).cloned();
-        let stale: Vec<NodeId> = held
-            .iter()
-            .filter(|(_, version)| version.as_ref().map(|version| version.stamp) < newest.as_ref().map(|v| v.stamp))
-            .map(|(&node, _)| node)
-            .collect();
+        let stamp = |version: &Option<Version>| version.as_ref().map(|version| version.stamp);
+        let stale: Vec<NodeId> = held.keys().copied().filter(|node| stamp(&held[node]) < stamp(&newest)).collect();
         let (owners, room) = (owners.clone(), *room);
         if newest.is_none() && !*sure {
-            operation.trouble = "an owner of the key is recovering and may have lost it";
+            operation.last_error = "an owner of the key is recovering and may have lost it";
             operation.state = State::Pausing(now + RETRY_TICKS);
             return;
         }
-        self.answered(id, &owners, newest, &stale, room, out);
+        self.on_versions_read(id, &owners, newest, &stale, room, out);
     }
 
     /// Continues an operation after all owners have reported their versions.
-    fn answered(
+    fn on_versions_read(
         &mut self,
         id: u64,
         owners: &[NodeId],
@@ -254,19 +246,14 @@ impl Chord {
         out: &mut Out,
     ) {
         let Some(operation) = self.operations.get(&id) else { return };
-        let Aim::Client { call, .. } = &operation.aim else { return };
+        let Task::Client { call, .. } = &operation.task else { return };
         if self.recovering && !matches!(call, Call::Get { .. }) {
             // The node may have used the next number before.
-            return self.operation_pauses(id);
+            return self.pause_operation(id);
         }
         let value = match call {
             Call::Get { key } => {
-                if let Some(version) = &newest
-                    && !mutant!(DhtRepairsNothing)
-                {
-                    let items = vec![Item { key: key.clone(), version: version.clone() }];
-                    stale.iter().for_each(|&node| out.send(node, Message::Copies { id: None, items: items.clone() }));
-                }
+                read_repair(key, newest.as_ref(), stale, out);
                 let copies = owners.len() - stale.len();
                 let found = newest.and_then(|version| version.value);
                 let copies = if found.is_some() { copies } else { 0 };
@@ -296,7 +283,7 @@ impl Chord {
         if !kept && owners.contains(&from) {
             return self.finish(id, Err(Failure::Full), out);
         }
-        if !owners.remove(&from) || !(owners.is_empty() || mutant!(DhtOneCopyIsEnough)) {
+        if !owners.remove(&from) || !is_fully_replicated(owners) {
             return;
         }
         let copies = *copies;
@@ -305,8 +292,8 @@ impl Chord {
 
     fn finish(&mut self, id: u64, result: Result<(Option<crate::types::Value>, usize), Failure>, out: &mut Out) {
         let Some(operation) = self.operations.remove(&id) else { return };
-        match operation.aim {
-            Aim::Client { request, .. } => {
+        match operation.task {
+            Task::Client { request, .. } => {
                 let (hops, messages) = (operation.route, operation.messages);
                 let result = match result {
                     Err(failure) if operation.written && failure != Failure::NotFound => {
@@ -316,7 +303,7 @@ impl Chord {
                 };
                 done(request, result, out);
             }
-            Aim::HandOver { item } => {
+            Task::HandOver { item } => {
                 if result.is_ok() {
                     self.handed_over(&item, out);
                 }
@@ -325,11 +312,11 @@ impl Chord {
     }
 
     /// Retries the operations that wait for an unresponsive node or former owner, with the current owners.
-    pub(super) fn operation_misses(&mut self, node: NodeId, id: Option<u64>) {
+    pub(super) fn retry_operations(&mut self, node: NodeId, id: Option<u64>) {
         let now = self.now;
         let concerned = self.operations.iter_mut().filter(|(own, _)| id.is_none_or(|id| id == **own));
         for (_, operation) in concerned.filter(|(_, operation)| operation.waits_for(node)) {
-            operation.trouble = "an owner of the key is not responding and has not been replaced yet";
+            operation.last_error = "an owner of the key is not responding and has not been replaced yet";
             operation.state = State::Pausing(now + 1);
         }
     }
@@ -339,31 +326,30 @@ impl Chord {
             return;
         }
         let now = self.now;
-        let silent: BTreeSet<NodeId> = self
-            .operations
-            .values()
-            .flat_map(|operation| match &operation.state {
+        let mut silent: BTreeSet<NodeId> = BTreeSet::new();
+        for operation in self.operations.values() {
+            match &operation.state {
                 State::Asking { owners, held, until, .. } if *until <= now => {
-                    owners.iter().copied().filter(|owner| !held.contains_key(owner)).collect()
+                    silent.extend(owners.iter().filter(|owner| !held.contains_key(owner)));
                 }
-                State::Writing { owners, until, .. } if *until <= now => owners.iter().copied().collect::<Vec<_>>(),
-                _ => Vec::new(),
-            })
-            .collect();
+                State::Writing { owners, until, .. } if *until <= now => silent.extend(owners),
+                _ => {}
+            }
+        }
         for node in silent {
             self.suspect(node, out);
-            self.operation_misses(node, None);
+            self.retry_operations(node, None);
         }
         let over: Vec<u64> = self.operations.iter().filter(|(_, op)| op.deadline <= now).map(|(&id, _)| id).collect();
         for id in over {
-            let trouble = self.operations.get(&id).map_or("", |operation| operation.trouble);
-            self.finish(id, Err(Failure::Unavailable(trouble)), out);
+            let last_error = self.operations.get(&id).map_or("", |operation| operation.last_error);
+            self.finish(id, Err(Failure::Unavailable(last_error)), out);
         }
         let due = |operation: &Operation| matches!(operation.state, State::Pausing(until) if until <= now);
         let again: Vec<u64> = self.operations.iter().filter(|(_, op)| due(op)).map(|(&id, _)| id).collect();
         for id in again {
             let Some(mut operation) = self.operations.remove(&id) else { continue };
-            let id = if mutant!(DhtLateAnswersCount) { id } else { self.new_id() };
+            let id = self.retry_id(id);
             operation.state = State::Looking;
             let target = operation.key().position();
             self.operations.insert(id, operation);
@@ -379,15 +365,14 @@ impl Chord {
         let Some((before, _)) = table.predecessor else { return };
         let (from, to) = (before.at, table.at);
         let digest = self.items.digest(from, to);
-        let replicas = table.replicas(self.me, self.options.replicas);
-        for node in replicas {
+        for node in table.replicas(self.me, self.options.replicas) {
             out.send(node, Message::Compare { from, to, digest });
         }
     }
 
     pub(super) fn on_compare(&mut self, from: NodeId, behind: Position, to: Position, digest: Digest, out: &mut Out) {
         if matches!(self.phase, Phase::Leaving { .. } | Phase::Left) {
-            return self.say_outside(from, None, out);
+            return self.send_outside(from, None, out);
         }
         let until = self.now + LEASE_TICKS;
         if self.leases.len() >= MAX_LEASES {
@@ -428,7 +413,7 @@ impl Chord {
                 want.retain(|wanted| *wanted != at);
             }
             if known.is_none_or(|stamp| *stamp < version.stamp) {
-                bytes += version.value.as_ref().map_or(0, |value| value.as_str().len());
+                bytes += version.bytes();
                 if push.is_empty() || (push.len() < MAX_ITEMS && bytes <= MAX_BATCH_BYTES) {
                     push.push(Item { key: key.clone(), version: version.clone() });
                 } else {
@@ -447,10 +432,7 @@ impl Chord {
         // Continues with the remaining keys. The budget ensures termination even if the peer stores nothing.
         if more && self.follow_ups > 0 {
             self.follow_ups -= 1;
-            let is_of = |table: &super::VirtualNode| {
-                table.predecessor.is_some_and(|(before, _)| to.is_within(before.at, table.at))
-            };
-            if let Some(index) = self.virtuals.iter().position(is_of) {
+            if let Some(index) = self.virtuals.iter().position(|table| table.owns(to)) {
                 self.compare(index, out);
             }
         }
@@ -461,7 +443,7 @@ impl Chord {
         let mut bytes = 0;
         for &at in positions.iter().take(MAX_ITEMS) {
             for (_, key, version) in self.items.between(Position(at.0.wrapping_sub(1)), at) {
-                bytes += version.value.as_ref().map_or(0, |value| value.as_str().len());
+                bytes += version.bytes();
                 if items.is_empty() || bytes <= MAX_BATCH_BYTES {
                     items.push(Item { key: key.clone(), version: version.clone() });
                 }
@@ -474,7 +456,7 @@ impl Chord {
 
     pub(super) fn on_copies(&mut self, from: NodeId, id: Option<u64>, items: Vec<Item>, out: &mut Out) {
         if matches!(self.phase, Phase::Leaving { .. } | Phase::Left) {
-            return self.say_outside(from, id, out);
+            return self.send_outside(from, id, out);
         }
         if items.len() > MAX_ITEMS {
             return out.ignore(from, "too many copies in one message");
@@ -508,7 +490,7 @@ impl Chord {
     pub(super) fn hand_over(&mut self, out: &mut Out) {
         let leaves = matches!(self.phase, Phase::Leaving { .. });
         if self.items.is_empty() && leaves {
-            return self.has_left(out);
+            return self.complete_leave(out);
         }
         self.leases.retain(|_, lease| lease.until > self.now);
         // Without a predecessor the node does not know which keys are its own.
@@ -516,30 +498,23 @@ impl Chord {
             return;
         }
         let under_way: Vec<&Key> = self.operations.values().filter_map(Operation::handed_over).collect();
-        let room = HAND_OVERS.saturating_sub(under_way.len());
-        let strangers = self.items.iter().filter(|(key, _)| leaves || !self.holds(key.position()));
-        let keys: Vec<(Key, Version)> = strangers
-            .filter(|(key, _)| !under_way.contains(key))
-            .take(room)
-            .map(|(key, version)| (key.clone(), version.clone()))
-            .collect();
-        for (key, version) in keys {
-            self.begin_hand_over(Item { key, version }, out);
-        }
+        let room = MAX_HANDOFFS.saturating_sub(under_way.len());
+        let foreign = self.items.iter().filter(|(key, _)| leaves || !self.holds(key.position()));
+        let batch = foreign.filter(|(key, _)| !under_way.contains(key)).take(room);
+        let items: Vec<Item> =
+            batch.map(|(key, version)| Item { key: key.clone(), version: version.clone() }).collect();
+        items.into_iter().for_each(|item| self.begin(Task::HandOver { item }, HAND_OVER_TICKS, out));
     }
 
     /// Whether this node must hold keys at this position, as their first owner or under a lease.
     fn holds(&self, at: Position) -> bool {
-        let own = self
-            .virtuals
-            .iter()
-            .any(|table| table.predecessor.is_some_and(|(before, _)| at.is_within(before.at, table.at)));
-        own || self.leases.iter().any(|(&to, lease)| at.is_within(lease.behind, to))
+        self.virtuals.iter().any(|table| table.owns(at))
+            || self.leases.iter().any(|(&to, lease)| at.is_within(lease.behind, to))
     }
 
     /// Deletes a key that all owners have acknowledged, unless it has changed meanwhile.
     pub(super) fn handed_over(&mut self, item: &Item, out: &mut Out) {
-        if self.items.version(&item.key).is_some_and(|held| held.stamp == item.version.stamp) {
+        if self.items.stamp(&item.key) == Some(item.version.stamp) {
             out.save(Record::Release { shelf: Namespace::Dht, key: item.key.clone() }.into());
             self.items.forget(&item.key);
             self.handed_over += 1;
@@ -547,5 +522,37 @@ impl Chord {
         if matches!(self.phase, Phase::Leaving { .. }) {
             self.hand_over(out);
         }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A request reads every owner, because any one of them may have the newest version.
+fn all_have_responded(held: &BTreeMap<NodeId, Option<Version>>, owners: &[NodeId]) -> bool {
+    held.len() >= owners.len() || mutant!(DhtFirstAnswerCounts)
+}
+
+/// A write completes only when every owner has acknowledged it.
+fn is_fully_replicated(pending: &BTreeSet<NodeId>) -> bool {
+    pending.is_empty() || mutant!(DhtOneCopyIsEnough)
+}
+
+/// A get sends the newest version to the stale owners.
+fn read_repair(key: &Key, newest: Option<&Version>, stale: &[NodeId], out: &mut Out) {
+    let Some(version) = newest.filter(|_| !mutant!(DhtRepairsNothing)) else { return };
+    let item = Item { key: key.clone(), version: version.clone() };
+    stale.iter().for_each(|&node| out.send(node, Message::Copies { id: None, items: vec![item.clone()] }));
+}
+
+impl Chord {
+    /// A key's owners are the first `replicas` distinct nodes at or after its position.
+    fn replica_set(&self, successors: Vec<Point>) -> Vec<NodeId> {
+        let count = self.options.replicas - usize::from(mutant!(DhtTwoCopies));
+        successors.into_iter().take(count).map(|point| point.node).collect()
+    }
+
+    /// Every attempt has a new ID, so that late responses to the previous one do not count.
+    fn retry_id(&mut self, previous: u64) -> u64 {
+        if !mutant!(DhtLateAnswersCount) { self.new_id() } else { previous }
     }
 }

@@ -59,7 +59,7 @@ impl VirtualNode {
     }
 
     /// Removes a node from all tables.
-    pub(super) fn forget(&mut self, node: NodeId) {
+    pub(super) fn remove_node(&mut self, node: NodeId) {
         self.successors.retain(|point| point.node != node);
         self.fingers.retain(|(_, point)| point.node != node);
         self.predecessor = self.predecessor.filter(|(point, _)| point.node != node);
@@ -114,6 +114,11 @@ impl VirtualNode {
         distinct(self.successors.iter().copied().filter(answers), Point { at: self.at, node: me }, count)
     }
 
+    /// Whether a position is in this virtual node's arc; `false` while its predecessor is unknown.
+    pub(super) fn owns(&self, at: Position) -> bool {
+        self.predecessor.is_some_and(|(before, _)| at.is_within(before.at, self.at))
+    }
+
     /// The owners of this virtual node's own keys.
     #[must_use]
     pub fn own(&self, me: NodeId, count: usize) -> Vec<Point> {
@@ -150,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn lists_are_in_order_and_end() {
+    fn successor_lists_are_ordered_and_bounded() {
         let me = NodeId::new(1).unwrap();
         let mut table = VirtualNode::new(Position(100));
         let points =
@@ -161,14 +166,14 @@ mod tests {
         assert_eq!(table.own(me, 3), [point(100, 1), point(110, 2), point(5, 3)]);
         table.merge(me, [point(103, 7), point(2, 8)], 3);
         assert_eq!(table.successors, [point(103, 7), point(110, 2), point(120, 1), point(130, 2), point(2, 8)]);
-        table.forget(NodeId::new(7).unwrap());
+        table.remove_node(NodeId::new(7).unwrap());
         assert_eq!(table.successors[0], point(110, 2));
         let alone = VirtualNode::new(Position(7));
         assert_eq!(alone.owners(me, 3, &[]), [point(7, 1)]);
     }
 
     #[test]
-    fn fingers_go_where_the_successor_does_not() {
+    fn fingers_start_beyond_the_successor() {
         let me = NodeId::new(1).unwrap();
         let mut table = VirtualNode::new(Position(100));
         assert_eq!(table.next_finger(), None);
@@ -182,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn a_finger_is_the_answer_up_to_its_point() {
+    fn one_lookup_sets_all_fingers_up_to_its_point() {
         let me = NodeId::new(1).unwrap();
         let mut table = VirtualNode::new(Position(100));
         table.follow(me, [point(100 + (1 << 50), 2)], 3);

@@ -49,23 +49,20 @@ fn get(net: &mut Net<Chord>, on: u32, name: &str) -> Option<String> {
 fn leave(net: &mut Net<Chord>, on: u32) -> Outcome {
     let request = net.name();
     net.step(id(on), |node, out| node.leave(request, 6000, out));
-    (0..6000)
-        .find_map(|_| {
-            net.tick();
-            net.take(request)
-        })
-        .expect("it does not leave")
+    await_outcome(net, request, 6000).expect("the leave does not complete")
 }
 
 fn join(net: &mut Net<Chord>, on: u32) -> Outcome {
     let request = net.name();
     net.step(id(on), |node, out| node.join(request, 3000, out));
-    (0..3000)
-        .find_map(|_| {
-            net.tick();
-            net.take(request)
-        })
-        .expect("it does not join")
+    await_outcome(net, request, 3000).expect("the join does not complete")
+}
+
+fn await_outcome(net: &mut Net<Chord>, request: crate::types::RequestId, ticks: u64) -> Option<Outcome> {
+    (0..ticks).find_map(|_| {
+        net.tick();
+        net.take(request)
+    })
 }
 
 /// The ring of all nodes that are part of it.
@@ -80,34 +77,34 @@ fn ring_of(net: &Net<Chord>) -> Ring {
 }
 
 /// All differences from the ring in the sorted map.
-fn misfits(net: &Net<Chord>) -> Vec<String> {
+fn ring_errors(net: &Net<Chord>) -> Vec<String> {
     let ring = ring_of(net);
     let before: BTreeMap<Position, Position> =
         ring.points().map(|point| (ring.after(point.at).unwrap().at, point.at)).collect();
     let looking = net.running().filter(|(_, node)| matches!(node.phase(), Phase::Joining { .. }));
-    let mut misfits: Vec<String> = looking.map(|(id, _)| format!("{id} has no place yet")).collect();
+    let mut ring_errors: Vec<String> = looking.map(|(id, _)| format!("{id} has no place yet")).collect();
     for (id, node) in net.running().filter(|(_, node)| *node.phase() == Phase::Joined) {
         for table in node.virtuals() {
             if table.successors.first().copied() != ring.after(table.at) {
-                misfits.push(format!("{id} at {}: successor {:?}", table.at, table.successors.first()));
+                ring_errors.push(format!("{id} at {}: successor {:?}", table.at, table.successors.first()));
             }
             if table.predecessor.map(|(point, _)| point.at) != before.get(&table.at).copied() {
-                misfits.push(format!("{id} at {}: predecessor {:?}", table.at, table.predecessor));
+                ring_errors.push(format!("{id} at {}: predecessor {:?}", table.at, table.predecessor));
             }
         }
     }
-    misfits
+    ring_errors
 }
 
 /// Advances time until the ring is correct.
 fn settle(net: &mut Net<Chord>) {
     for _ in 0..80 {
         net.run(50);
-        if misfits(net).is_empty() {
+        if ring_errors(net).is_empty() {
             return;
         }
     }
-    panic!("the ring does not come to rest: {:#?}", misfits(net));
+    panic!("the ring does not come to rest: {:#?}", ring_errors(net));
 }
 
 /// The nodes that hold a version of a key.
@@ -153,7 +150,7 @@ pub(crate) fn keys_are_set_and_removed() {
 }
 
 /// An acknowledged set is on three nodes, so two of them may fail at once.
-pub(crate) fn two_of_three_may_go() {
+pub(crate) fn keys_survive_the_crash_of_two_owners() {
     for seed in 0..4 {
         let mut net = cluster(7, seed);
         settle(&mut net);
@@ -180,7 +177,7 @@ pub(crate) fn two_of_three_may_go() {
 }
 
 /// An acknowledged set is on disk, so all nodes may fail at once.
-pub(crate) fn all_may_start_again() {
+pub(crate) fn keys_survive_a_restart_of_all_nodes() {
     let mut net = cluster(5, 3);
     settle(&mut net);
     set(&mut net, 1, "a", "1").unwrap();
@@ -193,7 +190,7 @@ pub(crate) fn all_may_start_again() {
     assert_eq!(get(&mut net, 4, "b"), None);
 }
 
-pub(crate) fn who_leaves_hands_over() {
+pub(crate) fn leaving_node_hands_off_its_keys() {
     let mut net = cluster(5, 9);
     settle(&mut net);
     for number in 0..60 {
@@ -262,7 +259,7 @@ pub(crate) fn leaving_survives_a_crash() {
 
 /// If a joining node must leave, the requests that wait for the join get a response.
 #[test]
-fn who_waits_for_a_join_hears_of_a_leave() {
+fn leave_fails_a_pending_join() {
     let mut net = cluster(2, 3);
     settle(&mut net);
     leave(&mut net, 2).unwrap();
@@ -275,7 +272,7 @@ fn who_waits_for_a_join_hears_of_a_leave() {
 }
 
 #[test]
-fn the_last_one_stays() {
+fn last_node_with_keys_cannot_leave() {
     let mut net = cluster(1, 1);
     settle(&mut net);
     set(&mut net, 1, "a", "1").unwrap();
@@ -284,7 +281,7 @@ fn the_last_one_stays() {
 }
 
 /// If one owner lacks a version, a read sends it there, and never returns the older one.
-pub(crate) fn readers_repair() {
+pub(crate) fn get_repairs_stale_owners() {
     let mut stale = 0;
     for seed in 0..8 {
         let mut net = cluster(6, seed);
@@ -319,7 +316,7 @@ pub(crate) fn nothing_is_lost_while_nodes_come_and_go() {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let mut net = cluster(8, seed);
         settle(&mut net);
-        let mut twin: BTreeMap<String, String> = BTreeMap::new();
+        let mut model: BTreeMap<String, String> = BTreeMap::new();
         for round in 0..12 {
             for _ in 0..6 {
                 let name = format!("{}", rng.random_range(0..30));
@@ -327,12 +324,12 @@ pub(crate) fn nothing_is_lost_while_nodes_come_and_go() {
                 let on = up[rng.random_range(0..up.len())].number();
                 if rng.random_bool(0.25) {
                     let outcome = net.ask(id(on), Call::Remove { key: key(&name) }, 1000);
-                    let there = twin.remove(&name).is_some();
+                    let there = model.remove(&name).is_some();
                     assert_eq!(outcome.is_ok(), there, "seed {seed}, round {round}, {name}: {outcome:?}");
                 } else {
                     let text = format!("{round}/{}", rng.random::<u32>());
                     set(&mut net, on, &name, &text).unwrap();
-                    twin.insert(name, text);
+                    model.insert(name, text);
                 }
             }
             match rng.random_range(0..4) {
@@ -365,14 +362,14 @@ pub(crate) fn nothing_is_lost_while_nodes_come_and_go() {
             for number in 0..30 {
                 let name = format!("{number}");
                 let on = up[number % up.len()].number();
-                assert_eq!(get(&mut net, on, &name), twin.get(&name).cloned(), "seed {seed}, round {round}, {name}");
+                assert_eq!(get(&mut net, on, &name), model.get(&name).cloned(), "seed {seed}, round {round}, {name}");
             }
         }
     }
 }
 
 #[test]
-fn without_the_others_it_is_said() {
+fn set_is_unavailable_without_a_ring() {
     let mut net = cluster(3, 5);
     settle(&mut net);
     leave(&mut net, 1).unwrap();
@@ -400,7 +397,7 @@ pub(crate) fn a_late_confirmation_does_not_count() {
     }
     let attempt = |net: &Net<Chord>| *net.node(id(1)).unwrap().operations.keys().next().unwrap();
     let first = attempt(&net);
-    net.step(id(1), |node, _| node.operation_misses(id(2), None));
+    net.step(id(1), |node, _| node.retry_operations(id(2), None));
     net.run(3);
     let second = attempt(&net);
     for other in [2, 3] {
@@ -421,7 +418,7 @@ pub(crate) fn a_late_confirmation_does_not_count() {
 
 /// If the owners fall silent during a set, it may have taken effect.
 #[test]
-fn what_was_sent_out_is_not_called_undone() {
+fn unconfirmed_write_is_an_indefinite_failure() {
     let mut net = cluster(3, 5);
     settle(&mut net);
     let request = net.call(id(1), Call::Set { key: key("a"), value: value("1") }, 40);
@@ -438,7 +435,7 @@ fn what_was_sent_out_is_not_called_undone() {
 
 /// A lookup omits the nodes that did not respond to the initiator, and returns the next owners instead. So a failure
 /// that only the initiator has detected does not delay it.
-pub(crate) fn who_is_silent_is_gone_round() {
+pub(crate) fn lookups_route_around_suspected_nodes() {
     let mut net = cluster(30, 12);
     settle(&mut net);
     net.run(1500);
@@ -501,7 +498,7 @@ pub(crate) fn fingers_follow_the_ring() {
 
 /// A correct finger is confirmed by the node that it points to: one query per round, whatever the size of the ring.
 #[test]
-fn right_fingers_cost_one_question_a_round() {
+fn correct_fingers_cost_one_query_per_round() {
     let mut net = cluster(40, 8);
     settle(&mut net);
     net.run(2000);
@@ -540,37 +537,26 @@ pub(crate) fn routes_are_short() {
     assert!(hops[150] <= 5 && hops[297] <= 9, "median {}, p99 {}", hops[150], hops[297]);
 }
 
-macro_rules! tables {
-    ($($name:ident)*) => {
-        mod run {
-            $(#[test] fn $name() { super::$name(); })*
-        }
-        /// The tests that must also kill mutants.
-        pub(crate) const TABLES: &[(&str, fn())] = &[$((stringify!($name), $name)),*];
-    };
-}
-
 use rings::{
-    a_ring_that_does_not_know_a_place_is_told_who_stands_there, nobody_enters_before_it_has_its_places,
-    two_rings_become_one,
+    node_announces_a_position_that_a_ring_omits, node_joins_only_after_locating_all_positions, two_rings_become_one,
 };
 
-use crate::overlay::items::tests::what_is_held_is_counted;
+use crate::overlay::items::tests::stored_bytes_are_tracked;
 
-tables! {
-    what_is_held_is_counted
+crate::overlay::script::tables! {
+    stored_bytes_are_tracked
     every_node_finds_the_same_owners
     keys_are_set_and_removed
-    two_of_three_may_go
+    keys_survive_the_crash_of_two_owners
     leaving_survives_a_crash
-    all_may_start_again
-    who_leaves_hands_over
+    keys_survive_a_restart_of_all_nodes
+    leaving_node_hands_off_its_keys
     two_rings_become_one
-    nobody_enters_before_it_has_its_places
-    a_ring_that_does_not_know_a_place_is_told_who_stands_there
-    readers_repair
+    node_joins_only_after_locating_all_positions
+    node_announces_a_position_that_a_ring_omits
+    get_repairs_stale_owners
     a_late_confirmation_does_not_count
-    who_is_silent_is_gone_round
+    lookups_route_around_suspected_nodes
     fingers_follow_the_ring
     nothing_is_lost_while_nodes_come_and_go
     routes_are_short

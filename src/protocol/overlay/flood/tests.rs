@@ -52,22 +52,26 @@ fn remove(net: &mut Net<Flood>, on: u32, name: &str) -> Outcome {
 }
 
 /// While all nodes are up and reachable, the overlay behaves like a map.
-pub(crate) fn it_is_a_map_while_nobody_fails() {
+pub(crate) fn flooding_matches_a_map_without_failures() {
     for seed in 0..3 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let mut net = cluster(9, seed);
-        let mut twin: BTreeMap<String, String> = BTreeMap::new();
+        let mut model: BTreeMap<String, String> = BTreeMap::new();
         for step in 0..60 {
             let (on, name) = (rng.random_range(1..=9), format!("{}", rng.random_range(0..6)));
             match rng.random_range(0..4) {
                 0 => {
-                    assert_eq!(remove(&mut net, on, &name).is_ok(), twin.remove(&name).is_some(), "seed {seed}, {step}")
+                    assert_eq!(
+                        remove(&mut net, on, &name).is_ok(),
+                        model.remove(&name).is_some(),
+                        "seed {seed}, {step}"
+                    )
                 }
                 1 => {
                     set(&mut net, on, &name, &format!("{step}")).unwrap();
-                    twin.insert(name, format!("{step}"));
+                    model.insert(name, format!("{step}"));
                 }
-                _ => assert_eq!(get(&mut net, on, &name), twin.get(&name).cloned(), "seed {seed}, {step}"),
+                _ => assert_eq!(get(&mut net, on, &name), model.get(&name).cloned(), "seed {seed}, {step}"),
             }
         }
     }
@@ -113,7 +117,7 @@ pub(crate) fn a_query_costs_no_more_than_the_links() {
 }
 
 /// A key beyond the time to live is not found.
-pub(crate) fn the_time_to_live_is_kept() {
+pub(crate) fn queries_stop_at_the_ttl() {
     let mut net = chain(12);
     set(&mut net, 1, "a", "1").unwrap();
     assert_eq!(get(&mut net, 8, "a").unwrap(), "1", "seven hops");
@@ -122,7 +126,7 @@ pub(crate) fn the_time_to_live_is_kept() {
 }
 
 /// A value is on the disk of the node where it was set.
-pub(crate) fn a_holder_starts_again_with_what_it_held() {
+pub(crate) fn holder_keeps_its_keys_across_restarts() {
     let mut net = cluster(4, 2);
     set(&mut net, 3, "a", "1").unwrap();
     net.crash(id(3));
@@ -137,7 +141,7 @@ pub(crate) fn a_holder_starts_again_with_what_it_held() {
     assert_eq!(get(&mut net, 1, "a"), None, "that it was removed is on its disk, too");
 }
 
-/// A set replaces the versions on other nodes, even if one has a higher counter.
+/// A set replaces the versions on other nodes, even if one has a higher stamp.
 pub(crate) fn a_later_set_replaces_an_earlier_one() {
     let mut net = cluster(5, 5);
     for text in ["1", "2", "3"] {
@@ -151,21 +155,11 @@ pub(crate) fn a_later_set_replaces_an_earlier_one() {
     assert_eq!(net.running().filter(|(_, node)| !node.items().is_empty()).count(), 1, "older copies are forgotten");
 }
 
-macro_rules! tables {
-    ($($name:ident)*) => {
-        mod run {
-            $(#[test] fn $name() { super::$name(); })*
-        }
-        /// The tests that must also kill mutants.
-        pub(crate) const TABLES: &[(&str, fn())] = &[$((stringify!($name), $name)),*];
-    };
-}
-
-tables! {
-    it_is_a_map_while_nobody_fails
+crate::overlay::script::tables! {
+    flooding_matches_a_map_without_failures
     the_newest_version_wins
     a_query_costs_no_more_than_the_links
-    the_time_to_live_is_kept
-    a_holder_starts_again_with_what_it_held
+    queries_stop_at_the_ttl
+    holder_keeps_its_keys_across_restarts
     a_later_set_replaces_an_earlier_one
 }

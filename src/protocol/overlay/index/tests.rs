@@ -39,34 +39,38 @@ fn remove(net: &mut Net<Index>, on: u32, name: &str) -> Outcome {
 }
 
 /// The overlay behaves like a map even while nodes restart all the time, one after the other.
-pub(crate) fn it_is_a_map() {
+pub(crate) fn index_matches_a_map_across_restarts() {
     for seed in 0..5 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let mut net = cluster(6, seed);
-        let mut twin: BTreeMap<String, String> = BTreeMap::new();
+        let mut model: BTreeMap<String, String> = BTreeMap::new();
         for step in 0..120 {
             let (on, name) = (rng.random_range(1..=6), format!("{}", rng.random_range(0..5)));
             match rng.random_range(0..6) {
                 0 => {
-                    assert_eq!(remove(&mut net, on, &name).is_ok(), twin.remove(&name).is_some(), "seed {seed}, {step}")
+                    assert_eq!(
+                        remove(&mut net, on, &name).is_ok(),
+                        model.remove(&name).is_some(),
+                        "seed {seed}, {step}"
+                    )
                 }
                 1 | 2 => {
                     set(&mut net, on, &name, &format!("{step}")).unwrap();
-                    twin.insert(name, format!("{step}"));
+                    model.insert(name, format!("{step}"));
                 }
                 3 => {
                     net.crash(id(on));
                     net.start(id(on));
                 }
-                _ => assert_eq!(get(&mut net, on, &name), twin.get(&name).cloned(), "seed {seed}, {step}"),
+                _ => assert_eq!(get(&mut net, on, &name), model.get(&name).cloned(), "seed {seed}, {step}"),
             }
         }
         net.run(10);
         let copies: usize = net.running().map(|(_, node)| node.items().len()).sum();
         let entries = net.node(id(1)).unwrap().directory().len();
-        assert_eq!(entries, twin.len(), "an entry for each key");
+        assert_eq!(entries, model.len(), "an entry for each key");
         // A `Drop` may have been sent to a node that was just restarting.
-        assert!(copies >= twin.len() && copies <= twin.len() + 10, "{copies} copies of {} keys", twin.len());
+        assert!(copies >= model.len() && copies <= model.len() + 10, "{copies} copies of {} keys", model.len());
     }
 }
 
@@ -81,7 +85,7 @@ pub(crate) fn a_route_is_the_index_and_the_holder() {
 }
 
 /// Without the index every call fails, and the failure is definite if no change was sent.
-pub(crate) fn without_the_index_nothing_goes() {
+pub(crate) fn calls_fail_while_the_index_is_down() {
     let mut net = cluster(4, 1);
     set(&mut net, 2, "a", "1").unwrap();
     net.crash(id(1));
@@ -99,7 +103,7 @@ pub(crate) fn without_the_index_nothing_goes() {
 }
 
 /// An unconfirmed entry may exist.
-pub(crate) fn an_entry_that_is_not_confirmed_is_not_called_undone() {
+pub(crate) fn unconfirmed_entry_is_an_indefinite_failure() {
     let mut net = cluster(3, 4);
     let request = net.call(id(2), Call::Set { key: key("a"), value: Value::new("1") }, 100);
     while net.node(id(2)).unwrap().items().is_empty() {
@@ -136,7 +140,7 @@ pub(crate) fn an_earlier_number_does_not_replace_a_later_copy() {
 }
 
 /// A late `Drop` affects only the copy that it names, and only the index may send it.
-pub(crate) fn a_late_drop_does_not_take_a_new_copy() {
+pub(crate) fn late_drop_spares_a_newer_copy() {
     let mut net = cluster(3, 4);
     set(&mut net, 2, "a", "1").unwrap();
     let serial = |net: &Net<Index>| net.node(id(2)).unwrap().items().version(&key("a")).map(|held| held.stamp.counter);
@@ -151,7 +155,7 @@ pub(crate) fn a_late_drop_does_not_take_a_new_copy() {
 }
 
 /// A duplicated message that arrives long after the key has had another holder changes nothing.
-pub(crate) fn a_serial_number_is_good_for_one_entry() {
+pub(crate) fn serial_number_is_valid_for_one_entry() {
     let mut net = cluster(4, 4);
     set(&mut net, 2, "a", "1").unwrap();
     let entry = net.node(id(1)).unwrap().directory().version(&key("a")).unwrap().stamp;
@@ -197,7 +201,7 @@ pub(crate) fn a_copy_that_was_replaced_is_not_entered() {
 
 /// The `Drop` for a superseded copy may be lost; the holder then learns it by a claim. A copy without an entry stays,
 /// because the index may have lost its disk.
-pub(crate) fn a_superseded_copy_goes() {
+pub(crate) fn superseded_copy_is_deleted_after_a_claim() {
     let mut net = cluster(3, 5);
     set(&mut net, 2, "a", "1").unwrap();
     set(&mut net, 2, "b", "1").unwrap();
@@ -214,7 +218,7 @@ pub(crate) fn a_superseded_copy_goes() {
 }
 
 /// A holder that has lost its copy reports that, so the call need not wait for its deadline.
-pub(crate) fn a_copy_that_is_lost_is_said_to_be() {
+pub(crate) fn lost_copy_is_reported_before_the_deadline() {
     let mut net = cluster(3, 6);
     set(&mut net, 2, "a", "1").unwrap();
     net.durable = false;
@@ -226,25 +230,15 @@ pub(crate) fn a_copy_that_is_lost_is_said_to_be() {
     assert!(net.now() - before < 20, "{} ticks", net.now() - before);
 }
 
-macro_rules! tables {
-    ($($name:ident)*) => {
-        mod run {
-            $(#[test] fn $name() { super::$name(); })*
-        }
-        /// The tests that must also kill mutants.
-        pub(crate) const TABLES: &[(&str, fn())] = &[$((stringify!($name), $name)),*];
-    };
-}
-
-tables! {
-    it_is_a_map
+crate::overlay::script::tables! {
+    index_matches_a_map_across_restarts
     a_route_is_the_index_and_the_holder
-    without_the_index_nothing_goes
-    an_entry_that_is_not_confirmed_is_not_called_undone
+    calls_fail_while_the_index_is_down
+    unconfirmed_entry_is_an_indefinite_failure
     an_earlier_number_does_not_replace_a_later_copy
-    a_late_drop_does_not_take_a_new_copy
-    a_serial_number_is_good_for_one_entry
+    late_drop_spares_a_newer_copy
+    serial_number_is_valid_for_one_entry
     a_copy_that_was_replaced_is_not_entered
-    a_superseded_copy_goes
-    a_copy_that_is_lost_is_said_to_be
+    superseded_copy_is_deleted_after_a_claim
+    lost_copy_is_reported_before_the_deadline
 }

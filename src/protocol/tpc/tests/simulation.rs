@@ -77,7 +77,7 @@ fn simulate(seed: u64, unsaved: Option<&'static str>) -> Result<[usize; 2], Stri
 
 #[test]
 #[ignore = "slow"]
-fn money_is_moved_whole_or_not_at_all() {
+fn transfers_are_atomic_under_faults() {
     let mut sum = [0, 0];
     for seed in 0..300 {
         let counts = simulate(seed, None).unwrap_or_else(|why| panic!("seed {seed}: {why}"));
@@ -88,7 +88,7 @@ fn money_is_moved_whole_or_not_at_all() {
 
 /// The simulation detects a node that fails to save any one kind of row.
 #[test]
-fn unsaved_rows_are_found_out() {
+fn simulation_detects_unsaved_rows() {
     for unsaved in ["prepared/", "committed/", "account/", "reserved"] {
         let found = (0..300).any(|seed| {
             let run = std::panic::AssertUnwindSafe(|| simulate(seed, Some(unsaved)));

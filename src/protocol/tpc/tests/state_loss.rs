@@ -22,7 +22,7 @@ impl TpcCluster {
         let coordinator = node(8000);
         self.ask(coordinator, transfer(20, (node(8001), "A"), (node(8002), "A")), 1000);
         self.exchange(kind, cut);
-        TransactionId { coordinator, counter: self.nodes[&coordinator].last_counter }
+        TransactionId { coordinator, counter: self.nodes[&coordinator].last_sequence }
     }
 
     /// Skips the invariants, since state loss does not conserve money.
@@ -35,7 +35,7 @@ impl TpcCluster {
     }
 
     fn retry(&mut self) {
-        for _ in 0..3 * AGAIN_TICKS {
+        for _ in 0..3 * RESEND_TICKS {
             self.tick_nodes();
             self.exchange("", &[]);
         }
@@ -124,10 +124,10 @@ fn a_vote_from_before_a_wipe_does_not_count() {
 }
 
 #[test]
-fn a_new_member_may_have_lower_counters_than_its_predecessor() {
+fn new_member_may_use_lower_ids_than_its_predecessor() {
     let (mut cluster, [coordinator, payer, _]) = TpcCluster::funded();
     cluster.step(payer, |tpc, out| {
-        for counter in (5 << 40..).take(state::KEPT) {
+        for counter in (5 << 40..).take(state::MAX_ENDED) {
             tpc.save(&Record::Ended { id: TransactionId { coordinator, counter }, commits: true }, out);
         }
         tpc.meet(&Members::new([payer]).unwrap(), out);

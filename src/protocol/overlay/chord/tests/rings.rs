@@ -77,7 +77,7 @@ fn question(node: &mut Chord, out: &mut Out) -> (NodeId, u64, Position) {
 /// A joining node that is directed to a node that has just failed must retry. If it entered the ring before locating
 /// its positions, it would mistake arbitrary nodes for its neighbours, and claim all keys in between, which it does not
 /// hold. With a thousand nodes this fails up to five of 5,000 lookups.
-pub(crate) fn nobody_enters_before_it_has_its_places() {
+pub(crate) fn node_joins_only_after_locating_all_positions() {
     let (contact, dead) = (id(1), id(2));
     let (rng, mut out) = (Pcg64Mcg::seed_from_u64(1), Out::default());
     let mut node = Chord::new(id(9), vec![contact], Options::default().chord, &mut DurableState::default(), rng);
@@ -104,12 +104,12 @@ pub(crate) fn nobody_enters_before_it_has_its_places() {
 
 /// Two rings may share a node whose position in one is unknown in the other. A node that looks up its own position and
 /// is not named must report it, even if it has nearer neighbours; so every such check merges the two rings.
-pub(crate) fn a_ring_that_does_not_know_a_place_is_told_who_stands_there() {
+pub(crate) fn node_announces_a_position_that_a_ring_omits() {
     let mut net = cluster(3, 2);
     settle(&mut net);
     for knows_it in [true, false] {
         let mut out = Out::default();
-        net.step(id(1), |node, _| node.look_at_own(0, &mut out));
+        net.step(id(1), |node, _| node.check_from_outside(0, &mut out));
         let table = net.node(id(1)).unwrap().virtuals()[0].clone();
         let own = Point { at: table.at, node: id(1) };
         let [(asked, Message::Find { id: number, target, .. })] = sent(&mut out)[..] else { panic!("one is asked") };

@@ -59,11 +59,11 @@ impl Scripted for Chord {
 
 synod_testkit::scripts! { empty::<Chord>(), "dht":
     a_key_has_three_owners
-    an_owner_is_down_and_the_next_one_takes_its_place
+    next_node_replaces_a_failed_owner
     owners_that_missed_a_set_are_repaired
     removed_stays_removed
     routes_end_at_the_same_owner
     the_last_of_a_ring_keeps_its_keys
-    two_sides_of_a_cut_go_on
-    who_leaves_hands_over
+    both_sides_of_a_partition_stay_available
+    leaving_node_hands_off_its_keys
 }

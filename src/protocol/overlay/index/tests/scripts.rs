@@ -47,8 +47,8 @@ impl Scripted for Index {
 }
 
 synod_testkit::scripts! { empty::<Index>(), "index":
-    a_key_moves_to_who_sets_it
-    all_start_again
+    key_moves_to_its_last_writer
+    all_nodes_restart
     the_holder_is_down
     the_index_is_down
     two_hops

@@ -1,0 +1,244 @@
+//! The election's rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real
+//! node. Step numbers refer to the protocol in [`super`].
+
+use std::collections::BTreeSet;
+
+use super::{Announcement, Answer, Bully, Election, Heartbeat, Message, Options, Peer, Phase, Rank};
+use super::{MAX_BACKOFF_TICKS, MAX_CALLERS, MIN_SILENCE_TICKS};
+use crate::Out;
+use crate::types::{Ballot, MAX_ROUND_LEAP, NodeId};
+
+/// The failure detector's timeout must outlast the stalls of a live node.
+pub(super) fn silence_timeout(options: &Options) -> u64 {
+    if !mutant!(SilenceTooShort) { options.silence_ticks.max(MIN_SILENCE_TICKS) } else { 2 * options.heartbeat_ticks }
+}
+
+impl Bully {
+    // Validation.
+
+    /// Why no correct node can have sent this message. A node speaks only for itself, and no single message may exhaust
+    /// the rounds or make all later epochs implausible.
+    pub(super) fn implausibility(&self, from: NodeId, message: &Message) -> Option<&'static str> {
+        let (rank, announced, reported) = match message {
+            Message::Election(election) => (Some(election.rank), None, None),
+            Message::Heartbeat(beat) => (Some(beat.rank), None, beat.coordinator),
+            Message::Answer(answer) => (None, None, answer.coordinator),
+            Message::Coordinator(own) | Message::Resign(own) => (None, Some(own.epoch), None),
+            Message::Textbook(_) => return None,
+        };
+        if rank.is_some_and(|rank| rank.id != from) && !mutant!(AnyonesWord) {
+            return Some("the rank is not the sender's");
+        }
+        if announced.is_some_and(|epoch| epoch.node != from) && !mutant!(AnyonesWord) {
+            return Some("the sender does not own the epoch");
+        }
+        let bound = self.known.max(self.rank.epoch).map_or(0, |known| known.round).saturating_add(MAX_ROUND_LEAP);
+        let leaps = announced.or(reported).is_some_and(|epoch| epoch.round > bound) && !mutant!(EpochsLeap);
+        leaps.then_some("the epoch is too far above the highest known epoch")
+    }
+
+    // Steps 1 and 2: heartbeats and eligibility.
+
+    /// Every node sends periodic heartbeats, the coordinator included.
+    pub(super) fn is_heartbeat_due(&self) -> bool {
+        self.now >= self.next_beat && !(mutant!(CoordinatorFallsSilent) && self.coordinated().is_some())
+    }
+
+    /// Whether these nodes and this one are a majority of the members.
+    pub(super) fn are_majority(&self, others: impl Iterator<Item = NodeId>) -> bool {
+        let own = usize::from(self.members.contains(self.id)) + usize::from(mutant!(CountsItselfTwice));
+        let others = others.filter(|&other| self.members.contains(other)).count();
+        self.may_coordinate() && others + own >= self.members.majority()
+    }
+
+    /// Only an eligible node becomes a candidate.
+    pub(super) fn may_stand(&self) -> bool {
+        self.is_eligible() || mutant!(StandsIneligible)
+    }
+
+    /// Only an eligible node wins, or keeps its victory.
+    pub(super) fn may_win(&self) -> bool {
+        self.is_eligible() || mutant!(WinsIneligible)
+    }
+
+    /// Only an eligible node remains coordinator.
+    pub(super) fn has_lost_majority(&self) -> bool {
+        !self.is_eligible() && !mutant!(KeepsLostMajority)
+    }
+
+    // Step 3: following a coordinator.
+
+    /// An epoch below the followed one is over. So is one below the log's, which a majority has promised, however
+    /// recent its last claim is.
+    pub(super) fn is_superseded(&self, epoch: Ballot) -> bool {
+        let least = self.known.max(self.rank.epoch.filter(|_| !mutant!(FollowsBelowItsLog)));
+        Some(epoch) < least && !mutant!(OldEpochBelieved)
+    }
+
+    /// Whether the epoch's owner has resigned it, or is not a peer.
+    pub(super) fn is_resigned(&self, epoch: Ballot) -> bool {
+        let resigned = |peer: &Peer| peer.resigned == Some(epoch) && !mutant!(ResignedBelieved);
+        self.peers.get(&epoch.node).is_none_or(resigned)
+    }
+
+    /// Whether to switch to the highest live epoch. A coordinator gives way only to a higher one.
+    pub(super) fn should_follow(&self, live: Ballot) -> bool {
+        match self.phase {
+            // A forced election continues unless there is a new coordinator, and a winner's epoch may already be promised.
+            Phase::Electing { forced: true, .. } | Phase::Won { .. } => Some(live) > self.known,
+            Phase::Coordinating { epoch, .. } => live > epoch || mutant!(OldEpochBelieved),
+            Phase::Following { epoch } => live != epoch,
+            _ => true,
+        }
+    }
+
+    // Step 4: detecting the coordinator's failure.
+
+    /// No node waits for an exited peer. If it was the coordinator, only vouches from now on count, because the other
+    /// peers may not have noticed its exit yet.
+    pub(super) fn suspect(&mut self, peer: NodeId, out: &mut Out) {
+        if matches!(self.phase, Phase::Following { epoch } if epoch.node == peer) && !mutant!(OldVouchesCount) {
+            self.peers.values_mut().for_each(|peer| peer.vouches = None);
+        }
+        if !(matches!(self.phase, Phase::Electing { .. }) && mutant!(WaitsForTheDead)) {
+            self.stop_relying_on(|node| node == peer, out);
+        }
+    }
+
+    /// Whether all connected peers have responded to the poll, or a majority after the timeout. If one of them
+    /// had vouched for the coordinator, this node would be following it.
+    pub(super) fn no_peer_vouches(&self) -> bool {
+        let linked: Vec<NodeId> = self.connected_peers().collect();
+        let fresh = || linked.iter().copied().filter(|peer| self.peers[peer].fresh);
+        let late = self.polled_at.is_some_and(|polled_at| self.now - polled_at >= self.options.answer_ticks);
+        (self.are_majority(fresh()) && (late || fresh().count() == linked.len())) || mutant!(StandsUnasked)
+    }
+
+    /// A deposed coordinator gives its successor a full silence timeout, because that node is silent while it saves its
+    /// log.
+    pub(super) fn successor_grace_ticks(&self, epoch: Ballot) -> u64 {
+        let has_successor = self.coordinated().is_some() && epoch.node != self.id;
+        if has_successor && !mutant!(StandsAgainstSuccessor) { self.options.silence_ticks } else { 0 }
+    }
+
+    /// A restarted coordinator that is still followed resigns, and stays out of the resulting election. Otherwise a node
+    /// in a crash loop would be elected repeatedly.
+    pub(super) fn resign_after_restart(&mut self, beat: &Heartbeat, out: &mut Out) {
+        if let Some(epoch) = beat.coordinator.filter(|epoch| epoch.node == self.id)
+            && let Phase::Looking { not_before, .. } = &mut self.phase
+            && *not_before <= self.now
+            && !mutant!(RestartGoesUnsaid)
+        {
+            *not_before = self.now + self.options.coordinator_ticks;
+            self.broadcast(&Message::Resign(Announcement { epoch }), out);
+        }
+    }
+
+    // Step 5: responding to a candidate.
+
+    /// A node responds "ok" only if it outranks the candidate, is eligible, and is not pausing for another node to win.
+    pub(super) fn may_take_over(&self, candidate: Rank) -> bool {
+        let is_pausing = matches!(self.phase, Phase::Looking { not_before, .. } if self.now < not_before);
+        self.outranks(candidate) && (self.is_eligible() || mutant!(AnswersIneligible)) && !is_pausing
+    }
+
+    /// The more up-to-date log wins, and the ID only breaks ties.
+    fn outranks(&self, rank: Rank) -> bool {
+        let is_higher = (self.rank > rank) != mutant!(LowerRankWins);
+        if mutant!(IdBeforeKnowledge) { self.id > rank.id } else { is_higher }
+    }
+
+    /// A winner yields to no candidate: it has sent its Prepare, and another Prepare would only conflict with it.
+    pub(super) fn defends_victory(&self) -> bool {
+        matches!(self.phase, Phase::Won { .. }) && !mutant!(WinnerStandsBack)
+    }
+
+    /// The coordinator, if it outranks the candidate and this node was recently a forced candidate itself without
+    /// winning. When all nodes force elections at once, responding to each with another candidacy would cost more than
+    /// c·n² messages.
+    pub(super) fn stronger_coordinator(&self, candidate: Rank) -> Option<NodeId> {
+        let Phase::Following { epoch } = self.phase else { return None };
+        let outranks = self.rank_of(epoch.node, None).is_some_and(|rank| rank > candidate);
+        (self.now < self.next_forced && outranks && self.has_fresh_claim(epoch) && !mutant!(StandsForEach))
+            .then_some(epoch.node)
+    }
+
+    /// Whether this node recently yielded to a candidate that then failed. Such a candidate must not block elections.
+    pub(super) fn is_failed_candidate(&self, node: NodeId) -> bool {
+        self.peers.get(&node).is_some_and(|peer| peer.failed_until > self.now) && !mutant!(YieldsToFailedCandidate)
+    }
+
+    /// Pre-emption is optional: a node then challenges a connected coordinator of lower rank.
+    pub(super) fn may_preempt(&self, epoch: Ballot) -> bool {
+        // A heartbeat from before the epoch does not show the coordinator's rank in it.
+        let is_lower = |rank: Rank| rank.epoch == self.rank.epoch && rank < self.rank;
+        let is_beatable =
+            |peer: &Peer| peer.is_connected(self.now, self.options.silence_ticks) && peer.rank.is_some_and(is_lower);
+        let is_due = (self.options.preempt || mutant!(PreemptsUnasked)) && self.now >= self.next_forced;
+        is_due && self.peers.get(&epoch.node).is_some_and(is_beatable) && self.is_eligible()
+    }
+
+    // Step 6: counting the responses.
+
+    /// An Answer counts only for the election that it responds to.
+    pub(super) fn is_for_current_election(&self, answer: &Answer) -> bool {
+        answer.number == self.number || mutant!(LateAnswerCounts)
+    }
+
+    /// Every victory needs a majority.
+    pub(super) fn majority_has_yielded(&self, answered: &BTreeSet<NodeId>) -> bool {
+        self.are_majority(answered.iter().copied()) || mutant!(WinsUnanswered)
+    }
+
+    /// A victory before the timeout needs every reachable peer, because any of them may have a higher rank.
+    pub(super) fn all_have_yielded(&self, answered: &BTreeSet<NodeId>, waiting: &BTreeSet<NodeId>) -> bool {
+        let is_silent = |peer: &Peer| !peer.dead && !peer.is_alive(self.now, self.options.silence_ticks);
+        let none_pending = waiting.iter().all(|node| self.peers.get(node).is_some_and(is_silent));
+        let is_complete = none_pending && self.required_responders().all(|node| answered.contains(&node));
+        is_complete || mutant!(WinsUnanswered) || mutant!(WinsByMajority)
+    }
+
+    /// Exponential back-off: after an election has timed out, the next one waits longer.
+    pub(super) fn back_off(&mut self) {
+        if !mutant!(FixedTimeouts) && !mutant!(LatencyIgnored) {
+            self.backoff_ticks = (2 * self.backoff_ticks).clamp(1, MAX_BACKOFF_TICKS);
+            self.set_latency(self.latency_ticks);
+        }
+    }
+
+    /// If no Coordinator message follows a yield, the node returns to step 4, and distrusts that candidate for a while.
+    pub(super) fn stop_yielding(&mut self, candidate: NodeId, out: &mut Out) {
+        if let Some(peer) = self.peers.get_mut(&candidate) {
+            peer.failed_until = self.now + 2 * self.options.coordinator_ticks;
+        }
+        if !mutant!(WaitsForEver) {
+            self.start_looking(true, 0, out);
+        }
+    }
+
+    // Membership changes.
+
+    /// Whether a non-member becomes a caller: only if its log is newer, and may therefore list it as a member.
+    pub(super) fn is_new_caller(&self, from: NodeId, message: &Message) -> bool {
+        let rank = match message {
+            Message::Heartbeat(Heartbeat { rank, .. }) | Message::Election(Election { rank, .. }) => rank,
+            Message::Answer(_) | Message::Coordinator(_) | Message::Resign(_) | Message::Textbook(_) => return false,
+        };
+        let has_capacity = self.callers.len() < MAX_CALLERS && from != self.id && from != NodeId::GUEST;
+        let is_newer = rank.log_end() > self.rank.log_end() || mutant!(AnyCallerHeard);
+        has_capacity && is_newer && !mutant!(CallersUnheard)
+    }
+
+    /// Whether a caller's log is no longer newer than the local one, so that it stops being a peer.
+    pub(super) fn is_outdated(&self, from: NodeId, message: &Message) -> bool {
+        let Message::Heartbeat(beat) = message else { return false };
+        self.callers.contains(&from) && beat.rank.log_end() <= self.rank.log_end() && !mutant!(AnyCallerHeard)
+    }
+
+    /// A heartbeat needs a response if its sender gets no broadcasts from this node: the sender is a caller, or this node
+    /// is an outsider and the sender's log is at least as up to date.
+    pub(super) fn needs_response(&self, from: NodeId, rank: Rank) -> bool {
+        let is_needed = self.is_outsider() && rank.log_end() >= self.rank.log_end();
+        self.callers.contains(&from) || (is_needed && !mutant!(NewcomerIsMute))
+    }
+}
