@@ -12,7 +12,7 @@ use crate::clock::VectorClock;
 pub use crate::compat::in_eventual_board::*;
 use crate::types::NodeId;
 
-/// The most changes, and the most bytes of their texts, that are kept for clients that watch.
+/// The limits of the change journal for watchers: changes, and bytes of text.
 const MAX_JOURNAL: usize = 4096;
 const MAX_JOURNAL_BYTES: usize = 8 << 20;
 
@@ -21,7 +21,7 @@ const MAX_JOURNAL_BYTES: usize = 8 << 20;
 pub struct Change {
     /// The entry.
     pub id: Stamp,
-    /// The operation that did it.
+    /// The stamp of the operation that caused the change.
     pub by: Stamp,
     /// The kind of change.
     pub what: ChangeKind,
@@ -56,10 +56,10 @@ pub struct Board {
     bytes: usize,
     /// The sum of the hashes of all visible entries; it does not depend on the order of operations.
     sum: u64,
-    /// The latest changes; the last one has the number `memory.changes`.
+    /// The latest changes; the last one has the number `durable.changes`.
     journal: VecDeque<Change>,
     journal_bytes: usize,
-    /// The changes of the present step.
+    /// The changes of the current step.
     put: Vec<Operation>,
     gone: Vec<Stamp>,
     has_changed: bool,
@@ -80,20 +80,20 @@ impl Board {
         board
     }
 
-    /// Merges an operation. It wins unless a present operation beats it, or its entry was deleted and the tombstone
-    /// removed. Merging is commutative and idempotent. If this node's memory is not trusted, because it is being told
-    /// everything, a present operation also yields to one with the same stamp: the node has used that stamp twice.
+    /// Merges an operation. It wins unless the stored operation beats it, or its entry was deleted and the tombstone
+    /// collected. Merging is commutative and idempotent. During a full state transfer local state is distrusted, so the
+    /// stored operation also yields to a different one with the same stamp, which was used twice.
     pub(super) fn put(&mut self, operation: &Operation, is_distrusted: bool) {
         let Operation { id, stamp, text } = operation;
         match self.durable.entries.get(id) {
             Some(entry) => {
-                let standing = Operation { id: *id, stamp: entry.stamp, text: entry.text.clone() };
-                let is_used_twice = is_distrusted && operation.stamp == standing.stamp && *operation != standing;
-                if !operation.beats(&standing) && !is_used_twice {
+                let stored = Operation { id: *id, stamp: entry.stamp, text: entry.text.clone() };
+                let is_used_twice = is_distrusted && operation.stamp == stored.stamp && *operation != stored;
+                if !operation.beats(&stored) && !is_used_twice {
                     return;
                 }
             }
-            None if self.durable.versions.covers(*id) && !mutant!(CoveredComesBack) => return,
+            None if self.was_deleted(*id) => return,
             None => {}
         }
         let before = self.unlink(*id);
@@ -107,9 +107,9 @@ impl Board {
         }
         let was_seen = before.is_some_and(|entry| entry.text.is_some());
         match (was_seen, text) {
-            (false, Some(text)) => self.tell(*id, *stamp, ChangeKind::Posted(text.clone())),
-            (true, Some(text)) => self.tell(*id, *stamp, ChangeKind::Modified(text.clone())),
-            (true, None) => self.tell(*id, *stamp, ChangeKind::Deleted),
+            (false, Some(text)) => self.journal_change(*id, *stamp, ChangeKind::Posted(text.clone())),
+            (true, Some(text)) => self.journal_change(*id, *stamp, ChangeKind::Modified(text.clone())),
+            (true, None) => self.journal_change(*id, *stamp, ChangeKind::Deleted),
             (false, None) => {}
         }
         self.durable.entries.insert(*id, entry);
@@ -121,19 +121,11 @@ impl Board {
     pub(super) fn drop_entry(&mut self, id: Stamp) {
         let Some(entry) = self.unlink(id) else { return };
         if entry.text.is_some() {
-            self.tell(id, entry.stamp, ChangeKind::Deleted);
+            self.journal_change(id, entry.stamp, ChangeKind::Deleted);
         }
         self.durable.entries.remove(&id);
         self.gone.push(id);
         self.has_changed = true;
-    }
-
-    /// Removes a tombstone, and notes its delete in `forgotten`.
-    pub(super) fn forget(&mut self, tombstone: Tombstone) {
-        self.drop_entry(tombstone.id);
-        if !mutant!(ForgetsThatItForgot) {
-            self.durable.forgotten.raise_to(tombstone.stamp.server, tombstone.stamp.clock);
-        }
     }
 
     /// Notes that all operations of a server up to this clock are known.
@@ -144,8 +136,8 @@ impl Board {
         }
     }
 
-    /// Takes over another node's version vector, and the deletes that it had forgotten.
-    pub(super) fn reach(&mut self, versions: &VectorClock, forgotten: &VectorClock) {
+    /// Merges a peer's version vector and `forgotten` vector.
+    pub(super) fn merge_vectors(&mut self, versions: &VectorClock, forgotten: &VectorClock) {
         let before = (self.durable.versions.clone(), self.durable.forgotten.clone());
         self.durable.versions.join(versions);
         let mut forgotten = forgotten.clone();
@@ -155,7 +147,7 @@ impl Board {
     }
 
     /// Continues the numbering of changes from an earlier board.
-    pub(super) fn number_on(&mut self, changes: u64) {
+    pub(super) fn continue_numbering(&mut self, changes: u64) {
         self.has_changed |= self.durable.changes != changes;
         self.durable.changes = changes;
     }
@@ -182,7 +174,7 @@ impl Board {
         Some(entry)
     }
 
-    fn tell(&mut self, id: Stamp, by: Stamp, what: ChangeKind) {
+    fn journal_change(&mut self, id: Stamp, by: Stamp, what: ChangeKind) {
         self.durable.changes += 1;
         self.journal_bytes += what.bytes();
         self.journal.push_back(Change { id, by, what });
@@ -192,7 +184,7 @@ impl Board {
         }
     }
 
-    /// The state.
+    /// The durable state.
     #[must_use]
     pub const fn memory(&self) -> &DurableState {
         &self.durable
@@ -286,4 +278,21 @@ fn hash(id: Stamp, entry: &Entry) -> u64 {
     }
     hash.update(entry.text.as_deref().unwrap_or_default().as_bytes());
     hash.digest()
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Board {
+    /// An absent entry whose post is covered was deleted, and must not reappear.
+    fn was_deleted(&self, absent: Stamp) -> bool {
+        self.durable.versions.covers(absent) && !mutant!(CoveredComesBack)
+    }
+
+    /// A collected tombstone's delete is recorded in `forgotten`, so that a peer can detect that it missed it.
+    pub(super) fn collect_tombstone(&mut self, tombstone: Tombstone) {
+        self.drop_entry(tombstone.id);
+        if !mutant!(ForgetsThatItForgot) {
+            self.durable.forgotten.raise_to(tombstone.stamp.server, tombstone.stamp.clock);
+        }
+    }
 }

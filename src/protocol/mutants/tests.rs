@@ -76,9 +76,9 @@ const TABLES: &[(&str, fn())] = &[
     ("a_new_leader", deadlines::a_new_leader_gives_every_session_its_full_time),
     ("a_session_ends", sessions::session_end_removes_its_keys_and_locks_atomically),
     ("no_room", room::what_was_not_saved_and_has_not_left_did_not_happen),
-    ("a_newcomer", non_members::a_newcomer_that_does_not_know_yet_makes_a_majority),
-    ("a_stranger", non_members::a_member_hears_a_newer_one_of_which_it_does_not_know),
-    ("a_removed_node", non_members::a_removed_node_is_not_heard),
+    ("a_newcomer", non_members::new_member_completes_a_majority_before_it_has_the_change),
+    ("a_stranger", non_members::member_follows_an_unknown_node_with_a_newer_log),
+    ("a_removed_node", non_members::removed_node_with_a_stale_log_is_ignored),
     ("a_leader_that_leaves", changes::a_leader_that_removes_itself_leads_on_without_counting_itself),
     ("another_membership", changes::promises_are_counted_by_the_members_of_the_log_that_is_adopted),
     ("a_promise", changes::a_promise_names_the_members_of_its_log),
@@ -128,7 +128,7 @@ const TABLES: &[(&str, fn())] = &[
     ("handoff", lifecycle::old_acceptors_retire_only_after_their_state_is_copied),
     // The slowest come last.
     ("shared_locks_and_queues", locks::shares::all_steps),
-    ("forced_elections", elections::elections_by_hand_do_not_set_each_other_off),
+    ("forced_elections", elections::forced_elections_do_not_cascade),
 ];
 
 /// A test with its name.

@@ -95,7 +95,7 @@ use storage::{Lease, Operation};
 use synod_base::debug;
 pub use table::{MAX_LIST, VirtualNode};
 
-use super::counter::DurableCounter;
+use super::counter::DurableSequence;
 use super::items::Items;
 use super::ring::{Point, Position, points_of};
 use super::{DurableState, Failure, Namespace};
@@ -107,24 +107,23 @@ use crate::types::{NodeId, RequestId};
 
 /// The interval in which each virtual node stabilises, in ticks.
 pub const PERIOD_TICKS: u64 = 100;
-/// After how many ticks without a message a virtual node has no predecessor any more.
+/// How long a predecessor may be silent before it is dropped.
 const SILENT_TICKS: u64 = 3 * PERIOD_TICKS;
-/// After how many ticks a predecessor that missed its turn is replaced by another candidate.
+/// How long a predecessor may be silent before any other candidate replaces it.
 const LATE_TICKS: u64 = PERIOD_TICKS + PERIOD_TICKS / 2;
-/// For how many ticks a node that did not answer stays out of the tables, even if others name it.
+/// How long a suspected node stays out of the tables, even if others name it.
 const SUSPECT_TICKS: u64 = 3 * PERIOD_TICKS;
-/// How long a joining node may need to find its positions, in ticks.
+/// How long a joining node may need to find its positions.
 const JOINING_TICKS: u64 = 20;
-/// After how many ticks without an answer a node is suspected.
+/// The response timeout, after which a node is suspected.
 const ANSWER_TICKS: u64 = 100;
-/// How many rounds of stabilisation pass between two views from outside, each for another of the node's positions. If
-/// two rings have met at one position, their points learn of each other's predecessors, and so the rings merge
-/// backwards.
+/// The stabilisation rounds between two ring checks from outside, each for the node's next position. Once two rings
+/// have met at one position, their points learn of each other's predecessors, and so the rings merge backwards.
 const OUTSIDE_ROUNDS: u64 = 4;
-/// How many rounds pass between two comparisons of copies; a change of owners causes one at once.
+/// The rounds between two replica comparisons; a change of owners triggers one at once.
 const COMPARE_ROUNDS: u64 = 4;
 
-/// The options; all nodes must have the same.
+/// The ring's parameters, which must be equal on all nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Options {
     /// How many points each node has on the ring.
@@ -144,40 +143,31 @@ impl Default for Options {
 /// The node's relation to the ring.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Phase {
-    /// It is joining, and has found some of its positions.
+    /// The node is looking up its positions.
     Joining {
-        /// The tick before which it asks no other node.
+        /// The earliest tick for its next lookup.
         pause: u64,
         /// A node with a lower id is joining too, and goes first.
         defers: bool,
     },
-    /// It is part of the ring.
+    /// The node is part of the ring.
     Joined,
-    /// It is handing over its keys.
+    /// The node is handing off its keys.
     Leaving {
-        /// The requests that wait for this.
+        /// The requests that wait for the leave.
         waiting: Vec<RequestId>,
-        /// Up to when.
+        /// Their deadline, as a tick.
         deadline: u64,
     },
-    /// It is not part of the ring, and asks nodes that are.
+    /// The node is outside the ring, and routes requests through nodes in it.
     Left,
-}
-
-/// The phase of a starting node: it joins, or stays outside and continues to hand over its remaining keys.
-fn begin_with(durable: &DurableState) -> Phase {
-    match (durable.left, durable.dht.is_empty() || mutant!(DhtLeavesWithKeys)) {
-        (false, _) => Phase::Joining { pause: 0, defers: false },
-        (true, true) => Phase::Left,
-        (true, false) => Phase::Leaving { waiting: Vec::new(), deadline: 0 },
-    }
 }
 
 /// The hash table on one node.
 #[derive(Debug, Clone)]
 pub struct Chord {
     me: NodeId,
-    /// Members to ask from outside the ring.
+    /// The members through which lookups from outside the ring start.
     contacts: Vec<NodeId>,
     options: Options,
     phase: Phase,
@@ -185,41 +175,40 @@ pub struct Chord {
     virtuals: Vec<VirtualNode>,
     items: Items,
     /// Provides the stamps of new versions.
-    numbers: DurableCounter,
-    /// Whether this node may have forgotten keys.
+    numbers: DurableSequence,
+    /// Whether this node may have lost keys.
     recovering: bool,
-    /// Nodes that did not answer, and until when they stay out of the tables.
+    /// The suspected nodes, and until when they stay out of the tables.
     suspects: BTreeMap<NodeId, u64>,
     lookups: BTreeMap<u64, Box<Lookup>>,
     operations: BTreeMap<u64, Operation>,
-    /// The arcs for which this node holds copies by their owners' word, by the end of the arc.
+    /// The arcs that this node replicates for other owners, by the end of the arc.
     leases: BTreeMap<Position, Lease>,
-    /// Messages to itself, between virtual nodes of its own.
+    /// Queued messages between this node's own virtual nodes.
     own: VecDeque<Message>,
     rng: Pcg64Mcg,
     now: u64,
     /// Nothing is due before this tick, unless a message arrives.
     due: u64,
-    /// Since when it has been part of the ring.
+    /// The tick at which the node joined the ring.
     joined_at: u64,
     next_turn: u64,
     turns: u64,
     next_id: u64,
-    /// The requests that wait until it has joined, with their deadlines.
-    arrivals: Vec<(RequestId, u64)>,
-    /// How many more comparisons may continue at once in this round.
+    /// The requests that wait for the join, with their deadlines.
+    pending_joins: Vec<(RequestId, u64)>,
+    /// The remaining budget of immediate follow-up comparisons in this round.
     follow_ups: usize,
-    /// How many keys it has handed over since it began to leave.
+    /// The number of keys handed off since the leave began.
     handed_over: usize,
 }
 
 impl Chord {
-    /// The node's source of numbers.
-    pub(super) const fn numbers_mut(&mut self) -> &mut DurableCounter {
+    pub(super) const fn numbers_mut(&mut self) -> &mut DurableSequence {
         &mut self.numbers
     }
 
-    /// Creates the state, and takes the stored keys out of `memory`. The node knows these other members, and joins the
+    /// Creates the state, and moves the stored keys out of `durable`. The node knows these other members, and joins the
     /// ring unless it has left it.
     #[must_use]
     pub fn new(
@@ -230,17 +219,17 @@ impl Chord {
         mut rng: Pcg64Mcg,
     ) -> Self {
         let virtuals = points_of(me, options.virtual_nodes.max(1)).into_iter().map(|point| VirtualNode::new(point.at));
-        // Random, so that answers to an earlier life do not count for this one.
+        // Random, so that responses to an earlier incarnation do not count.
         let next_id = u64::from(rng.random::<u32>()) << 24;
         let next_turn = rng.random_range(1..=PERIOD_TICKS / 4);
         Self {
             me,
             contacts,
             options,
-            phase: begin_with(durable),
+            phase: initial_phase(durable),
             virtuals: virtuals.collect(),
             items: std::mem::take(&mut durable.dht),
-            numbers: DurableCounter::new(Namespace::Dht, durable.reserved(Namespace::Dht)),
+            numbers: DurableSequence::new(Namespace::Dht, durable.reserved(Namespace::Dht)),
             recovering: false,
             suspects: BTreeMap::new(),
             lookups: BTreeMap::new(),
@@ -254,7 +243,7 @@ impl Chord {
             next_turn,
             turns: 0,
             next_id,
-            arrivals: Vec::new(),
+            pending_joins: Vec::new(),
             follow_ups: 0,
             handed_over: 0,
         }
@@ -272,7 +261,7 @@ impl Chord {
         }
     }
 
-    /// Sets whether this node may have forgotten keys; it then does not report that a key does not exist.
+    /// Sets whether this node may have lost keys; it then does not report that a key does not exist.
     pub(super) const fn set_recovering(&mut self, recovering: bool) {
         self.recovering = recovering;
     }
@@ -292,10 +281,7 @@ impl Chord {
             Message::Neighbours { to, of, predecessor, successors } => {
                 self.on_neighbours(from, to, of, predecessor, successors, out);
             }
-            Message::Leaving {} => {
-                self.quarantine(from, SUSPECT_TICKS);
-                self.drop_node(from, out);
-            }
+            Message::Leaving {} => self.exclude(from, SUSPECT_TICKS, out),
             Message::Fetch { id, key } => self.on_fetch(from, id, &key, out),
             Message::Held { id, version, room, unsure } => self.on_held(from, id, version, (room, !unsure), out),
             Message::Copies { id, items } => self.on_copies(from, id, items, out),
@@ -304,14 +290,14 @@ impl Chord {
             Message::Holding { from: behind, to, have } => self.on_holding(from, behind, to, &have, out),
             Message::Want { positions } => self.on_want(from, &positions, out),
         }
-        self.answer_itself(out);
+        self.deliver_local(out);
     }
 
-    /// One tick (10 ms) has passed.
+    /// Advances time by one tick (10 ms).
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
         if self.now < self.due {
-            debug_assert!(self.now < self.earliest(), "something was due at {}", self.now);
+            debug_assert!(self.now < self.next_due(), "something was due at {}", self.now);
             return;
         }
         for index in 0..self.virtuals.len() {
@@ -324,12 +310,12 @@ impl Chord {
         if self.now >= self.next_turn {
             self.turn(out);
         }
-        self.answer_itself(out);
-        self.due = self.earliest();
+        self.deliver_local(out);
+        self.due = self.next_due();
     }
 
     /// The earliest tick at which anything is due.
-    fn earliest(&self) -> u64 {
+    fn next_due(&self) -> u64 {
         if !self.operations.is_empty() {
             return self.now;
         }
@@ -338,7 +324,7 @@ impl Chord {
         neighbours.chain(lookups).fold(self.next_turn, u64::min)
     }
 
-    /// Notes that something is due at this tick.
+    /// Schedules a wake-up for this tick.
     fn due_at(&mut self, tick: u64) {
         self.due = self.due.min(tick);
     }
@@ -346,7 +332,7 @@ impl Chord {
     /// The transport reports that a peer's process has ended.
     pub fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         self.suspect(peer, out);
-        self.answer_itself(out);
+        self.deliver_local(out);
     }
 
     /// Runs the turn of one virtual node.
@@ -362,11 +348,8 @@ impl Chord {
         }
         match &mut self.phase {
             Phase::Joining { pause, .. } => {
-                let now = self.now;
-                for (request, _) in self.arrivals.extract_if(.., |(_, deadline)| *deadline <= now) {
-                    let why = "the join is still in progress (see dht.ring)";
-                    done(request, Err(Failure::Unknown(why)), out);
-                }
+                let overdue = self.pending_joins.extract_if(.., |(_, deadline)| *deadline <= self.now);
+                fail_all(overdue.map(|(request, _)| request), "the join is still in progress (see dht.ring)", out);
                 if *pause <= self.now && !self.lookups.values().any(|lookup| lookup.purpose == Purpose::Join) {
                     self.join_next_position(out);
                 }
@@ -385,7 +368,7 @@ impl Chord {
                 }
                 if index == 0 && round % OUTSIDE_ROUNDS == 1 {
                     let index = usize::try_from(round / OUTSIDE_ROUNDS % count).unwrap_or(0);
-                    self.look_at_own(index, out);
+                    self.check_from_outside(index, out);
                 }
                 if index == 0 && self.now > self.joined_at + storage::LEASE_TICKS {
                     self.hand_over(out);
@@ -393,10 +376,7 @@ impl Chord {
             }
             Phase::Leaving { waiting, deadline } => {
                 if *deadline <= self.now {
-                    for request in std::mem::take(waiting) {
-                        let why = "the key handoff is still in progress (see dht.ring)";
-                        done(request, Err(Failure::Unknown(why)), out);
-                    }
+                    fail_all(waiting.drain(..), "the key handoff is still in progress (see dht.ring)", out);
                 }
                 self.hand_over(out);
             }
@@ -404,8 +384,8 @@ impl Chord {
         }
     }
 
-    /// Messages between virtual nodes of one node need no network.
-    fn answer_itself(&mut self, out: &mut Out) {
+    /// Delivers the messages between this node's virtual nodes, which need no network.
+    fn deliver_local(&mut self, out: &mut Out) {
         while let Some(message) = self.own.pop_front() {
             match message {
                 Message::Stabilise { of, by } => self.on_stabilise(self.me, of, by, out),
@@ -420,7 +400,7 @@ impl Chord {
         }
     }
 
-    fn say_outside(&self, to: NodeId, id: Option<u64>, out: &mut Out) {
+    fn send_outside(&self, to: NodeId, id: Option<u64>, out: &mut Out) {
         let joining = matches!(self.phase, Phase::Joining { .. });
         out.send(to, Message::Outside { id, joining });
     }
@@ -429,53 +409,43 @@ impl Chord {
         if let (Phase::Joining { defers, .. }, true) = (&mut self.phase, joining && from < self.me) {
             *defers = true;
         }
-        self.quarantine(from, if joining { JOINING_TICKS } else { SUSPECT_TICKS });
-        self.drop_node(from, out);
+        self.exclude(from, if joining { JOINING_TICKS } else { SUSPECT_TICKS }, out);
         if let Some(id) = id {
-            self.lookup_goes_on(from, id, out);
-            self.operation_misses(from, Some(id));
+            self.skip_node(from, id, out);
+            self.retry_operations(from, Some(id));
         }
     }
 
     // Joining and leaving the ring.
 
-    /// Makes the node join the ring. The request is answered when it has; it continues even after the deadline.
+    /// Joins the ring, and then responds to the request. The join continues even after the deadline.
     pub fn join(&mut self, request: RequestId, deadline_ticks: u64, out: &mut Out) {
-        match &self.phase {
-            Phase::Joined => self.gone(request, out),
-            Phase::Joining { .. } => {}
-            Phase::Leaving { .. } | Phase::Left => {
-                if let Phase::Leaving { waiting, .. } = &mut self.phase {
-                    let why = "dht.join interrupted the key handoff";
-                    std::mem::take(waiting)
-                        .into_iter()
-                        .for_each(|request| done(request, Err(Failure::Unknown(why)), out));
-                }
-                out.save(Record::Membership { joined: true }.into());
-                self.join_positions();
-            }
+        match &mut self.phase {
+            Phase::Joined => return self.respond_membership(request, out),
+            Phase::Leaving { waiting, .. } => fail_all(waiting.drain(..), "dht.join interrupted the key handoff", out),
+            Phase::Joining { .. } | Phase::Left => {}
         }
-        if self.phase != Phase::Joined {
-            self.arrivals.push((request, self.now.saturating_add(deadline_ticks)));
+        if !matches!(self.phase, Phase::Joining { .. }) {
+            out.save(Record::Membership { joined: true }.into());
+            self.join_positions();
         }
+        self.pending_joins.push((request, self.now.saturating_add(deadline_ticks)));
     }
 
     fn join_positions(&mut self) {
         self.phase = Phase::Joining { pause: 0, defers: false };
         self.next_turn = self.now + 1;
         self.due_at(self.next_turn);
-        for table in &mut self.virtuals {
-            *table = VirtualNode::new(table.at);
-        }
+        self.virtuals.iter_mut().for_each(|table| *table = VirtualNode::new(table.at));
     }
 
-    /// The node has found all its positions, and enters the ring.
+    /// Enters the ring, once all positions are located.
     fn enter(&mut self, out: &mut Out) {
         debug!("{} joined the ring", self.me);
         self.phase = Phase::Joined;
         self.handed_over = 0;
-        for (request, _) in std::mem::take(&mut self.arrivals) {
-            self.gone(request, out);
+        for (request, _) in std::mem::take(&mut self.pending_joins) {
+            self.respond_membership(request, out);
         }
         self.joined_at = self.now;
         self.leases.clear();
@@ -485,10 +455,10 @@ impl Chord {
         }
     }
 
-    /// The node hands over its keys and then leaves the ring. The request is answered when that is done.
+    /// Hands off the keys, leaves the ring, and then responds to the request.
     pub fn leave(&mut self, request: RequestId, deadline_ticks: u64, out: &mut Out) {
         match &mut self.phase {
-            Phase::Left => return self.gone(request, out),
+            Phase::Left => return self.respond_membership(request, out),
             Phase::Leaving { waiting, .. } => return waiting.push(request),
             Phase::Joining { .. } | Phase::Joined => {}
         }
@@ -496,61 +466,52 @@ impl Chord {
             let why = "it is the only node in its ring, so no other node can take over its keys";
             return done(request, Err(Failure::Refused(why)), out);
         }
-        for (request, _) in std::mem::take(&mut self.arrivals) {
-            let why = "dht.leave interrupted the join";
-            done(request, Err(Failure::Unknown(why)), out);
-        }
+        fail_all(self.pending_joins.drain(..).map(|(request, _)| request), "dht.leave interrupted the join", out);
         out.save(Record::Membership { joined: false }.into());
-        let known = self.known();
         self.handed_over = 0;
         self.lookups.retain(|_, lookup| matches!(lookup.purpose, Purpose::Operation(_)));
         let deadline = self.now.saturating_add(deadline_ticks);
         self.phase = Phase::Leaving { waiting: vec![request], deadline };
-        if !mutant!(DhtLeavesUnsaid) {
-            known.iter().for_each(|&node| out.send(node, Message::Leaving {}));
-        }
+        self.announce_leave(out);
         debug!("{} is leaving the ring, with {} keys to hand off", self.me, self.items.len());
         self.hand_over(out);
     }
 
-    /// Answers a request to join or to leave.
-    fn gone(&self, request: RequestId, out: &mut Out) {
+    /// Responds to a join or leave request.
+    fn respond_membership(&self, request: RequestId, out: &mut Out) {
         let hops = vec![self.me];
         let answer = Answer { value: None, hops, copies: self.handed_over, messages: 0 };
         done(request, Ok(answer), out);
     }
 
-    fn has_left(&mut self, out: &mut Out) {
+    fn complete_leave(&mut self, out: &mut Out) {
         let phase = std::mem::replace(&mut self.phase, Phase::Left);
-        for table in &mut self.virtuals {
-            *table = VirtualNode::new(table.at);
-        }
+        self.virtuals.iter_mut().for_each(|table| *table = VirtualNode::new(table.at));
         if let Phase::Leaving { waiting, .. } = phase {
-            waiting.into_iter().for_each(|request| self.gone(request, out));
+            waiting.into_iter().for_each(|request| self.respond_membership(request, out));
         }
     }
 
     // Stabilisation: it keeps successors and predecessors correct, and removes failed nodes.
 
-    /// Asks the successor of a virtual node for its predecessor, and tells it who asks.
+    /// Requests the successor's neighbours, and notifies it of this virtual node.
     fn stabilise(&mut self, index: usize, out: &mut Out) {
         let by = Point { at: self.virtuals[index].at, node: self.me };
         if self.virtuals[index].successors.is_empty() {
             self.refill(index);
         }
         let Some(&successor) = self.virtuals[index].successors.first() else { return };
-        // A previous successor that was asked need not answer any more.
+        // A request to this successor is pending. One to a previous successor is superseded.
         if self.virtuals[index].asked.is_some_and(|(point, _)| point == successor) {
             return;
         }
         let until = self.now + ANSWER_TICKS;
         self.virtuals[index].asked = Some((successor, until));
         self.due_at(until);
-        let message = Message::Stabilise { of: successor.at, by };
-        if successor.node == self.me { self.own.push_back(message) } else { out.send(successor.node, message) }
+        self.pass(successor.node, Message::Stabilise { of: successor.at, by }, out);
     }
 
-    /// All successors are gone, so the next known point takes their place.
+    /// Rebuilds a successor list from all known points.
     fn refill(&mut self, index: usize) {
         let own = self.virtuals.iter().map(|table| Point { at: table.at, node: self.me });
         let known = self.virtuals.iter().flat_map(|table| {
@@ -563,7 +524,7 @@ impl Chord {
 
     fn on_stabilise(&mut self, from: NodeId, of: Position, by: Point, out: &mut Out) {
         if self.phase != Phase::Joined {
-            return self.say_outside(from, None, out);
+            return self.send_outside(from, None, out);
         }
         let Some(index) = self.virtuals.iter().position(|table| table.at == of) else {
             return out.ignore(from, "this node has no virtual node at that position");
@@ -572,14 +533,12 @@ impl Chord {
             return out.ignore(from, "invalid sender position");
         }
         let before = self.virtuals[index].predecessor;
-        let is_closer = |point: Point| by.at.is_within(point.at, of) && !mutant!(DhtKeepsPredecessor);
-        let takes =
-            before.is_none_or(|(point, heard)| by == point || is_closer(point) || heard + LATE_TICKS <= self.now);
+        let takes = before.is_none_or(|current| self.accepts_predecessor(by, current, of));
         if takes {
             self.virtuals[index].predecessor = Some((by, self.now));
         }
         if takes && before.is_none_or(|(point, _)| point != by) {
-            // The previous predecessor has a new successor, and is told at once instead of at its next turn.
+            // Notifies the previous predecessor of its new successor at once, instead of at its next turn.
             if let Some((point, _)) = before.filter(|(point, _)| point.node != by.node) {
                 let news = self.neighbours(index, point.at);
                 self.pass(point.node, news, out);
@@ -616,10 +575,8 @@ impl Chord {
         let (me, others) = (self.me, self.options.successors);
         let table = &mut self.virtuals[index];
         table.asked = table.asked.filter(|(point, _)| *point != of);
-        let table = &self.virtuals[index];
-        let current = table.successors.first().copied();
-        if current != Some(of) {
-            // The answer is not from the present successor.
+        if table.successors.first() != Some(&of) {
+            // The response is not from the current successor.
             return;
         }
         let between = predecessor.filter(|point| {
@@ -627,10 +584,8 @@ impl Chord {
             0 < way && way < table.at.way_to(of.at)
         });
         let replicas = table.replicas(me, self.options.replicas);
-        let suspects = &self.suspects;
         let list = between.into_iter().chain([of]).chain(successors).take(MAX_LIST + 2);
-        let table = &mut self.virtuals[index];
-        if !table.follow(me, list.filter(|point| !suspects.contains_key(&point.node)), others) {
+        if !table.follow(me, list.filter(|point| !self.suspects.contains_key(&point.node)), others) {
             return;
         }
         let has_changed = table.successors.first() != Some(&of);
@@ -642,16 +597,17 @@ impl Chord {
         }
     }
 
-    /// A node is not part of the ring: it is removed from the tables, and returns when it sends a message as part of
-    /// the ring.
-    fn drop_node(&mut self, node: NodeId, out: &mut Out) {
+    /// Removes a node from the tables for this many ticks, even if others still name it. It returns sooner if it sends a
+    /// message as part of the ring.
+    fn exclude(&mut self, node: NodeId, ticks: u64, out: &mut Out) {
         if node == self.me {
             return;
         }
+        self.suspects.insert(node, self.now + ticks);
         let (me, copies) = (self.me, self.options.replicas);
         let seen = |table: &VirtualNode| (table.successors.first().copied(), table.replicas(me, copies));
         let before: Vec<_> = self.virtuals.iter().map(seen).collect();
-        self.virtuals.iter_mut().for_each(|table| table.forget(node));
+        self.virtuals.iter_mut().for_each(|table| table.remove_node(node));
         if self.phase != Phase::Joined {
             return;
         }
@@ -665,22 +621,14 @@ impl Chord {
         }
     }
 
-    /// Keeps a node out of the tables for this many ticks, even if others still name it.
-    fn quarantine(&mut self, node: NodeId, ticks: u64) {
-        if node != self.me {
-            self.suspects.insert(node, self.now + ticks);
-        }
-    }
-
-    /// A node does not answer.
+    /// Treats an unresponsive node as failed.
     fn suspect(&mut self, node: NodeId, out: &mut Out) {
-        self.quarantine(node, SUSPECT_TICKS);
         debug!("{} suspects {node}", self.me);
-        self.drop_node(node, out);
+        self.exclude(node, SUSPECT_TICKS, out);
         let waiting: Vec<u64> =
             self.lookups.iter().filter(|(_, lookup)| lookup.waits_for(node)).map(|(&id, _)| id).collect();
-        waiting.into_iter().for_each(|id| self.lookup_goes_on(node, id, out));
-        self.operation_misses(node, None);
+        waiting.into_iter().for_each(|id| self.skip_node(node, id, out));
+        self.retry_operations(node, None);
     }
 
     // Helpers and observers.
@@ -748,6 +696,37 @@ impl Chord {
         }
         for lookup in self.lookups.values() {
             lookup.check_invariants();
+        }
+    }
+}
+
+/// Ends join or leave requests with an unknown outcome.
+fn fail_all(requests: impl Iterator<Item = RequestId>, why: &'static str, out: &mut Out) {
+    requests.for_each(|request| done(request, Err(Failure::Unknown(why)), out));
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A starting node joins unless it has left. Then it first finishes handing off its remaining keys.
+fn initial_phase(durable: &DurableState) -> Phase {
+    match (durable.left, durable.dht.is_empty() || mutant!(DhtLeavesWithKeys)) {
+        (false, _) => Phase::Joining { pause: 0, defers: false },
+        (true, true) => Phase::Left,
+        (true, false) => Phase::Leaving { waiting: Vec::new(), deadline: 0 },
+    }
+}
+
+impl Chord {
+    /// `notify` (§4.4): a virtual node adopts a closer predecessor, or any if the current one is overdue.
+    fn accepts_predecessor(&self, candidate: Point, (current, seen_at): (Point, u64), own: Position) -> bool {
+        let is_closer = candidate.at.is_within(current.at, own) && !mutant!(DhtKeepsPredecessor);
+        candidate == current || is_closer || seen_at + LATE_TICKS <= self.now
+    }
+
+    /// A leaving node notifies all nodes in its tables, so that they need not wait for a timeout.
+    fn announce_leave(&self, out: &mut Out) {
+        if !mutant!(DhtLeavesUnsaid) {
+            self.known().into_iter().for_each(|node| out.send(node, Message::Leaving {}));
         }
     }
 }

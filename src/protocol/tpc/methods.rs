@@ -52,7 +52,7 @@ method! {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct TransferOptions {
-    /// How long to try.
+    /// The request's deadline, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
 }
@@ -132,8 +132,8 @@ impl Method for Resolve {
     }
 }
 
-/// Methods that only look at what a node knows.
-macro_rules! looks {
+/// Implements read-only methods on local state.
+macro_rules! read_only_methods {
     ($($Method:ident -> $Answer:ty: $look:expr;)+) => {$(
         impl Method for $Method {
             type Node = NodeInfo;
@@ -146,7 +146,7 @@ macro_rules! looks {
     )+};
 }
 
-looks! {
+read_only_methods! {
     Balance -> i64: |of, tpc| {
         let balance = tpc.memory().accounts.get(of.account.as_str()).copied();
         balance.ok_or_else(|| {

@@ -3,30 +3,30 @@
 use rand::seq::SliceRandom;
 use synod_base::debug;
 
-use super::table::MAX_LIST;
+use super::table::{MAX_LIST, VirtualNode};
 use super::{ANSWER_TICKS, Chord, Message, Phase};
 use crate::Out;
 use crate::overlay::MAX_HOPS;
 use crate::overlay::ring::{Point, Position};
 use crate::types::NodeId;
 
-/// How many next points an answer names, so that a dead one among them costs no extra step.
+/// The number of closer points per response, so that a failed one costs no extra step.
 const NEARER: usize = 3;
-/// How many nodes outside its tables a node tries to reach the ring.
-const ENTRANCES: usize = 8;
-/// The most silent nodes named in one question.
+/// How many entry nodes a lookup from outside the ring tries, if the node has fewer contacts than this.
+const ENTRY_NODES: usize = 8;
+/// The maximum number of suspected nodes listed in a `Find`.
 const MAX_SILENT: usize = 64;
-/// After how many ticks a joining node that must wait asks again.
+/// The delay before a joining node retries its lookup.
 const PAUSE_TICKS: u64 = 20;
 
 /// The purpose of a lookup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// A client's call, or a key to hand over.
+    /// A client's call, or a key handoff.
     Operation(u64),
     /// Finds a finger.
     Finger { index: usize, exponent: u32 },
-    /// Checks a finger by asking only the node that it points to.
+    /// Checks a finger by querying only the node that it points to.
     Confirm { index: usize, exponent: u32 },
     /// Finds the positions of a joining node.
     Join,
@@ -39,26 +39,23 @@ pub(super) enum Purpose {
 pub(super) struct Lookup {
     pub(super) purpose: Purpose,
     target: Position,
-    /// The node being asked, and the deadline for its answer.
+    /// The queried node, and the deadline for its response.
     asked: Option<(Point, u64)>,
-    /// The nodes that have answered, this node first.
+    /// The nodes that have responded, this node first.
     route: Vec<NodeId>,
-    /// The nodes to ask next, the closest to the target last.
+    /// The nodes to query next, the closest to the target last.
     candidates: Vec<Point>,
-    /// The nodes to ask until one in the ring has answered.
-    entrances: Vec<NodeId>,
+    /// The entry nodes to try until one in the ring has responded.
+    entry_nodes: Vec<NodeId>,
     tried: Vec<NodeId>,
-    /// The distance to the target from the last node that answered.
+    /// The distance to the target from the last node that responded.
     way: Option<u64>,
 }
 
 impl Lookup {
-    /// The deadline for the next answer.
-    pub(super) const fn until(&self) -> Option<u64> {
-        match self.asked {
-            Some((_, until)) => Some(until),
-            None => None,
-        }
+    /// The deadline for the next response.
+    pub(super) fn until(&self) -> Option<u64> {
+        self.asked.map(|(_, until)| until)
     }
 
     pub(super) fn waits_for(&self, node: NodeId) -> bool {
@@ -95,7 +92,7 @@ struct Nearest {
 }
 
 impl Nearest {
-    /// Takes the closest of these points, which come in descending order of the ring.
+    /// Keeps the closest of these points, which are in descending ring order.
     fn offer(&mut self, me: NodeId, points: impl Iterator<Item = Point>) {
         for point in points {
             let left = point.at.way_to(self.target);
@@ -129,7 +126,7 @@ impl Chord {
             return self.look_up_from_outside(target, purpose, out);
         }
         let route = vec![self.me];
-        match self.knowledge(target, &[]) {
+        match self.resolve_locally(target, &[]) {
             Known::Owners(owners) => self.found(purpose, owners, route, out),
             Known::Nearer(points) => {
                 let mut lookup = self.lookup(target, purpose);
@@ -140,55 +137,44 @@ impl Chord {
         }
     }
 
-    /// Updates a finger. The node that it points to can tell in one step whether no other node has come in between.
-    /// Only if one has, or if it does not answer, a full lookup follows.
+    /// Refreshes a finger. Its node can confirm in one step that no node has joined in between. A full lookup follows
+    /// only if one has, or if there is no response.
     pub(super) fn fix_finger(&mut self, index: usize, exponent: u32, out: &mut Out) {
         let table = &self.virtuals[index];
         let target = table.start(exponent);
         let Some(point) = table.finger(exponent).filter(|point| point.node != self.me) else {
             return self.look_up(target, Purpose::Finger { index, exponent }, out);
         };
-        if mutant!(DhtFingersStay) {
-            return;
-        }
-        let mut lookup = self.lookup(target, Purpose::Confirm { index, exponent });
-        lookup.candidates.push(point);
-        self.begin_lookup(lookup, out);
+        self.confirm_finger(point, target, Purpose::Confirm { index, exponent }, out);
     }
 
     fn begin_lookup(&mut self, lookup: Lookup, out: &mut Out) {
         let id = self.new_id();
         self.lookups.insert(id, Box::new(lookup));
-        self.ask_next(id, out);
+        self.query_next(id, out);
     }
 
     /// Looks up the owners of a position, starting from another node.
     pub(super) fn look_up_from_outside(&mut self, target: Position, purpose: Purpose, out: &mut Out) {
         let mut lookup = self.lookup(target, purpose);
-        let mut entrances = self.contacts.clone();
+        let mut entry_nodes = self.contacts.clone();
         if self.phase != Phase::Joined {
-            entrances.extend(self.known().into_iter().filter(|node| !self.contacts.contains(node)));
+            entry_nodes.extend(self.known().into_iter().filter(|node| !self.contacts.contains(node)));
         }
-        entrances.retain(|node| !self.suspects.contains_key(node));
-        if entrances.is_empty() {
-            entrances.clone_from(&self.contacts);
+        entry_nodes.retain(|node| !self.suspects.contains_key(node));
+        if entry_nodes.is_empty() {
+            entry_nodes.clone_from(&self.contacts);
         }
-        entrances.shuffle(&mut self.rng);
+        entry_nodes.shuffle(&mut self.rng);
         let outside = matches!(purpose, Purpose::Outside { .. });
-        entrances.truncate(if outside { 1 } else { ENTRANCES.max(self.contacts.len().min(MAX_HOPS)) });
-        lookup.entrances = entrances;
+        entry_nodes.truncate(if outside { 1 } else { ENTRY_NODES.max(self.contacts.len().min(MAX_HOPS)) });
+        lookup.entry_nodes = entry_nodes;
         self.begin_lookup(lookup, out);
-    }
-
-    /// Looks up the unknown successor of a virtual node.
-    pub(super) fn look_up_successor(&mut self, index: usize, out: &mut Out) {
-        let target = self.virtuals[index].at.plus(1);
-        self.look_up_from_outside(target, Purpose::Join, out);
     }
 
     /// Looks up a virtual node's own position from outside. The node's own ring names it as the owner, followed by its
     /// successors.
-    pub(super) fn look_at_own(&mut self, index: usize, out: &mut Out) {
+    pub(super) fn check_from_outside(&mut self, index: usize, out: &mut Out) {
         let target = self.virtuals[index].at;
         self.look_up_from_outside(target, Purpose::Outside { index }, out);
     }
@@ -200,17 +186,17 @@ impl Chord {
             asked: None,
             route: vec![self.me],
             candidates: Vec::new(),
-            entrances: Vec::new(),
+            entry_nodes: Vec::new(),
             tried: vec![self.me],
             way: None,
         }
     }
 
-    /// The owners, if this node knows them; or the known points closest before them. `silent` are nodes that did not
-    /// answer the asking node; this node may not know that yet.
-    fn knowledge(&self, target: Position, silent: &[NodeId]) -> Known {
+    /// The owners, if this node knows them, or else the closest preceding points. `silent` lists the nodes that did not
+    /// respond to the initiator; this node may not have detected their failure yet.
+    fn resolve_locally(&self, target: Position, silent: &[NodeId]) -> Known {
         let count = self.options.successors;
-        // The last of its virtual nodes before the target, and the first one at or behind it.
+        // The last local virtual node before the target, and the first one at or after it.
         let last = self.virtuals.iter().min_by_key(|table| table.at.plus(1).way_to(target));
         let next = self.virtuals.iter().min_by_key(|table| target.way_to(table.at));
         if let Some(table) = next
@@ -220,19 +206,16 @@ impl Chord {
             return Known::Owners(table.own(self.me, count));
         }
         let Some(table) = last else { return Known::Nearer(Vec::new()) };
-        // If all successors are silent for the asking node, that node is cut off, and not this one.
-        let is_cut_off = table.successors.iter().all(|point| silent.contains(&point.node));
-        let silent = if is_cut_off || mutant!(DhtRoutesToTheDead) { &[] } else { silent };
+        let silent = nodes_to_avoid(table, silent);
         let answers = |point: &Point| !silent.contains(&point.node);
         let successor = table.successors.iter().copied().find(answers);
         if successor.is_none_or(|successor| target.is_within(table.at, successor.at)) {
             return Known::Owners(table.owners(self.me, count, silent));
         }
-        // Closer to the target than any point of its own, so that no node is asked twice.
+        // Closer to the target than any local point, so that no node is queried twice.
         let mut nearest = Nearest { target, way: table.at.way_to(target), points: Vec::with_capacity(NEARER + 1) };
         for table in &self.virtuals {
-            let fingers = if mutant!(DhtForgetsFingers) { &[] } else { table.fingers.as_slice() };
-            nearest.offer(self.me, fingers.iter().rev().map(|(_, point)| *point).filter(answers));
+            nearest.offer(self.me, fingers_farthest_first(table).filter(answers));
             nearest.offer(self.me, table.successors.iter().rev().copied().filter(answers));
         }
         Known::Nearer(nearest.points.into_iter().map(|(_, point)| point).collect())
@@ -248,12 +231,12 @@ impl Chord {
         out: &mut Out,
     ) {
         if self.phase != Phase::Joined {
-            return self.say_outside(from, Some(id), out);
+            return self.send_outside(from, Some(id), out);
         }
         if silent.len() > MAX_SILENT {
             return out.ignore(from, "too many unresponsive nodes listed");
         }
-        match self.knowledge(target, silent) {
+        match self.resolve_locally(target, silent) {
             Known::Owners(owners) => out.send(from, Message::Found { id, owners, upkeep }),
             Known::Nearer(nearer) => out.send(from, Message::Next { id, nearer, upkeep }),
         }
@@ -264,7 +247,7 @@ impl Chord {
             return debug!("{} ignores a late lookup response from {from}", self.me);
         };
         if matches!(lookup.purpose, Purpose::Confirm { .. }) {
-            // Another node has come in between.
+            // Another node has joined in between.
             return self.give_up(id, out);
         }
         lookup.route.push(from);
@@ -274,13 +257,13 @@ impl Chord {
             lookup.way = Some(point.at.way_to(lookup.target));
         }
         // The first nodes may be anywhere; from the first point in the ring on, the lookup only comes closer.
-        lookup.entrances.clear();
+        lookup.entry_nodes.clear();
         if lookup.way.is_none() {
             lookup.way =
                 nearer.iter().map(|point| point.at.way_to(lookup.target)).max().map(|way| way.saturating_add(1));
         }
         lookup.offer(nearer);
-        self.ask_next(id, out);
+        self.query_next(id, out);
     }
 
     pub(super) fn on_found(&mut self, from: NodeId, id: u64, owners: Vec<Point>, out: &mut Out) {
@@ -293,11 +276,11 @@ impl Chord {
         }
     }
 
-    /// The asked node does not answer, or is not part of the ring.
-    pub(super) fn lookup_goes_on(&mut self, node: NodeId, id: u64, out: &mut Out) {
+    /// Tries the next candidate, because the queried node is unresponsive or outside the ring.
+    pub(super) fn skip_node(&mut self, node: NodeId, id: u64, out: &mut Out) {
         if let Some(lookup) = self.lookups.get_mut(&id).filter(|lookup| lookup.waits_for(node)) {
             lookup.asked = None;
-            self.ask_next(id, out);
+            self.query_next(id, out);
         }
     }
 
@@ -307,11 +290,11 @@ impl Chord {
         silent.into_iter().for_each(|node| self.suspect(node, out));
     }
 
-    fn ask_next(&mut self, id: u64, out: &mut Out) {
+    fn query_next(&mut self, id: u64, out: &mut Out) {
         let Some(lookup) = self.lookups.get_mut(&id) else { return };
         let point = loop {
             let known = lookup.candidates.pop();
-            let point = known.or_else(|| lookup.entrances.pop().map(|node| Point { at: lookup.target, node }));
+            let point = known.or_else(|| lookup.entry_nodes.pop().map(|node| Point { at: lookup.target, node }));
             let Some(point) = point.filter(|_| lookup.route.len() < MAX_HOPS) else { break None };
             let suspected = known.is_some() && self.suspects.contains_key(&point.node);
             if !suspected && !lookup.tried.contains(&point.node) {
@@ -335,7 +318,7 @@ impl Chord {
 
     fn give_up(&mut self, id: u64, out: &mut Out) {
         if let Some(lookup) = self.lookups.remove(&id) {
-            self.lost(lookup.purpose, lookup.route.len() > 1, out);
+            self.on_lookup_failed(lookup.purpose, lookup.route.len() > 1, out);
         }
     }
 
@@ -344,7 +327,7 @@ impl Chord {
         let leaves = self.phase != Phase::Joined;
         owners.retain(|owner| !(self.suspects.contains_key(&owner.node) || leaves && owner.node == self.me));
         match purpose {
-            Purpose::Operation(id) => self.operation_goes_on(id, owners, route, out),
+            Purpose::Operation(id) => self.on_owners_found(id, owners, route, out),
             Purpose::Finger { index, exponent } | Purpose::Confirm { index, exponent } => {
                 if let Some(&owner) = owners.first() {
                     self.virtuals[index].set_finger(exponent, owner);
@@ -355,22 +338,20 @@ impl Chord {
         }
     }
 
-    /// There is no further node to ask; `is_answered` tells whether any node in the ring was reached.
-    fn lost(&mut self, purpose: Purpose, is_answered: bool, out: &mut Out) {
+    /// Handles a lookup that has run out of candidates; `is_answered` is whether any node in the ring responded.
+    fn on_lookup_failed(&mut self, purpose: Purpose, is_answered: bool, out: &mut Out) {
         match purpose {
-            Purpose::Operation(id) => self.operation_pauses(id),
+            Purpose::Operation(id) => self.pause_operation(id),
             Purpose::Confirm { index, exponent } => {
                 let target = self.virtuals[index].start(exponent);
                 self.look_up(target, Purpose::Finger { index, exponent }, out);
             }
             Purpose::Finger { .. } | Purpose::Outside { .. } => {}
             Purpose::Join => {
-                let is_ring = (is_answered || !self.known().is_empty()) && !mutant!(DhtEntersUnplaced);
+                let is_ring = self.knows_of_ring(is_answered);
                 let Phase::Joining { pause, defers } = &mut self.phase else { return };
-                // If there is a ring, the way to the position leads only over nodes that do not answer; the ring will
-                // notice them. A node that entered now would take the nodes it happens to know for its neighbours, and
-                // would claim all positions in between. If no node in a ring answered, either no node is up, or all are
-                // still joining like this one; then the one with the lowest id begins the ring.
+                // If no node in a ring responded, either no node is up, or all are still joining; the one with the
+                // lowest ID then creates the ring.
                 if is_ring || std::mem::replace(defers, false) {
                     *pause = self.now + PAUSE_TICKS;
                 } else {
@@ -380,12 +361,12 @@ impl Chord {
         }
     }
 
-    /// A joining node has found the successors of one of its virtual nodes.
+    /// Records the successors that a joining node has found for one of its virtual nodes.
     fn on_successors_found(&mut self, owners: Vec<Point>, out: &mut Out) {
         let Phase::Joining { pause, .. } = &mut self.phase else { return };
         let Some(index) = self.virtuals.iter().position(|table| table.successors.is_empty()) else { return };
         if owners.is_empty() {
-            // Only silent nodes, or this node's own former positions.
+            // The result had only suspected nodes, or this node's own former positions.
             *pause = self.now + PAUSE_TICKS;
             return;
         }
@@ -396,16 +377,16 @@ impl Chord {
     /// A joining node looks up the first of its positions without known successors.
     pub(super) fn join_next_position(&mut self, out: &mut Out) {
         match self.virtuals.iter().position(|table| table.successors.is_empty()) {
-            Some(next) => self.look_up_successor(next, out),
+            Some(next) => self.look_up_from_outside(self.virtuals[next].at.plus(1), Purpose::Join, out),
             None => self.enter(out),
         }
     }
 
-    /// Handles the view of the ring from outside. If there is a point between a virtual node and its successor, it
-    /// becomes the new successor. If the ring does not know the virtual node, the node reports its position to the one
-    /// behind, which then has a new predecessor and informs the previous one.
+    /// Handles the result of a ring check from outside. A point between the virtual node and its successor becomes the
+    /// new successor. If the ring omits the virtual node, the node announces its position to the next point, which then
+    /// has a new predecessor and notifies the previous one.
     fn found_outside(&mut self, index: usize, owners: Vec<Point>, out: &mut Out) {
-        if mutant!(DhtRingsStayApart) || self.phase != Phase::Joined {
+        if !self.merges_rings() {
             return;
         }
         let table = &mut self.virtuals[index];
@@ -417,8 +398,49 @@ impl Chord {
             debug!("{}: found another ring or a newly joined node", self.me);
             table.asked = None;
             self.stabilise(index, out);
-        } else if let Some(behind) = behind.filter(|_| !mutant!(DhtSaysNothingOutside)) {
-            self.pass(behind.node, Message::Stabilise { of: behind.at, by }, out);
+        } else if let Some(behind) = behind {
+            self.announce_position(by, behind, out);
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A lookup routes around the nodes that its initiator suspects. If it suspects all successors, however, the initiator
+/// is the one that is cut off.
+fn nodes_to_avoid<'a>(table: &VirtualNode, silent: &'a [NodeId]) -> &'a [NodeId] {
+    let is_cut_off = table.successors.iter().all(|point| silent.contains(&point.node));
+    if is_cut_off || mutant!(DhtRoutesToTheDead) { &[] } else { silent }
+}
+
+/// `closest_preceding_node` (§4.3): a lookup tries the fingers from the farthest, which halves the distance per hop.
+fn fingers_farthest_first(table: &VirtualNode) -> impl Iterator<Item = Point> {
+    table.fingers.iter().rev().map(|(_, point)| *point).filter(|_| !mutant!(DhtForgetsFingers))
+}
+
+impl Chord {
+    /// `fix_fingers` (§4.4): every finger is refreshed periodically, starting with a query to its own node.
+    fn confirm_finger(&mut self, finger: Point, target: Position, purpose: Purpose, out: &mut Out) {
+        if !mutant!(DhtFingersStay) {
+            self.begin_lookup(Lookup { candidates: vec![finger], ..self.lookup(target, purpose) }, out);
+        }
+    }
+
+    /// While a ring exists, a node enters only after locating all its positions; failed nodes on the route will be
+    /// detected. Otherwise it would mistake arbitrary nodes for its neighbours, and claim all positions in between.
+    fn knows_of_ring(&self, is_answered: bool) -> bool {
+        (is_answered || !self.known().is_empty()) && !mutant!(DhtEntersUnplaced)
+    }
+
+    /// Every node in a ring acts on its checks from outside, so that separate rings merge.
+    fn merges_rings(&self) -> bool {
+        self.phase == Phase::Joined && !mutant!(DhtRingsStayApart)
+    }
+
+    /// A virtual node that a ring omits notifies its successor in that ring.
+    fn announce_position(&mut self, own: Point, successor: Point, out: &mut Out) {
+        if !mutant!(DhtSaysNothingOutside) {
+            self.pass(successor.node, Message::Stabilise { of: successor.at, by: own }, out);
         }
     }
 }
