@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::types::NodeId;
 
-/// The members of a cluster, including this node, in ascending order. Never empty. Clones share them: each protocol of
-/// a node has them, and compares them at every step.
+/// The members of a cluster, including this node, in ascending order. Never empty. Clones share one allocation, because
+/// each protocol of a node has a copy and compares it at every step.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Members(Arc<[NodeId]>);
 
@@ -89,12 +89,39 @@ impl From<Members> for Configuration {
     }
 }
 
-/// The distinct members that have answered. A second answer of the same node has no effect.
+/// The distinct members that have responded. A duplicate response has no effect.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Tally(BTreeSet<NodeId>);
 
 impl Tally {
-    /// Counts an answer.
+    /// Removes the response of a node that has lost its state.
+    pub fn remove(&mut self, node: NodeId) {
+        self.0.remove(&node);
+    }
+
+    /// Whether a node has responded.
+    #[must_use]
+    pub fn contains(&self, node: NodeId) -> bool {
+        self.0.contains(&node)
+    }
+
+    /// Whether a majority of each set has responded.
+    #[must_use]
+    pub fn is_quorum(&self, configuration: &Configuration) -> bool {
+        configuration.sets().all(|members| self.is_majority(members))
+    }
+
+    /// The members that have not responded.
+    #[must_use]
+    pub fn missing(&self, members: &Members) -> Vec<NodeId> {
+        members.iter().filter(|id| !self.0.contains(id)).collect()
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Tally {
+    /// Counts a response. A node counts only once.
     pub fn add(&mut self, from: NodeId) {
         let again = !self.0.insert(from);
         if again && mutant!(CountsTwice) {
@@ -102,34 +129,11 @@ impl Tally {
         }
     }
 
-    /// Removes an answer, because its sender has forgotten it.
-    pub fn remove(&mut self, node: NodeId) {
-        self.0.remove(&node);
-    }
-
-    /// Whether this node has answered.
-    #[must_use]
-    pub fn contains(&self, node: NodeId) -> bool {
-        self.0.contains(&node)
-    }
-
-    /// Whether a majority of these members has answered.
+    /// Whether a majority of these members has responded.
     #[must_use]
     pub fn is_majority(&self, members: &Members) -> bool {
         let counts = |node: &&NodeId| members.contains(**node) || mutant!(CountsTwice);
         self.0.iter().filter(counts).count() + usize::from(mutant!(MajorityMinusOne)) >= members.majority()
-    }
-
-    /// Whether a majority of each set has answered.
-    #[must_use]
-    pub fn is_quorum(&self, configuration: &Configuration) -> bool {
-        configuration.sets().all(|members| self.is_majority(members))
-    }
-
-    /// The members that have not answered.
-    #[must_use]
-    pub fn missing(&self, members: &Members) -> Vec<NodeId> {
-        members.iter().filter(|id| !self.0.contains(id)).collect()
     }
 }
 
@@ -142,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn majorities() {
+    fn majority_is_more_than_half() {
         for (size, majority) in [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (6, 4), (7, 4)] {
             assert_eq!(Members::new((1..=size).map(id)).unwrap().majority(), majority, "of {size}");
         }
@@ -151,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_counts_once() {
+    fn tally_counts_each_member_once() {
         let members = Members::new((1..=3).map(id)).unwrap();
         let mut tally = Tally::default();
         tally.add(id(1));
@@ -161,6 +165,6 @@ mod tests {
         tally.add(id(3));
         assert!(tally.is_majority(&members));
         let others = Members::new([1, 4, 5].map(id)).unwrap();
-        assert!(!tally.is_majority(&others), "who is no member does not count");
+        assert!(!tally.is_majority(&others), "non-members do not count");
     }
 }

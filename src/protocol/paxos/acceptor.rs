@@ -3,16 +3,15 @@
 //! Its state is the highest promised ballot, and the highest accepted ballot with its value. Every change is durable
 //! before the acceptor responds.
 
-use super::fast_ballot::is_fast;
 use super::state::InstanceState;
-use super::{MAX_ROUND_LEAP, Message, Paxos};
+use super::{Message, Paxos};
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::{Out, Record};
 
 impl Paxos {
     /// Phase 1b. The acceptor promises to accept no lower ballot, and reports the highest proposal that it has accepted.
     pub(super) fn on_prepare(&mut self, from: NodeId, instance: Instance, ballot: Ballot, out: &mut Out) {
-        let Some(acceptor) = self.acceptor(&instance, from, ballot, out) else { return };
+        let Some(acceptor) = self.admit(&instance, from, ballot, out) else { return };
         if let Some(promised) = acceptor.promised
             && !may_promise(ballot, promised)
         {
@@ -27,7 +26,7 @@ impl Paxos {
 
     /// Phase 2b. The acceptor accepts the proposal, unless it has promised a higher ballot.
     pub(super) fn on_accept(&mut self, from: NodeId, instance: Instance, ballot: Ballot, value: Value, out: &mut Out) {
-        let Some(acceptor) = self.acceptor(&instance, from, ballot, out) else { return };
+        let Some(acceptor) = self.admit(&instance, from, ballot, out) else { return };
         if let Some(promised) = acceptor.promised
             && !may_accept(ballot, promised)
         {
@@ -39,66 +38,11 @@ impl Paxos {
         if !acceptor.has_accepted(ballot) {
             acceptor.accept(ballot, value.clone());
             if acceptor.decided.is_none() {
-                self.learner.opened(&instance, self.now_ticks);
+                self.mark_open(&instance);
             }
             out.save(Record::Accept { instance: instance.clone(), ballot, value });
         }
         out.send(from, Message::Accepted { instance, ballot });
-    }
-
-    /// The acceptor of an instance, created if necessary. `None` if it must ignore this request, which is always safe.
-    fn acceptor(
-        &mut self,
-        instance: &Instance,
-        from: NodeId,
-        ballot: Ballot,
-        out: &mut Out,
-    ) -> Option<&mut InstanceState> {
-        let reason = if self.recovering {
-            "this node is recovering and may have lost promises"
-        } else if !may_use(from, ballot) {
-            "the sender does not own the ballot"
-        } else if !is_plausible(ballot, self.promised_round(instance)) {
-            "the ballot is too far above this acceptor's promise"
-        } else if !self.has_capacity_for(instance) {
-            "instance limit reached"
-        } else {
-            return Some(self.instances.entry(instance.clone()).or_default());
-        };
-        out.ignore(from, reason);
-        None
-    }
-
-    /// Recovery, which is not in the paper: merges a peer's state of an instance into state that may be incomplete.
-    pub(crate) fn inherit(&mut self, instance: &Instance, peer: &InstanceState, out: &mut Out) {
-        if self.is_retired(instance) {
-            return;
-        }
-        if self.options.archive && (peer.decided.is_some() || self.learned(instance).is_some()) {
-            peer.decided.iter().for_each(|(ballot, value)| self.decide(instance, *ballot, value, out));
-            return;
-        }
-        let may_inherit_offer = self.members.contains(self.id) || mutant!(NonMemberInheritsOffer);
-        let acceptor = self.instances.entry(instance.clone()).or_default();
-        if let Some(ballot) = peer.promised
-            && acceptor.lacks_promise(ballot)
-        {
-            acceptor.promised = Some(ballot);
-            out.save(Record::Promise { instance: instance.clone(), ballot });
-        }
-        if let Some((ballot, value)) = peer.accepted.clone()
-            && (!is_fast(ballot) || may_inherit_offer)
-            && (Some(ballot) > acceptor.accepted_ballot() || (self.recovering && acceptor.holds_own_offer()))
-        {
-            acceptor.inherit(ballot, value.clone());
-            if acceptor.decided.is_none() {
-                self.learner.opened(instance, self.now_ticks);
-            }
-            out.save(Record::Inherit { instance: instance.clone(), ballot, value });
-        }
-        if let Some((ballot, value)) = &peer.decided {
-            self.decide(instance, *ballot, value, out);
-        }
     }
 }
 
@@ -112,16 +56,6 @@ fn may_promise(ballot: Ballot, promised: Ballot) -> bool {
 /// P1a: an acceptor may accept a proposal if and only if it has not promised a higher ballot.
 fn may_accept(ballot: Ballot, promised: Ballot) -> bool {
     ballot >= promised || mutant!(AcceptsLower)
-}
-
-/// Proposers use disjoint sets of ballots. A guest of the lab may use any.
-fn may_use(proposer: NodeId, ballot: Ballot) -> bool {
-    proposer == ballot.node || proposer == NodeId::GUEST || mutant!(AnyonesBallot)
-}
-
-/// No single message may exhaust the rounds.
-fn is_plausible(ballot: Ballot, promised_round: u64) -> bool {
-    ballot.round <= promised_round.saturating_add(MAX_ROUND_LEAP) || mutant!(BallotsLeap)
 }
 
 impl InstanceState {
@@ -160,24 +94,7 @@ impl InstanceState {
         self.is_inherited = false;
     }
 
-    /// Whether a peer's promise is higher than this one, so that recovery must copy it.
-    fn lacks_promise(&self, ballot: Ballot) -> bool {
-        Some(ballot) > self.promised && !mutant!(PromiseUninherited)
-    }
-
-    /// Whether it accepted an Offer itself, which it may have done after a rollback and in place of a chosen value.
-    fn holds_own_offer(&self) -> bool {
-        self.accepted_ballot().is_some_and(is_fast) && !self.is_inherited && !mutant!(OfferSurvivesRollback)
-    }
-
-    /// Copies a peer's acceptance. Promises report it, but it does not count as this acceptor's vote.
-    fn inherit(&mut self, ballot: Ballot, value: Value) {
-        self.promised = self.promised.max(Some(ballot));
-        self.accepted = Some((ballot, value));
-        self.is_inherited = !mutant!(InheritedVotes);
-    }
-
-    fn accepted_ballot(&self) -> Option<Ballot> {
+    pub(super) fn accepted_ballot(&self) -> Option<Ballot> {
         self.accepted.as_ref().map(|(ballot, _)| *ballot)
     }
 }

@@ -5,7 +5,16 @@ use serde::{Deserialize, Serialize};
 use super::batch::Batch;
 use crate::types::{Ballot, Instance, Value};
 
-/// The messages of single-decree Paxos; see the table in [`super`].
+/// The messages of single-decree Paxos. [`crate::paxos`] lists those of the basic protocol; the extensions add these:
+///
+/// | message | sender | when | receiver |
+/// |---|---|---|---|
+/// | Learn, Learned | learner | periodically, to [catch up](super::catch_up) | learner |
+/// | Offer, Vote | proposer, acceptor | in the [fast ballot](super::fast_ballot) | acceptors, proposer |
+/// | Batch | any node | it has messages of many instances for one peer | that peer |
+/// | Chosen | proposer | instead of a Commit, in a [batch](super::batch) | acceptors that have the value |
+/// | Query, Report | reader, acceptor | in a linearizable read | acceptors, reader |
+/// | Retired | any acceptor | it announces a retirement, or gets a request for a retired name | acceptors |
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 #[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
@@ -39,13 +48,13 @@ impl Message {
         }
     }
 
-    /// The messages of a batch, or else this one.
+    /// The messages of a batch, or else the message itself.
     #[must_use]
     pub fn parts(&self) -> &[Self] {
         if let Self::Batch(batch) = self { &batch.0 } else { std::slice::from_ref(self) }
     }
 
-    /// Whether a proposer sends it about one instance.
+    /// Whether this is a proposer's request in one instance.
     pub(super) const fn is_request(&self) -> bool {
         self.requested_instance().is_some()
     }
@@ -69,23 +78,23 @@ impl Message {
         }
     }
 
-    /// Whether it responds to such a request.
+    /// Whether this is a response in one instance.
     pub(super) const fn is_response(&self) -> bool {
         !self.is_request() && !matches!(self, Self::Learn(_) | Self::Learned(_) | Self::Batch(_))
     }
 }
 
-/// Asks a peer for the decisions that the sender does not know.
+/// A catch-up request for the decisions that the sender has not learned.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Ask {
-    /// The life of the peer in which `after` is valid; `None` at first.
+    /// The peer's incarnation in which `after` is valid; `None` in the first request.
     pub life: Option<u64>,
     /// The number of the last decision that the sender has read from this peer.
     pub after: u64,
     /// The digest of the peer's instances up to `after`. Earlier releases omit this and the members after `open`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_digest: Option<u64>,
-    /// How many decisions the sender knows.
+    /// The number of decisions that the sender has learned.
     pub count: u64,
     /// The digest of their instances' names.
     pub digest: u64,
@@ -94,21 +103,22 @@ pub struct Ask {
     /// Counts and digests of shorter prefixes of the sender's sequence, longest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub prefixes: Vec<(u64, u64)>,
-    /// Identifies this start of the sender, if it archives.
+    /// The sender's incarnation, if it archives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nonce: Option<u64>,
-    /// Whether the sender understands batches.
+    /// Whether the sender supports batches.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub batches: bool,
-    /// Whether it understands Chosen.
+    /// Whether the sender supports Chosen.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hashes: bool,
 }
 
-/// The peer's answer.
+/// The response to an [`Ask`]: a page of decisions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Answer {
-    /// A random number drawn at the node's start: its numbers of decisions are valid only in this life.
+    /// The peer's incarnation: a random number chosen at startup. Its sequence numbers are valid only in this
+    /// incarnation.
     pub life: u64,
     /// The number of the last decision on this page.
     pub upto: u64,
@@ -119,15 +129,15 @@ pub struct Answer {
     pub more: bool,
     /// The decisions on this page, and those of the sender's open instances.
     pub decided: Vec<Known>,
-    /// What the peer has accepted in the sender's open instances.
+    /// The peer's acceptances in the sender's open instances.
     pub accepted: Vec<Known>,
     /// The nonce of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nonce: Option<u64>,
-    /// Whether the peer understands batches.
+    /// Whether the peer supports batches.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub batches: bool,
-    /// Whether it understands Chosen.
+    /// Whether the peer supports Chosen.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hashes: bool,
 }

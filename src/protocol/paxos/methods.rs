@@ -45,16 +45,16 @@ method! {
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProposeOptions {
-    /// How long to try.
+    /// The deadline of the call.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
-    /// In a lab: how many rejections to answer with a new ballot at once, without a pause.
+    /// Lab only: the number of rejections that are retried without a backoff.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub impatient: Option<u32>,
-    /// In a lab: how long a ballot may take before it is given up, so that a held message does not end it.
+    /// Lab only: the timeout of a ballot, so that a held message does not end it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ballot_ms: Option<u32>,
-    /// Whether the value in the answer may hold `<i8>`.
+    /// Whether the value in the response may contain `<i8>`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub i8: Option<bool>,
 }
@@ -68,27 +68,27 @@ impl Options for ProposeOptions {
 /// The result of `propose`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposed {
-    /// Where it was decided.
+    /// The decided instance.
     pub instance: Instance,
     /// The chosen value.
     pub value: Value,
-    /// Whether that is the caller's.
+    /// Whether the chosen value is the caller's.
     pub outcome: Whose,
     /// The ballot in which the node learned it.
     pub ballot: Ballot,
-    /// How many ballots the node tried for the call.
+    /// The number of ballots that the node started for the call.
     pub attempts: u32,
-    /// A sentence for people.
+    /// A human-readable summary.
     pub message: String,
 }
 
 /// Whose value was chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Whose {
-    /// The value the caller asked for.
+    /// The value that the caller proposed.
     #[serde(rename = "yours")]
     Yours,
-    /// Another one.
+    /// A different value.
     #[serde(rename = "another's")]
     Anothers,
 }
@@ -114,13 +114,13 @@ impl Method for Propose {
     }
 }
 
-/// What a proposer tells its client of the chosen value, in the words of the course.
+/// The message that reports a chosen value to a client, in the wording of the course.
 #[must_use]
 pub fn committed(value: &str) -> String {
     format!("Value '{value}' has been updated and committed.")
 }
 
-/// The fault of a node that holds no single values and registers.
+/// The fault of a node that is not an acceptor for instances and registers.
 pub(crate) fn no_acceptor(me: NodeId, outcome: &str) -> Fault {
     NO_MEMBER.fault(format!(
         "{me} is not a member, or it joined after bootstrap and a current or initial member is not upgraded yet; \
@@ -311,7 +311,7 @@ impl Method for AskDecided {
         let asked = instance.clone();
         Ok(Plan::Act {
             act: Box::new(move |host, out| Decided::local(host.tell(&instance, out), &instance, host)),
-            // What is on the disk can be told all the same.
+            // Decisions that are already on disk can still be returned.
             disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
                 if_read(Decided::local(host.paxos().state(&asked), &asked, host)?, host.paxos())
             }))),

@@ -9,7 +9,7 @@ pub struct Proposal {
     pub instance: Instance,
     /// The proposed value.
     pub value: Value,
-    /// After this many first rejections the proposer tries again without a pause; the lab uses this to show a livelock.
+    /// The number of initial rejections that are retried without a backoff; the lab uses this to show a livelock.
     pub impatient: u32,
     /// The timeout of a ballot in ticks, if it differs from [`Options::ballot_ticks`](super::Options::ballot_ticks).
     pub ballot_ticks: Option<u64>,
@@ -20,13 +20,13 @@ pub struct Proposal {
 pub enum Outcome {
     /// The instance is decided.
     Chosen {
-        /// The ballot by which this node learned it.
+        /// The ballot in which this node learned the value.
         ballot: Ballot,
         /// The chosen value.
         value: Value,
-        /// Whether it equals the value that this client proposed.
+        /// Whether the chosen value equals this client's.
         yours: bool,
-        /// How many ballots this node started for the client.
+        /// The number of ballots that this node started for the client.
         attempts: u32,
     },
     /// Definite: the proposer sent no Accept with this value while a client waited here, because higher ballots
@@ -34,23 +34,23 @@ pub enum Outcome {
     Preempted {
         /// The ballot named in the last rejection.
         ballot: Ballot,
-        /// How many ballots this node started.
+        /// The number of ballots that this node started.
         attempts: u32,
     },
-    /// Definite: the proposer sent no Accept with this value while a client waited here, because no majority answered.
+    /// Definite: the proposer sent no Accept with this value while a client waited here, because no majority responded.
     Unavailable {
-        /// The members that did not answer the last ballot.
+        /// The members that did not respond to the last ballot.
         silent: Vec<NodeId>,
-        /// How many ballots this node started.
+        /// The number of ballots that this node started.
         attempts: u32,
     },
-    /// Indefinite: the proposer sent an Accept with this value, but got no majority of answers.
+    /// Indefinite: the proposer sent an Accept with this value, but no majority responded.
     Unknown {
         /// The last ballot with such an Accept.
         ballot: Ballot,
-        /// The members that did not answer the last ballot.
+        /// The members that did not respond to the last ballot.
         silent: Vec<NodeId>,
-        /// How many ballots this node started.
+        /// The number of ballots that this node started.
         attempts: u32,
     },
     /// The node was restarted during the call, and has deleted the instance.
@@ -59,12 +59,12 @@ pub enum Outcome {
     Full,
     /// Definite: the node's disk is full.
     NoRoom,
-    /// Definite: the node is no acceptor, and is not about to become one.
+    /// Definite: the node is not an acceptor, and is not about to become one.
     NoMember,
     /// Definite: the learned values have reached their limit in bytes.
     OverByteLimit,
     /// Definite: the instance is retired.
     Retired,
-    /// Of a read: no value was chosen when it began.
+    /// Reads only: no value was chosen when the read began.
     Undecided,
 }

@@ -2,29 +2,29 @@
 
 use crate::types::{Ballot, Value};
 
-/// What is remembered of one instance. Lamport's acceptor keeps the first two.
+/// The persistent state of one instance. Lamport's acceptor has only the first two fields.
 #[derive(Clone, Default, PartialEq, Eq, Hash)]
 pub struct InstanceState {
     /// The highest ballot promised.
     pub promised: Option<Ballot>,
     /// The highest ballot accepted, and its value.
     pub accepted: Option<(Ballot, Value)>,
-    /// Whether the accepted value was taken over from another node, in place of what this one forgot. It is told to
-    /// proposers like any other, but it is no vote of this node in that ballot.
+    /// Whether recovery copied the accepted value from another node. Promises report it like any other, but it does not
+    /// count as this node's vote in that ballot.
     pub is_inherited: bool,
-    /// What was chosen, and the ballot in which this node learned it.
+    /// The chosen value, and the ballot in which this node learned it.
     pub decided: Option<(Ballot, Value)>,
 }
 
 impl InstanceState {
-    /// The state that an archived value stands for: see [`super::archive`].
+    /// The state that is equivalent to an archived value: see [`super::archive`].
     #[must_use]
     pub fn archived(ballot: Ballot, value: Value) -> Self {
         let chosen = Some((ballot, value));
         Self { promised: Some(ballot), accepted: chosen.clone(), is_inherited: true, decided: chosen }
     }
 
-    /// Whether it is such a state.
+    /// Whether this is the state of an archived value.
     #[must_use]
     pub fn is_archived(&self) -> bool {
         self.decided.clone().is_some_and(|(ballot, value)| *self == Self::archived(ballot, value))

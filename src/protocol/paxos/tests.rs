@@ -1,8 +1,10 @@
 //! Golden scripts for whole scenarios, and tables for single rules.
 
+use std::collections::BTreeSet;
+
 use super::*;
 use crate::testing::cluster::{members, node};
-use crate::types::Value;
+use crate::types::{RequestId, Value};
 use crate::{Effect, Event, Record};
 
 pub(crate) mod acceptor;
@@ -32,8 +34,22 @@ fn value(text: &str) -> Value {
 
 /// Node 8000 in a cluster of this size, with this durable state.
 fn first_of(count: u32, durable: Durable) -> Paxos {
-    let rng = rand::SeedableRng::seed_from_u64(1);
-    Paxos::new(node(8000), members(count), Options::default(), durable, rng)
+    first_with(count, Options::default(), durable, 1)
+}
+
+fn first_with(count: u32, options: Options, durable: Durable, seed: u64) -> Paxos {
+    Paxos::new(node(8000), members(count), options, durable, rand::SeedableRng::seed_from_u64(seed))
+}
+
+fn disk(records: impl IntoIterator<Item = Record>) -> Durable {
+    let mut durable = Durable::default();
+    records.into_iter().for_each(|record| durable.apply(&record));
+    durable
+}
+
+/// Delivers a message, and returns the effects.
+fn step(paxos: &mut Paxos, from: u32, message: Message) -> Vec<Effect> {
+    effects(paxos, |paxos, out| paxos.on_message(node(from), message, out))
 }
 
 /// A client's proposal in the default instance.
@@ -54,7 +70,7 @@ fn effects(paxos: &mut Paxos, input: impl FnOnce(&mut Paxos, &mut Out)) -> Vec<E
     out.drain().collect()
 }
 
-/// Describes effects in the words of the scripts.
+/// Formats effects as the scripts do.
 fn shown(effects: &[Effect]) -> Vec<String> {
     let each = |effect: &Effect| match effect {
         Effect::Save(record) => format!("saves {}", format::record(record)),

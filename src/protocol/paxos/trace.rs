@@ -10,38 +10,32 @@ impl Message {
     }
 
     pub(crate) fn about(&self) -> Description {
+        let single = Description::single;
         match self {
-            Self::Prepare { instance, ballot } => Description::single("Prepare", instance, *ballot),
+            Self::Prepare { instance, ballot } => single("Prepare", instance, *ballot),
             Self::Promise { instance, ballot, accepted: None } => {
-                Description::single("Promise", instance, *ballot).with_note("nothing accepted")
+                single("Promise", instance, *ballot).with_note("nothing accepted")
             }
-            Self::Promise { instance, ballot, accepted: Some((accepted, value)) } => Description {
-                accepted: Some(*accepted),
-                ..Description::single("Promise", instance, *ballot).with_value(value)
-            },
-            Self::Accept { instance, ballot, value } => {
-                Description::single("Accept", instance, *ballot).with_value(value)
+            Self::Promise { instance, ballot, accepted: Some((accepted, value)) } => {
+                Description { accepted: Some(*accepted), ..single("Promise", instance, *ballot).with_value(value) }
             }
-            Self::Accepted { instance, ballot } => Description::single("Accepted", instance, *ballot),
+            Self::Accept { instance, ballot, value } => single("Accept", instance, *ballot).with_value(value),
+            Self::Accepted { instance, ballot } => single("Accepted", instance, *ballot),
             Self::Reject { instance, ballot, promised } => {
-                Description { promised: Some(*promised), ..Description::single("Reject", instance, *ballot) }
+                Description { promised: Some(*promised), ..single("Reject", instance, *ballot) }
             }
-            Self::Commit { instance, ballot, value } => {
-                Description::single("Commit", instance, *ballot).with_value(value)
-            }
-            Self::Committed { instance, ballot } => Description::single("Committed", instance, *ballot),
+            Self::Commit { instance, ballot, value } => single("Commit", instance, *ballot).with_value(value),
+            Self::Committed { instance, ballot } => single("Committed", instance, *ballot),
             Self::Learn(ask) => Description::named("Learn", format!("after {}, {} open", ask.after, ask.open.len())),
             Self::Learned(answer) => {
                 let (decided, accepted) = (answer.decided.len(), answer.accepted.len());
                 Description::named("Learned", format!("{decided} chosen, {accepted} accepted"))
             }
-            Self::Offer { instance, ballot, value, .. } => {
-                Description::single("Offer", instance, *ballot).with_value(value)
-            }
+            Self::Offer { instance, ballot, value, .. } => single("Offer", instance, *ballot).with_value(value),
             Self::Vote { instance, accepted, .. } => {
                 Description::named("Vote", format!("{instance}: {}", if *accepted { "accepted" } else { "refused" }))
             }
-            Self::Chosen { instance, ballot, .. } => Description::single("Commit", instance, *ballot),
+            Self::Chosen { instance, ballot, .. } => single("Commit", instance, *ballot),
             Self::Query { instance, .. } => Description::named("Query", instance.to_string()),
             Self::Report { instance, accepted, .. } => Description::named(
                 "Report",

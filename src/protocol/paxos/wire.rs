@@ -91,7 +91,7 @@ fn ballot_and_value<'de, D: Deserializer<'de>, E: Deserialize<'de>>(params: D) -
 }
 
 impl Message {
-    /// The method of a message that is a call; `None` for an answer, and for one that travels only in a batch.
+    /// The method of a message that is a call; `None` for a response, and for a message that travels only in a batch.
     pub(crate) const fn method(&self) -> Option<&'static str> {
         match self {
             Self::Prepare { .. } => Some("prepare"),
@@ -127,7 +127,7 @@ impl Message {
         }
     }
 
-    /// The message that a call with these parameters means, and its envelope.
+    /// Decodes a call into its message and its envelope.
     #[doc(hidden)]
     pub fn read<'de, D: Deserializer<'de>, E: Deserialize<'de>>(
         method: &str,
@@ -158,7 +158,7 @@ impl Message {
         })
     }
 
-    /// The result of the call that this message answers.
+    /// Encodes a response as the result of its call.
     pub(crate) fn answer(&self) -> Answer {
         let answer = match self.clone() {
             Self::Promise { ballot, accepted, .. } => {
@@ -194,24 +194,23 @@ impl Message {
         Answer { instance: instance.cloned(), ..answer }
     }
 
-    /// The message that the result of this call stands for; `None` if the receiver ignored the call. A proxy may deliver the
-    /// result of another call, so a vote counts for the ballot and the instance that it names. Earlier releases name no
-    /// instance.
+    /// Decodes the result of this call into a response; `None` if the receiver ignored the call.
     pub(crate) fn understand(&self, answer: Answer) -> Option<Self> {
         if let Some(batch) = answer.batch {
             return Some(Self::Batch(batch));
         }
-        let (instance, asked, is_granted) = match self {
+        let (instance, requested, is_granted) = match self {
             Self::Prepare { instance, ballot } => (instance, *ballot, answer.promised?),
             Self::Accept { instance, ballot, .. } => (instance, *ballot, answer.accepted?),
             Self::Learn(_) => return Some(Self::Learned(answer.learned?)),
             // The sender does not need to know that a Commit arrived.
             _ => return None,
         };
+        // Earlier releases name no instance.
         let named = (answer.instance.unwrap_or_else(|| instance.clone()), answer.promised_ballot?);
-        let (instance, ballot) = if is_granted && mutant!(VoteByPosition) { (instance.clone(), asked) } else { named };
+        let (instance, ballot) = voted_for(named, (instance, requested), is_granted);
         Some(match self {
-            _ if !is_granted => Self::Reject { instance, ballot: asked, promised: ballot },
+            _ if !is_granted => Self::Reject { instance, ballot: requested, promised: ballot },
             Self::Prepare { .. } => {
                 Self::Promise { instance, ballot, accepted: answer.accepted_ballot.zip(answer.accepted_value) }
             }
@@ -219,7 +218,7 @@ impl Message {
         })
     }
 
-    /// The member that says no in the answer to this message.
+    /// The function that sets `promised`, `accepted` or `committed` to `false` in a result that lacks it.
     pub(crate) const fn refusal(&self) -> Refusal {
         match self {
             Self::Prepare { .. } => |answer| _ = answer.promised.get_or_insert(false),
@@ -229,7 +228,7 @@ impl Message {
         }
     }
 
-    /// The value that it asks another node to accept or to learn.
+    /// The value that this message requests its receiver to accept or to learn.
     #[doc(hidden)]
     pub const fn value(&self) -> Option<&Value> {
         match self {
@@ -237,4 +236,12 @@ impl Message {
             _ => None,
         }
     }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A vote counts for the instance and the ballot that it names, not for those of the request, because a proxy may
+/// deliver the result of another call.
+fn voted_for(named: (Instance, Ballot), request: (&Instance, Ballot), is_granted: bool) -> (Instance, Ballot) {
+    if !is_granted || !mutant!(VoteByPosition) { named } else { (request.0.clone(), request.1) }
 }

@@ -3,28 +3,28 @@
 use super::*;
 use crate::durable::InstanceState;
 
-/// Checks what 8000 does in this state with this message from 8001. `-` means nothing; a value follows its ballot.
-fn check(promised: &str, accepted: &str, asked: &str, expected: &[&str]) {
+/// Checks the effects of a message from 8001 on 8000 in the given state. `-` means none; a value follows its ballot.
+fn check(promised: &str, accepted: &str, request: &str, expected: &[&str]) {
     let with_value = |text: &str| text.split_once(' ').map(|(b, v)| (ballot(b), value(v)));
-    let remembered = InstanceState {
+    let state = InstanceState {
         promised: (promised != "-").then(|| ballot(promised)),
         accepted: with_value(accepted),
         is_inherited: false,
         decided: None,
     };
     let mut durable = Durable::default();
-    if remembered != InstanceState::default() {
-        durable.instances.insert(Instance::default(), remembered.clone());
+    if state != InstanceState::default() {
+        durable.instances.insert(Instance::default(), state);
     }
     let mut paxos = first_of(3, durable.clone());
     let instance = Instance::default();
-    let (kind, rest) = asked.split_once(' ').unwrap();
+    let (kind, rest) = request.split_once(' ').unwrap();
     let message = match kind {
         "prepare" => Message::Prepare { instance, ballot: ballot(rest) },
         _ => with_value(rest).map(|(ballot, value)| Message::Accept { instance, ballot, value }).unwrap(),
     };
-    let done = effects(&mut paxos, |paxos, out| paxos.on_message(node(8001), message, out));
-    assert_eq!(shown(&done), expected, "promised {promised}, accepted {accepted}, asked to {asked}");
+    let done = step(&mut paxos, 8001, message);
+    assert_eq!(shown(&done), expected, "promised {promised}, accepted {accepted}, request {request}");
     // The new state must equal the old one plus the saved records.
     for effect in &done {
         if let Effect::Save(record) = effect {
@@ -32,7 +32,7 @@ fn check(promised: &str, accepted: &str, asked: &str, expected: &[&str]) {
         }
     }
     let held = paxos.remembered(&Instance::default()).cloned().unwrap_or_default();
-    assert_eq!(held, durable.instances.remove(&Instance::default()).unwrap_or_default(), "{asked}");
+    assert_eq!(held, durable.instances.remove(&Instance::default()).unwrap_or_default(), "{request}");
 }
 
 const LEAP: &str = "8000 ignores 8001: the ballot is too far above this acceptor's promise";
@@ -48,9 +48,9 @@ pub(crate) fn prepares() {
     check("2.8000", "-", "prepare 2.8001", fresh);
     check("2.0", "-", "prepare 2.8001", fresh);
     check("-", "-", "prepare 0.8001", &["saves promise 0.8001", "→ 8001 Promise 0.8001"]);
-    // A repeated Prepare is answered, but the promise is not saved again.
+    // A duplicate Prepare gets a response, but the promise is not saved again.
     check("2.8001", "-", "prepare 2.8001", &["→ 8001 Promise 2.8001"]);
-    // A lower ballot is rejected, and the answer names the promised one.
+    // A lower ballot is rejected, and the response names the promised one.
     check("2.8002", "-", "prepare 2.8001", &["→ 8001 Reject 2.8001, promised 2.8002"]);
     check("3.8000", "-", "prepare 2.8001", &["→ 8001 Reject 2.8001, promised 3.8000"]);
     check("3.8001", "-", "prepare 2.8001", &["→ 8001 Reject 2.8001, promised 3.8001"]);
@@ -58,10 +58,10 @@ pub(crate) fn prepares() {
     check("-", "-", "prepare 2.8002", &["8000 ignores 8001: the sender does not own the ballot"]);
     check("-", "-", "accept 2.8002 A", &["8000 ignores 8001: the sender does not own the ballot"]);
     // A promise contains the accepted value; a rejection does not.
-    let tells: &[&str] = &["saves promise 2.8001", "→ 8001 Promise 2.8001, accepted 1.8002 'A'"];
-    check("1.8002", "1.8002 A", "prepare 2.8001", tells);
-    check("2.8000", "1.8002 A", "prepare 2.8001", tells);
-    check("2.8001", "1.8002 A", "prepare 2.8001", &tells[1..]);
+    let reports: &[&str] = &["saves promise 2.8001", "→ 8001 Promise 2.8001, accepted 1.8002 'A'"];
+    check("1.8002", "1.8002 A", "prepare 2.8001", reports);
+    check("2.8000", "1.8002 A", "prepare 2.8001", reports);
+    check("2.8001", "1.8002 A", "prepare 2.8001", &reports[1..]);
     check("2.8002", "1.8002 A", "prepare 2.8001", &["→ 8001 Reject 2.8001, promised 2.8002"]);
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn accepts() {
     check("-", "-", "accept 2.8001 A", fresh);
     check("1.8002", "-", "accept 2.8001 A", fresh);
     check("2.8000", "-", "accept 2.8001 A", fresh);
-    // A higher ballot replaces the accepted value, whatever its own is.
+    // A higher ballot replaces the accepted value, even with a different one.
     check("2.8001", "1.8002 A", "accept 2.8001 A", fresh);
     check("2.8001", "1.8002 B", "accept 2.8001 A", fresh);
     check("1.8002", "1.8002 B", "accept 2.8001 A", fresh);
@@ -81,7 +81,7 @@ pub(crate) fn accepts() {
     check("2.8002", "-", "accept 2.8001 A", &["→ 8001 Reject 2.8001, promised 2.8002"]);
     check("3.8000", "-", "accept 2.8001 A", &["→ 8001 Reject 2.8001, promised 3.8000"]);
     check("2.8002", "2.8001 A", "accept 2.8001 A", &["→ 8001 Reject 2.8001, promised 2.8002"]);
-    // A repeated Accept is answered, but the acceptance is not saved again.
+    // A duplicate Accept gets a response, but the acceptance is not saved again.
     check("2.8001", "2.8001 A", "accept 2.8001 A", &["→ 8001 Accepted 2.8001"]);
     // A second value in the same ballot is ignored.
     check("2.8001", "2.8001 B", "accept 2.8001 A", &[OTHER]);
@@ -103,12 +103,12 @@ pub(crate) fn leaps() {
 }
 
 #[test]
-fn what_is_ignored_leaves_no_instance_behind() {
+fn ignored_request_creates_no_instance() {
     let mut paxos = first_of(3, Durable::default());
     for round in [MAX_ROUND_LEAP + 1, u64::MAX] {
         let (instance, ballot) = (Instance::default(), Ballot { round, node: node(8001) });
         let message = Message::Prepare { instance, ballot };
-        assert_eq!(effects(&mut paxos, |paxos, out| paxos.on_message(node(8001), message, out)).len(), 1);
+        assert_eq!(step(&mut paxos, 8001, message).len(), 1);
     }
     assert!(paxos.instances().is_empty());
 }

@@ -122,7 +122,7 @@ fn listings_merge_the_archive_and_the_cache_by_name() {
 }
 
 #[test]
-fn holes_in_the_numbers_are_skipped() {
+fn gaps_in_sequence_numbers_are_skipped() {
     let source = Arc::new(MockSource::default());
     ["a", "b", "c", "d", "e"].into_iter().for_each(|name| source.write(known(name, "A")));
     [1, 3].into_iter().for_each(|number| source.remove(number));
@@ -133,7 +133,7 @@ fn holes_in_the_numbers_are_skipped() {
         let after = paxos.learned_after(number).map(|(number, known)| format!("{number}{} ", known.instance));
         assert_eq!(after.collect::<String>(), expected);
     }
-    assert!((0..=6).all(|number| paxos.sequence.digest_at(number) == Some(source.digest_at(number))));
+    assert!((0..=6).all(|number| paxos.ext.sequence.digest_at(number) == Some(source.digest_at(number))));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Catch-up transfers what a node has missed, and nothing less.
+//! Catch-up transfers all the values that a node has missed, and few others.
 
 use std::sync::Arc;
 
@@ -67,7 +67,7 @@ fn a_cursor_survives_restarts_of_both_nodes() {
 }
 
 #[test]
-pub(crate) fn a_cursor_is_void_if_the_peer_has_renumbered_its_values() {
+pub(crate) fn cursor_is_invalid_after_peer_renumbers_values() {
     let mut disk = Durable::default();
     assert_eq!(catch_up(&mut disk, &peer_with([1, 2])), [2]);
     // The peer lost the record of instance 2, and learned instance 3 before it.
@@ -87,7 +87,7 @@ fn a_shared_prefix_is_skipped_without_a_cursor() {
 }
 
 #[test]
-fn holes_in_the_peers_numbers_cost_no_transfer() {
+fn gaps_in_peer_sequence_cause_no_extra_transfer() {
     let source = archive_of(0..6);
     [1, 3].into_iter().for_each(|number| source.remove(number));
     let peer = start(8001, disk_with(&source), 2);
@@ -97,7 +97,7 @@ fn holes_in_the_peers_numbers_cost_no_transfer() {
 
 /// The page skips values that the node had when it sent the request, and has lost since.
 #[test]
-pub(crate) fn a_page_for_an_earlier_start_does_not_move_the_cursor() {
+pub(crate) fn page_for_earlier_incarnation_does_not_move_cursor() {
     let peer = peer_with(0..5);
     let late = peer.page(&start(8000, disk_with(&archive_of(0..4)), 1).page_request(node(8001)));
     let mut wiped = start(8000, Durable::default(), 3);
@@ -116,15 +116,9 @@ fn only_one_peer_sends_the_missing_values() {
 /// The node has all values in another order, as when several nodes propose. Under load the peer's sequence may grow faster
 /// than the pages arrive.
 #[test]
-fn a_recovery_stops_following_a_sequence_that_has_nothing_new() {
-    let disk = |numbers: Vec<u32>| {
-        let mut disk = Durable::default();
-        for learner::Known { instance, ballot, value } in numbers.iter().map(|number| known(&format!("i{number}"), "A"))
-        {
-            disk.apply(&Record::Archive { instance, ballot, value });
-        }
-        disk
-    };
+fn recovery_stops_paging_a_sequence_without_new_values() {
+    let record = |learner::Known { instance, ballot, value }| Record::Archive { instance, ballot, value };
+    let disk = |numbers: Vec<u32>| disk(numbers.iter().map(|number| record(known(&format!("i{number}"), "A"))));
     let peer = start(8001, disk((0..20_000).collect()), 2);
     let mut paxos = start(8000, disk((0..20_001).rev().collect()), 1);
     let mut pages = 0;

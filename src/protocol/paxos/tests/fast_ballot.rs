@@ -2,7 +2,7 @@
 
 use rand::RngExt;
 
-use super::production::{ProductionCluster, connected, disk, receive, request, sent_to, turn};
+use super::production::{ProductionCluster, connected, receive, request, sent_to, turn};
 use super::*;
 use crate::paxos::learner::{Answer, Ask, Known};
 

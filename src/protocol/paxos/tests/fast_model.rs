@@ -2,7 +2,6 @@
 //!
 //! The bounds are those of [`super::model`]. A proposer has its Offer and, after a refusal, one classic ballot.
 
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use stateright::{Checker, HasDiscoveries, Model};
@@ -17,17 +16,11 @@ use crate::paxos::fast_ballot::is_fast;
 use crate::recovery::Identity;
 use crate::testing::explore::{ExternalInput, Messages, Named, State, Subject, World};
 use crate::testing::{members, node};
-use crate::types::Value;
+use crate::types::{RequestId, Value};
 
 /// A node that empties its outbox after every input.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Hash)]
 struct Production(Paxos);
-
-impl Hash for Production {
-    fn hash<H: Hasher>(&self, hasher: &mut H) {
-        (&self.0, self.0.is_archive_synced).hash(hasher);
-    }
-}
 
 impl Subject for Production {
     /// A client proposes this value.
@@ -103,7 +96,7 @@ const DURABILITY: &str = "every majority reports the learned value";
 const SAFETY: &[Named<Production>] =
     &[(DURABILITY, is_durable), ("no invariant is violated", |_, state| state.nodes.iter().all(|node| !node.broken))];
 
-const SIGHTS: &[Named<Production>] = &[
+const WITNESSES: &[Named<Production>] = &[
     ("the fast ballot chooses", |_, state| state.told.iter().any(|(_, (ballot, _))| is_fast(*ballot))),
     ("a classic ballot chooses", |_, state| state.told.iter().any(|(_, (ballot, _))| !is_fast(*ballot))),
     ("the second value is chosen", |_, state| learned(state).contains(&Value::new("B"))),
@@ -116,7 +109,7 @@ fn two_clients(second: u32) -> World<Production> {
         |to, input, after_crash| ExternalInput { to: node(to), input, times: 1, after_crash, after_loss: false };
     world.inputs = vec![client(8000, "A", false), client(second, "B", second == 8000)];
     (world.mortals, world.crashes) = (vec![node(8000)], u8::from(second == 8000));
-    (world.properties, world.sights) = (SAFETY.to_vec(), SIGHTS.to_vec());
+    (world.properties, world.sights) = (SAFETY.to_vec(), WITNESSES.to_vec());
     world
 }
 

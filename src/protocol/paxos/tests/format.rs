@@ -43,7 +43,7 @@ pub(super) fn parts(message: &HostMessage) -> (&'static str, Option<&Instance>, 
     }
 }
 
-/// The instance before a message; the default one is left out.
+/// The instance prefix of a line; empty for the default instance.
 pub(super) fn label(instance: &Instance) -> String {
     if *instance == Instance::default() { String::new() } else { format!("[{instance}] ") }
 }

@@ -1,4 +1,4 @@
-//! The learner: pages, complete answers, and which acceptances count.
+//! The learner: paging, responses for open instances, and the counting of acceptances.
 
 use super::*;
 use crate::Message as HostMessage;
@@ -12,22 +12,15 @@ fn known(instance: Instance, of: &str, text: &str) -> Known {
     Known { instance, ballot: ballot(of), value: value(text) }
 }
 
-/// A node that knows this many decisions with values of this size.
-fn knowing(count: usize, bytes: usize) -> Paxos {
-    let mut durable = Durable::default();
-    for number in 0..count {
-        let value = Value::new(&"x".repeat(bytes));
-        durable.apply(&Record::Decide { instance: named(number), ballot: ballot("1.8000"), value });
-    }
-    first_of(3, durable)
-}
-
-fn step(paxos: &mut Paxos, from: u32, message: Message) -> Vec<Effect> {
-    effects(paxos, |paxos, out| paxos.on_message(node(from), message, out))
+/// A node that has learned these instances, with values of `bytes` bytes each.
+fn with_decisions(numbers: impl IntoIterator<Item = usize>, bytes: usize) -> Paxos {
+    let decide =
+        |number| Record::Decide { instance: named(number), ballot: ballot("1.8000"), value: value(&"x".repeat(bytes)) };
+    first_of(3, disk(numbers.into_iter().map(decide)))
 }
 
 /// All messages to 8001 among some effects.
-fn said(effects: Vec<Effect>) -> Vec<Message> {
+fn sent_to_peer(effects: Vec<Effect>) -> Vec<Message> {
     let to_peer = |effect| match effect {
         Effect::Send { to, message: HostMessage::Paxos(message) } if to == node(8001) => Some(message),
         _ => None,
@@ -35,25 +28,23 @@ fn said(effects: Vec<Effect>) -> Vec<Message> {
     effects.into_iter().filter_map(to_peer).collect()
 }
 
-/// Lets an empty node read all decisions of 8001; returns the sizes of the pages.
-fn pages(teacher: &mut Paxos, pupil: &mut Paxos) -> Vec<usize> {
+/// Lets a node fetch all decisions of 8001; returns the sizes of the pages.
+fn pages(peer: &mut Paxos, learner: &mut Paxos) -> Vec<usize> {
     let mut sizes = Vec::new();
-    let mut asked = said(effects(pupil, Paxos::on_tick));
-    while let Some(ask) = asked.pop() {
-        let mut out = Out::default();
-        teacher.on_message(node(8000), ask, &mut out);
-        let effects: Vec<Effect> = out.drain().collect();
+    let mut requests = sent_to_peer(effects(learner, Paxos::on_tick));
+    while let Some(ask) = requests.pop() {
+        let effects = step(peer, 8000, ask);
         let [Effect::Send { message: HostMessage::Paxos(answer @ Message::Learned(page)), .. }] = &effects[..] else {
             panic!("{effects:?}")
         };
         sizes.push(page.decided.len());
-        asked = said(step(pupil, 8001, answer.clone()));
+        requests = sent_to_peer(step(learner, 8001, answer.clone()));
     }
     sizes
 }
 
 #[test]
-fn a_long_list_comes_in_pages() {
+fn decisions_are_paged_by_count_and_size() {
     for (count, bytes, expected) in [
         (0, 1, vec![0]),
         (1, 1, vec![1]),
@@ -64,23 +55,23 @@ fn a_long_list_comes_in_pages() {
         (5, 400_000, vec![3, 2]),
         (3, 3_000_000, vec![1, 1, 1]),
     ] {
-        let (mut teacher, mut pupil) = (knowing(count, bytes), first_of(3, Durable::default()));
-        assert_eq!(pages(&mut teacher, &mut pupil), expected, "{count} decisions of {bytes} bytes");
-        assert_eq!(pupil.decided_count(), count);
+        let (mut peer, mut learner) = (with_decisions(0..count, bytes), first_of(3, Durable::default()));
+        assert_eq!(pages(&mut peer, &mut learner), expected, "{count} decisions of {bytes} bytes");
+        assert_eq!(learner.decided_count(), count);
     }
 }
 
 #[test]
-fn a_number_counts_in_one_life_of_the_peer_only() {
-    let mut teacher = knowing(3, 1);
+fn sequence_number_is_valid_only_in_one_peer_incarnation() {
+    let mut peer = with_decisions(0..3, 1);
     let ask = |life, after| Message::Learn(Ask { life, after, ..Ask::default() });
-    let page = |effects: Vec<Effect>| match said(effects).pop() {
+    let page = |effects: Vec<Effect>| match sent_to_peer(effects).pop() {
         Some(Message::Learned(answer)) => answer,
         other => panic!("{other:?}"),
     };
-    let first = page(step(&mut teacher, 8001, ask(None, 0)));
+    let first = page(step(&mut peer, 8001, ask(None, 0)));
     assert_eq!((first.decided.len(), first.upto, first.more), (3, 3, false));
-    // Reading continues in the same life, starts again in another, and never goes beyond the end.
+    // Paging continues in the same incarnation, restarts in another, and never goes beyond the end.
     for (life, after, expected) in [
         (Some(first.life), 2, 1),
         (Some(first.life), 3, 0),
@@ -89,23 +80,18 @@ fn a_number_counts_in_one_life_of_the_peer_only() {
         (Some(first.life ^ 1), 2, 3),
         (None, 2, 3),
     ] {
-        let answer = page(step(&mut teacher, 8001, ask(life, after)));
+        let answer = page(step(&mut peer, 8001, ask(life, after)));
         assert_eq!((answer.decided.len(), answer.upto), (expected, 3), "life {life:?}, after {after}");
     }
-    let mut again = {
-        let rng = rand::SeedableRng::seed_from_u64(2);
-        Paxos::new(node(8000), members(3), Options::default(), Durable::default(), rng)
-    };
-    assert_ne!(page(step(&mut again, 8001, ask(None, 0))).life, first.life, "each start is another life");
+    let mut again = first_with(3, Options::default(), Durable::default(), 2);
+    assert_ne!(page(step(&mut again, 8001, ask(None, 0))).life, first.life, "each start is a new incarnation");
 }
 
 /// Node 8000 of five has accepted 'A' in 2.8001 and gets these reports from others; returns whether they decide the
 /// instance.
-fn counting(reports: &[(u32, &str)]) -> bool {
-    let mut durable = Durable::default();
+fn is_decided_by(reports: &[(u32, &str)]) -> bool {
     let record = Record::Accept { instance: Instance::default(), ballot: ballot("2.8001"), value: value("A") };
-    durable.apply(&record);
-    let mut paxos = first_of(5, durable);
+    let mut paxos = first_of(5, disk([record]));
     for (from, of) in reports {
         let accepted = vec![known(Instance::default(), of, "A")];
         step(&mut paxos, *from, Message::Learned(Answer { accepted, ..Answer::default() }));
@@ -116,23 +102,23 @@ fn counting(reports: &[(u32, &str)]) -> bool {
 #[test]
 pub(crate) fn acceptances_count_once_per_node_and_within_one_ballot() {
     // This node and two others are three of five.
-    assert!(counting(&[(8001, "2.8001"), (8002, "2.8001")]));
-    assert!(!counting(&[(8001, "2.8001")]));
+    assert!(is_decided_by(&[(8001, "2.8001"), (8002, "2.8001")]));
+    assert!(!is_decided_by(&[(8001, "2.8001")]));
     // The same node twice.
-    assert!(!counting(&[(8001, "2.8001"), (8001, "2.8001")]));
+    assert!(!is_decided_by(&[(8001, "2.8001"), (8001, "2.8001")]));
     // Different ballots, in any order.
-    assert!(!counting(&[(8001, "1.8001"), (8002, "2.8001")]));
-    assert!(!counting(&[(8001, "3.8001"), (8002, "2.8001")]));
-    assert!(!counting(&[(8001, "3.8001"), (8002, "3.8001")]));
+    assert!(!is_decided_by(&[(8001, "1.8001"), (8002, "2.8001")]));
+    assert!(!is_decided_by(&[(8001, "3.8001"), (8002, "2.8001")]));
+    assert!(!is_decided_by(&[(8001, "3.8001"), (8002, "3.8001")]));
     // A majority without this node.
-    assert!(counting(&[(8001, "3.8001"), (8002, "3.8001"), (8003, "3.8001")]));
+    assert!(is_decided_by(&[(8001, "3.8001"), (8002, "3.8001"), (8003, "3.8001")]));
     // Of two reports by the same node only the last counts.
-    assert!(!counting(&[(8001, "2.8001"), (8001, "3.8001"), (8002, "2.8001")]));
-    assert!(counting(&[(8001, "3.8001"), (8001, "2.8001"), (8002, "2.8001")]));
+    assert!(!is_decided_by(&[(8001, "2.8001"), (8001, "3.8001"), (8002, "2.8001")]));
+    assert!(is_decided_by(&[(8001, "3.8001"), (8001, "2.8001"), (8002, "2.8001")]));
 }
 
 #[test]
-pub(crate) fn lessons_of_a_stranger_are_ignored() {
+pub(crate) fn learned_from_non_member_is_ignored() {
     let mut paxos = first_of(3, Durable::default());
     let decided = vec![known(Instance::default(), "1.8001", "X")];
     for from in [NodeId::GUEST, node(9000)] {
@@ -144,11 +130,10 @@ pub(crate) fn lessons_of_a_stranger_are_ignored() {
 }
 
 #[test]
-fn a_full_node_learns_only_about_what_it_holds() {
-    let mut durable = Durable::default();
-    durable.apply(&Record::Promise { instance: named(1), ballot: ballot("1.8001") });
+fn full_node_learns_only_existing_instances() {
+    let durable = disk([Record::Promise { instance: named(1), ballot: ballot("1.8001") }]);
     let options = Options { max_instances: 1, ..Options::default() };
-    let mut paxos = Paxos::new(node(8000), members(3), options, durable, rand::SeedableRng::seed_from_u64(1));
+    let mut paxos = first_with(3, options, durable, 1);
     let decided = vec![known(named(0), "1.8001", "X"), known(named(1), "1.8001", "Y")];
     step(&mut paxos, 8001, Message::Learned(Answer { decided, ..Answer::default() }));
     assert_eq!(paxos.instances().keys().collect::<Vec<_>>(), [&named(1)]);
@@ -157,11 +142,10 @@ fn a_full_node_learns_only_about_what_it_holds() {
 
 /// An instance is named as open only a while after its acceptance, and no longer once it is decided.
 #[test]
-fn open_instances_are_named_after_a_while() {
+fn poll_names_open_instance_after_20_ticks() {
     let open_after = |ticks: u64| {
         let options = Options { learn_ticks: 1, ..Options::default() };
-        let rng = rand::SeedableRng::seed_from_u64(1);
-        let mut paxos = Paxos::new(node(8000), members(2), options, Durable::default(), rng);
+        let mut paxos = first_with(2, options, Durable::default(), 1);
         for _ in 0..5 {
             effects(&mut paxos, Paxos::on_tick);
         }
@@ -169,18 +153,18 @@ fn open_instances_are_named_after_a_while() {
         step(&mut paxos, 8001, accept);
         let mut last = Vec::new();
         for _ in 0..ticks {
-            last = said(effects(&mut paxos, Paxos::on_tick));
+            last = sent_to_peer(effects(&mut paxos, Paxos::on_tick));
         }
-        let Some(Message::Learn(ask)) = last.pop() else { panic!("no question") };
+        let Some(Message::Learn(ask)) = last.pop() else { panic!("no Learn") };
         ask.open
     };
     assert!(open_after(19).is_empty());
     assert_eq!(open_after(20), [Instance::default()]);
 }
 
-/// An answer about an open instance contains the decision, or else the acceptance, or else nothing.
+/// The response for an open instance contains the decision, or else the acceptance, or else nothing.
 #[test]
-fn open_instances_are_answered() {
+fn poll_response_reports_state_of_open_instances() {
     let mut durable = Durable::default();
     let accept = |number| Record::Accept { instance: named(number), ballot: ballot("1.8001"), value: value("A") };
     durable.apply(&Record::Promise { instance: named(0), ballot: ballot("1.8001") });
@@ -189,8 +173,8 @@ fn open_instances_are_answered() {
     durable.apply(&Record::Decide { instance: named(2), ballot: ballot("2.8001"), value: value("A") });
     let mut paxos = first_of(3, durable);
     let read = Ask { digest: 1, open: (0..4).map(named).collect(), ..Ask::default() };
-    let Some(Message::Learned(answer)) = said(step(&mut paxos, 8001, Message::Learn(read))).pop() else {
-        panic!("no answer")
+    let Some(Message::Learned(answer)) = sent_to_peer(step(&mut paxos, 8001, Message::Learn(read))).pop() else {
+        panic!("no Learned")
     };
     assert_eq!(answer.accepted, [known(named(1), "1.8001", "A")]);
     assert!(answer.decided.iter().all(|decided| *decided == known(named(2), "2.8001", "A")));
@@ -199,19 +183,11 @@ fn open_instances_are_answered() {
 
 /// Two nodes with the same number of decisions may know different ones.
 #[test]
-fn as_many_decisions_are_not_the_same_decisions() {
-    let mut teacher = knowing(2, 1);
-    let mut durable = Durable::default();
-    for number in [1, 2] {
-        durable.apply(&Record::Decide { instance: named(number), ballot: ballot("1.8000"), value: value("x") });
-    }
-    let mut pupil = first_of(3, durable);
-    assert_eq!(pages(&mut teacher, &mut pupil), [2]);
-    assert_eq!(pupil.decided_count(), 3);
+fn catch_up_detects_different_decisions_with_equal_count() {
+    let mut peer = with_decisions(0..2, 1);
+    let mut learner = with_decisions([1, 2], 1);
+    assert_eq!(pages(&mut peer, &mut learner), [2]);
+    assert_eq!(learner.decided_count(), 3);
     // If they know the same decisions, learned in any order, the page is empty.
-    let mut durable = Durable::default();
-    for number in [1, 0] {
-        durable.apply(&Record::Decide { instance: named(number), ballot: ballot("1.8000"), value: value("x") });
-    }
-    assert_eq!(pages(&mut teacher, &mut first_of(3, durable)), [0]);
+    assert_eq!(pages(&mut peer, &mut with_decisions([1, 0], 1)), [0]);
 }

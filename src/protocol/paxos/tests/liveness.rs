@@ -69,7 +69,7 @@ fn a_value_travels_to_each_acceptor_once() {
 }
 
 #[test]
-fn large_values_take_turns_and_small_ones_pass_them() {
+fn large_values_queue_and_small_ones_bypass_them() {
     let mut cluster = ProductionCluster::of_three(1);
     ["d", "c", "b", "a"].into_iter().for_each(|name| cluster.propose(8000, name, &"x".repeat(600_000)));
     cluster.propose(8000, "small", "x");

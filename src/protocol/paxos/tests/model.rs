@@ -19,10 +19,10 @@ use crate::mutants::Mutant;
 use crate::recovery::Identity;
 use crate::testing::explore::{self, ExternalInput, Messages, Node, State, Subject, World};
 use crate::testing::{members, node};
-use crate::types::Value;
+use crate::types::{RequestId, Value};
 use crate::{Effect, Event};
 
-/// The inputs from outside.
+/// The external inputs.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Input {
     /// A client proposes this value.
@@ -38,21 +38,29 @@ pub(crate) struct Decree(Paxos);
 
 impl Hash for Paxos {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        (&self.instances, &self.proposers, &self.noted, self.recovering).hash(hasher);
+        (&self.instances, &self.proposers, self.ext.fingerprint()).hash(hasher);
     }
 }
 
-/// What the messages of a network show together. There are very many networks, so it is kept small.
+/// Hashes the fields that affect the protocol, and omits those that affect only timing and outcomes.
+impl Hash for Proposer {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        let Self { phase, highest_round, clients, attempts: _, ballot_ticks: _, timer: _ } = self;
+        (&clients.waiters, phase, highest_round).hash(hasher);
+    }
+}
+
+/// A summary of the messages in a network. There are very many networks, so it is kept small.
 #[derive(Debug, Default)]
 pub(crate) struct Shown {
     /// The ballots with the values that they carry, in ascending order.
     carried: Vec<(Ballot, Value)>,
-    /// Those of them that a majority accepted.
+    /// The proposals that a majority accepted.
     chosen: Vec<(Ballot, Value)>,
     committed: Vec<Value>,
     /// The ballots that each node promised.
     promised: Vec<(Ballot, NodeId)>,
-    /// The highest ballots that each node said it has promised, and accepted in.
+    /// The highest promised and accepted ballots that each node has reported.
     highest: Vec<(NodeId, [Option<Ballot>; 2])>,
 }
 
@@ -86,7 +94,7 @@ impl Subject for Decree {
             }
             Input::Elapse => {
                 let mut done: Vec<Effect> = Vec::new();
-                while !done.iter().any(matters) {
+                while !done.iter().any(is_relevant) {
                     let mut ticked = Out::default();
                     self.0.on_tick(&mut ticked);
                     done.extend(ticked.drain());
@@ -151,17 +159,16 @@ impl Subject for Decree {
     }
 }
 
-/// How many nodes there are.
 const ACCEPTORS: usize = 3;
 
-fn matters(effect: &Effect) -> bool {
+fn is_relevant(effect: &Effect) -> bool {
     match effect {
         Effect::Send { message, .. } => Decree::carries(message),
         Effect::Save(_) | Effect::Note(_) | Effect::Notify(_) => true,
     }
 }
 
-type Here = State<Decree>;
+type ModelState = State<Decree>;
 type Named = explore::Named<Decree>;
 
 /// The messages of single-decree Paxos among these, with their senders.
@@ -173,50 +180,50 @@ fn sent(messages: &Messages) -> impl Iterator<Item = (NodeId, &Message)> {
 }
 
 /// The ballots with the values that they carry.
-fn carried(state: &Here) -> &[(Ballot, Value)] {
+fn carried(state: &ModelState) -> &[(Ballot, Value)] {
     &state.network.shown.carried
 }
 
 /// The ballots that a majority accepted, with their values.
-fn chosen(state: &Here) -> &[(Ballot, Value)] {
+fn chosen(state: &ModelState) -> &[(Ballot, Value)] {
     &state.network.shown.chosen
 }
 
-fn remembered(state: &Here) -> impl Iterator<Item = (&Node<Decree>, &InstanceState)> {
+fn instance_states(state: &ModelState) -> impl Iterator<Item = (&Node<Decree>, &InstanceState)> {
     state.nodes.iter().filter_map(|node| Some((&**node, node.subject.0.remembered(&Instance::default())?)))
 }
 
 /// A node's durable state.
-fn kept(node: &Node<Decree>) -> Option<&InstanceState> {
+fn durable(node: &Node<Decree>) -> Option<&InstanceState> {
     node.disk.instances.get(&Instance::default())
 }
 
-fn one_value_is_chosen(_: &World<Decree>, state: &Here) -> bool {
+fn one_value_is_chosen(_: &World<Decree>, state: &ModelState) -> bool {
     let mut values = chosen(state).iter().map(|(_, value)| value);
     let first = values.next();
     values.all(|value| Some(value) == first)
 }
 
-fn what_is_chosen_was_proposed(world: &World<Decree>, state: &Here) -> bool {
+fn chosen_value_was_proposed(world: &World<Decree>, state: &ModelState) -> bool {
     chosen(state).iter().all(|(_, value)| {
         let mut given = world.inputs.iter().zip(&state.given).filter(|(_, times)| **times > 0);
         given.any(|(given, _)| matches!(&given.input, Input::Propose(text) if *text == value.as_str()))
     })
 }
 
-fn what_is_decided_was_chosen(_: &World<Decree>, state: &Here) -> bool {
-    let decided = remembered(state).filter_map(|(_, known)| known.decided.as_ref().map(|(_, value)| value));
+fn learned_value_was_chosen(_: &World<Decree>, state: &ModelState) -> bool {
+    let decided = instance_states(state).filter_map(|(_, known)| known.decided.as_ref().map(|(_, value)| value));
     let told = state.told.iter().map(|(_, value)| value);
     let mut all = state.network.shown.committed.iter().chain(decided).chain(told);
     all.all(|value| chosen(state).iter().any(|(_, chosen)| chosen == value))
 }
 
-fn one_value_a_ballot(_: &World<Decree>, state: &Here) -> bool {
+fn one_value_per_ballot(_: &World<Decree>, state: &ModelState) -> bool {
     carried(state).windows(2).all(|two| two[0].0 != two[1].0)
 }
 
 /// A proposer's own promise is on its disk and needs no message.
-fn a_majority_promised_before_accept(_: &World<Decree>, state: &Here) -> bool {
+fn a_majority_promised_before_accept(_: &World<Decree>, state: &ModelState) -> bool {
     carried(state).iter().all(|(running, _)| {
         let promised = state.network.shown.promised.iter();
         let others = promised.filter(|(ballot, by)| ballot == running && *by != running.node).count();
@@ -224,38 +231,38 @@ fn a_majority_promised_before_accept(_: &World<Decree>, state: &Here) -> bool {
     })
 }
 
-fn nothing_is_heard_before_it_is_saved(_: &World<Decree>, state: &Here) -> bool {
+fn state_is_durable_before_it_is_reported(_: &World<Decree>, state: &ModelState) -> bool {
     let is_saved = |node: &Arc<Node<Decree>>| {
-        let said = state.network.shown.highest.iter().find(|(by, _)| *by == node.id);
-        let [promised, accepted] = said.map(|(_, highest)| *highest).unwrap_or_default();
-        let kept = kept(node);
-        let kept_accepted = kept.and_then(|kept| kept.accepted.as_ref().map(|(ballot, _)| *ballot));
+        let reported = state.network.shown.highest.iter().find(|(by, _)| *by == node.id);
+        let [promised, accepted] = reported.map(|(_, highest)| *highest).unwrap_or_default();
+        let durable = durable(node);
+        let durable_accepted = durable.and_then(|durable| durable.accepted.as_ref().map(|(ballot, _)| *ballot));
         let told = state.told.iter().any(|(by, _)| *by == node.id);
-        kept.and_then(|kept| kept.promised) >= promised
-            && kept_accepted >= accepted
-            && (!told || kept.is_some_and(|kept| kept.decided.is_some()))
+        durable.and_then(|durable| durable.promised) >= promised
+            && durable_accepted >= accepted
+            && (!told || durable.is_some_and(|durable| durable.decided.is_some()))
     };
     state.nodes.iter().all(is_saved)
 }
 
-/// The memory must also never contain less than the disk.
-fn no_promise_falls(_: &World<Decree>, state: &Here) -> bool {
-    let kept = |node: &Node<Decree>| kept(node).and_then(|kept| kept.promised);
-    remembered(state).all(|(node, known)| !node.broken && known.promised >= kept(node))
+/// The volatile promise must also never be below the durable one.
+fn promises_never_decrease(_: &World<Decree>, state: &ModelState) -> bool {
+    let durable = |node: &Node<Decree>| durable(node).and_then(|durable| durable.promised);
+    instance_states(state).all(|(node, known)| !node.broken && known.promised >= durable(node))
 }
 
 const SAFETY: &[Named] = &[
     ("one value is chosen", one_value_is_chosen),
-    ("what is chosen was proposed", what_is_chosen_was_proposed),
-    ("what is decided was chosen", what_is_decided_was_chosen),
-    ("a ballot carries one value", one_value_a_ballot),
+    ("a chosen value was proposed", chosen_value_was_proposed),
+    ("a learned value was chosen", learned_value_was_chosen),
+    ("a ballot carries one value", one_value_per_ballot),
     ("a majority promised before Accept left", a_majority_promised_before_accept),
-    ("nothing is heard before it is saved", nothing_is_heard_before_it_is_saved),
-    ("no promise falls", no_promise_falls),
+    ("state is durable before it is reported", state_is_durable_before_it_is_reported),
+    ("promises never decrease", promises_never_decrease),
 ];
 
 /// Events that must occur in some run, or the exploration proves little.
-const SIGHTS: &[Named] = &[
+const WITNESSES: &[Named] = &[
     ("a higher ballot carries what is chosen", |_, state| {
         let carried = carried(state);
         chosen(state).iter().any(|(ballot, _)| carried.iter().any(|(higher, _)| higher > ballot))
@@ -264,17 +271,23 @@ const SIGHTS: &[Named] = &[
 ];
 
 /// Additional events with a crash.
-const CRASH_SIGHTS: &[Named] = &[
+const CRASH_WITNESSES: &[Named] = &[
     ("a promise outlives a crash", |_, state| {
-        state.nodes.iter().any(|node| node.crashes > 0 && kept(node).is_some_and(|kept| kept.promised.is_some()))
+        state
+            .nodes
+            .iter()
+            .any(|node| node.crashes > 0 && durable(node).is_some_and(|durable| durable.promised.is_some()))
     }),
     ("an acceptance outlives a crash", |_, state| {
-        state.nodes.iter().any(|node| node.crashes > 0 && kept(node).is_some_and(|kept| kept.accepted.is_some()))
+        state
+            .nodes
+            .iter()
+            .any(|node| node.crashes > 0 && durable(node).is_some_and(|durable| durable.accepted.is_some()))
     }),
 ];
 
 /// Additional events with two proposers.
-const RIVAL_SIGHTS: &[Named] = &[
+const DUEL_WITNESSES: &[Named] = &[
     ("a value is adopted", |_, state| {
         let other = |node: NodeId, value: &Value| (node.number() == 8000) != (value.as_str() == "A");
         carried(state).iter().any(|(ballot, value)| other(ballot.node, value))
@@ -285,17 +298,17 @@ const RIVAL_SIGHTS: &[Named] = &[
     ("both proposers send Accept", |_, state| {
         carried(state).iter().map(|(ballot, _)| ballot.node).collect::<BTreeSet<_>>().len() == 2
     }),
-    ("both clients are told", |_, state| state.told.len() == 2),
+    ("both clients get a response", |_, state| state.told.len() == 2),
 ];
 
-/// Additional events with a proposer that returns.
-const RETURN_SIGHTS: &[Named] = &[
+/// Additional events with a proposer that restarts.
+const RESTART_WITNESSES: &[Named] = &[
     ("after a crash the earlier client's value is adopted", |_, state| {
         let running = state.nodes[0].subject.0.running_ballot(&Instance::default());
         let mut carried = carried(state).iter();
         state.nodes[0].crashes == 1 && carried.any(|(ballot, value)| Some(*ballot) == running && value.as_str() == "A")
     }),
-    ("after a crash the later client's value is free to go", |_, state| {
+    ("after a crash the later client's value is proposed", |_, state| {
         carried(state).iter().any(|(_, value)| value.as_str() == "B")
     }),
 ];
@@ -323,12 +336,12 @@ fn three_acceptors(inputs: &[(u32, Input, u8, bool)]) -> World<Decree> {
 }
 
 /// Two nodes propose, once each.
-fn rivals() -> World<Decree> {
+fn duelling() -> World<Decree> {
     three_acceptors(&[(8000, Input::Propose("A"), 1, false), (8001, Input::Propose("B"), 1, false)])
 }
 
 /// One node proposes and makes a second attempt; no node crashes.
-fn insistent() -> World<Decree> {
+fn retrying() -> World<Decree> {
     let mut world = three_acceptors(&[(8000, Input::Propose("A"), 1, false), (8000, Input::Elapse, 1, false)]);
     world.mortals.clear();
     world.crashes = 0;
@@ -336,7 +349,7 @@ fn insistent() -> World<Decree> {
 }
 
 /// One node proposes, crashes, and returns with another client.
-fn returning() -> World<Decree> {
+fn restarting() -> World<Decree> {
     let mut world = three_acceptors(&[(8000, Input::Propose("A"), 1, false), (8000, Input::Propose("B"), 1, true)]);
     world.mortals = vec![node(8000)];
     world
@@ -351,51 +364,51 @@ fn exhaust(mut world: World<Decree>, sights: &[Named]) -> usize {
 }
 
 pub(crate) fn two_proposers_and_a_crash() {
-    assert_eq!(exhaust(rivals(), &[SIGHTS, CRASH_SIGHTS, RIVAL_SIGHTS].concat()), 2_369_279);
+    assert_eq!(exhaust(duelling(), &[WITNESSES, CRASH_WITNESSES, DUEL_WITNESSES].concat()), 2_369_279);
 }
 
-pub(crate) fn a_second_attempt() {
-    assert_eq!(exhaust(insistent(), SIGHTS), 21_663);
+pub(crate) fn proposer_retries_after_a_timeout() {
+    assert_eq!(exhaust(retrying(), WITNESSES), 21_663);
 }
 
-pub(crate) fn a_proposer_comes_back() {
-    assert_eq!(exhaust(returning(), &[SIGHTS, CRASH_SIGHTS, RETURN_SIGHTS].concat()), 113_596);
+pub(crate) fn proposer_restarts_after_a_crash() {
+    assert_eq!(exhaust(restarting(), &[WITNESSES, CRASH_WITNESSES, RESTART_WITNESSES].concat()), 113_596);
 }
 
-const BEFORE_SAVED: &str = "nothing is heard before it is saved";
+const BEFORE_SAVED: &str = "state is durable before it is reported";
 
 /// The defects that the model finds with two proposers, and the violated property.
-const AMONG_RIVALS: &[(Mutant, &str)] = &[
-    (Mutant::PromisesLower, "no promise falls"),
+const DUEL_MUTANTS: &[(Mutant, &str)] = &[
+    (Mutant::PromisesLower, "promises never decrease"),
     (Mutant::PromiseHidesAccepted, "one value is chosen"),
     (Mutant::AcceptsLower, BEFORE_SAVED),
-    (Mutant::AcceptKeepsPromise, "no promise falls"),
+    (Mutant::AcceptKeepsPromise, "promises never decrease"),
     (Mutant::PromiseUnsaved, BEFORE_SAVED),
     (Mutant::PromiseBeforeSave, BEFORE_SAVED),
     (Mutant::BallotUnsaved, BEFORE_SAVED),
     (Mutant::BallotBeforeSave, BEFORE_SAVED),
     (Mutant::AcceptUnsaved, BEFORE_SAVED),
     (Mutant::AcceptBeforeSave, BEFORE_SAVED),
-    (Mutant::BallotBelowPromise, "no promise falls"),
-    (Mutant::BallotUsedAgain, "no promise falls"),
+    (Mutant::BallotBelowPromise, "promises never decrease"),
+    (Mutant::BallotUsedAgain, "promises never decrease"),
     (Mutant::OwnAcceptanceForgotten, "one value is chosen"),
     (Mutant::MajorityMinusOne, "one value is chosen"),
     (Mutant::AcceptBeforeMajority, "a majority promised before Accept left"),
     (Mutant::AdoptsNothing, "one value is chosen"),
-    (Mutant::CommitBeforeMajority, "what is decided was chosen"),
+    (Mutant::CommitBeforeMajority, "a learned value was chosen"),
     (Mutant::DecisionUnsaved, BEFORE_SAVED),
     (Mutant::DecisionBeforeSave, BEFORE_SAVED),
     (Mutant::TellsWhatWasNoted, BEFORE_SAVED),
-    (Mutant::DecidesAgain, "no promise falls"),
+    (Mutant::DecidesAgain, "promises never decrease"),
 ];
 
-/// The defects that it finds with several ballots of one proposer. Adding up acceptances of two ballots is found only
-/// with five nodes; here the proposer and one other node are already a majority.
-const OF_SEVERAL_BALLOTS: &[(Mutant, &str)] = &[(Mutant::LatePromiseCounts, "a majority promised before Accept left")];
+/// The defects that the model finds with several ballots of one proposer. Adding up acceptances of two ballots shows
+/// only with five nodes; here the proposer and one other node are already a majority.
+const RETRY_MUTANTS: &[(Mutant, &str)] = &[(Mutant::LatePromiseCounts, "a majority promised before Accept left")];
 
 pub(crate) fn the_model_finds_mutants() {
     crate::mutants::quiet();
-    for (world, mutants) in [(rivals as fn() -> World<Decree>, AMONG_RIVALS), (insistent, OF_SEVERAL_BALLOTS)] {
+    for (world, mutants) in [(duelling as fn() -> World<Decree>, DUEL_MUTANTS), (retrying, RETRY_MUTANTS)] {
         for &(mutant, property) in mutants {
             let mut world = world();
             world.mutant = Some(mutant);

@@ -2,8 +2,8 @@
 
 use super::*;
 
-fn at(paxos: &mut Paxos, from: u32, message: Message) -> Vec<String> {
-    shown(&effects(paxos, |paxos, out| paxos.on_message(node(from), message, out)))
+fn deliver(paxos: &mut Paxos, from: u32, message: Message) -> Vec<String> {
+    shown(&step(paxos, from, message))
 }
 
 fn propose(paxos: &mut Paxos, request: u64, text: &str) -> Vec<String> {
@@ -23,7 +23,7 @@ fn accepted(of: &str) -> Message {
 }
 
 #[test]
-fn a_whole_ballot() {
+fn ballot_emits_effects_in_safe_order() {
     let mut paxos = first_of(3, Durable::default());
     // The node's own promise is on disk before any message about the ballot leaves, so the ballot is never reused.
     assert_eq!(
@@ -32,15 +32,18 @@ fn a_whole_ballot() {
     );
     // The messages to other nodes come first, so that they write at the same time. No save precedes them.
     assert_eq!(
-        at(&mut paxos, 8001, promise("1.8000")),
+        deliver(&mut paxos, 8001, promise("1.8000")),
         ["→ 8001 Accept 1.8000 'A'", "→ 8002 Accept 1.8000 'A'", "→ 8000 Accept 1.8000 'A'"]
     );
-    // The node's own acceptor answers only after its write, like any other.
-    assert_eq!(at(&mut paxos, 8000, accept("1.8000", "A")), ["saves acceptance 1.8000 'A'", "→ 8000 Accepted 1.8000"]);
-    assert!(at(&mut paxos, 8000, accepted("1.8000")).is_empty());
-    // The Commits depend on records that the acceptors have saved, so they need not wait; the client's answer must.
+    // The node's own acceptor responds only after its write, like any other.
     assert_eq!(
-        at(&mut paxos, 8002, accepted("1.8000")),
+        deliver(&mut paxos, 8000, accept("1.8000", "A")),
+        ["saves acceptance 1.8000 'A'", "→ 8000 Accepted 1.8000"]
+    );
+    assert!(deliver(&mut paxos, 8000, accepted("1.8000")).is_empty());
+    // The Commits depend on records that the acceptors have saved, so they need not wait; the client's response must.
+    assert_eq!(
+        deliver(&mut paxos, 8002, accepted("1.8000")),
         [
             "→ 8001 Commit 1.8000 'A'",
             "→ 8002 Commit 1.8000 'A'",
@@ -49,23 +52,23 @@ fn a_whole_ballot() {
             "8000 answers #1: chosen 'A' in 1.8000 (yours, 1 attempt)"
         ]
     );
-    // Late answers change nothing.
-    assert!(at(&mut paxos, 8001, accepted("1.8000")).is_empty());
-    assert!(at(&mut paxos, 8002, promise("1.8000")).is_empty());
+    // Late responses change nothing.
+    assert!(deliver(&mut paxos, 8001, accepted("1.8000")).is_empty());
+    assert!(deliver(&mut paxos, 8002, promise("1.8000")).is_empty());
 }
 
 #[test]
-fn a_decision_is_saved_where_a_client_waits_and_noted_elsewhere() {
+fn decision_is_synced_only_if_a_client_waits() {
     let commit = Message::Commit { instance: Instance::default(), ballot: ballot("1.8001"), value: value("B") };
     let mut paxos = first_of(3, Durable::default());
     assert_eq!(
-        at(&mut paxos, 8001, commit.clone()),
+        deliver(&mut paxos, 8001, commit.clone()),
         ["notes decision 'B' in 1.8001", "8000 learns 'B' in 1.8001", "→ 8001 Committed 1.8001"]
     );
     let mut paxos = first_of(3, Durable::default());
     propose(&mut paxos, 1, "A");
     assert_eq!(
-        at(&mut paxos, 8001, commit),
+        deliver(&mut paxos, 8001, commit),
         [
             "saves decision 'B' in 1.8001",
             "8000 learns 'B' in 1.8001",
@@ -76,12 +79,12 @@ fn a_decision_is_saved_where_a_client_waits_and_noted_elsewhere() {
 }
 
 #[test]
-fn a_cluster_of_one_agrees_with_itself() {
+fn single_node_cluster_chooses_a_value() {
     let mut paxos = first_of(1, Durable::default());
     assert_eq!(propose(&mut paxos, 1, "A"), ["saves promise 1.8000", "8000 runs 1.8000", "→ 8000 Accept 1.8000 'A'"]);
-    at(&mut paxos, 8000, accept("1.8000", "A"));
+    deliver(&mut paxos, 8000, accept("1.8000", "A"));
     assert_eq!(
-        at(&mut paxos, 8000, accepted("1.8000")),
+        deliver(&mut paxos, 8000, accepted("1.8000")),
         [
             "saves decision 'A' in 1.8000",
             "8000 learns 'A' in 1.8000",
@@ -90,10 +93,9 @@ fn a_cluster_of_one_agrees_with_itself() {
     );
 }
 
-/// Many ballots without an answer, until the client's deadline.
-fn lonely_run(seed: u64) -> Vec<Effect> {
-    let rng = rand::SeedableRng::seed_from_u64(seed);
-    let mut paxos = Paxos::new(node(8000), members(5), Options::default(), Durable::default(), rng);
+/// The effects of many ballots without a response, until the client's deadline.
+fn isolated_run(seed: u64) -> Vec<Effect> {
+    let mut paxos = first_with(5, Options::default(), Durable::default(), seed);
     let mut all = super::propose(&mut paxos, 1, "A");
     for tick in 0..500_u64 {
         all.extend(effects(&mut paxos, Paxos::on_tick));
@@ -105,6 +107,6 @@ fn lonely_run(seed: u64) -> Vec<Effect> {
 
 #[test]
 fn the_same_seed_gives_the_same_effects() {
-    assert_eq!(lonely_run(7), lonely_run(7));
-    assert_ne!(lonely_run(7), lonely_run(8), "the pauses are random");
+    assert_eq!(isolated_run(7), isolated_run(7));
+    assert_ne!(isolated_run(7), isolated_run(8), "the pauses are random");
 }

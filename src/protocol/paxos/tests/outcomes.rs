@@ -1,14 +1,13 @@
-//! Which clients get a definite answer.
+//! Definite and indefinite outcomes.
 
 use synod_testkit::scripts::generate;
 
 use super::Options;
 use super::adapter::PaxosCluster;
 
-/// A client that joins between two ballots must not be told that its value was definitely not written, if an earlier
-/// Accept already carried the same value.
+/// A client that joins between two ballots must not get a definite failure if an earlier Accept carried the same value.
 #[test]
-fn a_value_that_has_left_is_unknown_to_whoever_joins_later() {
+fn sent_value_has_unknown_outcome_for_later_client() {
     let script = "
 propose 8000 A
 (deliver prepare)

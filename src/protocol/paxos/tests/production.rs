@@ -11,7 +11,7 @@ use crate::paxos::learner::{Answer, Known};
 use crate::testing::archive::MockSource;
 use crate::testing::cluster::{Adapter, Cluster, Envelope, Node};
 
-/// One of three production nodes. Each seed is another start.
+/// One of three production nodes. Each seed gives another incarnation.
 pub(super) fn start(id: u32, durable: Durable, seed: u64) -> Paxos {
     Paxos::new(node(id), members(3), Options::default().for_service(), durable, SeedableRng::seed_from_u64(seed))
 }
@@ -23,12 +23,6 @@ pub(super) fn connected(durable: Durable) -> Paxos {
         receive(&mut paxos, peer, Message::Learned(Answer { batches: true, ..Answer::default() }));
     }
     paxos
-}
-
-pub(super) fn disk(records: impl IntoIterator<Item = Record>) -> Durable {
-    let mut durable = Durable::default();
-    records.into_iter().for_each(|record| durable.apply(&record));
-    durable
 }
 
 /// A disk whose learned values are only in this archive.

@@ -10,10 +10,6 @@ fn promised(of: &str, accepted: Reported) -> Message {
     Message::Promise { instance: Instance::default(), ballot: ballot(of), accepted }
 }
 
-fn step(paxos: &mut Paxos, from: u32, message: Message) -> Vec<Effect> {
-    effects(paxos, |paxos, out| paxos.on_message(node(from), message, out))
-}
-
 /// The value of the Accepts among some effects.
 fn offered(effects: &[Effect]) -> Option<String> {
     effects.iter().find_map(|effect| match effect {
@@ -25,7 +21,7 @@ fn offered(effects: &[Effect]) -> Option<String> {
 /// In whatever order three promises arrive, and whatever this node has accepted itself, the highest accepted ballot
 /// decides.
 #[test]
-pub(crate) fn adopts_the_highest_in_every_order() {
+pub(crate) fn proposer_adopts_highest_accepted_value_in_any_order() {
     let orders = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
     let tables: &[(&str, [Reported; 3], &str)] = &[
         ("-", [None, None, None], "mine"),
@@ -51,9 +47,9 @@ pub(crate) fn adopts_the_highest_in_every_order() {
             let running = format!("{}.8000", round + 1);
             let mut paxos = first_of(7, durable);
             propose(&mut paxos, 1, "mine");
-            let answers: Vec<Vec<Effect>> =
+            let steps: Vec<Vec<Effect>> =
                 order.iter().map(|&at| step(&mut paxos, 8001 + at as u32, promised(&running, reported[at]))).collect();
-            let values: Vec<Option<String>> = answers.iter().map(|effects| offered(effects)).collect();
+            let values: Vec<Option<String>> = steps.iter().map(|effects| offered(effects)).collect();
             assert_eq!(
                 values,
                 [None, None, Some((*expected).to_owned())],
@@ -63,9 +59,9 @@ pub(crate) fn adopts_the_highest_in_every_order() {
     }
 }
 
-/// The Accepts leave with the promise that completes a majority, not before; also with an even number of members.
+/// Accept is sent on the promise that completes a majority, not before; also with an even number of members.
 #[test]
-pub(crate) fn accepts_leave_with_a_majority_of_promises() {
+pub(crate) fn accept_is_sent_on_a_majority_of_promises() {
     for (count, needed) in [(2, 1), (3, 1), (4, 2), (5, 2), (6, 3), (7, 3)] {
         let mut paxos = first_of(count, Durable::default());
         propose(&mut paxos, 1, "A");
@@ -86,11 +82,10 @@ pub(crate) fn accepts_leave_with_a_majority_of_promises() {
 
 /// A pause takes at least a tick; its bound doubles with each attempt, up to the node's limit.
 #[test]
-fn pauses_grow_within_their_bounds() {
+fn backoff_grows_within_its_bounds() {
     let mut longest = [0; 10];
     for seed in 0..200 {
-        let rng = rand::SeedableRng::seed_from_u64(seed);
-        let mut paxos = Paxos::new(node(8000), members(3), Options::default(), Durable::default(), rng);
+        let mut paxos = first_with(3, Options::default(), Durable::default(), seed);
         effects(&mut paxos, |paxos, out| paxos.propose(RequestId(1), proposal("A"), 100_000, out));
         for longest in &mut longest {
             let running = paxos.running_ballot(&Instance::default()).unwrap();
@@ -114,10 +109,10 @@ fn pauses_grow_within_their_bounds() {
 
 /// A new ballot is above everything that its proposer knows: its own promise, and every rejection.
 #[test]
-pub(crate) fn a_new_ballot_is_above_all_that_was_heard_of() {
+pub(crate) fn new_ballot_exceeds_own_promise_and_all_rejections() {
     let mut paxos = first_of(5, Durable::default());
-    let wish = Proposal { impatient: 9, ..proposal("A") };
-    effects(&mut paxos, |paxos, out| paxos.propose(RequestId(1), wish, 500, out));
+    let impatient = Proposal { impatient: 9, ..proposal("A") };
+    effects(&mut paxos, |paxos, out| paxos.propose(RequestId(1), impatient, 500, out));
     for (promised, next) in [("1.8004", "2.8000"), ("9.8001", "10.8000"), ("10.8001", "11.8000")] {
         let running = paxos.running_ballot(&Instance::default()).unwrap();
         let reject = Message::Reject { instance: Instance::default(), ballot: running, promised: ballot(promised) };
@@ -131,15 +126,13 @@ pub(crate) fn a_new_ballot_is_above_all_that_was_heard_of() {
     assert_eq!(paxos.running_ballot(&Instance::default()), Some(ballot("21.8000")));
 }
 
-/// When the rounds are used up no node can propose any more; nothing panics, and the client is told.
+/// When the rounds are exhausted, no node can propose any more; nothing panics, and the client gets a response.
 #[test]
-fn the_last_round() {
-    let mut durable = Durable::default();
+fn exhausted_rounds_preempt_the_client() {
     let last = Ballot { round: u64::MAX, node: node(8001) };
-    durable.apply(&Record::Promise { instance: Instance::default(), ballot: last });
-    let mut paxos = first_of(3, durable);
+    let mut paxos = first_of(3, disk([Record::Promise { instance: Instance::default(), ballot: last }]));
     assert!(effects(&mut paxos, |paxos, out| paxos.propose(RequestId(1), proposal("A"), 20, out)).is_empty());
     let all: Vec<Effect> = (0..20).flat_map(|_| effects(&mut paxos, Paxos::on_tick)).collect();
-    let told = shown(&all).into_iter().find(|line| line.contains("answers")).unwrap();
-    assert!(told.starts_with("8000 answers #1: pre-empted by 18446744073709551615.8001"), "{told}");
+    let response = shown(&all).into_iter().find(|line| line.contains("answers")).unwrap();
+    assert!(response.starts_with("8000 answers #1: pre-empted by 18446744073709551615.8001"), "{response}");
 }

@@ -70,7 +70,7 @@ fn a_read_at_a_node_that_has_missed_a_retirement_does_not_return_the_old_value()
 }
 
 #[test]
-fn the_response_to_a_prepare_tells_its_proposer_of_a_missed_retirement() {
+fn prepare_response_reports_missed_retirement() {
     let [mut proposer, mut acceptor] = [8000, 8001].map(|id| start(id, Durable::default(), 1));
     turn(&mut acceptor, |paxos, out| paxos.retire(&"b/".parse().unwrap(), out));
     let prepare = sent_to(8001, &request(&mut proposer, "b/1", "A")).next().unwrap().clone();

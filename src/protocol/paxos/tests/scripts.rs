@@ -17,7 +17,7 @@
 //! | crashes and restarts | `promise_survives_crash`, `acceptance_survives_crash`, `ballot_not_reused_after_crash` |
 //! | unreliable network, constant repartitioning, many requests | the simulation: `synod::sim` |
 //! | search of all states | `super::model` |
-//! | forgetting, Done and Max | none: instances are kept, and a full node refuses new ones (`full_node_refuses`) |
+//! | garbage collection (Done and Max) | none: instances are kept, and a full node refuses new ones (`full_node_refuses`) |
 //!
 //! Their tests of a replicated service (clients, exactly once, garbage collection) correspond to those of the log.
 

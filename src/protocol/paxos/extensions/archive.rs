@@ -1,7 +1,8 @@
-//! The archive: learned values that live in the store instead of in memory.
+//! The archive: learned values that are kept in the store instead of in memory.
 //!
-//! A production node ([`super::Options::archive`]) replaces all its state of an instance by one [`Record::Archive`] when
-//! it learns the value. It keeps the newest records in memory as a cache, and reads older ones through a [`Source`].
+//! A production node ([`crate::paxos::Options::archive`]) replaces all its state of an instance by one
+//! [`Record::Archive`] when it learns the value. It keeps the newest records in memory as a cache, and reads older ones
+//! through a [`Source`].
 //!
 //! # The acceptor of an archived instance
 //!
@@ -25,32 +26,31 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::message::Known;
-use super::state::InstanceState;
-use super::{Message, Paxos};
+use crate::paxos::message::Known;
+use crate::paxos::{InstanceState, Message, Outcome, Paxos};
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::{Out, Record};
 
-/// The size of the cache, and what an instance costs in it besides its value.
+/// The size of the cache, and the overhead of each entry.
 pub(super) const CACHE_BYTES: usize = if cfg!(feature = "testing") && !cfg!(test) { 4 << 10 } else { 8 << 20 };
 const ENTRY_BYTES: usize = 256;
-/// For how many of the newest values the digests are kept, to compare them with a peer that lags.
+/// The number of recent digests that are kept for comparison with a lagging peer.
 const KEPT_DIGESTS: usize = 4096;
 
-/// Reads a node's archive. It shows the records that have been written, whether they are synced or not.
+/// Read access to a node's archive. It includes all written records, whether synced or not.
 ///
 /// A failed read returns nothing. The driver must then stop before it carries out any effect of that step.
 pub trait Source: fmt::Debug + Send + Sync {
-    /// The highest number.
+    /// The highest sequence number.
     fn last(&self) -> u64;
 
     /// The value of an instance.
     fn get(&self, instance: &Instance) -> Option<Known>;
 
-    /// Some of the next values with their numbers, in that order; none only at the end.
+    /// A page of the values after `number`, with their numbers, in that order. Empty only at the end.
     fn after(&self, number: u64) -> Vec<(u64, Known)>;
 
-    /// Some of the next values in the order of their names; none only at the end.
+    /// A page of the values from `first` on, in name order. Empty only at the end.
     fn named_from(&self, first: Bound<&str>) -> Vec<Known>;
 
     /// The digest of the instances up to a number.
@@ -65,36 +65,36 @@ pub trait Source: fmt::Debug + Send + Sync {
         None
     }
 
-    /// The same for the total length of its names and values.
+    /// The total length of the loaded names and values, if that is known without reading them.
     #[doc(hidden)]
     fn bytes(&self) -> Option<u64> {
         None
     }
 
-    /// Whether it has the value of an instance.
+    /// Whether the archive has the value of an instance.
     fn contains(&self, instance: &Instance) -> bool {
         self.get(instance).is_some()
     }
 }
 
-/// An instance's share in the digest of the learned values.
+/// An instance's contribution to the digest of the learned values.
 #[doc(hidden)]
 #[must_use]
 pub fn hash_of_value(instance: &str, value: &[u8]) -> u64 {
     xxh3_64_with_seed(value, xxh3_64(instance.as_bytes()))
 }
 
-/// What a learned value counts towards the limit in bytes.
+/// The size of a learned value for the byte limit.
 pub(super) fn size_of(instance: &Instance, value: &Value) -> u64 {
     (instance.as_str().len() + value.as_str().len()) as u64
 }
 
-/// Describes the first values that a node has learned.
+/// A summary of a prefix of a node's sequence of learned values.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct Summary {
-    /// The highest number.
+    /// The highest sequence number.
     pub last: u64,
-    /// How many values there are: fewer than `last` if a repair or a retirement has removed some.
+    /// The number of values: less than `last` if a repair or a retirement has removed some.
     pub count: u64,
     /// The digest of their instances.
     pub digest: u64,
@@ -108,7 +108,7 @@ impl Summary {
         *self = Self { last: number, count: self.count + 1, digest };
     }
 
-    /// Removes some of its instances. The others keep their numbers.
+    /// Removes some instances. The others keep their numbers.
     #[doc(hidden)]
     pub const fn remove(&mut self, removed: Self) {
         self.count = self.count.saturating_sub(removed.count);
@@ -119,9 +119,9 @@ impl Summary {
 /// The archive as a store loads it. The default is empty.
 #[derive(Debug, Clone, Default)]
 pub struct Archive {
-    /// What it held when it was loaded.
+    /// The summary of the archive at load time.
     pub loaded: Summary,
-    /// Reads it. Without a source, a node keeps every value in memory.
+    /// Read access to the archive. Without a source, a node keeps every value in memory.
     pub source: Option<Arc<dyn Source>>,
 }
 
@@ -142,10 +142,8 @@ impl Archive {
         source.digest_of_values().zip(source.bytes()).unwrap_or_else(|| {
             let loaded = self.after(0).take_while(|(number, _)| *number <= self.loaded.last);
             loaded.fold((0, 0), |(digest, bytes), (_, Known { instance, value, .. })| {
-                (
-                    hash_of_value(instance.as_str(), value.as_str().as_bytes()).wrapping_add(digest),
-                    bytes + size_of(&instance, &value),
-                )
+                let hash = hash_of_value(instance.as_str(), value.as_str().as_bytes());
+                (hash.wrapping_add(digest), bytes + size_of(&instance, &value))
             })
         })
     }
@@ -175,16 +173,16 @@ impl Hash for Archive {
     }
 }
 
-/// The order in which a node has learned its values.
+/// A node's learned values, in the order in which it learned them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Sequence {
+pub(in crate::paxos) struct Sequence {
     archive: Archive,
     /// The values that are only in the archive.
     evicted: Summary,
-    /// The later ones, which are in memory, each with the summary that ends with it.
+    /// The later values, which are in memory, each with the summary of the prefix that it ends.
     cached: VecDeque<(Instance, Summary)>,
     cached_bytes: usize,
-    /// The digest and the size of all values.
+    /// The digest and the total size of all values.
     values: u64,
     bytes: u64,
     /// Earlier digests of the names and of the values, the newest first.
@@ -238,18 +236,18 @@ impl Sequence {
         self.source().is_some_and(|source| source.contains(instance))
     }
 
-    /// Describes all values.
+    /// The summary of all values.
     pub(super) fn summary(&self) -> Summary {
         self.cached.back().map_or(self.evicted, |(_, summary)| *summary)
     }
 
-    /// Describes all but the last `omitted` values, unless that takes a read of the archive.
+    /// The summary of all but the last `omitted` values; `None` if that would need a read of the archive.
     pub(super) fn summary_without(&self, omitted: usize) -> Option<Summary> {
         Some(self.cached[self.cached.len().checked_sub(omitted + 1)?].1)
     }
 
     /// The digest of the values up to a number; `None` beyond the last one.
-    pub(super) fn digest_at(&self, number: u64) -> Option<u64> {
+    pub(in crate::paxos) fn digest_at(&self, number: u64) -> Option<u64> {
         match number.checked_sub(self.evicted.last) {
             None => self.archive.source.as_ref().map(|source| source.digest_at(number)),
             Some(0) => Some(self.evicted.digest),
@@ -264,41 +262,86 @@ impl Sequence {
 }
 
 impl Paxos {
-    /// The value that this node has learned in an instance, with its ballot.
-    pub(super) fn learned(&self, instance: &Instance) -> Option<(Ballot, Value)> {
-        match self.instances.get(instance) {
-            Some(state) => state.decided.clone(),
-            None => self.sequence.evicted(instance),
+    /// Appends the values of decided instances to the sequence.
+    pub(in crate::paxos) fn extend_sequence(&mut self, decided: &[Instance]) {
+        for instance in decided {
+            if let Some((_, value)) = self.learned(instance) {
+                self.ext.sequence.push(instance, &value);
+            }
         }
     }
 
-    /// Whether there is such a value. It does not load the value.
-    pub(super) fn is_learned(&self, instance: &Instance) -> bool {
+    /// The number of instances whose value this node has learned.
+    #[must_use]
+    pub fn decided_count(&self) -> usize {
+        usize::try_from(self.ext.sequence.summary().count).unwrap_or(usize::MAX)
+    }
+
+    /// The number of learned values in memory.
+    pub(in crate::paxos) fn cached_count(&self) -> usize {
+        self.ext.sequence.cached.len()
+    }
+
+    /// Returns the state of an instance for a client. A decision that is not durable yet is saved first, so that the
+    /// node does not lose it later, even in a power failure.
+    pub fn tell(&mut self, instance: &Instance, out: &mut Out) -> Option<InstanceState> {
+        let known = self.state(instance);
+        if let Some((ballot, value)) = known.as_ref().and_then(|known| known.decided.clone()) {
+            self.sync_decision(instance, ballot, value, out);
+        }
+        known
+    }
+
+    /// The outcome of any call in an instance that is retired, or whose value this node has learned.
+    pub(super) fn final_outcome(
+        &mut self,
+        instance: &Instance,
+        proposed: Option<&Value>,
+        out: &mut Out,
+    ) -> Option<Outcome> {
+        if self.is_retired(instance) {
+            return Some(Outcome::Retired);
+        }
+        let (ballot, value) = self.tell(instance, out)?.decided?;
+        Some(Outcome::Chosen { ballot, yours: proposed == Some(&value), value, attempts: 0 })
+    }
+
+    /// The value that this node has learned in an instance, with its ballot.
+    pub(in crate::paxos) fn learned(&self, instance: &Instance) -> Option<(Ballot, Value)> {
+        match self.instances.get(instance) {
+            Some(state) => state.decided.clone(),
+            None => self.ext.sequence.evicted(instance),
+        }
+    }
+
+    /// Whether this node has learned the instance's value. Does not load the value.
+    pub(in crate::paxos) fn is_learned(&self, instance: &Instance) -> bool {
         match self.instances.get(instance) {
             Some(state) => state.decided.is_some(),
-            None => self.sequence.evicted.count > 0 && self.sequence.is_stored(instance),
+            None => self.ext.sequence.evicted.count > 0 && self.ext.sequence.is_stored(instance),
         }
     }
 
     /// The digests of the names and of the values of the learned instances.
     pub(crate) fn digests(&self) -> (u64, u64) {
-        (self.sequence.summary().digest, self.sequence.values)
+        (self.ext.sequence.summary().digest, self.ext.sequence.values)
     }
 
-    /// The digest of the values at the recent time when the names had this digest.
+    /// The digest of the values at the recent point when the digest of the names was `names`.
     pub(crate) fn digest_of_values(&self, names: u64) -> Option<u64> {
-        let mut recent = iter::once(self.digests()).chain(self.sequence.earlier.iter().copied());
+        let mut recent = iter::once(self.digests()).chain(self.ext.sequence.earlier.iter().copied());
         recent.find(|(known, _)| *known == names).map(|(_, values)| values)
     }
 
     /// The state of an instance, whether it is in memory or in the archive.
     #[must_use]
     pub fn state(&self, instance: &Instance) -> Option<InstanceState> {
-        let archived = || self.sequence.evicted(instance).map(|(ballot, value)| InstanceState::archived(ballot, value));
+        let archived =
+            || self.ext.sequence.evicted(instance).map(|(ballot, value)| InstanceState::archived(ballot, value));
         self.instances.get(instance).cloned().or_else(archived)
     }
 
-    /// The instances from a name on that are not retired, in the order of their names.
+    /// The unretired instances from `first` on, in name order.
     pub fn states_from(&self, first: Bound<&str>) -> impl Iterator<Item = (Instance, InstanceState)> + use<'_> {
         let mut states = self.stored_states_from(first);
         iter::from_fn(move || {
@@ -311,12 +354,10 @@ impl Paxos {
         })
     }
 
-    /// The archive for a node that begins again without having learned a value.
+    /// The archive for a node that is reset to having learned nothing.
     pub(crate) fn empty_archive(&self) -> Archive {
-        Archive {
-            source: self.sequence.source().filter(|_| self.sequence.summary().last == 0).cloned(),
-            ..Archive::default()
-        }
+        let source = self.ext.sequence.source().filter(|_| self.ext.sequence.summary().last == 0).cloned();
+        Archive { source, ..Archive::default() }
     }
 
     /// Like [`Paxos::states_from`], with the retired instances that are not deleted yet.
@@ -325,7 +366,7 @@ impl Paxos {
         first: Bound<&str>,
     ) -> impl Iterator<Item = (Instance, InstanceState)> + use<'_> {
         let mut in_memory = self.instances.range::<str, _>((first, Unbounded)).peekable();
-        let archived = (self.sequence.evicted.count > 0).then(|| self.sequence.archive.named_from(first));
+        let archived = (self.ext.sequence.evicted.count > 0).then(|| self.ext.sequence.archive.named_from(first));
         let mut archived = archived.into_iter().flatten().peekable();
         iter::from_fn(move || {
             let next = in_memory.peek().map(|(instance, _)| *instance);
@@ -337,15 +378,15 @@ impl Paxos {
         })
     }
 
-    /// The learned values from a name on, in the order of their names. Call [`Paxos::tell`] before reporting one.
+    /// The learned values from `first` on, in name order. Call [`Paxos::tell`] before reporting one.
     pub fn decisions_from(&self, first: Bound<&str>) -> impl Iterator<Item = Known> + use<'_> {
         self.states_from(first)
             .filter_map(|(instance, state)| state.decided.map(|(ballot, value)| Known { instance, ballot, value }))
     }
 
     /// The learned values after a number with their numbers, in that order.
-    pub(super) fn learned_after(&self, number: u64) -> impl Iterator<Item = (u64, Known)> + '_ {
-        let Sequence { archive, evicted, cached, .. } = &self.sequence;
+    pub(in crate::paxos) fn learned_after(&self, number: u64) -> impl Iterator<Item = (u64, Known)> + '_ {
+        let Sequence { archive, evicted, cached, .. } = &self.ext.sequence;
         let older = (number < evicted.last).then(|| archive.after(number).take_while(|(at, _)| *at <= evicted.last));
         let skipped = usize::try_from(number.saturating_sub(evicted.last)).unwrap_or(usize::MAX);
         let newer = cached.range(skipped.min(cached.len())..).filter_map(|(instance, summary)| {
@@ -355,45 +396,59 @@ impl Paxos {
         older.into_iter().flatten().chain(newer)
     }
 
-    /// How many instances this node has any state of.
+    /// The number of instances for which this node has any state.
     #[must_use]
     pub fn instance_count(&self) -> usize {
         self.decided_count() + self.open_count()
     }
 
-    /// How many of them have no learned value.
+    /// The number of instances without a learned value.
     pub(super) fn open_count(&self) -> usize {
-        self.instances.len().saturating_sub(self.sequence.cached.len())
+        self.instances.len().saturating_sub(self.cached_count())
     }
 
     /// Whether a read of the archive has failed, so that results may be incomplete.
     #[must_use]
     pub fn has_read_failed(&self) -> bool {
-        self.sequence.archive.source.as_ref().is_some_and(|source| source.has_failed())
+        self.ext.sequence.archive.source.as_ref().is_some_and(|source| source.has_failed())
+    }
+
+    /// Stores a learned value beside the acceptor's state.
+    pub(super) fn record_decision(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
+        self.instances.entry(instance.clone()).or_default().decided = Some((ballot, value.clone()));
+        let record = Record::Decide { instance: instance.clone(), ballot, value: value.clone() };
+        // The saved acceptances of a majority make the value chosen, but it may take a ballot to find them. A node that
+        // would not start one must sync the decision before it responds to a client.
+        if self.proposers.contains_key(instance) && self.options.finish_ticks.is_none() {
+            out.save(record);
+        } else {
+            self.ext.unsynced.insert(instance.clone());
+            out.note(record);
+        }
     }
 
     /// Replaces this node's state of an instance by its learned value.
     pub(super) fn archive(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
         self.instances.insert(instance.clone(), InstanceState::archived(ballot, value.clone()));
-        self.is_archive_synced = false;
+        self.ext.is_archive_synced = false;
         out.note(Record::Archive { instance: instance.clone(), ballot, value: value.clone() });
     }
 
     /// Makes the whole archive durable before any later effect, by saving one of its records again.
     pub(crate) fn sync_archive(&mut self, out: &mut Out) {
-        if self.is_archive_synced {
+        if self.ext.is_archive_synced {
             return;
         }
-        self.is_archive_synced = true;
-        let before_last = self.sequence.summary().last.saturating_sub(1);
+        self.ext.is_archive_synced = true;
+        let before_last = self.ext.sequence.summary().last.saturating_sub(1);
         if let Some((_, Known { instance, ballot, value })) = self.learned_after(before_last).next() {
             out.save(Record::Archive { instance, ballot, value });
         }
     }
 
-    /// Shrinks the cache by the oldest values that the store has written.
+    /// Shrinks the cache by evicting the oldest values that the store has written.
     pub(super) fn evict(&mut self, max_bytes: usize) {
-        let Sequence { archive, evicted, cached, cached_bytes, .. } = &mut self.sequence;
+        let Sequence { archive, evicted, cached, cached_bytes, .. } = &mut self.ext.sequence;
         let Some(source) = archive.source.as_ref().filter(|_| *cached_bytes > max_bytes) else { return };
         let written = source.last();
         while *cached_bytes > max_bytes && evicted.last < written {
@@ -414,19 +469,35 @@ impl Paxos {
         };
         let (instance, ballot) = (instance.clone(), *ballot);
         match message {
-            _ if self.recovering => out.ignore(from, "this node is recovering and may have lost promises"),
+            _ if self.ext.recovering => out.ignore(from, "this node is recovering and may have lost promises"),
             _ if ballot < chosen_in => out.send(from, Message::Reject { instance, ballot, promised: chosen_in }),
             Message::Accept { value, .. } if *value != chosen => {
                 out.ignore(from, "a different value was already chosen in this instance");
             }
             Message::Accept { .. } => out.send(from, Message::Accepted { instance, ballot }),
-            _ => out.send(from, Message::Promise { instance, ballot, accepted: reported(chosen_in, chosen) }),
+            _ => {
+                out.send(from, Message::Promise { instance, ballot, accepted: reported_acceptance(chosen_in, chosen) })
+            }
         }
         true
     }
 }
 
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
 /// P2c: a Promise reports the learned value as accepted.
-fn reported(ballot: Ballot, value: Value) -> Option<(Ballot, Value)> {
+fn reported_acceptance(ballot: Ballot, value: Value) -> Option<(Ballot, Value)> {
     (!mutant!(ArchiveHidesValue)).then_some((ballot, value))
+}
+
+impl Paxos {
+    /// A decision is durable before a client sees it.
+    fn sync_decision(&mut self, instance: &Instance, ballot: Ballot, value: Value, out: &mut Out) {
+        if !mutant!(TellsWhatWasNoted) {
+            self.sync_archive(out);
+            if self.ext.unsynced.remove(instance) {
+                out.save(Record::Decide { instance: instance.clone(), ballot, value });
+            }
+        }
+    }
 }

@@ -1,7 +1,7 @@
 //! The cluster-wide limits on the number of Paxos instances, and on the bytes of their learned values.
 //!
-//! `kv.set_limits` changes it through the replicated log, and the host passes the applied value to
-//! [`Paxos`](super::Paxos). A node at the limit refuses new instances and keeps serving those that it has.
+//! `kv.set_limits` changes them through the replicated log, and the host passes the applied values to [`Paxos`]. A node
+//! at a limit refuses new instances and keeps serving the existing ones.
 //!
 //! # Caveats
 //!
@@ -11,16 +11,21 @@
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::any_u64;
 
+use super::archive;
+use crate::Out;
+use crate::ask::Done;
+use crate::paxos::{Outcome, Paxos};
 use crate::service::reply::{Refusal, Resource};
+use crate::types::{Instance, Value};
 
-/// The limit of a cluster that has set none.
+/// The default limit on instances.
 pub const DEFAULT_INSTANCES: usize = 2_000_000;
 /// The highest limit that can be set.
 const MAX_INSTANCES: u64 = 1_000_000_000;
-/// The same two for bytes.
+/// The default and the highest limit on bytes.
 pub(crate) const DEFAULT_BYTES: u64 = 8 << 30;
 const MAX_BYTES: u64 = 1 << 40;
-/// The share of the limit at which there is an alarm.
+/// The usage at which the alarm is raised.
 const ALARM_PERCENT: u128 = 80;
 
 /// Checks that a new limit is within its range.
@@ -62,7 +67,7 @@ impl ByteUsage {
         is_alarming(used, limit).then(|| format!("Paxos instances use {used} of {limit} bytes"))
     }
 
-    /// The same for an operator, with what to do.
+    /// The warning of [`Self::nearly_full`], with advice for an operator.
     #[must_use]
     pub fn alarm(self) -> Option<String> {
         self.nearly_full().map(with_advice)
@@ -90,10 +95,85 @@ impl InstanceUsage {
         is_alarming(used, limit).then(|| format!("{used} of {limit} Paxos instances are in use"))
     }
 
-    /// The same for an operator, with what to do.
+    /// The warning of [`Self::nearly_full`], with advice for an operator.
     #[must_use]
     pub fn alarm(self) -> Option<String> {
         self.nearly_full().map(with_advice)
+    }
+}
+
+impl Paxos {
+    /// Sets whether the disk is nearly full: see [`crate::strong::disk_full`].
+    pub(crate) const fn set_disk_low(&mut self, disk_low: bool) {
+        self.ext.disk_low = disk_low;
+    }
+
+    /// Sets the cluster's [limit](crate::paxos::limit) on instances; with `None`,
+    /// [`Options::max_instances`](crate::paxos::Options::max_instances) applies.
+    pub const fn set_instance_limit(&mut self, limit: Option<usize>) {
+        self.ext.instance_limit = limit;
+    }
+
+    pub(crate) const fn set_byte_limit(&mut self, limit: u64) {
+        self.ext.byte_limit = limit;
+    }
+
+    /// The number of instances that count towards the [limit](crate::paxos::limit): those with an accepted or learned
+    /// value.
+    #[must_use]
+    pub fn used_instances(&self) -> usize {
+        self.decided_count() + self.ext.open.len()
+    }
+
+    /// The size of the learned names and values, and the [limit](crate::paxos::limit) on it.
+    #[must_use]
+    pub const fn byte_usage(&self) -> ByteUsage {
+        ByteUsage { used: self.ext.sequence.bytes(), limit: self.ext.byte_limit }
+    }
+
+    /// The outcome of a proposal that exceeds a limit. Unless the disk is low, an instance in progress may be completed.
+    pub(super) fn exceeded_limit(&self, instance: &Instance, value: &Value) -> Option<Outcome> {
+        if self.ext.disk_low {
+            Some(Outcome::NoRoom)
+        } else if self.ext.open.contains_key(instance) || self.proposers.contains_key(instance) {
+            None
+        } else if self.used_instances() >= self.instance_limit() || !self.has_capacity_for(instance) {
+            Some(Outcome::Full)
+        } else {
+            (self.ext.sequence.bytes() + archive::size_of(instance, value) > self.ext.byte_limit)
+                .then_some(Outcome::OverByteLimit)
+        }
+    }
+
+    /// Whether the instance is in memory already, or the limit allows one more.
+    pub(super) fn has_capacity_for(&self, instance: &Instance) -> bool {
+        let pinned = self.pinned_instances();
+        pinned.used < pinned.limit || self.instances.contains_key(instance)
+    }
+
+    /// Whether the limit on instances allows learning a value. It does not apply to archived values, which stay on disk.
+    pub(super) fn may_learn(&self, instance: &Instance) -> bool {
+        self.options.archive || self.has_capacity_for(instance)
+    }
+
+    /// The instances that must stay in memory. They include those in which a failed proposal has left only a promise.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pinned_instances(&self) -> InstanceUsage {
+        let used = if self.options.archive { self.open_count() } else { self.instances.len() };
+        InstanceUsage { used: used as u64, limit: self.instance_limit().max(self.options.max_instances) as u64 }
+    }
+
+    fn instance_limit(&self) -> usize {
+        self.ext.instance_limit.unwrap_or(self.options.max_instances)
+    }
+
+    /// Fails all waiting clients after a write has hit a full disk. The node is then rebuilt from its disk.
+    pub(crate) fn on_disk_full(&mut self, out: &mut Out) {
+        self.abort_proposers("", &Outcome::NoRoom, out);
+        for (_, request) in std::mem::take(&mut self.ext.readers).into_keys() {
+            out.done(request, Done::Chosen(Outcome::NoRoom));
+        }
     }
 }
 
@@ -157,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn alarm_starts_at_four_fifths() {
+    fn instance_alarm_starts_at_80_percent() {
         assert_eq!(InstanceUsage { used: 7, limit: 10 }.alarm(), None);
         assert!(InstanceUsage { used: 8, limit: 10 }.alarm().unwrap().starts_with("8 of 10 Paxos instances"));
     }

@@ -11,20 +11,20 @@ use std::ops::RangeInclusive;
 
 use rand::RngExt;
 
-use super::{Batch, Message, Outcome, Paxos};
 use crate::Out;
 use crate::ask::Done;
+use crate::paxos::{Batch, Message, Outcome, Paxos};
 use crate::quorum::Tally;
 use crate::types::{Instance, NodeId, RequestId, Value};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Reader {
-    /// Tells the Reports for this read from earlier ones.
+    /// Distinguishes the Reports for this read from earlier ones.
     tag: u64,
     reported: Tally,
-    /// Those of them that have no value that this node still has to learn.
+    /// The acceptors whose Report has no value that this node has yet to learn.
     settled: Tally,
-    repeat_at_ticks: u64,
+    retry_at_ticks: u64,
     deadline_ticks: u64,
     is_announcement: bool,
 }
@@ -34,10 +34,16 @@ fn readers_of(instance: &Instance) -> RangeInclusive<(Instance, RequestId)> {
 }
 
 impl Paxos {
+    /// The requests of all waiting clients.
+    pub fn waiting(&self) -> impl Iterator<Item = RequestId> + '_ {
+        let proposing = self.proposers.values().flat_map(|proposer| proposer.clients.requests());
+        proposing.chain(self.ext.readers.keys().map(|(_, request)| *request))
+    }
+
     /// Starts a read. The client gets [`Done::Chosen`] before the deadline.
     pub(crate) fn read(&mut self, request: RequestId, instance: Instance, deadline_ticks: u64, out: &mut Out) {
         if let Some(proposer) = self.proposers.get_mut(&instance)
-            && self.readers.range(readers_of(&instance)).next().is_none()
+            && self.ext.readers.range(readers_of(&instance)).next().is_none()
         {
             proposer.reset_timeouts();
         }
@@ -57,17 +63,17 @@ impl Paxos {
     fn add_reader(&mut self, key: (Instance, RequestId), deadline_ticks: u64, is_announcement: bool, out: &mut Out) {
         let (tag, deadline_ticks) = (self.rng.random(), self.now_ticks.saturating_add(deadline_ticks));
         let reader = Reader { tag, deadline_ticks, is_announcement, ..Reader::default() };
-        self.readers.insert(key.clone(), reader);
+        self.ext.readers.insert(key.clone(), reader);
         self.query(&key, out);
     }
 
     fn query(&mut self, key @ (instance, _): &(Instance, RequestId), out: &mut Out) {
         let has_learned = self.is_learned(instance);
-        let Some(reader) = self.readers.get_mut(key) else { return };
-        reader.repeat_at_ticks = self.now_ticks + self.options.ballot_ticks + 3 * self.latency.majority;
+        let Some(reader) = self.ext.readers.get_mut(key) else { return };
+        reader.retry_at_ticks = self.now_ticks + self.options.ballot_ticks + 3 * self.ext.latency.majority;
         let retired = reader.is_announcement.then(|| Message::Retired { prefix: instance.clone() });
         let query = Message::Query { instance: instance.clone(), tag: reader.tag, has_learned };
-        // A batch of its own, because an earlier release refuses all of it.
+        // A separate batch, because an earlier release rejects any batch that contains a Query.
         let batch = Batch(retired.into_iter().chain([query]).collect());
         for to in reader.settled.missing(&self.members) {
             out.send(to, Message::Batch(batch.clone()));
@@ -75,7 +81,7 @@ impl Paxos {
     }
 
     pub(super) fn on_query(&self, from: NodeId, instance: Instance, tag: u64, has_learned: bool, out: &mut Out) {
-        if self.recovering {
+        if self.ext.recovering {
             return out.ignore(from, "this node is recovering and may have lost promises");
         }
         let accepted = if let Some(prefix) = self.retired().covering(instance.as_str()) {
@@ -97,17 +103,17 @@ impl Paxos {
         accepted: Option<Value>,
         out: &mut Out,
     ) {
-        let accepted = accepted.filter(|_| !self.is_learned(instance) && !mutant!(ReadIgnoresAccepted));
-        let mut readers = self.readers.range_mut(readers_of(instance));
+        let accepted = self.value_to_resolve(instance, accepted);
+        let mut readers = self.ext.readers.range_mut(readers_of(instance));
         let Some((key, reader)) = readers.find(|(_, reader)| reader.tag == tag) else { return };
         reader.reported.add(from);
         if let Some(value) = accepted {
             let deadline_ticks = reader.deadline_ticks;
-            return self.finish(instance, value, deadline_ticks, out);
+            return self.resolve(instance, value, deadline_ticks, out);
         }
         reader.settled.add(from);
         let awaits_more = reader.is_announcement
-            && reader.settled.missing(&self.members).iter().any(|node| !self.silent.contains(node));
+            && reader.settled.missing(&self.members).iter().any(|node| !self.ext.silent.contains(node));
         if reader.settled.is_quorum(&self.acceptors) && !awaits_more {
             let key = key.clone();
             self.end_read(&key, out);
@@ -116,7 +122,7 @@ impl Paxos {
 
     pub(super) fn tick_readers(&mut self, out: &mut Out) {
         let now = self.now_ticks;
-        let due = self.readers.iter().filter(|(_, reader)| reader.repeat_at_ticks.min(reader.deadline_ticks) <= now);
+        let due = self.ext.readers.iter().filter(|(_, reader)| reader.retry_at_ticks.min(reader.deadline_ticks) <= now);
         let ends = |reader: &Reader| reader.deadline_ticks <= now || reader.settled.is_quorum(&self.acceptors);
         for (key, ends) in due.map(|(key, reader)| (key.clone(), ends(reader))).collect::<Vec<_>>() {
             if ends {
@@ -128,7 +134,7 @@ impl Paxos {
     }
 
     fn end_read(&mut self, key @ (instance, request): &(Instance, RequestId), out: &mut Out) {
-        let Some(Reader { settled, .. }) = self.readers.remove(key) else { return };
+        let Some(Reader { settled, .. }) = self.ext.readers.remove(key) else { return };
         let outcome = match settled.is_quorum(&self.acceptors) {
             true => self.final_outcome(instance, None, out).unwrap_or(Outcome::Undecided),
             false => Outcome::Unavailable { silent: settled.missing(&self.members), attempts: 0 },
@@ -137,9 +143,9 @@ impl Paxos {
     }
 
     /// Continues the reads of an instance whose value this node has just learned.
-    pub(super) fn answer_readers(&mut self, instance: &Instance, out: &mut Out) {
+    pub(in crate::paxos) fn resume_reads(&mut self, instance: &Instance, out: &mut Out) {
         let mut complete = Vec::new();
-        for (key, reader) in self.readers.range_mut(readers_of(instance)) {
+        for (key, reader) in self.ext.readers.range_mut(readers_of(instance)) {
             reader.settled = reader.reported.clone();
             complete.extend(reader.settled.is_quorum(&self.acceptors).then(|| key.clone()));
         }
@@ -147,17 +153,26 @@ impl Paxos {
     }
 
     pub(super) fn end_retired_reads(&mut self, prefix: &str, out: &mut Out) {
-        let ended = self
-            .readers
-            .extract_if(.., |(name, _), reader| name.as_str().starts_with(prefix) && !reader.is_announcement);
+        let is_retired =
+            |name: &Instance, reader: &Reader| name.as_str().starts_with(prefix) && !reader.is_announcement;
+        let ended = self.ext.readers.extract_if(.., |(name, _), reader| is_retired(name, reader));
         ended.for_each(|((_, request), _)| out.done(request, Done::Chosen(Outcome::Retired)));
     }
 
-    /// Reports count only among the acceptors that were asked.
+    /// Restarts all reads, because Reports count only among the acceptors that were queried.
     pub(super) fn restart_reads(&mut self) {
-        for reader in self.readers.values_mut() {
-            (reader.tag, reader.repeat_at_ticks) = (self.rng.random(), 0);
+        for reader in self.ext.readers.values_mut() {
+            (reader.tag, reader.retry_at_ticks) = (self.rng.random(), 0);
             (reader.reported, reader.settled) = Default::default();
         }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Paxos {
+    /// A reported value may be chosen, so a reader that has learned none must resolve it.
+    fn value_to_resolve(&self, instance: &Instance, reported: Option<Value>) -> Option<Value> {
+        reported.filter(|_| !self.is_learned(instance) && !mutant!(ReadIgnoresAccepted))
     }
 }

@@ -2,11 +2,12 @@
 //! (2006), with all acceptors as the fast quorum.
 //!
 //! Round 0 is below every other ballot, so it needs no phase 1. It has no owner: a production node
-//! ([`super::Options::fast`]) sends an Offer of its client's value to all acceptors, and each accepts the first Offer of
-//! an instance that is new to it. After a refusal or a short timeout, the proposer continues with classic ballots.
+//! ([`crate::paxos::Options::fast`]) sends an Offer of its client's value to all acceptors, and each accepts the first
+//! Offer of an instance that is new to it. After a refusal or a short timeout, the proposer continues with classic
+//! ballots.
 //!
-//! Phase 1 of those is unchanged. If a value was chosen in round 0, every acceptor has it, so the promises report no
-//! other value in that ballot. If they report different values, none was chosen, and any may be adopted.
+//! Their phase 1 is unchanged. If a value was chosen in round 0, every acceptor has it, so the promises report no other
+//! value in that ballot. If they report different values, none was chosen, and any may be adopted.
 //!
 //! # Membership changes and state loss
 //!
@@ -24,9 +25,8 @@
 
 use rand::RngExt;
 
-use super::proposer::Phase;
-use super::state::InstanceState;
-use super::{Message, Paxos};
+use crate::paxos::proposer::Phase;
+use crate::paxos::{InstanceState, Message, Paxos};
 use crate::quorum::{Members, Tally};
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::{Event, Out, Record};
@@ -35,22 +35,28 @@ use crate::{Event, Out, Record};
 const OFFER_TICKS: u64 = 5;
 
 impl Paxos {
-    /// Offers the client's value in the fast ballot. Returns `false` if the proposer must use a classic one.
-    pub(super) fn offer(&mut self, instance: &Instance, out: &mut Out) -> bool {
-        let Some(ballot) = self.fast_ballot().filter(|_| self.may_offer(instance)) else { return false };
-        let Some(proposer) = self.proposers.get_mut(instance) else { return false };
-        let Some(value) = proposer.own_value().cloned() else { return false };
+    /// Starts a proposer's first ballot: the fast one if possible.
+    pub(super) fn start_first_ballot(&mut self, instance: &Instance, out: &mut Out) {
+        match self.fast_ballot().filter(|_| self.may_offer(instance)) {
+            Some(ballot) => self.offer(instance, ballot, out),
+            None => self.start_ballot(instance, out),
+        }
+    }
+
+    /// Offers the client's value to all acceptors.
+    fn offer(&mut self, instance: &Instance, ballot: Ballot, out: &mut Out) {
+        let Some(proposer) = self.proposers.get_mut(instance) else { return };
+        let Some(value) = proposer.clients.value().cloned() else { return };
         // After a crash this node may offer another value in the same ballot, so the votes name the Offer.
         let tag = self.rng.random();
         proposer.attempts += 1;
-        proposer.record_offer(ballot, &value);
+        proposer.clients.record_sent(ballot, &value);
         let phase = Phase::Offering { ballot, value: value.clone(), tag, accepted: Tally::default() };
-        proposer.enter(phase, self.now_ticks, self.latency.majority);
+        proposer.enter(phase, self.now_ticks, self.ext.latency.majority);
         out.notify(Event::Proposing { instance: instance.clone(), ballot });
         for to in self.members.iter() {
             out.send(to, Message::Offer { instance: instance.clone(), ballot, value: value.clone(), tag });
         }
-        true
     }
 
     /// The acceptor accepts an Offer if it has promised and accepted nothing else in the instance.
@@ -59,18 +65,18 @@ impl Paxos {
         let after = InstanceState { promised: Some(ballot), accepted: Some((ballot, value.clone())), ..<_>::default() };
         let before = self.state(&instance);
         let is_duplicate = before.as_ref() == Some(&after);
-        let accepted = !self.recovering
+        let accepted = !self.ext.recovering
             && self.fast_ballot() == Some(ballot)
             && (is_duplicate || is_new(before.as_ref()) && self.has_capacity_for(&instance));
         if accepted && !is_duplicate {
             self.instances.insert(instance.clone(), after);
-            self.learner.opened(&instance, self.now_ticks);
+            self.mark_open(&instance);
             out.save(Record::Accept { instance: instance.clone(), ballot, value });
         }
         out.send(from, Message::Vote { instance, tag, accepted });
     }
 
-    /// With the acceptances of all acceptors the value is chosen. After one refusal it cannot be.
+    /// Counts a vote. The value is chosen once all acceptors have accepted; one refusal starts a classic ballot.
     pub(super) fn on_vote(&mut self, from: NodeId, instance: &Instance, tag: u64, is_accepted: bool, out: &mut Out) {
         let Some(proposer) = self.proposers.get_mut(instance) else { return };
         let Phase::Offering { ballot, value, tag: running, accepted } = &mut proposer.phase else { return };
@@ -86,17 +92,17 @@ impl Paxos {
             let (ballot, value, voters) = (*ballot, value.clone(), std::mem::take(accepted));
             self.commit(instance, ballot, &value, &voters, out);
         } else if !had_majority && accepted.is_majority(&self.members) {
-            proposer.until_ticks = self.now_ticks + (self.now_ticks - proposer.since_ticks) + OFFER_TICKS;
+            proposer.timer.until_ticks = self.now_ticks + (self.now_ticks - proposer.timer.since_ticks) + OFFER_TICKS;
         }
     }
 
-    /// A peer's process has ended, so no Offer can succeed until it is back.
+    /// Falls back to classic ballots when a peer's process has exited, because no Offer can succeed until it is back.
     pub(crate) fn disconnected(&mut self, peer: NodeId, out: &mut Out) {
         if !self.options.fast || !self.members.contains(peer) {
             return;
         }
-        self.batching.remove(&peer);
-        self.silent.insert(peer);
+        self.ext.batching.remove(&peer);
+        self.ext.silent.insert(peer);
         let offering = self.proposers.iter().filter(|(_, proposer)| matches!(proposer.phase, Phase::Offering { .. }));
         let offering: Vec<Instance> = offering.map(|(instance, _)| instance.clone()).collect();
         self.batched(out, |paxos, out| offering.iter().for_each(|instance| paxos.start_ballot(instance, out)));
@@ -104,44 +110,50 @@ impl Paxos {
 
     /// Whether this node must still copy the instances of a majority before it may offer in this view.
     pub(crate) fn needs_copy(&self) -> bool {
-        self.view > 0 && !self.has_copied && self.fast_ballot().is_some() && self.members.contains(self.id)
+        self.ext.view > 0 && !self.ext.has_copied && self.fast_ballot().is_some() && self.members.contains(self.id)
     }
 
-    /// It has done so.
+    /// Records that this node has copied the instances of a majority in this view.
     pub(crate) const fn copied(&mut self) {
-        self.has_copied = true;
+        self.ext.has_copied = true;
     }
 
     /// Sets whether a majority may still be empty. An Offer is accepted without a majority's promises, and empty nodes
-    /// that found it here would wait forever for a recovery.
+    /// that saw it here would wait forever for a recovery.
     pub(crate) const fn set_bootstrapping(&mut self, is_bootstrapping: bool) {
-        self.is_bootstrapping = is_bootstrapping;
+        self.ext.is_bootstrapping = is_bootstrapping;
     }
 
-    /// The fast ballot of the present view. A joint view has none, nor has one whose number is too large for a node ID.
+    fn may_offer(&self, instance: &Instance) -> bool {
+        let is_responsive = |peer| self.ext.batching.contains_key(&peer) && !self.ext.silent.contains(&peer);
+        self.is_voter()
+            && self.has_earlier_values()
+            && !self.ext.is_bootstrapping
+            && self.ext.latency.favours_fast_ballot()
+            && self.members.others(self.id).all(is_responsive)
+            && !self.instances.contains_key(instance)
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Paxos {
+    /// Each view has its own fast ballot. A joint view has none, nor has one whose number is too large for a node ID.
     fn fast_ballot(&self) -> Option<Ballot> {
-        let node = match self.view {
+        let node = match self.ext.view {
             view if view == 0 || mutant!(FastBallotIgnoresView) => NodeId::GUEST,
             view => NodeId::new(u32::try_from(view).ok()?)?,
         };
         (self.options.fast && self.acceptors.previous.is_none()).then_some(Ballot { round: 0, node })
     }
 
-    fn may_offer(&self, instance: &Instance) -> bool {
-        let is_responsive = |peer| self.batching.contains_key(&peer) && !self.silent.contains(&peer);
-        let is_complete = !self.recovering && (!self.needs_copy() || mutant!(OffersBeforeCopy));
-        is_complete
-            && !self.is_bootstrapping
-            && self.latency.favours_fast_ballot()
-            && self.members.contains(self.id)
-            && self.members.others(self.id).all(is_responsive)
-            && !self.instances.contains_key(instance)
+    /// An Offer must not outrank a value chosen in an earlier view, so a node first copies a majority's instances.
+    fn has_earlier_values(&self) -> bool {
+        !self.needs_copy() || mutant!(OffersBeforeCopy)
     }
 }
 
-// The rules, with the mutants that break them.
-
-/// Any promise or acceptance may belong to a value that is chosen.
+/// Only a new instance accepts an Offer: any promise or acceptance may belong to a chosen value.
 fn is_new(state: Option<&InstanceState>) -> bool {
     state.is_none() || (mutant!(OfferOverridesPromise) && state.is_some_and(|state| state.accepted.is_none()))
 }

@@ -17,14 +17,14 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Message, Outcome, Paxos};
-use crate::types::{Instance, NodeId};
+use crate::paxos::{Message, Outcome, Paxos};
+use crate::types::{Instance, NodeId, RequestId};
 use crate::{Out, Record};
 
-/// The most retired prefixes. A prefix replaces the longer ones that begin with it.
+/// The maximum number of retired prefixes. A prefix replaces the longer ones that begin with it.
 pub const MAX_PREFIXES: usize = 4096;
 
-/// How many instances, and about how many bytes, a node deletes per tick.
+/// The number of instances, and the approximate bytes, that a node deletes per tick.
 const DELETED_INSTANCES: usize = if crate::config::TESTING { 2 } else { 256 };
 const DELETED_BYTES: usize = 2 << 20;
 
@@ -59,25 +59,20 @@ impl Prefixes {
     }
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Retirement {
     prefixes: Prefixes,
     /// The log's prefixes when this node last copied them.
     applied: Prefixes,
     /// The prefixes that may still have instances.
     undeleted: Vec<Instance>,
-    /// The last deleted value. While the archive shows it, the store has not written that deletion.
+    /// The last deleted instance with a value. While the archive contains it, the store has not written that deletion.
     last_deleted: Option<Instance>,
 }
 
 impl Retirement {
     pub(super) fn new(prefixes: Prefixes) -> Self {
-        Self {
-            undeleted: prefixes.iter().cloned().collect(),
-            prefixes,
-            applied: Prefixes::default(),
-            last_deleted: None,
-        }
+        Self { undeleted: prefixes.iter().cloned().collect(), prefixes, ..Self::default() }
     }
 }
 
@@ -85,46 +80,45 @@ impl Paxos {
     /// The prefixes that this node has retired.
     #[must_use]
     pub const fn retired(&self) -> &Prefixes {
-        &self.retirement.prefixes
+        &self.ext.retirement.prefixes
     }
 
-    pub(crate) fn is_retired(&self, instance: &Instance) -> bool {
-        self.retired().covering(instance.as_str()).is_some() && !mutant!(RetiredNameReused)
-    }
-
-    /// Responds to a request in a retired instance. A member that sends one has missed the retirement.
-    pub(super) fn refuse_retired(&self, from: NodeId, instance: &Instance, out: &mut Out) {
+    /// Refuses a request in a retired instance, and returns whether the message was one. A member that sends one has
+    /// missed the retirement.
+    pub(super) fn refuse_if_retired(&self, from: NodeId, message: &Message, out: &mut Out) -> bool {
+        let Some(instance) = message.requested_instance().filter(|it| self.is_retired(it)) else { return false };
         match self.retired().covering(instance.as_str()).filter(|_| self.members.contains(from)) {
             Some(prefix) => out.send(from, Message::Retired { prefix: prefix.clone() }),
             None => out.ignore(from, "the instance is retired"),
         }
+        true
     }
 
     /// Retires the prefixes in the applied log.
     pub(crate) fn retire_applied(&mut self, applied: &Prefixes, out: &mut Out) {
-        if !Arc::ptr_eq(&self.retirement.applied.0, &applied.0) {
-            self.retirement.applied = applied.clone();
+        if !Arc::ptr_eq(&self.ext.retirement.applied.0, &applied.0) {
+            self.ext.retirement.applied = applied.clone();
             applied.iter().for_each(|prefix| self.retire(prefix, out));
         }
     }
 
     /// Stops all activity in the instances with a prefix whose retirement is committed.
     pub(crate) fn retire(&mut self, prefix: &Instance, out: &mut Out) {
-        if !self.retirement.prefixes.insert(prefix) {
+        if !self.ext.retirement.prefixes.insert(prefix) {
             return;
         }
         out.save(Record::Retire { prefix: prefix.clone() });
         // That save also syncs the archive, whose last record must not be saved again once it is deleted.
-        self.is_archive_synced = true;
-        self.retirement.undeleted.push(prefix.clone());
+        self.ext.is_archive_synced = true;
+        self.ext.retirement.undeleted.push(prefix.clone());
         self.abort_proposers(prefix.as_str(), &Outcome::Retired, out);
         self.end_retired_reads(prefix.as_str(), out);
     }
 
     /// Deletes the next few retired instances.
     pub(super) fn delete_retired(&mut self, out: &mut Out) {
-        let Some(prefix) = self.retirement.undeleted.last().cloned() else { return };
-        if self.retirement.last_deleted.as_ref().is_some_and(|last| self.sequence.is_stored(last)) {
+        let Some(prefix) = self.ext.retirement.undeleted.last().cloned() else { return };
+        if self.ext.retirement.last_deleted.as_ref().is_some_and(|last| self.ext.sequence.is_stored(last)) {
             return;
         }
         let (mut batch, mut bytes) = (Vec::new(), 0);
@@ -137,22 +131,50 @@ impl Paxos {
         }
         let instances: Vec<Instance> = batch.iter().map(|(instance, _)| instance.clone()).collect();
         if batch.is_empty() {
-            self.retirement.undeleted.pop();
+            self.ext.retirement.undeleted.pop();
             return;
-        } else if self.sequence.source().is_none() {
-            self.delete_from_memory(&instances);
+        } else if self.ext.sequence.source().is_none() {
+            self.delete_unarchived(&instances);
         } else if batch.iter().any(|(instance, learned)| learned.is_some() && self.instances.contains_key(instance)) {
             // The cache has no gaps, so its values are deleted once they have left it.
             return self.evict(0);
         } else {
             let learned = || batch.iter().filter_map(|(instance, learned)| Some((instance, &learned.as_ref()?.1)));
-            self.sequence.remove_evicted(learned());
-            self.retirement.last_deleted = learned().next_back().map(|(instance, _)| instance.clone());
+            self.ext.sequence.remove_evicted(learned());
+            self.ext.retirement.last_deleted = learned().next_back().map(|(instance, _)| instance.clone());
             for instance in &instances {
                 self.instances.remove(instance);
-                self.learner.close(instance);
+                self.close(instance);
             }
         }
         out.note(Record::Delete { instances });
+    }
+
+    /// Deletes all state of one instance, and returns its waiting clients. This is safe only as part of a reset of the
+    /// whole lab: see [`crate::host`].
+    pub(crate) fn delete(&mut self, instance: &Instance) -> Vec<RequestId> {
+        self.delete_unarchived(std::slice::from_ref(instance));
+        self.proposers.remove(instance).iter().flat_map(|proposer| proposer.clients.requests()).collect()
+    }
+
+    /// Deletes instances on a node that keeps all of them in memory.
+    fn delete_unarchived(&mut self, instances: &[Instance]) {
+        for instance in instances {
+            let was_decided = self.instances.remove(instance).is_some_and(|state| state.decided.is_some());
+            self.ext.unsynced.remove(instance);
+            self.close(instance);
+            self.ext.catch_up.reset(was_decided, &mut self.rng);
+        }
+        let decided: Vec<Instance> = std::mem::take(&mut self.ext.sequence).cached().cloned().collect();
+        self.extend_sequence(&decided);
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Paxos {
+    /// A retired name stays closed permanently.
+    pub(crate) fn is_retired(&self, instance: &Instance) -> bool {
+        self.retired().covering(instance.as_str()).is_some() && !mutant!(RetiredNameReused)
     }
 }

@@ -1,5 +1,5 @@
-//! Batches: a production node ([`super::Options::fast`]) sends the requests of many instances as one message per peer,
-//! and gets the responses as one.
+//! Batches: a production node ([`crate::paxos::Options::fast`]) sends the requests of many instances as one message per
+//! peer, and gets the responses as one.
 //!
 //! Requests wait in an outbox until [`Paxos::flush`]. That only delays them, so they still follow the records that they
 //! depend on. Those to the node itself leave last, so that its own acceptor syncs while the others do. The Commits of
@@ -15,28 +15,29 @@ use synod_xmlrpc::from_fragment;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::fast_ballot::is_fast;
-use super::{Message, Paxos};
+use crate::paxos::{Message, Paxos};
 use crate::quorum::Tally;
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::values::MAX_VALUE_BYTES;
 use crate::wire::Encoded;
 use crate::{Effect, Message as HostMessage, Out};
 
-/// A batch ends with this many messages, or with the one that takes it beyond this many bytes of values.
+/// A batch is closed once it reaches this many messages, or this many bytes of values.
 const MAX_MESSAGES: usize = 1024;
 const MAX_BYTES: usize = 512 << 10;
 
 impl Paxos {
-    /// Takes a step, and moves its requests to the outbox.
-    pub(super) fn batched(&mut self, out: &mut Out, step: impl FnOnce(&mut Self, &mut Out)) {
+    /// Runs a step, and moves the requests that it sends to the outbox.
+    pub(in crate::paxos) fn batched(&mut self, out: &mut Out, step: impl FnOnce(&mut Self, &mut Out)) {
         let before = out.len();
         step(self, out);
         if !self.options.fast {
             return;
         }
-        let waits = |to, message: &Message| message.is_request() && (to == self.id || self.batching.contains_key(&to));
-        for (to, message) in take_sends(out, before, waits) {
-            self.outbox.entry(to).or_default().push(message);
+        let is_batched =
+            |to, message: &Message| message.is_request() && (to == self.id || self.ext.batching.contains_key(&to));
+        for (to, message) in take_sends(out, before, is_batched) {
+            self.ext.outbox.entry(to).or_default().push(message);
         }
     }
 
@@ -50,9 +51,9 @@ impl Paxos {
         self.send_outbox(|messages| !messages.iter().all(may_wait), out);
     }
 
-    pub(super) fn send_outbox(&mut self, is_due: impl Fn(&[Message]) -> bool, out: &mut Out) {
-        let own = self.outbox.remove(&self.id).map(|messages| (self.id, messages));
-        for (to, mut messages) in self.outbox.extract_if(.., |_, messages| is_due(messages)).chain(own) {
+    pub(in crate::paxos) fn send_outbox(&mut self, is_due: impl Fn(&[Message]) -> bool, out: &mut Out) {
+        let own = self.ext.outbox.remove(&self.id).map(|messages| (self.id, messages));
+        for (to, mut messages) in self.ext.outbox.extract_if(.., |_, messages| is_due(messages)).chain(own) {
             match messages[..] {
                 [Message::Prepare { .. } | Message::Accept { .. } | Message::Commit { .. }] => {
                     out.send(to, messages.remove(0));
@@ -76,7 +77,7 @@ impl Paxos {
     }
 
     /// The message that informs a learner of a chosen value.
-    pub(super) fn commit_for(
+    pub(in crate::paxos) fn commit_for(
         &self,
         to: NodeId,
         voters: &Tally,
@@ -87,7 +88,7 @@ impl Paxos {
         let (instance, bytes) = (instance.clone(), value.as_str().as_bytes());
         if self.options.fast
             && voters.contains(to)
-            && self.batching.get(&to) == Some(&true)
+            && self.ext.batching.get(&to) == Some(&true)
             && bytes.len() > size_of::<u128>()
         {
             Message::Chosen { instance, ballot, hash: xxh3_128(bytes) }
@@ -96,7 +97,8 @@ impl Paxos {
         }
     }
 
-    /// A node that has lost the value since its vote fetches it by catch-up.
+    /// Learns the accepted value if it has this hash. A node that has lost the value since its vote fetches it by
+    /// catch-up.
     pub(super) fn on_chosen(&mut self, instance: &Instance, ballot: Ballot, hash: u128, out: &mut Out) {
         let accepted = self.instances.get(instance).and_then(|state| state.accepted.clone());
         if let Some((_, value)) =
@@ -106,12 +108,12 @@ impl Paxos {
         }
     }
 
-    /// Notes whether a peer understands batches, and Chosen.
-    pub(super) fn set_batching(&mut self, peer: NodeId, batches: bool, hashes: bool) {
+    /// Records whether a peer supports batches, and Chosen.
+    pub(in crate::paxos) fn set_batching(&mut self, peer: NodeId, batches: bool, hashes: bool) {
         if batches && self.members.contains(peer) {
-            self.batching.insert(peer, hashes);
+            self.ext.batching.insert(peer, hashes);
         } else {
-            self.batching.remove(&peer);
+            self.ext.batching.remove(&peer);
         }
     }
 

@@ -1,0 +1,265 @@
+//! Everything beyond "Paxos Made Simple", and the hooks through which the basic protocol reaches it.
+//!
+//! | module | adds |
+//! |---|---|
+//! | [`archive`] | learned values on disk instead of in memory |
+//! | [`batch`] | one message per peer for many instances |
+//! | [`catch_up`], [`polling`] | learning after a lost Commit or a failed proposer |
+//! | [`fast_ballot`] | a decision in one round trip |
+//! | [`limit`] | bounds on the number and size of instances |
+//! | [`reads`] | linearizable reads |
+//! | [`recovery`] | membership changes, and recovery from state loss |
+//! | [`retirement`] | deletion of instances by prefix |
+//! | [`timing`] | timeouts and backoff that adapt to latency and value size |
+//!
+//! # Hooks
+//!
+//! The fields of [`Extensions`] are private to this module, so the basic protocol depends on it only through these
+//! calls. To read that protocol, assume the last column.
+//!
+//! | caller | hook | in basic Paxos |
+//! |---|---|---|
+//! | node | [`Paxos::intercept`], [`Paxos::batched`] | passes every message through |
+//! | | [`Paxos::run_timers`] | retries the ballots that have timed out |
+//! | | [`Paxos::extend_sequence`], [`Paxos::cached_count`] | lists and counts the learned values |
+//! | acceptor | [`Paxos::admit`] | returns the acceptor |
+//! | | [`Paxos::mark_open`] | does nothing |
+//! | proposer | [`Paxos::immediate_outcome`] | returns the learned value, if any |
+//! | | [`Paxos::start_proposer`] | starts a ballot |
+//! | | [`Paxos::is_voter`], [`Paxos::max_round`] | true, unbounded |
+//! | | [`Proposer::enter`], [`Proposer::reset_timeouts`], [`Extensions::round_trip_ticks`] | a fixed timeout per phase |
+//! | | [`Paxos::back_off`] | waits for a random time |
+//! | | [`Paxos::commit_for`] | returns a Commit |
+//! | learner | [`Paxos::check_commit`], [`Paxos::is_retired`] | refuse nothing |
+//! | | [`Paxos::store_decision`], [`Paxos::learned`], [`Paxos::is_learned`] | access the learned value |
+//! | | [`Paxos::resume_reads`] | does nothing |
+
+pub mod archive;
+pub mod batch;
+pub mod catch_up;
+pub mod fast_ballot;
+pub mod limit;
+mod polling;
+mod reads;
+mod recovery;
+pub mod retirement;
+mod timing;
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem;
+
+use rand_pcg::Pcg64Mcg;
+pub(super) use timing::Timer;
+
+use super::proposer::Proposer;
+use super::{InstanceState, MAX_ROUND_LEAP, Message, Options, Outcome, Paxos};
+use crate::Out;
+use crate::durable::Durable;
+use crate::types::{Ballot, Instance, NodeId, RequestId, Value};
+
+/// The state of the extensions.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Extensions {
+    /// The learned values in order. Outside this module only tests read it.
+    pub(super) sequence: archive::Sequence,
+    /// Whether every record of the archive is durable.
+    is_archive_synced: bool,
+    /// The decided instances whose record may not be durable yet. It is synced before a client sees the decision.
+    unsynced: BTreeSet<Instance>,
+
+    /// The peers that support batches, and whether each supports Chosen.
+    batching: BTreeMap<NodeId, bool>,
+    /// The requests that wait for the next flush, by receiver.
+    outbox: BTreeMap<NodeId, Vec<Message>>,
+
+    catch_up: catch_up::CatchUp,
+    /// The instances with an accepted but no learned value, and the tick of the last Prepare or acceptance.
+    open: BTreeMap<Instance, u64>,
+    /// The accepted ballot that each node has reported in an open instance.
+    accepted_by: BTreeMap<Instance, BTreeMap<NodeId, Ballot>>,
+
+    /// The acceptors' view number; 0 while they are the initial members.
+    view: u64,
+    /// Whether this node has copied the instances of a majority in this view.
+    has_copied: bool,
+    is_bootstrapping: bool,
+    /// Members that were late in a fast ballot, and have sent nothing since.
+    silent: BTreeSet<NodeId>,
+    /// Whether this node may have lost promises and acceptances; it then neither votes nor proposes.
+    recovering: bool,
+
+    /// The limit that the cluster has set; it replaces [`Options::max_instances`].
+    instance_limit: Option<usize>,
+    byte_limit: u64,
+    /// Whether the disk is nearly full; the node then refuses clients' values.
+    disk_low: bool,
+
+    latency: timing::Latency,
+    /// The proposers of large values that have not started yet, in arrival order.
+    queued: VecDeque<Instance>,
+
+    readers: BTreeMap<(Instance, RequestId), reads::Reader>,
+    retirement: retirement::Retirement,
+}
+
+impl Extensions {
+    /// Takes the extensions' part of the durable state.
+    pub(super) fn new(options: &Options, durable: &mut Durable, rng: &mut Pcg64Mcg) -> Self {
+        if !options.archive {
+            durable.load_archive();
+        }
+        let open = durable.instances.iter().filter(|(_, state)| state.accepted.is_some() && state.decided.is_none());
+        Self {
+            open: open.map(|(instance, _)| (instance.clone(), 0)).collect(),
+            catch_up: catch_up::CatchUp::new(durable, rng),
+            sequence: archive::Sequence::new(mem::take(&mut durable.archive)),
+            retirement: retirement::Retirement::new(mem::take(&mut durable.retired)),
+            is_archive_synced: true,
+            byte_limit: limit::DEFAULT_BYTES,
+            ..Self::default()
+        }
+    }
+
+    /// The measured round trip to a majority.
+    pub(super) const fn round_trip_ticks(&self) -> u64 {
+        self.latency.majority
+    }
+
+    /// The state that the model checkers hash in addition to that of the basic protocol.
+    #[cfg(feature = "testing")]
+    pub(super) fn fingerprint(&self) -> impl std::hash::Hash {
+        (&self.unsynced, self.recovering, self.is_archive_synced)
+    }
+}
+
+impl Paxos {
+    /// Handles the extensions' messages, and requests in retired or archived instances. Returns any other message.
+    pub(super) fn intercept(&mut self, from: NodeId, message: Message, out: &mut Out) -> Option<Message> {
+        self.ext.silent.remove(&from);
+        match message {
+            _ if self.refuse_if_retired(from, &message, out) || self.respond_from_archive(from, &message, out) => {}
+            Message::Prepare { ref instance, .. } if self.options.finish_ticks.is_some() => {
+                self.postpone_resolution(instance);
+                return Some(message);
+            }
+            Message::Learn(ask) => self.on_learn(from, &ask, out),
+            Message::Learned(answer) => self.on_learned(from, &answer, out),
+            Message::Offer { instance, ballot, value, tag } => self.on_offer(from, (instance, ballot, value), tag, out),
+            Message::Vote { instance, tag, accepted } => self.on_vote(from, &instance, tag, accepted, out),
+            Message::Batch(batch) => self.on_batch(from, batch.0, out),
+            Message::Chosen { instance, ballot, hash } => self.on_chosen(&instance, ballot, hash, out),
+            Message::Query { instance, tag, has_learned } => self.on_query(from, instance, tag, has_learned, out),
+            Message::Report { instance, tag, accepted } => self.on_report(from, &instance, tag, accepted, out),
+            Message::Retired { prefix } => self.retire(&prefix, out),
+            _ => return Some(message),
+        }
+        None
+    }
+
+    pub(super) fn run_timers(&mut self, out: &mut Out) {
+        self.batched(out, |paxos, out| {
+            paxos.tick_proposers(out);
+            paxos.start_queued(out);
+            paxos.tick_polling(out);
+            paxos.tick_readers(out);
+        });
+        self.send_outbox(|_| true, out);
+        self.free_space(out);
+    }
+
+    /// Deletes some retired instances, and shrinks the cache. A node that is not an acceptor does only this at a tick.
+    pub(crate) fn free_space(&mut self, out: &mut Out) {
+        self.delete_retired(out);
+        self.evict(archive::CACHE_BYTES);
+    }
+
+    /// Admits a Prepare or an Accept, and returns the instance's acceptor, created if necessary. `None` if the request
+    /// must be ignored, which is always safe.
+    pub(super) fn admit(
+        &mut self,
+        instance: &Instance,
+        from: NodeId,
+        ballot: Ballot,
+        out: &mut Out,
+    ) -> Option<&mut InstanceState> {
+        let reason = if self.ext.recovering {
+            "this node is recovering and may have lost promises"
+        } else if !may_use(from, ballot) {
+            "the sender does not own the ballot"
+        } else if !is_plausible(ballot, self.max_round(instance)) {
+            "the ballot is too far above this acceptor's promise"
+        } else if !self.has_capacity_for(instance) {
+            "instance limit reached"
+        } else {
+            return Some(self.instances.entry(instance.clone()).or_default());
+        };
+        out.ignore(from, reason);
+        None
+    }
+
+    /// Records an acceptance in an undecided instance, which this node must resolve if no Commit follows.
+    pub(super) fn mark_open(&mut self, instance: &Instance) {
+        self.ext.open.insert(instance.clone(), self.now_ticks);
+    }
+
+    /// The outcome of a proposal that needs no ballot: the instance is decided or retired, or a limit is reached.
+    pub(super) fn immediate_outcome(&mut self, instance: &Instance, value: &Value, out: &mut Out) -> Option<Outcome> {
+        self.final_outcome(instance, Some(value), out).or_else(|| self.exceeded_limit(instance, value))
+    }
+
+    /// Starts a new proposer with the fast or a classic ballot, or queues it if its value is large.
+    pub(super) fn start_proposer(&mut self, instance: Instance, proposer: Proposer, out: &mut Out) {
+        let is_large = proposer.bytes() > timing::BYTES_PER_TICK && self.options.finish_ticks.is_some();
+        self.proposers.insert(instance.clone(), proposer);
+        if is_large {
+            self.ext.queued.push_back(instance);
+        } else {
+            self.batched(out, |paxos, out| paxos.start_first_ballot(&instance, out));
+        }
+    }
+
+    /// Whether this node is an acceptor with intact state.
+    pub(super) fn is_voter(&self) -> bool {
+        !self.ext.recovering && self.members.contains(self.id)
+    }
+
+    /// The highest round that a message may name in an instance.
+    pub(super) fn max_round(&self, instance: &Instance) -> u64 {
+        let promised = self.instances.get(instance).and_then(|state| state.promised);
+        promised.map_or(0, |promised| promised.round).saturating_add(MAX_ROUND_LEAP)
+    }
+
+    /// The reason to ignore a Commit: it exceeds the limit, or contradicts this node's acceptance.
+    pub(super) fn check_commit(&self, instance: &Instance, ballot: Ballot, value: &Value) -> Option<&'static str> {
+        if !self.may_learn(instance) {
+            return Some("instance limit reached");
+        }
+        // A classic ballot has one value, whereas any proposer may offer its own in the fast ballot.
+        let (accepted_in, accepted) = self.instances.get(instance)?.accepted.as_ref()?;
+        (!fast_ballot::is_fast(ballot) && *accepted_in == ballot && accepted != value)
+            .then_some("a different value was already accepted in this ballot")
+    }
+
+    /// Stores a learned value, in the archive or beside the acceptor's state.
+    pub(super) fn store_decision(&mut self, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
+        self.close(instance);
+        self.ext.sequence.push(instance, value);
+        if self.options.archive {
+            self.archive(instance, ballot, value, out);
+        } else {
+            self.record_decision(instance, ballot, value, out);
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// Proposers use disjoint sets of ballots. A guest of the lab may use any.
+fn may_use(proposer: NodeId, ballot: Ballot) -> bool {
+    proposer == ballot.node || proposer == NodeId::GUEST || mutant!(AnyonesBallot)
+}
+
+/// No single message may exhaust the rounds.
+fn is_plausible(ballot: Ballot, max_round: u64) -> bool {
+    ballot.round <= max_round || mutant!(BallotsLeap)
+}

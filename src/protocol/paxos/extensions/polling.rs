@@ -1,0 +1,186 @@
+//! Polling for missed decisions, and the resolution of open instances: see [`super::catch_up`].
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::catch_up::PAGE_BYTES;
+use super::fast_ballot::is_fast;
+use super::timing::{BYTES_PER_TICK, extension_ticks};
+use crate::Out;
+use crate::paxos::clients::Waiter;
+use crate::paxos::message::{Answer, Ask, Known};
+use crate::paxos::proposer::Proposer;
+use crate::paxos::{Message, Paxos};
+use crate::quorum::Members;
+use crate::types::{Ballot, Instance, NodeId, Value};
+
+/// The maximum number of open instances that a node resolves concurrently, and their approximate maximum size.
+const MAX_RESOLVING: usize = 1024;
+const MAX_RESOLVING_BYTES: usize = 1 << 20;
+/// The interval between scans for stalled instances, and the head start of each acceptor with a lower ID.
+const RESOLVE_CHECK_TICKS: u64 = 10;
+const RESOLVE_STAGGER_TICKS: u64 = 20;
+/// The deadline of a resolving proposer: long enough for its timeouts to grow.
+const RESOLVE_DEADLINE_TICKS: u64 = 6000;
+/// The maximum number of open instances in one Learn.
+const MAX_POLLED_INSTANCES: usize = 256;
+/// The ticks between an acceptance and the first poll that names its instance; most are decided within one.
+const OPEN_TICKS: u64 = 20;
+
+impl Paxos {
+    pub(super) fn tick_polling(&mut self, out: &mut Out) {
+        if self.now_ticks.is_multiple_of(RESOLVE_CHECK_TICKS) {
+            self.resolve_stalled(out);
+        }
+        if self.now_ticks < self.ext.catch_up.poll_at_ticks {
+            return;
+        }
+        self.ext.catch_up.poll_at_ticks = self.now_ticks + self.options.learn_ticks.max(1);
+        let peers: BTreeSet<NodeId> = self.members.others(self.id).collect();
+        let Some(last) = self.ext.catch_up.last_polled else {
+            self.ext.catch_up.last_polled = peers.first().copied();
+            return peers.iter().for_each(|&peer| self.poll(peer, out));
+        };
+        // The next peer in ascending order, or else the first.
+        let next = peers.range(last..).find(|&&peer| peer > last).or_else(|| peers.first()).copied();
+        self.ext.catch_up.last_polled = next;
+        if let Some(peer) = next {
+            self.poll(peer, out);
+        }
+    }
+
+    /// The open instances that a poll names.
+    fn polled_instances(&self) -> Vec<Instance> {
+        let is_due = |since: u64| self.now_ticks.saturating_sub(since) >= OPEN_TICKS || self.now_ticks == 1;
+        let due = self.ext.open.iter().filter(|(_, since)| is_due(**since)).map(|(instance, _)| instance.clone());
+        if self.options.archive { Vec::new() } else { due.take(MAX_POLLED_INSTANCES).collect() }
+    }
+
+    fn poll(&self, peer: NodeId, out: &mut Out) {
+        let open = self.polled_instances();
+        out.send(peer, Message::Learn(Ask { open, ..self.page_request(peer) }));
+    }
+
+    pub(super) fn on_learn(&mut self, from: NodeId, ask: &Ask, out: &mut Out) {
+        self.set_batching(from, ask.batches, ask.hashes);
+        let mut answer = self.polled_page(ask);
+        let mut bytes: usize = answer.decided.iter().map(|known| known.value.as_str().len()).sum();
+        for instance in ask.open.iter().take(MAX_POLLED_INSTANCES) {
+            if bytes >= PAGE_BYTES {
+                break;
+            }
+            let (list, (ballot, value)) = match (self.learned(instance), self.own_vote(instance)) {
+                (Some(learned), _) => (&mut answer.decided, learned),
+                (None, Some(accepted)) => (&mut answer.accepted, accepted.clone()),
+                (None, None) => continue,
+            };
+            bytes += value.as_str().len();
+            list.push(Known { instance: instance.clone(), ballot, value });
+        }
+        out.send(from, Message::Learned(answer));
+    }
+
+    pub(super) fn on_learned(&mut self, from: NodeId, answer: &Answer, out: &mut Out) {
+        if !self.may_learn_from(from) {
+            return out.ignore(from, "Learned from a non-member");
+        }
+        self.set_batching(from, answer.batches, answer.hashes);
+        let before = self.decided_count();
+        let has_advanced = self.take_page(from, answer, out);
+        for Known { instance, ballot, value } in &answer.accepted {
+            self.count_acceptance(from, instance, *ballot, value, out);
+        }
+        let learned_some = self.decided_count() > before;
+        // Under load some instance is always open, and each further request would find a few new values.
+        let may_learn_more = learned_some && !self.polled_instances().is_empty();
+        if (answer.more && has_advanced) || may_learn_more {
+            self.poll(from, out);
+        }
+    }
+
+    /// Counts an acceptance that a peer has reported, and learns the value if it completes a majority.
+    fn count_acceptance(&mut self, from: NodeId, instance: &Instance, ballot: Ballot, value: &Value, out: &mut Out) {
+        // Acceptances from before and after a handoff do not add up. A ballot finds the value instead.
+        if !self.ext.open.contains_key(instance) || self.ext.view > 0 {
+            return;
+        }
+        let mine = self.own_vote(instance).map(|(ballot, _)| *ballot);
+        let by = self.ext.accepted_by.entry(instance.clone()).or_default();
+        by.insert(from, ballot);
+        if let Some(mine) = mine {
+            by.insert(self.id, mine);
+        }
+        if is_chosen(by, ballot, &self.members) {
+            self.decide(instance, ballot, value, out);
+        }
+    }
+
+    /// Starts ballots in the open instances whose proposer seems to have failed.
+    fn resolve_stalled(&mut self, out: &mut Out) {
+        let Some(timeout) = self.options.finish_ticks.filter(|_| !self.ext.recovering) else { return };
+        let Some(rank) = self.members.iter().position(|member| member == self.id) else { return };
+        let accepted = |instance| self.instances.get(instance).and_then(|state| state.accepted.as_ref());
+        // A Commit may be queued behind large values.
+        let sizes = self.ext.open.keys().filter_map(accepted).map(|(_, value)| value.as_str().len());
+        let large_bytes = sizes.filter(|bytes| *bytes > BYTES_PER_TICK).sum();
+        let delay = self.ext.latency.slowest + 2 * self.ext.latency.majority + extension_ticks(0, large_bytes, 1);
+        let timeout = timeout + delay + rank as u64 * RESOLVE_STAGGER_TICKS;
+        let own = || self.proposers.values().filter(|proposer| proposer.clients.requests().next().is_none());
+        let (mut stalled, running, mut bytes) = (Vec::new(), own().count(), own().map(Proposer::bytes).sum::<usize>());
+        for (instance, since) in self.ext.open.iter().filter(|(instance, _)| !self.proposers.contains_key(*instance)) {
+            if running + stalled.len() >= MAX_RESOLVING || bytes >= MAX_RESOLVING_BYTES {
+                break;
+            }
+            let Some((_, value)) = accepted(instance) else { continue };
+            if self.now_ticks - since >= timeout {
+                bytes += value.as_str().len();
+                stalled.push((instance.clone(), value.clone()));
+            }
+        }
+        for (instance, value) in stalled {
+            self.resolve(&instance, value, self.now_ticks + RESOLVE_DEADLINE_TICKS, out);
+        }
+    }
+
+    /// Runs ballots without a client, to determine whether an accepted value is chosen.
+    pub(super) fn resolve(&mut self, instance: &Instance, value: Value, deadline_ticks: u64, out: &mut Out) {
+        if self.proposers.contains_key(instance) || self.is_retired(instance) {
+            return;
+        }
+        let waiter = Waiter { request: None, value, deadline_ticks, impatient: 0 };
+        self.proposers.insert(instance.clone(), Proposer::new(waiter, self.options.ballot_ticks));
+        self.start_ballot(instance, out);
+    }
+
+    /// Delays the resolution of an instance, because another proposer is active in it.
+    pub(super) fn postpone_resolution(&mut self, instance: &Instance) {
+        self.ext.open.get_mut(instance).into_iter().for_each(|since| *since = self.now_ticks);
+    }
+
+    /// Stops tracking an instance as open.
+    pub(super) fn close(&mut self, instance: &Instance) {
+        self.ext.open.remove(instance);
+        self.ext.accepted_by.remove(instance);
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A value is chosen when a majority has accepted it in one ballot, at whatever times.
+fn is_chosen(accepted_by: &BTreeMap<NodeId, Ballot>, ballot: Ballot, members: &Members) -> bool {
+    let votes = accepted_by.values().filter(|&&accepted| accepted == ballot || mutant!(LearnerAddsUpBallots)).count();
+    votes + usize::from(mutant!(LearnerMinusOne)) >= members.majority()
+}
+
+impl Paxos {
+    /// This node's acceptance, if it counts towards a majority. An inherited one does not, nor does one in the fast
+    /// ballot; not even in a lab, whose data directory may come from a production node.
+    fn own_vote(&self, instance: &Instance) -> Option<&(Ballot, Value)> {
+        let own = self.remembered(instance).filter(|state| !state.is_inherited && !self.ext.recovering)?;
+        own.accepted.as_ref().filter(|(ballot, _)| !is_fast(*ballot) || mutant!(LearnerCountsOffers))
+    }
+
+    /// Only members report decisions.
+    fn may_learn_from(&self, node: NodeId) -> bool {
+        self.members.contains(node) || mutant!(LearnsFromStrangers)
+    }
+}

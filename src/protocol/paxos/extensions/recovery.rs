@@ -1,0 +1,115 @@
+//! Membership changes, and recovery from state loss ([`crate::recovery`]).
+
+use super::fast_ballot::is_fast;
+use crate::paxos::proposer::{Phase, Proposer};
+use crate::paxos::{InstanceState, Paxos};
+use crate::quorum::Configuration;
+use crate::types::{Ballot, Instance, NodeId, Value};
+use crate::{Out, Record};
+
+impl Paxos {
+    /// Sets the acceptors and their view number, which is 0 for the initial members. Responses count only among the
+    /// acceptors under which their ballot began, so the running ballots restart.
+    pub(crate) fn set_acceptors(&mut self, acceptors: Configuration, view: u64, out: &mut Out) {
+        (self.members, self.acceptors) = (acceptors.nodes(), acceptors);
+        (self.ext.view, self.ext.has_copied) = (view, false);
+        self.ext.outbox.clear();
+        self.restart_reads();
+        let running = self.started_instances();
+        self.batched(out, |paxos, out| running.iter().for_each(|instance| paxos.start_ballot(instance, out)));
+    }
+
+    /// Whether this node may have lost promises or acceptances.
+    pub(crate) const fn is_recovering(&self) -> bool {
+        self.ext.recovering
+    }
+
+    /// Sets whether this node may have lost promises and acceptances.
+    pub(crate) fn set_recovering(&mut self, recovering: bool) {
+        if recovering && !self.ext.recovering {
+            // An earlier incarnation may have used the same ballots for other values.
+            self.started_instances().iter().for_each(|instance| self.back_off(instance));
+            self.ext.outbox.clear();
+        }
+        self.ext.recovering = recovering;
+    }
+
+    /// Discards a node's earlier votes, because it has lost its state.
+    pub(crate) fn renewed(&mut self, node: NodeId) {
+        self.proposers.values_mut().for_each(|proposer| proposer.discard_vote(node));
+        self.ext.accepted_by.values_mut().for_each(|by| _ = by.remove(&node));
+    }
+
+    /// Merges a peer's state of an instance into local state that may be incomplete.
+    pub(crate) fn inherit(&mut self, instance: &Instance, peer: &InstanceState, out: &mut Out) {
+        if self.is_retired(instance) {
+            return;
+        }
+        if self.options.archive && (peer.decided.is_some() || self.learned(instance).is_some()) {
+            peer.decided.iter().for_each(|(ballot, value)| self.decide(instance, *ballot, value, out));
+            return;
+        }
+        let acceptor = self.instances.entry(instance.clone()).or_default();
+        if let Some(ballot) = peer.promised
+            && acceptor.lacks_promise(ballot)
+        {
+            acceptor.promised = Some(ballot);
+            out.save(Record::Promise { instance: instance.clone(), ballot });
+        }
+        if let Some((ballot, value)) = peer.accepted.clone()
+            && may_inherit(ballot, self.members.contains(self.id))
+            && (Some(ballot) > acceptor.accepted_ballot() || (self.ext.recovering && acceptor.holds_own_offer()))
+        {
+            acceptor.inherit(ballot, value.clone());
+            if acceptor.decided.is_none() {
+                self.mark_open(instance);
+            }
+            out.save(Record::Inherit { instance: instance.clone(), ballot, value });
+        }
+        if let Some((ballot, value)) = &peer.decided {
+            self.decide(instance, *ballot, value, out);
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// Only acceptors copy a fast acceptance: see [`super::fast_ballot`].
+fn may_inherit(ballot: Ballot, is_acceptor: bool) -> bool {
+    !is_fast(ballot) || is_acceptor || mutant!(NonMemberInheritsOffer)
+}
+
+impl Proposer {
+    /// The vote of a node that has lost its state no longer counts. An Offer ends altogether, because that node may
+    /// accept a second value in the same ballot.
+    fn discard_vote(&mut self, node: NodeId) {
+        match &mut self.phase {
+            Phase::Queued | Phase::BackingOff => {}
+            Phase::Preparing { promised, .. } => promised.remove(node),
+            Phase::Accepting { accepted, .. } => accepted.remove(node),
+            Phase::Offering { .. } if !mutant!(OfferSurvivesWipe) => {
+                (self.phase, self.timer.until_ticks) = (Phase::BackingOff, 0);
+            }
+            Phase::Offering { accepted, .. } => accepted.remove(node),
+        }
+    }
+}
+
+impl InstanceState {
+    /// Whether a peer's promise is higher than this one, so that recovery must copy it.
+    fn lacks_promise(&self, ballot: Ballot) -> bool {
+        Some(ballot) > self.promised && !mutant!(PromiseUninherited)
+    }
+
+    /// Whether the acceptor accepted an Offer itself. After a rollback, that Offer may have displaced a chosen value.
+    fn holds_own_offer(&self) -> bool {
+        self.accepted_ballot().is_some_and(is_fast) && !self.is_inherited && !mutant!(OfferSurvivesRollback)
+    }
+
+    /// Copies a peer's acceptance. Promises report it, but it does not count as this acceptor's vote.
+    fn inherit(&mut self, ballot: Ballot, value: Value) {
+        self.promised = self.promised.max(Some(ballot));
+        self.accepted = Some((ballot, value));
+        self.is_inherited = !mutant!(InheritedVotes);
+    }
+}

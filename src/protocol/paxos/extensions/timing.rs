@@ -1,0 +1,174 @@
+//! Timeouts follow the fastest majority, and grow with the size of the values in flight.
+//!
+//! - A phase times out after 400 ms plus three round trips to a majority. The timeout grows by 1.3 s per MiB in flight,
+//!   and with each expiry, by at most 6 s. Values above 8 KiB are queued, with about 1 MiB in flight.
+//! - The fast ballot ends if an acceptor takes more than twice as long as a majority, plus 50 ms. Later proposals skip it
+//!   until that acceptor responds again, and for as long as its round trip is more than twice the majority's, plus 20 ms.
+
+use rand::RngExt;
+
+use crate::Out;
+use crate::paxos::Paxos;
+use crate::paxos::proposer::{Phase, Proposer};
+use crate::quorum::Members;
+use crate::types::{Instance, NodeId};
+
+/// The bandwidth that a first attempt assumes: 6.5 Mbit/s.
+pub(super) const BYTES_PER_TICK: usize = 8 << 10;
+/// Values that take longer than a tick wait while this much is in flight, so that no ballot expires in a send queue.
+const WINDOW_BYTES: usize = 1 << 20;
+/// The maximum that size and attempts add to a timeout: the transport abandons a call after five seconds.
+const MAX_EXTENSION_TICKS: u64 = 600;
+/// Latencies that differ by this much count as equal.
+const JITTER_TICKS: u64 = 2;
+
+/// Measured round trips with a sync, in ticks.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Latency {
+    /// To the slowest acceptor that responds.
+    pub(super) slowest: u64,
+    /// To the slowest acceptor of the fastest majority.
+    pub(super) majority: u64,
+}
+
+impl Latency {
+    /// Whether one round trip to all acceptors is as fast as two to a majority.
+    pub(super) const fn favours_fast_ballot(self) -> bool {
+        self.slowest <= 2 * self.majority + JITTER_TICKS
+    }
+}
+
+/// The timer of a proposer's phase.
+#[derive(Debug, Clone, Default)]
+pub(in crate::paxos) struct Timer {
+    /// The start of the phase, and its end without the extension for size and attempts.
+    pub(super) since_ticks: u64,
+    pub(super) until_ticks: u64,
+    /// The number of phases that have timed out. A lab node counts none, to keep the timeout that its user has set.
+    expiries: u64,
+}
+
+/// The extension of a timeout that has already expired `expiries` times, with `bytes` in flight.
+pub(super) fn extension_ticks(timeout_ticks: u64, bytes: usize, expiries: u64) -> u64 {
+    let transfer = (bytes / BYTES_PER_TICK) as u64;
+    timeout_ticks.saturating_add(transfer).saturating_mul(expiries).saturating_add(transfer).min(MAX_EXTENSION_TICKS)
+}
+
+impl Paxos {
+    /// Responds to clients whose deadline has passed, ends ballots that have timed out, and retries after a backoff.
+    pub(super) fn tick_proposers(&mut self, out: &mut Out) {
+        // The values of all proposers share the links.
+        let (now, bytes) = (self.now_ticks, self.started().map(|(_, proposer)| proposer.bytes()).sum());
+        let is_due = |it: &Proposer| it.end_ticks(bytes, &self.members) <= now || it.clients.has_overdue(now);
+        let due = self.proposers.iter().filter(|(_, proposer)| is_due(proposer));
+        for instance in due.map(|(instance, _)| instance.clone()).collect::<Vec<_>>() {
+            let Some(proposer) = self.proposers.get_mut(&instance) else { continue };
+            // An earlier call may have left a client's value with this node's acceptor.
+            if let Some((ballot, value)) = self.instances.get(&instance).and_then(|state| state.accepted.as_ref())
+                && !proposer.clients.sent.contains_key(value)
+            {
+                proposer.clients.record_sent(*ballot, value);
+            }
+            proposer.respond_overdue(now, &self.members, out);
+            if proposer.clients.waiters.is_empty() {
+                self.proposers.remove(&instance);
+            } else if proposer.end_ticks(bytes, &self.members) <= now {
+                match &proposer.phase {
+                    Phase::Queued | Phase::BackingOff => self.start_ballot(&instance, out),
+                    Phase::Offering { accepted, .. } => {
+                        self.ext.silent.extend(accepted.missing(&self.members));
+                        self.start_ballot(&instance, out);
+                    }
+                    Phase::Preparing { .. } | Phase::Accepting { .. } => {
+                        proposer.timer.expiries += u64::from(self.options.finish_ticks.is_some());
+                        proposer.clients.silent = proposer.unresponsive(&self.members);
+                        proposer.clients.rejected_by = None;
+                        self.back_off(&instance);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Backs off for a random time whose bound doubles with every attempt. So of two duelling proposers, one eventually
+    /// has enough time to finish.
+    pub(in crate::paxos) fn back_off(&mut self, instance: &Instance) {
+        let Some(proposer) = self.proposers.get_mut(instance) else { return };
+        let bound = 1_u64.checked_shl(proposer.attempts).unwrap_or(u64::MAX).min(self.options.max_pause_ticks);
+        let bound = bound.saturating_add(self.ext.latency.majority * u64::from(proposer.attempts.min(8)));
+        proposer.timer.until_ticks = self.now_ticks + self.rng.random_range(1..=bound.max(1));
+        proposer.phase = Phase::BackingOff;
+    }
+
+    /// Starts the queued proposers of large values while the window allows.
+    pub(super) fn start_queued(&mut self, out: &mut Out) {
+        while let Some(instance) = self.ext.queued.front().cloned() {
+            if self.proposers.get(&instance).is_some_and(|proposer| matches!(proposer.phase, Phase::Queued)) {
+                let sizes = self.started().map(|(_, proposer)| proposer.bytes());
+                if sizes.filter(|bytes| *bytes > BYTES_PER_TICK).sum::<usize>() >= WINDOW_BYTES {
+                    return;
+                }
+                self.start_first_ballot(&instance, out);
+            }
+            self.ext.queued.pop_front();
+        }
+    }
+
+    fn started(&self) -> impl Iterator<Item = (&Instance, &Proposer)> {
+        self.proposers.iter().filter(|(_, proposer)| !matches!(proposer.phase, Phase::Queued))
+    }
+
+    pub(super) fn started_instances(&self) -> Vec<Instance> {
+        self.started().map(|(instance, _)| instance.clone()).collect()
+    }
+
+    /// Sets one latency for all peers.
+    pub(crate) const fn set_latency(&mut self, ticks: u64) {
+        self.ext.latency = Latency { slowest: ticks, majority: ticks };
+    }
+
+    /// Sets the latency of each peer that responds.
+    pub(crate) fn set_latencies(&mut self, of: impl Fn(NodeId) -> Option<u64>) {
+        let Some(slowest) = self.members.others(self.id).filter_map(&of).max() else { return };
+        let majorities = self.acceptors.sets().map(|members| {
+            let responsive = members.iter().filter(|node| !self.ext.silent.contains(node));
+            let mut all: Vec<u64> =
+                responsive.filter_map(|node| if node == self.id { Some(0) } else { of(node) }).collect();
+            all.sort_unstable();
+            all.get(members.majority() - 1).copied().unwrap_or(slowest)
+        });
+        self.ext.latency = Latency { slowest, majority: majorities.max().unwrap_or(slowest) };
+    }
+}
+
+impl Proposer {
+    /// Enters a phase, and starts its timeout.
+    pub(in crate::paxos) fn enter(&mut self, phase: Phase, now_ticks: u64, latency_ticks: u64) {
+        self.phase = phase;
+        self.timer.since_ticks = now_ticks;
+        self.timer.until_ticks = now_ticks.saturating_add(self.ballot_ticks.saturating_add(3 * latency_ticks));
+    }
+
+    /// Resets the timeout if no client is waiting, so that a new one does not inherit the long timeouts of an outage.
+    pub(in crate::paxos) fn reset_timeouts(&mut self) {
+        if self.clients.requests().next().is_none() {
+            self.timer.expiries = 0;
+        }
+    }
+
+    /// The size of the value in flight.
+    pub(super) fn bytes(&self) -> usize {
+        let value = if let Phase::Accepting { value, .. } = &self.phase { Some(value) } else { self.clients.value() };
+        value.map_or(0, |value| value.as_str().len())
+    }
+
+    /// The tick at which the phase times out, with `bytes` in flight.
+    fn end_ticks(&self, bytes: usize, members: &Members) -> u64 {
+        match &self.phase {
+            Phase::Queued => u64::MAX,
+            Phase::BackingOff => self.timer.until_ticks,
+            Phase::Offering { accepted, .. } if accepted.is_majority(members) => self.timer.until_ticks,
+            _ => self.timer.until_ticks.saturating_add(extension_ticks(self.ballot_ticks, bytes, self.timer.expiries)),
+        }
+    }
+}
