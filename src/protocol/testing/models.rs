@@ -32,8 +32,8 @@ macro_rules! models {
 models! {
     paxos in paxos::model:
         two_proposers_and_a_crash
-        a_second_attempt
-        a_proposer_comes_back
+        proposer_retries_after_a_timeout
+        proposer_restarts_after_a_crash
         the_model_finds_mutants;
     fast_ballot in paxos::fast_model:
         two_proposers
