@@ -74,7 +74,7 @@ pub mod trace;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use campaign::{Campaign, Promised};
+use campaign::{Campaign, PromisedLog};
 use entries::{Command, Compacted};
 use fetch::{Fetching, SnapshotSender};
 pub use leader::Begun;
@@ -90,29 +90,28 @@ use super::service::Services;
 use super::types::{Ballot, NodeId};
 pub use crate::compat::in_log::*;
 
-/// The options.
+/// Batch sizes and timeouts of the replicated log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Options {
-    /// The most entries in one Accept.
+    /// The maximum number of entries in one Accept.
     pub batch_entries: usize,
-    /// The most bytes of commands in one Accept or one fetched piece.
+    /// The maximum size of the commands in one Accept or one fetched chunk, in bytes.
     pub batch_bytes: usize,
-    /// The most Accepts in flight to one follower.
+    /// The maximum number of Accepts in flight to one follower.
     pub window: u32,
     /// Whether the leader sends entries at once only to as many followers as it needs for a majority. It batches
     /// entries for the others and sends them every fifth tick, or at once when a follower of the quorum is late. So a
     /// write costs less, and a majority still has it.
     pub thrifty: bool,
-    /// How long a leader waits for promises, and for what it fetches, in ticks.
+    /// How long a candidate waits for promises, and for each chunk of the adopted log, in ticks.
     pub campaign_ticks: u64,
-    /// After how many ticks without an answer a message is considered lost.
+    /// The retransmission timeout, in ticks.
     pub resend_ticks: u64,
-    /// The interval in which a leader without news sends an empty Accept, in ticks.
+    /// The interval at which an idle leader sends an empty Accept, in ticks.
     pub idle_ticks: u64,
-    /// How long a new node may be silent before it has the log, in ticks; and how long the leader tries to inform a
-    /// removed node.
+    /// How long the leader waits for a silent joining node, or tries to notify a removed node, in ticks.
     pub newcomer_ticks: u64,
-    /// How many entries are kept behind a snapshot, for followers that are slightly behind.
+    /// How many entries covered by a snapshot are kept, for followers that lag slightly.
     pub tail: u64,
 }
 
@@ -135,21 +134,22 @@ impl Default for Options {
 /// By how many rounds an epoch may exceed the highest one that an acceptor knows; as for single-decree Paxos.
 pub const MAX_ROUND_LEAP: u64 = super::types::MAX_ROUND_LEAP;
 
-/// How often the commit index is stored. After a crash the next leader sends it again; a node that starts alone knows
-/// this value at once.
-const NOTE_TICKS: u64 = 50;
+/// How often the commit index is persisted, in ticks. After a crash the next leader sends it again; a node that starts
+/// alone has the persisted value at once.
+const SAVE_COMMIT_TICKS: u64 = 50;
 
-/// After how many idle intervals without a message a learner takes its leader for lost.
-const FOLLOWED_IDLES: u64 = 4;
+/// After how many idle intervals without a message a learner considers its leader lost.
+const LEADER_TIMEOUT_IDLES: u64 = 4;
 
-/// Results for the rest of the node.
+/// An event that the log reports to the rest of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Notice {
     /// A majority has promised: this node leads the epoch.
     Established(Ballot),
-    /// Another node has promised a higher epoch, or this node could not get its own.
+    /// This node stepped down: another node has promised a higher epoch, or the campaign failed.
     Deposed(Option<Ballot>),
-    /// This node leads no longer, and has discarded the entries that it had neither saved nor sent. No log will have them.
+    /// This node no longer leads, and has discarded the entries that it had neither saved nor sent. No log will have
+    /// them.
     Discarded {
         /// The epoch that it led.
         epoch: Ballot,
@@ -158,32 +158,32 @@ pub enum Notice {
     },
     /// The read with this number may be answered once all entries up to the slot are applied.
     Readable {
-        /// The read.
+        /// The read's number.
         read: u64,
-        /// The slot.
+        /// The read index.
         slot: u64,
     },
-    /// The new node has the log, and is a member by this entry.
+    /// The joining node has caught up, and the entry that makes it a member was appended.
     Joined {
         /// The node.
         node: NodeId,
-        /// The epoch in which it was appended.
+        /// The entry's epoch.
         epoch: Ballot,
-        /// Its slot.
+        /// The entry's slot.
         slot: u64,
     },
-    /// The new node has the log, and may become a learner.
+    /// The joining node has caught up, and may become a learner.
     Ready,
-    /// The leader hands its place over to this node, which should campaign at once.
+    /// The leader transfers leadership to this node, which should campaign at once.
     Succeeds,
-    /// The new node did not become a member.
+    /// The joining node did not become a member.
     NotJoined {
         /// The reason; `None` if this node no longer leads, so that another leader may still add the node.
         why: Option<ChangeRefusal>,
     },
     /// This node can no longer answer the read.
     Unreadable {
-        /// The read.
+        /// The read's number.
         read: u64,
     },
 }
@@ -199,19 +199,19 @@ enum Role {
 #[derive(Debug, Clone, Hash)]
 pub struct Log {
     id: NodeId,
-    /// The founding members, in force until the log contains a membership.
+    /// The initial members, effective until the log contains a membership.
     initial_members: Membership,
-    /// The members in force: from the last such entry, or else the founding ones.
+    /// The effective membership: the last one in the log, or else the initial members.
     membership: Membership,
-    told_correspondents: BTreeMap<NodeId, Arc<str>>,
-    correspondents_changed: bool,
+    reported_peers: BTreeMap<NodeId, Arc<str>>,
+    peers_changed: bool,
     was_changing: bool,
     /// The options, with the timeouts extended by the latency.
     options: Options,
-    /// The options as given.
+    /// The options as configured.
     base_options: Options,
     latency_ticks: u64,
-    /// The first entry of the log, if this node is to append it.
+    /// The command with which this node would begin an empty log.
     first_entry: Command,
     /// Addresses of further nodes that this one must reach.
     contacts: BTreeMap<NodeId, Arc<str>>,
@@ -234,23 +234,23 @@ pub struct Log {
     learners: BTreeMap<NodeId, Arc<str>>,
     notices: Vec<Notice>,
     /// The commit index on disk.
-    noted: u64,
+    saved_commit: u64,
 }
 
 impl Log {
-    /// Creates the state from the durable one. `founding` are the initial members; a node that does not know them yet passes
-    /// its contacts, and does not vote.
+    /// Creates the log from its durable state. A node that does not know the initial members yet passes its contacts as
+    /// `initial_members`, and does not vote.
     #[must_use]
     pub fn new(id: NodeId, initial_members: impl Into<Membership>, options: Options, durable: DurableState) -> Self {
         let initial_members = initial_members.into();
         let highest_round = durable.promised.map_or(0, |epoch| epoch.round);
-        let noted = durable.committed;
+        let saved_commit = durable.committed;
         let mut log = Self {
             id,
             membership: initial_members.clone(),
-            told_correspondents: initial_members.addresses().clone(),
+            reported_peers: initial_members.addresses().clone(),
             initial_members,
-            correspondents_changed: false,
+            peers_changed: false,
             was_changing: false,
             options,
             base_options: options,
@@ -269,7 +269,7 @@ impl Log {
             followed_ticks: None,
             learners: BTreeMap::new(),
             notices: Vec::new(),
-            noted,
+            saved_commit,
         };
         log.update_membership();
         log
@@ -280,7 +280,7 @@ impl Log {
         match message {
             Message::Prepare { epoch } => self.on_prepare(from, epoch, out),
             Message::Promise { epoch, holds, votes, members, previous } => {
-                self.on_promise(from, epoch, votes, Promised { holds, members, previous }, out);
+                self.on_promise(from, epoch, votes, PromisedLog { holds, members, previous }, out);
             }
             Message::Reject { epoch, promised } => self.on_reject(from, epoch, promised, out),
             Message::Accept { epoch, began, after, hash, entries, committed } => {
@@ -308,14 +308,13 @@ impl Log {
                 self.tick_changing(out);
             }
         }
-        if self.noted < self.durable.committed && self.now_ticks.is_multiple_of(NOTE_TICKS) {
-            self.noted = self.durable.committed;
-            out.note(super::Record::Log(Record::Commit { slot: self.noted }));
+        if self.saved_commit < self.durable.committed && self.now_ticks.is_multiple_of(SAVE_COMMIT_TICKS) {
+            self.saved_commit = self.durable.committed;
+            out.note(super::Record::Log(Record::Commit { slot: self.saved_commit }));
         }
     }
 
-    /// At the end of a batch of inputs: sends the appended entries together, and then writes them to the node's own
-    /// disk.
+    /// Ends a batch of inputs: sends the appended entries together, and then writes them to the local disk.
     pub fn flush(&mut self, out: &mut Out) {
         if matches!(self.role, Role::Leader(_)) {
             self.flush_leading(out);
@@ -344,7 +343,7 @@ impl Log {
         self.first_entry = command;
     }
 
-    /// The results since the last call.
+    /// Takes the notices since the last call.
     pub fn take_notices(&mut self) -> Vec<Notice> {
         std::mem::take(&mut self.notices)
     }
@@ -376,36 +375,35 @@ impl Log {
         matches!(&self.role, Role::Leader(leading) if leading.is_confirming())
     }
 
-    /// The epoch whose leader has sent this node a message recently. Learners, which have no part in elections, know the
-    /// leader by it.
+    /// The epoch whose leader has recently sent this node an Accept. Learners, which take no part in elections, use it
+    /// to find the leader.
     #[must_use]
     pub fn follows(&self) -> Option<Ballot> {
         let since = self.followed_ticks?;
-        let patience = FOLLOWED_IDLES * self.options.idle_ticks + 3 * self.latency_ticks;
-        self.durable.promised.filter(|_| since + patience > self.now_ticks)
+        let timeout = LEADER_TIMEOUT_IDLES * self.options.idle_ticks + 3 * self.latency_ticks;
+        self.durable.promised.filter(|_| since + timeout > self.now_ticks)
     }
 
     /// The epoch for which this node is collecting promises.
     #[must_use]
     pub fn campaigns(&self) -> Option<Ballot> {
         match &self.role {
-            Role::Candidate(campaign) => Some(campaign.epoch()),
+            Role::Candidate(campaign) => Some(campaign.epoch),
             Role::Follower | Role::Leader(_) => None,
         }
     }
 
-    /// The other nodes whose promise this candidate or leader holds, for observers. A candidate has only the voting ones
-    /// here, each with the log that it counts.
+    /// The other nodes whose promise this candidate or leader holds, for observers. A candidate lists only voting
+    /// promises, each with its log.
     #[doc(hidden)]
     #[must_use]
     pub fn promises(&self) -> Vec<(NodeId, Option<Holding>)> {
         match &self.role {
             Role::Follower => Vec::new(),
-            Role::Candidate(campaign) => campaign
-                .votes()
-                .filter(|(node, _)| **node != self.id)
-                .map(|(node, log)| (*node, Some(log.holds)))
-                .collect(),
+            Role::Candidate(campaign) => {
+                let others = campaign.votes().filter(|(node, _)| **node != self.id);
+                others.map(|(node, log)| (*node, Some(log.holds))).collect()
+            }
             Role::Leader(leading) => leading.followers.keys().map(|node| (*node, None)).collect(),
         }
     }
@@ -416,37 +414,33 @@ impl Log {
         self.fetching.is_some()
     }
 
-    /// The services' state after a slot is on disk, where the chain has this hash; the entries before it may be
-    /// discarded. The snapshot is ignored if there is a newer one, or if the log has been replaced meanwhile.
+    /// Installs a snapshot whose `state` is already on disk, and returns the compacted entries. `hash` is the chain's
+    /// hash at `slot`. The snapshot is ignored if there is a newer one, or if the log has been replaced meanwhile.
     pub fn compact(&mut self, (slot, hash): (u64, u64), state: Services, out: &mut Out) -> Compacted {
-        if self.durable.entries.hash_at(slot) != Some(hash) && !mutant!(SnapshotOfAnotherLog) {
+        if !self.may_compact(slot, hash) {
             return Compacted::default();
         }
-        if slot > self.durable.committed || self.durable.snapshot.as_ref().is_some_and(|old| old.slot >= slot) {
-            return Compacted::default();
-        }
-        let through = if mutant!(CompactsAll) { self.durable.length() } else { slot.saturating_sub(self.options.tail) };
-        let members = self.durable.members_at(slot).cloned().filter(|_| !mutant!(SnapshotForgetsMembers));
-        let forgotten = self.durable.entries.forget(through);
-        self.save(Record::Compact { snapshot: Snapshot { slot, hash, state, members }, through }, out);
-        forgotten
+        let (snapshot, through) = (self.snapshot_at(slot, hash, state), self.compaction_point(slot));
+        let compacted = self.durable.entries.forget(through);
+        self.save(Record::Compact { snapshot, through }, out);
+        compacted
     }
 
-    /// The last slot that is on this node's disk or being written; later entries belong to a leader that has not sent
+    /// The last slot that is on this node's disk or being written. Only a leader has later entries, and it has not sent
     /// them.
     #[doc(hidden)]
     #[must_use]
     pub fn handed_out(&self) -> u64 {
         match &self.role {
-            Role::Leader(leading) => leading.flushed(),
+            Role::Leader(leading) => leading.flushed,
             Role::Follower | Role::Candidate(_) => self.durable.length(),
         }
     }
 
-    /// The last slot that another node may have: for a leader the last one sent, otherwise the last one.
-    pub(crate) fn handed_to_others(&self) -> u64 {
+    /// The last slot that another node may have: the last one that this leader sent, or `u64::MAX` if it does not lead.
+    pub(crate) fn last_sent_slot(&self) -> u64 {
         match &self.role {
-            Role::Leader(leading) => leading.handed(),
+            Role::Leader(leading) => leading.last_sent,
             Role::Follower | Role::Candidate(_) => u64::MAX,
         }
     }
@@ -466,33 +460,32 @@ impl Log {
         if entries.hash_at(slot) == saved.entries.hash_at(slot) { slot.max(saved.committed) } else { saved.committed }
     }
 
+    /// The highest round that this node has promised or seen.
+    fn known_round(&self) -> u64 {
+        self.durable.promised.map_or(0, |epoch| epoch.round).max(self.highest_round)
+    }
+
     fn holding(&self) -> Holding {
         let DurableState { accepted, committed, .. } = self.durable;
         Holding { accepted, length: self.durable.length(), committed }
     }
 
-    /// Applies a record to the memory and emits it for the disk, so that both are always equal.
+    /// Applies a record to the in-memory state and emits it for the disk, so that both are always equal.
     fn save(&mut self, record: Record, out: &mut Out) {
         self.durable.apply(&record);
         self.update_membership();
         out.save(super::Record::Log(record));
     }
 
-    // The membership in force, and the peer set that follows from it.
+    // The effective membership, and the peer set that follows from it.
 
-    /// The learners that are no members.
-    fn learning(&self) -> impl Iterator<Item = NodeId> + '_ {
-        self.learners.keys().copied().filter(|node| !self.members().contains(*node))
+    fn membership_at(&self, slot: u64) -> &Membership {
+        self.durable.members_at(slot).map_or(&self.initial_members, |members| &**members)
     }
 
-    /// After a change of the log: updates the membership in force.
-    fn update_membership(&mut self) {
-        let found = self.durable.members_at(self.durable.length());
-        let in_force = found.map_or(&self.initial_members, |members| &**members);
-        if *in_force != self.membership && !(mutant!(MembersOutliveTheirEntry) && found.is_none()) {
-            self.membership = in_force.clone();
-            self.note_correspondents();
-        }
+    /// The learners that have not been promoted to members.
+    fn current_learners(&self) -> impl Iterator<Item = NodeId> + '_ {
+        self.learners.keys().copied().filter(|node| !self.members().contains(*node))
     }
 
     /// A former member whose removal is not known to be committed: it has no vote, but may still lead.
@@ -508,7 +501,7 @@ impl Log {
         let mut through = self.durable.length();
         loop {
             let (slot, members) = self.durable.entries.members(self.durable.committed, through)?;
-            let before = self.durable.members_at(slot - 1).map_or(&self.initial_members, |members| &**members);
+            let before = self.membership_at(slot - 1);
             if before.members() != members.members() {
                 return Some((slot, before));
             }
@@ -520,7 +513,7 @@ impl Log {
     /// nor known to be chosen.
     fn joint_with(&self, slot: u64) -> Option<&Membership> {
         let (slot, last) = self.durable.entries.members(self.durable.committed, slot)?;
-        let before = self.durable.members_at(slot - 1).map_or(&self.initial_members, |members| &**members);
+        let before = self.membership_at(slot - 1);
         (before.members() != last.members()).then_some(before)
     }
 
@@ -529,23 +522,16 @@ impl Log {
         (self.durable.members_at(slot).cloned(), self.joint_with(slot).cloned().map(Arc::new))
     }
 
-    /// The committed membership.
-    fn before_change(&self) -> &Membership {
-        self.durable.members_at(self.durable.committed).map_or(&self.initial_members, |members| &**members)
+    const fn mark_peers_changed(&mut self) {
+        self.peers_changed = true;
     }
 
-    /// The set of nodes that this one may send to may have changed.
-    const fn note_correspondents(&mut self) {
-        self.correspondents_changed = true;
-    }
-
-    /// The node has learned the initial members, or more of their addresses.
+    /// Sets the initial members, once they or more of their addresses are known.
     pub(crate) fn set_initial_members(&mut self, initial_members: &Membership) {
         self.initial_members.clone_from(initial_members);
         self.update_membership();
     }
 
-    /// The initial members.
     pub(crate) const fn initial_members(&self) -> &Membership {
         &self.initial_members
     }
@@ -553,32 +539,31 @@ impl Log {
     /// Sets the further nodes that this one must reach.
     pub(crate) fn set_contacts(&mut self, contacts: BTreeMap<NodeId, Arc<str>>) {
         self.contacts = contacts;
-        self.note_correspondents();
+        self.mark_peers_changed();
     }
 
     /// Sets the addresses that replace those in the log.
     pub(crate) fn override_addresses(&mut self, overrides: BTreeMap<NodeId, Arc<str>>) {
-        self.correspondents_changed |= self.overrides != overrides;
+        self.peers_changed |= self.overrides != overrides;
         self.overrides = overrides;
     }
 
-    /// The nodes that this one may send to, with their addresses, if they have changed since the last call.
+    /// The peer set with addresses, if it has changed since the last call.
     pub fn take_correspondents(&mut self) -> Option<BTreeMap<NodeId, Arc<str>>> {
         // A commit may complete a removal.
         let changing = self.durable.is_changing();
         let settled = std::mem::replace(&mut self.was_changing, changing) && !changing;
-        if !std::mem::take(&mut self.correspondents_changed) && !settled {
+        if !std::mem::take(&mut self.peers_changed) && !settled {
             return None;
         }
         let now = self.correspondents();
-        let changed = now != self.told_correspondents;
-        changed.then(|| {
-            self.told_correspondents.clone_from(&now);
+        (now != self.reported_peers).then(|| {
+            self.reported_peers.clone_from(&now);
             now
         })
     }
 
-    /// The nodes that this one may send to, with their addresses; the node itself may be included.
+    /// The peer set: the nodes that this one may send to, with their addresses. It may include the node itself.
     #[must_use]
     pub fn correspondents(&self) -> BTreeMap<NodeId, Arc<str>> {
         let mut all = self.membership.addresses().clone();
@@ -589,27 +574,25 @@ impl Log {
             before.addresses().iter().for_each(|(node, address)| add(*node, address));
         }
         self.learners.iter().for_each(|(node, address)| add(*node, address));
-        self.contacts.iter().chain(self.durable.members_behind_gaps()).for_each(|(node, address)| add(*node, address));
+        self.contacts.iter().chain(self.durable.members_after_gaps()).for_each(|(node, address)| add(*node, address));
         match &self.role {
             Role::Follower => {}
             Role::Candidate(campaign) => {
                 let known = campaign.memberships().flat_map(|members| members.addresses());
                 known.for_each(|(node, address)| add(*node, address));
             }
-            Role::Leader(leading) => {
-                leading.removed.iter().for_each(|removed| add(removed.node, &removed.address));
-            }
+            Role::Leader(leading) => leading.removed.iter().for_each(|removed| add(removed.node, &removed.address)),
         }
         all
     }
 
-    /// The members in force on this node.
+    /// The effective members on this node.
     #[must_use]
     pub const fn members(&self) -> &Members {
         self.membership.members()
     }
 
-    /// The members in force on this node, with their addresses.
+    /// The effective members on this node, with their addresses.
     #[must_use]
     pub const fn membership(&self) -> &Membership {
         &self.membership
@@ -635,15 +618,46 @@ impl Log {
             assert_eq!(Some(leading.epoch), *promised, "leads an epoch other than the promised one");
             assert_eq!(leading.epoch.node, self.id, "leads an epoch that it does not own");
         }
-        let in_force = self.durable.members_at(entries.length()).map_or(&self.initial_members, |members| &**members);
-        assert_eq!(self.membership, *in_force, "the membership does not match the log");
+        assert_eq!(self.membership, *self.membership_at(entries.length()), "the membership does not match the log");
         // The committed membership, and at most one change after it, as far as the leader can know.
         if matches!(&self.role, Role::Leader(leading) if *committed >= leading.start()) {
-            let settled =
-                self.durable.members_at(*committed).map_or(&self.initial_members, |members| &**members).members();
+            let settled = self.membership_at(*committed).members();
             let both = settled.len() + self.members().iter().filter(|member| !settled.contains(*member)).count();
             let meet = settled.majority() + self.members().majority() > both;
             assert!(meet, "{settled:?} and {:?} have disjoint majorities", self.members());
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Log {
+    /// A snapshot must belong to this log, cover only committed entries, and be newer than the last one.
+    fn may_compact(&self, slot: u64, hash: u64) -> bool {
+        let is_of_this_log = self.durable.entries.hash_at(slot) == Some(hash) || mutant!(SnapshotOfAnotherLog);
+        is_of_this_log
+            && slot <= self.durable.committed
+            && self.durable.snapshot.as_ref().is_none_or(|old| old.slot < slot)
+    }
+
+    /// A snapshot includes the membership, because it replaces the entries that define it.
+    fn snapshot_at(&self, slot: u64, hash: u64, state: Services) -> Snapshot {
+        let members = self.durable.members_at(slot).cloned().filter(|_| !mutant!(SnapshotForgetsMembers));
+        Snapshot { slot, hash, state, members }
+    }
+
+    /// Compaction discards only entries that the snapshot at `slot` covers, and keeps a tail for lagging followers.
+    fn compaction_point(&self, slot: u64) -> u64 {
+        if !mutant!(CompactsAll) { slot.saturating_sub(self.options.tail) } else { self.durable.length() }
+    }
+
+    /// The effective membership follows the log: truncating its entry restores the previous one.
+    fn update_membership(&mut self) {
+        let found = self.durable.members_at(self.durable.length());
+        let effective = found.map_or(&self.initial_members, |members| &**members);
+        if *effective != self.membership && !(mutant!(MembersOutliveTheirEntry) && found.is_none()) {
+            self.membership = effective.clone();
+            self.mark_peers_changed();
         }
     }
 }

@@ -76,16 +76,16 @@ use crate::service::command::{Action, Command as ServiceCommand, V6, VERSION, ve
 use crate::service::reply::{Notice, Position, Reply};
 use crate::service::{Services, txn};
 
-/// How many changes the entries that make many, such as the end of a session with its keys, may make in one tick. Further
-/// entries wait for the next tick, so that heartbeats go on.
+/// The per-tick budget of changes for bulk entries, such as the expiry of a session with its keys. Further entries wait
+/// for the next tick, so that heartbeats continue.
 const BULK_CHANGES: usize = 1000;
-/// From how many changes on an entry counts as such: more than a transaction makes.
+/// The number of changes that makes an entry a bulk entry: more than any transaction makes.
 const BULK: usize = txn::MOST + 1;
-/// At the multiples of which log index the state's hash is kept for comparisons, and how many are kept.
+/// The interval of log indexes at which the state's hash is kept, to detect divergence.
 const HASH_INTERVAL: u64 = 64;
 const KEPT_HASHES: usize = 1024;
 
-/// The options.
+/// The options of the replicated state machine.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Options {
     /// The options of the election.
@@ -97,7 +97,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// Options for nodes in service, with as few messages and syncs as possible.
+    /// Options for production nodes, with as few messages and syncs as possible.
     #[must_use]
     pub fn for_service(self) -> Self {
         Self { log: log::Options { thrifty: true, ..self.log }, ..self }
@@ -117,8 +117,7 @@ pub struct Strong {
     clock: Clock,
     calls: BTreeMap<RequestId, Call>,
     reads: BTreeMap<RequestId, Read>,
-    /// How old the state is at most.
-    age: Staleness,
+    staleness: Staleness,
     /// The caller waiting for each slot's answer, and the epoch in which the entry was appended.
     slots: BTreeMap<u64, (Ballot, Origin)>,
     /// The calls that other nodes have forwarded to this one.
@@ -130,26 +129,26 @@ pub struct Strong {
     joining: Option<Origin>,
     /// The last node added, and the slot of its entry.
     added: Option<(NodeId, Ballot, u64)>,
-    /// The caller waiting for that node to know of its membership, with the entry's position and the start of the wait.
-    unaware: Option<(Origin, Position, u64)>,
+    /// The caller waiting for that node to confirm its membership, with the entry's position and the start of the wait.
+    unconfirmed: Option<(Origin, Position, u64)>,
     /// The leadership transfer that a client has requested here.
     transfer: Option<PendingTransfer>,
-    /// The leader's last entry for advancing time, until it is applied.
+    /// The slot of the leader's last `Expire` entry.
     expiring: Option<u64>,
-    /// When sessions end, if this node leads.
+    /// The session deadlines, if this node leads.
     deadlines: Deadlines,
     master: Master,
     changes: Vec<Notice>,
-    /// What is left of [`BULK_CHANGES`] in this tick.
+    /// The remainder of [`BULK_CHANGES`] in this tick.
     bulk_left: usize,
     /// Which entries [`Strong::take_changes`] has reported.
     reported: Reported,
     compaction: Compaction,
     backup: BackupSource,
     disk: DiskState,
-    /// Whether the log has gone on with commands that this program does not know.
+    /// Whether the log contains commands that this build does not support.
     is_too_old: bool,
-    /// Whether a majority has another state than this node.
+    /// Whether this node's state differs from that of a majority.
     is_diverged: bool,
     /// Recent log indexes with the state's hash there, the newest first.
     hashes: VecDeque<(u64, u64)>,
@@ -158,16 +157,16 @@ pub struct Strong {
 /// The slots whose changes were reported to waiting clients.
 #[derive(Debug, Clone, Copy, Default)]
 struct Reported {
-    /// The changes up to here came with a snapshot, and were not reported.
+    /// The last slot that was installed by a snapshot, whose changes were not reported.
     snapshot: u64,
-    /// Up to here with the last report.
+    /// The last slot of the latest report.
     through: u64,
-    /// Up to here no report has concerned the call that is being checked.
+    /// The last slot up to which no reported change affected the call that is being checked.
     quiet: u64,
 }
 
 impl Strong {
-    /// Creates the state from the durable one; see [`Log::new`] for the founding members.
+    /// Creates the state machine from the durable state; see [`Log::new`] for the initial members.
     #[must_use]
     pub fn new(
         id: NodeId,
@@ -189,14 +188,14 @@ impl Strong {
             clock: Clock::default(),
             calls: BTreeMap::new(),
             reads: BTreeMap::new(),
-            age: Staleness::default(),
+            staleness: Staleness::default(),
             slots: BTreeMap::new(),
             forwarded: Forwarded::default(),
             log_reads: BTreeMap::new(),
             next_read: 0,
             joining: None,
             added: None,
-            unaware: None,
+            unconfirmed: None,
             transfer: None,
             expiring: None,
             deadlines: Deadlines::default(),
@@ -230,7 +229,9 @@ impl Strong {
         match message {
             super::Message::Bully(message) => self.bully.on_message(from, message, out),
             super::Message::Log(message) => self.log.on_message(from, message, out),
-            super::Message::Strong(message) if !message.asks() || self.knows(from) => self.on_call(from, message, out),
+            super::Message::Strong(message) if !message.is_request() || self.knows(from) => {
+                self.on_call(from, message, out)
+            }
             super::Message::Strong(_) => out.ignore(from, "the sender is no member"),
             super::Message::Paxos(_)
             | super::Message::Recovery(_)
@@ -252,25 +253,26 @@ impl Strong {
         self.bully.on_tick(out);
         self.log.on_tick(out);
         if self.log.leads().is_some() {
-            self.expire();
+            self.append_expiry();
             self.end_sessions();
         }
         self.tick_master(out);
         self.settle(out);
-        self.answer_aware(true, out);
-        if self.now_ticks.is_multiple_of(leadership_transfer::ASK_TICKS) {
-            self.ask_for_transfer(out);
+        self.answer_addition(true, out);
+        if self.now_ticks.is_multiple_of(leadership_transfer::RETRY_TICKS) {
+            self.request_transfer(out);
         }
         self.tick_calls(out);
     }
 
-    /// Sets the clock, which only grows. The driver calls this after it has taken inputs, and before it steps them.
+    /// Sets the monotonic clock. The driver calls this after it has received a batch of inputs, and before it steps
+    /// them.
     pub fn set_clock(&mut self, now_ms: u64) {
-        self.age.set_clock(now_ms);
-        self.clock.set(self.age.now_ms());
+        self.staleness.set_clock(now_ms);
+        self.clock.set(self.staleness.now_ms());
     }
 
-    /// At the end of a batch of inputs: sends everything that the batch produced.
+    /// Ends a batch of inputs: sends everything that the batch produced.
     pub fn flush(&mut self, out: &mut Out) {
         self.log.flush(out);
         self.settle(out);
@@ -303,28 +305,28 @@ impl Strong {
 
     // Recovery: see [`super::recovery`], and [`super::log::repair`] for the log itself.
 
-    /// Sets whether the node may have forgotten promises and acceptances of the log.
+    /// Sets whether the node may have lost promises and acceptances of the log.
     pub(super) const fn set_recovering(&mut self, recovering: bool) {
         self.log.set_recovering(recovering);
     }
 
-    /// The cluster is new, so an empty log is complete.
+    /// Marks the empty log as complete, at bootstrap.
     pub(super) fn founded(&mut self) {
         self.log.founded();
     }
 
-    /// The running node has found out that it has forgotten something.
+    /// Stops voting and leading, because the running node has detected a state loss.
     pub(super) fn forget_log(&mut self, out: &mut Out) {
-        self.log.forget();
+        self.log.begin_recovery();
         self.settle(out);
     }
 
-    /// A node has lost its memory, so its earlier messages no longer count.
+    /// Discards the earlier messages of a node that has lost its durable state.
     pub(super) fn renewed(&mut self, node: NodeId) {
         self.log.renewed(node);
     }
 
-    /// A node has responded to an inquiry.
+    /// Makes a node that has responded to a recovery request a candidate source for repairs.
     pub(super) fn found_responsive(&mut self, node: NodeId) {
         self.log.found_responsive(node);
     }
@@ -339,7 +341,8 @@ impl Strong {
         self.log.override_addresses(overrides);
     }
 
-    /// Sets whether a majority has another state. The node then does not lead, because its results would reach clients.
+    /// Sets whether this node's state differs from that of a majority. It then does not lead, because its results would
+    /// reach clients.
     pub(super) const fn set_diverged(&mut self, is_diverged: bool) {
         self.is_diverged = is_diverged;
     }
@@ -355,20 +358,20 @@ impl Strong {
         self.log.set_latency(ticks);
     }
 
-    /// Enough other nodes have reported the state of their logs.
+    /// Recovers the log from the reports of enough peers.
     pub(super) fn inherit<'a>(
         &mut self,
-        told: impl Iterator<Item = (NodeId, &'a super::recovery::message::Log)>,
+        reports: impl Iterator<Item = (NodeId, &'a super::recovery::message::Log)>,
         out: &mut Out,
     ) {
-        self.log.inherit(told, out);
+        self.log.inherit(reports, out);
         self.settle(out);
     }
 
     // The main path: from the election to the log, and from the log to the services.
 
-    /// Whether to accept calls from a node. Answers are accepted from any node that was asked, because it may have left
-    /// the cluster since.
+    /// Whether to accept requests from a node. Responses are accepted from any node that got a request, because it may
+    /// have left the cluster since.
     pub(super) fn knows(&self, node: NodeId) -> bool {
         let learns = || self.services.learners().addresses().contains_key(&node);
         self.log.members().contains(node) || self.log.leaving() == Some(node) || learns()
@@ -380,7 +383,7 @@ impl Strong {
         self.log.members().contains(self.id)
     }
 
-    /// Gives the election the members in the log.
+    /// Updates the election with the log's effective members.
     fn follow_members(&mut self, out: &mut Out) {
         let leaving = self.log.leaving();
         if self.log.leads().is_some() && !self.is_member() && leaving.is_none() {
@@ -401,7 +404,7 @@ impl Strong {
             self.follow_members(out);
             let (epoch, length) = self.log.memory().rank();
             self.bully.set_rank(epoch, length);
-            self.bully.set_may_lead((self.log.votes() || mutant!(NonVoterStands)) && !self.declines_to_lead());
+            self.bully.set_may_lead(self.may_lead());
             let notices = self.log.take_notices();
             let victory = self.bully.take_victory();
             let quiet = notices.is_empty() && !victory;
@@ -409,12 +412,9 @@ impl Strong {
                 self.on_log_notice(notice, out);
             }
             if victory {
-                self.campaign(out);
-                if let Some(epoch) = self.log.memory().promised.filter(|_| mutant!(VictoryIsAuthority)) {
-                    self.bully.established(epoch, out);
-                }
-                // A single node gets its epoch at once; the election must know that before it is asked for the
-                // coordinator.
+                self.claim_epoch(out);
+                // A single node gets its epoch at once; the election must learn that before the coordinator check
+                // below.
                 continue;
             }
             if self.log.leads().is_some_and(|epoch| self.bully.coordinator() != Some((self.id, epoch))) {
@@ -429,7 +429,7 @@ impl Strong {
         self.apply(out);
         self.inherit_sessions();
         self.log.set_learners(self.services.learners().addresses());
-        self.answer_aware(true, out);
+        self.answer_addition(true, out);
         if !self.disk.is_low() {
             let Options { snapshots, log, .. } = self.options;
             self.compaction.check(snapshots, log.tail, &mut self.log, &self.services, self.applied);
@@ -448,9 +448,7 @@ impl Strong {
                 // Starts this epoch's clock.
                 self.time_ms();
                 (self.expiring, self.master.pending) = (None, 0);
-                if !mutant!(SessionTimeKept) {
-                    self.deadlines = Deadlines::after(self.log.memory().length());
-                }
+                self.reset_deadlines();
                 self.forwarded = Forwarded::of(epoch);
                 self.disk.yield_if_full(&self.log, self.now_ticks);
                 self.bully.established(epoch, out);
@@ -458,16 +456,12 @@ impl Strong {
             }
             LogNotice::Discarded { epoch, after } => self.drop_slots_above(epoch, after, out),
             LogNotice::Deposed(higher) => {
-                let seen = higher.or_else(|| self.log.memory().promised);
-                if let Some(epoch) = seen {
-                    if mutant!(EarlierEntryTakenBack) {
-                        self.drop_slots_above(epoch, self.log.memory().length(), out);
-                    }
-                    self.bully.deposed(epoch, out);
+                if let Some(epoch) = higher.or_else(|| self.log.memory().promised) {
+                    self.yield_to(epoch, out);
                 }
             }
             LogNotice::Joined { node, epoch, slot } => {
-                self.answer_aware(false, out);
+                self.answer_addition(false, out);
                 self.added = Some((node, epoch, slot));
                 self.end_learning(node);
                 if let Some(origin) = self.joining.take() {
@@ -475,14 +469,14 @@ impl Strong {
                 }
             }
             LogNotice::Ready => {
-                self.answer_aware(false, out);
-                self.enroll();
+                self.answer_addition(false, out);
+                self.add_learner();
             }
             LogNotice::Succeeds if self.declines_to_lead() => {}
             LogNotice::Succeeds => self.campaign(out),
             LogNotice::NotJoined { why } => {
                 if let Some(origin) = self.joining.take() {
-                    self.not_changed(origin, why, out);
+                    self.refuse_change(origin, why, out);
                 }
             }
             LogNotice::Readable { read, slot } => self.on_readable(read, Some(slot), out),
@@ -496,15 +490,14 @@ impl Strong {
             (self.services, self.applied) = (snapshot.state.clone(), snapshot.slot);
             self.reported.snapshot = self.applied;
             self.clock.observe_snapshot(self.id, &self.log, &self.services);
-            // This node does not know the answers to entries that the snapshot covers.
+            // The results of entries that the snapshot covers are unknown.
             self.drop_slots_through(self.applied, out);
         }
     }
 
     /// Applies the committed entries in order, each once.
     fn apply(&mut self, out: &mut Out) {
-        let durable = self.log.memory();
-        let committed = if mutant!(AppliesUncommitted) { durable.length() } else { durable.committed };
+        let committed = self.last_applicable_slot();
         if self.applied >= committed {
             return;
         }
@@ -522,63 +515,49 @@ impl Strong {
                 }
                 Command::Service(bytes) => bytes,
             };
-            if self.is_beyond(slot, bytes) {
+            if self.is_unsupported(slot, bytes) {
                 break;
             }
             self.clock.committed(epoch, bytes);
-            let mut own = Vec::new();
-            let bytes = if mutant!(AppliesByOwnTime) {
-                own.extend_from_slice(bytes);
-                crate::service::command::stamp(&mut own, self.now_ticks * TICK_MS);
-                &own
-            } else {
-                bytes
-            };
-            if epoch.round > self.services.applied().epoch && !mutant!(AnswersByAnyEntry) {
-                self.drop_slots_before_round(epoch.round, out);
-            }
+            self.return_superseded_calls(epoch, out);
             let before = self.changes.len();
-            let reply = self.services.apply(at, bytes, &mut self.changes);
+            let reply = self.apply_command(at, bytes);
             if let made @ BULK.. = self.changes.len() - before {
                 self.bulk_left = self.bulk_left.saturating_sub(made);
             }
-            let changes = matches!(command, Command::Members(_));
-            let reply = if changes { Reply::Members { at } } else { reply };
+            let reply = if matches!(command, Command::Members(_)) { Reply::Members { at } } else { reply };
             self.applied = slot;
             if slot.is_multiple_of(HASH_INTERVAL) {
                 self.hashes.truncate(KEPT_HASHES - 1);
                 self.hashes.push_front((slot, self.services.state_hash()));
             }
             if let Some((appended, origin)) = self.slots.remove(&slot) {
-                if let Some((node, ..)) =
-                    self.added.filter(|(_, of, added)| (*of, *added) == (epoch, slot) && appended == epoch)
-                {
-                    self.unaware = Some((origin, at, self.now_ticks));
+                let added = self.added.filter(|(_, of, added)| (*of, *added) == (epoch, slot) && appended == epoch);
+                if let Some((node, ..)) = added {
+                    self.unconfirmed = Some((origin, at, self.now_ticks));
                     self.log.tell_committed(node);
-                    continue;
-                }
-                if appended == epoch || mutant!(AnswersByAnyEntry) {
+                } else if is_same_entry(appended, epoch) {
                     self.answer(origin, reply, self.applied, out);
                 } else {
-                    self.give_back(origin, Some(appended), out);
+                    self.return_call(origin, Some(appended), out);
                 }
             }
         }
         self.answer_reads(out);
     }
 
-    /// Whether an entry is for a newer program than this one, which then goes no further.
-    fn is_beyond(&mut self, slot: u64, command: &[u8]) -> bool {
+    /// Whether an entry needs a newer build, so that this node must stop applying the log.
+    fn is_unsupported(&mut self, slot: u64, command: &[u8]) -> bool {
         let found = version(command);
-        let is_beyond = found > VERSION;
-        if is_beyond && !self.is_too_old {
+        let is_unsupported = found > VERSION;
+        if is_unsupported && !self.is_too_old {
             error!(
                 "entry {slot} has version {found}, but this build supports only up to {VERSION}: this node keeps \
                  replicating the log, but stops applying it; install the version of Synod that the other nodes run"
             );
         }
-        self.is_too_old |= is_beyond;
-        is_beyond
+        self.is_too_old |= is_unsupported;
+        is_unsupported
     }
 
     // Appending entries.
@@ -589,7 +568,7 @@ impl Strong {
         self.log.append(Command::Service(command))
     }
 
-    /// Appends a command of the leader's own.
+    /// Appends a command that the leader itself issues.
     fn propose(&mut self, action: Action<'_>) -> Option<(Ballot, u64)> {
         let (author, time_ms) = (self.id.number(), self.time_ms());
         let command = ServiceCommand { request: None, time_ms, author, action };
@@ -598,7 +577,7 @@ impl Strong {
 
     /// Appends an entry without a write when something expires, when time is due for a checkpoint, or to raise the
     /// cluster's version.
-    fn expire(&mut self) {
+    fn append_expiry(&mut self) {
         let pending = self.expiring.is_some_and(|slot| slot > self.applied);
         let now = self.time_ms();
         let due = self.services.next_deadline().is_some_and(|deadline| deadline <= now)
@@ -609,8 +588,8 @@ impl Strong {
         }
     }
 
-    /// Gives the sessions of earlier epochs their deadlines and marks them as idle, once the entries of those epochs are
-    /// applied. Returns whether that is done.
+    /// Gives the sessions of earlier epochs their deadlines and marks them as idle, once the entries of those epochs
+    /// are applied. Returns whether that is done.
     fn inherit_sessions(&mut self) -> bool {
         if self.deadlines.has_inherited() || !self.deadlines.is_current(self.applied) || self.log.leads().is_none() {
             return self.deadlines.has_inherited();
@@ -626,7 +605,7 @@ impl Strong {
         true
     }
 
-    /// Appends the renewals of idle sessions, and the expiry of those whose time has passed.
+    /// Appends the renewals of idle sessions, and the expiry of those past their deadline.
     fn end_sessions(&mut self) {
         if !self.inherit_sessions() {
             return;
@@ -638,7 +617,7 @@ impl Strong {
             self.propose(Action::SessionsRenewed { ids: &ids });
         }
         for _ in 0..deadlines::PER_TICK {
-            let Some(id) = self.deadlines.first_over(now_ms) else { break };
+            let Some(id) = self.deadlines.first_expired(now_ms) else { break };
             if self.propose(Action::SessionExpire { id }).is_none() {
                 break;
             }
@@ -658,42 +637,42 @@ impl Strong {
 
     // Snapshots and backups.
 
-    /// Returns a due snapshot once. No other one becomes due before this one is written or given up.
+    /// Takes the snapshot that is due. No other one becomes due before this one is written or abandoned.
     pub const fn take_due(&mut self) -> Option<Due> {
         self.compaction.take_due()
     }
 
-    /// The state of a snapshot is on disk: makes it valid, unless it is obsolete. Returns the entries that it replaces.
+    /// Installs a snapshot whose state is now on disk, unless it is obsolete. Returns the compacted entries.
     pub fn snapshot_written(&mut self, due: Due, out: &mut Out) -> Compacted {
         self.compaction.written(&due);
-        let forgotten =
+        let compacted =
             if self.disk.is_low() { Compacted::default() } else { due.compact(&mut self.log, self.applied, out) };
         self.settle(out);
-        forgotten
+        compacted
     }
 
-    /// There was no room for the state of a snapshot.
+    /// Abandons the snapshot being written, for lack of disk space.
     pub const fn give_snapshot_up(&mut self) {
         self.compaction.give_up();
     }
 
-    /// The next piece of a backup, after the one that returned `from`; without it, the first one of the present state.
-    fn piece(&mut self, from: Option<&[u8]>) -> Option<backup::BackupChunk> {
-        self.backup.piece(from, &self.services, self.now_ticks)
+    /// The backup chunk at the cursor `from`; without a cursor, the first chunk of the current state.
+    fn chunk(&mut self, from: Option<&[u8]>) -> Option<backup::BackupChunk> {
+        self.backup.chunk(from, &self.services, self.now_ticks)
     }
 
     // Leadership transfer.
 
-    /// Has the leader's place handed over to a member. For so many ticks this node asks the leader, until the member leads.
-    /// A wish for a node that is no member has no effect.
+    /// Requests a leadership transfer to a member, and repeats the request until that member leads or `deadline_ticks`
+    /// have passed. Has no effect for a non-member.
     pub fn transfer(&mut self, node: NodeId, deadline_ticks: u64, out: &mut Out) {
         if self.log.members().contains(node) {
             self.transfer = Some(PendingTransfer { node, until_ticks: self.now_ticks.saturating_add(deadline_ticks) });
-            self.ask_for_transfer(out);
+            self.request_transfer(out);
         }
     }
 
-    /// This node is about to stop: if it leads, it hands its place over. Returns whether it does.
+    /// Transfers leadership before shutdown. Returns whether a transfer began.
     pub fn retire(&mut self) -> bool {
         self.log.hand_over(None)
     }
@@ -707,23 +686,15 @@ impl Strong {
         is_replaced && self.slots.is_empty() && self.log_reads.is_empty()
     }
 
-    /// Whether a node leads, and this one has promised no later epoch, whose leader it would hear of in a moment.
+    /// Whether `node` leads, and this node has promised no later epoch, whose leader is about to be announced.
     fn is_led_by(&self, node: NodeId) -> bool {
         self.leader().is_some_and(|(leader, epoch)| leader == node && Some(epoch) >= self.log.memory().promised)
     }
 
-    fn ask_for_transfer(&mut self, out: &mut Out) {
+    fn request_transfer(&mut self, out: &mut Out) {
         self.transfer.take_if(|transfer| transfer.until_ticks <= self.now_ticks);
         if let Some((transfer, (leader, _))) = self.transfer.zip(self.leader()) {
             transfer.ask(self.id, leader, &mut self.log, out);
-        }
-    }
-
-    /// A transfer ends with the batch in which its target leads, because the client is answered then. If it lasted until
-    /// the next request, it would undo the next transfer.
-    fn end_transfer(&mut self) {
-        if self.transfer.is_some_and(|transfer| self.is_led_by(transfer.node)) && !mutant!(TransferOutlivesItsCall) {
-            self.transfer = None;
         }
     }
 
@@ -741,22 +712,13 @@ impl Strong {
         self.reported.through
     }
 
-    /// The driver is about to check a waiting call that no reported change up to this slot has concerned.
+    /// Notes that no reported change up to this slot has affected the waiting call that the driver checks next.
     #[doc(hidden)]
     pub const fn set_quiet_through(&mut self, slot: u64) {
         self.reported.quiet = slot;
     }
 
-    /// How far that call is up to date, if it last looked at the slot `seen`.
-    pub(crate) fn unchanged_through(&self, seen: u64) -> u64 {
-        if seen < self.reported.snapshot || mutant!(QuietWatchFallsBehind) {
-            seen
-        } else {
-            seen.max(self.reported.quiet)
-        }
-    }
-
-    /// The leader and its epoch, as far as this node knows. A learner knows it by the log.
+    /// The leader and its epoch, as far as this node knows. A learner gets them from the log's messages.
     #[must_use]
     pub fn leader(&self) -> Option<(NodeId, Ballot)> {
         let followed = || self.log.follows().filter(|_| self.is_learner()).map(|epoch| (epoch.node, epoch));
@@ -781,10 +743,10 @@ impl Strong {
         &self.services
     }
 
-    /// For how long, at most, committed entries may have been missing in the state here; `None` if this is not known.
+    /// An upper bound on the staleness of the local state; `None` if it is unknown.
     #[must_use]
     pub fn behind_ms(&self) -> Option<u64> {
-        self.age.behind_ms()
+        self.staleness.behind_ms()
     }
 
     /// The log time now: exact on the leader, a lower bound elsewhere.
@@ -817,4 +779,81 @@ impl Strong {
 /// Ends a call with its result.
 fn done(request: RequestId, result: Result<Reply, Failure>, out: &mut Out) {
     out.done(request, Done::Applied { result, entry: None });
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// Epoch and slot together identify an entry, so a caller gets only the result of an entry of the epoch that it waits
+/// for.
+fn is_same_entry(appended: Ballot, committed: Ballot) -> bool {
+    appended == committed || mutant!(AnswersByAnyEntry)
+}
+
+impl Strong {
+    /// Only committed entries are applied.
+    fn last_applicable_slot(&self) -> u64 {
+        if !mutant!(AppliesUncommitted) { self.log.memory().committed } else { self.log.memory().length() }
+    }
+
+    /// Applying is deterministic: a command runs at the time in its entry, never at the local time.
+    fn apply_command(&mut self, at: Position, command: &[u8]) -> Reply {
+        if !mutant!(AppliesByOwnTime) {
+            return self.services.apply(at, command, &mut self.changes);
+        }
+        self.services.apply(at, &calls::stamped(command.to_vec(), self.now_ticks * TICK_MS), &mut self.changes)
+    }
+
+    /// The first committed entry of a round returns the pending calls of earlier rounds to their callers.
+    fn return_superseded_calls(&mut self, committed: Ballot, out: &mut Out) {
+        if committed.round > self.services.applied().epoch && !mutant!(AnswersByAnyEntry) {
+            self.drop_slots_before_round(committed.round, out);
+        }
+    }
+
+    /// Only a node that may vote stands for election.
+    fn may_lead(&self) -> bool {
+        (self.log.votes() || mutant!(NonVoterStands)) && !self.declines_to_lead()
+    }
+
+    /// Winning the election only starts phase 1. The winner leads once a quorum has promised its epoch.
+    fn claim_epoch(&mut self, out: &mut Out) {
+        self.campaign(out);
+        if let Some(epoch) = self.log.memory().promised.filter(|_| mutant!(VictoryIsAuthority)) {
+            self.bully.established(epoch, out);
+        }
+    }
+
+    /// A deposed leader only notifies the election. Its calls stay pending, even if their entries were truncated here,
+    /// because another node may still commit them.
+    fn yield_to(&mut self, epoch: Ballot, out: &mut Out) {
+        if mutant!(EarlierEntryTakenBack) {
+            self.drop_slots_above(epoch, self.log.memory().length(), out);
+        }
+        self.bully.deposed(epoch, out);
+    }
+
+    /// Each epoch starts without session deadlines, because other leaders may have renewed the sessions meanwhile.
+    fn reset_deadlines(&mut self) {
+        if !mutant!(SessionTimeKept) {
+            self.deadlines = Deadlines::after(self.log.memory().length());
+        }
+    }
+
+    /// A transfer ends with the batch in which its target leads, because the client gets its response then. If it
+    /// lasted until the next retry, it would undo the next transfer.
+    fn end_transfer(&mut self) {
+        if self.transfer.is_some_and(|transfer| self.is_led_by(transfer.node)) && !mutant!(TransferOutlivesItsCall) {
+            self.transfer = None;
+        }
+    }
+
+    /// A watch that last checked the slot `seen` advances past all changes that did not affect it, unless a snapshot
+    /// has hidden some.
+    pub(crate) fn unchanged_through(&self, seen: u64) -> u64 {
+        if seen >= self.reported.snapshot && !mutant!(QuietWatchFallsBehind) {
+            seen.max(self.reported.quiet)
+        } else {
+            seen
+        }
+    }
 }

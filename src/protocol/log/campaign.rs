@@ -15,65 +15,59 @@ use crate::types::{Ballot, NodeId};
 
 /// The log that a promise describes.
 #[derive(Debug, Clone, Hash)]
-pub(super) struct Promised {
+pub(super) struct PromisedLog {
     pub(super) holds: Holding,
     /// The last membership in it; `None` for the initial members.
     pub(super) members: Option<Arc<Membership>>,
-    /// The one before, if its configuration is joint.
+    /// The previous membership, if the configuration is joint.
     pub(super) previous: Option<Arc<Membership>>,
 }
 
-/// The state of a node that collects promises.
+/// The state of a candidate in phase 1.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Campaign {
-    epoch: Ballot,
+    pub(super) epoch: Ballot,
     promised: Tally,
-    holdings: BTreeMap<NodeId, Promised>,
-    /// The nodes that were asked: the known members, and those in logs that may be adopted.
-    asked: BTreeSet<NodeId>,
+    logs: BTreeMap<NodeId, PromisedLog>,
+    /// The recipients of Prepare: the known members, and the members in logs that may be adopted.
+    contacted: BTreeSet<NodeId>,
     /// The log to adopt, once a majority has promised.
     adopted: Option<Holding>,
     until_ticks: u64,
 }
 
 impl Campaign {
-    pub(super) const fn epoch(&self) -> Ballot {
-        self.epoch
-    }
-
-    /// A node has lost its memory, so its earlier promise no longer counts.
+    /// Discards the promise of a node that has lost its durable state.
     pub(super) fn renewed(&mut self, node: NodeId) {
         self.promised.remove(node);
-        self.holdings.remove(&node);
+        self.logs.remove(&node);
     }
 
-    /// The promises that count.
-    pub(super) fn votes(&self) -> impl Iterator<Item = (&NodeId, &Promised)> {
-        self.holdings.iter().filter(|(node, _)| self.promised.contains(**node))
+    /// The voting promises.
+    pub(super) fn votes(&self) -> impl Iterator<Item = (&NodeId, &PromisedLog)> {
+        self.logs.iter().filter(|(node, _)| self.promised.contains(**node))
     }
 
     /// The memberships in the logs of the nodes that promised.
     pub(super) fn memberships(&self) -> impl Iterator<Item = &Membership> {
-        self.holdings.values().flat_map(|log| log.members.iter().chain(&log.previous)).map(Arc::as_ref)
+        self.logs.values().flat_map(|log| log.members.iter().chain(&log.previous)).map(Arc::as_ref)
     }
 
-    /// The fetch of the adopted log makes progress, so the campaign lasts at least until this tick.
+    /// Extends the campaign's deadline, because the fetch of the adopted log is making progress.
     pub(super) fn extend(&mut self, until_ticks: u64) {
         self.until_ticks = self.until_ticks.max(until_ticks);
     }
 }
 
 impl Log {
-    /// The election has selected this node as leader: it asks a majority for an epoch.
+    /// Phase 1a: picks a new epoch and sends Prepare to all members. Called when this node wins the election.
     pub fn campaign(&mut self, out: &mut Out) {
         if !matches!(self.role, Role::Follower) {
             return;
         }
-        let promised = self.durable.promised.map_or(0, |epoch| epoch.round);
-        let more = u64::from(!mutant!(EpochUsedAgain));
-        let may = self.votes() && self.members().contains(self.id);
-        let Some(round) = promised.max(self.highest_round).max(1 - more).checked_add(more).filter(|_| may) else {
-            // A node that has lost its memory, or is no member, has no vote and cannot lead.
+        let may_lead = self.votes() && self.members().contains(self.id);
+        let Some(round) = next_round(self.known_round()).filter(|_| may_lead) else {
+            // A recovering node or a non-member has no vote, and cannot lead.
             self.notices.push(Notice::Deposed(None));
             return;
         };
@@ -81,9 +75,9 @@ impl Log {
         self.suspend_fetch();
         self.highest_round = round;
         let until_ticks = self.now_ticks + self.options.campaign_ticks;
-        let (promised, holdings) = (Tally::default(), BTreeMap::new());
-        let asked = self.members().iter().collect();
-        self.role = Role::Candidate(Campaign { epoch, promised, holdings, asked, adopted: None, until_ticks });
+        let (promised, logs) = (Tally::default(), BTreeMap::new());
+        let contacted = self.members().iter().collect();
+        self.role = Role::Candidate(Campaign { epoch, promised, logs, contacted, adopted: None, until_ticks });
         self.save(Record::Promise { epoch }, out);
         for to in self.membership.members().others(self.id) {
             out.send(to, Message::Prepare { epoch });
@@ -92,32 +86,27 @@ impl Log {
     }
 
     /// This node's log, as its promises describe it.
-    pub(super) fn promised_log(&self) -> Promised {
+    pub(super) fn promised_log(&self) -> PromisedLog {
         let (members, previous) = self.memberships_at(self.durable.length());
-        Promised { holds: self.holding(), members, previous }
+        PromisedLog { holds: self.holding(), members, previous }
     }
 
-    pub(super) fn on_promise(&mut self, from: NodeId, epoch: Ballot, votes: bool, log: Promised, out: &mut Out) {
-        self.hear_newcomer(from);
+    pub(super) fn on_promise(&mut self, from: NodeId, epoch: Ballot, votes: bool, log: PromisedLog, out: &mut Out) {
+        self.note_newcomer_contact(from);
         match &mut self.role {
-            Role::Candidate(campaign) if campaign.epoch == epoch || mutant!(LatePromiseOfEpochCounts) => {
-                if !campaign.asked.contains(&from) {
+            Role::Candidate(campaign) if campaign.is_for(epoch) => {
+                if !campaign.contacted.contains(&from) {
                     return out.ignore(from, "Promise from a non-member");
                 }
-                // The node had sent this one before it had recovered: its log then lacked what its vote stands for.
-                if !votes && campaign.promised.contains(from) && !mutant!(LatePromiseReplacesVote) {
+                if campaign.is_superseded(from, votes) {
                     return out.ignore(from, "non-voting Promise after a voting one");
                 }
-                campaign.holdings.insert(from, log);
-                if votes || mutant!(CountsNonVoters) {
-                    campaign.promised.add(from);
-                }
+                campaign.record(from, votes, log);
                 self.adopt_if_promised(out);
             }
             Role::Leader(leading) if leading.epoch == epoch && from != self.id => {
-                let newcomer = leading.newcomer.as_ref().is_some_and(|newcomer| newcomer.node == from);
                 let belongs = self.membership.members().contains(from) || self.learners.contains_key(&from);
-                if !newcomer && !leading.removes(from) && !belongs {
+                if !belongs && !leading.is_joining_or_leaving(from) {
                     return out.ignore(from, "Promise from a non-member");
                 }
                 leading.followers.entry(from).or_insert_with(|| Follower::new(log.holds));
@@ -126,43 +115,23 @@ impl Log {
         }
     }
 
-    /// Of the logs of a majority, the longest one of the highest epoch contains every entry that may be chosen. The
-    /// promises must be a quorum of the configuration of that log.
+    /// Once a quorum has promised, adopts the most up-to-date of their logs, fetching any missing entries first.
     fn adopt_if_promised(&mut self, out: &mut Out) {
+        let Role::Candidate(campaign @ Campaign { adopted: None, .. }) = &self.role else { return };
+        let Some((&best, log)) = campaign.most_up_to_date(self.id) else { return };
+        let (epoch, holds, configuration) = (campaign.epoch, log.holds, self.configuration_of(log));
         let Role::Candidate(campaign) = &mut self.role else { return };
-        if campaign.adopted.is_some() {
-            return;
-        }
-        let best = campaign.votes().max_by_key(|(node, Promised { holds, previous, .. })| {
-            // Of equal logs, one whose node knows that its last change is chosen needs fewer promises.
-            let own = (previous.is_none(), **node == self.id);
-            match () {
-                () if mutant!(AdoptsShortestLog) => (holds.accepted, u64::MAX - holds.length, own),
-                () if mutant!(AdoptsLongestLog) => (None, holds.length, own),
-                () if mutant!(AdoptsOwnLog) => (None, 0, own),
-                () => (holds.accepted, holds.length, own),
-            }
-        });
-        let Some((&best, Promised { holds, members, previous })) = best else { return };
-        let members = members.as_deref().unwrap_or(&self.initial_members).members();
-        let members = if mutant!(CountsByOwnMembers) { self.membership.members() } else { members }.clone();
-        let previous = previous.as_ref().filter(|_| !mutant!(ElectsWithoutOldMembers));
-        let configuration = Configuration { members, previous: previous.map(|previous| previous.members().clone()) };
-        let holds = *holds;
         if !configuration.members.contains(self.id) {
             return self.step_down(None);
         }
-        if !campaign.promised.is_quorum(&configuration) && !mutant!(EpochBeforeMajority) {
-            let epoch = campaign.epoch;
-            let unasked: Vec<NodeId> =
-                configuration.nodes().iter().filter(|node| campaign.asked.insert(*node)).collect();
-            if !unasked.is_empty() {
-                self.note_correspondents();
+        if !campaign.has_quorum(&configuration) {
+            let added: Vec<_> = configuration.nodes().iter().filter(|node| campaign.contacted.insert(*node)).collect();
+            if !added.is_empty() {
+                self.mark_peers_changed();
             }
-            return unasked.into_iter().for_each(|to| out.send(to, Message::Prepare { epoch }));
+            return added.into_iter().for_each(|to| out.send(to, Message::Prepare { epoch }));
         }
         campaign.adopted = Some(holds);
-        let epoch = campaign.epoch;
         if best == self.id || (holds.accepted, holds.length) == self.durable.rank() {
             return self.begin(None, out);
         }
@@ -172,73 +141,52 @@ impl Log {
         if agreed >= holds.length {
             return self.begin(Some(fetching), out);
         }
-        self.fetch(fetching);
-        self.ask_for_more(out);
+        self.fetch(fetching, out);
     }
 
-    /// Begins the epoch with the adopted log and an empty entry.
+    /// Begins the epoch with the adopted log and a no-op entry.
     pub(super) fn begin(&mut self, fetched: Option<Fetching>, out: &mut Out) {
         let Role::Candidate(campaign) = &mut self.role else { return };
         let Some(adopted) = campaign.adopted else { return };
         let epoch = campaign.epoch;
-        let holdings = std::mem::take(&mut campaign.holdings);
+        let logs = std::mem::take(&mut campaign.logs);
         let command = if adopted.length == 0 { self.first_entry.clone() } else { Command::Noop };
+        let previous = fetched.as_ref().map_or_else(|| self.durable.entries.last_hash(), Fetching::last_hash);
+        let first = Entry::after(previous, epoch, command);
         let record = match fetched {
-            Some(fetched) => {
-                let first = Entry::after(fetched.last_hash(), epoch, command);
-                fetched.record(epoch, Some(first))
-            }
-            None => {
-                let first = Entry::after(self.durable.entries.last_hash(), epoch, command);
-                Record::Sync { epoch, after: self.durable.length(), entries: vec![first] }
-            }
+            Some(fetched) => fetched.record(epoch, Some(first)),
+            None => Record::Sync { epoch, after: self.durable.length(), entries: vec![first] },
         };
         self.save(record, out);
         let start = self.durable.length();
         let began = Beginning { accepted: adopted.accepted, length: adopted.length, start };
-        self.note_correspondents();
-        // The commit index of a promise says nothing about this log. A repair may have given its sender a snapshot of a later
-        // epoch than this one, with other entries in these slots. So they are committed with the first entry of this epoch.
-        if mutant!(CommitsAsPromisesTell) {
-            let told = holdings.values().map(|log| log.holds.committed).max().unwrap_or(0);
-            self.learn_committed(told.min(adopted.length));
-        }
+        self.mark_peers_changed();
+        self.learn_committed(self.initial_commit_index(&logs, adopted));
         let votes = |node| self.members().contains(node) || self.leaving() == Some(node);
-        let others = holdings.into_iter().filter(|(node, _)| *node != self.id && votes(*node));
-        let followers: BTreeMap<NodeId, Follower> =
-            others.map(|(node, log)| (node, Follower::new(log.holds))).collect();
+        let others = logs.into_iter().filter(|(node, _)| *node != self.id && votes(*node));
+        let followers = others.map(|(node, log)| (node, Follower::new(log.holds))).collect();
         let mut leading = Leading::new(epoch, began, followers, self.now_ticks);
         leading.removed.extend(self.removed());
         self.role = Role::Leader(Box::new(leading));
         self.notices.push(Notice::Established(epoch));
-        // A learner has no part in the campaign, and hears only now of the new leader.
-        self.learning().for_each(|node| out.send(node, Message::Prepare { epoch }));
+        // Learners take no part in the campaign, and are notified of the new leader only now.
+        self.current_learners().for_each(|node| out.send(node, Message::Prepare { epoch }));
         out.send(self.id, Message::Accepted { epoch, length: Some(start) });
     }
 
     pub(super) fn on_reject(&mut self, from: NodeId, epoch: Ballot, promised: Ballot, out: &mut Out) {
-        let known = self.durable.promised.map_or(0, |promised| promised.round).max(self.highest_round);
-        let asked = match &self.role {
+        let known = self.known_round();
+        let contacted = match &self.role {
             Role::Follower => false,
-            Role::Candidate(campaign) => campaign.asked.contains(&from),
-            Role::Leader(leading) => {
-                let newcomer = leading.newcomer.as_ref().is_some_and(|newcomer| newcomer.node == from);
-                newcomer || leading.removes(from) || leading.followers.contains_key(&from)
-            }
+            Role::Candidate(campaign) => campaign.contacted.contains(&from),
+            Role::Leader(leading) => leading.is_joining_or_leaving(from) || leading.followers.contains_key(&from),
         };
-        if !(asked || self.members().contains(from))
-            || promised <= epoch
-            || promised.round > known.saturating_add(super::MAX_ROUND_LEAP)
-        {
+        let is_plausible = promised > epoch && promised.round <= known.saturating_add(super::MAX_ROUND_LEAP);
+        if !(contacted || self.members().contains(from)) || !is_plausible {
             return out.ignore(from, "invalid Reject");
         }
         self.highest_round = known.max(promised.round);
-        let running = match &self.role {
-            Role::Follower => return,
-            Role::Candidate(campaign) => campaign.epoch,
-            Role::Leader(leading) => leading.epoch,
-        };
-        if running == epoch {
+        if self.campaigns() == Some(epoch) || self.leads() == Some(epoch) {
             self.suspend_fetch();
             self.step_down(Some(promised));
         }
@@ -253,8 +201,80 @@ impl Log {
         }
         // Repeats Prepare to silent nodes, because the first may have been lost.
         if (campaign.until_ticks - self.now_ticks).is_multiple_of(self.options.resend_ticks) {
-            let silent = campaign.asked.iter().copied().filter(|node| !campaign.holdings.contains_key(node));
+            let silent = campaign.contacted.iter().copied().filter(|node| !campaign.logs.contains_key(node));
             silent.for_each(|to| out.send(to, Message::Prepare { epoch }));
         }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// P2c for all log indexes at once: among the logs of a quorum, the longest one of the highest epoch contains every
+/// entry that may have been chosen.
+fn rank(log: Holding) -> (Option<Ballot>, u64) {
+    let mut rank = (log.accepted, log.length);
+    if mutant!(AdoptsShortestLog) {
+        rank = (log.accepted, u64::MAX - log.length);
+    } else if mutant!(AdoptsLongestLog) {
+        rank = (None, log.length);
+    } else if mutant!(AdoptsOwnLog) {
+        rank = (None, 0);
+    }
+    rank
+}
+
+/// An epoch is used only once: its round exceeds every round that the candidate has seen.
+fn next_round(known_round: u64) -> Option<u64> {
+    if !mutant!(EpochUsedAgain) { known_round.checked_add(1) } else { Some(known_round.max(1)) }
+}
+
+impl Campaign {
+    /// The log to adopt: the one of the highest [`rank`]. Ties go to a log whose configuration is not joint, which needs
+    /// fewer promises, and then to the candidate's own.
+    fn most_up_to_date(&self, candidate: NodeId) -> Option<(&NodeId, &PromisedLog)> {
+        self.votes().max_by_key(|(node, log)| (rank(log.holds), log.previous.is_none(), **node == candidate))
+    }
+
+    /// An epoch begins only after a quorum has promised it.
+    fn has_quorum(&self, configuration: &Configuration) -> bool {
+        self.promised.is_quorum(configuration) || mutant!(EpochBeforeMajority)
+    }
+
+    /// A promise counts only for the epoch that it names.
+    fn is_for(&self, epoch: Ballot) -> bool {
+        self.epoch == epoch || mutant!(LatePromiseOfEpochCounts)
+    }
+
+    /// A non-voting promise never replaces a voting one: it was sent before the node recovered, and describes an
+    /// incomplete log.
+    fn is_superseded(&self, from: NodeId, votes: bool) -> bool {
+        !votes && self.promised.contains(from) && !mutant!(LatePromiseReplacesVote)
+    }
+
+    /// Records a promise. Only a voting one counts towards the quorum.
+    fn record(&mut self, from: NodeId, votes: bool, log: PromisedLog) {
+        self.logs.insert(from, log);
+        if votes || mutant!(CountsNonVoters) {
+            self.promised.add(from);
+        }
+    }
+}
+
+impl Log {
+    /// Promises are counted in the configuration of the log to adopt, which includes the previous members while it is
+    /// joint (rules 4 and 5 in [`super::members`]).
+    fn configuration_of(&self, log: &PromisedLog) -> Configuration {
+        let adopted = log.members.as_deref().unwrap_or(&self.initial_members);
+        let members = if !mutant!(CountsByOwnMembers) { adopted } else { &self.membership }.members().clone();
+        let previous = log.previous.as_ref().filter(|_| !mutant!(ElectsWithoutOldMembers));
+        Configuration { members, previous: previous.map(|previous| previous.members().clone()) }
+    }
+
+    /// A new leader keeps its own commit index; the other adopted entries are committed with the epoch's first entry.
+    /// The commit index in a promise may refer to other entries, because a repair may have given its sender a snapshot
+    /// of a later epoch.
+    fn initial_commit_index(&self, logs: &BTreeMap<NodeId, PromisedLog>, adopted: Holding) -> u64 {
+        let reported = logs.values().map(|log| log.holds.committed.min(adopted.length));
+        if !mutant!(CommitsAsPromisesTell) { self.durable.committed } else { reported.max().unwrap_or(0) }
     }
 }

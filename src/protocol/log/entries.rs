@@ -13,11 +13,11 @@ use crate::types::{Ballot, NodeId};
 /// The content of an entry.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Command {
-    /// Nothing: the first entry of an epoch, by which the leader finds out which entries are committed.
+    /// A no-op: the first entry of an epoch, whose commit also commits all earlier entries.
     Noop,
     /// A command for the services, opaque to the log.
     Service(Arc<[u8]>),
-    /// A new membership, which is in force from this entry on.
+    /// A new membership, which is effective from this entry on.
     Members(Arc<Membership>),
     /// Chooses the cluster's ID, and is otherwise like [`Command::Noop`]. A log has at most one.
     Identify(ClusterId),
@@ -64,18 +64,18 @@ impl Entry {
     /// Creates the entry that follows one with this hash.
     #[must_use]
     pub fn after(previous: u64, epoch: Ballot, command: Command) -> Self {
-        let hash = chained(previous, epoch, &command);
+        let hash = chain_hash(previous, epoch, &command);
         Self { epoch, command, hash }
     }
 
     /// Whether its hash is correct after an entry with this hash.
     #[must_use]
     pub fn follows(&self, previous: u64) -> bool {
-        self.hash == chained(previous, self.epoch, &self.command)
+        self.hash == chain_hash(previous, self.epoch, &self.command)
     }
 }
 
-fn chained(previous: u64, epoch: Ballot, command: &Command) -> u64 {
+fn chain_hash(previous: u64, epoch: Ballot, command: &Command) -> u64 {
     let mut hasher = Xxh3Default::new();
     hasher.update(&previous.to_le_bytes());
     hasher.update(&epoch.round.to_le_bytes());
@@ -98,7 +98,7 @@ fn chained(previous: u64, epoch: Ballot, command: &Command) -> u64 {
     hasher.digest()
 }
 
-/// Entries that a snapshot has replaced. There may be a million, and freeing them takes long: no client should wait for it.
+/// Entries that a snapshot has replaced. Freeing up to a million of them is slow, so no client should wait for it.
 pub type Compacted = VecDeque<Entry>;
 
 /// A contiguous range of entries; a snapshot replaces those before it. Slots count from 1.
@@ -196,7 +196,7 @@ impl Entries {
         if count == 0 {
             return Compacted::default();
         }
-        // Few entries stay, and the log will soon be as long again.
+        // Few entries stay, but the log will soon regain its length, so the capacity is kept.
         let mut rest = VecDeque::with_capacity(self.entries.len());
         rest.extend(self.entries.drain(count..));
         let gone = std::mem::replace(&mut self.entries, rest);
@@ -209,7 +209,7 @@ impl Entries {
         gone
     }
 
-    /// The last membership, with its slot, among the entries after one slot up to another.
+    /// The last membership with a slot in `after + 1..=through`, and that slot.
     #[must_use]
     pub fn members(&self, after: u64, through: u64) -> Option<(u64, &Arc<Membership>)> {
         let (slot, members) = self.members.range(..=through).next_back()?;
@@ -227,13 +227,18 @@ impl Entries {
         let Some(skip) = after.checked_sub(self.base).and_then(|skip| usize::try_from(skip).ok()) else {
             return Vec::new();
         };
-        let mut bytes = 0;
-        let fits = |(at, entry): &(usize, &Entry)| {
-            bytes += entry.command.weight();
-            *at == 0 || bytes <= most_bytes
-        };
-        self.entries.iter().skip(skip).take(most).enumerate().take_while(fits).map(|(_, entry)| entry.clone()).collect()
+        first_page(self.entries.iter().skip(skip), most, most_bytes)
     }
+}
+
+/// The first entries: at most `most`, and at most `most_bytes` unless the first alone is larger.
+pub(super) fn first_page<'a>(entries: impl Iterator<Item = &'a Entry>, most: usize, most_bytes: usize) -> Vec<Entry> {
+    let mut bytes = 0;
+    let fits = |(at, entry): &(usize, &Entry)| {
+        bytes += entry.command.weight();
+        *at == 0 || bytes <= most_bytes
+    };
+    entries.take(most).enumerate().take_while(fits).map(|(_, entry)| entry.clone()).collect()
 }
 
 /// Encodes entries for disk and network. Each has, in little-endian, the epoch's round (8 bytes) and node (4), the hash
@@ -299,11 +304,7 @@ const MEMBERS: u32 = 1 << 31;
 /// Whether these entries continue the hash chain from this hash.
 pub(super) fn continues(hash: u64, entries: &[Entry]) -> bool {
     let mut previous = hash;
-    entries.iter().all(|entry| {
-        let follows = entry.follows(previous);
-        previous = entry.hash;
-        follows
-    })
+    entries.iter().all(|entry| entry.follows(std::mem::replace(&mut previous, entry.hash)))
 }
 
 #[cfg(test)]
@@ -330,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn slots_survive_cutting_at_both_ends() {
+    fn slots_are_stable_under_compaction_and_truncation() {
         let mut entries = log(&["a", "b", "c", "d"]);
         let whole = entries.clone();
         entries.forget(2);
@@ -349,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn memberships_come_and_go_with_their_entries() {
+    fn memberships_follow_append_truncation_and_compaction() {
         let mut entries = log(&["a"]);
         for count in [3, 4] {
             entries.append(epoch(1), Command::Members(members(count)));
@@ -368,7 +369,7 @@ mod tests {
     }
 
     #[test]
-    fn the_chain_notices_what_was_changed_left_out_or_exchanged() {
+    fn hash_chain_detects_changed_missing_or_replaced_entries() {
         let entries = log(&["a", "b", "c"]);
         let mut other = log(&["a"]);
         assert!(!other.extend(entries.get(3).unwrap().clone()), "left out");
@@ -382,7 +383,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_and_back() {
+    fn encoding_round_trips() {
         let mut entries = log(&["", "b", "cc"]);
         entries.append(epoch(u64::MAX), Command::Noop);
         entries.append(epoch(u64::MAX), Command::Members(members(3)));

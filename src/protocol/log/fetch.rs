@@ -3,8 +3,8 @@
 //! Snapshot chunks are read directly from the snapshot's copy of the state, so the cost of a chunk or a step does not
 //! grow with the state. A lost chunk is requested again. While a node serves a snapshot, it takes no new one and
 //! retains the entries after it ([`Log::is_sending_snapshot`]); otherwise a slow transfer would never finish under
-//! load. The receiver writes rows to disk while more arrive ([`Log::take_arrived`]), so installing the snapshot is also
-//! fast.
+//! load. The receiver writes rows to disk while more arrive ([`Log::take_received_rows`]), so installing the
+//! snapshot is also fast.
 
 use std::sync::Arc;
 
@@ -17,25 +17,19 @@ use crate::service::Services;
 use crate::service::snapshot::Builder;
 use crate::types::{Ballot, NodeId};
 
-/// Why a node fetches.
+/// The reason for a fetch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Purpose {
     /// A follower needs the leader's log.
     Follow,
-    /// A new leader needs the best log among the promises.
+    /// A candidate needs the most up-to-date log among the promises.
     Adopt,
     /// A node fills a gap; the chain has this hash at the end of the gap.
-    Fill {
-        /// The hash.
-        hash: u64,
-    },
-    /// A node replaces its damaged entries by a snapshot, because the other nodes have discarded these entries. The
-    /// snapshot must reach the end of the last gap, where the chain has this hash.
-    Cover {
-        /// The hash.
-        hash: u64,
-    },
-    /// A node replaces its forgotten log by another node's log.
+    Fill { hash: u64 },
+    /// A node replaces its corrupt entries by a snapshot, because the other nodes have compacted them. The snapshot
+    /// must reach the end of the last gap, where the chain has this hash.
+    Cover { hash: u64 },
+    /// A node that lost its log copies another node's log.
     Restore {
         /// The epoch that the other node accepted last.
         accepted: Ballot,
@@ -56,61 +50,62 @@ pub(super) struct Fetching {
     agreed: u64,
     /// The hash of the chain at that slot.
     agreed_hash: u64,
-    /// Whether it resumes an earlier fetch, and the source has not confirmed yet what that had received.
+    /// Whether it resumes an earlier fetch, whose data the new source has not confirmed yet.
     is_resumed: bool,
     snapshot: Option<Snapshot>,
-    part: Option<Part>,
+    part: Option<PartialSnapshot>,
     entries: Vec<Entry>,
     /// The hash of the chain at the last slot that this node has or has fetched.
     hash: u64,
     goal: u64,
-    asked_ticks: u64,
+    request_ticks: u64,
 }
 
 /// A partly received snapshot.
 #[derive(Debug, Clone, Hash)]
-struct Part {
+struct PartialSnapshot {
     slot: u64,
     hash: u64,
-    /// How many bytes have arrived.
+    /// The number of bytes received.
     length: u64,
-    /// How many of them have been handed to the disk.
+    /// The number of bytes submitted to the disk.
     taken: u64,
-    /// How often the next piece was asked for again.
+    /// How often the request for the next chunk was repeated.
     resends: u64,
-    /// What to ask for next.
+    /// The cursor of the next chunk.
     next: Vec<u8>,
     state: PartialState,
 }
 
-/// The part of a state that has arrived.
+/// The received part of a snapshot's state.
 #[derive(Debug, Clone, Hash)]
 enum PartialState {
     Rows(Box<Builder>),
-    /// From a node of an earlier version.
+    /// The legacy format, from a node of an earlier version.
     Text(Vec<u8>),
 }
 
-/// What a node sends of its snapshot.
+/// The state of a node that serves its snapshot.
 #[derive(Debug, Clone, Hash, Default)]
 pub(super) struct SnapshotSender {
     /// The tick of the last request of a node that fetches the snapshot, or the entries after it.
-    asked_ticks: Option<u64>,
-    /// The text of the snapshot of this slot, while a node of an earlier version fetches it.
+    request_ticks: Option<u64>,
+    /// The legacy encoding of the snapshot at this slot, while a node of an earlier version fetches it.
     text: Option<(u64, Arc<[u8]>)>,
 }
 
 /// The reason to give up on a source that has no further entries.
 const LACKS_ENTRIES: &str = "the source lacks the requested entries";
-/// A repair asks a silent node once more for so many bytes that have come of its snapshot: another node begins anew.
-const BYTES_FOR_A_RESEND: u64 = 1 << 20;
-/// After how many pieces of full size the disk gets what has arrived.
+/// A repair repeats its request to a silent source once per this many snapshot bytes received, because another source
+/// may have to start from scratch.
+const BYTES_PER_RESEND: u64 = 1 << 20;
+/// How many full chunks are received between two writes to disk.
 const CHUNKS_PER_WRITE: usize = 32;
-/// A node that has fetched nothing for so many times the ticks after which it asks again has ended or given up.
+/// After this many retransmission timeouts without a request, a snapshot transfer counts as finished or abandoned.
 const SNAPSHOT_IDLE_RESENDS: u64 = 10;
 
 impl Fetching {
-    pub(super) const fn new(
+    pub(super) fn new(
         epoch: Option<Ballot>,
         from: NodeId,
         purpose: Purpose,
@@ -118,34 +113,32 @@ impl Fetching {
         hash: u64,
         goal: u64,
     ) -> Self {
-        let entries = Vec::new();
-        let (agreed_hash, is_resumed, snapshot, part) = (hash, false, None, None);
         Self {
             epoch,
             from,
             purpose,
             agreed,
-            agreed_hash,
-            is_resumed,
-            snapshot,
-            part,
-            entries,
+            agreed_hash: hash,
+            is_resumed: false,
+            snapshot: None,
+            part: None,
+            entries: Vec::new(),
             hash,
             goal,
-            asked_ticks: 0,
+            request_ticks: 0,
         }
     }
 
-    /// Takes over what an earlier fetch has received, from whichever source. At least one entry remains to be fetched: if
-    /// it continues the hash chain, everything before it belongs to this source's log too.
+    /// Reuses the data of an earlier fetch, from any source. At least one entry remains to be fetched: if it continues
+    /// the hash chain, everything before it belongs to this source's log too.
     fn resume(&mut self, earlier: Self, last_gap: Option<&Gap>) {
         if earlier.snapshot.is_some() {
             self.cover(last_gap);
         }
         let begin = earlier.snapshot.as_ref().map_or((earlier.agreed, earlier.agreed_hash), |at| (at.slot, at.hash));
-        let Some(room) = self.goal.checked_sub(begin.0 + 1) else { return };
+        let Some(capacity) = self.goal.checked_sub(begin.0 + 1) else { return };
         let Self { agreed, agreed_hash, snapshot, part, mut entries, .. } = earlier;
-        entries.truncate(usize::try_from(room).unwrap_or(usize::MAX));
+        entries.truncate(usize::try_from(capacity).unwrap_or(usize::MAX));
         let hash = entries.last().map_or(begin.1, |last| last.hash);
         *self = Self { agreed, agreed_hash, is_resumed: true, snapshot, part, entries, hash, ..*self };
     }
@@ -157,8 +150,8 @@ impl Fetching {
         }
     }
 
-    /// Whether its present source has sent anything.
-    pub(super) fn is_served(&self) -> bool {
+    /// Whether the current source has sent anything.
+    pub(super) fn has_response(&self) -> bool {
         self.has_progress() && !self.is_resumed
     }
 
@@ -166,7 +159,7 @@ impl Fetching {
         self.snapshot.is_some() || self.part.is_some() || !self.entries.is_empty()
     }
 
-    /// Whether a snapshot covers more than the entries to take over.
+    /// Whether a snapshot at this slot goes beyond the log to restore.
     fn is_beyond(&self, slot: u64) -> bool {
         matches!(self.purpose, Purpose::Restore { .. }) && slot > self.goal
     }
@@ -175,40 +168,30 @@ impl Fetching {
         self.snapshot.as_ref().map_or(self.agreed, |snapshot| snapshot.slot) + self.entries.len() as u64
     }
 
-    /// Whether the fetch repairs a log; otherwise the node follows a leader or is to lead.
+    /// Whether the fetch repairs a log, rather than following a leader or adopting a log.
     pub(super) const fn is_repair(&self) -> bool {
         self.epoch.is_none()
     }
 
-    /// Whether what has arrived is worth another request to a node that is silent.
+    /// Counts a retransmission. Returns whether the data received so far justifies it.
     fn take_resend(&mut self) -> bool {
         let Some(part) = &mut self.part else { return false };
         part.resends += 1;
-        part.resends <= (part.length / BYTES_FOR_A_RESEND).min(SNAPSHOT_IDLE_RESENDS)
+        part.resends <= (part.length / BYTES_PER_RESEND).min(SNAPSHOT_IDLE_RESENDS)
     }
 
-    /// Whether the fetch asks this node for the log of an epoch, as the node had it at that time.
+    /// Whether the fetch requests the log of a specific epoch from this node.
     pub(super) fn follows_or_adopts(&self, node: NodeId) -> bool {
         self.from == node && !self.is_repair()
     }
 
     /// The hash that fetched entries must lead to when they repair a log. A snapshot contains only chosen entries, and
     /// needs no such check.
-    fn proof(&self) -> Option<u64> {
+    fn expected_hash(&self) -> Option<u64> {
         match self.purpose {
             Purpose::Cover { .. } if self.snapshot.as_ref().is_some_and(|snapshot| snapshot.slot > self.goal) => None,
-            Purpose::Cover { hash } => Some(hash),
-            Purpose::Fill { hash } | Purpose::Restore { hash, .. } => Some(hash),
+            Purpose::Cover { hash } | Purpose::Fill { hash } | Purpose::Restore { hash, .. } => Some(hash),
             Purpose::Follow | Purpose::Adopt => None,
-        }
-    }
-
-    /// Drops entries beyond the goal, because the hash is known only up to there.
-    fn trim(&mut self) {
-        let excess = usize::try_from(self.through().saturating_sub(self.goal)).unwrap_or(usize::MAX);
-        self.entries.truncate(self.entries.len().saturating_sub(excess));
-        if let Some(last) = self.entries.last() {
-            self.hash = last.hash;
         }
     }
 
@@ -231,7 +214,7 @@ impl Fetching {
         Some(Record::Restore { accepted, snapshot, after, entries })
     }
 
-    /// The record that replaces a forgotten log by the fetched one.
+    /// The record that replaces a lost log by the fetched one.
     pub(super) fn into_restore(self, accepted: Ballot) -> Record {
         let Self { agreed, snapshot, entries, .. } = self;
         let after = snapshot.as_ref().map_or(agreed, |snapshot| snapshot.slot);
@@ -252,7 +235,7 @@ impl Fetching {
         self.hash
     }
 
-    /// Adds entries. `false` if they are none that were asked for.
+    /// Adds entries. `false` if they are not the requested ones.
     fn add_entries(&mut self, after: u64, entries: Vec<Entry>) -> Result<bool, &'static str> {
         if after != self.through() {
             return Ok(false);
@@ -269,18 +252,18 @@ impl Fetching {
         Ok(true)
     }
 
-    /// Adds a piece of a snapshot with this slot and hash; `add` returns whether it is the last. `false` if it has come
-    /// before.
-    fn add_part(
+    /// Adds a chunk of the snapshot with this slot and hash; `add` returns whether it is the last. `false` for a
+    /// duplicate.
+    fn add_chunk(
         &mut self,
         (slot, hash): (u64, u64),
         (offset, bytes): (u64, usize),
         members: Option<Arc<Membership>>,
-        add: impl FnOnce(&mut Part) -> Result<bool, &'static str>,
+        add: impl FnOnce(&mut PartialSnapshot) -> Result<bool, &'static str>,
     ) -> Result<bool, &'static str> {
-        // The log to take over may end before the snapshot does.
+        // The log to restore may end before the snapshot does.
         let is_late = self.is_beyond(slot);
-        // Only a new piece, or a newer snapshot, leads to the next request: if every duplicate did, the number of
+        // Only a new chunk, or a newer snapshot, triggers the next request: if every duplicate did, the number of
         // messages would grow without bound. A new source may have an older snapshot than the last one.
         self.part.take_if(|part| self.is_resumed && (part.slot, part.hash) != (slot, hash));
         let (held, begun) = self.part.as_ref().map_or((0, 0), |part| (part.slot, part.length));
@@ -293,10 +276,10 @@ impl Fetching {
         }
         let part = self.part.take().filter(|part| part.slot == slot);
         let state = PartialState::Rows(Box::default());
-        let new = || Part { slot, hash, length: 0, taken: 0, resends: 0, next: Vec::new(), state };
+        let new = || PartialSnapshot { slot, hash, length: 0, taken: 0, resends: 0, next: Vec::new(), state };
         let part = self.part.insert(part.unwrap_or_else(new));
         if offset != part.length {
-            // The beginning of this snapshot is asked for now.
+            // The next request is for the first chunk of this snapshot.
             return Ok(true);
         }
         (part.length, part.resends) = (end, 0);
@@ -310,7 +293,7 @@ impl Fetching {
     }
 }
 
-impl Part {
+impl PartialSnapshot {
     fn add_rows(&mut self, rows: &[u8], next: Option<Vec<u8>>) -> Result<bool, &'static str> {
         let PartialState::Rows(builder) = &mut self.state else { return Err("row chunk in a legacy-format snapshot") };
         builder.add(rows).map_err(|_| "malformed snapshot rows")?;
@@ -341,8 +324,9 @@ impl PartialState {
 }
 
 impl Log {
-    /// Begins a fetch, with what an interrupted one has received if that still continues this node's log.
-    pub(super) fn fetch(&mut self, mut fetching: Fetching) {
+    /// Begins a fetch and sends its first request. Reuses the data of an interrupted fetch, if that still continues
+    /// this node's log.
+    pub(super) fn fetch(&mut self, mut fetching: Fetching, out: &mut Out) {
         self.suspend_fetch();
         let fits = |earlier: &Fetching| {
             earlier.agreed >= fetching.agreed
@@ -352,35 +336,28 @@ impl Log {
             fetching.resume(earlier, self.durable.gaps.back());
         }
         self.fetching = Some(fetching);
+        self.request_next_chunk(out);
     }
 
-    /// Whether a repair has received a part of what it needs, for observers.
+    /// Whether a repair has received some of its data, for observers.
     #[doc(hidden)]
     #[must_use]
     pub fn has_partial_repair(&self) -> bool {
         self.fetching.iter().chain(&self.suspended).any(|fetching| fetching.is_repair() && fetching.has_progress())
     }
 
-    /// Interrupts the running fetch, and keeps what it has received.
-    pub(super) fn suspend_fetch(&mut self) {
-        if let Some(fetching) = self.fetching.take().filter(Fetching::has_progress) {
-            self.suspended = Some(fetching).filter(|_| !mutant!(EpochCancelsTransfer) && !mutant!(TransferRestarts));
-        }
-    }
-
-    pub(super) fn ask_for_more(&mut self, out: &mut Out) {
+    pub(super) fn request_next_chunk(&mut self, out: &mut Out) {
         let now = self.now_ticks;
         let Some(fetching) = &mut self.fetching else { return };
-        fetching.asked_ticks = now;
+        fetching.request_ticks = now;
         let (offset, next) = fetching.part.as_ref().map_or((0, Vec::new()), |part| (part.length, part.next.clone()));
         let (epoch, after, rows) = (fetching.epoch, fetching.through(), Some(next));
         out.send(fetching.from, Message::Fetch { epoch, after, offset, rows });
     }
 
-    /// A copy of the rows that have arrived of a snapshot, with its slot and hash, if many have come since the last copy.
-    /// Another thread writes them while others arrive, so that little is left to write when the log takes the snapshot
-    /// over.
-    pub(crate) fn take_arrived(&mut self) -> Option<(u64, u64, Services)> {
+    /// A copy of the snapshot rows received so far, with the slot and hash, if enough have arrived since the last copy.
+    /// Another thread writes them during the transfer, so that little is left to write when the snapshot is installed.
+    pub(crate) fn take_received_rows(&mut self) -> Option<(u64, u64, Services)> {
         let many = self.options.batch_bytes.saturating_mul(CHUNKS_PER_WRITE) as u64;
         let part = self.fetching.as_mut()?.part.as_mut()?;
         let PartialState::Rows(builder) = &part.state else { return None };
@@ -395,28 +372,19 @@ impl Log {
         let Some(from) = self.late_source() else { return };
         if self.fetching.as_mut().is_some_and(|fetching| fetching.is_repair() && !fetching.take_resend()) {
             self.suspend_fetch();
-            self.found_silent(from);
+            self.mark_silent(from);
         } else if self.correspondents().contains_key(&from) {
-            self.ask_for_more(out);
+            self.request_next_chunk(out);
         }
     }
 
-    /// Repeats the request to a leader in answer to its message. This is needed if our log does not contain the
-    /// leader's address, because it joined after our last entry.
-    pub(super) fn fetch_again(&mut self, from: NodeId, out: &mut Out) {
-        let late = self.late_source() == Some(from) && !mutant!(FetchesByAddress);
-        if late && !self.correspondents().contains_key(&from) {
-            self.ask_for_more(out);
-        }
-    }
-
-    /// The node that has not answered the last request for a while.
+    /// The source, if its response is overdue.
     fn late_source(&self) -> Option<NodeId> {
-        let late = |fetching: &&Fetching| fetching.asked_ticks + self.options.resend_ticks <= self.now_ticks;
+        let late = |fetching: &&Fetching| fetching.request_ticks + self.options.resend_ticks <= self.now_ticks;
         self.fetching.as_ref().filter(late).map(|fetching| fetching.from)
     }
 
-    /// Another node lacks entries: a follower of this leader, or the leader itself.
+    /// Serves the next entries or snapshot chunk to a follower, a candidate or a node under repair.
     pub(super) fn on_fetch(
         &mut self,
         from: NodeId,
@@ -425,7 +393,7 @@ impl Log {
         (offset, rows): (u64, Option<Vec<u8>>),
         out: &mut Out,
     ) {
-        self.hear_newcomer(from);
+        self.note_newcomer_contact(from);
         match (epoch, self.durable.promised) {
             (None, _) => {}
             (Some(epoch), Some(promised)) if promised == epoch => {}
@@ -436,20 +404,19 @@ impl Log {
         }
         let piece = if after >= self.durable.entries.base() {
             if self.is_sending_snapshot() {
-                self.snapshot_sender.asked_ticks = Some(self.now_ticks);
+                self.snapshot_sender.request_ticks = Some(self.now_ticks);
             }
-            // A leader does not send entries that it has not handed to its own disk, because it discards them if it
-            // steps down.
-            let behind = self.durable.end().0.max(self.handed_out());
-            let handed = if self.durable.gaps.is_empty() { self.handed_out() } else { behind };
-            let most = usize::try_from(handed.saturating_sub(after)).unwrap_or(usize::MAX);
+            // A leader does not send entries that it has not flushed, because it discards them if it steps down.
+            let end = self.durable.end().0.max(self.handed_out());
+            let available = if self.durable.gaps.is_empty() { self.handed_out() } else { end };
+            let most = usize::try_from(available.saturating_sub(after)).unwrap_or(usize::MAX);
             let entries = self.durable.page(after, most.min(self.options.batch_entries), self.options.batch_bytes);
             if let Role::Leader(leading) = &mut self.role {
-                leading.hand(after + entries.len() as u64);
+                leading.last_sent = leading.last_sent.max(after + entries.len() as u64);
             }
             Piece::Entries { after, entries }
         } else {
-            self.snapshot_sender.asked_ticks = Some(self.now_ticks);
+            self.snapshot_sender.request_ticks = Some(self.now_ticks);
             let piece = match rows {
                 Some(rows) => self.rows(offset, &rows),
                 None => self.text(offset),
@@ -462,12 +429,12 @@ impl Log {
 
     /// Whether another node fetches the snapshot, or the entries after it.
     pub(crate) fn is_sending_snapshot(&self) -> bool {
-        let patience = SNAPSHOT_IDLE_RESENDS * self.options.resend_ticks;
-        self.snapshot_sender.asked_ticks.is_some_and(|asked| asked + patience > self.now_ticks)
+        let timeout = SNAPSHOT_IDLE_RESENDS * self.options.resend_ticks;
+        self.snapshot_sender.request_ticks.is_some_and(|at| at + timeout > self.now_ticks)
     }
 
-    /// The next rows of the snapshot. What the other node asks for begins with the slot of its snapshot; if that is
-    /// another one, it gets the first rows of this one.
+    /// The snapshot rows at the cursor `from`. A cursor begins with the slot of its snapshot; the cursor of another
+    /// snapshot gets the first rows of this one.
     fn rows(&self, offset: u64, from: &[u8]) -> Option<Piece> {
         let Snapshot { slot, hash, state, members } = self.durable.snapshot.as_ref()?;
         let tag = slot.to_le_bytes();
@@ -477,7 +444,8 @@ impl Log {
         Some(Piece::Rows { slot: *slot, hash: *hash, offset, rows: page.rows, next, members: members.clone() })
     }
 
-    /// A part of the snapshot's text for a node of an earlier version. The text exists until the last part is sent.
+    /// A chunk in the legacy format, for a node of an earlier version. The encoding is cached until the last chunk is
+    /// sent.
     fn text(&mut self, offset: u64) -> Option<Piece> {
         let Snapshot { slot, hash, state, members } = self.durable.snapshot.as_ref()?;
         let text = self.snapshot_sender.text.take().filter(|(of, _)| of == slot);
@@ -503,13 +471,10 @@ impl Log {
         let added = match piece {
             Piece::Entries { after, entries } => fetching.add_entries(after, entries),
             Piece::Rows { slot, hash, offset, rows, next, members } => {
-                let add = |part: &mut Part| part.add_rows(&rows, next);
-                fetching.add_part((slot, hash), (offset, rows.len()), members, add)
+                fetching.add_chunk((slot, hash), (offset, rows.len()), members, |part| part.add_rows(&rows, next))
             }
             Piece::Snapshot { slot, hash, offset, total, bytes, members } => {
-                let length = bytes.len();
-                let add = |part: &mut Part| part.add_text(bytes, total);
-                fetching.add_part((slot, hash), (offset, length), members, add)
+                fetching.add_chunk((slot, hash), (offset, bytes.len()), members, |part| part.add_text(bytes, total))
             }
         };
         match added {
@@ -518,7 +483,7 @@ impl Log {
             Err(LACKS_ENTRIES) if matches!(fetching.purpose, Purpose::Fill { .. }) => {
                 // The rest of the gap may be on another node.
                 self.suspend_fetch();
-                self.found_nothing(from);
+                self.mark_lacking(from);
                 return out.ignore(from, LACKS_ENTRIES);
             }
             Err(why) => {
@@ -529,33 +494,23 @@ impl Log {
         if let Role::Candidate(campaign) = &mut self.role {
             campaign.extend(self.now_ticks + self.options.campaign_ticks);
         }
-        if fetching.part.is_none() && fetching.through() >= fetching.goal {
-            if let Some(hash) = fetching.proof() {
-                fetching.trim();
-                if fetching.hash != hash && !mutant!(RepairUnproven) {
-                    self.give_up_fetching();
-                    return out.ignore(from, "the fetched entries do not match the expected hash");
-                }
-            }
+        if fetching.part.is_some() || fetching.through() < fetching.goal {
+            self.request_next_chunk(out);
+        } else if fetching.verify() {
             self.finish_fetching(out);
         } else {
-            self.ask_for_more(out);
+            self.give_up_fetching();
+            out.ignore(from, "the fetched entries do not match the expected hash");
         }
     }
 
     pub(super) fn give_up_fetching(&mut self) {
         match self.fetching.take() {
-            // What an earlier source had sent may be wrong, so this one gets another try.
-            Some(Fetching { epoch: None, is_resumed: true, from, .. }) => self.ask_next(from),
+            // The data from an earlier source may be wrong, so this source gets another try.
+            Some(Fetching { epoch: None, is_resumed: true, from, .. }) => self.retry_source(from),
             Some(Fetching { purpose: Purpose::Adopt, .. }) => self.step_down(None),
-            Some(Fetching {
-                purpose: Purpose::Fill { .. } | Purpose::Cover { .. } | Purpose::Restore { .. },
-                from,
-                ..
-            }) => {
-                self.found_nothing(from);
-            }
             Some(Fetching { purpose: Purpose::Follow, .. }) | None => {}
+            Some(Fetching { from, .. }) => self.mark_lacking(from),
         }
     }
 
@@ -568,9 +523,40 @@ impl Log {
             Purpose::Follow => {
                 let (from, Some(epoch)) = (fetching.from, fetching.epoch) else { return };
                 self.save(fetching.record(epoch, None), out);
-                self.prove(out);
+                self.mark_complete(out);
                 out.send(from, Message::Accepted { epoch, length: Some(self.durable.length()) });
             }
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Fetching {
+    /// Repaired entries must lead to the expected hash. Entries beyond the goal cannot be verified, and are dropped.
+    fn verify(&mut self) -> bool {
+        let Some(expected) = self.expected_hash() else { return true };
+        let excess = usize::try_from(self.through().saturating_sub(self.goal)).unwrap_or(usize::MAX);
+        self.entries.truncate(self.entries.len().saturating_sub(excess));
+        self.hash = self.entries.last().map_or(self.hash, |last| last.hash);
+        self.hash == expected || mutant!(RepairUnproven)
+    }
+}
+
+impl Log {
+    /// An interrupted fetch keeps its data, so that a state transfer survives new epochs and changes of source.
+    pub(super) fn suspend_fetch(&mut self) {
+        if let Some(fetching) = self.fetching.take().filter(Fetching::has_progress) {
+            self.suspended = Some(fetching).filter(|_| !mutant!(EpochCancelsTransfer) && !mutant!(TransferRestarts));
+        }
+    }
+
+    /// A leader that joined after our last entry has no address in our log, so an overdue request is repeated in
+    /// response to its message.
+    pub(super) fn fetch_again(&mut self, from: NodeId, out: &mut Out) {
+        let late = self.late_source() == Some(from) && !mutant!(FetchesByAddress);
+        if late && !self.correspondents().contains_key(&from) {
+            self.request_next_chunk(out);
         }
     }
 }
@@ -579,12 +565,12 @@ impl Log {
 mod tests {
     use super::*;
 
-    /// The cluster sets how large its state may be, and rows have more bytes than their keys and values.
+    /// The state's size limit is configurable, and rows take more bytes than their keys and values.
     #[test]
-    fn a_snapshot_of_any_size_is_taken() {
+    fn fetch_accepts_snapshot_of_any_size() {
         let mut fetching = Fetching::new(None, NodeId::GUEST, Purpose::Follow, 0, 0, 9);
         for gibibytes in 0..4096 {
-            assert_eq!(fetching.add_part((5, 0), (gibibytes << 30, 1 << 30), None, |_| Ok(false)), Ok(true));
+            assert_eq!(fetching.add_chunk((5, 0), (gibibytes << 30, 1 << 30), None, |_| Ok(false)), Ok(true));
         }
     }
 }

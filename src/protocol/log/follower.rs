@@ -1,6 +1,6 @@
 //! The acceptor role: handles Prepare, Accept and Confirm.
 
-use super::campaign::Promised;
+use super::campaign::PromisedLog;
 use super::entries::{Entry, continues};
 use super::fetch::{Fetching, Purpose};
 use super::state::Record;
@@ -11,35 +11,32 @@ use crate::types::{Ballot, NodeId};
 impl Log {
     /// Phase 1b for all slots at once: the acceptor promises, unless it has promised a higher epoch.
     pub(super) fn on_prepare(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) {
-        if !self.promise(from, epoch, mutant!(EpochPromisedLower), out) {
-            return;
+        if self.promise(from, epoch, may_promise, out) {
+            out.send(from, self.promise_message(epoch));
         }
-        let votes = self.votes() || mutant!(BlankVotes);
-        let Promised { holds, members, previous } = self.promised_log();
-        let members = members.filter(|_| !mutant!(PromiseHidesMembers));
-        out.send(from, Message::Promise { epoch, holds, votes, members, previous });
     }
 
-    /// Promises an epoch, if that has not happened yet. If it is not believable, or a higher one is promised, the sender is
-    /// refused, and this returns `false`; a planted defect promises lower ones, too.
-    fn promise(&mut self, from: NodeId, epoch: Ballot, also_lower: bool, out: &mut Out) -> bool {
-        if !self.is_believable(from, epoch, out) {
+    /// Promises an epoch, unless it is already promised. Returns `false` if the epoch is implausible, or if the rule
+    /// `allows` rejects it against the current promise.
+    fn promise(&mut self, from: NodeId, epoch: Ballot, allows: impl Fn(Ballot, Ballot) -> bool, out: &mut Out) -> bool {
+        if !self.is_plausible(from, epoch, out) {
             return false;
         }
-        if let Some(promised) = self.durable.promised.filter(|&promised| promised > epoch && !also_lower) {
+        if let Some(promised) = self.durable.promised.filter(|&promised| !allows(epoch, promised)) {
             out.send(from, Message::Reject { epoch, promised });
             return false;
         }
         if self.durable.promised != Some(epoch) {
-            self.leave_for(epoch);
+            self.leave_earlier_epoch(epoch);
             self.save(Record::Promise { epoch }, out);
         }
         true
     }
 
-    /// Whether the epoch belongs to its sender and skips no rounds: one message must not use up the rounds.
-    fn is_believable(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) -> bool {
-        let known = self.durable.promised.map_or(0, |promised| promised.round).max(self.highest_round);
+    /// Whether the sender owns the epoch, and its round is within the leap limit: no single message may exhaust the
+    /// rounds.
+    fn is_plausible(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) -> bool {
+        let known = self.known_round();
         if from != epoch.node {
             out.ignore(from, "the sender does not own the epoch");
         } else if epoch.round > known.saturating_add(MAX_ROUND_LEAP) {
@@ -51,26 +48,13 @@ impl Log {
         false
     }
 
-    /// The epoch is higher than any before, so this node ends its part in an earlier one. A repair belongs to no epoch, and
-    /// goes on.
-    fn leave_for(&mut self, epoch: Ballot) {
-        if !self.fetching.as_ref().is_some_and(Fetching::is_repair) || mutant!(EpochCancelsTransfer) {
-            self.suspend_fetch();
-        }
-        self.followed_ticks = None;
-        self.step_down(Some(epoch));
-    }
-
-    /// Stops leading, or trying to lead.
+    /// Stops leading or campaigning.
     pub(super) fn step_down(&mut self, higher: Option<Ballot>) {
         match std::mem::replace(&mut self.role, Role::Follower) {
             Role::Follower => return,
             Role::Candidate(_) => {}
             Role::Leader(leading) => {
-                // Entries that were handed neither to the disk nor to another node are discarded.
-                if !mutant!(UnflushedKept) {
-                    self.durable.entries.truncate(leading.flushed());
-                }
+                self.discard_unflushed(leading.flushed);
                 self.notices.push(Notice::Discarded { epoch: leading.epoch, after: self.durable.length() });
                 self.notices.extend(leading.reads().map(|read| Notice::Unreadable { read }));
                 if leading.newcomer.is_some() {
@@ -79,7 +63,7 @@ impl Log {
                 self.update_membership();
             }
         }
-        self.note_correspondents();
+        self.mark_peers_changed();
         self.notices.push(Notice::Deposed(higher));
     }
 
@@ -95,7 +79,7 @@ impl Log {
         committed: u64,
         out: &mut Out,
     ) {
-        if from == self.id || !self.promise(from, epoch, mutant!(EpochAcceptedLower), out) {
+        if from == self.id || !self.promise(from, epoch, may_accept, out) {
             return;
         }
         self.followed_ticks = Some(self.now_ticks);
@@ -105,27 +89,27 @@ impl Log {
         if entries.iter().any(|entry| entry.epoch > epoch) {
             return out.ignore(from, "an entry has a later epoch than its leader");
         }
-        if self.repair.recovering && !mutant!(ForgottenVotes) {
+        if self.must_abstain() {
             return out.ignore(from, "this node is recovering and may have lost accepted entries");
         }
         if self.fills_gaps() {
-            // This node asks only for the missing entries; it has those after them.
+            // This node fetches only the missing entries; it has the later ones.
             return out.send(from, Message::Accepted { epoch, length: None });
         }
         self.fetch_again(from, out);
-        let is_followed = self.durable.accepted == Some(epoch) && self.durable.votes();
-        let length = if is_followed {
+        let is_synchronised = self.durable.accepted == Some(epoch) && self.durable.votes();
+        let length = if is_synchronised {
             self.stream(from, epoch, began, (after, hash), entries, out)
         } else {
             self.synchronise(from, epoch, began, (after, hash), entries, committed, out)
         };
-        if let Some(length) = length {
-            self.learn_committed(if mutant!(CommitsBeyondLength) { committed } else { committed.min(length) });
+        if length.is_some() {
+            self.learn_committed(committed);
         }
         out.send(from, Message::Accepted { epoch, length });
     }
 
-    /// A follower that is synchronised appends more of the leader's log. Returns the resulting length.
+    /// Appends the leader's new entries to a synchronised log. Returns the resulting length.
     fn stream(
         &mut self,
         from: NodeId,
@@ -137,42 +121,34 @@ impl Log {
     ) -> Option<u64> {
         let length = self.durable.length();
         if after > length {
-            // A message was lost, and the answer tells the leader our length. If the message says how the epoch began,
-            // the leader has already discarded what we lack, and we fetch it.
+            // A message was lost; the response reports our length to the leader. If `began` is set, the leader has
+            // already compacted the missing entries, so we fetch them.
             if began.is_some() && self.fetching.is_none() {
-                self.fetch(Fetching::new(
-                    Some(epoch),
-                    from,
-                    Purpose::Follow,
-                    length,
-                    self.durable.entries.last_hash(),
-                    after,
-                ));
-                self.ask_for_more(out);
+                let ours = self.durable.entries.last_hash();
+                self.fetch(Fetching::new(Some(epoch), from, Purpose::Follow, length, ours, after), out);
             }
             return Some(length);
         }
-        let other = self.durable.entries.hash_at(after).is_some_and(|ours| ours != hash);
-        if other && !mutant!(ChainUnchecked) {
+        if !self.matches_chain(after, hash) {
             out.ignore(from, "the hash before these entries does not match this node's log");
             return None;
         }
         let known = usize::try_from(length - after).unwrap_or(usize::MAX);
-        let news: Vec<Entry> = entries.into_iter().skip(known).collect();
-        if !news.is_empty() {
-            if !news[0].follows(self.durable.entries.last_hash()) {
+        let unseen: Vec<Entry> = entries.into_iter().skip(known).collect();
+        if !unseen.is_empty() {
+            if !unseen[0].follows(self.durable.entries.last_hash()) {
                 out.ignore(from, "the entries do not continue this node's hash chain");
                 return None;
             }
             // The running fetch would end before these entries and remove them.
             (self.fetching, self.suspended) = (None, None);
-            self.save(Record::Append { after: length, entries: news }, out);
+            self.save(Record::Append { after: length, entries: unseen }, out);
         }
         Some(self.durable.length())
     }
 
-    /// Handles the initial log of an epoch: the follower takes it whole, or fetches it if the message contains only a
-    /// part.
+    /// Installs the initial log of an epoch atomically, or starts a fetch if the message contains only part of it.
+    /// Returns the resulting length.
     #[allow(clippy::too_many_arguments, reason = "they are the message's fields")]
     fn synchronise(
         &mut self,
@@ -186,11 +162,11 @@ impl Log {
     ) -> Option<u64> {
         let began = began?;
         let length = self.durable.length();
-        // An entry of this epoch comes from its leader, and so do all entries before it. A node with a damaged disk may
-        // have them without knowing that it accepted the epoch.
+        // An entry of this epoch comes from its leader, and so do all entries before it. A node with a corrupt disk may
+        // have them without a record of having accepted the epoch.
         let has_begun = self.durable.entries.get(length).is_some_and(|last| last.epoch == epoch);
-        // This node may have replaced damaged entries by a snapshot of a later epoch. All of these are chosen, and a
-        // leader that knows of as many chosen entries has the same ones.
+        // This node may have replaced corrupt entries by a snapshot of a later epoch. All of these are chosen, and a
+        // leader whose commit index is at least as high has the same ones.
         let is_all_chosen = length > 0 && self.durable.entries.base() == length && committed >= length;
         let agreed = if has_begun || is_all_chosen {
             length
@@ -198,14 +174,14 @@ impl Log {
             self.holding().agrees_through(began.accepted, began.length)
         };
         if agreed < self.durable.committed {
-            self.alarm(from, epoch);
+            self.report_lost_commits(from, epoch);
             out.ignore(from, "the epoch's initial log lacks entries committed on this node");
             return None;
         }
-        // A node that lost its memory, or some entries, may have accepted more entries in this epoch than its initial log has.
-        let start = began.start.max(self.forgotten_of(epoch));
-        let comes_whole = after <= agreed && (after + entries.len() as u64 >= start || mutant!(SynchronisesInPart));
-        if comes_whole && self.durable.entries.hash_at(after).is_none_or(|ours| ours == hash) {
+        // A node that lost state or entries may have accepted more in this epoch than the initial log contains.
+        let start = began.start.max(self.lost_through(epoch));
+        let is_complete = after <= agreed && covers_initial_log(after + entries.len() as u64, start);
+        if is_complete && self.durable.entries.hash_at(after).is_none_or(|ours| ours == hash) {
             let known = usize::try_from(agreed - after).unwrap_or(usize::MAX);
             let rest: Vec<Entry> = entries.into_iter().skip(known).collect();
             let ours = self.durable.entries.hash_at(agreed)?;
@@ -215,27 +191,21 @@ impl Log {
             }
             (self.fetching, self.suspended) = (None, None);
             self.save(Record::Sync { epoch, after: agreed, entries: rest }, out);
-            self.prove(out);
+            self.mark_complete(out);
             return Some(self.durable.length());
         }
         if self.fetching.as_ref().is_none_or(|fetching| fetching.is_repair())
             && let Some(ours) = self.durable.entries.hash_at(agreed)
         {
-            self.fetch(Fetching::new(Some(epoch), from, Purpose::Follow, agreed, ours, start));
-            self.ask_for_more(out);
+            self.fetch(Fetching::new(Some(epoch), from, Purpose::Follow, agreed, ours, start), out);
         }
         None
     }
 
-    pub(super) fn learn_committed(&mut self, slot: u64) {
-        let slot = if mutant!(CommitsBeyondLength) { slot } else { slot.min(self.durable.length()) };
-        self.durable.committed = self.durable.committed.max(slot);
-    }
-
-    /// The leader asks for confirmation that it still leads.
+    /// Confirms the sender's leadership for a round of reads.
     pub(super) fn on_confirm(&mut self, from: NodeId, epoch: Ballot, round: u64, out: &mut Out) {
         match self.durable.promised {
-            Some(promised) if (promised == epoch || mutant!(ConfirmsDeposed)) && epoch.node == from => {
+            Some(promised) if may_confirm(epoch, promised) && epoch.node == from => {
                 if self.votes() {
                     out.send(from, Message::Confirmed { epoch, round });
                 }
@@ -243,5 +213,68 @@ impl Log {
             Some(promised) if promised > epoch => out.send(from, Message::Reject { epoch, promised }),
             _ => out.ignore(from, "this node has not promised the epoch"),
         }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A promise never decreases. The promised epoch itself is allowed, so that a duplicate Prepare gets a response.
+fn may_promise(epoch: Ballot, promised: Ballot) -> bool {
+    epoch >= promised || mutant!(EpochPromisedLower)
+}
+
+/// P1a: an acceptor may accept entries if and only if it has not promised a higher epoch.
+fn may_accept(epoch: Ballot, promised: Ballot) -> bool {
+    epoch >= promised || mutant!(EpochAcceptedLower)
+}
+
+/// A follower confirms only the leader of the epoch that it promised last.
+fn may_confirm(epoch: Ballot, promised: Ballot) -> bool {
+    epoch == promised || mutant!(ConfirmsDeposed)
+}
+
+/// Synchronisation is atomic: the entries must reach the epoch's `start`.
+pub(super) fn covers_initial_log(through: u64, start: u64) -> bool {
+    through >= start || mutant!(SynchronisesInPart)
+}
+
+impl Log {
+    /// A promise reports the log and its configuration, and is a vote only if the node's durable state is complete.
+    fn promise_message(&self, epoch: Ballot) -> Message {
+        let PromisedLog { holds, members, previous } = self.promised_log();
+        let members = members.filter(|_| !mutant!(PromiseHidesMembers));
+        Message::Promise { epoch, holds, votes: self.votes() || mutant!(BlankVotes), members, previous }
+    }
+
+    /// A recovering node accepts nothing, because it may have lost a higher promise.
+    fn must_abstain(&self) -> bool {
+        self.repair.recovering && !mutant!(ForgottenVotes)
+    }
+
+    /// Log matching: the leader's hash before the new entries equals the local one, unless that is compacted.
+    fn matches_chain(&self, after: u64, hash: u64) -> bool {
+        self.durable.entries.hash_at(after).is_none_or(|ours| ours == hash) || mutant!(ChainUnchecked)
+    }
+
+    /// The commit index never decreases, and never passes the end of the log.
+    pub(super) fn learn_committed(&mut self, slot: u64) {
+        let slot = if !mutant!(CommitsBeyondLength) { slot.min(self.durable.length()) } else { slot };
+        self.durable.committed = self.durable.committed.max(slot);
+    }
+
+    /// A leader that steps down discards the entries that it has neither persisted nor sent.
+    fn discard_unflushed(&mut self, flushed: u64) {
+        if !mutant!(UnflushedKept) {
+            self.durable.entries.truncate(flushed);
+        }
+    }
+
+    /// A higher epoch ends this node's role in the earlier one. A repair belongs to no epoch, and continues.
+    fn leave_earlier_epoch(&mut self, epoch: Ballot) {
+        if !self.fetching.as_ref().is_some_and(Fetching::is_repair) || mutant!(EpochCancelsTransfer) {
+            self.suspend_fetch();
+        }
+        self.followed_ticks = None;
+        self.step_down(Some(epoch));
     }
 }

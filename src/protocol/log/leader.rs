@@ -18,6 +18,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::follower::covers_initial_log;
 use super::members::{Change, ChangeRefusal, Membership};
 use super::state::Record;
 use super::{Beginning, Command, Holding, Log, Message, Notice, Role};
@@ -25,29 +26,29 @@ use crate::Out;
 use crate::quorum::{Members, Tally};
 use crate::types::{Ballot, NodeId};
 
-/// The most entries by which a follower outside the quorum may lag behind.
-pub(super) const LATE_ENTRIES: u64 = 512;
+/// The maximum number of entries by which a follower outside the quorum may lag.
+pub(super) const MAX_LAG_ENTRIES: u64 = 512;
 /// How often the leader sends entries to a follower outside the quorum, in ticks. No commit waits for its sync, so it
 /// syncs seldom.
-pub(super) const LATE_TICKS: u64 = 5;
+pub(super) const LAZY_SEND_TICKS: u64 = 5;
 
-/// How long a leader waits until the successor has its log, in ticks.
+/// How long a leadership transfer waits for the successor to catch up, in ticks.
 const CATCH_UP_TICKS: u64 = 100;
 
-/// How long it then waits for the successor's campaign.
+/// How long a leadership transfer then waits for the successor's campaign, in ticks.
 const CAMPAIGN_TICKS: u64 = 10;
 
-/// From so many missing entries on the leader holds new ones back.
-const NEAR_ENTRIES: u64 = 256;
+/// The successor's lag at which the leader starts to hold back new entries.
+const TRANSFER_LAG_ENTRIES: u64 = 256;
 
-/// How a change begins.
+/// The first step of a membership change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Begun {
     /// An entry was appended.
     Entered {
-        /// The epoch in which it was appended.
+        /// The entry's epoch.
         epoch: Ballot,
-        /// Its slot.
+        /// The entry's slot.
         slot: u64,
     },
     /// The new node must first receive the log; a [`Notice`] reports the entry.
@@ -61,10 +62,10 @@ pub(super) struct JoiningNode {
     pub(super) address: Arc<str>,
     /// The slot up to which it must have the log to become a member.
     pub(super) goal: u64,
-    heard_ticks: u64,
-    /// Whether it becomes a learner. Then it stays here until an entry makes it one.
+    contact_ticks: u64,
+    /// Whether it joins as a learner. It then remains the joining node until the entry that makes it one is applied.
     pub(super) learns: bool,
-    /// Whether the log has reported that it may become a learner.
+    /// Whether [`Notice::Ready`] was emitted for it.
     is_ready: bool,
 }
 
@@ -73,18 +74,18 @@ pub(super) struct JoiningNode {
 pub(super) struct Removed {
     pub(super) node: NodeId,
     pub(super) address: Arc<str>,
-    /// The entry that removed it.
+    /// The slot of the entry that removed it.
     pub(super) slot: u64,
-    /// When that entry was committed; since then the leader has waited for the node.
+    /// When that entry was committed, which starts the notification timeout.
     since_ticks: Option<u64>,
 }
 
-/// The member that is to lead next.
+/// The target of a leadership transfer.
 #[derive(Debug, Clone, Copy, Hash)]
 pub(super) struct Successor {
     node: NodeId,
     until_ticks: u64,
-    is_told: bool,
+    is_notified: bool,
 }
 
 /// The state of a leader.
@@ -100,52 +101,52 @@ pub(super) struct Leading {
     successor: Option<Successor>,
     /// The last slot that is durable on the leader's own disk.
     durable: u64,
-    /// The last slot handed to the leader's own disk.
-    flushed: u64,
+    /// The last slot submitted to the leader's own disk.
+    pub(super) flushed: u64,
     /// The last slot sent to any other node.
-    handed: u64,
+    pub(super) last_sent: u64,
     waiting_reads: Vec<u64>,
-    round: Round,
-    asked_ticks: u64,
+    round: ReadRound,
+    request_ticks: u64,
 }
 
 /// The leader's view of one follower.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Follower {
-    /// The log that it described in its promise, perhaps without a vote. No entry is chosen or committed by it.
+    /// The log that its promise described, possibly without a vote. It never counts towards a commit.
     holding: Holding,
     /// The last slot up to which its log equals the leader's; `None` until it is synchronised.
     matched: Option<u64>,
     /// The last slot sent.
     sent: u64,
-    under_way: u32,
+    in_flight: u32,
     sent_ticks: u64,
     /// Since when messages have been in flight without any growth of its log.
     waiting_since: u64,
-    told_committed: u64,
+    sent_committed: u64,
     /// Whether it belongs to the quorum that gets entries at once. The leader batches entries for the other followers
     /// and sends them every fifth tick.
-    prompt: bool,
-    /// A client waits until this follower knows the commit index.
-    awaited: bool,
-    /// Its process has ended, and no message has arrived since.
-    gone: bool,
+    in_quorum: bool,
+    /// Whether a client waits for this follower to learn the commit index.
+    needs_commit: bool,
+    /// Whether its process has ended, and no message has arrived since.
+    is_down: bool,
 }
 
 /// Reads that wait until a majority confirms the leader.
 #[derive(Debug, Clone, Default, Hash)]
-struct Round {
+struct ReadRound {
     number: u64,
     reads: Vec<u64>,
     slot: u64,
     confirmed: Tally,
-    asked_ticks: u64,
-    /// Whether all members were asked, and not only the quorum.
-    wide: bool,
+    request_ticks: u64,
+    /// Whether Confirm was sent to all members, not only to the quorum.
+    is_broadcast: bool,
 }
 
 impl Leading {
-    /// The log is handed to the leader's own disk up to the start of the epoch, and to no other node.
+    /// A new leader has flushed its log up to the start of the epoch, and has sent nothing beyond it.
     pub(super) fn new(epoch: Ballot, began: Beginning, followers: BTreeMap<NodeId, Follower>, now_ticks: u64) -> Self {
         Self {
             epoch,
@@ -156,37 +157,41 @@ impl Leading {
             successor: None,
             durable: 0,
             flushed: began.start,
-            handed: began.start,
+            last_sent: began.start,
             waiting_reads: Vec::new(),
-            round: Round::default(),
-            asked_ticks: now_ticks,
+            round: ReadRound::default(),
+            request_ticks: now_ticks,
         }
     }
 
     /// Selects the followers that get entries at once; a thrifty leader selects just enough for a majority with itself.
-    /// A follower whose answer is late is replaced, and stays replaced.
-    fn appoint(&mut self, members: &Members, now: u64, most: usize) {
+    /// A follower whose response is late is replaced, and stays replaced.
+    fn select_quorum(&mut self, members: &Members, now: u64, limit: usize) {
         let voters = self.followers.iter().filter(|(node, _)| members.contains(**node));
         let candidates = voters.filter(|(_, follower)| follower.matched.is_some());
         let mut order: Vec<_> =
-            candidates.map(|(&node, follower)| (follower.is_overdue(now), !follower.prompt, node)).collect();
+            candidates.map(|(&node, follower)| (follower.is_overdue(now), !follower.in_quorum, node)).collect();
         order.sort_unstable();
-        order.truncate(most);
+        order.truncate(limit);
         for (node, follower) in &mut self.followers {
-            follower.prompt = order.iter().any(|(_, _, chosen)| chosen == node);
+            follower.in_quorum = order.iter().any(|(_, _, chosen)| chosen == node);
         }
     }
 
-    /// The followers to ask first when a majority is needed; all if the quorum is incomplete.
-    fn asked_first(&self, most: usize) -> Vec<NodeId> {
-        let prompt = self.followers.iter().filter(|(_, follower)| follower.prompt).map(|(&node, _)| node);
-        let prompt: Vec<NodeId> = prompt.collect();
-        if prompt.len() < most { Vec::new() } else { prompt }
+    /// The followers to contact first when a majority is needed; empty, meaning all, if the quorum is incomplete.
+    fn preferred_quorum(&self, limit: usize) -> Vec<NodeId> {
+        let quorum = self.followers.iter().filter(|(_, follower)| follower.in_quorum);
+        let nodes: Vec<NodeId> = quorum.map(|(&node, _)| node).collect();
+        if nodes.len() < limit { Vec::new() } else { nodes }
     }
 
-    /// Whether this node was removed and must still learn of it.
-    pub(super) fn removes(&self, node: NodeId) -> bool {
-        self.removed.iter().any(|removed| removed.node == node)
+    /// Whether a node is catching up to join, or was removed and must still learn of it.
+    pub(super) fn is_joining_or_leaving(&self, node: NodeId) -> bool {
+        self.is_joining(node) || self.removed.iter().any(|removed| removed.node == node)
+    }
+
+    fn is_joining(&self, node: NodeId) -> bool {
+        self.newcomer.as_ref().is_some_and(|newcomer| newcomer.node == node)
     }
 
     /// The slot of the epoch's first own entry.
@@ -194,34 +199,15 @@ impl Leading {
         self.began.start
     }
 
-    /// The last slot that a node has accepted in this epoch.
-    fn counted(&self, node: NodeId) -> Option<u64> {
-        self.followers.get(&node).and_then(Follower::counted)
-    }
-
     /// The last slot up to which a follower has the leader's log.
     fn matched(&self, node: NodeId) -> Option<u64> {
         self.followers.get(&node)?.matched
     }
 
-    /// A node has lost its memory: its earlier acceptances and confirmations no longer count, and the leader asks it
-    /// again.
+    /// Discards the acceptances and confirmations of a node that has lost its durable state. It will get a new Prepare.
     pub(super) fn renewed(&mut self, node: NodeId) {
         self.followers.remove(&node);
         self.round.confirmed.remove(node);
-    }
-
-    pub(super) const fn flushed(&self) -> u64 {
-        self.flushed
-    }
-
-    pub(super) const fn handed(&self) -> u64 {
-        self.handed
-    }
-
-    /// Notes that another node was sent the log up to this slot.
-    pub(super) fn hand(&mut self, slot: u64) {
-        self.handed = self.handed.max(slot);
     }
 
     pub(super) const fn is_writing(&self, committed: u64) -> bool {
@@ -236,16 +222,16 @@ impl Leading {
         self.waiting_reads.iter().chain(&self.round.reads).copied()
     }
 
-    /// The follower that has most of the log, among these nodes.
+    /// The live follower with the longest matching log, among these nodes.
     fn best_follower(&self, among: impl Fn(&NodeId) -> bool) -> Option<NodeId> {
-        let followers = self.followers.iter().filter(|(node, follower)| among(node) && !follower.is_gone());
+        let followers = self.followers.iter().filter(|(node, follower)| among(node) && !follower.is_down);
         let (node, _) = followers.max_by_key(|(node, _)| self.matched(**node))?;
         self.matched(*node).map(|_| *node)
     }
 }
 
 impl Log {
-    /// The election has selected another coordinator, or none: this node stops leading.
+    /// Stops leading, because the election has selected another coordinator, or none.
     pub fn resign(&mut self) {
         self.suspend_fetch();
         self.step_down(None);
@@ -264,11 +250,7 @@ impl Log {
     /// may be answered. `false` if this node does not lead.
     pub fn read(&mut self, read: u64) -> bool {
         let Role::Leader(leading) = &mut self.role else { return false };
-        if mutant!(ReadJoinsRunningRound) && !leading.round.reads.is_empty() {
-            leading.round.reads.push(read);
-        } else {
-            leading.waiting_reads.push(read);
-        }
+        leading.queue_read(read);
         true
     }
 
@@ -287,8 +269,8 @@ impl Log {
         let epoch = leading.epoch;
         if length > leading.flushed {
             // The leader writes to its own disk after the sends, so that the followers write at the same time.
-            let most = usize::try_from(length - leading.flushed).unwrap_or(usize::MAX);
-            let entries = self.durable.entries.page(leading.flushed, most, usize::MAX);
+            let limit = usize::try_from(length - leading.flushed).unwrap_or(usize::MAX);
+            let entries = self.durable.entries.page(leading.flushed, limit, usize::MAX);
             out.save(crate::Record::Log(Record::Append { after: leading.flushed, entries }));
             leading.flushed = length;
             out.send(self.id, Message::Accepted { epoch, length: Some(length) });
@@ -299,51 +281,49 @@ impl Log {
     /// Sends each follower the entries that it lacks up to a slot.
     fn send_entries(&mut self, length: u64, out: &mut Out) {
         let Role::Leader(leading) = &mut self.role else { return };
-        let Leading { followers, epoch, began, handed, .. } = &mut **leading;
-        let pace = (self.now_ticks, self.options.window);
+        let Leading { followers, epoch, began, last_sent, .. } = &mut **leading;
+        let (now, window, committed) = (self.now_ticks, self.options.window, self.durable.committed);
         let stays = |node| self.membership.members().contains(node) || self.learners.contains_key(&node);
         for (&to, follower) in followers {
-            let mut accept = |after: u64, most: usize, began: Option<Beginning>| -> u64 {
-                let most = most.min(usize::try_from(length.saturating_sub(after)).unwrap_or(usize::MAX));
-                let entries = self.durable.entries.page(after, most, self.options.batch_bytes);
+            let mut accept = |after: u64, limit: usize, began: Option<Beginning>| -> u64 {
+                let limit = limit.min(usize::try_from(length.saturating_sub(after)).unwrap_or(usize::MAX));
+                let entries = self.durable.entries.page(after, limit, self.options.batch_bytes);
                 let hash = self.durable.entries.hash_at(after).unwrap_or(0);
-                let committed = self.durable.committed;
                 let through = after + entries.len() as u64;
-                *handed = (*handed).max(through);
+                *last_sent = (*last_sent).max(through);
                 out.send(to, Message::Accept { epoch: *epoch, began, after, hash, entries, committed });
                 through
             };
             let entries = &self.durable.entries;
             match follower.matched {
-                None if follower.under_way == 0 && follower.sent_ticks < pace.0 => {
+                None if follower.in_flight == 0 && follower.sent_ticks < now => {
                     let agreed = follower.holding.agrees_through(began.accepted, began.length);
                     let pages = entries.page(agreed, self.options.batch_entries, self.options.batch_bytes).len() as u64;
                     // A follower fetches what does not fit into one message.
-                    let whole =
-                        agreed >= entries.base() && (agreed + pages >= began.start || mutant!(SynchronisesInPart));
+                    let whole = agreed >= entries.base() && covers_initial_log(agreed + pages, began.start);
                     follower.sent = if whole {
                         accept(agreed, self.options.batch_entries, Some(*began))
                     } else {
                         accept(length, 0, Some(*began))
                     };
-                    follower.note_sent(pace.0, self.durable.committed);
+                    follower.note_sent(now, committed);
                 }
                 None => {}
-                Some(_) if follower.sent < entries.base() && follower.under_way == 0 => {
-                    let is_time = follower.sent_ticks + self.options.idle_ticks <= pace.0;
-                    if is_time {
+                Some(_) if follower.sent < entries.base() && follower.in_flight == 0 => {
+                    let is_idle = follower.sent_ticks + self.options.idle_ticks <= now;
+                    if is_idle {
                         accept(length, 0, Some(*began));
-                        follower.note_sent(pace.0, self.durable.committed);
+                        follower.note_sent(now, committed);
                     }
                 }
-                Some(_) if !follower.is_due(pace.0, length, stays(to)) => {}
+                Some(_) if !follower.is_due(now, length, stays(to)) => {}
                 Some(_) => {
-                    let news = follower.awaited && follower.told_committed < self.durable.committed;
-                    let mut go_on = follower.sent < length || news;
-                    while follower.under_way < pace.1 && go_on {
+                    let has_update = follower.needs_commit && follower.sent_committed < committed;
+                    let mut has_more = follower.sent < length || has_update;
+                    while follower.in_flight < window && has_more {
                         follower.sent = accept(follower.sent, self.options.batch_entries, None);
-                        follower.note_sent(pace.0, self.durable.committed);
-                        go_on = follower.sent < length;
+                        follower.note_sent(now, committed);
+                        has_more = follower.sent < length;
                     }
                 }
             }
@@ -351,41 +331,37 @@ impl Log {
     }
 
     pub(super) fn on_accepted(&mut self, from: NodeId, epoch: Ballot, length: Option<u64>, out: &mut Out) {
-        let own = from == self.id;
         let Role::Leader(leading) = &mut self.role else { return };
-        if leading.epoch != epoch && !mutant!(AcceptedAcrossEpochs) {
+        if !leading.is_for(epoch) {
             return;
         }
         // No follower can have an entry that was never sent.
         if length.is_some_and(|length| length > leading.flushed) {
             return out.ignore(from, "Accepted covers entries that were never sent");
         }
-        if own {
+        if from == self.id {
             leading.durable = leading.durable.max(length.unwrap_or(0));
         } else {
             let Some(follower) = leading.followers.get_mut(&from) else { return };
             if length > follower.matched {
                 follower.waiting_since = self.now_ticks;
             }
-            follower.under_way = follower.under_way.saturating_sub(1);
-            follower.gone = false;
-            follower.matched = match length {
-                // A follower is synchronised when it has the log up to the start of the epoch.
-                Some(length) if length >= leading.began.start => Some(length),
-                _ => None,
-            };
+            follower.in_flight = follower.in_flight.saturating_sub(1);
+            follower.is_down = false;
+            // A follower is synchronised when it has the log up to the start of the epoch.
+            follower.matched = length.filter(|length| *length >= leading.began.start);
             if let Some(length) = follower.matched {
-                // The leader need not send what the follower has, and may have discarded it. After a late answer with a
-                // lower length it would otherwise begin there.
-                follower.sent = if follower.under_way == 0 { length } else { follower.sent.max(length) };
+                // Skips entries that the follower has, which may be compacted here. After a delayed response with a
+                // lower length, the leader would otherwise resume from there.
+                follower.sent = if follower.in_flight == 0 { length } else { follower.sent.max(length) };
             }
-            if follower.matched.is_some() && !follower.prompt {
-                let (most, now) = (self.prompt_followers(), self.now_ticks);
+            if follower.matched.is_some() && !follower.in_quorum {
+                let (limit, now) = (self.quorum_followers(), self.now_ticks);
                 if let Role::Leader(leading) = &mut self.role {
-                    leading.appoint(self.membership.members(), now, most);
+                    leading.select_quorum(self.membership.members(), now, limit);
                 }
             }
-            self.hear_newcomer(from);
+            self.note_newcomer_contact(from);
             self.admit_newcomer();
         }
         self.advance_commit();
@@ -395,21 +371,17 @@ impl Log {
     /// committed only together with its repetition: see [`super::members`].
     fn advance_commit(&mut self) {
         let Role::Leader(leading) = &self.role else { return };
-        let members = if mutant!(CommitsByOldMembers) { self.before_change().members() } else { self.members() };
-        let previous = self.joint_with(self.durable.length()).map(Membership::members);
-        let counted = previous.filter(|_| !mutant!(CommitsWithoutOldMembers));
-        let by_both = [members].into_iter().chain(counted).map(|members| self.accepted_by_majority(leading, members));
-        let mut chosen = by_both.min().unwrap_or(0);
-        if chosen < leading.began.start && !mutant!(CommitsByPromises) {
+        let mut chosen = self.accepted_by_quorum(leading);
+        if !leading.may_commit(chosen) {
             return;
         }
         let (entries, committed) = (&self.durable.entries, self.durable.committed);
         if let Some((first, (last, _))) =
             entries.next_members(committed).zip(entries.members(committed, entries.length()))
         {
-            let is_joint = previous.is_some() && !mutant!(ChangeNotRepeated);
+            let is_joint = self.needs_repetition();
             if is_joint && chosen >= last {
-                self.enter(self.membership.clone());
+                self.append_membership(self.membership.clone());
             }
             if is_joint || chosen < last {
                 chosen = chosen.min(first - 1);
@@ -418,52 +390,28 @@ impl Log {
         self.learn_committed(chosen);
     }
 
-    /// The last slot that a majority of these members has accepted in this epoch.
-    fn accepted_by_majority(&self, leading: &Leading, members: &Members) -> u64 {
-        let has = |node| if node == self.id { leading.durable } else { leading.counted(node).unwrap_or_default() };
-        let mut lengths: Vec<u64> = members.iter().map(has).collect();
-        if mutant!(LeaverCountsItself) && !members.contains(self.id) {
-            lengths.push(leading.durable);
-        }
-        if mutant!(LearnersVote) {
-            lengths.extend(self.learning().filter_map(|node| leading.counted(node)));
-        }
-        if mutant!(FollowerCountsTwice) {
-            lengths.extend_from_within(..1);
-        }
-        lengths.sort_unstable_by(|a, b| b.cmp(a));
-        let needed = members.majority() - usize::from(mutant!(CommitsMinusOne));
-        lengths.get(needed.saturating_sub(1)).copied().unwrap_or(0)
-    }
-
-    /// Starts a round of confirmations for the waiting reads, unless one is running or the epoch has committed nothing
-    /// yet: before that, the leader may not know all committed entries.
+    /// Starts a round of confirmations for the waiting reads, unless one is running.
     fn start_round(&mut self, out: &mut Out) {
-        let (me, now, slot, most) = (self.id, self.now_ticks, self.durable.committed, self.prompt_followers());
+        let (me, now, slot, limit) = (self.id, self.now_ticks, self.durable.committed, self.quorum_followers());
         let Role::Leader(leading) = &mut self.role else { return };
-        let early = slot < leading.began.start && !mutant!(ReadsBeforeEpochCommits);
-        if leading.waiting_reads.is_empty() || !leading.round.reads.is_empty() || early {
+        if leading.waiting_reads.is_empty() || leading.is_confirming() || !leading.may_read(slot) {
             return;
         }
         let (number, reads) = (leading.round.number + 1, std::mem::take(&mut leading.waiting_reads));
         let epoch = leading.epoch;
-        let first = leading.asked_first(most);
-        let wide = first.is_empty();
-        leading.round = Round { number, reads, slot, confirmed: Tally::default(), asked_ticks: now, wide };
-        for to in self.membership.members().others(me).filter(|to| wide || first.contains(to)) {
+        let first = leading.preferred_quorum(limit);
+        let is_broadcast = first.is_empty();
+        leading.round =
+            ReadRound { number, reads, slot, confirmed: Tally::default(), request_ticks: now, is_broadcast };
+        for to in self.membership.members().others(me).filter(|to| is_broadcast || first.contains(to)) {
             out.send(to, Message::Confirm { epoch, round: number });
         }
-        self.on_confirmed(me, epoch, number, out);
-        let has_left = mutant!(ReadsAfterTransfer) && self.has_told_successor();
-        if has_left || mutant!(ReadsUnconfirmed) {
-            self.members().clone().iter().for_each(|node| self.on_confirmed(node, epoch, number, out));
-        }
+        self.count_own_confirmation(epoch, number, out);
     }
 
     pub(super) fn on_confirmed(&mut self, from: NodeId, epoch: Ballot, round: u64, _: &mut Out) {
         let Role::Leader(leading) = &mut self.role else { return };
-        let other = leading.round.number != round && !mutant!(ConfirmedAcrossRounds);
-        if leading.epoch != epoch || other || !self.membership.members().contains(from) {
+        if !leading.is_current_round(epoch, round) || !self.membership.members().contains(from) {
             return;
         }
         leading.round.confirmed.add(from);
@@ -474,78 +422,78 @@ impl Log {
         }
     }
 
-    /// A client waits until a follower knows the commit index: the next [`Log::flush`] sends it the missing entries, or
-    /// only the index.
+    /// Makes the next [`Log::flush`] send a follower its missing entries, or only the commit index, because a client
+    /// waits for it there.
     pub fn tell_committed(&mut self, to: NodeId) {
         let Role::Leader(leading) = &mut self.role else { return };
         if let Some(follower) = leading.followers.get_mut(&to) {
-            follower.awaited = true;
+            follower.needs_commit = true;
         }
     }
 
-    /// This node leaves the cluster: it sends all others the commit index at once.
+    /// Sends all followers the commit index at once, before this node leaves the cluster.
     pub fn farewell(&mut self, out: &mut Out) {
         let Role::Leader(leading) = &mut self.role else { return };
-        leading.followers.values_mut().for_each(|follower| follower.awaited = true);
+        leading.followers.values_mut().for_each(|follower| follower.needs_commit = true);
         let length = leading.flushed;
         self.send_entries(length, out);
     }
 
     /// The transport reports that a member's process has ended: messages in flight to it are lost.
     pub fn disconnected(&mut self, peer: NodeId) {
-        let (most, now) = (self.prompt_followers(), self.now_ticks);
+        let (limit, now) = (self.quorum_followers(), self.now_ticks);
         let Role::Leader(leading) = &mut self.role else { return };
         if let Some(follower) = leading.followers.get_mut(&peer) {
-            // Another follower takes its place in the quorum at once.
-            follower.gone = true;
-            leading.appoint(self.membership.members(), now, most);
+            // Another follower replaces it in the quorum at once.
+            follower.is_down = true;
+            leading.select_quorum(self.membership.members(), now, limit);
         }
     }
 
     /// How many followers get entries at once.
-    fn prompt_followers(&self) -> usize {
+    fn quorum_followers(&self) -> usize {
         let members = self.members();
         if self.options.thrifty { members.majority() - 1 } else { members.others(self.id).count() }
     }
 
     pub(super) fn tick_leading(&mut self, out: &mut Out) {
         let (now, options, committed) = (self.now_ticks, self.options, self.durable.committed);
-        let most = self.prompt_followers();
+        let limit = self.quorum_followers();
         let Role::Leader(leading) = &mut self.role else { return };
-        leading.appoint(self.membership.members(), now, most);
-        let Leading { epoch, followers, removed, round, asked_ticks, waiting_reads, flushed: length, .. } =
+        leading.select_quorum(self.membership.members(), now, limit);
+        let Leading { epoch, followers, removed, round, request_ticks, waiting_reads, flushed: length, .. } =
             &mut **leading;
         let (length, hash) = (*length, self.durable.entries.hash_at(*length).unwrap_or(0));
         for (&to, follower) in followers.iter_mut() {
             // Measured since the oldest message in flight, because under load the last one was always sent just now.
-            if follower.under_way > 0 && follower.waiting_since + options.resend_ticks <= now {
-                follower.under_way = 0;
+            if follower.in_flight > 0 && follower.waiting_since + options.resend_ticks <= now {
+                follower.in_flight = 0;
                 follower.sent = follower.matched.unwrap_or(follower.sent);
             }
-            let news = follower.told_committed < committed && follower.sent == length;
+            let has_update = follower.sent_committed < committed && follower.sent == length;
             let idle = follower.sent_ticks + options.idle_ticks <= now;
-            if follower.matched.is_some() && follower.under_way == 0 && follower.sent == length && (news || idle) {
+            if follower.matched.is_some() && follower.in_flight == 0 && follower.sent == length && (has_update || idle)
+            {
                 let entries = Vec::new();
                 out.send(to, Message::Accept { epoch: *epoch, began: None, after: length, hash, entries, committed });
                 follower.note_sent(now, committed);
             }
         }
-        if *asked_ticks + options.resend_ticks <= now {
-            *asked_ticks = now;
+        if *request_ticks + options.resend_ticks <= now {
+            *request_ticks = now;
             let others = self.membership.members().others(self.id);
             let removed = removed.iter().map(|removed| removed.node);
             let learners = self.learners.keys().copied().filter(|node| !self.membership.members().contains(*node));
-            let all = others.chain(removed).chain(learners);
-            let silent = all.filter(|node| !followers.contains_key(node));
+            let silent = others.chain(removed).chain(learners).filter(|node| !followers.contains_key(node));
             silent.for_each(|to| out.send(to, Message::Prepare { epoch: *epoch }));
         }
-        if !round.reads.is_empty() && !round.wide && round.asked_ticks < now {
-            // One of the nodes asked first is late, so the leader asks the others too.
-            round.wide = true;
+        if !round.reads.is_empty() && !round.is_broadcast && round.request_ticks < now {
+            // A follower of the quorum is late, so the leader sends Confirm to the others too.
+            round.is_broadcast = true;
             let rest = self.membership.members().others(self.id).filter(|node| !round.confirmed.contains(*node));
             rest.for_each(|to| out.send(to, Message::Confirm { epoch: *epoch, round: round.number }));
         }
-        if !round.reads.is_empty() && round.asked_ticks + options.resend_ticks <= now {
+        if !round.reads.is_empty() && round.request_ticks + options.resend_ticks <= now {
             waiting_reads.append(&mut round.reads);
         }
     }
@@ -557,15 +505,13 @@ impl Log {
     /// # Errors
     /// The change is invalid, or cannot begin now.
     pub fn change(&mut self, change: &Change, out: &mut Out) -> Option<Result<Begun, ChangeRefusal>> {
-        let (now, length) = (self.now_ticks, self.durable.length());
-        let (settled, early) = (!self.durable.is_changing(), self.is_early() && !mutant!(ChangesTooSoon));
+        let (now, length, may_begin) = (self.now_ticks, self.durable.length(), self.may_begin_change());
         let Role::Leader(leading) = &mut self.role else { return None };
         let next = match self.membership.after(change) {
             Ok(next) => next,
             Err(why) => return Some(Err(why)),
         };
-        // See rule 3 in [`super::members`].
-        if (!settled && !mutant!(ChangesOverlap)) || leading.newcomer.is_some() || early {
+        if !may_begin || leading.newcomer.is_some() {
             return Some(Err(ChangeRefusal::Busy));
         }
         let epoch = leading.epoch;
@@ -576,20 +522,19 @@ impl Log {
                 // The node may have been a member before; what the leader knew of it then is out of date.
                 leading.followers.remove(&node);
                 leading.removed.retain(|removed| removed.node != node);
-                let (goal, heard_ticks, is_ready) = (length, now, false);
-                leading.newcomer = Some(JoiningNode { node, address, goal, heard_ticks, learns, is_ready });
-                self.note_correspondents();
+                let (goal, contact_ticks, is_ready) = (length, now, false);
+                leading.newcomer = Some(JoiningNode { node, address, goal, contact_ticks, learns, is_ready });
+                self.mark_peers_changed();
                 out.send(node, Message::Prepare { epoch });
                 Begun::Preparing
             }
-            Change::Update { .. } => Begun::Entered { epoch, slot: self.enter(next) },
+            Change::Update { .. } => Begun::Entered { epoch, slot: self.append_membership(next) },
             Change::Remove { node } => {
                 let address = self.membership.addresses().get(node).cloned().unwrap_or_default();
                 if *node != self.id {
                     leading.removed.push(Removed { node: *node, address, slot: length + 1, since_ticks: None });
                 }
-                let slot = self.enter(next);
-                Begun::Entered { epoch, slot }
+                Begun::Entered { epoch, slot: self.append_membership(next) }
             }
         }))
     }
@@ -597,17 +542,17 @@ impl Log {
     /// Whether this node leads, and a follower accepts its entries.
     pub(crate) fn is_followed_by(&self, node: NodeId) -> bool {
         let Role::Leader(leading) = &self.role else { return false };
-        leading.followers.get(&node).is_some_and(|follower| follower.matched.is_some() && !follower.is_gone())
+        leading.followers.get(&node).is_some_and(|follower| follower.matched.is_some() && !follower.is_down)
     }
 
-    /// Whether this node leads, but has committed no entry of its own epoch: until then it does not know which others are
-    /// committed.
-    pub(crate) fn is_early(&self) -> bool {
+    /// Whether this node leads, but has committed no entry of its own epoch: until then it does not know which earlier
+    /// entries are committed.
+    pub(crate) fn is_commit_index_stale(&self) -> bool {
         matches!(&self.role, Role::Leader(leading) if self.durable.committed < leading.start())
     }
 
-    /// Appends a membership as an entry; it is in force at once.
-    fn enter(&mut self, next: Membership) -> u64 {
+    /// Appends a membership entry, which is effective at once. Returns its slot.
+    fn append_membership(&mut self, next: Membership) -> u64 {
         if let Role::Leader(leading) = &self.role {
             self.durable.entries.append(leading.epoch, Command::Members(Arc::new(next)));
             self.update_membership();
@@ -615,22 +560,21 @@ impl Log {
         self.durable.length()
     }
 
-    /// The new node has sent a message.
-    pub(super) fn hear_newcomer(&mut self, from: NodeId) {
-        let now = self.now_ticks;
+    /// Resets the joining node's timeout, if it is the sender.
+    pub(super) fn note_newcomer_contact(&mut self, from: NodeId) {
         if let Role::Leader(leading) = &mut self.role
             && let Some(newcomer) = leading.newcomer.as_mut().filter(|newcomer| newcomer.node == from)
         {
-            newcomer.heard_ticks = now;
+            newcomer.contact_ticks = self.now_ticks;
         }
     }
 
-    /// Makes the new node a member once it has the log up to the slot noted when it was announced. An entry of the
-    /// services makes it a learner.
+    /// Makes the joining node a member once it has caught up. A learner is instead reported as ready, and added by an
+    /// entry of the state machine.
     fn admit_newcomer(&mut self) {
         let Role::Leader(leading) = &mut self.role else { return };
         let Some(JoiningNode { node, goal, .. }) = leading.newcomer else { return };
-        if leading.matched(node).is_none_or(|length| length < goal) && !mutant!(AdmitsTooEarly) {
+        if !leading.has_caught_up(node, goal) {
             return;
         }
         let Some(newcomer) = &mut leading.newcomer else { return };
@@ -640,31 +584,29 @@ impl Log {
             }
             return;
         }
-        let address = &newcomer.address;
-        let next = self.membership.after(&Change::Add { node, address: address.clone() });
+        let next = self.membership.after(&Change::Add { node, address: newcomer.address.clone() });
         let epoch = leading.epoch;
         leading.newcomer = None;
         let notice = match next {
             Ok(next) => {
-                let slot = self.enter(next);
-                // The new member must learn of its membership soon: until then, the others may need the vote of a node
-                // that does not know of it.
+                let slot = self.append_membership(next);
+                // The new member must learn of its membership soon, because the others may already need its vote.
                 self.tell_committed(node);
                 Notice::Joined { node, epoch, slot }
             }
             Err(why) => Notice::NotJoined { why: Some(why) },
         };
         self.notices.push(notice);
-        self.note_correspondents();
+        self.mark_peers_changed();
     }
 
-    /// The node that is brought up to date to become a member or a learner, and its address.
+    /// The node that is catching up to become a member or a learner, and its address.
     pub(crate) fn newcomer(&self) -> Option<(NodeId, Arc<str>)> {
         let Role::Leader(leading) = &self.role else { return None };
         leading.newcomer.as_ref().map(|newcomer| (newcomer.node, newcomer.address.clone()))
     }
 
-    /// Sets the learners, by the state of the services.
+    /// Sets the learners, which the state machine stores.
     pub fn set_learners(&mut self, learners: &BTreeMap<NodeId, Arc<str>>) {
         if self.learners == *learners {
             return;
@@ -672,28 +614,27 @@ impl Log {
         let before = std::mem::replace(&mut self.learners, learners.clone());
         if let Role::Leader(leading) = &mut self.role {
             leading.newcomer.take_if(|newcomer| newcomer.learns && learners.contains_key(&newcomer.node));
-            let stays = |node: &NodeId| {
-                let joins = leading.newcomer.as_ref().is_some_and(|newcomer| newcomer.node == *node);
-                learners.contains_key(node) || self.membership.members().contains(*node) || joins
-            };
-            let gone: Vec<NodeId> = before.into_keys().filter(|node| !stays(node)).collect();
-            gone.iter().for_each(|node| _ = leading.followers.remove(node));
+            for node in before.into_keys().filter(|node| !learners.contains_key(node)) {
+                if !self.membership.members().contains(node) && !leading.is_joining(node) {
+                    leading.followers.remove(&node);
+                }
+            }
         }
-        self.note_correspondents();
+        self.mark_peers_changed();
     }
 
-    /// Stops waiting for a silent new node, and for removed nodes that know of their removal or do not answer.
+    /// Stops waiting for a silent joining node, and for removed nodes that know of their removal or do not respond.
     pub(super) fn tick_changing(&mut self, out: &mut Out) {
-        let (now, committed, patience) = (self.now_ticks, self.durable.committed, self.options.newcomer_ticks);
+        let (now, committed, timeout) = (self.now_ticks, self.durable.committed, self.options.newcomer_ticks);
         let resend = now.is_multiple_of(self.options.resend_ticks);
         let Role::Leader(leading) = &mut self.role else { return };
         let epoch = leading.epoch;
         match &leading.newcomer {
-            Some(newcomer) if newcomer.heard_ticks + patience <= now => {
+            Some(newcomer) if newcomer.contact_ticks + timeout <= now => {
                 leading.followers.remove(&newcomer.node);
                 leading.newcomer = None;
                 self.notices.push(Notice::NotJoined { why: Some(ChangeRefusal::Silent) });
-                return self.note_correspondents();
+                return self.mark_peers_changed();
             }
             Some(newcomer) if resend && !leading.followers.contains_key(&newcomer.node) => {
                 out.send(newcomer.node, Message::Prepare { epoch });
@@ -710,13 +651,13 @@ impl Log {
             }
             let Some(follower) = followers.get(&removed.node) else { return false };
             let since = *removed.since_ticks.get_or_insert(now);
-            let stays = !follower.knows(removed.slot) && since + patience > now;
+            let stays = !follower.knows(removed.slot) && since + timeout > now;
             if !stays {
                 followers.remove(&removed.node);
             }
             stays
         });
-        self.note_correspondents();
+        self.mark_peers_changed();
     }
 
     /// The node that the pending change removes. A new leader informs that node too.
@@ -739,8 +680,8 @@ impl Log {
 
     // Leadership transfer.
 
-    /// Begins to hand the leader's place over: to this member, or else to the one that has most of the log. `false` if
-    /// this node does not lead, or if there is no such member.
+    /// Begins a leadership transfer to the member `to`, or else to the most up-to-date one. `false` if this node does
+    /// not lead, or if there is no such member.
     pub fn hand_over(&mut self, to: Option<NodeId>) -> bool {
         let until_ticks = self.now_ticks + CATCH_UP_TICKS + 6 * self.latency_ticks;
         let Role::Leader(leading) = &mut self.role else { return false };
@@ -748,44 +689,38 @@ impl Log {
         let is_other = |node: &NodeId| members.contains(*node) && *node != self.id;
         let Some(node) = to.or_else(|| leading.best_follower(is_other)).filter(is_other) else { return false };
         if leading.successor.is_none_or(|successor| successor.node != node) {
-            leading.successor = Some(Successor { node, until_ticks, is_told: false });
+            leading.successor = Some(Successor { node, until_ticks, is_notified: false });
         }
         true
     }
 
-    /// Whether the leader holds new entries back, because another member is about to lead. Tells that member when it has
-    /// everything.
+    /// Whether the leader holds back new entries for a leadership transfer. Sends Lead once the successor has caught
+    /// up.
     fn holds_back(&mut self, out: &mut Out) -> bool {
         let (now, committed) = (self.now_ticks, self.durable.committed);
         let Role::Leader(leading) = &mut self.role else { return false };
-        let (epoch, flushed) = (leading.epoch, leading.flushed());
-        let Some(Successor { node, until_ticks, is_told }) = leading.successor else { return false };
+        let (epoch, flushed) = (leading.epoch, leading.flushed);
+        let Some(Successor { node, until_ticks, is_notified }) = leading.successor else { return false };
         if until_ticks <= now {
             leading.successor = None;
             return false;
         }
-        let Some(matched) = leading.matched(node).filter(|matched| matched + NEAR_ENTRIES >= flushed) else {
+        let Some(matched) = leading.matched(node).filter(|matched| matched + TRANSFER_LAG_ENTRIES >= flushed) else {
             return false;
         };
-        if (matched < flushed || committed < flushed) && !mutant!(LeadsTooEarly) {
+        if !leading.may_hand_over(matched, committed) {
             self.tell_committed(node);
-        } else if !is_told {
+        } else if !is_notified {
             let until_ticks = now + CAMPAIGN_TICKS + 3 * self.latency_ticks;
-            leading.successor = Some(Successor { node, until_ticks, is_told: true });
+            leading.successor = Some(Successor { node, until_ticks, is_notified: true });
             out.send(node, Message::Lead { epoch });
         }
         true
     }
 
-    /// Whether the leader has told its successor to lead.
-    fn has_told_successor(&self) -> bool {
-        matches!(&self.role, Role::Leader(leading) if leading.successor.is_some_and(|successor| successor.is_told))
-    }
-
-    /// The leader hands its place over to this node.
+    /// The leader transfers leadership to this node.
     pub(super) fn on_lead(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) {
-        let is_led = self.durable.promised == Some(epoch) && epoch.node == from && matches!(self.role, Role::Follower);
-        if !is_led && !mutant!(AnyoneHandsOver) {
+        if !self.is_led_by(from, epoch) {
             return out.ignore(from, "the sender is not this node's leader");
         }
         self.notices.push(Notice::Succeeds);
@@ -798,53 +733,145 @@ impl Follower {
             holding,
             matched: None,
             sent: 0,
-            under_way: 0,
+            in_flight: 0,
             sent_ticks: 0,
             waiting_since: 0,
-            told_committed: 0,
-            prompt: false,
-            awaited: false,
-            gone: false,
+            sent_committed: 0,
+            in_quorum: false,
+            needs_commit: false,
+            is_down: false,
         }
     }
 
-    /// Whether its process has ended.
-    const fn is_gone(&self) -> bool {
-        self.gone
-    }
-
-    /// Whether an answer is late: more than a full tick has passed.
+    /// Whether a response is late: more than a full tick has passed.
     const fn is_overdue(&self, now: u64) -> bool {
-        self.gone || (self.under_way > 0 && self.waiting_since + 2 <= now)
+        self.is_down || (self.in_flight > 0 && self.waiting_since + 2 <= now)
     }
 
-    /// Whether the leader must now send the follower what it lacks of a log of this length. Nodes that join or leave get
-    /// it every tick, because a client waits until they have joined or know of their removal.
+    /// Whether the follower's missing entries must be sent now. Nodes that join or leave get them every tick, because a
+    /// client waits until they have joined or know of their removal.
     const fn is_due(&self, now: u64, length: u64, stays: bool) -> bool {
-        let ticks = if stays { LATE_TICKS } else { 1 };
-        self.prompt
-            || self.awaited
+        let ticks = if stays { LAZY_SEND_TICKS } else { 1 };
+        self.in_quorum
+            || self.needs_commit
             || self.sent_ticks + ticks <= now
-            || length.saturating_sub(self.sent) >= LATE_ENTRIES
+            || length.saturating_sub(self.sent) >= MAX_LAG_ENTRIES
     }
 
-    /// The last slot that it has accepted in this epoch.
-    fn counted(&self) -> Option<u64> {
-        self.matched.or_else(|| mutant!(CommitsByPromises).then_some(self.holding.length))
-    }
-
-    /// Whether it has the log up to this slot, and was told that this much is committed.
+    /// Whether it has the log up to this slot, and has received a commit index that covers it.
     fn knows(&self, slot: u64) -> bool {
-        self.under_way == 0 && self.told_committed >= slot && self.matched.is_some_and(|length| length >= slot)
+        self.in_flight == 0 && self.sent_committed >= slot && self.matched.is_some_and(|length| length >= slot)
     }
 
     const fn note_sent(&mut self, now: u64, committed: u64) {
-        if self.under_way == 0 {
+        if self.in_flight == 0 {
             self.waiting_since = now;
         }
-        self.under_way += 1;
+        self.in_flight += 1;
         self.sent_ticks = now;
-        self.told_committed = committed;
-        self.awaited = false;
+        self.sent_committed = committed;
+        self.needs_commit = false;
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Log {
+    /// The last slot that a quorum has accepted: a majority of the effective members, and also of the previous members
+    /// while the configuration is joint.
+    fn accepted_by_quorum(&self, leading: &Leading) -> u64 {
+        let members =
+            if !mutant!(CommitsByOldMembers) { &self.membership } else { self.membership_at(self.durable.committed) };
+        let previous = self.joint_with(self.durable.length()).filter(|_| !mutant!(CommitsWithoutOldMembers));
+        let accepted = |membership: &Membership| self.accepted_by_majority(leading, membership.members());
+        previous.map_or(u64::MAX, accepted).min(accepted(members))
+    }
+
+    /// The last slot that a majority of `members` has accepted. Each member counts once, and no other node counts.
+    fn accepted_by_majority(&self, leading: &Leading, members: &Members) -> u64 {
+        let accepted = |node| if node == self.id { leading.durable } else { leading.accepted_by(node).unwrap_or(0) };
+        let mut lengths: Vec<u64> = members.iter().map(accepted).collect();
+        if mutant!(LeaverCountsItself) && !members.contains(self.id) {
+            lengths.push(leading.durable);
+        } else if mutant!(LearnersVote) {
+            lengths.extend(self.current_learners().filter_map(|node| leading.accepted_by(node)));
+        } else if mutant!(FollowerCountsTwice) {
+            lengths.extend_from_within(..1);
+        }
+        lengths.sort_unstable_by(|a, b| b.cmp(a));
+        let needed = members.majority() - usize::from(mutant!(CommitsMinusOne));
+        lengths.get(needed.saturating_sub(1)).copied().unwrap_or(0)
+    }
+
+    /// A joint configuration ends only when the change is repeated in the log.
+    fn needs_repetition(&self) -> bool {
+        self.joint_with(self.durable.length()).is_some() && !mutant!(ChangeNotRepeated)
+    }
+
+    /// A change begins only after the previous change and an entry of this epoch are committed (rules 2 and 3 in
+    /// [`super::members`]).
+    fn may_begin_change(&self) -> bool {
+        (!self.durable.is_changing() || mutant!(ChangesOverlap))
+            && (!self.is_commit_index_stale() || mutant!(ChangesTooSoon))
+    }
+
+    /// The leader confirms a read round only for itself, even during a transfer; every other member must respond.
+    fn count_own_confirmation(&mut self, epoch: Ballot, round: u64, out: &mut Out) {
+        self.on_confirmed(self.id, epoch, round, out);
+        let has_sent_lead = |leading: &Leading| leading.successor.is_some_and(|successor| successor.is_notified);
+        let is_transferred = matches!(&self.role, Role::Leader(leading) if has_sent_lead(leading));
+        if mutant!(ReadsUnconfirmed) || (mutant!(ReadsAfterTransfer) && is_transferred) {
+            self.members().clone().iter().for_each(|node| self.on_confirmed(node, epoch, round, out));
+        }
+    }
+
+    /// Only the leader of the promised epoch may transfer leadership to this node.
+    fn is_led_by(&self, from: NodeId, epoch: Ballot) -> bool {
+        let follows = self.durable.promised == Some(epoch) && matches!(self.role, Role::Follower);
+        (follows && epoch.node == from) || mutant!(AnyoneHandsOver)
+    }
+}
+
+impl Leading {
+    /// An acceptance counts only for the epoch that it names.
+    fn is_for(&self, epoch: Ballot) -> bool {
+        self.epoch == epoch || mutant!(AcceptedAcrossEpochs)
+    }
+
+    /// The last slot that a follower has accepted in this epoch. The log in its promise does not count.
+    fn accepted_by(&self, node: NodeId) -> Option<u64> {
+        let follower = self.followers.get(&node)?;
+        follower.matched.or_else(|| mutant!(CommitsByPromises).then_some(follower.holding.length))
+    }
+
+    /// Entries of earlier epochs are committed only together with an entry of this epoch.
+    fn may_commit(&self, slot: u64) -> bool {
+        slot >= self.began.start || mutant!(CommitsByPromises)
+    }
+
+    /// Reads wait until an entry of this epoch is committed: before that, the leader's commit index may be stale.
+    fn may_read(&self, committed: u64) -> bool {
+        committed >= self.began.start || mutant!(ReadsBeforeEpochCommits)
+    }
+
+    /// A read waits for the next round, because the running one began before the read did.
+    fn queue_read(&mut self, read: u64) {
+        let waits = !self.is_confirming() || !mutant!(ReadJoinsRunningRound);
+        if waits { self.waiting_reads.push(read) } else { self.round.reads.push(read) }
+    }
+
+    /// A confirmation counts only for the epoch and the round that it names.
+    fn is_current_round(&self, epoch: Ballot, round: u64) -> bool {
+        self.epoch == epoch && (self.round.number == round || mutant!(ConfirmedAcrossRounds))
+    }
+
+    /// A joining node is admitted only once it has the log up to `goal`.
+    fn has_caught_up(&self, node: NodeId, goal: u64) -> bool {
+        self.matched(node) >= Some(goal) || mutant!(AdmitsTooEarly)
+    }
+
+    /// The successor campaigns only once it has all flushed entries, and these are committed.
+    fn may_hand_over(&self, matched: u64, committed: u64) -> bool {
+        (matched >= self.flushed && committed >= self.flushed) || mutant!(LeadsTooEarly)
     }
 }

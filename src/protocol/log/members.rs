@@ -71,9 +71,9 @@ pub use crate::compat::in_log_members::*;
 use crate::quorum::Members;
 use crate::types::NodeId;
 
-/// The most members: every write waits for a majority.
+/// The maximum number of members; every write waits for a majority.
 pub const MAX_MEMBERS: usize = 64;
-/// The longest address, in bytes.
+/// The maximum length of an address, in bytes.
 pub const MAX_ADDRESS: usize = 255;
 
 /// The members and their addresses, which clones share. Addresses are empty where they are not needed, as in the
@@ -84,7 +84,7 @@ pub struct Membership {
     addresses: Arc<BTreeMap<NodeId, Arc<str>>>,
 }
 
-/// A change by one node of the members, or of the learners.
+/// A change of the members or the learners that affects one node.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(from = "Changed", into = "Changed")]
 pub enum Change {
@@ -164,17 +164,17 @@ pub enum ChangeRefusal {
     Member,
     /// Another member has this address.
     AddressTaken,
-    /// The node is no member.
+    /// The node is not a member.
     NoMember,
-    /// It is the only member.
+    /// The node is the only member.
     Last,
     /// There are already [`MAX_MEMBERS`].
     Full,
     /// Another change is not committed yet, or a new leader does not know yet whether one is.
     Busy,
-    /// The new node did not answer, or stopped answering before it had the log.
+    /// The joining node did not respond, or stopped responding before it had caught up.
     Silent,
-    /// Without this node, the members that are up and intact are no majority.
+    /// Without this node, the members that are up and intact would not be a majority.
     NoMajority,
 }
 
@@ -282,10 +282,7 @@ impl From<Members> for Membership {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn node(id: u32) -> NodeId {
-        NodeId::new(id).unwrap()
-    }
+    use crate::testing::cluster::node;
 
     fn membership(all: &[(u32, &str)]) -> Membership {
         Membership::new(all.iter().map(|(id, address)| (node(*id), Arc::from(*address))).collect()).unwrap()
@@ -296,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn one_comes_or_goes_and_any_two_majorities_meet() {
+    fn majorities_intersect_across_single_node_changes() {
         let mut now = membership(&[(1, "a:1")]);
         let mut history = vec![now.clone()];
         for change in [add(2, "b:2"), add(3, "c:3"), add(4, "d:4"), Change::Remove { node: node(1) }, add(5, "e:5")] {
@@ -311,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused() {
+    fn invalid_changes_are_refused() {
         let two = membership(&[(1, "a:1"), (2, "b:2")]);
         assert_eq!(two.after(&add(2, "c:3")), Err(ChangeRefusal::Member));
         assert_eq!(two.after(&add(3, "b:2")), Err(ChangeRefusal::AddressTaken));
@@ -324,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_and_back() {
+    fn encoding_round_trips() {
         let three = membership(&[(1, "127.0.0.1:8001"), (2, ""), (i32::MAX as u32, "[::1]:9")]);
         let bytes = three.encode();
         assert_eq!((bytes.len(), Membership::decode(&bytes)), (three.encoded_len(), Some(three.clone())));
@@ -334,6 +331,6 @@ mod tests {
         let twice = [&bytes[..], &bytes].concat();
         assert_eq!(Membership::decode(&twice), None, "out of order");
         assert_eq!(Membership::decode(&[0; 5]), None, "the guest");
-        assert_eq!(Membership::decode(&[1, 0, 0, 0, 1, 0xff]), None, "no text");
+        assert_eq!(Membership::decode(&[1, 0, 0, 0, 1, 0xff]), None, "invalid UTF-8");
     }
 }

@@ -25,10 +25,10 @@ pub enum Message {
         /// Whether the promise counts; see "State loss" in [`super`].
         #[serde(rename = "flag")]
         votes: bool,
-        /// The last membership in the sender's log; `None` for the founding members.
+        /// The last membership in the sender's log; `None` for the initial members.
         #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
         members: Option<Arc<Membership>>,
-        /// The members before them, if the configuration of that log is joint.
+        /// The previous membership, if the configuration of that log is joint.
         #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
         previous: Option<Arc<Membership>>,
     },
@@ -43,7 +43,7 @@ pub enum Message {
         after: u64,
         hash: u64,
         entries: Vec<Entry>,
-        /// All up to this slot are chosen.
+        /// The leader's commit index.
         committed: u64,
     },
     #[serde(rename = "log.accepted")]
@@ -60,10 +60,10 @@ pub enum Message {
         epoch: Option<Ballot>,
         /// The last slot that the sender has.
         after: u64,
-        /// How many bytes of a snapshot it has.
+        /// How many bytes of a snapshot the sender has.
         offset: u64,
-        /// Where its next rows begin, as the other node has told; `None` from a node of an earlier version, which
-        /// takes a snapshot only as one text.
+        /// The cursor from the previous chunk; `None` from a node of an earlier version, which supports only the legacy
+        /// snapshot format.
         #[serde(default, skip_serializing_if = "Option::is_none", with = "serde_bytes")]
         rows: Option<Vec<u8>>,
     },
@@ -80,7 +80,7 @@ pub enum Message {
 /// A summary of a node's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Holding {
-    /// The epoch whose leader's log it is, at least at its beginning.
+    /// The last accepted epoch: the log is a prefix of that leader's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted: Option<Ballot>,
     /// Its last slot.
@@ -90,8 +90,8 @@ pub struct Holding {
 }
 
 impl Holding {
-    /// The last slot on which this log certainly agrees with another one that contains everything chosen: two logs of
-    /// one epoch begin alike, and all logs contain the chosen entries.
+    /// The last slot up to which this log certainly agrees with another one that contains everything chosen: of two
+    /// logs of one epoch, one is a prefix of the other, and all logs agree on committed entries.
     pub(super) const fn agrees_through(&self, accepted: Option<Ballot>, length: u64) -> u64 {
         let same = match (self.accepted, accepted) {
             (Some(one), Some(other)) => one.round == other.round && one.node.number() == other.node.number(),
@@ -107,7 +107,7 @@ impl Holding {
 /// The initial log of an epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Beginning {
-    /// The last accepted epoch and the length of the log that the leader adopted.
+    /// The last accepted epoch of the log that the leader adopted.
     pub accepted: Option<Ballot>,
     /// The length of that log.
     pub length: u64,
@@ -115,17 +115,17 @@ pub struct Beginning {
     pub start: u64,
 }
 
-/// A part of what a node fetches.
+/// One chunk of a state transfer.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Piece {
-    /// Entries after the slot asked for.
+    /// Log entries.
     Entries {
-        /// The slot.
+        /// The slot before the first entry.
         after: u64,
         /// The entries.
         entries: Vec<Entry>,
     },
-    /// Rows of a snapshot, because the entries are discarded.
+    /// Rows of a snapshot, sent if the requested entries are compacted.
     Rows {
         /// The last slot that the snapshot covers.
         slot: u64,
@@ -135,24 +135,24 @@ pub enum Piece {
         offset: u64,
         /// The rows: see [`crate::service::snapshot`].
         rows: Vec<u8>,
-        /// What to ask for next; `None` after the last rows.
+        /// The cursor of the next chunk; `None` after the last rows.
         next: Option<Vec<u8>>,
-        /// The membership at that slot; `None` for the founding members.
+        /// The membership at that slot; `None` for the initial members.
         members: Option<Arc<Membership>>,
     },
-    /// Part of a snapshot that is one text, from or for a node of an earlier version.
+    /// A chunk of a snapshot in the legacy format, from or for a node of an earlier version.
     Snapshot {
         /// The last slot that the snapshot covers.
         slot: u64,
         /// The hash of the chain up to it.
         hash: u64,
-        /// The offset of the part.
+        /// The chunk's offset, in bytes.
         offset: u64,
         /// The length of the whole snapshot.
         total: u64,
-        /// The bytes of the part.
+        /// The chunk's bytes.
         bytes: Vec<u8>,
-        /// The membership at that slot; `None` for the founding members.
+        /// The membership at that slot; `None` for the initial members.
         members: Option<Arc<Membership>>,
     },
 }
@@ -169,7 +169,7 @@ impl Encoded for Option<Arc<Membership>> {
 }
 
 impl Message {
-    /// The approximate size of its entries or its part of a snapshot, in bytes.
+    /// The approximate size of its entries or its snapshot chunk, in bytes.
     pub(crate) fn weight(&self) -> usize {
         match self {
             Self::Accept { entries, .. } | Self::Fetched { piece: Piece::Entries { entries, .. }, .. } => {
@@ -249,7 +249,7 @@ mod accept {
     }
 }
 
-/// The fields of `log.fetched`: entries, rows of a snapshot, or a part of its text.
+/// The fields of `log.fetched`: entries, rows of a snapshot, or a chunk in the legacy format.
 mod fetched {
     use super::*;
 

@@ -15,9 +15,9 @@ pub struct Snapshot {
     pub slot: u64,
     /// The hash of the chain up to that slot.
     pub hash: u64,
-    /// A copy of the state, which shares structure with the present one.
+    /// A copy of the state, which shares structure with the current one.
     pub state: Services,
-    /// The membership at that slot; `None` for the founding members.
+    /// The membership at that slot; `None` for the initial members.
     pub members: Option<Arc<Membership>>,
 }
 
@@ -29,14 +29,14 @@ pub enum Record {
         /// The epoch.
         epoch: Ballot,
     },
-    /// More entries of the epoch accepted last.
+    /// More entries of the last accepted epoch.
     Append {
-        /// The slot before the first.
+        /// The slot before the first entry.
         after: u64,
         /// The entries.
         entries: Vec<Entry>,
     },
-    /// The initial log of an epoch, taken from the leader as a whole and never in part.
+    /// The initial log of an epoch, installed atomically.
     Sync {
         /// The epoch, which this record promises and accepts.
         epoch: Ballot,
@@ -45,7 +45,7 @@ pub enum Record {
         /// The entries after it.
         entries: Vec<Entry>,
     },
-    /// The same if the leader has discarded some of the missing entries.
+    /// Like `Sync`, with a snapshot, if the leader has compacted some of the missing entries.
     Install {
         /// The epoch, which this record promises and accepts.
         epoch: Ballot,
@@ -66,10 +66,10 @@ pub enum Record {
         /// The slot.
         slot: u64,
     },
-    /// Damaged entries, restored from another node: they continue the intact part, and lead to the entries after the
-    /// gap.
+    /// Replacements for corrupt entries, from another node: they continue the intact part, and lead to the entries
+    /// after the gap.
     Fill {
-        /// The slot before the first.
+        /// The slot before the first entry.
         after: u64,
         /// The entries.
         entries: Vec<Entry>,
@@ -86,12 +86,12 @@ pub enum Record {
         /// The entries after it.
         entries: Vec<Entry>,
     },
-    /// This node may vote.
+    /// The durable state is complete, so this node may vote.
     Prove,
 }
 
 impl Record {
-    /// The snapshot that it makes valid.
+    /// The snapshot that this record installs.
     #[must_use]
     pub const fn snapshot(&self) -> Option<&Snapshot> {
         match self {
@@ -107,21 +107,21 @@ impl Record {
 pub struct DurableState {
     /// The highest epoch promised.
     pub promised: Option<Ballot>,
-    /// The epoch whose leader's log this is, at least at its beginning.
+    /// The last accepted epoch: the log is a prefix of that leader's log.
     pub accepted: Option<Ballot>,
-    /// The entries after the discarded ones.
+    /// The entries that are not compacted.
     pub entries: Entries,
     /// The commit index: all entries up to this slot are known to be chosen.
     pub committed: u64,
     /// The newest snapshot.
     pub snapshot: Option<Snapshot>,
-    /// Whether the node is known to remember everything that it ever promised and accepted, except for the gaps.
+    /// Whether this state is known to hold every promise and acceptance of the node, except for the gaps.
     pub proven: bool,
-    /// The damaged ranges after `entries`, in order. A node with a gap does not vote.
+    /// The corrupt ranges after `entries`, in order. A node with a gap does not vote.
     pub gaps: VecDeque<Gap>,
 }
 
-/// A range of damaged entries, described by its end and the entries after it.
+/// A range of corrupt entries, described by its end and the entries after it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Gap {
     /// Its last slot.
@@ -190,13 +190,13 @@ impl DurableState {
         }
     }
 
-    /// Whether this node may vote: it remembers everything that it ever promised and accepted.
+    /// Whether this node may vote: it has lost no promise and no acceptance.
     #[must_use]
     pub fn votes(&self) -> bool {
         self.proven && self.gaps.is_empty()
     }
 
-    /// The end of the log that this node has accepted, damaged entries included, and the hash of the chain up to there.
+    /// The last slot that this node has accepted, corrupt entries included, and the hash of the chain up to there.
     #[must_use]
     pub fn end(&self) -> (u64, u64) {
         let Some(gap) = self.gaps.back() else { return (self.entries.length(), self.entries.last_hash()) };
@@ -218,7 +218,7 @@ impl DurableState {
     }
 
     /// The membership at a slot not before the snapshot's: the last one in the log up to there, or else the snapshot's;
-    /// `None` for the founding members.
+    /// `None` for the initial members.
     #[must_use]
     pub fn members_at(&self, slot: u64) -> Option<&Arc<Membership>> {
         let covered = self.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);

@@ -19,57 +19,72 @@ use crate::service::snapshot::tests::state;
 use crate::testing::cluster::node;
 use crate::{Effect, Message as AnyMessage};
 
+/// Node `id` in a cluster whose initial members are 1 to `count`.
+fn new_log(id: u32, count: u32, durable: DurableState) -> Log {
+    Log::new(node(id), Members::new((1..=count).map(node)).unwrap(), Options::default(), durable)
+}
+
+/// The durable state of an initial member at bootstrap.
+fn bootstrapped() -> DurableState {
+    DurableState { proven: true, ..DurableState::default() }
+}
+
+/// Delivers a message, and returns the messages that the node sends in response.
+fn deliver(log: &mut Log, from: u32, message: Message) -> Vec<Message> {
+    let mut out = Out::default();
+    log.on_message(node(from), message, &mut out);
+    let sent = |effect| match effect {
+        Effect::Send { message: AnyMessage::Log(message), .. } => Some(message),
+        _ => None,
+    };
+    out.drain().filter_map(sent).collect()
+}
+
+/// A promise whose log has the initial members.
+const fn promise_of(epoch: Ballot, holds: Holding, votes: bool) -> Message {
+    Message::Promise { epoch, holds, votes, members: None, previous: None }
+}
+
 /// If the leader's hash chain differs at the end of our log, the follower must not acknowledge anything.
 #[test]
-pub(crate) fn a_log_that_continues_another_chain_is_not_acknowledged() {
-    let members = Members::new((1..=3).map(node)).unwrap();
-    let durable = DurableState { proven: true, ..DurableState::default() };
-    let mut log = Log::new(node(2), members, Options::default(), durable);
+pub(crate) fn accept_with_mismatched_hash_is_not_acknowledged() {
+    let mut log = new_log(2, 3, bootstrapped());
     let epoch = Ballot { round: 1, node: node(1) };
     let first = Entry::after(0, epoch, Command::Noop);
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
-    let mut hear = |began, after, hash, entries| {
-        let mut out = Out::default();
-        log.on_message(node(1), Message::Accept { epoch, began, after, hash, entries, committed: 0 }, &mut out);
-        let told = out.drain().filter_map(|effect| match effect {
-            Effect::Send { message: AnyMessage::Log(Message::Accepted { length, .. }), .. } => Some(length),
-            _ => None,
-        });
-        told.collect::<Vec<_>>()
+    let mut check = |began, after, hash, entries, length| {
+        let sent = deliver(&mut log, 1, Message::Accept { epoch, began, after, hash, entries, committed: 0 });
+        assert_eq!(sent, [Message::Accepted { epoch, length }]);
     };
-    assert_eq!(hear(began, 0, 0, vec![first.clone()]), [Some(1)]);
-    assert_eq!(hear(None, 1, first.hash, Vec::new()), [Some(1)]);
-    assert_eq!(hear(None, 1, first.hash ^ 1, Vec::new()), [None]);
-    assert_eq!(hear(None, 1, first.hash ^ 1, vec![Entry::after(first.hash ^ 1, epoch, Command::Noop)]), [None]);
+    check(began, 0, 0, vec![first.clone()], Some(1));
+    check(None, 1, first.hash, Vec::new(), Some(1));
+    check(None, 1, first.hash ^ 1, Vec::new(), None);
+    check(None, 1, first.hash ^ 1, vec![Entry::after(first.hash ^ 1, epoch, Command::Noop)], None);
 }
 
 /// A follower in epoch 1 with its first entry.
 fn follower(entries: &[Entry]) -> Log {
-    let members = Members::new((1..=3).map(node)).unwrap();
-    let mut log =
-        Log::new(node(2), members, Options::default(), DurableState { proven: true, ..DurableState::default() });
+    let mut log = new_log(2, 3, bootstrapped());
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
-    hear(&mut log, began, 0, 0, &entries[..1]);
+    deliver_accept(&mut log, began, 0, 0, &entries[..1]);
     log
 }
 
-fn hear(log: &mut Log, began: Option<Beginning>, after: u64, hash: u64, entries: &[Entry]) {
+fn deliver_accept(log: &mut Log, began: Option<Beginning>, after: u64, hash: u64, entries: &[Entry]) {
     let (epoch, entries) = (Ballot { round: 1, node: node(1) }, entries.to_vec());
     log.on_message(node(1), Message::Accept { epoch, began, after, hash, entries, committed: 0 }, &mut Out::default());
 }
 
 #[test]
-fn what_was_fetched_takes_nothing_back_that_came_meanwhile() {
+fn late_fetch_keeps_acknowledged_entries() {
     let epoch = Ballot { round: 1, node: node(1) };
-    let mut chain = Entries::default();
-    (0..4).for_each(|_| chain.append(epoch, Command::Noop));
-    let all = chain.page(0, 9, 99);
+    let all = recovering::chain(epoch, 4);
     let mut log = follower(&all);
-    // The leader has discarded the entries after slot 1, and the follower asks for them; but then they arrive after
-    // all.
-    hear(&mut log, Some(Beginning { accepted: None, length: 0, start: 1 }), 3, all[2].hash, &[]);
+    // The leader has compacted the entries after slot 1, and the follower fetches them; but then they arrive in an
+    // Accept.
+    deliver_accept(&mut log, Some(Beginning { accepted: None, length: 0, start: 1 }), 3, all[2].hash, &[]);
     assert!(log.is_fetching());
-    hear(&mut log, None, 1, all[0].hash, &all[1..]);
+    deliver_accept(&mut log, None, 1, all[0].hash, &all[1..]);
     assert_eq!(log.memory().length(), 4);
     let piece = Piece::Entries { after: 1, entries: all[1..3].to_vec() };
     log.on_message(node(1), Message::Fetched { epoch: Some(epoch), piece }, &mut Out::default());
@@ -78,13 +93,11 @@ fn what_was_fetched_takes_nothing_back_that_came_meanwhile() {
 
 /// When a snapshot is ready, the log that it belongs to may have been replaced.
 #[test]
-pub(crate) fn a_snapshot_is_of_this_very_log_and_newer_than_the_last() {
+pub(crate) fn compaction_rejects_foreign_uncommitted_or_old_snapshot() {
     let epoch = Ballot { round: 1, node: node(1) };
-    let mut chain = Entries::default();
-    (0..4).for_each(|_| chain.append(epoch, Command::Noop));
-    let all = chain.page(0, 9, 99);
+    let all = recovering::chain(epoch, 4);
     let mut log = follower(&all);
-    hear(&mut log, None, 1, all[0].hash, &all[1..]);
+    deliver_accept(&mut log, None, 1, all[0].hash, &all[1..]);
     let commit = Message::Accept { epoch, began: None, after: 4, hash: all[3].hash, entries: Vec::new(), committed: 3 };
     log.on_message(node(1), commit, &mut Out::default());
     let mut compact = |slot: u64, hash| {
@@ -94,7 +107,7 @@ pub(crate) fn a_snapshot_is_of_this_very_log_and_newer_than_the_last() {
     };
     let hash = |slot: usize| all[slot - 1].hash;
     assert_eq!(compact(2, hash(2) ^ 1), (0, None), "of another log");
-    assert_eq!(compact(4, hash(4)), (0, None), "of what is not committed");
+    assert_eq!(compact(4, hash(4)), (0, None), "of uncommitted entries");
     assert_eq!(compact(2, hash(2)), (1, Some(2)));
     assert_eq!(compact(2, hash(2)), (0, Some(2)), "no newer than the last");
     assert_eq!(compact(3, hash(3)), (1, Some(3)));
@@ -103,20 +116,14 @@ pub(crate) fn a_snapshot_is_of_this_very_log_and_newer_than_the_last() {
 
 /// A candidate among three nodes, and its epoch.
 fn candidate(durable: DurableState) -> (Log, Ballot) {
-    let members = Members::new((1..=3).map(node)).unwrap();
-    let mut log = Log::new(node(1), members, Options::default(), DurableState { proven: true, ..durable });
+    let mut log = new_log(1, 3, DurableState { proven: true, ..durable });
     log.campaign(&mut Out::default());
     let epoch = log.campaigns().unwrap();
     (log, epoch)
 }
 
 fn promise(log: &mut Log, epoch: Ballot, accepted: Option<Ballot>, length: u64) {
-    let holds = Holding { accepted, length, committed: 0 };
-    log.on_message(
-        node(2),
-        Message::Promise { epoch, holds, votes: true, members: None, previous: None },
-        &mut Out::default(),
-    );
+    deliver(log, 2, promise_of(epoch, Holding { accepted, length, committed: 0 }, true));
 }
 
 fn accepted(log: &mut Log, from: u32, epoch: Ballot, length: u64) {
@@ -154,7 +161,7 @@ pub(crate) fn the_log_of_the_highest_epoch_is_adopted() {
 }
 
 #[test]
-pub(crate) fn what_belongs_to_another_epoch_is_not_counted() {
+pub(crate) fn votes_of_another_epoch_are_not_counted() {
     let (mut log, epoch) = candidate(DurableState::default());
     promise(&mut log, Ballot { round: epoch.round + 1, ..epoch }, None, 0);
     assert_eq!(log.campaigns(), Some(epoch), "a promise");
@@ -167,14 +174,12 @@ pub(crate) fn what_belongs_to_another_epoch_is_not_counted() {
 
 /// No round begins before the epoch has committed an entry, and a read waits for a round that began after it.
 #[test]
-pub(crate) fn reads_wait_for_a_round_of_their_own() {
+pub(crate) fn read_waits_for_confirmation_round_started_after_it() {
     let (mut log, epoch) = leader();
     let mut out = Out::default();
-    let confirms = |out: &mut Out| {
-        out.drain()
-            .filter(|effect| matches!(effect, Effect::Send { message: AnyMessage::Log(Message::Confirm { .. }), .. }))
-            .count()
-    };
+    let is_confirm =
+        |effect: &Effect| matches!(effect, Effect::Send { message: AnyMessage::Log(Message::Confirm { .. }), .. });
+    let confirms = |out: &mut Out| out.drain().filter(is_confirm).count();
     assert!(log.read(7));
     log.flush(&mut out);
     assert_eq!(confirms(&mut out), 0);
@@ -192,12 +197,11 @@ pub(crate) fn reads_wait_for_a_round_of_their_own() {
 }
 
 #[test]
-fn what_was_lost_is_sent_again_also_under_load() {
+fn lost_accept_is_resent_under_load() {
     let (mut log, epoch) = leader();
     accepted(&mut log, 2, epoch, 1);
     let mut out = Out::default();
-    let holds = Holding { accepted: None, length: 0, committed: 0 };
-    log.on_message(node(3), Message::Promise { epoch, holds, votes: true, members: None, previous: None }, &mut out);
+    deliver(&mut log, 3, promise_of(epoch, changes::empty_log(), true));
     log.on_tick(&mut out);
     log.flush(&mut out);
     accepted(&mut log, 3, epoch, 1);
@@ -230,7 +234,7 @@ fn what_was_lost_is_sent_again_also_under_load() {
 }
 
 #[test]
-fn only_a_large_accept_at_the_same_position_repeats_a_pending_one() {
+fn only_large_accept_at_same_position_counts_as_retransmission() {
     let accept = |round, after, bytes, committed| {
         let epoch = Ballot { round, node: node(1) };
         let entries = vec![Entry::after(0, epoch, Command::Service(vec![1; bytes].into()))];

@@ -18,13 +18,13 @@ pub struct Repeated {
 }
 
 impl Message {
-    /// Whether a candidate sends it to become the leader, or gets it as the answer.
+    /// Whether this is a message of phase 1.
     #[doc(hidden)]
     pub const fn is_of_campaign(&self) -> bool {
         matches!(self, Self::Prepare { .. } | Self::Promise { .. } | Self::Reject { .. })
     }
 
-    /// Whether the leader has nothing new for the receiver.
+    /// Whether this is an Accept without entries.
     #[doc(hidden)]
     pub const fn is_idle(&self) -> bool {
         matches!(self, Self::Accept { began: None, entries, .. } if entries.is_empty())
@@ -97,7 +97,7 @@ impl Message {
                 let began = began.map_or_else(String::new, |began| {
                     format!(", began with {} of {} up to {}", began.length, shown(began.accepted), began.start)
                 });
-                let what = format!(", after {after}: {}, {committed} committed{began}", listed(entries));
+                let what = format!(", after {after}: {}, {committed} committed{began}", format_entries(entries));
                 ("LogAccept", Some(*epoch), what)
             }
             Self::Accepted { epoch, length: Some(length) } => {
@@ -108,7 +108,7 @@ impl Message {
                 ("Fetch", *epoch, format!(", after {after} from byte {offset}"))
             }
             Self::Fetched { epoch, piece: Piece::Entries { after, entries } } => {
-                ("Fetched", *epoch, format!(", after {after}: {}", listed(entries)))
+                ("Fetched", *epoch, format!(", after {after}: {}", format_entries(entries)))
             }
             Self::Fetched { epoch, piece: Piece::Rows { slot, offset, rows, next, .. } } => {
                 let last = if next.is_none() { ", last chunk" } else { "" };
@@ -154,30 +154,28 @@ impl Record {
     pub(crate) fn in_full(&self) -> String {
         match self {
             Self::Promise { epoch } => format!("promised epoch {epoch}"),
-            Self::Append { after, entries } => {
-                format!("appended after {after}: {}", listed(entries))
-            }
+            Self::Append { after, entries } => format!("appended after {after}: {}", format_entries(entries)),
             Self::Sync { epoch, after, entries } => {
-                format!("synchronised with epoch {epoch}, after {after}: {}", listed(entries))
+                format!("synchronised with epoch {epoch}, after {after}: {}", format_entries(entries))
             }
             Self::Install { epoch, snapshot, entries } => {
-                let (slot, entries) = (snapshot.slot, listed(entries));
+                let (slot, entries) = (snapshot.slot, format_entries(entries));
                 format!("synchronised with epoch {epoch} from snapshot {slot}, then {entries}")
             }
             Self::Compact { snapshot, through } => {
                 format!("snapshot of {}; compacted up to {through}", snapshot.slot)
             }
             Self::Commit { slot } => format!("committed up to {slot}"),
-            Self::Fill { after, entries } => format!("repaired after {after}: {}", listed(entries)),
+            Self::Fill { after, entries } => format!("repaired after {after}: {}", format_entries(entries)),
             Self::Restore { accepted, after, entries, .. } => {
-                format!("adopted the log of epoch {accepted}, after {after}: {}", listed(entries))
+                format!("adopted the log of epoch {accepted}, after {after}: {}", format_entries(entries))
             }
             Self::Prove => "may vote".to_owned(),
         }
     }
 }
 
-fn listed(entries: &[Entry]) -> String {
+fn format_entries(entries: &[Entry]) -> String {
     let one = |entry: &Entry| match &entry.command {
         Command::Noop => format!("[{} empty]", entry.epoch),
         Command::Identify(_) => format!("[{} cluster ID]", entry.epoch),
@@ -192,7 +190,6 @@ pub(crate) fn asked(command: &[u8]) -> String {
     ServiceCommand::decode(command).map_or_else(|error| error.to_string(), |command| format!("{:?}", command.action))
 }
 
-/// Formats an epoch, if there is one.
 pub(crate) fn shown(epoch: Option<Ballot>) -> String {
     epoch.map_or_else(|| "none".to_owned(), |epoch| epoch.to_string())
 }

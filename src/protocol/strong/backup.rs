@@ -10,14 +10,14 @@ use synod_xmlrpc::{Bytes, any_u64};
 pub use crate::compat::in_strong_backup::*;
 use crate::service::Services;
 
-/// The size of a piece; only its last row may exceed it. The node answers nothing else while it cuts one.
+/// The size of a chunk; only its last row may exceed it. The node serves nothing else while it builds one.
 const CHUNK_BYTES: usize = if crate::config::TESTING { 50 } else { 256 << 10 };
-/// After so many ticks without a call a backup has been given up.
-const PATIENCE_TICKS: u64 = 6000;
-/// After so many ticks it ends in any case: the copy costs the more, the more is written meanwhile.
-const MOST_TICKS: u64 = if crate::config::TESTING { 3 * PATIENCE_TICKS } else { 60 * PATIENCE_TICKS };
+/// A backup without a call for this many ticks is abandoned.
+const IDLE_TIMEOUT_TICKS: u64 = 6000;
+/// The maximum duration of a backup: the cost of its copy grows with the writes made meanwhile.
+const MAX_AGE_TICKS: u64 = if crate::config::TESTING { 3 * IDLE_TIMEOUT_TICKS } else { 60 * IDLE_TIMEOUT_TICKS };
 
-/// Serves the pieces of one backup at a time.
+/// Serves the chunks of one backup at a time.
 #[derive(Debug, Clone, Default)]
 pub(super) struct BackupSource {
     kept: Option<BackupState>,
@@ -28,7 +28,7 @@ pub(super) struct BackupSource {
 struct BackupState {
     state: Services,
     begun_ticks: u64,
-    asked_ticks: u64,
+    request_ticks: u64,
 }
 
 /// The result of `cluster.backup`.
@@ -46,15 +46,15 @@ pub struct BackupChunk {
 }
 
 impl BackupSource {
-    /// The next piece, after the one that returned `from`; without it, the first one of the present state.
-    pub(super) fn piece(&mut self, from: Option<&[u8]>, services: &Services, now: u64) -> Option<BackupChunk> {
+    /// The chunk at the cursor `from`; without a cursor, the first chunk of the current state.
+    pub(super) fn chunk(&mut self, from: Option<&[u8]>, services: &Services, now: u64) -> Option<BackupChunk> {
         if from.is_none() {
-            self.kept = Some(BackupState { state: services.clone(), begun_ticks: now, asked_ticks: now });
+            self.kept = Some(BackupState { state: services.clone(), begun_ticks: now, request_ticks: now });
         }
         let kept = self.kept.as_mut()?;
-        kept.asked_ticks = now;
+        kept.request_ticks = now;
         let at = kept.state.applied();
-        // What is next begins with the counter, so that the pieces of two backups are never mixed.
+        // The cursor begins with the revision, so that the chunks of two backups are never mixed.
         let begin = at.counter.to_le_bytes();
         let after = from.map_or(Some(&[0_u8; 0][..]), |from| from.strip_prefix(&begin))?;
         let page = kept.state.page(after, CHUNK_BYTES)?;
@@ -65,9 +65,10 @@ impl BackupSource {
         Some(BackupChunk { epoch: at.epoch, counter: at.counter, generation: 0, rows: Bytes(page.rows), next })
     }
 
-    /// Forgets a state that no client reads any more.
+    /// Drops the state of an abandoned or expired backup.
     pub(super) fn on_tick(&mut self, now: u64) {
-        self.kept.take_if(|kept| kept.asked_ticks + PATIENCE_TICKS < now || kept.begun_ticks + MOST_TICKS < now);
+        self.kept
+            .take_if(|kept| kept.request_ticks + IDLE_TIMEOUT_TICKS < now || kept.begun_ticks + MAX_AGE_TICKS < now);
     }
 }
 
@@ -76,63 +77,63 @@ mod tests {
     use super::*;
     use crate::service::snapshot::Builder;
     use crate::strong::Strong;
-    use crate::strong::snapshots::tests::Alone;
+    use crate::strong::snapshots::tests::SingleNode;
 
-    /// A node whose keys do not fit into one piece, nor into two.
-    fn with_many_pieces() -> Alone {
-        let mut alone = Alone::new();
+    /// A node whose keys need more than two chunks.
+    fn with_many_chunks() -> SingleNode {
+        let mut alone = SingleNode::new();
         (0..20).for_each(|key| alone.put_key(&format!("key {key}")));
         alone
     }
 
-    fn first(alone: &mut Alone) -> BackupChunk {
-        alone.strong.piece(None).unwrap()
+    fn first(alone: &mut SingleNode) -> BackupChunk {
+        alone.strong.chunk(None).unwrap()
     }
 
     #[test]
-    fn the_pieces_are_one_state_while_the_log_goes_on() {
-        let mut alone = with_many_pieces();
+    fn backup_chunks_are_consistent_under_concurrent_writes() {
+        let mut alone = with_many_chunks();
         let before = alone.strong.services().clone();
-        let (mut builder, mut piece) = (Builder::default(), first(&mut alone));
-        let mut pieces = 1;
+        let (mut builder, mut chunk) = (Builder::default(), first(&mut alone));
+        let mut chunks = 1;
         loop {
-            builder.add(&piece.rows.0).unwrap();
-            assert_eq!(piece.counter, before.applied().counter);
-            let Some(next) = piece.next else { break };
-            alone.put_key(&format!("key {}", 2 * pieces));
-            piece = alone.strong.piece(Some(&next.0)).unwrap();
-            pieces += 1;
+            builder.add(&chunk.rows.0).unwrap();
+            assert_eq!(chunk.counter, before.applied().counter);
+            let Some(next) = chunk.next else { break };
+            alone.put_key(&format!("key {}", 2 * chunks));
+            chunk = alone.strong.chunk(Some(&next.0)).unwrap();
+            chunks += 1;
         }
-        assert!(pieces > 5, "{pieces}");
+        assert!(chunks > 5, "{chunks}");
         assert_eq!(builder.finish().unwrap().state_hash(), before.state_hash());
-        assert!(alone.strong.backup.kept.is_none(), "all of it was read");
+        assert!(alone.strong.backup.kept.is_none(), "the state is dropped after the last chunk");
     }
 
     #[test]
-    fn a_state_is_kept_for_one_backup_and_for_a_minute() {
-        let mut alone = with_many_pieces();
+    fn backup_ends_on_new_backup_or_idle_timeout() {
+        let mut alone = with_many_chunks();
         let old = first(&mut alone).next.unwrap();
         alone.put(1);
         let new = first(&mut alone).next.unwrap();
-        assert!(alone.strong.piece(Some(&old.0)).is_none(), "another backup has begun");
-        assert!(alone.strong.piece(Some(&[])).is_none() && alone.strong.piece(Some(&[255; 20])).is_none());
-        assert!(alone.strong.piece(Some(&new.0)).is_some());
+        assert!(alone.strong.chunk(Some(&old.0)).is_none(), "another backup has begun");
+        assert!(alone.strong.chunk(Some(&[])).is_none() && alone.strong.chunk(Some(&[255; 20])).is_none());
+        assert!(alone.strong.chunk(Some(&new.0)).is_some());
         let again = first(&mut alone).next.unwrap();
-        (0..=PATIENCE_TICKS).for_each(|_| alone.step(Strong::on_tick));
-        assert!(alone.strong.piece(Some(&again.0)).is_none(), "no call came for a minute");
+        (0..=IDLE_TIMEOUT_TICKS).for_each(|_| alone.step(Strong::on_tick));
+        assert!(alone.strong.chunk(Some(&again.0)).is_none(), "no call came for a minute");
     }
 
     #[test]
-    fn a_state_is_not_kept_for_ever() {
-        let mut alone = with_many_pieces();
+    fn backup_ends_at_maximum_age() {
+        let mut alone = with_many_chunks();
         let next = first(&mut alone).next.unwrap();
         let mut ticks = 0;
-        // The same piece again and again.
-        while alone.strong.piece(Some(&next.0)).is_some() {
-            (0..PATIENCE_TICKS).for_each(|_| alone.step(Strong::on_tick));
-            ticks += PATIENCE_TICKS;
-            assert!(ticks <= 2 * MOST_TICKS);
+        // Requests the same chunk repeatedly.
+        while alone.strong.chunk(Some(&next.0)).is_some() {
+            (0..IDLE_TIMEOUT_TICKS).for_each(|_| alone.step(Strong::on_tick));
+            ticks += IDLE_TIMEOUT_TICKS;
+            assert!(ticks <= 2 * MAX_AGE_TICKS);
         }
-        assert!(ticks > MOST_TICKS, "{ticks}");
+        assert!(ticks > MAX_AGE_TICKS, "{ticks}");
     }
 }

@@ -16,7 +16,7 @@ use crate::types::{Ballot, NodeId, RequestId};
 #[cfg(test)]
 pub(crate) mod tests;
 
-/// What a client wants from the log.
+/// The content of a client's call.
 #[derive(Debug, Clone)]
 enum Submission {
     /// A command for the services.
@@ -25,16 +25,16 @@ enum Submission {
     Change(Change),
 }
 
-/// A client's command on the node that took it.
+/// A client's write, on the node that received it.
 #[derive(Debug, Clone)]
 pub(super) struct Call {
-    order: Submission,
+    submission: Submission,
     deadline_ticks: u64,
     /// Whether it has a request id, so that the services apply it once even if it is appended twice.
     keyed: bool,
     /// Whether a leader may have it in its log.
     exposed: bool,
-    /// Whether an earlier leader than the present one may have it in its log.
+    /// Whether a leader before the current one may have it in its log.
     exposed_before: bool,
     /// The epoch of the leader that last returned it.
     refused: Option<Ballot>,
@@ -44,26 +44,30 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// Whether the call is a membership change.
+    const fn new(submission: Submission, keyed: bool, deadline_ticks: u64) -> Self {
+        let (exposed, exposed_before, stage) = (false, false, CallStage::Waiting);
+        Self { submission, deadline_ticks, keyed, exposed, exposed_before, refused: None, orphaned_ticks: None, stage }
+    }
+
+    /// The failure of a call that cannot complete: `definite` only if no leader may have it in its log.
+    fn failure(&self, definite: Failure) -> Failure {
+        if self.exposed { Failure::Unknown } else { definite }
+    }
+
     const fn is_change(&self) -> bool {
-        matches!(self.order, Submission::Change(_))
+        matches!(self.submission, Submission::Change(_))
     }
 
     /// The version that all members must know, in a cluster of this version.
     fn version(&self, cluster: u8) -> u8 {
-        match &self.order {
+        match &self.submission {
             Submission::Command(command) => required_version(command, cluster),
             Submission::Change(change) => change.version(),
         }
     }
 
-    fn hand_to(&mut self, epoch: Ballot) {
-        self.exposed_before |= self.exposed && !mutant!(ExposureForgotten);
-        (self.exposed, self.orphaned_ticks, self.stage) = (true, None, CallStage::With(epoch));
-    }
-
-    /// The last leader has no entry for the call, and will not have one. Earlier leaders still may.
-    pub(super) const fn take_back(&mut self) {
+    /// Records that the last leader has no entry for the call, and never will. Earlier leaders still may.
+    pub(super) const fn mark_returned(&mut self) {
         if let CallStage::With(epoch) = self.stage {
             self.refused = Some(epoch);
         }
@@ -71,7 +75,7 @@ impl Call {
     }
 }
 
-/// Where a call is.
+/// The current location of a call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CallStage {
     /// On this node, until there is a leader.
@@ -80,7 +84,7 @@ enum CallStage {
     With(Ballot),
 }
 
-/// A client's read on the node that took it.
+/// A client's read, on the node that received it.
 #[derive(Debug, Clone)]
 pub(super) struct Read {
     begun_ms: u64,
@@ -98,37 +102,33 @@ pub(super) enum Origin {
     Peer(NodeId, u64),
 }
 
-/// After how many ticks without an answer a read is repeated.
-const ASK_AGAIN_TICKS: u64 = 40;
+/// The retransmission timeout of a read, in ticks.
+const READ_RETRY_TICKS: u64 = 40;
 
-/// How long a call without a request ID waits for a former leader that is still running. That leader responds or returns
-/// the call, but its message may arrive after the news of its successor.
+/// How long a call without a request ID waits for a former leader that is still running. That leader responds or
+/// returns the call, but its message may arrive after its successor is known.
 const FORMER_LEADER_TICKS: u64 = 200;
 
 impl Strong {
     /// Handles a client's command; `keyed` if it has a request id. The answer is [`Done::Applied`].
     pub fn command(&mut self, request: RequestId, command: Vec<u8>, keyed: bool, deadline_ticks: u64, out: &mut Out) {
-        self.order(request, Submission::Command(command.into()), keyed, deadline_ticks, out);
+        self.enqueue(request, Submission::Command(command.into()), keyed, deadline_ticks, out);
     }
 
     /// Handles an administrator's membership change. The answer is [`Done::Applied`].
     pub fn change(&mut self, request: RequestId, change: Change, deadline_ticks: u64, out: &mut Out) {
-        self.order(request, Submission::Change(change), false, deadline_ticks, out);
+        self.enqueue(request, Submission::Change(change), false, deadline_ticks, out);
         // Reports results that no message will trigger.
         self.settle(out);
     }
 
-    fn order(&mut self, request: RequestId, order: Submission, keyed: bool, deadline_ticks: u64, out: &mut Out) {
-        let deadline_ticks = self.now_ticks.saturating_add(deadline_ticks);
-        let (exposed, exposed_before) = (false, false);
-        let (refused, stage) = (None, CallStage::Waiting);
-        let call = Call { order, deadline_ticks, keyed, exposed, exposed_before, refused, orphaned_ticks: None, stage };
-        self.calls.insert(request, call);
+    fn enqueue(&mut self, request: RequestId, submission: Submission, keyed: bool, deadline_ticks: u64, out: &mut Out) {
+        self.calls.insert(request, Call::new(submission, keyed, self.now_ticks.saturating_add(deadline_ticks)));
         self.submit(request, out);
     }
 
-    /// Handles a client's read. The answer is [`Done::Readable`]: from then on the state on this node is recent enough.
-    /// It renews these sessions, which have the name of their credentials beside them.
+    /// Handles a client's linearizable read, which completes with [`Done::Readable`] once the local state is recent
+    /// enough. `renews` holds sessions to renew, and the name of the client's credentials.
     pub fn read(
         &mut self,
         request: RequestId,
@@ -137,12 +137,12 @@ impl Strong {
         out: &mut Out,
     ) {
         let deadline_ticks = self.now_ticks.saturating_add(deadline_ticks);
-        let begun_ms = self.age.now_ms();
+        let begun_ms = self.staleness.now_ms();
         self.reads.insert(request, Read { renews, begun_ms, deadline_ticks, asked: None, slot: None });
-        self.ask(request, out);
+        self.request_read_index(request, out);
     }
 
-    /// Handles a client's read that may be behind by so much. The answer is [`Done::Readable`].
+    /// Handles a client's read that tolerates a staleness of `most_ms`. It completes with [`Done::Readable`].
     pub fn read_within(&mut self, request: RequestId, most_ms: u64, deadline_ticks: u64, out: &mut Out) {
         if self.behind_ms().is_some_and(|behind| behind <= most_ms) {
             return out.done(request, Done::Readable(Ok(())));
@@ -150,7 +150,7 @@ impl Strong {
         self.read(request, None, deadline_ticks, out);
     }
 
-    /// A client no longer waits for its call.
+    /// Drops a call whose client no longer waits.
     pub fn forget(&mut self, request: RequestId) {
         self.calls.remove(&request);
         self.reads.remove(&request);
@@ -165,7 +165,7 @@ impl Strong {
     /// The waiting commands that their leaders have returned. They would fail with a definite fault.
     pub fn returned_commands(&self) -> impl Iterator<Item = &[u8]> {
         self.calls.values().filter(|call| !call.exposed && call.refused.is_some()).filter_map(|call| {
-            match &call.order {
+            match &call.submission {
                 Submission::Command(command) => Some(&**command),
                 Submission::Change(_) => None,
             }
@@ -184,21 +184,16 @@ impl Strong {
 
     fn submit(&mut self, request: RequestId, out: &mut Out) {
         let leader = self.leader();
-        if self.refuses(request, out) {
-            return;
-        }
-        if self
-            .calls
-            .get(&request)
-            .is_some_and(|call| !self.versions().is_known_to_all(call.version(self.services.version())))
+        if self.refuses(request, out)
+            || self.calls.get(&request).is_some_and(|call| self.outdated_member(call).is_some())
         {
             return;
         }
         let time_ms = self.time_ms();
         let Some(call) = self.calls.get_mut(&request) else { return };
         if let Some(epoch) = self.log.leads() {
-            call.hand_to(epoch);
-            match &mut call.order {
+            call.mark_sent(epoch);
+            match &mut call.submission {
                 Submission::Command(command) => {
                     // The log shares the buffer. The new time replaces the previous one.
                     stamp(Arc::make_mut(command), time_ms);
@@ -218,7 +213,7 @@ impl Strong {
         {
             // Once per epoch: the leader treats a repetition as the same message.
             let id = request.0;
-            let message = match call.order.clone() {
+            let message = match call.submission.clone() {
                 Submission::Command(command) => {
                     let Some(command) = self.versions().for_leader(to, &command) else { return };
                     Message::Forward { id, epoch: Some(epoch), command }
@@ -226,11 +221,16 @@ impl Strong {
                 Submission::Change(change) => Message::Change { id, change },
             };
             out.send(to, message);
-            self.calls.entry(request).and_modify(|call| call.hand_to(epoch));
+            self.calls.entry(request).and_modify(|call| call.mark_sent(epoch));
         }
     }
 
-    fn ask(&mut self, request: RequestId, out: &mut Out) {
+    /// A member that does not support the call's version, so that the call must wait.
+    fn outdated_member(&self, call: &Call) -> Option<NodeId> {
+        self.versions().lacking(call.version(self.services.version()))
+    }
+
+    fn request_read_index(&mut self, request: RequestId, out: &mut Out) {
         let leader = self.leader();
         let renews = self.reads.get(&request).and_then(|read| read.renews.clone());
         if self.log.leads().is_some()
@@ -248,13 +248,11 @@ impl Strong {
         } else if let Some((to, epoch)) = leader.filter(|(node, _)| *node != self.id) {
             read.asked = Some((epoch, self.now_ticks));
             let id = request.0;
-            out.send(
-                to,
-                match renews {
-                    Some((sessions, caller)) => Message::Renew { id, sessions, caller },
-                    None => Message::AskRead { id },
-                },
-            );
+            let message = match renews {
+                Some((sessions, caller)) => Message::Renew { id, sessions, caller },
+                None => Message::AskRead { id },
+            };
+            out.send(to, message);
         }
     }
 
@@ -273,11 +271,13 @@ impl Strong {
             Message::Forward { id, epoch, .. } if !self.forwarded.is_new(from, id, epoch) => {
                 out.ignore(from, "the forwarded call is a duplicate, or is for another epoch");
             }
-            Message::Forward { id, epoch, .. } if self.disk.is_full(&self.log) => self.turn_away(from, id, epoch, out),
+            Message::Forward { id, epoch, .. } if self.disk.is_full(&self.log) => {
+                self.refuse_forwarded(from, id, epoch, out)
+            }
             Message::Forward { id, epoch, command }
                 if !self.versions().is_known_to_all(required_version(&command, self.services.version())) =>
             {
-                self.give_back(Origin::Peer(from, id), epoch, out);
+                self.return_call(Origin::Peer(from, id), epoch, out);
             }
             Message::Forward { id, epoch, command } => {
                 let time_ms = self.time_ms();
@@ -285,7 +285,7 @@ impl Strong {
                 let command = stamped(command, time_ms);
                 match self.append_command(command) {
                     Some((epoch, slot)) => _ = self.slots.insert(slot, (epoch, Origin::Peer(from, id))),
-                    None => self.give_back(Origin::Peer(from, id), epoch, out),
+                    None => self.return_call(Origin::Peer(from, id), epoch, out),
                 }
             }
             Message::Change { id, change } => self.begin_change(Origin::Peer(from, id), &change, out),
@@ -336,13 +336,13 @@ impl Strong {
             return;
         }
         match reply.map(|bytes| Reply::decode(&bytes)) {
-            Some(Ok(Reply::Refused(Refusal::NoRoom))) => self.on_turned_away(from, request, out),
+            Some(Ok(Reply::Refused(Refusal::NoRoom))) => self.on_leader_disk_full(from, request, out),
             Some(Ok(reply)) => {
                 self.calls.remove(&request);
                 done(request, Ok(reply), out);
             }
             Some(Err(_)) => out.ignore(from, "the response cannot be decoded"),
-            None => call.take_back(),
+            None => call.mark_returned(),
         }
     }
 
@@ -360,15 +360,13 @@ impl Strong {
         }
     }
 
-    /// The log reports the slot from which on a read may be answered, or that this node cannot tell.
+    /// Handles the read index that the log reports for a read; `None` if this node no longer leads.
     pub(super) fn on_readable(&mut self, read: u64, slot: Option<u64>, out: &mut Out) {
         match self.log_reads.remove(&read) {
             Some(Origin::Local(request)) => {
                 if let Some(read) = self.reads.get_mut(&request) {
                     read.slot = slot;
-                    if slot.is_none() {
-                        read.asked = None;
-                    }
+                    read.asked = read.asked.filter(|_| slot.is_some());
                 }
                 self.answer_reads(out);
             }
@@ -391,10 +389,10 @@ impl Strong {
             }
             waits
         });
-        newest.into_iter().for_each(|begun_ms| self.age.note_confirmed(begun_ms));
+        newest.into_iter().for_each(|begun_ms| self.staleness.note_confirmed(begun_ms));
     }
 
-    /// The entry in this slot was applied: answers the waiting caller.
+    /// Sends the result of the entry in this slot to the waiting caller.
     pub(super) fn answer(&mut self, origin: Origin, reply: Reply, slot: u64, out: &mut Out) {
         match origin {
             Origin::Local(request) => {
@@ -407,34 +405,24 @@ impl Strong {
         }
     }
 
-    /// A call that this node got for an epoch has no entry that can be chosen: its caller may submit it again.
-    pub(super) fn give_back(&mut self, origin: Origin, epoch: Option<Ballot>, out: &mut Out) {
+    /// Returns a call that has no entry that can be chosen in `epoch`, so that its caller may submit it again.
+    pub(super) fn return_call(&mut self, origin: Origin, epoch: Option<Ballot>, out: &mut Out) {
         match origin {
-            Origin::Local(request) => self.calls.get_mut(&request).into_iter().for_each(Call::take_back),
+            Origin::Local(request) => self.calls.get_mut(&request).into_iter().for_each(Call::mark_returned),
             Origin::Peer(node, id) => out.send(node, Message::Answer { id, epoch, reply: None }),
         }
     }
 
-    /// The entries of this epoch after a slot never left this node, and are gone. Those of earlier epochs may be gone here,
-    /// too; but another node may have them, and choose them.
-    pub(super) fn drop_slots_above(&mut self, epoch: Ballot, after: u64, out: &mut Out) {
-        let is_gone = |_: &u64, (of, _): &mut (Ballot, Origin)| *of == epoch || mutant!(EarlierEntryTakenBack);
-        let gone: Vec<_> = self.slots.extract_if((Excluded(after), Unbounded), is_gone).collect();
-        for (_, (epoch, origin)) in gone {
-            self.give_back(origin, Some(epoch), out);
-        }
-    }
-
-    /// An entry of this round is committed. Epochs never decrease along the log, so the pending entries of earlier rounds
-    /// will never be chosen.
+    /// Returns the pending calls of earlier rounds once an entry of this round is committed. Epochs never decrease
+    /// along the log, so their entries will never be chosen.
     pub(super) fn drop_slots_before_round(&mut self, round: u64, out: &mut Out) {
         let gone: Vec<_> = self.slots.extract_if(.., |_, (epoch, _)| epoch.round < round).collect();
         for (_, (epoch, origin)) in gone {
-            self.give_back(origin, Some(epoch), out);
+            self.return_call(origin, Some(epoch), out);
         }
     }
 
-    /// These slots were applied as part of a snapshot, which does not contain their answers.
+    /// Fails the local calls whose slots a snapshot covers as indefinite: it does not contain their results.
     pub(super) fn drop_slots_through(&mut self, applied: u64, out: &mut Out) {
         let later = self.slots.split_off(&(applied + 1));
         for (_, (_, origin)) in std::mem::replace(&mut self.slots, later) {
@@ -446,7 +434,7 @@ impl Strong {
         }
     }
 
-    /// There is a leader, perhaps a new one: forwards the waiting calls to it.
+    /// Submits the waiting calls and reads to the current leader, if there is one.
     pub(super) fn resubmit(&mut self, out: &mut Out) {
         let leader = self.log.leads().or_else(|| self.leader().map(|(_, epoch)| epoch));
         let Some(leader) = leader else { return };
@@ -456,7 +444,7 @@ impl Strong {
             match call.stage {
                 CallStage::Waiting => again.push(request),
                 CallStage::With(epoch) if epoch == leader || epoch.node == self.id => {}
-                CallStage::With(_) if call.keyed || mutant!(ForwardsTwice) => again.push(request),
+                CallStage::With(_) if call.may_forward_again() => again.push(request),
                 CallStage::With(epoch) => {
                     let waited = self.now_ticks - *call.orphaned_ticks.get_or_insert(self.now_ticks);
                     if waited >= FORMER_LEADER_TICKS || !self.bully.is_heard(epoch.node) {
@@ -470,14 +458,13 @@ impl Strong {
             done(request, Err(Failure::Unknown), out);
         }
         again.into_iter().for_each(|request| self.submit(request, out));
-        let (now, again_ticks) = (self.now_ticks, ASK_AGAIN_TICKS + 6 * self.log.latency_ticks());
+        let (now, again_ticks) = (self.now_ticks, READ_RETRY_TICKS + 6 * self.log.latency_ticks());
         let stale = |read: &Read| {
             let asked = read.asked.filter(|(epoch, at)| *epoch == leader && at + again_ticks > now);
             read.slot.is_none() && asked.is_none()
         };
-        let reads: Vec<RequestId> =
-            self.reads.iter().filter(|(_, read)| stale(read)).map(|(request, _)| *request).collect();
-        reads.into_iter().for_each(|request| self.ask(request, out));
+        let reads: Vec<_> = self.reads.iter().filter(|(_, read)| stale(read)).map(|(request, _)| *request).collect();
+        reads.into_iter().for_each(|request| self.request_read_index(request, out));
     }
 
     pub(super) fn tick_calls(&mut self, out: &mut Out) {
@@ -489,12 +476,8 @@ impl Strong {
             if self.is_member() || self.is_learner() { Failure::Unavailable { leader } } else { Failure::NoMember };
         let late: Vec<_> = self.calls.extract_if(.., |_, call| call.deadline_ticks <= now).collect();
         for (request, call) in late {
-            let failure = match self.versions().lacking(call.version(self.services.version())) {
-                _ if call.exposed => Failure::Unknown,
-                Some(node) => Failure::Older { node },
-                None => refusal.clone(),
-            };
-            done(request, Err(failure), out);
+            let failure = self.outdated_member(&call).map_or_else(|| refusal.clone(), |node| Failure::Older { node });
+            done(request, Err(call.failure(failure)), out);
         }
         self.reads.retain(|&request, read| {
             let waits = read.deadline_ticks > now;
@@ -508,11 +491,11 @@ impl Strong {
 
     // A full disk: see [`super::disk_full`].
 
-    /// Whether a call on this node cannot become an entry, because this node leads and has no room. The call waits for
+    /// Whether a local call cannot become an entry, because this node leads and its disk is low. The call waits for
     /// another leader, or is refused.
     fn refuses(&mut self, request: RequestId, out: &mut Out) -> bool {
         let Some(call) = self.calls.get(&request).filter(|_| self.disk.is_full(&self.log)) else { return false };
-        // A membership change may solve the problem, and needs little room.
+        // A membership change may solve the problem, and needs little disk space.
         if call.is_change() {
             return false;
         }
@@ -523,37 +506,32 @@ impl Strong {
         true
     }
 
-    /// The same for a call forwarded by another node.
-    fn turn_away(&self, from: NodeId, id: u64, epoch: Option<Ballot>, out: &mut Out) {
+    /// Refuses a forwarded call because the disk is low, or returns it if another node may soon lead.
+    fn refuse_forwarded(&self, from: NodeId, id: u64, epoch: Option<Ballot>, out: &mut Out) {
         let is_final = !self.disk.others_may_lead(&self.log, self.now_ticks);
-        out.send(
-            from,
-            Message::Answer { id, epoch, reply: is_final.then(|| Reply::Refused(Refusal::NoRoom).encode()) },
-        );
+        let reply = is_final.then(|| Reply::Refused(Refusal::NoRoom).encode());
+        out.send(from, Message::Answer { id, epoch, reply });
     }
 
-    /// The leader has no room for this node's call. The call is not forwarded again: after a duplicated refusal it
-    /// could become two entries.
-    fn on_turned_away(&mut self, from: NodeId, request: RequestId, out: &mut Out) {
+    /// Fails a call that the leader refused for lack of disk space. It is not forwarded again: after a duplicated
+    /// refusal it could become two entries.
+    fn on_leader_disk_full(&mut self, from: NodeId, request: RequestId, out: &mut Out) {
         let Some(mut call) = self.calls.remove(&request) else { return };
-        call.take_back();
-        let failure = if call.exposed { Failure::Unknown } else { Failure::NoRoom { node: from } };
-        done(request, Err(failure), out);
+        call.mark_returned();
+        done(request, Err(call.failure(Failure::NoRoom { node: from })), out);
     }
 
-    /// A save has failed because the disk is full, and the driver will rebuild this node from its disk, which contains
-    /// the log up to `kept`. Tells the waiting clients what is known; none of these effects needs a save. Returns the
-    /// last slot whose entry may be on this disk or on another node.
+    /// Fails all waiting calls after a save has failed on a full disk; none of these effects needs a save. The driver
+    /// will rebuild this node from its disk, which contains the log up to `kept`. Returns the last slot whose entry may
+    /// be on this disk or on another node.
     pub(crate) fn on_disk_full(&mut self, kept: u64, out: &mut Out) -> u64 {
-        let handed = if mutant!(SentIsRefused) { 0 } else { self.log.handed_to_others() };
-        let reached = kept.max(handed);
+        let reached = self.last_surviving_slot(kept);
         if let Some(epoch) = self.log.leads() {
             self.drop_slots_above(epoch, reached, out);
         }
         let node = self.id;
         for (request, call) in std::mem::take(&mut self.calls) {
-            let failure = if call.exposed { Failure::Unknown } else { Failure::NoRoom { node } };
-            done(request, Err(failure), out);
+            done(request, Err(call.failure(Failure::NoRoom { node })), out);
         }
         for (request, _) in std::mem::take(&mut self.reads) {
             out.done(request, Done::Readable(Err(Failure::NoRoom { node })));
@@ -562,8 +540,40 @@ impl Strong {
     }
 }
 
-/// The command for the log, with the leader's proposal for the time.
-fn stamped(mut command: Vec<u8>, time_ms: u64) -> Arc<[u8]> {
+/// The command with the leader's log time written into it.
+pub(super) fn stamped(mut command: Vec<u8>, time_ms: u64) -> Arc<[u8]> {
     stamp(&mut command, time_ms);
     command.into()
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Call {
+    /// A call that goes to a new leader may still be in the log of an earlier one.
+    fn mark_sent(&mut self, epoch: Ballot) {
+        self.exposed_before |= self.exposed && !mutant!(ExposureForgotten);
+        (self.exposed, self.orphaned_ticks, self.stage) = (true, None, CallStage::With(epoch));
+    }
+
+    /// Only a call with a request ID may go to a second leader, because the services apply it at most once.
+    fn may_forward_again(&self) -> bool {
+        self.keyed || mutant!(ForwardsTwice)
+    }
+}
+
+impl Strong {
+    /// Returns to their callers only the calls of this epoch after the slot `after`, whose entries never left this node.
+    /// Entries of earlier epochs may be truncated here too, but another node may still commit them.
+    pub(super) fn drop_slots_above(&mut self, epoch: Ballot, after: u64, out: &mut Out) {
+        let is_gone = |_: &u64, (of, _): &mut (Ballot, Origin)| *of == epoch || mutant!(EarlierEntryTakenBack);
+        let gone: Vec<_> = self.slots.extract_if((Excluded(after), Unbounded), is_gone).collect();
+        for (_, (epoch, origin)) in gone {
+            self.return_call(origin, Some(epoch), out);
+        }
+    }
+
+    /// After a failed save, an entry may still be committed if it is on this disk (up to `kept`) or was sent to a peer.
+    fn last_surviving_slot(&self, kept: u64) -> u64 {
+        if !mutant!(SentIsRefused) { kept.max(self.log.last_sent_slot()) } else { kept }
+    }
 }

@@ -24,13 +24,13 @@ pub(super) const TICK_MS: u64 = 10;
 /// While something can expire, the leader writes its time into the log at least this often.
 pub(super) const CHECKPOINT_MS: u64 = 60_000;
 
-/// The rates of two nodes' clocks may differ by one part in so many.
+/// The maximum clock drift between two nodes: one part in `DRIFT`.
 const DRIFT: u64 = 1000;
 
 /// A node's knowledge of log time.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Clock {
-    /// The first reading of the monotonic clock. Without any, as in scripted tests, ticks stand in for it.
+    /// The first reading of the monotonic clock. Without any, as in scripted tests, ticks are counted instead.
     origin_ms: Option<u64>,
     /// Local time since this state was created.
     now_ms: u64,
@@ -63,16 +63,8 @@ impl Anchor {
 }
 
 impl Clock {
-    pub(super) fn set(&mut self, clock_ms: u64) {
-        if mutant!(TimeByTicks) {
-            return;
-        }
-        self.now_ms = clock_ms.saturating_sub(*self.origin_ms.get_or_insert(clock_ms));
-    }
-
-    /// A tick has passed.
     pub(super) fn on_tick(&mut self) {
-        if self.origin_ms.is_none() || mutant!(TimeByTicks) {
+        if self.origin_ms.is_none() {
             self.now_ms += TICK_MS;
         }
         if let Some(own) = self.own.filter(|own| self.known.is_some_and(|known| known.epoch == own.epoch)) {
@@ -97,12 +89,11 @@ impl Clock {
                 latest = latest.max(proposed_time(command).unwrap_or(0));
             }
         }
-        let known = clock.known.filter(|_| !mutant!(LeaderlessTimeLost));
-        let time_ms = known.map_or(latest, |known| known.at(self.now_ms).max(latest));
+        let time_ms = clock.start_time_ms(latest);
         self.own = Some(Anchor { epoch, time_ms, local_ms: self.now_ms, is_private: false });
     }
 
-    /// The state of node `id` was replaced by a snapshot, which records only the round of its last epoch.
+    /// Takes the time of an installed snapshot, which records only the round of its last epoch. `id` is this node.
     pub(super) fn observe_snapshot(&mut self, id: NodeId, log: &Log, services: &Services) {
         let round = services.applied().epoch;
         let highest = Ballot { round, node: NodeId::new(i32::MAX.cast_unsigned()).unwrap_or(id) };
@@ -110,13 +101,13 @@ impl Clock {
         self.merge(Anchor { epoch, time_ms: services.time_ms(), local_ms: self.now_ms + 1, is_private: true });
     }
 
-    /// Takes a time that another node has read earlier.
+    /// Merges a time that another node has read earlier.
     pub(super) fn observe(&mut self, LogTime { epoch, time_ms }: LogTime) {
-        // The local clock is rounded down, so the message may have come up to a millisecond later than it says.
+        // The local clock is rounded down, so the message may have arrived up to a millisecond after `now_ms`.
         self.merge(Anchor { epoch, time_ms, local_ms: self.now_ms + 1, is_private: false });
     }
 
-    /// An entry of this epoch is committed; `command` is empty if it has no time.
+    /// Merges the time of a committed entry; `command` is empty if it has no time.
     pub(super) fn committed(&mut self, epoch: Ballot, command: &[u8]) {
         let Some(time_ms) = proposed_time(command) else { return };
         // The entry follows the snapshot, even if the epoch assumed for that is higher.
@@ -131,7 +122,30 @@ impl Clock {
         self.merge(Anchor { time_ms: own.exactly_at(self.now_ms), local_ms: self.now_ms, ..own });
     }
 
-    /// A newer epoch replaces the bound even if its time is behind: what it granted is measured by that time.
+    /// The lower bound as of now, for other nodes.
+    pub(super) fn reading(&self) -> Option<LogTime> {
+        let known = self.known.filter(|known| !known.is_private)?;
+        Some(LogTime { epoch: known.epoch, time_ms: known.at(self.now_ms) })
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Clock {
+    /// Local time follows the monotonic clock, because ticks may come early.
+    pub(super) fn set(&mut self, clock_ms: u64) {
+        if !mutant!(TimeByTicks) {
+            self.now_ms = clock_ms.saturating_sub(*self.origin_ms.get_or_insert(clock_ms));
+        }
+    }
+
+    /// A new leader starts from its lower bound, so that time without a leader counts, but not before its latest entry.
+    fn start_time_ms(&self, latest_ms: u64) -> u64 {
+        let known = self.known.filter(|_| !mutant!(LeaderlessTimeLost));
+        known.map_or(latest_ms, |known| known.at(self.now_ms).max(latest_ms))
+    }
+
+    /// A newer epoch replaces the bound even if its time is behind, because its leases are measured by that time.
     fn merge(&mut self, new: Anchor) {
         let rank = |anchor: Anchor| (anchor.epoch, anchor.at(self.now_ms + 1));
         let is_kept =
@@ -139,12 +153,6 @@ impl Clock {
         if !self.known.is_some_and(is_kept) {
             self.known = Some(new);
         }
-    }
-
-    /// The lower bound as of now, for other nodes.
-    pub(super) fn reading(&self) -> Option<LogTime> {
-        let known = self.known.filter(|known| !known.is_private)?;
-        Some(LogTime { epoch: known.epoch, time_ms: known.at(self.now_ms) })
     }
 }
 
@@ -164,7 +172,7 @@ mod tests {
     use crate::{Effect, Message, Out};
 
     #[test]
-    fn a_leader_continues_the_time_of_the_snapshot_that_it_fetched() {
+    fn leader_resumes_log_time_from_fetched_snapshot() {
         const DAY_MS: u64 = 86_400_000;
         let mut state = Services::default();
         let command = ServiceCommand { request: None, time_ms: DAY_MS, author: 2, action: Action::Expire };
@@ -175,10 +183,8 @@ mod tests {
         let ahead = DurableState { accepted: epoch, committed: 1, entries, snapshot, ..behind.clone() };
         let mut nodes = [(1, behind), (2, ahead)].map(|(id, durable)| {
             let rng = Pcg64Mcg::seed_from_u64(1);
-            (
-                Strong::new(node(id), Members::new([1, 2].map(node)).unwrap(), Options::default(), durable, rng),
-                Out::default(),
-            )
+            let members = Members::new([1, 2].map(node)).unwrap();
+            (Strong::new(node(id), members, Options::default(), durable, rng), Out::default())
         });
 
         let (candidate, out) = &mut nodes[0];

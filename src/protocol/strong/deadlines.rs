@@ -15,10 +15,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::service::command::{Action, Command as ServiceCommand, SessionKey, version};
 use crate::service::sessions::Sessions;
 
-/// The most sessions that expire, or whose renewal is logged, in one tick.
+/// The maximum number of sessions that expire, or whose renewal is logged, in one tick.
 pub(super) const PER_TICK: usize = 1000;
 
-/// What the leader knows of the sessions' time. It starts empty with each epoch.
+/// The leader's session deadlines. They start empty with each epoch.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Deadlines {
     /// Until this slot is applied, the state may not show which sessions are idle.
@@ -27,8 +27,8 @@ pub(super) struct Deadlines {
     has_inherited: bool,
     /// The sessions as of the last tick.
     known: Sessions,
-    ends: BTreeMap<u64, End>,
-    /// The sessions by [`End::checked`].
+    ends: BTreeMap<u64, Deadline>,
+    /// The sessions by [`Deadline::checked`].
     order: BTreeSet<(u64, u64)>,
     /// The sessions whose expiry is in the log, and not applied yet.
     ending: BTreeSet<u64>,
@@ -38,29 +38,21 @@ pub(super) struct Deadlines {
 
 /// When a session expires, in log time.
 #[derive(Debug, Clone, Copy)]
-struct End {
-    /// Unless a call names it before.
+struct Deadline {
+    /// The deadline, which a renewal extends.
     time_ms: u64,
-    /// When the leader looks at it next: not later. A renewal leaves this as it is, and so costs one search.
+    /// The time of the next check, not after the deadline. A renewal leaves it unchanged, and so costs one lookup.
     checked: u64,
     /// Whether this leader has logged a renewal, or is about to.
     is_logged: bool,
 }
 
-/// The deadline of a session that was renewed at this time.
-fn full_time(time_ms: u64, ttl_ms: u64) -> u64 {
-    let ttl_ms = if mutant!(SessionTimeHalved) { ttl_ms / 2 } else { ttl_ms };
-    // One more, because the time is rounded down.
-    time_ms.saturating_add(ttl_ms + 1)
-}
-
 impl Deadlines {
-    /// For a leader whose log has this length when its epoch starts.
+    /// Empty deadlines, for a leader whose log has this length when its epoch starts.
     pub(super) fn after(barrier: u64) -> Self {
         Self { barrier, ..Self::default() }
     }
 
-    /// Whether the sessions of earlier epochs have their deadlines.
     pub(super) const fn has_inherited(&self) -> bool {
         self.has_inherited
     }
@@ -70,7 +62,7 @@ impl Deadlines {
         applied >= self.barrier
     }
 
-    /// The entry in this slot marks the sessions as idle.
+    /// Defers renewals until the entry in this slot, which marks the sessions as idle, is applied.
     pub(super) const fn wait_for(&mut self, slot: u64) {
         self.barrier = slot;
     }
@@ -86,9 +78,9 @@ impl Deadlines {
         let renewed: BTreeSet<u64> = unapplied.filter_map(named).collect();
         let mut is_any_active = false;
         for (id, session) in sessions.after(0) {
-            let since = sessions.idle_since(id).filter(|_| !renewed.contains(&id) && !mutant!(IdleTimeLost));
+            let since = inherited_idle_time(sessions, id, &renewed);
             is_any_active |= since.is_none();
-            self.set(id, full_time(since.unwrap_or(now_ms), session.ttl_ms));
+            self.set(id, deadline_after(since.unwrap_or(now_ms), session.ttl_ms));
         }
         (self.known, self.has_inherited) = (sessions.clone(), true);
         is_any_active
@@ -99,21 +91,21 @@ impl Deadlines {
         let known = std::mem::replace(&mut self.known, sessions.clone());
         for (id, session) in sessions.since(&known) {
             match session {
-                Some(session) => self.set(id, full_time(now_ms, session.ttl_ms)),
+                Some(session) => self.set(id, deadline_after(now_ms, session.ttl_ms)),
                 None => {
-                    self.forget(id);
+                    self.remove(id);
                     self.ending.remove(&id);
                 }
             }
         }
     }
 
-    /// Renews a session without a command. Returns `false` if the caller must wait for an entry, and ask again.
+    /// Renews a session without a command. Returns `false` if the caller must wait for an entry, and retry.
     pub(super) fn renew(&mut self, key: &SessionKey<'_>, sessions: &Sessions, applied: u64, now_ms: u64) -> bool {
         if self.ending.contains(&key.id) || !self.is_current(applied) {
             return false;
         }
-        let is_idle = sessions.idle_since(key.id).is_some() && !mutant!(RenewalNotLogged);
+        let is_idle = must_log_renewal(sessions, key.id);
         let Some(end) = self.extend(key, sessions, now_ms) else { return true };
         if is_idle && !std::mem::replace(&mut end.is_logged, true) {
             self.to_log.insert(key.id);
@@ -127,8 +119,7 @@ impl Deadlines {
             return;
         }
         let Ok(ServiceCommand { action, .. }) = ServiceCommand::decode(command) else { return };
-        let is_overlooked = mutant!(TxnRenewsNothing) && matches!(action, Action::TxnFor { .. });
-        if let Some(key) = action.session().filter(|_| !is_overlooked) {
+        if let Some(key) = renewed_session(&action) {
             self.extend(&key, sessions, now_ms);
         }
     }
@@ -138,35 +129,25 @@ impl Deadlines {
         std::iter::from_fn(|| self.to_log.pop_first()).take(PER_TICK).flat_map(u64::to_le_bytes).collect()
     }
 
-    /// The expiry of this session is in the log.
+    /// Notes that the expiry of this session is in the log.
     pub(super) fn note_ending(&mut self, id: u64) {
-        self.forget(id);
+        self.remove(id);
         self.ending.insert(id);
     }
 
-    /// Extends the deadline of a session, if it is the caller's and has one. A session that has none yet gets its full
-    /// TTL with the next tick.
-    fn extend(&mut self, key: &SessionKey<'_>, sessions: &Sessions, now_ms: u64) -> Option<&mut End> {
-        let ttl_ms = sessions.of(key).ok().filter(|_| !mutant!(SessionNotRenewed))?.ttl_ms;
-        let end = self.ends.get_mut(&key.id)?;
-        end.time_ms = end.time_ms.max(full_time(now_ms, ttl_ms));
-        Some(end)
-    }
-
     fn set(&mut self, id: u64, time_ms: u64) {
-        self.forget(id);
-        self.ends.insert(id, End { time_ms, checked: time_ms, is_logged: false });
+        self.remove(id);
+        self.ends.insert(id, Deadline { time_ms, checked: time_ms, is_logged: false });
         self.order.insert((time_ms, id));
     }
 
-    fn forget(&mut self, id: u64) {
+    fn remove(&mut self, id: u64) {
         if let Some(end) = self.ends.remove(&id) {
             self.order.remove(&(end.checked, id));
         }
     }
 
-    /// The first session whose time has passed.
-    pub(super) fn first_over(&mut self, now_ms: u64) -> Option<u64> {
+    pub(super) fn first_expired(&mut self, now_ms: u64) -> Option<u64> {
         loop {
             let &(_, id) = self.order.first().filter(|(checked, _)| *checked <= now_ms)?;
             let end = self.ends.get_mut(&id)?;
@@ -180,6 +161,41 @@ impl Deadlines {
     }
 }
 
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// A session lasts for its full TTL after a renewal.
+fn deadline_after(time_ms: u64, ttl_ms: u64) -> u64 {
+    let ttl_ms = if !mutant!(SessionTimeHalved) { ttl_ms } else { ttl_ms / 2 };
+    // One more, because the time is rounded down.
+    time_ms.saturating_add(ttl_ms + 1)
+}
+
+/// The TTL of an idle session counts from its mark, unless an unapplied entry has `renewed` it.
+fn inherited_idle_time(sessions: &Sessions, id: u64, renewed: &BTreeSet<u64>) -> Option<u64> {
+    sessions.idle_since(id).filter(|_| !renewed.contains(&id) && !mutant!(IdleTimeLost))
+}
+
+/// The renewal of an idle session is logged, or the next leader would count its TTL from the mark.
+fn must_log_renewal(sessions: &Sessions, id: u64) -> bool {
+    sessions.idle_since(id).is_some() && !mutant!(RenewalNotLogged)
+}
+
+/// Every command that names a session renews it, including a transaction.
+fn renewed_session<'a>(action: &Action<'a>) -> Option<SessionKey<'a>> {
+    action.session().filter(|_| !(mutant!(TxnRenewsNothing) && matches!(action, Action::TxnFor { .. })))
+}
+
+impl Deadlines {
+    /// A renewal by its owner extends the deadline of a session. A session that has none yet gets its full TTL with the
+    /// next tick.
+    fn extend(&mut self, key: &SessionKey<'_>, sessions: &Sessions, now_ms: u64) -> Option<&mut Deadline> {
+        let ttl_ms = sessions.of(key).ok().filter(|_| !mutant!(SessionNotRenewed))?.ttl_ms;
+        let end = self.ends.get_mut(&key.id)?;
+        end.time_ms = end.time_ms.max(deadline_after(now_ms, ttl_ms));
+        Some(end)
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
@@ -187,28 +203,28 @@ pub(crate) mod tests {
     use crate::service::command::Lease;
     use crate::service::reply::Reply;
     use crate::service::sessions::SessionIds;
-    use crate::strong::snapshots::tests::Alone;
+    use crate::strong::snapshots::tests::SingleNode;
     use crate::strong::{Strong, TICK_MS};
     use crate::types::RequestId;
 
     const TTL_TICKS: u64 = 30;
 
-    fn run(alone: &mut Alone, action: Action<'_>) -> Reply {
+    fn run(alone: &mut SingleNode, action: Action<'_>) -> Reply {
         let command = ServiceCommand { request: None, time_ms: 0, author: 1, action }.encode();
         alone.step(|strong, out| strong.command(RequestId(1), command, false, 100, out));
-        match alone.told.pop() {
+        match alone.results.pop() {
             Some(Done::Applied { result: Ok(reply), .. }) => reply,
             other => panic!("no answer: {other:?}"),
         }
     }
 
-    fn open(alone: &mut Alone) -> u64 {
+    fn open(alone: &mut SingleNode) -> u64 {
         let opened = run(alone, Action::SessionOpen { name: None, caller: None, ttl_ms: TTL_TICKS * TICK_MS });
         opened.position().unwrap().counter
     }
 
-    /// For how many ticks the sessions still last, when these calls come before each tick.
-    fn lasts(alone: &mut Alone, mut call: impl FnMut(&mut Alone, u64)) -> u64 {
+    /// The number of ticks until all sessions have expired, with `call` running before each tick.
+    fn lasts(alone: &mut SingleNode, mut call: impl FnMut(&mut SingleNode, u64)) -> u64 {
         let last = 5 * TTL_TICKS;
         let is_over = |tick: &u64| {
             call(alone, *tick);
@@ -218,15 +234,15 @@ pub(crate) mod tests {
         (1..=last).find(is_over).unwrap_or(last)
     }
 
-    fn renew(alone: &mut Alone, id: u64, caller: Option<&str>) {
+    fn renew(alone: &mut SingleNode, id: u64, caller: Option<&str>) {
         let renews = Some((SessionIds::One(id), caller.map(str::to_owned)));
         alone.step(|strong, out| strong.read(RequestId(2), renews, 100, out));
-        assert_eq!(alone.told.pop(), Some(Done::Readable(Ok(()))));
+        assert_eq!(alone.results.pop(), Some(Done::Readable(Ok(()))));
     }
 
     #[test]
-    fn a_session_ends_when_no_call_names_it_for_its_time() {
-        let mut alone = Alone::new();
+    fn session_expires_after_ttl_without_renewal() {
+        let mut alone = SingleNode::new();
         open(&mut alone);
         let full = TTL_TICKS..=TTL_TICKS + 2;
         assert!(full.contains(&lasts(&mut alone, |_, _| ())));
@@ -239,7 +255,7 @@ pub(crate) mod tests {
         });
         assert!(full.contains(&(renewed - at)), "{renewed}");
         let id = open(&mut alone);
-        let put = |alone: &mut Alone, tick| {
+        let put = |alone: &mut SingleNode, tick| {
             let lease = Lease::Session(SessionKey { id, caller: None });
             if tick == at {
                 run(alone, Action::KvPutFor { key: "k", value: "<int>1</int>", version: None, lease, fence: None });
@@ -252,7 +268,7 @@ pub(crate) mod tests {
 
     #[test]
     fn sessions_with_many_keys_end_over_several_ticks() {
-        let mut alone = Alone::new();
+        let mut alone = SingleNode::new();
         let sessions: Vec<SessionKey<'_>> = (0..3).map(|_| SessionKey { id: open(&mut alone), caller: None }).collect();
         for (&session, number) in sessions.iter().flat_map(|session| (0..1000).map(move |number| (session, number))) {
             let (key, lease) = (format!("{} {number}", session.id), Lease::Session(session));
@@ -269,8 +285,8 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn renewals_cost_no_entry_and_are_the_owners() {
-        let mut alone = Alone::new();
+    fn renewal_appends_no_entry_and_requires_owner() {
+        let mut alone = SingleNode::new();
         let id = open(&mut alone);
         let length = alone.strong.log().memory().length();
         assert_eq!(lasts(&mut alone, |alone, _| renew(alone, id, None)), 5 * TTL_TICKS);
@@ -279,8 +295,8 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_session_that_is_ending_keeps_no_other_from_being_renewed() {
-        let mut alone = Alone::new();
+    fn expiring_session_does_not_block_other_renewals() {
+        let mut alone = SingleNode::new();
         let ids = [open(&mut alone), open(&mut alone), open(&mut alone)];
         (0..10).for_each(|_| alone.step(Strong::on_tick));
         let before = alone.strong.deadlines.ends.clone();
@@ -290,8 +306,8 @@ pub(crate) mod tests {
     }
 
     #[test]
-    pub(crate) fn a_new_leader_gives_every_session_its_full_time() {
-        let mut alone = Alone::new();
+    pub(crate) fn new_leader_gives_every_session_its_full_ttl() {
+        let mut alone = SingleNode::new();
         open(&mut alone);
         (0..TTL_TICKS - 1).for_each(|_| alone.step(Strong::on_tick));
         alone.step(|strong, out| {

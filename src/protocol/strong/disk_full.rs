@@ -23,14 +23,14 @@ use crate::types::NodeId;
 /// How long a leader with a nearly full disk lets others lead, in ticks: long enough for several elections, because the
 /// next winner's disk may be full too, and shorter than a client's wait.
 const YIELD_TICKS: u64 = 200;
-/// How long it then leads before it does so again.
+/// How long it then leads before it yields again, in ticks.
 const YIELD_AGAIN_TICKS: u64 = 2000;
 
 /// Whether a node's disk is nearly full, and when the node therefore yields its leadership.
 #[derive(Debug, Clone, Default)]
 pub(super) struct DiskState {
     is_low: bool,
-    /// Until which tick this node lets others lead, or last did.
+    /// The end of the current or last period in which this node yields.
     yields_until: Option<u64>,
 }
 
@@ -47,37 +47,39 @@ impl DiskState {
         self.is_low
     }
 
-    /// Whether this node leads, and has no room for clients' commands.
+    /// Whether this node leads, and has no disk space for clients' commands.
     pub(super) fn is_full(&self, log: &Log) -> bool {
         self.is_low && log.leads().is_some()
     }
 
-    /// A leader without room lets others lead, unless it has recently done so; but it first completes the entries that
+    /// A leader whose disk is low yields leadership, unless it has recently done so. It first commits the entries that
     /// it has sent.
     pub(super) fn yield_if_full(&mut self, log: &Log, now_ticks: u64) {
-        if self.is_to_yield(log, now_ticks) && !log.is_writing() {
+        if self.should_yield(log, now_ticks) && !log.is_writing() {
             self.yields_until = Some(now_ticks + YIELD_TICKS);
         }
     }
 
-    /// Whether other nodes shall lead. In a cluster of one there are none.
+    /// Whether this node currently yields leadership. A single node never does.
     pub(super) fn yields(&self, log: &Log, now_ticks: u64) -> bool {
         self.yields_until.is_some_and(|until| now_ticks < until) && log.members().len() > 1
     }
 
     /// Whether another node may soon lead, and take the commands that this one refuses.
     pub(super) fn others_may_lead(&self, log: &Log, now_ticks: u64) -> bool {
-        self.is_to_yield(log, now_ticks) || self.yields(log, now_ticks)
+        self.should_yield(log, now_ticks) || self.yields(log, now_ticks)
     }
 
-    fn is_to_yield(&self, log: &Log, now_ticks: u64) -> bool {
-        let rests = self.yields_until.is_some_and(|until| now_ticks < until + YIELD_AGAIN_TICKS);
-        self.is_full(log) && !rests && log.members().len() > 1
+    fn should_yield(&self, log: &Log, now_ticks: u64) -> bool {
+        let is_cooling_down = self.yields_until.is_some_and(|until| now_ticks < until + YIELD_AGAIN_TICKS);
+        self.is_full(log) && !is_cooling_down && log.members().len() > 1
     }
 }
 
-/// The answer to a client whose original answer waited for a failed save on this node; entries up to `reached` may be
-/// on some disk.
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// The failure that replaces a result withheld by a failed save. It is definite only if the entry is beyond `reached`,
+/// the last slot that may be on some disk.
 ///
 /// # Errors
 /// Always: the call had no effect, or its outcome is unknown.
@@ -99,49 +101,49 @@ pub(crate) mod tests {
     use super::*;
     use crate::ask::Done;
     use crate::service::reply::Refusal;
-    use crate::strong::snapshots::tests::Alone;
+    use crate::strong::snapshots::tests::SingleNode;
     use crate::strong::{Message, Strong};
     use crate::types::RequestId;
     use crate::{Event, Out};
 
-    /// The answer to the last command.
-    fn answered(alone: &mut Alone) -> (Result<Reply, Failure>, Option<u64>) {
-        match alone.told.pop() {
+    /// The result of the last command, and its slot.
+    fn last_result(alone: &mut SingleNode) -> (Result<Reply, Failure>, Option<u64>) {
+        match alone.results.pop() {
             Some(Done::Applied { result, entry }) => (result, entry),
             other => panic!("no answer: {other:?}"),
         }
     }
 
     #[test]
-    fn a_leader_short_of_room_takes_no_commands_and_reads_go_on() {
-        let mut alone = Alone::new();
+    fn leader_with_low_disk_refuses_writes_but_serves_reads() {
+        let mut alone = SingleNode::new();
         alone.put(1);
-        assert!(answered(&mut alone).0.is_ok());
+        assert!(last_result(&mut alone).0.is_ok());
         let length = alone.strong.log().memory().length();
         alone.strong.set_disk_low(true);
         let refused = Err(Failure::NoRoom { node: alone.strong.id });
         for _ in 0..3 {
             alone.put(1);
-            assert_eq!(answered(&mut alone), (refused.clone(), None));
+            assert_eq!(last_result(&mut alone), (refused.clone(), None));
             alone.step(|strong, out| strong.read(RequestId(99), None, 100, out));
-            assert_eq!(alone.told.pop(), Some(Done::Readable(Ok(()))));
+            assert_eq!(alone.results.pop(), Some(Done::Readable(Ok(()))));
             (0..2 * YIELD_TICKS).for_each(|_| alone.step(Strong::on_tick));
         }
         assert_eq!(alone.strong.log().memory().length(), length, "nothing became an entry");
         assert!(alone.strong.log().leads().is_some());
         alone.strong.set_disk_low(false);
         alone.put(1);
-        assert!(answered(&mut alone).0.is_ok());
+        assert!(last_result(&mut alone).0.is_ok());
     }
 
     #[test]
-    pub(crate) fn what_was_not_saved_and_has_not_left_did_not_happen() {
-        let mut alone = Alone::new();
+    pub(crate) fn unsaved_and_unsent_entry_fails_as_definite() {
+        let mut alone = SingleNode::new();
         alone.put(1);
         let kept = alone.strong.log().memory().length();
-        assert!(answered(&mut alone).0.is_ok());
+        assert!(last_result(&mut alone).0.is_ok());
         alone.put(1);
-        let (result, entry) = answered(&mut alone);
+        let (result, entry) = last_result(&mut alone);
         assert!(result.is_ok() && entry == Some(kept + 1));
         let reached = alone.strong.on_disk_full(kept, &mut Out::default());
         let node = alone.strong.id;
@@ -153,17 +155,17 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_refusal_of_the_leader_is_definite_unless_another_had_the_call() {
+    fn disk_full_refusal_is_definite_unless_earlier_leader_had_call() {
         let (leader, before) = (NodeId::new(2).unwrap(), NodeId::new(3).unwrap());
-        for (had_before, told) in [(false, Failure::NoRoom { node: leader }), (true, Failure::Unknown)] {
-            let mut alone = Alone::new();
+        for (had_before, failure) in [(false, Failure::NoRoom { node: leader }), (true, Failure::Unknown)] {
+            let mut alone = SingleNode::new();
             alone.strong.log.resign();
             let mut out = Out::default();
-            alone.strong.wait_with(RequestId(7), &[before, leader][usize::from(!had_before)..]);
+            alone.strong.insert_call_sent_to(RequestId(7), &[before, leader][usize::from(!had_before)..]);
             let reply = Some(Reply::Refused(Refusal::NoRoom).encode());
             alone.strong.on_call(leader, Message::Answer { id: 7, epoch: None, reply }, &mut out);
             let effects: Vec<_> = out.drain().collect();
-            let done = Done::Applied { result: Err(told), entry: None };
+            let done = Done::Applied { result: Err(failure), entry: None };
             let event = Event::Done { request: RequestId(7), done };
             assert_eq!(effects, [crate::Effect::Notify(event)]);
         }

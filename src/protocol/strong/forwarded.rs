@@ -11,36 +11,32 @@ use std::collections::{BTreeSet, VecDeque};
 
 use crate::types::{Ballot, NodeId};
 
-/// How many calls are remembered.
-const MOST: usize = 1 << 16;
+/// How many calls are tracked.
+const MAX_CALLS: usize = 1 << 16;
 
 /// The calls forwarded in the last epoch that this node led, whatever their outcome.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Forwarded {
     epoch: Option<Ballot>,
-    /// By sender and the sender's number.
+    /// The calls, by sender and the sender's call number.
     known: BTreeSet<(NodeId, u64)>,
-    /// The same in order of arrival.
+    /// The same calls in order of arrival.
     order: VecDeque<(NodeId, u64)>,
 }
 
 impl Forwarded {
-    /// This node begins to lead an epoch, in which no call was forwarded yet.
+    /// An empty set, for an epoch that this node begins to lead.
     pub(super) fn of(epoch: Ballot) -> Self {
         Self { epoch: Some(epoch), ..Self::default() }
     }
 
-    /// Whether this is the first arrival of a call forwarded for this epoch, or for no particular one.
-    pub(super) fn is_new(&mut self, from: NodeId, id: u64, epoch: Option<Ballot>) -> bool {
-        if mutant!(ForwardsHeardTwice) {
-            return true;
-        }
-        let is_meant = epoch.is_none() || epoch == self.epoch;
-        if !is_meant || !self.known.insert((from, id)) {
+    /// Records a call, and evicts the oldest beyond the limit. Returns `false` for a duplicate.
+    fn insert(&mut self, call: (NodeId, u64)) -> bool {
+        if !self.known.insert(call) {
             return false;
         }
-        self.order.push_back((from, id));
-        if self.order.len() > MOST
+        self.order.push_back(call);
+        if self.order.len() > MAX_CALLS
             && let Some(oldest) = self.order.pop_front()
         {
             self.known.remove(&oldest);
@@ -49,16 +45,25 @@ impl Forwarded {
     }
 }
 
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Forwarded {
+    /// A leader takes a forwarded call only on its first arrival, and only if it names this epoch or none.
+    pub(super) fn is_new(&mut self, from: NodeId, id: u64, epoch: Option<Ballot>) -> bool {
+        ((epoch.is_none() || epoch == self.epoch) && self.insert((from, id))) || mutant!(ForwardsHeardTwice)
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
     use crate::service::command::{Action, Command};
     use crate::strong::Message;
-    use crate::strong::snapshots::tests::Alone;
+    use crate::strong::snapshots::tests::SingleNode;
 
     #[test]
     pub(crate) fn a_call_that_arrives_twice_becomes_one_entry() {
-        let mut alone = Alone::new();
+        let mut alone = SingleNode::new();
         let (peer, epoch) = (NodeId::new(2).unwrap(), alone.strong.log().leads().unwrap());
         let earlier = Ballot { round: epoch.round - 1, ..epoch };
         let action = Action::KvPut { key: "k", value: "<int>1</int>", fence: None };
@@ -83,13 +88,13 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn so_many_are_remembered_and_no_more() {
+    fn oldest_forwarded_call_is_evicted_at_limit() {
         let (node, epoch) = (NodeId::new(2).unwrap(), None);
         let mut forwarded = Forwarded::default();
-        for id in 0..=MOST as u64 {
+        for id in 0..=MAX_CALLS as u64 {
             assert!(forwarded.is_new(node, id, epoch) && !forwarded.is_new(node, id, epoch), "{id}");
         }
-        assert_eq!((forwarded.known.len(), forwarded.order.len()), (MOST, MOST));
+        assert_eq!((forwarded.known.len(), forwarded.order.len()), (MAX_CALLS, MAX_CALLS));
         assert!(!forwarded.is_new(node, 1, epoch) && forwarded.is_new(node, 0, epoch));
     }
 }

@@ -5,13 +5,13 @@ use crate::Out;
 use crate::log::Log;
 use crate::types::NodeId;
 
-/// How often a node asks for a transfer, in ticks: a leader may be missing, or the member may not take the place at once.
-pub(super) const ASK_TICKS: u64 = 20;
+/// The retry interval of a transfer request, in ticks: there may be no leader, or the target may not take over at once.
+pub(super) const RETRY_TICKS: u64 = 20;
 
 /// A transfer that this node keeps requesting until its target leads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct PendingTransfer {
-    /// The member that is to lead.
+    /// The target.
     pub(super) node: NodeId,
     pub(super) until_ticks: u64,
 }
@@ -46,16 +46,17 @@ pub(crate) mod tests {
     use crate::strong::{Options, Strong};
     use crate::types::{Ballot, RequestId};
 
-    /// Three nodes on a network that loses nothing and takes no time.
+    /// Three nodes on a network without loss or delay.
     #[derive(Clone)]
-    struct Three {
+    struct ThreeNodes {
         nodes: Vec<Strong>,
-        /// The last epoch whose leader each node has named.
+        /// The last leader epoch that each node has reported.
         named: [Option<Ballot>; 3],
-        /// The node that stalls when it begins to lead, as on a slow disk: it gets no ticks, and what it sends waits here.
+        /// The node that stalls when it begins to lead, as on a slow disk: it gets no ticks, and its messages are held
+        /// in `waiting`.
         slow: Option<usize>,
         waiting: Sent,
-        /// Whether forwarded calls wait there too.
+        /// Whether forwarded calls are held too.
         delays_calls: bool,
         results: Vec<Done>,
     }
@@ -67,7 +68,7 @@ pub(crate) mod tests {
         NodeId::new(u32::try_from(at).unwrap() + 1).unwrap()
     }
 
-    impl Three {
+    impl ThreeNodes {
         fn led(seed: u64) -> Self {
             let members = Members::new((0..3).map(id)).unwrap();
             let start = |at| {
@@ -82,11 +83,11 @@ pub(crate) mod tests {
                 delays_calls: false,
                 results: Vec::new(),
             };
-            three.pass(3 * ASK_TICKS);
+            three.pass(3 * RETRY_TICKS);
             three
         }
 
-        /// A step at one node, and all that follows from it.
+        /// Runs a step at one node, and delivers all resulting messages.
         fn step(&mut self, at: usize, step: impl FnOnce(&mut Strong, &mut Out)) {
             let mut sent = Sent::new();
             self.batch(at, step, &mut sent);
@@ -126,25 +127,25 @@ pub(crate) mod tests {
             (0..ticks).flat_map(|_| 0..3).filter(|at| Some(*at) != slow).for_each(|at| self.step(at, Strong::on_tick));
         }
 
-        /// The slow node goes on.
+        /// Resumes the slow node, and delivers the held messages.
         fn release(&mut self) {
             (self.slow, self.delays_calls) = (None, false);
             let waiting = std::mem::take(&mut self.waiting);
             self.deliver(waiting);
         }
 
-        /// The epoch that all follow.
+        /// The epoch that all nodes follow.
         fn epoch(&self) -> Ballot {
             let (_, epoch) = self.nodes[0].leader().unwrap();
             assert!(self.nodes.iter().all(|strong| strong.leader() == Some((epoch.node, epoch))));
             epoch
         }
 
-        /// Tries every way to go on with so many transfers, each as soon as the one before is answered.
+        /// Tries every sequence of this many transfers, each starting as soon as the previous one completes.
         fn transfer_in_every_way(&self, transfers: usize) {
-            let mut calm = self.clone();
-            calm.pass(2 * ASK_TICKS);
-            assert_eq!(calm.epoch(), self.epoch(), "leadership moved without a pending transfer");
+            let mut quiescent = self.clone();
+            quiescent.pass(2 * RETRY_TICKS);
+            assert_eq!(quiescent.epoch(), self.epoch(), "leadership moved without a pending transfer");
             let ways = (0..3).flat_map(|asked| (0..3).map(move |to| (asked, id(to))));
             for (asked, to) in ways.filter(|(_, to)| transfers > 0 && *to != self.epoch().node) {
                 let mut next = self.clone();
@@ -155,31 +156,32 @@ pub(crate) mod tests {
         }
     }
 
-    /// A test on processes failed by two faults. Nodes went on asking for transfers that were answered, and took the place from
-    /// each other for seconds. And a leader that had just lost its place named the one before it, whose last word was still fresh.
+    /// Guards against two faults: nodes that keep requesting completed transfers take leadership from each other for
+    /// seconds; and a deposed leader may report its predecessor, whose last heartbeat is still fresh.
     #[test]
-    pub(crate) fn transfers_in_a_row_take_one_epoch_each_and_the_last_one_stands() {
-        Three::led(1).transfer_in_every_way(3);
+    pub(crate) fn consecutive_transfers_take_one_epoch_each_and_are_stable() {
+        ThreeNodes::led(1).transfer_in_every_way(3);
     }
 
     #[test]
-    pub(crate) fn a_successor_with_a_slow_disk_keeps_the_place() {
+    pub(crate) fn successor_with_slow_disk_keeps_leadership() {
         for seed in 0..10 {
-            let mut three = Three { slow: Some(0), ..Three::led(seed) };
+            let mut three = ThreeNodes { slow: Some(0), ..ThreeNodes::led(seed) };
             let before = three.epoch();
             three.step(0, |strong, out| strong.transfer(id(0), 500, out));
-            // The third node has promised, and has not heard yet who leads. It must not answer a transfer with the old leader.
+            // The third node has promised, but does not know the new leader yet. It must not complete a transfer with
+            // the old one.
             assert!(three.nodes[1].leader() == Some((before.node, before)) && !three.nodes[1].is_led_by(before.node));
             three.pass(22);
             three.release();
-            three.pass(2 * ASK_TICKS);
+            three.pass(2 * RETRY_TICKS);
             assert_eq!(three.epoch(), Ballot { round: before.round + 1, node: id(0) }, "seed {seed}");
         }
     }
 
     #[test]
-    fn a_write_that_is_on_its_way_to_the_former_leader_succeeds() {
-        let mut three = Three { delays_calls: true, ..Three::led(1) };
+    fn write_in_flight_to_former_leader_succeeds() {
+        let mut three = ThreeNodes { delays_calls: true, ..ThreeNodes::led(1) };
         let action = Action::KvPut { key: "k", value: "<int>1</int>", fence: None };
         let command = Command { request: None, time_ms: 0, author: 2, action }.encode();
         three.step(1, |strong, out| strong.command(RequestId(1), command, false, 500, out));
@@ -193,8 +195,8 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_refused_transfer_leaves_nothing_behind() {
-        let mut three = Three::led(1);
+    fn transfer_to_non_member_is_not_kept_pending() {
+        let mut three = ThreeNodes::led(1);
         three.step(0, |strong, out| strong.transfer(id(7), 500, out));
         assert_eq!(three.nodes[0].transfer, None);
     }

@@ -29,15 +29,15 @@ use crate::service::command::{Action, Command as ServiceCommand, V7, version};
 use crate::service::reply::Reply;
 use crate::types::{Ballot, NodeId};
 
-/// How many ticks the answer to an addition waits until the new node knows of it.
-const AWARE_TICKS: u64 = 100;
+/// How long the response to an addition waits for the new node to confirm its membership, in ticks.
+const CONFIRM_TICKS: u64 = 100;
 
 /// How long a membership change waits for a handoff before it is refused, in ticks.
 const DEFER_TICKS: u64 = 500;
-/// How long it waits for members that the leader does not hear, in ticks.
+/// How long a membership change waits for unreachable members, in ticks.
 const MAJORITY_TICKS: u64 = 100;
 
-/// A node's part in choosing the ID and the acceptors.
+/// A node's state as configuration master, which chooses the cluster ID and the acceptors.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Master {
     /// The ID that this node would propose; `None` if it knows the cluster's.
@@ -50,12 +50,12 @@ pub(super) struct Master {
     pub(super) pending: u64,
     /// The number of an assignment, and the acceptors that have copied the state for it.
     copied: (u64, Tally),
-    /// A membership change that waits, and since which tick.
+    /// A deferred membership change, and the tick at which it was deferred.
     deferred: Option<(Origin, Change, u64)>,
 }
 
 impl Strong {
-    /// Whether this node is a learner, by its state.
+    /// Whether this node is a learner, according to its applied state.
     #[must_use]
     pub fn is_learner(&self) -> bool {
         !self.is_member() && self.services.learners().addresses().contains_key(&self.id)
@@ -64,13 +64,13 @@ impl Strong {
     /// Begins a change of the members or of the learners, for a caller that waits for its entry.
     pub(super) fn begin_change(&mut self, origin: Origin, change: &Change, out: &mut Out) {
         if !self.versions().is_known_to_all(change.version()) {
-            return self.not_changed(origin, None, out);
+            return self.refuse_change(origin, None, out);
         }
-        if let Some(why) = self.why_no_learner(change) {
-            return self.not_changed(origin, Some(why), out);
+        if let Some(why) = self.learner_refusal(change) {
+            return self.refuse_change(origin, Some(why), out);
         }
         if let Change::Remove { node } = change
-            && self.dismiss(origin, *node)
+            && self.remove_learner(origin, *node)
         {
             return;
         }
@@ -80,19 +80,19 @@ impl Strong {
         match self.log.change(change, out) {
             Some(Ok(Begun::Entered { epoch, slot })) => _ = self.slots.insert(slot, (epoch, origin)),
             Some(Ok(Begun::Preparing)) => self.joining = Some(origin),
-            Some(Err(why)) => self.not_changed(origin, Some(why), out),
-            None => self.not_changed(origin, None, out),
+            Some(Err(why)) => self.refuse_change(origin, Some(why), out),
+            None => self.refuse_change(origin, None, out),
         }
     }
 
     /// Why the leader refuses a change of the learners.
-    fn why_no_learner(&self, change: &Change) -> Option<ChangeRefusal> {
+    fn learner_refusal(&self, change: &Change) -> Option<ChangeRefusal> {
         let learners = self.services.learners();
         match change {
             _ if self.log.leads().is_none() => None,
-            // The state may lack learners that another leader has made.
-            Change::Learn { .. } if self.log.is_early() => Some(ChangeRefusal::Busy),
-            Change::Remove { node } if self.log.is_early() && !self.log.members().contains(*node) => {
+            // The state may lack learners that another leader has added.
+            Change::Learn { .. } if self.log.is_commit_index_stale() => Some(ChangeRefusal::Busy),
+            Change::Remove { node } if self.log.is_commit_index_stale() && !self.log.members().contains(*node) => {
                 Some(ChangeRefusal::Busy)
             }
             Change::Learn { node, address } => learners.check(*node, address).err(),
@@ -100,10 +100,10 @@ impl Strong {
         }
     }
 
-    /// The membership change of this call was refused: for this reason, or because this node does not lead.
-    pub(super) fn not_changed(&mut self, origin: Origin, why: Option<ChangeRefusal>, out: &mut Out) {
+    /// Refuses a membership change with this reason, or returns the call to its sender if there is none.
+    pub(super) fn refuse_change(&mut self, origin: Origin, why: Option<ChangeRefusal>, out: &mut Out) {
         match (origin, why) {
-            (origin, None) => self.give_back(origin, None, out),
+            (origin, None) => self.return_call(origin, None, out),
             (Origin::Peer(node, id), Some(why)) => out.send(node, Message::Unchanged { id, why }),
             (Origin::Local(request), Some(why)) => {
                 if self.calls.remove(&request).is_some() {
@@ -113,8 +113,8 @@ impl Strong {
         }
     }
 
-    /// The new node has the log: makes it a learner.
-    pub(super) fn enroll(&mut self) {
+    /// Appends the entry that makes the joining node a learner, once it has caught up.
+    pub(super) fn add_learner(&mut self) {
         let Some((node, address)) = self.log.newcomer() else { return };
         let entered = self.propose(Action::Learner { node, address: Some(&address) });
         if let (Some((epoch, slot)), Some(origin)) = (entered, self.joining.take()) {
@@ -123,14 +123,14 @@ impl Strong {
         }
     }
 
-    /// If this node is a learner, an entry ends that.
+    /// Appends the entry that removes `node` from the learners, if it is one.
     pub(super) fn end_learning(&mut self, node: NodeId) -> Option<(Ballot, u64)> {
         let learns = self.services.learners().addresses().contains_key(&node);
         if learns { self.propose(Action::Learner { node, address: None }) } else { None }
     }
 
-    /// A node is to be removed from the cluster. Returns whether it was only a learner, so that this is all.
-    fn dismiss(&mut self, origin: Origin, node: NodeId) -> bool {
+    /// Removes a node from the learners. Returns whether it was only a learner, so that its removal is complete.
+    fn remove_learner(&mut self, origin: Origin, node: NodeId) -> bool {
         let Some((epoch, slot)) = self.end_learning(node) else { return false };
         let is_all = !self.log.members().contains(node);
         if is_all {
@@ -139,15 +139,15 @@ impl Strong {
         is_all
     }
 
-    /// Answers the caller of an addition once the new node knows of its membership. After a while, or if this node no
-    /// longer leads and so cannot tell, the answer says that the new node may not know yet.
-    pub(super) fn answer_aware(&mut self, waits: bool, out: &mut Out) {
-        let (Some((origin, at, since)), Some((node, ..))) = (self.unaware, self.added) else { return };
+    /// Responds to the caller of an addition once the new node has confirmed its membership. After a timeout, or if
+    /// this node no longer leads, the response reports the membership as unconfirmed.
+    pub(super) fn answer_addition(&mut self, waits: bool, out: &mut Out) {
+        let (Some((origin, at, since)), Some((node, ..))) = (self.unconfirmed, self.added) else { return };
         let knows = self.log.is_aware(node, at.counter);
-        if waits && knows == Some(false) && self.now_ticks < since + AWARE_TICKS + 3 * self.log.latency_ticks() {
+        if waits && knows == Some(false) && self.now_ticks < since + CONFIRM_TICKS + 3 * self.log.latency_ticks() {
             return;
         }
-        self.unaware = None;
+        self.unconfirmed = None;
         let reply = if knows == Some(true) { Reply::Members { at } } else { Reply::MemberUnaware { at } };
         self.answer(origin, reply, at.counter, out);
     }
@@ -170,13 +170,6 @@ impl Strong {
         let id = self.master.candidate.filter(|_| !self.bully.has_heard_older());
         self.log.set_first_entry(id.map_or(Command::Noop, Command::Identify));
         self.log.campaign(out);
-    }
-
-    /// Whether the acceptors will follow the members: all members run a release that knows how.
-    pub(crate) fn acceptors_follow(&self) -> bool {
-        (self.master.knows_initial || self.services.acceptors().number() > 0)
-            && self.versions().is_known_to_all(V7)
-            && !mutant!(AcceptorsStay)
     }
 
     /// Whether the log has an assignment of acceptors that is not applied yet.
@@ -227,22 +220,20 @@ impl Strong {
         };
         let (Ok(next), heard) = (self.log.membership().after(change), self.bully.status().hears) else { return false };
         let is_live = |node: &NodeId| *node == self.id || heard.contains(node) && self.log.is_followed_by(*node);
-        let live = next
-            .members()
-            .iter()
-            .filter(|node| is_live(node) && (Some(*node) != untried || self.log.members().len() == 1));
+        let is_tried = |node: &NodeId| Some(*node) != untried || self.log.members().len() == 1;
+        let live = next.members().iter().filter(|node| is_live(node) && is_tried(node));
         live.count() < next.members().majority()
     }
 
-    /// Keeps a membership change until its obstacle is gone.
+    /// Defers a membership change until its obstacle is gone.
     fn defer(&mut self, origin: Origin, change: &Change, out: &mut Out) {
         if self.master.deferred.is_some() {
-            return self.not_changed(origin, Some(ChangeRefusal::Busy), out);
+            return self.refuse_change(origin, Some(ChangeRefusal::Busy), out);
         }
         self.master.deferred = Some((origin, change.clone(), self.now_ticks));
     }
 
-    /// This node has copied the state of the previous acceptors for the assignment with this number.
+    /// Reports to the leader that this node has copied the state of the previous acceptors for this assignment.
     pub(crate) fn report_copied(&mut self, number: u64, out: &mut Out) {
         if let Some((leader, _)) = self.leader() {
             out.send(leader, Message::Copied { number });
@@ -262,7 +253,7 @@ impl Strong {
     pub(super) fn tick_master(&mut self, out: &mut Out) {
         let durable = self.log.memory();
         let is_current = self.applied >= durable.committed.max(self.master.pending) && !durable.is_changing();
-        if self.log.leads().is_some() && !self.log.is_early() && is_current {
+        if self.log.leads().is_some() && !self.log.is_commit_index_stale() && is_current {
             self.master.pending = self.append_next_step().unwrap_or(0);
         }
         let Some((origin, change, since_ticks)) = self.master.deferred.take() else { return };
@@ -272,7 +263,7 @@ impl Strong {
         match self.obstacle(&change).filter(|_| self.log.leads().is_some()) {
             None => self.begin_change(origin, &change, out),
             Some((why, ticks)) if since_ticks + ticks + 10 * self.log.latency_ticks() <= self.now_ticks => {
-                self.not_changed(origin, Some(why), out)
+                self.refuse_change(origin, Some(why), out)
             }
             Some(_) => self.master.deferred = Some((origin, change, since_ticks)),
         }
@@ -280,21 +271,36 @@ impl Strong {
 
     /// Appends the ID or the next assignment, if one is due. Returns its slot.
     fn append_next_step(&mut self) -> Option<u64> {
-        if let Some(id) =
-            self.master.candidate.filter(|_| self.master.applied_id.is_none() && self.versions().is_known_to_all(V7))
-        {
+        let candidate = self.master.candidate.filter(|_| self.master.applied_id.is_none());
+        if let Some(id) = candidate.filter(|_| self.versions().is_known_to_all(V7)) {
             return self.log.append(Command::Identify(id)).map(|(_, slot)| slot);
         }
         let previous = self.handing_off()?;
         let (assigned, members) = (self.services.acceptors(), self.log.membership());
         let has_begun = assigned.members().is_some_and(|assigned| assigned.members() == members.members());
-        let (number, copied) = &self.master.copied;
-        let is_copied = *number == assigned.number() && copied.is_majority(members.members());
         let previous = match has_begun {
             false => previous.encode(),
-            true if is_copied || mutant!(RetiresWithoutCopy) => Vec::new(),
+            true if self.may_retire_acceptors() => Vec::new(),
             true => return None,
         };
         self.propose(Action::Acceptors { members: &members.encode(), previous: &previous }).map(|(_, slot)| slot)
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Strong {
+    /// The acceptors follow the members once all members run a release that supports the handoff.
+    pub(crate) fn acceptors_follow(&self) -> bool {
+        (self.master.knows_initial || self.services.acceptors().number() > 0)
+            && self.versions().is_known_to_all(V7)
+            && !mutant!(AcceptorsStay)
+    }
+
+    /// The previous acceptors are retired only after a majority of the members has copied their state.
+    fn may_retire_acceptors(&self) -> bool {
+        let (number, copied) = &self.master.copied;
+        let is_copied = *number == self.services.acceptors().number() && copied.is_majority(self.log.members());
+        is_copied || mutant!(RetiresWithoutCopy)
     }
 }

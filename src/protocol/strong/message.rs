@@ -6,10 +6,10 @@ use crate::log::members::{Change, ChangeRefusal};
 use crate::service::sessions::SessionIds;
 use crate::types::{Ballot, NodeId};
 
-/// The messages about calls.
+/// The messages that forward calls to the leader and return their results.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// Asks the leader to append a command: ZooKeeper's transaction request.
+    /// Forwards a command to the leader: ZooKeeper's transaction request.
     #[serde(rename = "log.forward")]
     Forward {
         /// The sender's number for the call.
@@ -21,7 +21,7 @@ pub enum Message {
         #[serde(rename = "bytes", with = "serde_bytes")]
         command: Vec<u8>,
     },
-    /// Asks the leader for a membership change.
+    /// Forwards a membership change to the leader.
     #[serde(rename = "log.change")]
     Change {
         /// The sender's number for the call.
@@ -39,7 +39,7 @@ pub enum Message {
         #[serde(rename = "unchanged")]
         why: ChangeRefusal,
     },
-    /// The answer to an entry; without a reply the command did not become an entry, and will not.
+    /// The result of a forwarded call; without a reply the command did not become an entry, and will not.
     #[serde(rename = "log.answer")]
     Answer {
         /// The receiver's number for the call.
@@ -51,19 +51,19 @@ pub enum Message {
         #[serde(default, rename = "bytes", skip_serializing_if = "Option::is_none", with = "serde_bytes")]
         reply: Option<Vec<u8>>,
     },
-    /// Asks the leader for the slot from which on the sender may answer a read.
+    /// Requests a read index from the leader.
     #[serde(rename = "log.read")]
     AskRead {
         /// The sender's number for the read.
         id: u64,
     },
-    /// Asks the leader to hand its place over to a member.
+    /// Requests a leadership transfer.
     #[serde(rename = "log.transfer")]
     Transfer {
         /// The member.
         node: NodeId,
     },
-    /// The slot for a read; `None` if the sender does not lead.
+    /// The read index for a read; `None` if the sender does not lead.
     #[serde(rename = "log.readable")]
     ReadAt {
         /// The receiver's number for the read.
@@ -72,7 +72,7 @@ pub enum Message {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         slot: Option<u64>,
     },
-    /// Asks the leader to let sessions live on, and for a slot as for a read.
+    /// Requests the renewal of sessions, and a read index.
     #[serde(rename = "log.renew")]
     Renew {
         /// The sender's number for the read.
@@ -107,23 +107,14 @@ impl Message {
         match self {
             Self::Forward { command, .. } => command.len(),
             Self::Answer { reply, .. } => reply.as_ref().map_or(0, Vec::len),
-            // What an id takes in XML at most.
+            // The maximum size of an ID in XML.
             Self::Renew { sessions: SessionIds::Many(ids), .. } => ids.len() * 48,
             _ => 0,
         }
     }
 
-    /// Whether it is a request, and not an answer to this node's message.
-    pub(super) const fn asks(&self) -> bool {
-        matches!(
-            self,
-            Self::Forward { .. }
-                | Self::Change { .. }
-                | Self::AskRead { .. }
-                | Self::Transfer { .. }
-                | Self::Renew { .. }
-                | Self::Copied { .. }
-        )
+    pub(super) const fn is_request(&self) -> bool {
+        !matches!(self, Self::Unchanged { .. } | Self::Answer { .. } | Self::ReadAt { .. })
     }
 }
 
@@ -139,11 +130,11 @@ pub enum Failure {
     Unknown,
     /// The node was restarted during the call.
     Restarted,
-    /// Definite: the members were not changed.
+    /// Definite: the membership was not changed.
     Unchanged(ChangeRefusal),
-    /// Definite: this node is no member of the cluster, and has no leader for the call.
+    /// Definite: this node is not a member of the cluster, and has no leader for the call.
     NoMember,
-    /// Definite: a member does not know the command yet; see `strong::versions`.
+    /// Definite: a member does not support the command yet; see `strong::versions`.
     Older {
         /// The member.
         node: NodeId,

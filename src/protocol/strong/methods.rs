@@ -20,7 +20,7 @@ use crate::service::calls::{Freshness, ReadOptions, after_read, failed, log_of};
 use crate::service::reply::{Reply, Wrote};
 use crate::types::NodeId;
 
-/// A new member has the whole log to fetch.
+/// The default deadline of a membership change, which is long because a new member must fetch the whole log.
 const CHANGE_DEADLINE_MS: u32 = 30_000;
 
 methods! {
@@ -28,25 +28,25 @@ methods! {
     ClusterMethods for NodeInfo: Add, Promote, Remove, Update, Transfer, Members, Backup, Leader, Elect, Mode
 }
 
-/// The last argument of a change of the members.
+/// The options of a membership change.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ChangeOptions {
-    /// How long to try.
+    /// The deadline, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
 }
 
 impl Options for ChangeOptions {}
 
-/// The last argument of `cluster.add`.
+/// The options of `cluster.add`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct AddOptions {
-    /// How long to try.
+    /// The deadline, in milliseconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<u32>,
-    /// Whether the node becomes a learner, and no member.
+    /// Whether the node joins as a learner instead of a member.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub learner: Option<bool>,
 }
@@ -189,14 +189,15 @@ fn change(node_info: &NodeInfo, change: Change, deadline_ms: Option<u32>) -> Res
     let then = move |host: Option<&Host>, done: Done| {
         let alone = host.filter(|_| matches!(change, Change::Add { .. })).map(Host::members_without_contacts);
         Plan::Answer(
-            changed(&node_info, &change, done.applied()).map(|wrote| warned(wrote, &alone.unwrap_or_default())),
+            change_result(&node_info, &change, done.applied())
+                .map(|wrote| with_warning(wrote, &alone.unwrap_or_default())),
         )
     };
     Ok(Plan::Ask { ask, deadline_ticks, then: Box::new(then) })
 }
 
 /// Adds a warning about members that would bootstrap a second cluster if they lost their disk.
-fn warned(wrote: Wrote, alone: &[NodeId]) -> Wrote {
+fn with_warning(wrote: Wrote, alone: &[NodeId]) -> Wrote {
     let Some(node) = alone.first() else { return wrote };
     let warning = format!(
         "the start options of {node} name no other node, so after a disk loss it could bootstrap a second cluster; add \
@@ -206,7 +207,7 @@ fn warned(wrote: Wrote, alone: &[NodeId]) -> Wrote {
     Wrote { message, warning: Some(warning), ..wrote }
 }
 
-fn changed(node_info: &NodeInfo, change: &Change, result: Result<Reply, Failure>) -> Result<Wrote, Fault> {
+fn change_result(node_info: &NodeInfo, change: &Change, result: Result<Reply, Failure>) -> Result<Wrote, Fault> {
     match result {
         Ok(reply @ (Reply::Members { .. } | Reply::MemberUnaware { .. })) => {
             let aware = !matches!(reply, Reply::MemberUnaware { .. });
@@ -222,7 +223,7 @@ fn changed(node_info: &NodeInfo, change: &Change, result: Result<Reply, Failure>
             Ok(Wrote { message, knows, ..reply.wrote()? })
         }
         Ok(reply) => reply.wrote(),
-        Err(Failure::Unchanged(why)) => Err(unchanged(why, change)),
+        Err(Failure::Unchanged(why)) => Err(refusal_fault(why, change)),
         Err(Failure::Unknown) => Err(UNKNOWN.fault(format!(
             "outcome unknown: {} passed the change to a leader that did not respond; the membership may have changed: \
              check cluster.members() shortly",
@@ -238,7 +239,7 @@ fn check_address(address: &str) -> Result<(), Fault> {
         let bare = !host.contains(':') || host.starts_with('[') && host.ends_with(']');
         let text =
             !host.is_empty() && !host.contains(|c: char| c.is_whitespace() || c.is_control() || c == '/' || c == '@');
-        // One way to write it, and no sign.
+        // Only the canonical form: no sign, and no leading zeros.
         let port_is = port.parse::<u16>().is_ok_and(|number| number > 0 && number.to_string() == *port);
         bare && text && port_is
     });
@@ -251,7 +252,7 @@ fn check_address(address: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-fn unchanged(why: ChangeRefusal, change: &Change) -> Fault {
+fn refusal_fault(why: ChangeRefusal, change: &Change) -> Fault {
     let (node, address) = match change {
         Change::Add { node, address } | Change::Learn { node, address } | Change::Update { node, address } => {
             (node, &**address)
@@ -317,7 +318,7 @@ flattened! {
 pub struct Member {
     /// Its id.
     pub node: NodeId,
-    /// Where it listens.
+    /// Its address, `HOST:PORT`.
     pub address: String,
 }
 
@@ -409,21 +410,21 @@ impl Method for Backup {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<BackupChunk>, Fault> {
         let node_info = *node_info;
         if let Some(from) = self.from {
-            return Ok(Plan::act(node_info.id, move |host, _| piece(host, Some(&from.0))));
+            return Ok(Plan::act(node_info.id, move |host, _| chunk(host, Some(&from.0))));
         }
-        let begin = move |_: &Strong| Ok(Plan::act(node_info.id, |host, _| piece(host, None)));
+        let begin = move |_: &Strong| Ok(Plan::act(node_info.id, |host, _| chunk(host, None)));
         Ok(after_read(node_info, Ask::Read, deadline(None)?, "nothing was read", begin))
     }
 }
 
-fn piece(host: &mut Host, from: Option<&[u8]>) -> Result<BackupChunk, Fault> {
+fn chunk(host: &mut Host, from: Option<&[u8]>) -> Result<BackupChunk, Fault> {
     let generation = host.generation();
     let strong = host.strong_mut().ok_or_else(|| UNAVAILABLE.fault("this node has no replicated log"))?;
-    let piece = strong.piece(from).ok_or_else(|| {
+    let chunk = strong.chunk(from).ok_or_else(|| {
         NOT_FOUND.fault(
             "this node has discarded that backup: another backup started, the node restarted, no chunk was requested \
              for a minute, or it took over an hour; start the backup again",
         )
     })?;
-    Ok(BackupChunk { generation, ..piece })
+    Ok(BackupChunk { generation, ..chunk })
 }

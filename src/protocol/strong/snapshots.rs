@@ -5,8 +5,8 @@
 //! ([`super::Strong::take_due`]), and another thread writes its state ([`Due::state`]). Then the driver returns it
 //! ([`super::Strong::snapshot_written`]), and a small record makes it valid.
 //!
-//! While this node fetches a snapshot, the rows that have arrived are due in the same way, part by part. No record follows
-//! them: the store has them already when the log takes the snapshot over.
+//! While this node fetches a snapshot, the received rows become due in the same way, part by part. No record follows
+//! them: the store already has them when the log installs the snapshot.
 //!
 //! Only one snapshot is written at a time. When it returns, it is dropped if a newer one was installed meanwhile, or if
 //! the log was replaced, which the hash of the chain shows. If it never returns because the process crashed, nothing is
@@ -17,10 +17,10 @@ use crate::log::Log;
 use crate::log::entries::Compacted;
 use crate::service::Services;
 
-/// When a snapshot is due: after this many entries, and always once the log reaches this size.
+/// The snapshot thresholds: a snapshot is due after this many entries, and always once the log reaches this size.
 ///
-/// In a large state the entries must also be as many as an eighth of its keys. Each change after a snapshot first copies
-/// a node of the tree that the snapshot shares, and this is rarer if snapshots are.
+/// For a large state, the number of entries must also reach an eighth of its keys. Each change after a snapshot first
+/// copies a tree node that the snapshot shares, so fewer snapshots mean fewer copies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Snapshots {
     /// The number of entries.
@@ -35,7 +35,7 @@ impl Default for Snapshots {
     }
 }
 
-/// How much longer the log may become while another node fetches the last snapshot.
+/// The factor by which the log's size limit grows while another node fetches the last snapshot.
 const TRANSFER_LOG_FACTOR: usize = 4;
 
 /// A snapshot whose state must be written.
@@ -49,21 +49,16 @@ pub struct Due {
 }
 
 impl Due {
-    /// What to write.
+    /// The state to write.
     #[must_use]
     pub const fn state(&self) -> &Services {
         &self.services
     }
 
-    /// The state is on disk: lets the log discard the entries that it covers, unless it is only a part of a snapshot.
+    /// Compacts the log once the state is on disk, unless it is only a part of a fetched snapshot.
     pub(super) fn compact(self, log: &mut Log, applied: u64, out: &mut Out) -> Compacted {
-        let (slot, hash) = if mutant!(SnapshotOfLaterSlot) {
-            (applied, log.memory().entries.hash_at(applied))
-        } else {
-            (self.slot, Some(self.hash))
-        };
-        match hash {
-            Some(hash) if !self.services.is_part() => log.compact((slot, hash), self.services, out),
+        match self.position(log, applied) {
+            Some(position) if !self.services.is_part() => log.compact(position, self.services, out),
             _ => Compacted::default(),
         }
     }
@@ -79,32 +74,31 @@ pub(super) struct Compaction {
 }
 
 impl Compaction {
-    /// Checks whether a snapshot is due. `services` is the state at `applied`; the log keeps `tail` entries of a snapshot.
+    /// Checks whether a snapshot is due. `services` is the state at `applied`; compaction keeps `tail` entries.
     pub(super) fn check(&mut self, when: Snapshots, tail: u64, log: &mut Log, services: &Services, applied: u64) {
         if self.writing.is_some() {
             return;
         }
-        if let Some((slot, hash, arrived)) = log.take_arrived() {
-            self.writing = Some((slot, hash));
-            self.due = Some(Due { slot, hash, services: arrived });
-            return;
+        if let Some((slot, hash, arrived)) = log.take_received_rows() {
+            return self.begin(Due { slot, hash, services: arrived });
         }
         let durable = log.memory();
         let kept = durable.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
         let Snapshots { entries, bytes } = when;
-        let (weight, since, is_sending_snapshot) =
-            (durable.entries.weight(), applied.saturating_sub(kept), log.is_sending_snapshot());
+        let (since, is_sending_snapshot) = (applied.saturating_sub(kept), log.is_sending_snapshot());
         let many = since >= entries.max(services.keys() / 8) && !is_sending_snapshot;
         let bytes = if is_sending_snapshot { bytes.saturating_mul(TRANSFER_LOG_FACTOR) } else { bytes };
-        // The entries kept for late followers after a snapshot must not trigger the next one.
-        let heavy = weight >= bytes && since > tail;
-        if !(many || heavy) {
-            return;
+        // The tail that is kept for lagging followers must not trigger the next snapshot.
+        let heavy = durable.entries.weight() >= bytes && since > tail;
+        if (many || heavy)
+            && let Some(due) = Due::of(services, applied, log)
+        {
+            self.begin(due);
         }
-        let slot = applied - u64::from(mutant!(SnapshotOfEarlierSlot));
-        let Some(hash) = durable.entries.hash_at(slot) else { return };
-        self.writing = Some((slot, hash));
-        self.due = Some(Due { slot, hash, services: services.clone() });
+    }
+
+    fn begin(&mut self, due: Due) {
+        (self.writing, self.due) = (Some((due.slot, due.hash)), Some(due));
     }
 
     pub(super) const fn take_due(&mut self) -> Option<Due> {
@@ -119,6 +113,24 @@ impl Compaction {
     /// The snapshot could not be written, so it may become due again.
     pub(super) const fn give_up(&mut self) {
         self.writing = None;
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Due {
+    /// A snapshot covers exactly the entries that its state has applied.
+    fn of(services: &Services, applied: u64, log: &Log) -> Option<Self> {
+        let slot = applied - u64::from(mutant!(SnapshotOfEarlierSlot));
+        Some(Self { slot, hash: log.memory().entries.hash_at(slot)?, services: services.clone() })
+    }
+
+    /// A snapshot keeps its slot and hash, however many entries were applied while it was written.
+    fn position(&self, log: &Log, applied: u64) -> Option<(u64, u64)> {
+        if !mutant!(SnapshotOfLaterSlot) {
+            return Some((self.slot, self.hash));
+        }
+        Some((applied, log.memory().entries.hash_at(applied)?))
     }
 }
 
@@ -140,16 +152,16 @@ pub(super) mod tests {
     const EVERY: u64 = 5;
 
     /// The only node of its cluster, which leads.
-    pub(in crate::strong) struct Alone {
+    pub(in crate::strong) struct SingleNode {
         pub(in crate::strong) strong: Strong,
         /// The slots of the saved snapshots.
         saved: Vec<u64>,
-        /// The answers to clients.
-        pub(in crate::strong) told: Vec<Done>,
+        /// The results sent to clients.
+        pub(in crate::strong) results: Vec<Done>,
         puts: u64,
     }
 
-    impl Alone {
+    impl SingleNode {
         pub(in crate::strong) fn new() -> Self {
             Self::with(log::Options::default())
         }
@@ -161,7 +173,7 @@ pub(super) mod tests {
             let durable = DurableState { proven: true, ..DurableState::default() };
             let members = Members::new([id]).unwrap();
             let strong = Strong::new(id, members, options, durable, Pcg64Mcg::seed_from_u64(1));
-            let mut alone = Self { strong, saved: Vec::new(), told: Vec::new(), puts: 0 };
+            let mut alone = Self { strong, saved: Vec::new(), results: Vec::new(), puts: 0 };
             while alone.strong.log().leads().is_none() {
                 alone.step(Strong::on_tick);
             }
@@ -179,7 +191,7 @@ pub(super) mod tests {
                         Effect::Save(Record::Log(LogRecord::Compact { snapshot, .. })) => {
                             self.saved.push(snapshot.slot)
                         }
-                        Effect::Notify(Event::Done { done, .. }) => self.told.push(done),
+                        Effect::Notify(Event::Done { done, .. }) => self.results.push(done),
                         _ => {}
                     }
                 }
@@ -201,8 +213,8 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn one_at_a_time_is_written_while_the_log_goes_on() {
-        let mut alone = Alone::new();
+    fn one_snapshot_is_written_at_a_time_while_log_grows() {
+        let mut alone = SingleNode::new();
         alone.put(EVERY);
         let due = alone.strong.take_due().unwrap();
         alone.put(3 * EVERY);
@@ -211,7 +223,7 @@ pub(super) mod tests {
         alone.step(|strong, out| _ = strong.snapshot_written(due.clone(), out));
         assert_eq!(alone.saved, [due.slot]);
         let kept = alone.strong.log().memory().snapshot.clone().unwrap();
-        assert_eq!(kept.state.applied().counter, due.slot, "it is the state of its slot, and not of now");
+        assert_eq!(kept.state.applied().counter, due.slot, "the snapshot has the state at its own slot");
         // The entries added meanwhile make the next snapshot due at once.
         let next = alone.strong.take_due().unwrap();
         assert_eq!(next.slot, alone.strong.applied());
@@ -223,8 +235,8 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn one_that_found_no_room_is_due_again() {
-        let mut alone = Alone::new();
+    fn abandoned_snapshot_is_due_again() {
+        let mut alone = SingleNode::new();
         alone.put(EVERY);
         alone.strong.take_due().unwrap();
         alone.strong.give_snapshot_up();
@@ -232,9 +244,9 @@ pub(super) mod tests {
         assert!(alone.strong.take_due().is_some());
     }
 
-    /// A node with a snapshot that another node fetches, and so many entries since that the next one would be due.
-    fn lending() -> Alone {
-        let mut alone = Alone::with(log::Options { tail: 0, ..log::Options::default() });
+    /// A node that serves its snapshot to a peer, with enough later entries for the next one to be due.
+    fn serving_snapshot() -> SingleNode {
+        let mut alone = SingleNode::with(log::Options { tail: 0, ..log::Options::default() });
         alone.put(EVERY);
         let due = alone.strong.take_due().unwrap();
         alone.step(|strong, out| _ = strong.snapshot_written(due, out));
@@ -246,8 +258,8 @@ pub(super) mod tests {
 
     /// Otherwise a node that fetches a large state under load would never have all of it.
     #[test]
-    fn none_is_due_while_another_node_fetches_the_last_one() {
-        let mut alone = lending();
+    fn no_snapshot_is_due_during_snapshot_transfer() {
+        let mut alone = serving_snapshot();
         assert!(alone.strong.take_due().is_none());
         while alone.strong.log().is_sending_snapshot() {
             alone.step(Strong::on_tick);
@@ -257,8 +269,8 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn one_is_due_all_the_same_if_the_log_has_become_too_long() {
-        let mut alone = lending();
+    fn oversized_log_forces_snapshot_during_transfer() {
+        let mut alone = serving_snapshot();
         let weight = alone.strong.log().memory().entries.weight();
         alone.strong.options.snapshots.bytes = weight;
         alone.put(1);
@@ -268,10 +280,10 @@ pub(super) mod tests {
         assert!(alone.strong.take_due().is_some());
     }
 
-    /// The log may have come to this slot in another way while the part was written.
+    /// The log may have reached this slot in another way while the part was written.
     #[test]
-    fn a_part_of_a_state_is_no_snapshot() {
-        let mut alone = Alone::new();
+    fn partial_state_is_not_installed_as_snapshot() {
+        let mut alone = SingleNode::new();
         alone.put(EVERY);
         let due = alone.strong.take_due().unwrap();
         let part = Due { services: Services::default(), ..due.clone() };
@@ -282,12 +294,12 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_node_that_starts_has_no_snapshot_under_way() {
-        let mut alone = Alone::new();
+    fn unwritten_snapshot_is_due_again_after_restart() {
+        let mut alone = SingleNode::new();
         alone.put(EVERY);
         let lost = alone.strong.take_due().unwrap();
         let durable = alone.strong.log().memory().clone();
-        let Alone { strong: before, .. } = alone;
+        let SingleNode { strong: before, .. } = alone;
         let rng = Pcg64Mcg::seed_from_u64(2);
         let members = before.log().membership().clone();
         let mut strong = Strong::new(before.id, members, before.options, durable, rng);

@@ -7,7 +7,7 @@
 //! *Caveat*: the clock stops while the machine is suspended. Counting ticks would be worse: a paused process catches up
 //! on only a few of them.
 
-/// The clock, and the time of the newest confirmed state by it.
+/// The local clock, and the time at which the last confirmed read began.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Staleness {
     now_ms: u64,
@@ -24,27 +24,31 @@ impl Staleness {
         self.now_ms
     }
 
-    /// A read that began at this time is confirmed, and the state here contains what it must show.
-    pub(super) fn note_confirmed(&mut self, begun_ms: u64) {
-        let begun_ms = if mutant!(AgeSinceTheAnswer) { self.now_ms } else { begun_ms };
-        self.known_ms = self.known_ms.max(Some(begun_ms));
-    }
-
     /// The upper bound on the staleness of the state, if there is one.
     pub(super) fn behind_ms(&self) -> Option<u64> {
         self.known_ms.map(|known| self.now_ms - known)
     }
 }
 
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Staleness {
+    /// A confirmed read proves that the state was current when the read began, not when it was confirmed.
+    pub(super) fn note_confirmed(&mut self, begun_ms: u64) {
+        let begun_ms = if !mutant!(AgeSinceTheAnswer) { begun_ms } else { self.now_ms };
+        self.known_ms = self.known_ms.max(Some(begun_ms));
+    }
+}
+
 #[cfg(test)]
 pub(crate) mod tests {
     use crate::ask::Done;
-    use crate::strong::snapshots::tests::Alone;
+    use crate::strong::snapshots::tests::SingleNode;
     use crate::types::RequestId;
 
     #[test]
-    pub(crate) fn the_state_is_as_old_as_the_read_that_confirmed_it() {
-        let mut alone = Alone::new();
+    pub(crate) fn staleness_counts_from_start_of_confirmed_read() {
+        let mut alone = SingleNode::new();
         assert_eq!(alone.strong.behind_ms(), None);
         alone.strong.set_clock(100);
         alone.step(|strong, out| {
@@ -56,6 +60,6 @@ pub(crate) mod tests {
         assert_eq!(alone.strong.behind_ms(), Some(600), "it is answered without the leader");
         alone.step(|strong, out| strong.read_within(RequestId(3), 599, 100, out));
         assert_eq!(alone.strong.behind_ms(), Some(0));
-        assert_eq!(alone.told, [const { Done::Readable(Ok(())) }; 3]);
+        assert_eq!(alone.results, [const { Done::Readable(Ok(())) }; 3]);
     }
 }

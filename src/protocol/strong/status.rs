@@ -18,16 +18,16 @@ pub struct StrongStatus {
     pub epoch: Option<Ballot>,
     /// The phase in the election: looking, electing, yielding, won, following, coordinating.
     pub state: String,
-    /// Whether it hears a majority in both directions.
+    /// Whether it is connected to a majority in both directions.
     pub eligible: bool,
     /// The nodes with which it has a connection in both directions.
     pub hears: Vec<NodeId>,
     /// Whether it is a member, by its log.
     pub member: bool,
-    /// Whether it is a learner: it gets the log and answers reads, but has no vote.
+    /// Whether it is a learner: it replicates the log and serves reads, but has no vote.
     #[serde(default)]
     pub learner: bool,
-    /// Whether it may vote: not while its memory is empty or damaged and not repaired.
+    /// Whether it may vote: not while its durable state is lost or corrupt.
     pub votes: bool,
     /// The last slot of its log.
     pub length: u64,
@@ -41,7 +41,7 @@ pub struct StrongStatus {
     pub state_hash: String,
     /// The calls on this node that wait for the leader.
     pub waiting: u64,
-    /// The limits of keys and values, and what is used of them here.
+    /// The limits of the key-value store, and their usage on this node.
     #[serde(default)]
     pub kv: KvUsage,
     /// The limit on Paxos instances. Absent before version 0.2.0.
@@ -56,7 +56,7 @@ pub struct StrongStatus {
     /// The winner of the textbook election, which leads only if it reaches a majority. Absent during an election.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub coordinator: Option<NodeId>,
-    /// What this node has sent in the last textbook election. Absent if it takes no part.
+    /// The messages that this node has sent in the last textbook election. Absent if it takes no part.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub messages: Option<MessageCounts>,
 }

@@ -37,7 +37,7 @@ use crate::types::NodeId;
 /// A view of a node that decides which commands the cluster may take, and in which form.
 #[derive(Clone, Copy)]
 pub(super) struct Versions<'a> {
-    /// Has the versions that the members have reported.
+    /// The source of the versions that the members have reported.
     pub(super) bully: &'a Bully,
     pub(super) log: &'a Log,
     pub(super) services: &'a Services,
@@ -46,15 +46,15 @@ pub(super) struct Versions<'a> {
 }
 
 /// The first command of the services in the log.
-enum First<'a> {
+enum FirstCommand<'a> {
     Is(&'a [u8]),
-    ToCome,
+    Pending,
     /// A snapshot or a gap hides whether there was one.
-    Forgotten,
+    Unknown,
 }
 
 impl Versions<'_> {
-    /// The member for which a command of this version must wait.
+    /// A member that does not support this version, so that its commands must wait.
     pub(super) fn lacking(&self, wanted: u8) -> Option<NodeId> {
         let is_reached = wanted <= self.services.version().max(1) || wanted <= self.first_version();
         if is_reached { None } else { self.bully.older_than(wanted) }
@@ -68,25 +68,25 @@ impl Versions<'_> {
     /// The version of the log's first command, or the one that it will get; 0 if that is not known.
     fn first_version(&self) -> u8 {
         match self.first_command() {
-            First::Is(command) => version(command),
-            First::ToCome if !self.bully.has_heard_older() => VERSION,
-            First::ToCome | First::Forgotten => 0,
+            FirstCommand::Is(command) => version(command),
+            FirstCommand::Pending if !self.bully.has_heard_older() => VERSION,
+            FirstCommand::Pending | FirstCommand::Unknown => 0,
         }
     }
 
-    fn first_command(&self) -> First<'_> {
+    fn first_command(&self) -> FirstCommand<'_> {
         let durable = self.log.memory();
         if durable.snapshot.is_some() {
-            return First::Forgotten;
+            return FirstCommand::Unknown;
         }
         for slot in 1..=durable.length() {
             match durable.entries.get(slot).map(|entry| &entry.command) {
-                Some(Command::Service(command)) => return First::Is(command),
+                Some(Command::Service(command)) => return FirstCommand::Is(command),
                 Some(Command::Noop | Command::Members(_) | Command::Identify(_)) => {}
-                None => return First::Forgotten,
+                None => return FirstCommand::Unknown,
             }
         }
-        First::ToCome
+        FirstCommand::Pending
     }
 
     /// Whether the next command raises the cluster's version.
@@ -96,9 +96,9 @@ impl Versions<'_> {
             && self.unapplied().all(|command| version(command) < VERSION)
     }
 
-    /// Whether the log has commands of an earlier version only, although all members know the newest.
+    /// Whether all members support the newest version, but the log has only commands of earlier ones.
     pub(super) fn is_upgraded(&self) -> bool {
-        self.raises() && !matches!(self.first_command(), First::ToCome)
+        self.raises() && !matches!(self.first_command(), FirstCommand::Pending)
     }
 
     /// The form in which the leader appends a command.
@@ -163,14 +163,11 @@ mod tests {
     use crate::service::command::{Action, Command, RequestKey};
     use crate::service::kv::limits::KvLimitsChange;
     use crate::service::legacy::required_version;
-    use crate::strong::snapshots::tests::Alone;
+    use crate::strong::snapshots::tests::SingleNode;
     use crate::strong::{Failure, Message, Options, Strong};
+    use crate::testing::cluster::node;
     use crate::types::{Ballot, RequestId};
     use crate::{Effect, Event};
-
-    fn node(id: u32) -> NodeId {
-        NodeId::new(id).unwrap()
-    }
 
     fn encoded(action: Action<'_>) -> Vec<u8> {
         Command { request: None, time_ms: 0, author: 1, action }.encode()
@@ -180,7 +177,7 @@ mod tests {
         encoded(Action::KvLimit { change: KvLimitsChange { keys: Some(5), ..KvLimitsChange::default() } })
     }
 
-    /// A heartbeat of a node whose program knows this version, and that follows node 3.
+    /// A heartbeat of a node that supports this version, and follows node 3.
     fn beat(from: u32, version: u8) -> crate::Message {
         let rank = Rank { epoch: None, counter: 0, id: node(from) };
         let hears = [1, 2, 3].map(node).into();
@@ -199,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_waits_until_all_members_know_it() {
+    fn command_waits_until_all_members_support_its_version() {
         let members = Members::new([1, 2, 3].map(node)).unwrap();
         let rng = Pcg64Mcg::seed_from_u64(1);
         let mut strong = Strong::new(node(1), members, Options::default(), DurableState::default(), rng);
@@ -232,7 +229,8 @@ mod tests {
         assert_eq!(step(&mut strong, [2, 2]), (1, vec![]), "it was forwarded");
     }
 
-    /// Node 1 of three, which follows node 3 and has these commands in its log. It has heard node 2 if that has a version.
+    /// Node 1 of three, which follows node 3 and has these commands in its log. `second` is the version that node 2 has
+    /// reported, if any.
     fn follower(log: &[Vec<u8>], second: Option<u8>) -> Strong {
         let mut durable = DurableState::default();
         let epoch = Ballot { round: 1, node: node(3) };
@@ -247,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_cluster_that_has_had_an_earlier_program_waits_for_a_member_that_is_down() {
+    fn only_cluster_with_older_version_waits_for_down_member() {
         let early = encoded(Action::Expire);
         let mut raised = early.clone();
         raise(&mut raised);
@@ -265,8 +263,8 @@ mod tests {
     }
 
     #[test]
-    fn only_the_first_command_is_raised_and_not_beside_an_earlier_program() {
-        let mut alone = Alone::new();
+    fn first_command_raises_version_unless_a_member_is_older() {
+        let mut alone = SingleNode::new();
         let first = alone.strong.log().memory().length() + 1;
         for id in [1, 2] {
             alone.step(|strong, out| strong.command(RequestId(id), encoded(Action::Expire), false, 100, out));
@@ -281,7 +279,7 @@ mod tests {
 
     #[test]
     fn an_upgraded_cluster_raises_its_version_without_a_call() {
-        let mut alone = Alone::new();
+        let mut alone = SingleNode::new();
         alone.step(|strong, _| _ = strong.log.append(super::Command::Service(encoded(Action::Expire).into())));
         assert_eq!(alone.strong.services().version(), 0);
         let length = alone.strong.log().memory().length();
@@ -304,19 +302,16 @@ mod tests {
         let sent = keyed(SCOPED, 1, TAKE).encode();
         assert_eq!(strong.versions().for_leader(node(2), &sent), Some(keyed("me", 1, ACQUIRE).encode()));
         assert_eq!(strong.versions().for_leader(node(3), &sent), Some(sent.clone()), "a newer leader decides itself");
-        assert_eq!(
-            strong.versions().lacking(required_version(&encoded(INCR), 0)),
-            Some(node(2)),
-            "it has no legacy form"
-        );
+        let lacking = strong.versions().lacking(required_version(&encoded(INCR), 0));
+        assert_eq!(lacking, Some(node(2)), "it has no legacy form");
         strong = follower(&[encoded(Action::Expire)], None);
         assert_eq!(strong.versions().for_leader(node(2), &sent), None, "its release is not known yet");
     }
 
     #[test]
     fn a_retry_takes_the_form_of_its_first_attempt() {
-        let mut alone = Alone::new();
-        // Unapplied, as a new leader finds the entries of the one before.
+        let mut alone = SingleNode::new();
+        // Unapplied, as a new leader finds the entries of its predecessor.
         let legacy = keyed("me", 5, ACQUIRE);
         alone.strong.log.append(super::Command::Service(legacy.encode().into()));
         for is_applied in [false, true] {
@@ -338,7 +333,7 @@ mod tests {
 
     #[test]
     fn a_request_without_credentials_is_not_mistaken_for_a_legacy_one() {
-        let mut alone = Alone::new();
+        let mut alone = SingleNode::new();
         for (id, client) in [(1, "me"), (2, SCOPED)] {
             alone.step(|strong, out| strong.command(RequestId(id), keyed(client, 1, INCR).encode(), true, 100, out));
         }
@@ -346,14 +341,14 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_for_a_newer_program_is_kept_and_not_applied() {
-        let mut alone = Alone::new();
+    fn entry_of_newer_version_is_stored_but_not_applied() {
+        let mut alone = SingleNode::new();
         alone.step(|strong, out| strong.command(RequestId(1), limit(), false, 100, out));
         assert_eq!(alone.strong.services().version(), VERSION);
         let mut newer = encoded(Action::Expire);
         newer[0] = VERSION + 1;
         let length = alone.strong.log().memory().length();
-        // No leader appends it. But a newer one has, before this node led.
+        // This leader does not append it, but a newer leader may have done so earlier.
         alone.step(|strong, out| strong.command(RequestId(2), newer.clone(), false, 100, out));
         assert_eq!(alone.strong.log().memory().length(), length);
         let before = alone.strong.services().clone();

@@ -28,16 +28,14 @@ fn remove(id: u32) -> Change {
     Change::Remove { node: node(id) }
 }
 
-pub(super) const fn nothing() -> Holding {
+pub(super) const fn empty_log() -> Holding {
     Holding { accepted: None, length: 0, committed: 0 }
 }
 
 impl TestNode {
-    /// Node 1 of nodes 1 to `count`, which has never forgotten anything.
+    /// Node 1 of nodes 1 to `count`, which has never lost state.
     pub(super) fn of(count: u32) -> Self {
-        let initial_members = Members::new((1..=count).map(node)).unwrap();
-        let durable = DurableState { proven: true, ..DurableState::default() };
-        Self { log: Log::new(node(1), initial_members, Options::default(), durable), sent: Vec::new() }
+        Self { log: new_log(1, count, bootstrapped()), sent: Vec::new() }
     }
 
     pub(super) fn step(&mut self, input: impl FnOnce(&mut Log, &mut Out)) {
@@ -60,20 +58,20 @@ impl TestNode {
         self.log.check_invariants();
     }
 
-    pub(super) fn hear(&mut self, from: u32, message: Message) {
+    pub(super) fn receive(&mut self, from: u32, message: Message) {
         self.step(|log, out| log.on_message(node(from), message, out));
     }
 
     pub(super) fn promise(&mut self, from: u32, holds: Holding, members: Option<Arc<Membership>>) {
         let epoch = self.log.memory().promised.unwrap();
-        self.hear(from, Message::Promise { epoch, holds, votes: true, members, previous: None });
+        self.receive(from, Message::Promise { epoch, holds, votes: true, members, previous: None });
     }
 
-    /// It leads, with promises from these nodes; nothing is committed in its epoch yet.
+    /// A leader with promises from these nodes; nothing is committed in its epoch yet.
     pub(super) fn elected(count: u32, with: &[u32]) -> Self {
         let mut one = Self::of(count);
         one.step(Log::campaign);
-        with.iter().for_each(|&from| one.promise(from, nothing(), None));
+        with.iter().for_each(|&from| one.promise(from, empty_log(), None));
         assert!(one.log.leads().is_some());
         // A follower that is not synchronised gets nothing before the next tick.
         one.step(Log::on_tick);
@@ -82,11 +80,11 @@ impl TestNode {
         one
     }
 
-    /// This node has accepted everything sent so far.
+    /// Delivers an Accepted from this node for everything sent so far.
     pub(super) fn accepted(&mut self, from: u32) {
         self.step(Log::flush);
         let (epoch, length) = (self.log.leads().unwrap(), Some(self.log.handed_out()));
-        self.hear(from, Message::Accepted { epoch, length });
+        self.receive(from, Message::Accepted { epoch, length });
     }
 
     pub(super) fn change(&mut self, change: &Change) -> Result<Begun, ChangeRefusal> {
@@ -99,14 +97,14 @@ impl TestNode {
         self.log.memory().committed
     }
 
-    /// The receivers of such messages since the last check.
-    pub(super) fn told(&mut self, is_such: fn(&Message) -> bool) -> BTreeSet<u32> {
-        self.sent.drain(..).filter(|(_, message)| is_such(message)).map(|(to, _)| to.number()).collect()
+    /// The receivers of matching messages since the last check.
+    pub(super) fn receivers_of(&mut self, filter: fn(&Message) -> bool) -> BTreeSet<u32> {
+        self.sent.drain(..).filter(|(_, message)| filter(message)).map(|(to, _)| to.number()).collect()
     }
 }
 
 #[test]
-pub(crate) fn a_change_waits_for_an_entry_of_the_leaders_own_epoch_and_for_the_change_before() {
+pub(crate) fn change_waits_for_commit_in_epoch_and_for_previous_change() {
     let mut one = TestNode::elected(3, &[2]);
     assert_eq!(one.change(&remove(3)), Err(ChangeRefusal::Busy), "its own epoch has committed nothing");
     one.accepted(2);
@@ -116,7 +114,7 @@ pub(crate) fn a_change_waits_for_an_entry_of_the_leaders_own_epoch_and_for_the_c
     assert!(matches!(one.change(&remove(3)), Ok(Begun::Entered { slot: 2, .. })));
     assert_eq!(one.change(&add(4)), Err(ChangeRefusal::Busy), "the change before is not committed");
     one.accepted(2);
-    assert_eq!(one.change(&add(4)), Err(ChangeRefusal::Busy), "nor is its repetition");
+    assert_eq!(one.change(&add(4)), Err(ChangeRefusal::Busy), "the repetition is not committed");
     one.accepted(2);
     assert_eq!(one.committed(), 3);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
@@ -124,32 +122,32 @@ pub(crate) fn a_change_waits_for_an_entry_of_the_leaders_own_epoch_and_for_the_c
 }
 
 #[test]
-fn a_newcomer_counts_only_once_its_entry_is_there() {
+fn joining_node_counts_only_after_its_membership_entry() {
     let mut one = TestNode::elected(3, &[2]);
     one.accepted(2);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
-    assert_eq!(one.told(|message| matches!(message, Message::Prepare { .. })), [4].into());
+    assert_eq!(one.receivers_of(|message| matches!(message, Message::Prepare { .. })), [4].into());
     let epoch = one.log.leads().unwrap();
-    one.hear(4, Message::Promise { epoch, holds: nothing(), votes: false, members: None, previous: None });
+    one.receive(4, Message::Promise { epoch, holds: empty_log(), votes: false, members: None, previous: None });
     one.step(|log, _| _ = log.append(Command::Noop));
     one.step(Log::flush);
     // The new node has the log up to its announcement, but not the later entries: it becomes a member, by the entry in
     // slot 3.
-    one.hear(4, Message::Accepted { epoch, length: Some(1) });
+    one.receive(4, Message::Accepted { epoch, length: Some(1) });
     assert!(one.log.members().contains(node(4)) && one.log.memory().is_changing());
     one.accepted(4);
-    assert_eq!(one.committed(), 1, "it and the leader are two of four");
+    assert_eq!(one.committed(), 1, "the new member and the leader are two of four");
     one.accepted(2);
-    assert_eq!(one.committed(), 2, "the entry that makes it a member leaves after that");
+    assert_eq!(one.committed(), 2, "the membership entry is in the next batch");
     one.accepted(4);
-    assert_eq!(one.committed(), 2, "and needs three of four as well");
+    assert_eq!(one.committed(), 2, "the membership entry also needs three of four");
     [2, 4, 2].into_iter().for_each(|from| one.accepted(from));
     assert_eq!(one.committed(), 4);
     assert!(!one.log.memory().is_changing());
 }
 
 #[test]
-fn a_newcomer_that_says_nothing_changes_nothing() {
+fn silent_joining_node_leaves_membership_unchanged() {
     let mut one = TestNode::elected(3, &[2]);
     one.accepted(2);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
@@ -163,7 +161,7 @@ fn a_newcomer_that_says_nothing_changes_nothing() {
 }
 
 #[test]
-pub(crate) fn a_leader_that_removes_itself_leads_on_without_counting_itself() {
+pub(crate) fn leader_removing_itself_continues_without_its_own_vote() {
     let mut one = TestNode::elected(3, &[2, 3]);
     one.accepted(2);
     assert!(one.change(&remove(1)).is_ok());
@@ -178,22 +176,22 @@ pub(crate) fn a_leader_that_removes_itself_leads_on_without_counting_itself() {
     // As a non-member it does not try to lead again.
     one.step(|log, _| log.resign());
     one.step(Log::campaign);
-    assert!(one.told(|message| matches!(message, Message::Prepare { .. })).is_empty());
+    assert!(one.receivers_of(|message| matches!(message, Message::Prepare { .. })).is_empty());
 }
 
 #[test]
-fn a_removed_node_is_told_until_it_knows() {
+fn removed_node_is_replicated_to_until_it_learns_of_removal() {
     let mut one = TestNode::elected(3, &[2, 3]);
     [2, 3].into_iter().for_each(|from| one.accepted(from));
     assert!(one.change(&remove(3)).is_ok());
     (0..2).for_each(|_| one.accepted(2));
     assert_eq!(one.committed(), 3);
     one.step(Log::on_tick);
-    assert!(one.log.correspondents().contains_key(&node(3)), "it does not know yet");
-    let mut is_told = false;
+    assert!(one.log.correspondents().contains_key(&node(3)), "the removed node is not notified yet");
+    let mut is_notified = false;
     for _ in 0..4 {
-        is_told |= one.told(|message| matches!(message, Message::Accept { committed: 3, .. })).contains(&3);
-        assert!(is_told || one.log.correspondents().contains_key(&node(3)));
+        is_notified |= one.receivers_of(|message| matches!(message, Message::Accept { committed: 3, .. })).contains(&3);
+        assert!(is_notified || one.log.correspondents().contains_key(&node(3)));
         one.accepted(3);
         one.step(Log::on_tick);
     }
@@ -214,9 +212,9 @@ pub(crate) fn promises_are_counted_by_the_members_of_the_log_that_is_adopted() {
     let holds = Holding { accepted: Some(epoch(1, 2)), length: 5, committed: 3 };
     one.promise(2, holds, Some(members(&[1, 2, 3, 4])));
     assert_eq!(one.sent.len(), 1);
-    assert_eq!(one.told(|message| matches!(message, Message::Prepare { .. })), [4].into());
-    one.promise(4, nothing(), None);
-    assert_eq!(one.told(|message| matches!(message, Message::Fetch { .. })), [2].into());
+    assert_eq!(one.receivers_of(|message| matches!(message, Message::Prepare { .. })), [4].into());
+    one.promise(4, empty_log(), None);
+    assert_eq!(one.receivers_of(|message| matches!(message, Message::Fetch { .. })), [2].into());
     // A candidate whose best log does not contain it as a member does not lead.
     let mut one = TestNode::of(3);
     one.log.highest_round = 1;
@@ -232,101 +230,90 @@ pub(crate) fn a_promise_names_the_members_of_its_log() {
     one.accepted(2);
     assert!(one.change(&remove(3)).is_ok());
     one.step(Log::flush);
-    one.hear(2, Message::Prepare { epoch: epoch(9, 2) });
+    one.receive(2, Message::Prepare { epoch: epoch(9, 2) });
     let named = one.sent.iter().find_map(|(_, message)| match message {
         Message::Promise { members, .. } => members.as_ref(),
         _ => None,
     });
-    assert_eq!(named, Some(&members(&[1, 2])), "also by a change that is not committed");
+    assert_eq!(named, Some(&members(&[1, 2])), "an uncommitted change counts too");
 }
 
 #[test]
-fn a_membership_that_is_cut_off_is_in_force_no_more() {
+fn truncation_restores_previous_membership() {
     let mut one = TestNode::of(3);
     let first = Entry::after(0, epoch(1, 2), Command::Noop);
     let second = Entry::after(first.hash, epoch(1, 2), Command::Members(members(&[1, 2, 3, 4])));
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
     let entries = vec![first.clone(), second];
-    one.hear(2, Message::Accept { epoch: epoch(1, 2), began, after: 0, hash: 0, entries, committed: 1 });
+    one.receive(2, Message::Accept { epoch: epoch(1, 2), began, after: 0, hash: 0, entries, committed: 1 });
     assert_eq!(one.log.members().len(), 4);
     // The next leader never had the change, and this node does not consider it a member, but accepts its messages.
     let other = Entry::after(first.hash, epoch(2, 7), Command::Noop);
     let began = Some(Beginning { accepted: Some(epoch(1, 2)), length: 1, start: 2 });
     let (after, hash, entries) = (1, first.hash, vec![other]);
-    one.hear(7, Message::Accept { epoch: epoch(2, 7), began, after, hash, entries, committed: 1 });
+    one.receive(7, Message::Accept { epoch: epoch(2, 7), began, after, hash, entries, committed: 1 });
     assert_eq!((one.log.members().len(), one.log.memory().length()), (3, 2));
 }
 
 #[test]
-fn who_joins_neither_votes_nor_leads_before_the_log_says_so() {
-    let initial_members = Members::new((1..=3).map(node)).unwrap();
-    let mut one = TestNode {
-        log: Log::new(node(4), initial_members, Options::default(), DurableState::default()),
-        sent: Vec::new(),
-    };
+fn joining_node_with_empty_log_neither_votes_nor_campaigns() {
+    let mut log = new_log(4, 3, DurableState::default());
     let mut out = Out::default();
-    one.log.on_tick(&mut out);
-    one.log.campaign(&mut out);
-    assert!(!one.log.memory().proven && one.log.memory().promised.is_none(), "it has no node to ask for a vote");
-    one.log.on_message(node(1), Message::Prepare { epoch: epoch(1, 1) }, &mut out);
-    let votes = |effect: Effect| match effect {
-        Effect::Send { message: AnyMessage::Log(Message::Promise { votes, .. }), .. } => Some(votes),
-        _ => None,
-    };
-    assert_eq!(out.drain().filter_map(votes).collect::<Vec<_>>(), [false]);
+    log.on_tick(&mut out);
+    log.campaign(&mut out);
+    assert!(!log.memory().proven && log.memory().promised.is_none(), "a non-member does not campaign");
+    let sent = deliver(&mut log, 1, Message::Prepare { epoch: epoch(1, 1) });
+    assert!(matches!(sent[..], [Message::Promise { votes: false, .. }]), "{sent:?}");
 }
 
-/// Found by simulation: a synchronised node was told again how the epoch began. It then fetched entries that the leader
-/// had already sent, and so removed later ones.
+/// A synchronised node receives the epoch's beginning again, and fetches entries that the leader has already sent. The
+/// fetch must not truncate later ones.
 #[test]
-fn what_is_fetched_does_not_cut_off_what_was_streamed_meanwhile() {
+fn late_fetch_does_not_truncate_committed_entries() {
     let mut one = TestNode::of(3);
-    let mut entries = vec![Entry::after(0, epoch(1, 2), Command::Noop)];
-    for _ in 0..4 {
-        entries.push(Entry::after(entries.last().unwrap().hash, epoch(1, 2), Command::Noop));
-    }
+    let entries = recovering::chain(epoch(1, 2), 5);
     let (hash_at, epoch) = (|slot: usize| entries[slot - 1].hash, epoch(1, 2));
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
     let first = entries[..1].to_vec();
-    one.hear(2, Message::Accept { epoch, began, after: 0, hash: 0, entries: first, committed: 0 });
+    one.receive(2, Message::Accept { epoch, began, after: 0, hash: 0, entries: first, committed: 0 });
     let none = Vec::new();
-    one.hear(2, Message::Accept { epoch, began, after: 3, hash: hash_at(3), entries: none, committed: 0 });
-    assert!(one.told(|message| matches!(message, Message::Fetch { .. })).contains(&2));
+    one.receive(2, Message::Accept { epoch, began, after: 3, hash: hash_at(3), entries: none, committed: 0 });
+    assert!(one.receivers_of(|message| matches!(message, Message::Fetch { .. })).contains(&2));
     let rest = entries[1..].to_vec();
-    one.hear(2, Message::Accept { epoch, began: None, after: 1, hash: hash_at(1), entries: rest, committed: 5 });
+    one.receive(2, Message::Accept { epoch, began: None, after: 1, hash: hash_at(1), entries: rest, committed: 5 });
     assert_eq!((one.log.memory().length(), one.committed()), (5, 5));
     let piece = Piece::Entries { after: 1, entries: entries[1..3].to_vec() };
-    one.hear(2, Message::Fetched { epoch: Some(epoch), piece });
+    one.receive(2, Message::Fetched { epoch: Some(epoch), piece });
     assert_eq!((one.log.memory().length(), one.committed()), (5, 5));
 }
 
-/// Found by simulation: a leader gave a fetching follower entries that it then discarded when it stepped down, after it
-/// had told the clients that nothing had happened.
+/// A leader discards unflushed entries when it steps down, and fails their calls as definite. So no follower may have
+/// fetched them.
 #[test]
-fn what_a_leader_may_take_back_is_not_to_be_fetched() {
+fn unflushed_entries_are_neither_served_nor_reported() {
     let mut one = TestNode::elected(3, &[2, 3]);
     one.accepted(2);
     one.step(|log, _| _ = log.append(Command::Noop));
     let epoch = one.log.leads().unwrap();
     let fetched = |one: &mut TestNode| {
         one.sent.clear();
-        one.hear(2, Message::Fetch { epoch: Some(epoch), after: 0, offset: 0, rows: None });
+        one.receive(2, Message::Fetch { epoch: Some(epoch), after: 0, offset: 0, rows: None });
         match one.sent.pop() {
             Some((_, Message::Fetched { piece: Piece::Entries { entries, .. }, .. })) => entries.len(),
             other => panic!("{other:?}"),
         }
     };
-    // It does not report them either: a node that has forgotten its log would wait for them forever.
-    let told = |one: &TestNode| one.log.tell().unwrap().holds.length;
-    assert_eq!((fetched(&mut one), told(&one)), (1, 1), "the second entry has not left yet");
+    // It does not report them either: a node that has lost its log would wait for them forever.
+    let reported = |one: &TestNode| one.log.tell().unwrap().holds.length;
+    assert_eq!((fetched(&mut one), reported(&one)), (1, 1), "the second entry is not flushed yet");
     one.step(Log::flush);
-    assert_eq!((fetched(&mut one), told(&one)), (2, 2));
+    assert_eq!((fetched(&mut one), reported(&one)), (2, 2));
 }
 
-/// Found by simulation: after a late answer with a lower length, the leader went back to a slot that a snapshot had
-/// replaced meanwhile, and never sent anything from there.
+/// After a delayed response with a lower length, the leader must not get stuck at a slot that a snapshot has replaced
+/// meanwhile.
 #[test]
-fn a_late_word_of_less_does_not_set_the_leader_back_for_good() {
+fn stale_accepted_does_not_stall_replication_after_compaction() {
     let mut one = TestNode::elected(3, &[2]);
     one.log.options = Options { tail: 0, batch_entries: 1, ..Options::default() };
     one.accepted(2);
@@ -334,7 +321,7 @@ fn a_late_word_of_less_does_not_set_the_leader_back_for_good() {
     (0..3).for_each(|_| one.accepted(2));
     assert_eq!(one.committed(), 4);
     let epoch = one.log.leads().unwrap();
-    one.hear(2, Message::Accepted { epoch, length: Some(1) });
+    one.receive(2, Message::Accepted { epoch, length: Some(1) });
     one.step(Log::flush);
     one.step(|log, out| {
         let hash = log.memory().entries.hash_at(4).unwrap();
@@ -348,33 +335,32 @@ fn a_late_word_of_less_does_not_set_the_leader_back_for_good() {
     assert!(one.sent.iter().any(has_it), "{:?}", one.sent);
 }
 
-/// Found by simulation: a leader that joined after this node's last entry is not in its log, so only an answer reaches
-/// it.
+/// A leader that joined after this node's last entry is not in its log, so only a response reaches it.
 #[test]
-pub(crate) fn who_joined_later_is_asked_again_in_answer() {
+pub(crate) fn fetch_from_unknown_leader_is_retried_on_its_next_message() {
     let mut one = TestNode::of(3);
     let (epoch, none) = (epoch(1, 9), Vec::new());
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
     let lacking = Message::Accept { epoch, began, after: 3, hash: 7, entries: none, committed: 0 };
-    let asked = |one: &mut TestNode| one.told(|message| matches!(message, Message::Fetch { .. })).contains(&9);
-    one.hear(9, lacking.clone());
+    let asked = |one: &mut TestNode| one.receivers_of(|message| matches!(message, Message::Fetch { .. })).contains(&9);
+    one.receive(9, lacking.clone());
     assert!(asked(&mut one));
     for _ in 0..=Options::default().resend_ticks {
         one.step(Log::on_tick);
     }
-    assert!(!asked(&mut one), "nothing leads there by itself");
-    one.hear(9, lacking);
+    assert!(!asked(&mut one), "the leader has no known address");
+    one.receive(9, lacking);
     assert!(asked(&mut one));
 }
 
-/// Node 1 and a third node would be a majority of which the second knows nothing. If node 1 then lost its disk, it would
-/// recover from the second alone.
+/// Node 1 and a third node would be a majority unknown to the second. If node 1 then lost its disk, it would recover
+/// from the second alone.
 #[test]
 pub(crate) fn a_joint_configuration_commits_with_both_majorities() {
     let mut one = TestNode::elected(2, &[2]);
     one.accepted(2);
     assert_eq!(one.change(&add(3)), Ok(Begun::Preparing));
-    one.promise(3, nothing(), None);
+    one.promise(3, empty_log(), None);
     one.step(Log::on_tick);
     (0..3).for_each(|_| one.accepted(3));
     assert_eq!((one.log.members().len(), one.log.memory().length(), one.committed()), (3, 2, 1));
@@ -391,14 +377,14 @@ pub(crate) fn a_joint_configuration_elects_with_both_majorities() {
     one.step(Log::campaign);
     let holds = Holding { accepted: Some(epoch(1, 2)), length: 5, committed: 3 };
     let (epoch, previous) = (one.log.campaigns().unwrap(), Some(members(&[1, 2, 3, 4])));
-    one.hear(2, Message::Promise { epoch, holds, votes: true, members: Some(members(&[1, 2, 3])), previous });
+    one.receive(2, Message::Promise { epoch, holds, votes: true, members: Some(members(&[1, 2, 3])), previous });
     assert!(!one.log.is_fetching(), "two of three, but only two of four");
-    one.promise(4, nothing(), None);
+    one.promise(4, empty_log(), None);
     assert!(one.log.is_fetching());
 }
 
 #[test]
-pub(crate) fn the_last_of_two_leads_alone_without_its_commit_index() {
+pub(crate) fn sole_remaining_member_leads_after_losing_commit_index() {
     let mut one = TestNode::elected(2, &[2]);
     one.accepted(2);
     assert!(one.change(&remove(2)).is_ok());
@@ -411,25 +397,25 @@ pub(crate) fn the_last_of_two_leads_alone_without_its_commit_index() {
     assert!(one.log.leads().is_some());
 }
 
-/// A leader lost its memory, and repaired its log from another epoch. It has promised its own epoch again, so it would
-/// answer requests for the log of that epoch; but it no longer leads, and this is a different log.
+/// A leader lost its state, and repaired its log from another epoch. It has promised its own epoch again, so it would
+/// serve requests for the log of that epoch; but it no longer leads, and this is a different log.
 #[test]
-pub(crate) fn what_a_node_has_lost_is_not_fetched_from_it() {
-    for has_forgotten in [false, true] {
+pub(crate) fn fetch_is_cancelled_when_source_loses_state() {
+    for has_lost_state in [false, true] {
         let mut one = TestNode::of(3);
         let entry = Entry::after(0, epoch(1, 2), Command::Noop);
         let began = Some(Beginning { accepted: None, length: 0, start: 1 });
         let epoch = epoch(2, 2);
         let (after, hash) = (1, entry.hash);
-        one.hear(2, Message::Accept { epoch, began, after, hash, entries: Vec::new(), committed: 0 });
+        one.receive(2, Message::Accept { epoch, began, after, hash, entries: Vec::new(), committed: 0 });
         let asked = |message: &Message| matches!(message, Message::Fetch { .. });
-        assert_eq!(one.told(asked), [2].into());
-        if has_forgotten {
+        assert_eq!(one.receivers_of(asked), [2].into());
+        if has_lost_state {
             one.log.renewed(node(2));
         }
         let piece = Piece::Entries { after: 0, entries: vec![entry] };
-        one.hear(2, Message::Fetched { epoch: Some(epoch), piece });
-        assert_eq!(one.log.memory().length(), u64::from(!has_forgotten));
+        one.receive(2, Message::Fetched { epoch: Some(epoch), piece });
+        assert_eq!(one.log.memory().length(), u64::from(!has_lost_state));
     }
 }
 

@@ -1,17 +1,17 @@
-//! The messages of a leader: receivers, content and time.
+//! Tests of a leader's messages: their receivers, content and timing.
 
 use std::sync::Arc;
 
-use super::super::leader::{LATE_ENTRIES, LATE_TICKS};
+use super::super::leader::{LAZY_SEND_TICKS, MAX_LAG_ENTRIES};
 use super::*;
 
-/// A leader of five nodes under the test's control, which reads its messages and answers for the others.
+/// A leader of five nodes; the test reads its messages and responds for the other nodes.
 struct Leader {
     log: Log,
     epoch: Ballot,
 }
 
-/// A message that left, reduced to what these tests check.
+/// A sent message, reduced to the fields that these tests check.
 #[derive(Debug, PartialEq, Eq)]
 enum Sent {
     Accept { after: u64, entries: usize },
@@ -20,17 +20,15 @@ enum Sent {
 }
 
 impl Leader {
-    /// It leads, and all nodes are synchronised followers.
+    /// A leader whose followers are all synchronised.
     fn new(options: Options) -> Self {
         let members = Members::new((1..=5).map(node)).unwrap();
-        let durable = DurableState { proven: true, ..DurableState::default() };
-        let mut leader =
-            Self { log: Log::new(node(5), members, options, durable), epoch: Ballot { round: 1, node: node(5) } };
+        let epoch = Ballot { round: 1, node: node(5) };
+        let mut leader = Self { log: Log::new(node(5), members, options, bootstrapped()), epoch };
         leader.step(Log::campaign);
-        let epoch = leader.epoch;
-        let holds = Holding { accepted: None, length: 0, committed: 0 };
+
         for id in 1..=4 {
-            leader.hear(id, Message::Promise { epoch, holds, votes: true, members: None, previous: None });
+            leader.receive(id, promise_of(epoch, changes::empty_log(), true));
         }
         leader.tick();
         for id in 1..=4 {
@@ -68,13 +66,13 @@ impl Leader {
         sent
     }
 
-    fn hear(&mut self, from: u32, message: Message) -> Vec<(u32, Sent)> {
+    fn receive(&mut self, from: u32, message: Message) -> Vec<(u32, Sent)> {
         self.step(|log, out| log.on_message(node(from), message, out))
     }
 
     fn accept(&mut self, from: u32, length: u64) -> Vec<(u32, Sent)> {
         let epoch = self.epoch;
-        self.hear(from, Message::Accepted { epoch, length: Some(length) })
+        self.receive(from, Message::Accepted { epoch, length: Some(length) })
     }
 
     fn append(&mut self, count: usize) -> Vec<(u32, Sent)> {
@@ -99,15 +97,15 @@ fn thrifty() -> Options {
 }
 
 #[test]
-fn a_batch_grows_while_the_one_before_is_under_way() {
+fn batch_grows_while_previous_batch_is_in_flight() {
     let mut leader = Leader::new(Options::default());
     assert_eq!(leader.append(1), accepts(&[1, 2, 3, 4], 1, 1));
     assert!(leader.log.is_writing());
     assert_eq!(leader.append(2), []);
     assert_eq!(leader.append(3), []);
     assert_eq!(leader.accept(1, 2), []);
-    // With its own acceptance the first entry has a majority. The other five entries then leave together, to the slower
-    // followers too.
+    // With the leader's own acceptance, the first entry has a majority. The other five entries are then sent together,
+    // to the slower followers too.
     assert_eq!(leader.accept(2, 2), accepts(&[1, 2, 3, 4], 2, 5));
     leader.accept(1, 7);
     leader.accept(2, 7);
@@ -117,7 +115,7 @@ fn a_batch_grows_while_the_one_before_is_under_way() {
 
 /// An impossible number in a message must be ignored.
 #[test]
-fn what_has_not_left_cannot_have_been_accepted() {
+fn accepted_for_unsent_entries_is_ignored() {
     let mut leader = Leader::new(thrifty());
     leader.append(1);
     leader.append(2);
@@ -129,7 +127,7 @@ fn what_has_not_left_cannot_have_been_accepted() {
 }
 
 #[test]
-fn what_has_not_left_is_forgotten_with_the_epoch() {
+fn unsent_entries_are_discarded_on_step_down() {
     let mut leader = Leader::new(Options::default());
     leader.append(1);
     leader.append(2);
@@ -139,21 +137,18 @@ fn what_has_not_left_is_forgotten_with_the_epoch() {
 }
 
 #[test]
-fn what_has_not_left_is_not_fetched_either() {
+fn fetch_does_not_return_unsent_entries() {
     let mut leader = Leader::new(Options::default());
     leader.append(1);
     leader.append(2);
-    let mut out = Out::default();
-    let epoch = leader.epoch;
-    leader.log.on_message(node(1), Message::Fetch { epoch: Some(epoch), after: 1, offset: 0, rows: None }, &mut out);
-    let pieces: Vec<Effect> = out.drain().collect();
+    let fetch = Message::Fetch { epoch: Some(leader.epoch), after: 1, offset: 0, rows: None };
     // The leader could discard the entry while a majority had fetched it.
-    let [Effect::Send { message: AnyMessage::Log(Message::Fetched { piece, .. }), .. }] = &pieces[..] else { panic!() };
+    let [Message::Fetched { piece, .. }] = &deliver(&mut leader.log, 1, fetch)[..] else { panic!() };
     assert!(matches!(piece, Piece::Entries { after: 1, entries } if entries.len() == 1), "{piece:?}");
 }
 
 #[test]
-fn a_thrifty_leader_sends_at_once_to_a_majority_and_now_and_then_to_the_rest() {
+fn thrifty_leader_sends_to_quorum_at_once_and_to_others_periodically() {
     let mut leader = Leader::new(thrifty());
     assert_eq!(leader.append(1), accepts(&[1, 2], 1, 1));
     leader.accept(1, 2);
@@ -163,7 +158,7 @@ fn a_thrifty_leader_sends_at_once_to_a_majority_and_now_and_then_to_the_rest() {
     leader.accept(1, 3);
     leader.accept(2, 3);
     let mut to_the_rest = Vec::new();
-    for length in 4..4 + 3 * LATE_TICKS {
+    for length in 4..4 + 3 * LAZY_SEND_TICKS {
         assert_eq!(leader.append(1), accepts(&[1, 2], length - 1, 1));
         leader.accept(1, length);
         leader.accept(2, length);
@@ -179,7 +174,7 @@ fn a_thrifty_leader_sends_at_once_to_a_majority_and_now_and_then_to_the_rest() {
 }
 
 #[test]
-fn the_rest_does_not_lag_far_behind() {
+fn lag_of_followers_outside_quorum_is_bounded() {
     let mut leader = Leader::new(thrifty());
     let mut length = 1;
     let far = loop {
@@ -190,14 +185,14 @@ fn the_rest_does_not_lag_far_behind() {
         length += 100;
         leader.accept(1, length);
         leader.accept(2, length);
-        assert!(length < 1 + LATE_ENTRIES);
+        assert!(length < 1 + MAX_LAG_ENTRIES);
     };
     let lag = usize::try_from(length + 99).unwrap();
     assert_eq!(far[2..], accepts(&[3, 4], 1, lag));
 }
 
 #[test]
-fn one_that_is_late_is_replaced_and_stays_replaced() {
+fn late_follower_is_replaced_in_quorum_and_stays_out() {
     let mut leader = Leader::new(thrifty());
     assert_eq!(leader.append(1), accepts(&[1, 2], 1, 1));
     leader.accept(1, 2);
@@ -215,7 +210,7 @@ fn one_that_is_late_is_replaced_and_stays_replaced() {
 }
 
 #[test]
-fn one_whose_process_has_ended_is_replaced_at_once() {
+fn disconnected_follower_is_replaced_in_quorum_at_once() {
     let mut leader = Leader::new(thrifty());
     leader.append(1);
     leader.accept(1, 2);
@@ -227,7 +222,7 @@ fn one_whose_process_has_ended_is_replaced_at_once() {
 }
 
 #[test]
-fn a_follower_that_is_read_from_is_told_at_once() {
+fn follower_with_waiting_read_gets_commit_index_at_once() {
     let mut leader = Leader::new(thrifty());
     leader.append(1);
     leader.accept(1, 2);
@@ -239,17 +234,17 @@ fn a_follower_that_is_read_from_is_told_at_once() {
 }
 
 #[test]
-fn a_thrifty_leader_asks_a_majority_whether_it_leads_and_then_all() {
+fn thrifty_leader_confirms_with_quorum_first_and_then_all() {
     let mut leader = Leader::new(thrifty());
     let sent = leader.step(|log, _| assert!(log.read(7)));
     assert_eq!(sent, [(1, Sent::Confirm(1)), (2, Sent::Confirm(1))]);
     assert!(leader.log.is_confirming());
     let epoch = leader.epoch;
-    leader.hear(1, Message::Confirmed { epoch, round: 1 });
+    leader.receive(1, Message::Confirmed { epoch, round: 1 });
     let mut sent = leader.tick();
     sent.retain(|(_, message)| matches!(message, Sent::Confirm(_)));
     assert_eq!(sent, [(2, Sent::Confirm(1)), (3, Sent::Confirm(1)), (4, Sent::Confirm(1))]);
-    leader.hear(4, Message::Confirmed { epoch, round: 1 });
+    leader.receive(4, Message::Confirmed { epoch, round: 1 });
     assert!(leader.log.take_notices().contains(&Notice::Readable { read: 7, slot: 1 }));
     assert!(!leader.log.is_confirming());
 }

@@ -1,6 +1,6 @@
 //! Learners, new members and the leader's successor, step by step at one node.
 
-use super::changes::{TestNode, add, epoch, nothing};
+use super::changes::{TestNode, add, empty_log, epoch};
 use super::*;
 
 fn learners(ids: &[u32]) -> BTreeMap<NodeId, Arc<str>> {
@@ -21,86 +21,86 @@ fn append(log: &mut Log, out: &mut Out) {
 }
 
 #[test]
-pub(crate) fn a_node_has_the_log_before_it_becomes_a_member() {
+pub(crate) fn joining_node_catches_up_before_becoming_member() {
     let mut one = TestNode::elected(3, &[2]);
     one.accepted(2);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
-    one.promise(4, nothing(), None);
+    one.promise(4, empty_log(), None);
     let epoch = one.log.leads().unwrap();
-    one.hear(4, Message::Accepted { epoch, length: None });
+    one.receive(4, Message::Accepted { epoch, length: None });
     assert!(!one.log.members().contains(node(4)));
-    one.hear(4, Message::Accepted { epoch, length: Some(1) });
+    one.receive(4, Message::Accepted { epoch, length: Some(1) });
     assert!(one.log.members().contains(node(4)));
 }
 
 #[test]
-pub(crate) fn a_learner_gets_the_log_and_no_majority_counts_it() {
+pub(crate) fn learner_replicates_log_but_does_not_count_towards_quorum() {
     let mut one = TestNode::elected(3, &[2]);
     one.accepted(2);
     one.step(|log, _| log.set_learners(&learners(&[4])));
     one.step(|log, out| (0..Options::default().resend_ticks).for_each(|_| log.on_tick(out)));
-    assert!(one.told(|message| matches!(message, Message::Prepare { .. })).contains(&4));
-    one.promise(4, nothing(), None);
+    assert!(one.receivers_of(|message| matches!(message, Message::Prepare { .. })).contains(&4));
+    one.promise(4, empty_log(), None);
     one.step(append);
     one.step(Log::on_tick);
     one.step(Log::flush);
-    assert!(one.told(|message| matches!(message, Message::Accept { .. })).contains(&4));
+    assert!(one.receivers_of(|message| matches!(message, Message::Accept { .. })).contains(&4));
     one.accepted(4);
     assert_eq!(one.committed(), 1, "the leader and a learner are no majority");
     one.accepted(2);
     assert_eq!(one.committed(), 2);
-    // One that is no learner any more gets nothing.
+    // A removed learner gets nothing.
     one.step(|log, _| log.set_learners(&learners(&[])));
     one.sent.clear();
     one.step(append);
     one.step(|log, out| (0..100).for_each(|_| log.on_tick(out)));
-    assert!(!one.told(|_| true).contains(&4));
+    assert!(!one.receivers_of(|_| true).contains(&4));
 }
 
 #[test]
-pub(crate) fn a_leader_hands_over_when_its_successor_has_everything() {
+pub(crate) fn leader_sends_lead_once_successor_has_caught_up() {
     let mut one = TestNode::elected(3, &[2, 3]);
     (2..=3).for_each(|from| one.accepted(from));
     assert!(!one.log.hand_over(Some(node(4))), "it is no member");
     one.step(append);
     one.step(|log, _| assert!(log.hand_over(None)));
     one.step(Log::flush);
-    assert!(one.told(is_lead).is_empty(), "the last entry is not committed");
+    assert!(one.receivers_of(is_lead).is_empty(), "the last entry is not committed");
     one.accepted(3);
     one.accepted(2);
     one.step(Log::flush);
-    let successors = one.told(is_lead);
+    let successors = one.receivers_of(is_lead);
     assert_eq!(successors.len(), 1);
     // New entries wait, and reads are confirmed as before.
     one.step(append);
     one.step(|log, _| assert!(log.read(7)));
     one.step(Log::flush);
     assert_eq!(readable(&mut one.log), [0; 0]);
-    assert!(one.told(brings_entries).is_empty());
-    // If nothing follows, the leader goes on.
+    assert!(one.receivers_of(brings_entries).is_empty());
+    // If the successor does not campaign, the leader resumes.
     one.step(|log, out| (0..20).for_each(|_| log.on_tick(out)));
     one.step(Log::flush);
-    assert_eq!(one.told(brings_entries).len(), 2);
+    assert_eq!(one.receivers_of(brings_entries).len(), 2);
 }
 
 #[test]
-fn what_a_leader_held_back_is_discarded_when_the_successor_leads() {
+fn held_back_entries_are_discarded_when_successor_campaigns() {
     let mut one = TestNode::elected(3, &[2]);
     one.accepted(2);
     one.step(|log, _| assert!(log.hand_over(Some(node(2)))));
     one.step(append);
-    assert_eq!((one.told(is_lead), one.log.memory().length()), ([2].into(), 2));
-    one.hear(2, Message::Prepare { epoch: epoch(2, 2) });
+    assert_eq!((one.receivers_of(is_lead), one.log.memory().length()), ([2].into(), 2));
+    one.receive(2, Message::Prepare { epoch: epoch(2, 2) });
     assert_eq!((one.log.leads(), one.log.memory().length()), (None, 1));
 }
 
 #[test]
-pub(crate) fn only_its_leader_tells_a_node_to_lead() {
+pub(crate) fn lead_is_accepted_only_from_current_leader() {
     let mut one = TestNode::of(3);
     let first = epoch(1, 2);
-    one.hear(2, Message::Prepare { epoch: first });
+    one.receive(2, Message::Prepare { epoch: first });
     let mut succeeds = |from, epoch| {
-        one.hear(from, Message::Lead { epoch });
+        one.receive(from, Message::Lead { epoch });
         one.log.take_notices().contains(&Notice::Succeeds)
     };
     assert!(!succeeds(3, first) && !succeeds(3, epoch(1, 3)) && !succeeds(2, epoch(2, 2)));

@@ -22,7 +22,7 @@ struct LogAdapter {
     before: (Option<Ballot>, u64),
     /// The hash of each slot that some node first considered committed, and of each acknowledged one.
     chosen: BTreeMap<u64, u64>,
-    /// The memberships among them.
+    /// The memberships in those slots.
     memberships: BTreeMap<u64, Members>,
     leaders: BTreeMap<Ballot, NodeId>,
     commands: u64,
@@ -156,7 +156,7 @@ impl LogCluster {
         }
     }
 
-    /// When a leader commits a slot, a majority of its members in force must have the entry on disk.
+    /// When a leader commits a slot, a majority of its effective members must have the entry on disk.
     fn check_counted(&self, members: &Members, slot: u64, hash: Option<u64>) {
         let has = |disk: &DurableState| {
             disk.entries.base() >= slot && disk.committed >= slot || disk.entries.hash_at(slot) == hash
@@ -174,7 +174,7 @@ impl LogCluster {
         }
     }
 
-    /// Asks the leader for a change, if there is one.
+    /// Requests a random membership change, if there is a leader.
     fn change(&mut self) {
         let Some((&leader, _)) = self.nodes.iter().find(|(_, log)| log.leads().is_some()) else { return };
         let node = self.random_id();
@@ -186,13 +186,13 @@ impl LogCluster {
     /// A node that is a member in no log loses its disk.
     fn wipe(&mut self) {
         let id = self.random_id();
-        let in_force = |durable: &DurableState| {
+        let effective = |durable: &DurableState| {
             let members = durable.members_at(durable.length());
             members.map_or_else(|| self.adapter.initial_members.contains(id), |members| members.members().contains(id))
         };
         let live = self.nodes.values().map(Log::memory);
-        if !self.disks.values().map(|disk| &disk.log).chain(live).any(in_force) {
-            // Its process has ended, and with it the connections for its answers.
+        if !self.disks.values().map(|disk| &disk.log).chain(live).any(effective) {
+            // Its process has ended, which closes the connections of its messages in flight.
             self.in_flight.retain(|envelope| envelope.sender.from != id);
             self.disk_mut(id).log = DurableState::default();
             self.start(id);
@@ -277,7 +277,7 @@ impl LogCluster {
                 assert!(alike, "{id} leads {members:?}: {lengths:?}\n{}", self.dump());
                 assert!(self.adapter.readable > before, "the read was not answered");
                 let others = ids.iter().copied().filter(|other| !members.contains(*other));
-                // Adds a node that is no member, or removes one if all are members.
+                // Adds a non-member, or removes a node if all are members.
                 let change = others.map(|node| Change::Add { node, address: Arc::from("") }).next();
                 let change = change.unwrap_or(Change::Remove { node: ids[0] });
                 self.step(id, |log, out| assert!(matches!(log.change(&change, out), Some(Ok(_))), "{change:?}"));
@@ -303,7 +303,7 @@ impl LogCluster {
 
 #[test]
 #[ignore = "slow"]
-fn whatever_happens_all_hold_the_same_log() {
+fn logs_agree_under_random_faults() {
     let (mut slots, mut epochs, mut reads, mut installs, mut changes) = (0, 0, 0, 0, 0);
     for seed in 0..300 {
         let result = std::panic::catch_unwind(|| {

@@ -1,12 +1,12 @@
-//! A snapshot goes to another node in pieces.
+//! Tests of the chunked snapshot transfer.
 
-use super::recovering::{chain, damaged};
+use super::recovering::{chain, log_with_gap};
 use super::*;
 use crate::log::state::Snapshot;
 
 /// A node that has this snapshot of its first slots, and no entries.
-fn lender(was: &[Entry], slot: u64, text: &str) -> Log {
-    let hash = was[slot as usize - 1].hash;
+fn source(original: &[Entry], slot: u64, text: &str) -> Log {
+    let hash = original[slot as usize - 1].hash;
     let snapshot = Some(Snapshot { slot, hash, state: state(text), members: None });
     let entries = Entries::after(slot, hash);
     let durable = DurableState { proven: true, committed: slot, entries, snapshot, ..DurableState::default() };
@@ -14,13 +14,13 @@ fn lender(was: &[Entry], slot: u64, text: &str) -> Log {
     Log::new(node(2), Members::new((1..=3).map(node)).unwrap(), options, durable)
 }
 
-fn said(log: &mut Log, from: NodeId, message: Message) -> Option<Message> {
+fn exchange(log: &mut Log, from: NodeId, message: Message) -> Option<Message> {
     let mut out = Out::default();
     log.on_message(from, message, &mut out);
-    of_fetching(out)
+    fetch_message(out)
 }
 
-fn of_fetching(mut out: Out) -> Option<Message> {
+fn fetch_message(mut out: Out) -> Option<Message> {
     out.drain().find_map(|effect| match effect {
         Effect::Send {
             message: AnyMessage::Log(message @ (Message::Fetch { .. } | Message::Fetched { .. })), ..
@@ -29,85 +29,86 @@ fn of_fetching(mut out: Out) -> Option<Message> {
     })
 }
 
-/// Lets a damaged node fetch, and returns its snapshot and the number of pieces. From a piece on, another node answers.
-fn lend(mut lender: Log, mut later: Option<(usize, Log)>, is_old: bool) -> (Snapshot, usize) {
-    let was = chain(Ballot { round: 1, node: node(2) }, 9);
-    let mut log = damaged(&was[..4]);
-    let mut question = Some(Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) });
+/// Runs a transfer to a node with a gap, and returns its snapshot and the number of chunks. `later` replaces the source
+/// from a given chunk on.
+fn transfer(mut source: Log, mut later: Option<(usize, Log)>, is_old: bool) -> (Snapshot, usize) {
+    let original = chain(Ballot { round: 1, node: node(2) }, 9);
+    let mut log = log_with_gap(&original[..4]);
+    let mut request = Some(Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) });
     let mut count = 0;
-    while let Some(mut message) = question {
+    while let Some(mut message) = request {
         count += 1;
         if later.as_ref().is_some_and(|(from, _)| *from == count) {
-            lender = later.take().unwrap().1;
+            source = later.take().unwrap().1;
         }
         if let (Message::Fetch { rows, .. }, true) = (&mut message, is_old) {
-            // So does a node of an earlier version ask, and so is it answered.
+            // A node of an earlier version sends no cursor, and gets the legacy format.
             *rows = None;
         }
-        let piece = said(&mut lender, node(1), message).unwrap();
+        let piece = exchange(&mut source, node(1), message).unwrap();
         assert!(matches!(&piece, Message::Fetched { piece: Piece::Snapshot { .. }, .. }) == is_old, "{piece:?}");
         assert!(piece.weight() < 100, "{piece:?}");
-        question = said(&mut log, node(2), piece);
+        request = exchange(&mut log, node(2), piece);
     }
     (log.memory().snapshot.clone().unwrap(), count)
 }
 
 #[test]
-fn a_node_of_this_or_an_earlier_version_gets_all_of_it() {
-    let was = chain(Ballot { round: 1, node: node(2) }, 9);
+fn snapshot_transfer_completes_in_row_and_legacy_format() {
+    let original = chain(Ballot { round: 1, node: node(2) }, 9);
     for is_old in [false, true] {
-        let (snapshot, count) = lend(lender(&was, 6, "a text"), None, is_old);
+        let (snapshot, count) = transfer(source(&original, 6, "a text"), None, is_old);
         assert_eq!((snapshot.slot, snapshot.state), (6, state("a text")));
         assert!(count > 3, "{count}");
     }
 }
 
-/// The rows that have come are of no use then.
+/// The rows received so far are then discarded.
 #[test]
-fn a_newer_snapshot_takes_the_place_of_one_that_is_half_sent() {
-    let was = chain(Ballot { round: 1, node: node(2) }, 9);
+fn newer_snapshot_replaces_partly_transferred_one() {
+    let original = chain(Ballot { round: 1, node: node(2) }, 9);
     for is_old in [false, true] {
         for from in 2..6 {
-            let later = (from, lender(&was, 8, "another text"));
-            let (snapshot, _) = lend(lender(&was, 6, "a text"), Some(later), is_old);
+            let later = (from, source(&original, 8, "another text"));
+            let (snapshot, _) = transfer(source(&original, 6, "a text"), Some(later), is_old);
             assert_eq!((snapshot.slot, snapshot.state), (8, state("another text")));
         }
     }
 }
 
-/// Otherwise a node would write all of a large state at once when the last piece comes.
+/// Otherwise a node would write all of a large state at once when the last chunk arrives.
 #[test]
-fn what_has_arrived_can_be_written_before_the_rest_comes() {
-    let was = chain(Ballot { round: 1, node: node(2) }, 9);
-    let (mut lender, mut log) = (lender(&was, 6, &"a text".repeat(200)), damaged(&was[..4]));
+fn received_rows_can_be_written_during_transfer() {
+    let original = chain(Ballot { round: 1, node: node(2) }, 9);
+    let (mut source, mut log) = (source(&original, 6, &"a text".repeat(200)), log_with_gap(&original[..4]));
     log.options.batch_bytes = 20;
-    let mut question = Some(Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) });
+    let mut request = Some(Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) });
     let mut taken = Vec::new();
-    while let Some(message) = question {
-        let piece = said(&mut lender, node(1), message).unwrap();
-        question = said(&mut log, node(2), piece);
-        taken.extend(log.take_arrived());
-        assert!(log.take_arrived().is_none(), "each part once");
+    while let Some(message) = request {
+        let piece = exchange(&mut source, node(1), message).unwrap();
+        request = exchange(&mut log, node(2), piece);
+        taken.extend(log.take_received_rows());
+        assert!(log.take_received_rows().is_none(), "each part once");
     }
     assert!(taken.len() > 1 && taken.iter().all(|(slot, _, rows)| *slot == 6 && rows.is_part()), "{taken:?}");
 }
 
-/// Otherwise one slow sync of the other node would throw away all that has come.
+/// Otherwise one slow sync on the source would discard everything received.
 #[test]
-fn a_repair_resumes_after_a_lost_piece() {
-    let was = chain(Ballot { round: 1, node: node(2) }, 9);
-    let (mut lender, mut log) = (lender(&was, 6, &"x".repeat(800_000)), damaged(&was[..4]));
-    let mut question = Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) };
+fn repair_resumes_after_lost_chunk() {
+    let original = chain(Ballot { round: 1, node: node(2) }, 9);
+    let (mut source, mut log) = (source(&original, 6, &"x".repeat(800_000)), log_with_gap(&original[..4]));
+    let mut request = Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) };
     let after_silence = |log: &mut Log| loop {
         let mut out = Out::default();
         log.on_tick(&mut out);
-        if let Some(question) = of_fetching(out) {
-            break question;
+        if let Some(request) = fetch_message(out) {
+            break request;
         }
     };
     for resends in 0..3 {
-        question = said(&mut log, node(2), said(&mut lender, node(1), question).unwrap()).unwrap();
-        (0..resends).for_each(|_| assert_eq!(after_silence(&mut log), question));
+        request = exchange(&mut log, node(2), exchange(&mut source, node(1), request).unwrap()).unwrap();
+        (0..resends).for_each(|_| assert_eq!(after_silence(&mut log), request));
     }
-    assert_eq!(after_silence(&mut log), question, "the next attempt resumes");
+    assert_eq!(after_silence(&mut log), request, "the next attempt resumes");
 }

@@ -10,11 +10,10 @@ fn repairing(entries: &[Entry]) -> TestNode {
     let mut durable = DurableState { proven: true, ..DurableState::default() };
     durable.apply(&Record::Sync { epoch: epoch(1, 2), after: 0, entries: entries[..1].to_vec() });
     durable.gaps.push_back(Gap { through: 5, hash: entries[4].hash, rest: entries[5..].to_vec() });
-    let members = Members::new((1..=5).map(node)).unwrap();
-    TestNode { log: Log::new(node(1), members, Options::default(), durable), sent: Vec::new() }
+    TestNode { log: new_log(1, 5, durable), sent: Vec::new() }
 }
 
-/// Ticks until the node asks; returns whom, and after which slot.
+/// Ticks until the node sends a Fetch; returns its receiver and its `after` slot.
 fn next_request(one: &mut TestNode) -> (u32, u64) {
     for _ in 0..1000 {
         let asked = one.sent.drain(..).find_map(|(to, message)| match message {
@@ -30,19 +29,17 @@ fn next_request(one: &mut TestNode) -> (u32, u64) {
 }
 
 fn send(one: &mut TestNode, from: u32, epoch: Option<Ballot>, after: usize, entries: &[Entry]) {
-    one.hear(
-        from,
-        Message::Fetched { epoch, piece: Piece::Entries { after: after as u64, entries: entries.to_vec() } },
-    );
+    let piece = Piece::Entries { after: after as u64, entries: entries.to_vec() };
+    one.receive(from, Message::Fetched { epoch, piece });
 }
 
 #[test]
-pub(crate) fn a_repair_goes_on_through_elections() {
+pub(crate) fn repair_continues_across_elections() {
     let entries = chain(epoch(1, 2), 6);
     let mut one = repairing(&entries);
     for after in 1..5 {
         assert_eq!(next_request(&mut one), (2, after as u64));
-        one.hear(3, Message::Prepare { epoch: epoch(1 + after as u64, 3) });
+        one.receive(3, Message::Prepare { epoch: epoch(1 + after as u64, 3) });
         send(&mut one, 2, None, after, &entries[after..=after]);
     }
     assert!(one.log.votes());
@@ -81,10 +78,10 @@ fn a_follower_resumes_with_the_next_leader() {
         let (began, hash) = (Some(Beginning { accepted, length, start }), entries[start as usize - 1].hash);
         Message::Accept { epoch, began, after: start, hash, entries: Vec::new(), committed: 0 }
     };
-    one.hear(2, announce(epoch(1, 2), None, 4, 5));
+    one.receive(2, announce(epoch(1, 2), None, 4, 5));
     send(&mut one, 2, Some(epoch(1, 2)), 0, &entries[..3]);
     one.sent.clear();
-    one.hear(3, announce(epoch(2, 3), Some(epoch(1, 2)), 5, 6));
+    one.receive(3, announce(epoch(2, 3), Some(epoch(1, 2)), 5, 6));
     assert_eq!(next_request(&mut one), (3, 3));
     send(&mut one, 3, Some(epoch(2, 3)), 3, &entries[3..]);
     assert_eq!(one.log.memory().rank(), (Some(epoch(2, 3)), 6));
