@@ -1,13 +1,13 @@
-//! Replays the recorded calls and answers of each release against the current binary.
+//! Replays the recorded calls and responses of each release against the current binary.
 //!
-//! `data/compat/scripts` has the calls. `compat/record` runs them with the binary of a release and writes the answers to
-//! `data/compat/recordings/RELEASE`. Each recorded member must still be present with the same type, and with the same value
-//! unless that is volatile. Additions are compatible, and the wording of messages is not compared.
-//! `data/compat/exceptions.txt` lists the answers that a later release contradicts.
+//! `data/compat/scripts` has the calls. `compat/record` runs them with the binary of a release and writes the responses
+//! to `data/compat/recordings/RELEASE`. Each recorded member must still be present with the same type, and with the
+//! same value unless that is volatile. Additions are compatible, and the wording of messages is not compared.
+//! `data/compat/exceptions.txt` lists the responses that a later release contradicts.
 //!
 //! To add a release, append it to `releases.txt`, add steps for its new features under `[from RELEASE]`, and run
-//! `tests/compat/record RELEASE BINARY`. Never edit a recording to make a test pass. Releases share a run where
-//! they can, so a new step must differ from the existing ones and must not change their answers.
+//! `tests/compat/record RELEASE BINARY`. Never edit a recording to make a test pass. Releases share a run where they
+//! can, so a new step must differ from the existing ones and must not change their responses.
 //!
 //! # Caveats
 //!

@@ -1,4 +1,4 @@
-//! Python's standard library as the client, and as the terminal.
+//! Tests that use Python's standard library as the XML-RPC client and as the terminal.
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -11,7 +11,7 @@ use crate::support::process::Ran;
 use crate::support::shell::Sandbox;
 
 #[test]
-fn the_stock_client_of_python_sees_the_interface_as_it_is_described() {
+fn pythons_stock_client_sees_the_documented_interface() {
     let nodes = Nodes::lab(5);
     run("stock_client.py", nodes.ports.all().iter().map(ToString::to_string));
 }
@@ -24,19 +24,19 @@ fn the_manuals_proposer_gets_a_value_chosen() {
 }
 
 #[test]
-fn a_connection_of_python_is_kept() {
+fn python_connections_are_kept_alive() {
     let nodes = Nodes::lab(5);
     run("keep_alive.py", nodes.ports.all().iter().map(ToString::to_string));
 }
 
 #[test]
-fn the_prompt_edits_colours_and_remembers() {
+fn the_prompt_has_line_editing_colours_and_history() {
     let state = TempDir::new().unwrap();
     at_the_prompt(state.path());
 }
 
 #[test]
-fn the_prompt_remembers_for_a_user_who_has_no_state_yet() {
+fn the_prompt_saves_history_without_an_existing_state_directory() {
     let home = TempDir::new().unwrap();
     at_the_prompt(&home.path().join(".local/state"));
 }
@@ -56,14 +56,14 @@ fn at_the_prompt(state: &Path) {
     run("prompt.py", [program, port.as_ref(), sandbox.data.path().as_os_str(), state.as_os_str()]);
 }
 
-/// Runs a script of `tests/python` with the `python3` of this machine, which must say that all is well.
+/// Runs a script from `tests/python` with the system's `python3`. It must print `ok`.
 #[track_caller]
 fn run<S: AsRef<OsStr>>(name: &str, args: impl IntoIterator<Item = S>) {
     let ran = Ran::of(script(name).args(args), "");
     assert_eq!(ran.ended_with(0), ["ok"], "{}", ran.stderr);
 }
 
-/// The command that runs such a script.
+/// The command that runs a script from `tests/python`.
 #[track_caller]
 pub(crate) fn script(name: &str) -> Command {
     if Command::new("python3").arg("--version").output().is_err() {

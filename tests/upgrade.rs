@@ -1,4 +1,4 @@
-//! Everything that a release has stored opens whole in the current binary.
+//! Everything that a release has stored opens intact in the current binary.
 //!
 //! The fixtures are written by the releases' own binaries. Rolling upgrades need those binaries running, so they are
 //! in `tests/upgrade/run`. The fixtures of commits between releases are in the slow tier.
@@ -21,56 +21,56 @@ use crate::support::shell::Shell;
 use crate::support::until_so;
 
 #[test]
-fn directories_of_2ffe049_open_whole() {
-    directories_open_whole("2ffe049", 4);
+fn directories_of_2ffe049_open_intact() {
+    directories_open_intact("2ffe049", 4);
 }
 
 #[test]
-fn directories_of_fa7ad32_open_whole() {
-    directories_open_whole("fa7ad32", 7);
+fn directories_of_fa7ad32_open_intact() {
+    directories_open_intact("fa7ad32", 7);
 }
 
 #[test]
-fn directories_of_eff641d_open_whole() {
-    directories_open_whole("eff641d", 8);
+fn directories_of_eff641d_open_intact() {
+    directories_open_intact("eff641d", 8);
 }
 
 /// The first commit with version 6 of the log's commands in its final form.
 #[test]
 #[ignore = "slow"]
-fn directories_of_1429ac8_open_whole() {
-    directories_open_whole("1429ac8", 7);
+fn directories_of_1429ac8_open_intact() {
+    directories_open_intact("1429ac8", 7);
 }
 
-/// The same for version 7, and for the file `cluster`.
+/// The first commit with version 7 of the log commands, and with the file `cluster`.
 #[test]
 #[ignore = "slow"]
-fn directories_of_eb0803e_open_whole() {
-    directories_open_whole("eb0803e", 7);
+fn directories_of_eb0803e_open_intact() {
+    directories_open_intact("eb0803e", 7);
 }
 
-/// The same for format 8 of the database, and for the limit on instances.
+/// The first commit with database format 8, and with the limit on instances.
 #[test]
 #[ignore = "slow"]
-fn directories_of_e129a8c_open_whole() {
-    directories_open_whole("e129a8c", 8);
+fn directories_of_e129a8c_open_intact() {
+    directories_open_intact("e129a8c", 8);
 }
 
-/// The same for version 8 of the log commands.
+/// The first commit with version 8 of the log commands.
 #[test]
 #[ignore = "slow"]
-fn directories_of_b6b64eb_open_whole() {
-    directories_open_whole("b6b64eb", 8);
+fn directories_of_b6b64eb_open_intact() {
+    directories_open_intact("b6b64eb", 8);
 }
 
-/// The same for version 9, which retires instances.
+/// The first commit with version 9 of the log commands, which retires instances.
 #[test]
 #[ignore = "slow"]
-fn directories_of_a48978e_open_whole() {
-    directories_open_whole("a48978e", 8);
+fn directories_of_a48978e_open_intact() {
+    directories_open_intact("a48978e", 8);
 }
 
-fn directories_open_whole(release: &str, format: i64) {
+fn directories_open_intact(release: &str, format: i64) {
     let is_migrated = format < synod_store::FORMAT;
     for name in ["lab", "killed", "snapshot", "snapshot-killed"] {
         let fixture = Fixture::unpack(release, name);
@@ -132,7 +132,7 @@ fn decisions_of_fa7ad32_move_to_the_archive_with_their_time() {
 }
 
 #[test]
-fn the_main_job_runs_on_an_upgraded_lab() {
+fn set_and_the_races_run_on_an_upgraded_lab() {
     for release in releases() {
         let fixture = Fixture::unpack(release, "lab");
         let (first, last) = (fixture.recorded.nodes[0].id, fixture.recorded.nodes[4].id);
@@ -159,29 +159,29 @@ fn a_saved_trace_of_each_release_is_drawn() {
 }
 
 #[test]
-fn a_backup_of_fa7ad32_restores_whole() {
-    backup_restores_whole("fa7ad32", &[]);
+fn a_backup_of_fa7ad32_restores_intact() {
+    backup_restores_intact("fa7ad32", &[]);
 }
 
 #[test]
-fn a_backup_of_eff641d_restores_whole() {
-    backup_restores_whole("eff641d", &["decided", "register.read", "board.eventual.list"]);
-}
-
-#[test]
-#[ignore = "slow"]
-fn a_backup_of_format_2_restores_whole() {
-    backup_restores_whole("b6b64eb", &["decided", "register.read", "board.eventual.list"]);
+fn a_backup_of_eff641d_restores_intact() {
+    backup_restores_intact("eff641d", &["decided", "register.read", "board.eventual.list"]);
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_backup_of_format_3_restores_whole() {
-    backup_restores_whole("a48978e", &["decided", "register.read", "board.eventual.list"]);
+fn a_backup_of_format_2_restores_intact() {
+    backup_restores_intact("b6b64eb", &["decided", "register.read", "board.eventual.list"]);
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_backup_of_format_3_restores_intact() {
+    backup_restores_intact("a48978e", &["decided", "register.read", "board.eventual.list"]);
 }
 
 /// `leaderless` has the methods that read the state outside the log, if the backup includes that.
-fn backup_restores_whole(release: &str, leaderless: &[&str]) {
+fn backup_restores_intact(release: &str, leaderless: &[&str]) {
     let mut nodes = Nodes::service(1);
     nodes.kill(0);
     fs::remove_dir_all(nodes.data_of(0)).unwrap();
@@ -199,22 +199,22 @@ fn backup_restores_whole(release: &str, leaderless: &[&str]) {
 }
 
 #[test]
-fn an_export_of_fa7ad32_imports_whole() {
-    export_imports_whole("fa7ad32");
+fn an_export_of_fa7ad32_imports_intact() {
+    export_imports_intact("fa7ad32");
 }
 
 #[test]
-fn an_export_of_eff641d_imports_whole() {
-    export_imports_whole("eff641d");
+fn an_export_of_eff641d_imports_intact() {
+    export_imports_intact("eff641d");
 }
 
 #[test]
 #[ignore = "slow"]
-fn an_export_of_format_2_imports_whole() {
-    export_imports_whole("b6b64eb");
+fn an_export_of_format_2_imports_intact() {
+    export_imports_intact("b6b64eb");
 }
 
-fn export_imports_whole(release: &str) {
+fn export_imports_intact(release: &str) {
     let (nodes, export) = (Nodes::service(1), file(release, "snapshot.export"));
     let synod = |action: &str| {
         let mut command = Command::new(SYNOD);
@@ -222,7 +222,7 @@ fn export_imports_whole(release: &str) {
         command
     };
     Ran::of(synod("import").arg(&export), "").ended_with(0);
-    // TTLs run on.
+    // TTLs keep counting down.
     let masked = |text: &str| regex::Regex::new(r#""ttl_ms":[0-9]+"#).unwrap().replace_all(text, "ttl").into_owned();
     assert_eq!(masked(&Ran::of(&mut synod("export"), "").stdout), masked(&fs::read_to_string(export).unwrap()));
 }

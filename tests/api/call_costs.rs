@@ -1,4 +1,4 @@
-//! No single call can stall, depose or kill a node: the limits of parameters, and the memory that calls take.
+//! No single call can stall, depose or kill a node: parameter limits, and the memory use of calls.
 //!
 //! These tests assert no timings; `benches/stalls.py` measures how long each method occupies the driver.
 
@@ -19,7 +19,7 @@ use crate::support::{PATIENCE, until, until_so};
 
 /// The limit on a node's heap and stacks.
 const MEMORY_CAP: &str = "--data=500000000";
-/// The fault in place of a result that does not fit into a multicall's response.
+/// The fault that replaces a result that does not fit into a multicall's response.
 const OMITTED: i64 = -32603;
 const HOUR_MS: u32 = 3_600_000;
 
@@ -27,7 +27,7 @@ fn try_call(nodes: &Nodes, node: usize, method: &str, params: &Value) -> Result<
     nodes.client(node).call(method, params.as_array().unwrap())
 }
 
-/// Calls the first node, until there is a leader.
+/// Calls the first node, retrying until there is a leader.
 #[track_caller]
 fn call(nodes: &Nodes, method: &str, params: &Value) -> Value {
     until(method, || match try_call(nodes, 0, method, params) {
@@ -42,7 +42,7 @@ fn multicall(nodes: &Nodes, method: &str, params: impl IntoIterator<Item = Value
     serde_json::from_value(call(nodes, "system.multicall", &json!([calls]))).unwrap()
 }
 
-/// Makes calls that must succeed.
+/// Makes `count` calls in multicalls of 1000. All must succeed.
 #[track_caller]
 fn fill(nodes: &Nodes, method: &str, count: usize, params: impl Fn(usize) -> Value) {
     for first in (0..count).step_by(1000) {
@@ -64,7 +64,7 @@ fn capped(count: u16) -> Nodes {
     nodes
 }
 
-/// Stores about 1 MB under the name `large`, in the services that can return so much.
+/// Stores about 1 MB under the name `large` in each service that can return that much.
 fn store_large_items(nodes: &Nodes) {
     let (value, line) = ("x".repeat(1_000_000), "x".repeat(62_500));
     for method in ["kv.put", "queue.put", "register.write"] {
@@ -77,7 +77,7 @@ fn store_large_items(nodes: &Nodes) {
     fill(nodes, "board.eventual.post", 16, |_| json!([line]));
 }
 
-/// The first results must arrive, and the others be refused one by one.
+/// Asserts that only the first few results are returned, and that each of the others is a fault.
 #[track_caller]
 fn assert_truncated(method: &str, results: &[Value]) {
     let (arrived, refused): (Vec<_>, Vec<_>) = results.iter().partition(|result| result.is_array());

@@ -1,5 +1,5 @@
-//! What stock clients of many languages write, and what they can read: each form is sent as bytes, and each answer looked
-//! at as bytes.
+//! Interoperability with the stock XML-RPC clients of many languages. Requests are sent and responses checked as raw
+//! XML.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -23,16 +23,16 @@ use crate::support::http::{get, post};
 use crate::support::nodes::{Nodes, fault};
 use crate::support::until_so;
 
-/// Beyond 32 bits, and not beyond a double.
+/// Exceeds 32 bits, but is exact as a double.
 const LONG: u64 = 3_000_000_000;
 
-/// The body of a call whose parameters are the insides of values.
+/// The body of a call. Each parameter is the content of a `<value>` element.
 fn call_of(method: &str, params: &[&str]) -> String {
     let params: String = params.iter().map(|inner| format!("<param><value>{inner}</value></param>")).collect();
     format!("<methodCall><methodName>{method}</methodName><params>{params}</params></methodCall>")
 }
 
-/// Calls a method of the first node, and returns the response as it stands.
+/// Calls a method of the first node, and returns the raw response body.
 #[track_caller]
 fn answer(nodes: &Nodes, method: &str, params: &[&str]) -> String {
     let response = post(nodes.ports.at(0), "/RPC2", &call_of(method, params), &["Content-Type: text/xml"]);
@@ -49,7 +49,7 @@ fn member(name: &str, inner: &str) -> String {
 }
 
 #[test]
-fn values_are_read_in_all_the_forms_that_clients_write() {
+fn values_are_accepted_in_every_client_encoding() {
     let nodes = Nodes::lab(3);
     for (at, (written, kept)) in [
         ("<dateTime.iso8601>20261120T094400</dateTime.iso8601>", "20261120T09:44:00"),
@@ -66,7 +66,7 @@ fn values_are_read_in_all_the_forms_that_clients_write() {
         let proposed: Proposed = read(&answer(&nodes, "propose", &[written, &format!("form {at}")])).unwrap();
         assert_eq!(shown(&proposed.value), kept, "{written}");
     }
-    // Also where a parameter or an option is of such a type, and not only a value.
+    // Typed parameters and options accept these forms too, not only stored values.
     for on in ["true", " 0 ", "1"] {
         let switched = answer(&nodes, "lab.trace.switch", &[&format!("<boolean>{on}</boolean>")]);
         let wanted = if on == " 0 " { "<boolean>0</boolean>" } else { "<boolean>1</boolean>" };
@@ -85,16 +85,16 @@ fn values_are_read_in_all_the_forms_that_clients_write() {
 }
 
 #[test]
-fn numbers_of_a_nodes_own_never_need_i8() {
+fn node_generated_numbers_never_use_i8() {
     let nodes = Nodes::lab(3);
-    // A cluster whose clocks have run for years: a message tells of them.
+    // Simulate a cluster that has run for years: a peer message carries large logical clocks.
     let [from, to] = [1, 0].map(|node| nodes.ports.at(node));
     let clock = format!("<string>{LONG} {from}:{LONG}</string>");
     let ends = [("from", from), ("to", to), ("generation", 1)]
         .map(|(name, number)| format!("<member><name>{name}</name><value><int>{number}</int></value></member>"));
     let envelope = member("clock", &clock).replace("</struct>", &format!("{}</struct>", ends.concat()));
     let heard = answer(&nodes, "prepare", &[&format!("1.{from}"), "old", &envelope]);
-    // Whatever the node makes of the ballot, it has the clock.
+    // The node adopts the clock whether or not it promises the ballot.
     assert!(heard.contains("<name>clock</name><value><string>30000"), "{heard}");
 
     let status = answer(&nodes, "status", &[]);
@@ -102,19 +102,19 @@ fn numbers_of_a_nodes_own_never_need_i8() {
     assert!(!status.contains("<i8>"), "{status}");
     let typed: Status = read(&status).unwrap();
     assert!(typed.clock.lamport > LONG && typed.clock.vector[&from.to_string()] >= LONG, "{:?}", typed.clock);
-    // The same within a multicall, where messages between nodes stand too.
+    // The same holds in a multicall, which also carries peer messages.
     let one =
         |method: &str| format!("<struct><member><name>methodName</name><value>{method}</value></member></struct>");
     let calls = format!("<array><data><value>{0}</value><value>{0}</value></data></array>", one("status"));
     let both = answer(&nodes, "system.multicall", &[&calls]);
     assert!(both.matches("<double>300").count() >= 4 && !both.contains("<i8>"), "{both}");
-    // A page asks in the same way.
+    // The web page makes the same calls.
     assert_eq!(get(nodes.ports.at(0), "/", &["Accept: text/html"]).status, 200);
 }
 
-/// Writes an answer as a node does, with numbers that are long, and reads it as the shell does.
+/// Encodes a result with large numbers as a node does, and asserts that the shell's decoder restores it.
 #[track_caller]
-fn is_read_back<T: Serialize + DeserializeOwned + PartialEq + Debug>(answer: &T) {
+fn assert_round_trip<T: Serialize + DeserializeOwned + PartialEq + Debug>(answer: &T) {
     let mut out = Vec::new();
     to_response(&WithI8(I8::InFragments, answer), &mut out).unwrap();
     let text = String::from_utf8(out).unwrap();
@@ -123,19 +123,19 @@ fn is_read_back<T: Serialize + DeserializeOwned + PartialEq + Debug>(answer: &T)
 }
 
 #[test]
-fn our_own_clients_read_long_numbers_in_every_place() {
+fn own_clients_decode_large_numbers_in_every_field() {
     let freshness = Freshness { applied: Some(LONG), behind: Some(LONG), behind_ms: Some(LONG) };
     let long = Some(LONG);
     let (version, epoch, counter, session, expires_in_ms) = (long, long, long, long, long);
-    is_read_back(&Got { found: true, value: None, version, epoch, counter, session, expires_in_ms, freshness });
+    assert_round_trip(&Got { found: true, value: None, version, epoch, counter, session, expires_in_ms, freshness });
     let row = SessionRow { id: LONG, name: None, ttl_ms: LONG, keys: LONG, locks: LONG };
-    is_read_back(&ListedSessions { entries: vec![row], more: false, freshness });
-    is_read_back(&Renewed { ttl_ms: LONG });
-    is_read_back(&Listed { count: Some(LONG), revision: Some(LONG), freshness, ..Listed::default() });
-    is_read_back(&Watched { events: vec![], next: LONG, position: None });
+    assert_round_trip(&ListedSessions { entries: vec![row], more: false, freshness });
+    assert_round_trip(&Renewed { ttl_ms: LONG });
+    assert_round_trip(&Listed { count: Some(LONG), revision: Some(LONG), freshness, ..Listed::default() });
+    assert_round_trip(&Watched { events: vec![], next: LONG, position: None });
     let limits = KvLimits { keys: LONG, bytes: LONG, value_bytes: LONG };
     let history = Some(HistoryRow { history_ms: LONG, history_bytes: LONG, used: LONG, oldest: LONG });
-    is_read_back(&LimitsAnswer {
+    assert_round_trip(&LimitsAnswer {
         limits,
         used: KvUsed { keys: LONG, bytes: LONG },
         history,
@@ -145,30 +145,30 @@ fn our_own_clients_read_long_numbers_in_every_place() {
     let previous = Some(PreviousRow { value: None, version: LONG, epoch: LONG, counter: LONG });
     let (what, key) = ("deleted".to_owned(), "x".to_owned());
     let change = EventRow { what, epoch: LONG, counter: LONG, key, value: None, version: LONG, previous };
-    is_read_back(&KeyHistory { changes: vec![change], more: false, oldest: LONG });
+    assert_round_trip(&KeyHistory { changes: vec![change], more: false, oldest: LONG });
     let wrote = Wrote { id: Some(LONG), version: Some(LONG), epoch: LONG, counter: LONG, ..Wrote::default() };
-    is_read_back(&wrote);
+    assert_round_trip(&wrote);
     let answer = Some(AnyWrote::Wrote(wrote));
-    is_read_back(&OutcomeAnswer { applied: true, answer, fault_code: None, fault_string: None, last: Some(LONG) });
+    assert_round_trip(&OutcomeAnswer { applied: true, answer, fault_code: None, fault_string: None, last: Some(LONG) });
     let value = Some(types::Value::new("<array><data><value><int>5</int></value></data></array>"));
     let got = TxnResult { found: Some(true), value, version: Some(LONG), counter: Some(LONG), ..TxnResult::default() };
     let done = TxnAnswer { succeeded: true, results: vec![got], epoch: LONG, counter: LONG };
-    is_read_back(&done);
+    assert_round_trip(&done);
     let answer = Some(AnyWrote::Txn(done));
-    is_read_back(&OutcomeAnswer { applied: true, answer, fault_code: None, fault_string: None, last: Some(LONG) });
+    assert_round_trip(&OutcomeAnswer { applied: true, answer, fault_code: None, fault_string: None, last: Some(LONG) });
     let entry = EntryRow { id: "7.8000".parse().unwrap(), text: None, author: 8000, clock: LONG, server: 8000 };
-    is_read_back(&entry);
+    assert_round_trip(&entry);
     let event = ChangeRow { what: "posted".to_owned(), counter: LONG, entry };
-    is_read_back(&Changes { events: vec![event], next: LONG, position: None });
+    assert_round_trip(&Changes { events: vec![event], next: LONG, position: None });
     let row = r#"{"seq":3000000000,"us":3000000000,"clock":"","kind":"send","text":"","counter":3000000000,"entries":1,
                   "committed":3000000000}"#;
     let events = vec![serde_json::from_str(row).unwrap()];
     let node = NodeId::new(8000).unwrap();
-    is_read_back(&TracePage { node, on: true, next: LONG, last: LONG, lost: 0, now_us: LONG, events });
+    assert_round_trip(&TracePage { node, on: true, next: LONG, last: LONG, lost: 0, now_us: LONG, events });
 }
 
 #[test]
-fn long_numbers_are_taken_back_as_they_were_given() {
+fn large_numbers_are_accepted_as_double_string_or_i8() {
     let nodes = Nodes::lab(3);
     let _: Wrote = nodes.call(0, "kv.put", &("x", 1));
     for long in ["<double>3000000000.0</double>", "<string>3000000000</string>", "<i8>3000000000</i8>"] {
@@ -182,7 +182,7 @@ fn long_numbers_are_taken_back_as_they_were_given() {
 }
 
 #[test]
-fn values_have_their_i8_unless_it_is_not_wanted() {
+fn stored_values_use_i8_unless_disabled() {
     let nodes = Nodes::lab(3);
     let (long, longer) = (Value::Int(1 << 40), Value::Int(i64::MAX));
     let value = Value::Array(vec![long, longer, "<i8>1</i8>".into()]);
@@ -221,27 +221,27 @@ fn values_have_their_i8_unless_it_is_not_wanted() {
         let asked = with(&member("i8", "<boolean>0</boolean>"));
         assert!(asked.contains(narrow) && !asked.contains("<i8>"), "{method}: {asked}");
     }
-    // What a client's own number leads to has its type too.
+    // A result computed from a client's number may use `<i8>` too.
     let times = answer(&nodes, "validator1.simpleStructReturnTest", &["<int>2147483647</int>"]);
     assert!(times.contains("<i8>21474836470</i8>"), "{times}");
 }
 
 #[test]
-fn capabilities_are_what_holds() {
+fn advertised_capabilities_match_behaviour() {
     let nodes = Nodes::lab(3);
     let Value::Struct(capabilities) = &nodes.call::<Value>(0, "system.getCapabilities", &()) else {
         panic!("no struct")
     };
     let names: Vec<&str> = capabilities.keys().map(String::as_str).collect();
     assert_eq!(names, ["faults_interop", "introspect", "introspection", "system.multicall", "xmlrpc"]);
-    // Nil is not promised, because no value may be nil.
+    // Nil is not advertised, because no value may be nil.
     for (method, params) in
         [("propose", &["<nil/>"][..]), ("kv.put", &["x", "<nil/>"]), ("dht.set", &["x", "<ex:nil/>"])]
     {
         let fault = read::<Value>(&answer(&nodes, method, params)).unwrap_err();
         assert!(fault.string.contains("nil"), "{method}: {fault}");
     }
-    // Where a parameter may be left out, nil leaves it out.
+    // Nil for an optional parameter means that it is omitted.
     for params in [&["named", "web1", "<nil/>"][..], &["named", "web1", "<nil/>", "<int>1</int>"]] {
         let fault = read::<Value>(&answer(&nodes, "lock.renew", params)).unwrap_err();
         assert!(fault.string.contains("'web1' does not hold lock 'named'"), "{fault}");
@@ -249,7 +249,7 @@ fn capabilities_are_what_holds() {
 }
 
 #[test]
-fn the_fault_about_a_large_value_says_what_was_counted() {
+fn oversized_value_fault_reports_the_encoded_size() {
     let nodes = Nodes::lab(3);
     // As CDATA, so that the call itself is not much larger than the text.
     let text = format!("<string><![CDATA[{}]]></string>", "<&".repeat(450_000));
@@ -277,7 +277,7 @@ fn the_fault_about_a_large_value_says_what_was_counted() {
 }
 
 #[test]
-fn a_signature_names_every_type_that_is_taken() {
+fn method_signatures_list_every_accepted_type() {
     let nodes = Nodes::lab(3);
     let sample = |kind: &str| match kind {
         "string" => "1.0",
@@ -297,7 +297,7 @@ fn a_signature_names_every_type_that_is_taken() {
         assert_eq!(signatures.len(), rows, "{method}");
         for signature in signatures {
             let params: Vec<&str> = signature[1..].iter().map(|kind| sample(kind)).collect();
-            // A value that is there already is a refusal of its own, not one of types.
+            // Only negative codes are type errors. A conflict with an existing value has a positive one.
             let code = read::<Value>(&answer(&nodes, method, &params)).map_or_else(|fault| fault.code, |_| 0);
             assert!(code >= 0, "{method} {signature:?}: {code}");
         }
@@ -310,7 +310,7 @@ fn a_signature_names_every_type_that_is_taken() {
 }
 
 #[test]
-fn calls_go_to_rpc2_however_many_slashes_a_client_makes() {
+fn rpc2_path_tolerates_extra_slashes() {
     let nodes = Nodes::lab(1);
     let port = nodes.ports.at(0);
     let body = call_of("decided", &[]);

@@ -1,8 +1,8 @@
-//! The codec against whatever comes: fuzz targets for reading calls and responses.
+//! Fuzz targets for decoding calls and responses.
 //!
-//! The seeds in `tests/data/corpus` are replayed as they are. Then the seeds are bent, by edits that mostly keep to the joints
-//! of the markup, because bytes at random hardly ever get past the first tag. The slow tests try some thousands of such
-//! bends, and names the seed of the one that fails; `cargo bolero test fuzz::bent_calls` searches for as long as one likes.
+//! The seeds in `tests/data/corpus` are replayed unchanged. Then they are mutated, mostly at tag boundaries, because
+//! random bytes rarely get past the first tag. The slow tests try a few thousand mutations and print the seed of a
+//! failing one; `cargo bolero test fuzz::mutated_calls` searches without a limit.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ use synod::xmlrpc::{
     to_response_with_nil,
 };
 
-/// Bends tried by one run.
+/// Mutations tried per run.
 const TRIES: usize = 2_000;
 
 /// The seeds of one kind, in the order of their names.
@@ -24,28 +24,28 @@ fn seeds(kind: &str) -> Vec<Vec<u8>> {
     paths.iter().map(|path| fs::read(path).unwrap()).collect()
 }
 
-/// One change to a document. The first three mostly leave it readable.
+/// One mutation of a document. The first three usually keep it well-formed.
 #[derive(Clone, Debug, bolero::TypeGenerator)]
 enum Edit {
-    /// Puts a value of another seed in the place of one of this.
+    /// Replaces a value with one from another seed.
     Value { nth: u8, seed: u8, of: u8 },
-    /// Puts a value of another seed before one of this.
+    /// Inserts a value from another seed before an existing value.
     Before { nth: u8, seed: u8, of: u8 },
-    /// Puts white space or a comment between two tags, or within a text.
+    /// Inserts white space or a comment before a tag.
     Gap { tag: u8, gap: u8 },
-    /// Puts a piece of [`PIECES`] somewhere.
-    Insert { at: Location, piece: u8 },
-    /// Puts a byte in the place of another.
+    /// Inserts one of [`TOKENS`].
+    Insert { at: Location, token: u8 },
+    /// Overwrites one byte.
     Byte { at: u16, byte: u8 },
-    /// Takes out what is between two places.
+    /// Deletes a range.
     Cut { from: Location, to: Location },
-    /// Copies what is between two places of another seed.
+    /// Inserts a range of another seed.
     Graft { at: Location, seed: u8, from: Location, to: Location },
-    /// Repeats what is between two places.
+    /// Repeats a range.
     Repeat { from: Location, to: Location, times: u8 },
 }
 
-/// Somewhere in a document.
+/// A position in a document.
 #[derive(Clone, Copy, Debug, bolero::TypeGenerator)]
 enum Location {
     /// Before a tag.
@@ -75,8 +75,8 @@ impl Location {
     }
 }
 
-/// What has a meaning somewhere.
-const PIECES: [&str; 48] = [
+/// The fuzzing dictionary: strings that are significant to the parser.
+const TOKENS: [&str; 48] = [
     "<value>",
     "</value>",
     "<value/>",
@@ -127,10 +127,10 @@ const PIECES: [&str; 48] = [
     "-9223372036854775808",
 ];
 
-/// What means nothing between tags.
+/// Strings that the parser ignores between tags.
 const GAPS: [&str; 5] = [" ", "\r\n\t", "<!-- a -->", "<?pi a?>", "&#10;"];
 
-/// Where a value of a document is, its tags included; somewhere at its end if there is none.
+/// The byte range of the `nth` value, including its tags; an empty range at the end if the document has none.
 fn value_of(document: &[u8], nth: u8) -> std::ops::Range<usize> {
     let (open, close) = (&b"<value>"[..], &b"</value>"[..]);
     let starts: Vec<usize> = (0..document.len()).filter(|&at| document[at..].starts_with(open)).collect();
@@ -151,16 +151,16 @@ fn value_of(document: &[u8], nth: u8) -> std::ops::Range<usize> {
     start..document.len()
 }
 
-/// A good document with parts of any.
-fn bend(good: &[Vec<u8>], bad: &[Vec<u8>], first: u8, edits: &[Edit]) -> Vec<u8> {
-    const MOST: usize = 1 << 13;
-    // One part in eight is bad.
+/// Applies `edits` to a valid seed. The edits may copy from valid and invalid seeds.
+fn mutate(good: &[Vec<u8>], bad: &[Vec<u8>], first: u8, edits: &[Edit]) -> Vec<u8> {
+    const MAX_BYTES: usize = 1 << 13;
+    // One donor seed in eight is invalid.
     let seed = |n: u8| {
         let (of, n) = if n < 32 { (bad, n) } else { (good, n - 32) };
         &of[usize::from(n) % of.len()]
     };
     let mut document = good[usize::from(first) % good.len()].clone();
-    // After more edits than a few, hardly a document can be read any more.
+    // Apply at most three edits: with more, almost no document still parses.
     for edit in edits.iter().take(1 + usize::from(first) / 100) {
         match *edit {
             Edit::Value { nth, seed: other, of } => {
@@ -175,15 +175,15 @@ fn bend(good: &[Vec<u8>], bad: &[Vec<u8>], first: u8, edits: &[Edit]) -> Vec<u8>
                 let at = Location::Tag(tag).within(&document);
                 document.splice(at..at, GAPS[usize::from(gap) % GAPS.len()].bytes());
             }
-            Edit::Insert { at, piece } => {
+            Edit::Insert { at, token } => {
                 let at = at.within(&document);
-                let piece = PIECES[usize::from(piece) % PIECES.len()];
-                document.splice(at..at, piece.bytes());
+                let token = TOKENS[usize::from(token) % TOKENS.len()];
+                document.splice(at..at, token.bytes());
             }
             Edit::Byte { at, byte } => {
                 let length = document.len();
                 if let Some(old) = document.get_mut(usize::from(at) % length.max(1)) {
-                    // Mostly ASCII, lest most of these edits end at the encoding.
+                    // Mostly ASCII, or most of these edits would fail UTF-8 validation.
                     *old = if at < 1 << 13 { byte } else { byte & 0x7f };
                 }
             }
@@ -199,7 +199,7 @@ fn bend(good: &[Vec<u8>], bad: &[Vec<u8>], first: u8, edits: &[Edit]) -> Vec<u8>
                 document.splice(range.end..range.end, part);
             }
         }
-        document.truncate(MOST);
+        document.truncate(MAX_BYTES);
     }
     document
 }
@@ -211,31 +211,31 @@ fn read_call(body: &[u8]) -> Result<(String, Vec<Value>), DecodeError> {
     Ok((call.method().to_owned(), call.params()?))
 }
 
-/// A document that is refused gets one of the five faults, in a text not longer than what it is about.
-fn refused(body: &[u8], error: DecodeError) {
+/// Asserts that a decoding error maps to one of five standard faults, with a message bounded by the input's length.
+fn assert_fault(body: &[u8], error: DecodeError) {
     let fault = Fault::from(error);
     assert!([-32700, -32701, -32702, -32600, -32602].contains(&fault.code), "{fault}");
     assert!(fault.string.len() <= body.len() + 500, "{fault}");
 }
 
-/// The memory of a value, as far as it can be seen from outside.
-fn weight(value: &Value) -> usize {
+/// An estimate of a value's size in memory.
+fn footprint(value: &Value) -> usize {
     let inner = match value {
         Value::String(text) => text.len(),
         Value::DateTime(date) => date.as_str().len(),
         Value::Base64(bytes) => bytes.len(),
-        Value::Array(elements) => elements.iter().map(weight).sum(),
+        Value::Array(elements) => elements.iter().map(footprint).sum(),
         Value::Struct(members) => {
-            members.iter().map(|(name, value)| size_of::<String>() + name.len() + weight(value)).sum()
+            members.iter().map(|(name, value)| size_of::<String>() + name.len() + footprint(value)).sum()
         }
         Value::Int(_) | Value::Boolean(_) | Value::Double(_) | Value::Nil => 0,
     };
     size_of::<Value>() + inner
 }
 
-/// What was read can be written, and reads back the same.
-fn accepted(body: &[u8], value: &Value) {
-    assert!(weight(value) <= 16 * body.len(), "{} bytes from {}", weight(value), body.len());
+/// Asserts that a decoded value has a bounded size and survives a round trip.
+fn assert_round_trip(body: &[u8], value: &Value) {
+    assert!(footprint(value) <= 16 * body.len(), "{} bytes from {}", footprint(value), body.len());
     let fragment = to_fragment(value).unwrap();
     assert_eq!(from_fragment(&fragment).unwrap(), *value);
     let mut out = Vec::new();
@@ -245,9 +245,9 @@ fn accepted(body: &[u8], value: &Value) {
 
 fn check_call(body: &[u8]) {
     match read_call(body) {
-        Err(error) => refused(body, error),
+        Err(error) => assert_fault(body, error),
         Ok((method, params)) => {
-            params.iter().for_each(|param| accepted(body, param));
+            params.iter().for_each(|param| assert_round_trip(body, param));
             let mut out = Vec::new();
             // Nil is accepted, but not sent.
             if to_call(&method, &params, &mut out).is_ok() {
@@ -262,8 +262,8 @@ fn check_call(body: &[u8]) {
 
 fn check_response(body: &[u8]) {
     match from_response::<Value>(body, &Limits::default()) {
-        Err(error) => refused(body, error),
-        Ok(Ok(value)) => accepted(body, &value),
+        Err(error) => assert_fault(body, error),
+        Ok(Ok(value)) => assert_round_trip(body, &value),
         Ok(Err(fault)) => {
             let mut out = Vec::new();
             synod::xmlrpc::to_fault(&fault, &mut out);
@@ -273,7 +273,7 @@ fn check_response(body: &[u8]) {
 }
 
 #[test]
-fn seeds_as_they_are() {
+fn valid_seeds_decode_and_invalid_seeds_fail() {
     for body in seeds("call").iter().chain(&seeds("response")).chain(&seeds("bad")) {
         check_call(body);
         check_response(body);
@@ -291,21 +291,21 @@ fn seeds_as_they_are() {
 }
 
 #[test]
-fn bent_calls() {
+fn mutated_calls() {
     let (good, bad) = (seeds("call"), seeds("bad"));
     bolero::check!()
         .with_iterations(TRIES)
         .with_type::<(u8, Vec<Edit>)>()
-        .for_each(|(first, edits)| check_call(&bend(&good, &bad, *first, edits)));
+        .for_each(|(first, edits)| check_call(&mutate(&good, &bad, *first, edits)));
 }
 
 #[test]
-fn bent_responses() {
+fn mutated_responses() {
     let (good, bad) = (seeds("response"), seeds("bad"));
     bolero::check!()
         .with_iterations(TRIES)
         .with_type::<(u8, Vec<Edit>)>()
-        .for_each(|(first, edits)| check_response(&bend(&good, &bad, *first, edits)));
+        .for_each(|(first, edits)| check_response(&mutate(&good, &bad, *first, edits)));
 }
 
 #[test]

@@ -1,6 +1,5 @@
-//! The HTTP server of a real node, from outside the process: what an attack costs it, what happens when descriptors run
-//! out, and what clients see when it is told to stop. The tests of single answers over raw sockets are in
-//! `src/http/tests.rs`.
+//! The HTTP server of a real node, tested from outside the process: resource use under attack, descriptor exhaustion,
+//! and shutdown. Individual responses are tested over raw sockets in the server's unit tests.
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -14,23 +13,23 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use tempfile::TempDir;
 
-/// After this a test has failed.
+/// The timeout after which a test fails.
 const PATIENCE: Duration = Duration::from_secs(60);
 const MIB: usize = 1 << 20;
-/// What the whole hostile set may add to the memory of a node, in KiB, and then a thousand connections once more.
+/// The limit on growth in resident memory, in KiB: once for all attacks together, and again for 1000 connections.
 const MAX_GROWTH_KIB: u64 = 32 << 10;
 
-/// A `synod serve`, which ends with its test.
+/// A `synod serve` process, killed on drop.
 struct Server {
     process: Child,
     addr: SocketAddr,
-    /// The sockets that the node has without any connection.
+    /// The number of sockets that the node has open without any connection.
     own_sockets: usize,
     _data: TempDir,
 }
 
 impl Server {
-    /// Starts a node, if wanted by way of another program (`prlimit`).
+    /// Starts a node, under `launcher` (such as `prlimit`) if that is not empty.
     fn start(launcher: &[&str]) -> Self {
         let data = tempfile::tempdir().unwrap();
         let words = launcher.iter().copied().chain([env!("CARGO_BIN_EXE_synod"), "serve", "--id", "1"]);
@@ -48,11 +47,11 @@ impl Server {
         let addr = loop {
             let line = lines.next().expect("the node ended before it listened").unwrap();
             if let Some((_, addr)) = line.split_once("listens on ") {
-                // A line of JSON, since this is no terminal.
+                // The line is JSON, because stderr is not a terminal.
                 break addr.split(' ').next().unwrap_or(addr).parse().unwrap();
             }
         };
-        // Read to its end, or else the node would some day block on its log.
+        // Drain stderr, or the node would eventually block on its diagnostic log.
         thread::spawn(move || lines.for_each(drop));
         let own_sockets = sockets(&process);
         Self { process, addr, own_sockets, _data: data }
@@ -62,7 +61,7 @@ impl Server {
         connect(self.addr).unwrap()
     }
 
-    /// Puts a key, as soon as the node leads.
+    /// Puts a key, retrying until the node is the leader.
     fn put(&self, key: &str) {
         let mut writer = self.connect();
         wait_until("a leader", || {
@@ -80,8 +79,8 @@ impl Server {
         client
     }
 
-    /// A figure of the process in KiB: `VmRSS` is what it uses now, `VmHWM` the most that it ever did.
-    fn memory_kib(&self, figure: &str) -> u64 {
+    /// A field of `/proc/PID/status` in KiB: `VmRSS` is the current resident size, `VmHWM` its peak.
+    fn status_kib(&self, figure: &str) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process.id())).unwrap();
         let line = status.lines().find_map(|line| line.strip_prefix(figure)).unwrap();
         line.trim_start_matches(':').trim().trim_end_matches(" kB").parse().unwrap()
@@ -104,7 +103,7 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended already, as it was told to.
+        // It may already have exited after SIGTERM.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
@@ -135,15 +134,15 @@ fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
 
 struct Client {
     stream: TcpStream,
-    /// Read, but not asked for yet.
+    /// Bytes received but not yet consumed.
     ahead: Vec<u8>,
-    /// The last answer.
+    /// The last response.
     last: String,
 }
 
 impl Client {
-    /// The status line and headers of the next answer, whose body is read as well; `None` if the connection ends before
-    /// its first byte.
+    /// Reads the next response and returns its status line and headers; `None` if the connection ends before its first
+    /// byte.
     fn answer(&mut self) -> io::Result<Option<String>> {
         let mut length = None;
         loop {
@@ -176,14 +175,14 @@ impl Client {
         self.answer()
     }
 
-    /// Calls, and is answered.
-    fn is_served(&mut self) {
+    /// Makes a call and asserts HTTP status 200.
+    fn assert_served(&mut self) {
         let head = self.call().unwrap().expect("an answer");
         assert!(head.starts_with("HTTP/1.1 200"), "{head}");
     }
 }
 
-/// A call that every node answers, if with a fault.
+/// A call to an unknown method, to which every node responds with a fault.
 fn call() -> Vec<u8> {
     post("", b"<?xml version=\"1.0\"?><methodCall><methodName>no.such.method</methodName></methodCall>")
 }
@@ -200,14 +199,14 @@ fn bomb() -> Vec<u8> {
     post("Content-Encoding: gzip\r\n", &encoder.finish().unwrap())
 }
 
-/// One thing that a hostile client may send.
+/// A hostile request.
 struct Attack {
     what: &'static str,
     begin: Vec<u8>,
-    /// What it goes on with, and how often.
+    /// Bytes sent `times` times after `begin`.
     more: Vec<u8>,
     times: usize,
-    /// How it is answered.
+    /// The expected HTTP status.
     status: &'static str,
 }
 
@@ -220,7 +219,7 @@ impl Attack {
         let mut client = connect(addr).unwrap();
         client.stream.write_all(&self.begin).unwrap();
         for _ in 0..self.times {
-            // It may be refused before it has said all.
+            // The server may reject the request before all of it is sent.
             if client.stream.write_all(&self.more).is_err() {
                 break;
             }
@@ -230,18 +229,18 @@ impl Attack {
                 let head = head.unwrap_or_else(|| panic!("{}: no answer", self.what));
                 assert_eq!(head.split(' ').nth(1), Some(self.status), "{}: {head}", self.what);
             }
-            // Who goes on for longer than it is listened to may miss what it was told.
+            // A client that keeps sending after the server has stopped reading may get a reset instead of the response.
             Err(error) => assert_eq!(error.kind(), io::ErrorKind::ConnectionReset, "{}: {error}", self.what),
         }
     }
 }
 
 #[test]
-fn hostile_clients_do_not_grow_a_node() {
+fn hostile_clients_cause_bounded_memory_growth() {
     let server = Server::start(&[]);
     let addr = server.addr;
-    server.connect().is_served();
-    let before = server.memory_kib("VmRSS");
+    server.connect().assert_served();
+    let before = server.status_kib("VmRSS");
 
     let head = "POST /RPC2 HTTP/1.1\r\nHost: localhost\r\n";
     let chunked = format!("{head}Transfer-Encoding: chunked\r\n\r\n");
@@ -270,7 +269,7 @@ fn hostile_clients_do_not_grow_a_node() {
         }
     });
 
-    // Calls in a row, of which the answers are read only at the end, if at all.
+    // Pipelined calls: one client never reads the responses, and the other does.
     let many = call().repeat(10_000);
     let mut deaf = server.connect();
     deaf.stream.set_write_timeout(Some(Duration::from_millis(500))).unwrap();
@@ -284,11 +283,11 @@ fn hostile_clients_do_not_grow_a_node() {
         }
     });
 
-    let most = server.memory_kib("VmHWM");
+    let most = server.status_kib("VmHWM");
     eprintln!("{before} KiB before, {most} KiB at most");
     assert!(most - before < MAX_GROWTH_KIB, "grew by {} KiB", most - before);
 
-    // A thousand that have begun to speak, and then fall silent.
+    // 1000 clients that send part of a request and then stall.
     let half: Vec<Client> = (0..1_000)
         .map(|_| {
             let mut client = server.connect();
@@ -297,14 +296,14 @@ fn hostile_clients_do_not_grow_a_node() {
         })
         .collect();
     wait_until("a thousand connections", || server.connections() >= 1_000);
-    server.connect().is_served();
+    server.connect().assert_served();
 
-    let more = server.memory_kib("VmHWM") - most;
+    let more = server.status_kib("VmHWM") - most;
     eprintln!("{more} KiB for a thousand connections");
     assert!(more < MAX_GROWTH_KIB, "{more} KiB for a thousand connections");
     drop((half, deaf, patient));
     wait_until("the connections to end", || server.connections() == 0);
-    server.connect().is_served();
+    server.connect().assert_served();
 }
 
 /// A call of a method with parameters in XML.
@@ -315,10 +314,10 @@ fn method(name: &str, params: &[&str]) -> Vec<u8> {
 }
 
 #[test]
-fn memory_is_returned_after_a_burst_of_large_invalid_calls() {
+fn memory_use_drops_after_a_burst_of_large_invalid_calls() {
     let server = Server::start(&[]);
     server.put("ready");
-    let before = server.memory_kib("RssAnon");
+    let before = server.status_kib("RssAnon");
     let structs = "<value><struct><member><name>a</name><value>b</value></member></struct></value>".repeat(30_000);
     let burst = |name, value: &str| {
         let request = &method(name, &[value]);
@@ -334,18 +333,18 @@ fn memory_is_returned_after_a_burst_of_large_invalid_calls() {
     };
     burst("propose", &"x".repeat(3 * MIB));
     burst("propose", &format!("{}<", "x".repeat(3 * MIB)));
-    wait_until("the node to shrink", || server.memory_kib("RssAnon") < before + MAX_GROWTH_KIB);
+    wait_until("the node to shrink", || server.status_kib("RssAnon") < before + MAX_GROWTH_KIB);
 
     for name in ["propose", "system.multicall"] {
         burst(name, &format!("<array><data>{structs}</data></array>"));
     }
     // At worst, each of the allocator's two arenas has held all requests and a decoded one.
-    let peak = server.memory_kib("VmHWM") - before;
+    let peak = server.status_kib("VmHWM") - before;
     assert!(peak < (2 * (32 * 4 + 35)) << 10, "{peak} KiB");
 }
 
 #[test]
-fn waiting_costs_no_thread_and_a_change_wakes_whom_it_concerns() {
+fn watches_hold_no_thread_and_wake_only_on_matching_changes() {
     let server = Server::start(&[]);
     server.put("other");
     let idle: Vec<Client> = (0..400).map(|_| server.connect()).collect();
@@ -366,27 +365,27 @@ fn waiting_costs_no_thread_and_a_change_wakes_whom_it_concerns() {
     drop(idle);
 }
 
-/// Strangers that stand idle take no place from those who call.
+/// Idle connections do not lock out active clients.
 #[test]
 fn with_few_descriptors_every_call_is_served() {
     let server = Server::start(&["prlimit", "--nofile=64"]);
     let crowd: Vec<Client> = (0..300).map(|_| server.connect()).collect();
     for _ in 0..20 {
-        server.connect().is_served();
+        server.connect().assert_served();
     }
     drop(crowd);
-    server.connect().is_served();
+    server.connect().assert_served();
 }
 
-/// Clients that wait for a change are answered early, and can ask again.
+/// Pending watches return early, and their clients can repeat them.
 #[test]
-fn with_few_descriptors_waiting_calls_make_room() {
+fn with_few_descriptors_watches_return_early_for_new_connections() {
     let server = Server::start(&["prlimit", "--nofile=64"]);
     server.put("other");
     let mut waiting: Vec<Client> = Vec::new();
     for _ in 0..100 {
         waiting.push(server.watch("red"));
-        server.connect().is_served();
+        server.connect().assert_served();
     }
     let first = &mut waiting[0];
     let head = first.answer().unwrap().expect("an early answer");
@@ -396,14 +395,14 @@ fn with_few_descriptors_waiting_calls_make_room() {
 }
 
 #[test]
-fn the_limit_of_descriptors_is_raised() {
+fn the_soft_descriptor_limit_is_raised() {
     let server = Server::start(&["prlimit", "--nofile=64:512"]);
     let mut crowd: Vec<Client> = (0..300).map(|_| server.connect()).collect();
-    crowd.iter_mut().for_each(Client::is_served);
+    crowd.iter_mut().for_each(Client::assert_served);
 }
 
 #[test]
-fn told_to_stop_a_node_resets_nobody() {
+fn sigterm_resets_no_connection() {
     for _ in 0..5 {
         let mut server = Server::start(&[]);
         let (addr, calls) = (server.addr, AtomicUsize::new(0));
@@ -411,9 +410,9 @@ fn told_to_stop_a_node_resets_nobody() {
             let clients: Vec<_> = (0..32)
                 .map(|_| {
                     let calls = &calls;
-                    // Now: once the node stops it is right to refuse a new connection.
+                    // Connect before the shutdown, during which the node may refuse new connections.
                     let mut client = connect(addr).unwrap();
-                    // Whether the end was announced.
+                    // Returns whether the server announced the close.
                     scope.spawn(move || -> io::Result<bool> {
                         loop {
                             let Some(head) = client.call()? else { return Ok(false) };

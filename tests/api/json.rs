@@ -1,4 +1,4 @@
-//! Calls with JSON, from programs that know no XML: the answers, the problems, and the description of the methods.
+//! The JSON API: results, problem details, and the OpenAPI document.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread;
@@ -17,12 +17,12 @@ use crate::support::until;
 
 const MEDIA: &str = "Content-Type: application/json";
 
-/// Calls a method with a body.
+/// Posts `body` to a method's `/v1` path.
 fn call(port: u16, method: &str, body: &str) -> Response {
     post(port, &format!("/v1/{method}"), body, &[MEDIA])
 }
 
-/// The answer of a successful call.
+/// The result of a call that must succeed.
 #[track_caller]
 fn answer(port: u16, method: &str, parameters: &Json) -> Json {
     let response = call(port, method, &parameters.to_string());
@@ -30,7 +30,7 @@ fn answer(port: u16, method: &str, parameters: &Json) -> Json {
     serde_json::from_str(&response.body).unwrap()
 }
 
-/// The code of the fault that a response reports, whose details must be complete.
+/// Returns the fault code of a response, and asserts that its problem details are complete.
 #[track_caller]
 fn problem(response: &Response) -> i64 {
     assert_eq!(response.header("Content-Type"), Some("application/problem+json"), "{response:?}");
@@ -48,7 +48,7 @@ fn as_json(value: &Value) -> Json {
     serde_json::from_slice(&xmlrpc::to_json(value)).unwrap()
 }
 
-/// What a call comes to: its answer, or the code of its fault.
+/// The result of a call, or its fault code.
 type Outcome = Result<Json, i64>;
 
 fn over_xml(nodes: &Nodes, method: &str, arguments: &[Value]) -> Outcome {
@@ -64,7 +64,7 @@ fn over_json(port: u16, method: &str, arguments: &Json) -> Outcome {
     if response.status == 200 { Ok(serde_json::from_str(&response.body).unwrap()) } else { Err(problem(&response)) }
 }
 
-/// The names and types in an answer, without what changes from call to call.
+/// The member names and types of a result, without the values, which vary between calls.
 fn form(value: &Json) -> String {
     match value {
         Json::Null => "null".to_owned(),
@@ -79,14 +79,15 @@ fn form(value: &Json) -> String {
     }
 }
 
-/// The arguments under the names of the parameters; `None` if some have no name.
+/// The arguments keyed by parameter name; `None` if some have no name.
 fn by_name(method: &Method, arguments: &[Value]) -> Option<Json> {
     let names: Vec<&str> = method.parameters.iter().flat_map(|parameter| parameter.names()).collect();
     let pairs = names.iter().zip(arguments).map(|(name, value)| ((*name).to_owned(), as_json(value)));
     (arguments.len() <= names.len()).then(|| Json::Object(pairs.collect()))
 }
 
-/// Checks that the schema has each member of an answer, and notes where an object has members that no schema can name.
+/// Asserts that the schema describes each member of a result. Collects in `open` the paths of objects without fixed
+/// members.
 fn check_described(answer: &Json, schema: &Json, at: &str, open: &mut BTreeSet<String>) {
     match answer {
         Json::Object(members) if schema["properties"].is_object() => {
@@ -108,7 +109,7 @@ fn check_described(answer: &Json, schema: &Json, at: &str, open: &mut BTreeSet<S
 }
 
 #[test]
-fn each_method_answers_as_over_xml() {
+fn each_method_returns_the_same_over_json_and_xml() {
     let nodes = Nodes::lab(3);
     let port = nodes.ports.at(0);
     let document: Json = serde_json::from_str(&get(port, "/v1/openapi.json", &[]).body).unwrap();
@@ -118,7 +119,7 @@ fn each_method_answers_as_over_xml() {
     for method in METHODS.iter().filter(|method| !is_restart(method)).chain(METHODS.iter().filter(is_restart)) {
         let arguments = arguments(method.name, port);
         let listed = as_json(&Value::Array(arguments.clone()));
-        // Some calls change what the next one finds, as the creation of a file does.
+        // Some calls affect the next one, as the creation of a file does.
         let before = over_xml(&nodes, method.name, &arguments);
         let mut found = vec![over_json(port, method.name, &listed)];
         found.extend(by_name(method, &arguments).map(|named| over_json(port, method.name, &named)));
@@ -135,7 +136,7 @@ fn each_method_answers_as_over_xml() {
             }
         }
     }
-    // The names of these members follow from the cluster, from its capabilities, or from the call.
+    // These objects are maps, whose keys depend on the cluster, its capabilities, or the call.
     let maps = [
         "board.eventual.status.versions",
         "cluster.backup.rows",
@@ -163,14 +164,14 @@ fn values_keep_their_types_and_a_watch_waits() {
     let kept: BTreeMap<String, Value> = nodes.call(2, "kv.get", &("b",));
     let Value::Array(items) = &kept["value"] else { panic!("{kept:?}") };
     assert!(items[4] == Value::Base64(vec![0, 255]) && matches!(items[5], Value::DateTime(_)), "{items:?}");
-    // An answer that is not small is written by another thread.
+    // A large response is encoded by another thread.
     let long = "<&>".repeat(10_000);
     answer(port, "kv.put", &json!(["long", long]));
     assert_eq!(answer(port, "kv.get", &json!(["long"]))["value"], long.as_str());
 
     let counter = answer(port, "kv.watch", &json!(["w", 0, 0]))["next"].clone();
     let watched = thread::spawn(move || answer(port, "kv.watch", &json!(["w", counter, 60_000])));
-    // The watch may begin later than this; then it is told of the past.
+    // If the watch starts after this write, it gets the event from the key history.
     answer(port, "kv.put", &json!(["w1", "now"]));
     assert_eq!(watched.join().unwrap()["events"][0]["key"], "w1");
 
@@ -183,7 +184,7 @@ fn values_keep_their_types_and_a_watch_waits() {
 }
 
 #[test]
-fn what_cannot_be_read_is_a_problem_that_says_why() {
+fn invalid_requests_get_problem_details_with_the_cause() {
     let nodes = Nodes::service(1);
     let port = nodes.ports.at(0);
     let deep = "[".repeat(1 << 20);
@@ -207,17 +208,17 @@ fn what_cannot_be_read_is_a_problem_that_says_why() {
         assert!(response.body.contains(why), "{response:?}");
         assert!(response.body.contains(r#""definite":true"#), "{response:?}");
     }
-    // What a page of another site can send without asking first, and that page itself.
+    // Requests that a cross-origin page can send without a preflight.
     for media in ["Content-Type: text/plain", "Content-Type: application/x-www-form-urlencoded"] {
         let response = post(port, "/v1/status", "[]", &[media]);
         assert_eq!((response.status, problem(&response)), (415, -32600));
     }
-    // Without parameters there is no need for a body, and so for its length and type.
+    // A call without parameters needs no body, and so no length or media type.
     let head = |rest: &str| format!("POST /v1/status HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n{rest}\r\n");
     assert_eq!(exchange(port, &head("")).status, 200);
     assert_eq!(exchange(port, &head("Origin: http://evil.example\r\n")).status, 403);
     assert_eq!(exchange(port, &(head("Content-Length: 2\r\n") + "[]")).status, 415);
-    // These are refused before the node has read them.
+    // These are rejected before the node reads the body.
     for (headers, status) in [
         (&["Origin: http://evil.example"][..], 403),
         (&["Host: evil.example"], 403),
@@ -228,7 +229,7 @@ fn what_cannot_be_read_is_a_problem_that_says_why() {
         let response = post(port, "/v1/status", "[]", &[&[MEDIA], headers].concat());
         assert_eq!((response.status, problem(&response)), (status, -32600), "{headers:?}");
     }
-    // Only the head of a call that would be too long.
+    // Send only the headers of an oversized call.
     let head = format!("POST /v1/kv.put HTTP/1.1\r\nHost: 127.0.0.1\r\n{MEDIA}\r\nContent-Length: 5000000\r\n\r\n");
     let response = exchange(port, &head);
     assert_eq!((response.status, problem(&response)), (413, -32600));
@@ -237,7 +238,7 @@ fn what_cannot_be_read_is_a_problem_that_says_why() {
     assert_eq!(post(port, "/v1/synod.version", "", &[&format!("{MEDIA}; charset=utf-8")]).status, 200);
 }
 
-/// Follows each reference in a document.
+/// Asserts that each `$ref` in a document resolves.
 fn check_references(part: &Json, whole: &Json) {
     match part {
         Json::Object(members) => {
@@ -252,7 +253,7 @@ fn check_references(part: &Json, whole: &Json) {
 }
 
 #[test]
-fn the_description_has_every_method() {
+fn openapi_document_describes_every_method() {
     let nodes = Nodes::service(1);
     let response = get(nodes.ports.at(0), "/v1/openapi.json", &[]);
     assert_eq!((response.status, response.header("Content-Type")), (200, Some("application/json")));
@@ -273,7 +274,7 @@ fn the_description_has_every_method() {
         assert_eq!(forms[1]["maxItems"], names.len());
         assert_eq!(forms[1]["prefixItems"].as_array().map_or(0, Vec::len), names.len());
     }
-    // What the types of the options and answers tell beyond the signature.
+    // The schemas of options and results are more detailed than the signature.
     let part = |path: &str| document.pointer(&format!("/paths/~1v1~1{path}")).unwrap_or_else(|| panic!("{path}"));
     let options = "kv.get/post/requestBody/content/application~1json/schema/anyOf/0/properties/options/properties";
     assert_eq!(part(options)["read"]["enum"], json!(["linearizable", "local"]));

@@ -1,4 +1,4 @@
-//! The Rust client on real nodes, and the addresses at which it and the shell reach them.
+//! The Rust client against real nodes, and how it and the shell choose node addresses.
 
 use std::ffi::OsString;
 use std::io::{self, BufRead, BufReader};
@@ -125,7 +125,7 @@ fn files_and_both_boards_are_written_and_read() {
 }
 
 #[test]
-fn guards_renew_themselves_and_end_when_dropped() {
+fn lock_and_session_guards_auto_renew_and_release_on_drop() {
     let nodes = Nodes::service(1);
     let client = connect(nodes.ports.at(0));
     let ttl = Duration::from_secs(6);
@@ -234,7 +234,7 @@ fn the_address_that_responded_stays_in_use() {
     Shell::connect(ports.at(0)).commands(["set value 5 on 1", "board eventual post hi"]).good();
 }
 
-/// Forwards the connections of a port to these ports in turn, if `admits` accepts their first bytes.
+/// Proxies connections from port `from` to the ports `to`, round robin, if `admits` accepts their first bytes.
 fn forward(from: u16, to: Vec<u16>, admits: fn(&str) -> bool) {
     let listener = TcpListener::bind(address_of(from)).unwrap();
     let pipe = |mut source: &TcpStream, mut sink: &TcpStream| {
@@ -421,7 +421,7 @@ fn tls_and_credentials_come_from_the_builder_or_the_environment() {
 }
 
 #[test]
-fn a_single_address_that_refuses_is_retried() {
+fn a_single_address_is_retried_after_connection_refused() {
     let (ports, data) = (Ports::take(4), TempDir::new().unwrap());
     let mut node = behind_published_port(&ports, &data, true);
     let mut shell = Command::new(SYNOD);

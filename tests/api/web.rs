@@ -1,5 +1,5 @@
-//! The page of real nodes, as a browser without scripts or a plain HTTP client meets it. What the scripts add is tested in
-//! a real browser, by `tests/browser/run`.
+//! The web UI of real nodes, as seen by a browser without scripts or a plain HTTP client. `tests/browser/run` tests the
+//! scripts in a real browser.
 
 use std::collections::BTreeSet;
 
@@ -27,7 +27,7 @@ fn ready(nodes: &Nodes, node: usize) -> Response {
     get(nodes.ports.at(node), "/readyz", &[])
 }
 
-/// The token in the forms of a page.
+/// The CSRF token in the forms of a page.
 fn token(page: &Response) -> String {
     let (_, rest) = page.body.split_once("name=\"token\" value=\"").expect("the page has forms");
     rest.split('"').next().unwrap().to_owned()
@@ -68,7 +68,7 @@ fn the_page_reads_and_posts_without_scripts() {
     let form = format!("token={}&entry=%3Cscript%3Ealert%281%29%3C%2Fscript%3E%22%27%26%3Cb%3E%C3%A9", token(&page));
     let posted = post(port, "/board", &form, &as_browser);
     assert_eq!((posted.status, posted.header("Location")), (303, Some("/boards#strong")), "{posted:?}");
-    // The page to which it is sent back shows it, though another node wrote it.
+    // The redirect target shows the post, even if another node is the leader.
     let page = get(port, "/boards", &as_browser);
     assert!(page.body.contains("&lt;script&gt;alert(1)&lt;/script&gt;&quot;'&amp;&lt;b&gt;é"), "{}", page.body);
     assert!(!page.body.contains("<script>alert"), "{}", page.body);
@@ -90,7 +90,7 @@ fn the_page_reads_and_posts_without_scripts() {
     let proposed = post(port, "/propose", &format!("token={}&value=5&instance=a%26b", token(&page)), &as_browser);
     assert_eq!((proposed.status, proposed.header("Location")), (303, Some("/stage")), "{proposed:?}");
     assert_eq!(nodes.learned(0, "a&b"), "5");
-    // The other acceptors are asked every other second at most.
+    // The other acceptors are polled at most every two seconds.
     let page = until("the acceptors", || {
         let page = get(port, "/?instance=a%26b", &as_browser);
         page.body.contains("so it is chosen").then_some(page)
@@ -100,7 +100,7 @@ fn the_page_reads_and_posts_without_scripts() {
 }
 
 #[test]
-fn the_plain_routes_answer_with_what_became_of_it() {
+fn plain_routes_report_the_outcome_in_the_status_code() {
     let nodes = lab(3);
     let port = nodes.ports.at(0);
     let posted = post(port, "/board", "entry=hello+world", &[]);
@@ -145,7 +145,7 @@ fn the_plain_routes_answer_with_what_became_of_it() {
 }
 
 #[test]
-fn every_node_has_the_guide() {
+fn every_node_serves_the_guide() {
     let nodes = Nodes::lab(1);
     let port = nodes.ports.at(0);
     for (path, text) in [
@@ -179,7 +179,7 @@ fn without_scripts_a_fault_control_returns_to_its_view() {
 }
 
 #[test]
-fn other_sites_cannot_post_here() {
+fn cross_site_posts_are_rejected() {
     let nodes = lab(1);
     let port = nodes.ports.at(0);
     let own = format!("Origin: http://127.0.0.1:{port}");
@@ -209,14 +209,14 @@ fn other_sites_cannot_post_here() {
     assert!(!page.head.contains("Access-Control-Allow"), "{page:?}");
 }
 
-/// Whether an event is of a panel, and holds a text.
+/// Matches an event that updates `panel` and contains `text`.
 fn shows(panel: &str, text: &str) -> impl Fn(&Event) -> bool {
     let (panel, text) = (format!("{{\"panel\":\"{panel}\""), text.to_owned());
     move |event| event.data.starts_with(&panel) && event.data.contains(&text)
 }
 
 #[test]
-fn events_go_on_where_they_stopped() {
+fn event_stream_resumes_after_the_last_event_id() {
     let nodes = lab(3);
     let (here, there) = (nodes.ports.at(0), nodes.ports.at(2));
     let mut events = Events::open(here, "/live", &[]);
@@ -228,7 +228,7 @@ fn events_go_on_where_they_stopped() {
     events.until(shows("strong", "second"));
     drop(events);
 
-    // A viewer that comes back hears what is new since, and no more often than once.
+    // A client that reconnects receives the updates that it missed, once.
     let seen = format!("Last-Event-ID: {}", first.id);
     let mut again = Events::open(here, "/live?after=ignored", &[&seen]);
     let next = again.until(|event| event.data.contains("\"strong\""));
@@ -237,7 +237,7 @@ fn events_go_on_where_they_stopped() {
     let panels = |news: &Value| -> BTreeSet<String> {
         news["panels"].as_array().unwrap().iter().map(|row| row["panel"].as_str().unwrap().to_owned()).collect()
     };
-    // An id of another life: all there is.
+    // An ID from another incarnation of the node gets all panels.
     let all = poll("0123456789abcdef.99999");
     assert!(panels(&all).len() > 5, "{all}");
     until_so("quiet", || {
@@ -267,7 +267,7 @@ fn the_trace_feed_has_events_of_other_nodes_and_resumes_after_an_id() {
 }
 
 #[test]
-fn streams_are_bounded_and_their_places_come_back() {
+fn stream_count_is_limited_and_closed_streams_free_their_slots() {
     let nodes = lab(1);
     let port = nodes.ports.at(0);
     let mut open: Vec<Events> = Vec::new();
@@ -291,7 +291,7 @@ fn streams_are_bounded_and_their_places_come_back() {
 }
 
 #[test]
-fn a_node_says_whether_it_can_serve_and_why_not() {
+fn readyz_reports_readiness_with_the_reason() {
     let mut nodes = lab(3);
     assert_eq!(get(nodes.ports.at(0), "/livez", &[]).body, "ok\n");
     nodes.kill(1);
@@ -318,7 +318,7 @@ fn metric(text: &str, name: &str) -> Option<f64> {
 }
 
 #[test]
-fn metrics_count() {
+fn metrics_reflect_activity_and_are_well_formed() {
     let nodes = lab(3);
     let _: Wrote = nodes.call(0, "kv.put", &("key", 5));
     nodes.propose(0, 5, "default");
@@ -346,7 +346,7 @@ fn metrics_count() {
     } else {
         assert!(!text.contains("process_open_fds") && !text.contains("process_resident_memory_bytes"), "{text}");
     }
-    // Every sample has its family, named before it.
+    // Every sample follows the `# TYPE` line of its family.
     let mut families = BTreeSet::new();
     for line in text.lines() {
         match line.strip_prefix("# TYPE ") {
@@ -361,7 +361,7 @@ fn metrics_count() {
     }
 }
 
-/// A cluster that knows alice, a client: with it her `Authorization` header and that of a node.
+/// Starts a cluster with the client `alice`. Also returns her `Authorization` header and that of a node.
 fn guarded(dir: &TempDir) -> (Nodes, String, String) {
     let (file, cluster) = (dir.path().join("credentials.toml"), dir.path().join("cluster.secret"));
     let mut secret = String::new();
@@ -379,7 +379,7 @@ fn guarded(dir: &TempDir) -> (Nodes, String, String) {
 }
 
 #[test]
-fn who_guesses_is_put_off_and_who_is_known_is_not() {
+fn wrong_secrets_are_throttled_but_valid_credentials_are_not() {
     let dir = TempDir::new().unwrap();
     let (nodes, alice, node) = guarded(&dir);
     let port = nodes.ports.at(0);
@@ -396,7 +396,7 @@ fn who_guesses_is_put_off_and_who_is_known_is_not() {
 }
 
 #[test]
-fn the_page_has_the_roles_of_the_wire() {
+fn pages_enforce_the_same_roles_as_rpc() {
     let dir = TempDir::new().unwrap();
     let (nodes, alice, node) = guarded(&dir);
     let port = nodes.ports.at(0);
@@ -409,7 +409,7 @@ fn the_page_has_the_roles_of_the_wire() {
     }
     assert_eq!(post(port, "/board", "entry=x", &[]).status, 401);
     assert_eq!(post(port, "/board", "entry=x", &[&alice]).status, 201);
-    // The other nodes are asked in her name.
+    // The other nodes are queried on her behalf.
     until_so("the whole view", || get(port, "/", &[HTML, &alice]).body.contains("3 of 3 up"));
     for path in ["/run", "/panel/stage", "/panel/controls", "/panel/xray"] {
         assert_eq!(get(port, path, &[&alice]).status, 403, "{path}");
@@ -420,7 +420,7 @@ fn the_page_has_the_roles_of_the_wire() {
 }
 
 #[test]
-fn a_nodes_log_is_lines_of_json_where_it_goes_to_a_file() {
+fn diagnostic_log_is_json_lines_when_redirected_to_a_file() {
     let nodes = Nodes::guarded(1, true, &["-vv".into()], Calling::plain(TIMEOUT));
     let port = nodes.ports.at(0);
     get(port, "/", &[HTML, "Host: evil.example"]);
@@ -460,7 +460,7 @@ fn the_eventual_board_has_the_same_routes() {
     for path in ["/eventual/7/", "/eventual/x/", "/eventual/99999.1/"] {
         assert_eq!(post(here, path, "entry=x", &[]).status, 404, "{path}");
     }
-    // Without a majority the strong board is silent, and this one is not.
+    // Without a majority the strong board is unavailable, but the eventual board accepts posts.
     let cut = post(here, "/lab", &format!("do=partition&side-{here}=on"), &[]);
     assert_eq!(cut.status, 200, "{cut:?}");
     until_so("the node to notice", || ready(&nodes, 0).status == 503);
@@ -474,7 +474,7 @@ fn the_eventual_board_has_the_same_routes() {
 }
 
 #[test]
-fn links_fail_by_the_forms_of_a_lab_only() {
+fn fault_injection_forms_work_only_in_a_lab() {
     let nodes = lab(3);
     let (one, other) = (nodes.ports.at(0), nodes.ports.at(1));
     for (form, status) in [
@@ -505,7 +505,7 @@ fn links_fail_by_the_forms_of_a_lab_only() {
 }
 
 #[test]
-fn the_run_is_the_last_proposal_of_any_node_until_a_restart() {
+fn run_view_shows_the_last_proposal_of_any_node_until_a_restart() {
     let nodes = lab(3);
     let (port, other) = (nodes.ports.at(0), nodes.ports.at(1));
     let run = |query: &str, text: &str| {
@@ -547,7 +547,7 @@ fn a_race_with_too_few_nodes_wipes_nothing() {
 }
 
 #[test]
-fn the_xray_sees_an_instance_that_a_status_does_not_list() {
+fn xray_shows_an_instance_that_status_omits() {
     let nodes = lab(1);
     (0..100).for_each(|number| _ = nodes.propose(0, number, &format!("a{number}")));
     nodes.propose(0, "last", "z");

@@ -1,4 +1,4 @@
-//! The methods, called from Rust: values and their types, faults, guests, batches.
+//! The XML-RPC methods, called from Rust: value types, faults, guest proposers and multicalls.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -72,13 +72,13 @@ fn values_keep_their_types() {
             assert_eq!(decided["value"], value, "node {node}");
             assert_eq!(decided["decided"], Value::Boolean(true));
         }
-        // A value that is equal in its type and its content is the caller's own.
+        // Proposing a value of equal type and content has the outcome `Yours`.
         assert_eq!(nodes.propose((at + 1) % 3, &value, &instance).outcome, Whose::Yours);
     }
 }
 
 #[test]
-fn alike_is_not_equal() {
+fn similar_values_of_different_types_are_not_equal() {
     let nodes = Nodes::lab(3);
     for (at, (one, other)) in [
         (Value::Int(5), Value::from("5")),
@@ -98,7 +98,7 @@ fn alike_is_not_equal() {
 }
 
 #[test]
-fn the_sentence_and_the_default_instance_are_as_promised() {
+fn propose_returns_the_documented_message_and_default_instance() {
     let nodes = Nodes::lab(3);
     let undecided: Struct = nodes.call(0, "decided", &());
     assert_eq!(undecided.into_iter().collect::<Vec<_>>(), [("decided".to_owned(), Value::Boolean(false))]);
@@ -110,7 +110,7 @@ fn the_sentence_and_the_default_instance_are_as_promised() {
 }
 
 #[test]
-fn nil_is_refused_wherever_it_hides() {
+fn nil_is_refused_at_any_depth() {
     let nodes = Nodes::lab(3);
     let nil = "<value><nil/></value>";
     for hidden in [
@@ -156,7 +156,7 @@ fn dates_are_read_as_common_clients_write_them() {
     }
 }
 
-/// Posts a body as it stands, and reads the response.
+/// Posts a raw body and decodes the response.
 #[track_caller]
 fn raw<T: DeserializeOwned>(nodes: &Nodes, node: usize, body: &str) -> Result<T, Fault> {
     let address = address_of(nodes.ports.at(node));
@@ -175,7 +175,7 @@ fn raw<T: DeserializeOwned>(nodes: &Nodes, node: usize, body: &str) -> Result<T,
 }
 
 #[test]
-fn calls_that_cannot_be_meant_get_the_standard_codes() {
+fn invalid_calls_get_the_standard_fault_codes() {
     let nodes = Nodes::lab(3);
     let call = |method: &str, params: &dyn Fn() -> Vec<Value>| fault_of_list(&nodes, method, &params());
     for method in ["nothing", "Propose", "propose.", "lab.gate", "system", "__class__"] {
@@ -215,7 +215,7 @@ fn calls_that_cannot_be_meant_get_the_standard_codes() {
     assert_eq!(nodes.status(0).instances, []);
 }
 
-/// Calls with parameters as a list.
+/// Makes a call that must fail, and returns its fault.
 #[track_caller]
 fn fault_of_list(nodes: &Nodes, method: &str, params: &[Value]) -> Fault {
     fault(match params {
@@ -229,7 +229,7 @@ fn fault_of_list(nodes: &Nodes, method: &str, params: &[Value]) -> Fault {
 }
 
 #[test]
-fn options_and_values_beyond_their_bounds_are_refused_and_nothing_is_done() {
+fn out_of_range_options_and_values_are_refused_without_effect() {
     let nodes = Nodes::lab(3);
     for (member, number) in [("deadline_ms", 60_001), ("impatient", 1001)] {
         let options = value(&[(member, Value::Int(number))]);
@@ -250,14 +250,14 @@ fn options_and_values_beyond_their_bounds_are_refused_and_nothing_is_done() {
         assert!(fault.string.len() < 1000, "the fault repeats the value");
     }
     assert!(nodes.all().all(|node| nodes.status(node).instances.is_empty()));
-    // Just below the bound it is decided, and learned everywhere.
+    // A value just below the limit is chosen, and learned by all nodes.
     let large = "x".repeat((1 << 20) - 100);
     assert_eq!(nodes.propose(0, &large, "large").outcome, Whose::Yours);
     nodes.all_learn("large", &large);
 }
 
 #[test]
-fn guests_run_the_phases_by_hand() {
+fn guest_proposers_can_call_prepare_and_accept_directly() {
     let nodes = Nodes::lab(3);
     // A ballot may be a string, a struct, or a number, which is a guest's round.
     let first: Struct = nodes.call(0, "prepare", &(5,));
@@ -271,13 +271,13 @@ fn guests_run_the_phases_by_hand() {
     }
     let refused: Struct = nodes.call(0, "accept", &("4.7", "too late"));
     assert_eq!((&refused["accepted"], &refused["promised_ballot"]), (&false.into(), &"5.0".into()));
-    // A later Prepare hears of it.
+    // A later Prepare reports the accepted value.
     let second: Struct = nodes.call(0, "prepare", &("6.0",));
     assert_eq!(
         (&second["promised"], &second["accepted_ballot"], &second["accepted_value"]),
         (&true.into(), &"5.0".into(), &"by hand".into())
     );
-    // And so does a real proposer, whatever majority it asks: two of three have accepted.
+    // A real proposer adopts it with any majority, because two of three have accepted.
     let proposed = nodes.propose(2, "mine", "default");
     assert_eq!((shown(&proposed.value), proposed.outcome), ("by hand".to_owned(), Whose::Anothers));
     assert!(proposed.ballot > "5.0".parse().unwrap(), "{}", proposed.ballot);
@@ -285,7 +285,7 @@ fn guests_run_the_phases_by_hand() {
 }
 
 #[test]
-fn a_guest_commit_is_taken_at_its_word_and_never_changes_a_decision() {
+fn a_guest_commit_is_trusted_but_never_changes_a_decision() {
     let nodes = Nodes::lab(3);
     for node in nodes.all() {
         let committed: Struct = nodes.call(node, "commit", &(9, "told", "told"));
@@ -293,7 +293,7 @@ fn a_guest_commit_is_taken_at_its_word_and_never_changes_a_decision() {
         assert_eq!(shown(&nodes.decided(node, "told").value.unwrap()), "told");
     }
     nodes.all_files_say("told", "told");
-    // Another value for what is decided is dropped, with the reason, or answered without effect.
+    // A different value for a decided instance is either rejected with a reason or acknowledged without effect.
     let second = nodes.client(0).call::<_, Struct>("commit", &(10, "changed", "told"));
     if let Err(error) = second {
         assert!(matches!(&error, CallError::Fault(fault) if fault.code == IGNORED.code), "{error}");
@@ -314,7 +314,7 @@ fn a_commit_that_contradicts_the_accepted_value_is_refused() {
 }
 
 #[test]
-fn the_highest_ballots_poison_nothing() {
+fn huge_guest_ballots_do_not_block_later_proposals() {
     let nodes = Nodes::lab(5);
     let owner = nodes.ports.at(0);
     let ballots = [
@@ -343,7 +343,7 @@ fn the_highest_ballots_poison_nothing() {
         assert_eq!(nodes.propose(node, "good", &format!("after {at}")).outcome, Whose::Yours);
         nodes.all_learn(&instance, "good");
     }
-    // A high ballot that is believable is honoured, and gone past.
+    // A high but plausible ballot is promised, and later proposers exceed it.
     let promised: Struct = nodes.call(0, "prepare", &(1_000_000, "high"));
     assert_eq!(promised["promised"], true.into());
     for node in [0, 1] {
@@ -352,10 +352,10 @@ fn the_highest_ballots_poison_nothing() {
 }
 
 #[test]
-fn a_guest_commit_with_the_highest_ballot_poisons_nothing() {
+fn a_guest_commit_with_the_maximum_ballot_does_not_block_proposals() {
     let nodes = Nodes::lab(3);
     _ = nodes.client(0).call::<_, Struct>("commit", &("18446744073709551615.1", "told", "default"));
-    // Whatever node 0 made of it, the next decisions succeed.
+    // Whether or not node 0 accepted that commit, later proposals succeed.
     nodes.propose(1, "good", "default");
     for node in nodes.all() {
         let instance = format!("after {node}");
@@ -365,7 +365,7 @@ fn a_guest_commit_with_the_highest_ballot_poisons_nothing() {
 }
 
 #[test]
-fn service_mode_refuses_what_only_a_lab_may_do() {
+fn production_nodes_refuse_lab_only_calls() {
     let nodes = Nodes::service(3);
     let refused = |method: &str, answer: Result<Value, CallError>| {
         let fault = fault(answer);
@@ -388,7 +388,7 @@ fn service_mode_refuses_what_only_a_lab_may_do() {
         let status: Status = nodes.status(node);
         assert_eq!((&*status.mode, status.generation, status.instances.len()), ("service", 1, 0));
     }
-    // What it is for works.
+    // Ordinary proposals still work.
     assert_eq!(nodes.propose(0, "served", "default").outcome, Whose::Yours);
     nodes.all_learn("default", "served");
 }
@@ -431,7 +431,7 @@ fn a_multicall_mixes_good_and_bad_calls() {
         [1, 2, 5, 7].map(code),
         [METHOD_NOT_FOUND, INVALID_PARAMS, INTERNAL_ERROR, IGNORED.code].map(|code| Value::Int(code.into()))
     );
-    // The two on one instance run together; they agree.
+    // The two proposals for one instance run concurrently, and agree.
     assert_eq!(good(0)["value"], good(6)["value"]);
     assert_eq!((&good(3)["value"], &good(3)["outcome"]), (&Value::Int(0), &"yours".into()));
     assert_eq!(good(4), BTreeMap::from([("decided".to_owned(), false.into())]));
@@ -441,7 +441,7 @@ fn a_multicall_mixes_good_and_bad_calls() {
 }
 
 #[test]
-fn items_of_a_multicall_that_are_no_calls_fail_alone() {
+fn malformed_multicall_items_fail_individually() {
     let nodes = Nodes::lab(3);
     let decided = || ("methodName", Value::from("decided"));
     let items = [
@@ -453,9 +453,9 @@ fn items_of_a_multicall_that_are_no_calls_fail_alone() {
         (value(&[decided(), ("params", value(&[]))]), INVALID_REQUEST),
         (value(&[decided(), ("params", Value::Array(vec![Value::Int(1)]))]), INVALID_PARAMS),
         (value(&[("methodName", "system.multicall".into()), ("params", Value::Array(vec![]))]), INTERNAL_ERROR),
-        // Nil for what may be left out is as if it were.
+        // Nil for an optional parameter means that it is omitted.
         (value(&[decided(), ("params", Value::Array(vec![Value::Nil]))]), 0),
-        // Those that are calls: without params, with others beside them, and in another order.
+        // Valid calls: without `params`, with extra members, and in another member order.
         (value(&[decided()]), 0),
         (value(&[decided(), ("params", Value::Array(vec![])), ("zeal", "x".into())]), 0),
         (value(&[decided(), ("a", "x".into()), ("params", Value::Array(vec!["i".into()]))]), 0),
@@ -480,7 +480,7 @@ fn items_of_a_multicall_that_are_no_calls_fail_alone() {
 }
 
 #[test]
-fn a_multicall_is_bounded_in_both_directions() {
+fn multicall_count_and_response_size_are_limited() {
     let nodes = Nodes::lab(3);
     let one =
         |method: &str, params: Vec<Value>| value(&[("methodName", method.into()), ("params", Value::Array(params))]);
@@ -491,7 +491,8 @@ fn a_multicall_is_bounded_in_both_directions() {
     let most: Vec<Value> = nodes.call(0, "system.multicall", &(&too_many[1..],));
     assert_eq!(most.len(), 1000);
 
-    // A small call may ask for a lot: ten times a value of 1,000,000 bytes. Four fit, and what is small fits after them.
+    // A small call can have a large response: ten values of 1,000,000 bytes. Four fit, and so does a small result after
+    // them.
     let large = "x".repeat(1_000_000);
     nodes.propose(0, &large, "large");
     let mut calls = vec![one("decided", vec!["large".into()]); 10];
@@ -519,7 +520,7 @@ fn a_multicall_is_bounded_in_both_directions() {
 }
 
 #[test]
-fn a_node_tells_about_itself() {
+fn status_and_introspection_describe_the_node() {
     let nodes = Nodes::lab(5);
     nodes.propose(3, 5, "default");
     for node in nodes.all() {
@@ -548,7 +549,7 @@ fn a_node_tells_about_itself() {
 }
 
 #[test]
-fn any_name_of_an_instance_is_its_own_and_stays_in_the_directory() {
+fn instance_names_stay_distinct_and_cannot_escape_the_directory() {
     let nodes = Nodes::lab(3);
     let names = ["../../escape", "/etc/passwd", ".hidden", "..", "%2E", "a b", "é", "A", "a", "con"];
     for name in names {
@@ -560,7 +561,7 @@ fn any_name_of_an_instance_is_its_own_and_stays_in_the_directory() {
     nodes.all_files_say("%2E.%2F..%2Fescape", "../../escape");
     nodes.all_files_say("%2E.", "..");
     nodes.all_files_say("%2Fetc%2Fpasswd", "/etc/passwd");
-    // Nothing but the nodes' directories and logs was made beside them.
+    // The parent directory contains only the nodes' directories and diagnostic logs.
     let entries = std::fs::read_dir(nodes.data()).unwrap().count();
     assert_eq!(entries, 2 * nodes.all().len());
 }

@@ -1,4 +1,4 @@
-//! Runs steps against one binary, and describes each answer as JSON.
+//! Runs steps against one binary, and describes each response as JSON.
 //!
 //! Steps and recordings name the ports 8000 to 8009; the driver substitutes free ones. `<dir>` is the working directory.
 //!
@@ -11,7 +11,7 @@
 //! | `serve PORT ARGUMENTS` | starts `synod serve` on a port |
 //! | `rpc PORT METHOD PARAMS` | calls a method with XML-RPC; the parameters are a JSON array |
 //! | `v1 PORT METHOD PARAMS` | calls a method with JSON |
-//! | `method PORT NAME`, `peer-method PORT NAME` | asks for a method's signatures |
+//! | `method PORT NAME`, `peer-method PORT NAME` | requests a method's signatures |
 //! | `get PORT PATH`, `post PORT PATH FORM`, `events PORT PATH` | sends an HTTP request |
 //! | `metrics PORT`, `openapi PORT` | lists the metrics, or the operations of the OpenAPI document |
 //! | `run [NAME=VALUE...] ARGUMENTS` | runs the binary; single quotes group words |
@@ -89,7 +89,7 @@ impl<'a> Driver<'a> {
         Self { subject, variables: Variables::new(), servers: Vec::new(), shell: None, ports, dir }
     }
 
-    /// Saves the members of an answer that the step names.
+    /// Saves the response members that the step's `@save` directives name.
     pub(super) fn save(&mut self, step: &Step, answer: &Json) {
         for (name, pointer) in step.directives("save").filter_map(|arguments| arguments.split_once(' ')) {
             let member = pointer.rsplit('/').next().unwrap().to_owned();
@@ -99,7 +99,7 @@ impl<'a> Driver<'a> {
         }
     }
 
-    /// Runs a step. Its answer has the same placeholders as the step.
+    /// Runs a step. Its response has the same placeholders as the step.
     pub(super) fn run(&mut self, step: &Step) -> Json {
         let line = VARIABLE.replace_all(&step.line, |found: &Captures<'_>| match self.variables.get(&found[1]) {
             Some((_, Json::String(text))) => text.clone(),
@@ -174,7 +174,7 @@ impl<'a> Driver<'a> {
 
     fn shell(&mut self, command: &str) -> Json {
         let (shell, lines) = self.shell.as_mut().expect("a `lab` step comes first");
-        // If the shell has exited, the missing answer reports that.
+        // If the shell has exited, the missing response reports that.
         _ = writeln!(shell.0.stdin.as_mut().unwrap(), "{command}");
         let response = lines.recv_timeout(PATIENCE);
         // A late response would be mistaken for that of the next command.

@@ -30,7 +30,7 @@ mod release_2ffe049 {
 
     include!("paths_2ffe049.rs");
 
-    fn rpc__door__Door__open(listener: std::net::TcpListener) {
+    fn open_http_server(listener: std::net::TcpListener) {
         _ = synod::rpc::door::Door::open(listener, any(), any());
     }
 }

@@ -1,4 +1,4 @@
-//! Patterns: the part of an answer that a later version must still produce.
+//! Patterns: the part of a response that a later version must still produce.
 //!
 //! A pattern is JSON. An object matches any object that has its members, an array matches element by element, and any
 //! other value matches itself. These forms are special:
@@ -23,12 +23,12 @@ const WORDS: &str = "<words>";
 const CONTAINS: &str = "<contains>";
 const TYPES: [&str; 7] = ["<int>", "<double>", "<string>", "<bool>", "<array>", "<object>", "<null>"];
 
-/// Members of which only the type is recorded, in any answer. Repeated runs find the other volatile ones; these can
+/// Members of which only the type is recorded, in any response. Repeated runs find the other volatile ones; these can
 /// be equal in all runs on an idle machine and still differ on a loaded one, or in another version.
 const VOLATILE: [&str; 6] = [
     // Prose.
     "message error detail lines meaning fault_string why",
-    // Log positions, and what is derived from them.
+    // Log indexes, and values derived from them.
     "epoch counter token id next position revision oldest session applied committed behind behind_ms first last hash",
     // Election results and logical clocks.
     "leader ballot promised_ballot accepted_ballot attempts clock timestamp digest hears",
@@ -43,10 +43,10 @@ const VOLATILE: [&str; 6] = [
 /// Values saved by earlier steps: by variable name, the member that the value came from and the value.
 pub(super) type Variables = BTreeMap<String, (String, Json)>;
 
-/// A place where an answer does not match its pattern.
+/// A part of a response that does not match its pattern.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Mismatch {
-    /// A JSON pointer into the answer.
+    /// A JSON pointer into the response.
     pub(super) pointer: String,
     pub(super) expected: Json,
     pub(super) found: Option<Json>,
@@ -70,7 +70,7 @@ pub(super) fn words_of(value: &Json) -> Option<BTreeSet<&str>> {
     Some(value.as_str()?.strip_prefix(WORDS)?.split_whitespace().collect())
 }
 
-/// Turns the answer to a step into a pattern.
+/// Turns the response to a step into a pattern.
 pub(super) fn generalize(answer: &Json, step: &Step, variables: &Variables) -> Json {
     let members = match answer {
         Json::Object(members) => members,
@@ -147,7 +147,7 @@ pub(super) fn merge(a: &Json, b: &Json) -> Json {
     }
 }
 
-/// Every place where `answer` does not match `pattern`.
+/// All parts of `answer` that do not match `pattern`.
 pub(super) fn mismatches(pattern: &Json, answer: &Json, variables: &Variables) -> Vec<Mismatch> {
     compare(pattern, Some(answer), "", variables)
 }

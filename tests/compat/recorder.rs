@@ -13,7 +13,7 @@ use super::script::{Recording, Step};
 /// The number of runs that are merged. A value that differs between them is volatile.
 const RUNS: usize = 3;
 const MAX_RUNS: usize = 7;
-/// The wait before a `@poll` step. The replay polls for the recorded answer; a recording has nothing to poll for.
+/// The wait before a `@poll` step. The replay polls for the recorded response; a recording has nothing to poll for.
 const SETTLE_TIME: Duration = Duration::from_secs(1);
 
 /// Merges runs in which every step has the same outcome, so that a timeout on a busy machine cannot weaken a pattern.
@@ -39,7 +39,7 @@ fn outcome((step, pattern): &(Step, Json)) -> String {
     format!("{} => {} {} {}", step.action, pattern["fault"], pattern["status"], pattern["exit_code"])
 }
 
-/// Records a step, and the steps that follow from its answer: `help` of each subcommand, and each listed method.
+/// Records a step, and the steps derived from its response: `help` of each subcommand, and each listed method.
 fn record_step(driver: &mut Driver<'_>, step: &Step, recording: &mut Recording) {
     if step.has("poll") {
         thread::sleep(SETTLE_TIME);

@@ -30,14 +30,14 @@ impl Expected {
     }
 }
 
-/// A recorded answer that no longer holds, because a later release contradicts it.
+/// A recorded response that no longer holds, because a later release contradicts it.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Exception {
     pub(super) release: String,
     pub(super) script: String,
     /// The action of the step.
     pub(super) action: String,
-    /// JSON pointers to the parts of the answer that differ.
+    /// JSON pointers to the parts of the response that differ.
     pub(super) pointers: Vec<String>,
 }
 

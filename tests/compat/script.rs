@@ -6,9 +6,9 @@
 //!
 //! | directive | effect |
 //! |---|---|
-//! | `@save NAME POINTER` | later steps can use this member of the answer as `$NAME` |
+//! | `@save NAME POINTER` | later steps can use this member of the response as `$NAME` |
 //! | `@same NAME...` | a volatile member that has the value of one of these variables must keep having it |
-//! | `@poll` | the answer is eventually consistent: the replay repeats the step until it matches |
+//! | `@poll` | the response is eventually consistent: the replay repeats the step until it matches |
 //! | `@volatile MEMBER...` | record the members and types inside these members, but no values |
 //! | `@type MEMBER...` | record only the type of these members |
 //! | `@exact MEMBER...` | record the values of these members, although their names are listed as volatile |
@@ -75,7 +75,7 @@ pub(super) fn parse_script(text: &str, release: &str) -> Vec<Step> {
     steps
 }
 
-/// Steps, each with the pattern of its answer.
+/// Steps, each with the pattern of its response.
 pub(super) type Recording = Vec<(Step, Json)>;
 
 pub(super) fn parse_recording(text: &str) -> Recording {

@@ -1,6 +1,6 @@
-//! `synod grade` around the cases: processes, reports, a class, the kit, and the labs besides Paxos.
+//! `synod grade`: process supervision, reports, whole classes, the starter kit, and the labs other than Paxos.
 //!
-//! The servers are in `tests/data/grade/labs`. `tests/data/grade/kit` has what completes the starters.
+//! The servers are in `tests/data/grade/labs`. `tests/data/grade/kit` has the solutions that complete the starters.
 
 use std::fs;
 use std::net::TcpStream;
@@ -18,9 +18,10 @@ use crate::support::process::{Process, Ran};
 use crate::support::until_so;
 
 pub(crate) const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/grade");
-/// For correct servers, which never use it up.
+/// The timeout in milliseconds for correct servers, which never reach it.
 const PATIENT: u32 = 30_000;
-/// For wrong servers, whose failure is often that nothing happens. Their steps before the defect must fit too.
+/// The timeout for defective servers, which often fail by timing out. It must still cover their steps before the
+/// defect.
 const IMPATIENT: u32 = 2000;
 
 /// The interpreter itself: wrappers and site packages would cost more than the cases.
@@ -69,7 +70,7 @@ impl Class {
         command
     }
 
-    /// Runs the program, which must leave neither a process nor a file.
+    /// Runs `synod`, and asserts that it leaves no process or temporary file behind.
     fn run(&self, line: &str) -> Ran {
         let output = self.command(line).output().unwrap();
         #[cfg(target_os = "linux")]
@@ -84,7 +85,7 @@ impl Class {
         serde_json::from_str(&ran.stdout).unwrap_or_else(|_| panic!("{ran:?}"))
     }
 
-    /// How many processes work in a copy of a submission.
+    /// The number of processes running in a copy of a submission.
     #[cfg(target_os = "linux")]
     fn processes(&self) -> usize {
         let dirs = fs::read_dir("/proc").unwrap().flatten().flat_map(|entry| fs::read_link(entry.path().join("cwd")));
@@ -100,7 +101,7 @@ fn verdicts(report: &Value) -> Vec<&str> {
     report["cases"].as_array().unwrap().iter().map(|case| case["verdict"].as_str().unwrap()).collect()
 }
 
-/// The right server gets all points, and each defect breaks its rule in its case.
+/// Asserts that the correct server gets all points, and that each defect violates the given rule in the given case.
 fn check_lab(lab: &str, defects: &[(&str, &str, &str)]) {
     let class = Class::new();
     // The case "in-doubt" always waits for half of the patience.
@@ -155,7 +156,7 @@ fn boards_are_graded() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_server_that_does_not_run_within_its_limits_is_told_why() {
+fn startup_failures_and_exceeded_limits_are_reported_with_the_cause() {
     let class = Class::new();
     let hog = format!("{} -c 'import time; x = b\"x\" * 40000000; time.sleep(999)'", *PYTHON);
     for (start, setting, expected) in [
@@ -194,7 +195,7 @@ fn no_signal_leaves_a_process_behind() {
 }
 
 #[test]
-fn placeholders_name_each_link() {
+fn placeholders_expand_to_per_link_addresses() {
     let class = Class::new();
     let start = "start = [
         'test -d {data} && SERVER 1 {port.1} {listen.1},{peer.1.2},{peer.1.3}',
@@ -223,7 +224,7 @@ fn fixed_addresses_work_in_namespaces() {
 }
 
 #[test]
-fn cases_are_skipped_where_links_cannot_be_told_apart() {
+fn cases_are_skipped_when_links_are_indistinguishable() {
     let (class, ports) = (Class::new(), Ports::take(3));
     let addresses = [0, 1, 2].map(|at| format!("127.0.0.1:{}", ports.at(at)));
     class.submit("group", "2pc", PATIENT, &with_fixed(&addresses).replace("0.0.0.0", "127.0.0.1"));
@@ -297,7 +298,7 @@ fn a_stray_file_does_not_change_the_names_of_the_groups() {
 }
 
 #[test]
-fn each_level_of_hints_tells_more_in_every_format() {
+fn each_hint_level_adds_detail_in_every_format() {
     let class = Class::new();
     class.submit("group", "2pc", PATIENT, "start = 'DEFECT=one-yes SERVER ARGS'");
     for level in 0..=3 {
@@ -313,7 +314,7 @@ fn each_level_of_hints_tells_more_in_every_format() {
 }
 
 #[test]
-fn mistakes_say_what_to_do() {
+fn usage_errors_suggest_a_fix() {
     let class = Class::new();
     for (servers, line, expected) in [
         ("", "grade", "'synod lab new'"),

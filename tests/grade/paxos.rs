@@ -70,12 +70,12 @@ fn grade(lab: &str, cases: &[&str]) -> Vec<Value> {
     report["cases"].as_array().unwrap().clone()
 }
 
-/// These cases in a short test, and all in a long one.
+/// Selects `cases` by default, and all cases if `GRADE_RUNS` is set.
 fn some<'a>(cases: &'a [&'a str]) -> &'a [&'a str] {
     if runs().is_some() { &[] } else { cases }
 }
 
-/// The rule of each case that failed.
+/// The violated rule of each failed case.
 fn failed(cases: &[Value]) -> BTreeMap<&str, &str> {
     cases.iter().filter_map(|case| Some((case["id"].as_str()?, case["rule"]["name"].as_str()?))).collect()
 }
@@ -120,7 +120,7 @@ fn correct_servers_pass_in_every_style() {
 }
 
 #[test]
-fn each_wrong_server_fails_what_the_guide_says_in_the_same_way_every_time() {
+fn each_wrong_server_reproducibly_fails_the_documented_cases() {
     let rows = table("server");
     assert_eq!(rows.len(), 11);
     for row in rows {
@@ -141,7 +141,7 @@ fn each_wrong_server_fails_what_the_guide_says_in_the_same_way_every_time() {
 }
 
 #[test]
-fn a_failure_comes_with_the_steps_that_matter() {
+fn a_failure_reports_its_minimal_schedule() {
     let cases = grade(&python(TEXTBOOK, 3, "wrong.py AcceptsBelowPromise"), &["old-messages"]);
     assert_eq!(cases[0]["evidence"], "Server 2 accepted \"apple\" in ballot 1.1, although it had promised 1.3.");
     let steps = [
@@ -156,7 +156,7 @@ fn a_failure_comes_with_the_steps_that_matter() {
 }
 
 #[test]
-fn the_first_seed_that_fails_is_reported_however_many_clusters_search() {
+fn the_first_failing_seed_is_reported_regardless_of_parallelism() {
     let [one, two] = [10, 200].map(|count| {
         grade(&python(&format!("{TEXTBOOK}\nschedules = {count}"), 3, "wrong.py PromiseFlagSticks"), &["random"])
     });
@@ -165,26 +165,26 @@ fn the_first_seed_that_fails_is_reported_however_many_clusters_search() {
 }
 
 #[test]
-fn a_proposer_s_own_acceptor_must_keep_its_promise() {
+fn a_proposers_own_acceptor_must_keep_its_promise() {
     let cases = grade(&python(TEXTBOOK, 3, "wrong.py AcceptsBelowPromise"), &["counts-once"]);
     assert_eq!(failed(&cases), [("counts-once", "agreement")].into());
 }
 
 #[test]
-fn three_servers_have_five_clients_at_once() {
+fn five_concurrent_clients_run_on_three_servers() {
     let cases = grade(&python(TEXTBOOK, 3, "wrong.py ConstantBallot"), &["five-clients"]);
     assert_eq!(failed(&cases), [("five-clients", "ballots")].into());
     assert!(cases[0]["schedule"].to_string().contains("Another client"), "{cases:#?}");
 }
 
 #[test]
-fn a_restart_is_not_blamed_for_what_happens_without_it() {
+fn a_restart_is_not_blamed_for_a_failure_that_occurs_without_it() {
     let cases = grade(&python(TEXTBOOK, 3, "wrong.py AcceptsBelowPromise"), &["promise-kept"]);
     assert_eq!(failed(&cases), [("promise-kept", "acceptance")].into());
 }
 
 #[test]
-fn a_lab_file_that_does_not_fit_gets_no_score() {
+fn a_mismatched_lab_file_gets_no_score() {
     for line in [
         "ballots = 'int'",
         "path = '/elsewhere'",
@@ -197,7 +197,7 @@ fn a_lab_file_that_does_not_fit_gets_no_score() {
         "commit = 'decide(value)'",
         "read = { file = 'agreed.txt', line = '(.+)' }",
         "reset = 'restart()'",
-        // These two show only in a race.
+        // These two mismatches appear only in a race.
         "accept = { call = 'accept(ballot, value)', yes = '{ok: true}', no = 'false' }",
         "prepare = { call = 'prepare(ballot)', yes = '{ok: true, n?: accepted_ballot, v?: accepted_value}' }",
     ] {
@@ -229,7 +229,7 @@ fn a_broken_reset_costs_one_case() {
 }
 
 #[test]
-fn own_nodes_get_full_points() {
+fn synod_nodes_get_full_points() {
     passes(
         &own_nodes(runs().map_or(3, |_| 5), ""),
         some(&[
@@ -260,7 +260,7 @@ fn mutants_lose_points() {
 }
 
 #[test]
-fn a_server_among_own_nodes_is_believed_and_blamed() {
+fn a_student_server_is_graded_in_a_cluster_of_synod_nodes() {
     let keys = "dialect = 'synod'\npair = 3";
     passes(&python(keys, 3, "styles.py Member"), &["file", "b-wins"], &[]);
     let cases = grade(&python(keys, 3, "styles.py WrongMember"), &["b-wins-unseen"]);

@@ -27,7 +27,7 @@ const STYLES: [(&str, &str, &str, f64); 11] = [
     ("forms", "shows-early", "Servers show posts in different orders", 60.0),
 ];
 
-/// Styles with a transport that they do not use.
+/// Styles, each paired with a transport that it does not use.
 const MISMATCHES: [(&str, &str); 8] = [
     ("sleepy", "json-length"),
     ("length", "json-http"),
@@ -162,7 +162,7 @@ fn a_rubric_may_waive_durability() {
 }
 
 #[test]
-fn a_failure_that_matches_yes_is_no_safety_defect() {
+fn a_failure_response_that_matches_the_yes_pattern_is_not_a_safety_defect() {
     let lab = lab_file("length").replace("{ok: true, result: base64(value)}", "{result: base64(value)}");
     assert_eq!(report(&lab, "majority-down")["status"], "passed");
 }
@@ -181,7 +181,7 @@ fn random_schedules_stop_before_the_time_limit() {
 }
 
 #[test]
-fn a_timeout_is_no_defect_of_servers_that_sleep_for_most_of_the_patience() {
+fn a_timeout_caused_by_sleeping_servers_is_not_a_defect() {
     let report =
         report(&format!("patience_ms = 4000\n{}", lab_file("sleepy").replace("sleep_scale", "#")), "majority-down");
     assert!(report["score"].is_null() && report["mismatch"]["key"] == "patience_ms", "{report:#}");
@@ -193,7 +193,7 @@ fn one_board_is_graded_without_the_other() {
 }
 
 #[test]
-fn the_other_labs_name_the_line_that_does_not_fit() {
+fn non_paxos_labs_report_the_mismatched_line() {
     for (style, right, wrong, case) in [
         ("fixed", "amount = 30", "amount = 10", "commit"),
         ("fixed", "\"/bank\"", "\"/shop\"", "commit"),
@@ -210,7 +210,7 @@ fn the_other_labs_name_the_line_that_does_not_fit() {
 }
 
 #[test]
-fn a_lab_file_that_omits_what_the_rules_need_is_refused() {
+fn a_lab_file_without_required_fields_is_refused() {
     for (lab, expected) in [
         (lab_file("fixed").replace("amount", "#"), "transfer.call has no amount"),
         (lab_file("fixed").replace("\"value\"", "\"_\""), "balance.yes must contain the name value"),
@@ -224,7 +224,7 @@ fn a_lab_file_that_omits_what_the_rules_need_is_refused() {
 }
 
 #[test]
-fn init_infers_a_lab_file_that_tells_right_from_wrong() {
+fn init_infers_a_lab_file_that_separates_correct_from_defective_servers() {
     for style in ["http", "line", "length", "connection", "multiprocessing", "xmlrpc"] {
         let start = format!("python3 styles.py {style} {{id}} {{port}} {{others}}");
         let client = format!("python3 styles.py {style} client {{port}} {{value}} {{others}}");

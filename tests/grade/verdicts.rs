@@ -28,7 +28,7 @@ impl Submission {
         Self { dir, lab: String::new() }
     }
 
-    /// Its client proposes `json`, which the teacher describes as `value`.
+    /// A submission with an inferred lab file. Its client proposes `json`, which the teacher passes as `--value`.
     fn inferred(traits: &str, json: &str, value: &str) -> Self {
         let mut this = Self::with_files("paxos");
         let start = format!("{} student.py {traits} {{id}} {{port}} {{others}}", *PYTHON);
@@ -113,7 +113,7 @@ fn a_constant_ballot_and_a_sticky_flag_are_both_named() {
 }
 
 #[test]
-fn init_tells_the_chosen_value_from_the_accepted_one() {
+fn init_distinguishes_the_chosen_value_from_the_accepted_one() {
     for (traits, yes) in [
         ("struct-status", "{chosen: value}"),
         ("text-status", "text('accepted {_}, chosen {value}.')"),
@@ -137,13 +137,13 @@ fn init_does_not_take_an_echo_for_the_chosen_value() {
 }
 
 #[test]
-fn init_learns_each_refusal() {
+fn init_infers_each_rejection_response() {
     let lab = Submission::paxos("no-retry").lab;
     assert!(lab.contains(r#"yes = "1", no = "-1 | 0""#) && lab.contains(r#"no = "{promised: false}""#), "{lab}");
 }
 
 #[test]
-fn init_takes_any_value_that_a_client_has_hard_coded() {
+fn init_supports_any_hard_coded_client_value() {
     // The client's other argument is 1, and so is the first ballot.
     for (json, value, call) in [
         ("1", "1", "propose(1, value)"),

@@ -1,4 +1,4 @@
-//! Who may call what, on real nodes: credentials, the secret that the nodes share, and TLS.
+//! Access control on real nodes: credentials, the cluster secret, and TLS.
 
 mod coverage;
 mod files;
@@ -32,7 +32,7 @@ use crate::support::process::{Process, Ran};
 use crate::support::shell::Shell;
 use crate::support::{until, until_so};
 
-/// Files as a cluster's owner makes them, with the program itself.
+/// Credential files, created with `synod credentials` as an operator would.
 struct Keys {
     dir: TempDir,
     /// The secret of `root`, an administrator.
@@ -90,7 +90,7 @@ fn credentials(words: &[&str], file: &Path) -> Ran {
     Ran::of(command.env_remove("RUST_LOG").arg("credentials").args(words).arg(file), "")
 }
 
-/// The node answers callers that it does not know.
+/// Asserts that a call was rejected as unauthenticated.
 #[track_caller]
 fn is_401<T: std::fmt::Debug>(answer: Result<T, CallError>) {
     match answer {
@@ -104,7 +104,7 @@ fn record(members: &[(&str, Value)]) -> Value {
 }
 
 #[test]
-fn a_guarded_cluster_decides_and_tells_no_secret() {
+fn an_authenticated_cluster_decides_and_logs_no_secret() {
     let keys = Keys::make();
     let mut args = keys.args();
     args.push("-vvv".into());
@@ -131,7 +131,7 @@ fn a_guarded_cluster_decides_and_tells_no_secret() {
 }
 
 #[test]
-fn each_call_of_a_multicall_needs_its_role_too() {
+fn each_call_of_a_multicall_is_authorized_separately() {
     let keys = Keys::make();
     let nodes = keys.cluster(3, true);
     let one = |name: &str, params: Vec<Value>| record(&[("methodName", name.into()), ("params", Value::Array(params))]);
@@ -158,21 +158,21 @@ fn each_call_of_a_multicall_needs_its_role_too() {
     assert_eq!((nodes.status(0).generation, nodes.status(0).restarts), (1, 0));
 }
 
-/// As much of what `synod.outcome` tells as is asked for here.
+/// The members of a `synod.outcome` result that these tests check.
 #[derive(Debug, Deserialize)]
 struct Outcome {
     applied: bool,
     answer: Option<Wrote>,
 }
 
-/// Two people may call their clients by the same name, and neither is to hear of what the other's did.
+/// Two users may choose the same client name, and neither may see the other's results.
 #[test]
-fn a_request_id_is_its_callers_own() {
+fn request_ids_are_scoped_to_their_user() {
     let keys = Keys::make();
     let nodes = keys.cluster(3, false);
     let users = [("alice", &keys.alice), ("root", &keys.root)];
     let one = |name: &str, params: Vec<Value>| record(&[("methodName", name.into()), ("params", Value::Array(params))]);
-    // One of the nodes leads; the others hand on to it what they are called for.
+    // One node is the leader; the others forward their calls to it.
     for node in nodes.all() {
         let [alice, root] = users.map(|(name, secret)| nodes.client_as(node, Some(basic(name, secret))));
         let (alone, together) = (format!("me/{}", 2 * node + 1), format!("me/{}", 2 * node + 2));
@@ -185,7 +185,7 @@ fn a_request_id_is_its_callers_own() {
         assert!(his.id > hers.id, "node {node}: {his:?} after {hers:?}");
         assert_eq!((post(&alice).unwrap(), post(&root).unwrap()), (hers.clone(), his.clone()), "each is repeated");
         assert_eq!((outcome(&alice).answer, outcome(&root).answer), (Some(hers), Some(his)));
-        // What is refused names the client as its caller does.
+        // The fault shows the request ID as the caller wrote it.
         let reused = fault(alice.call::<_, Wrote>("board.strong.post", &("other words", options())));
         assert!(
             reused.code == REUSED.code && reused.string.starts_with(&format!("request {alone} was already used")),
@@ -202,7 +202,7 @@ fn a_request_id_is_its_callers_own() {
 }
 
 #[test]
-fn only_nodes_speak_as_nodes() {
+fn only_nodes_may_send_peer_messages() {
     let keys = Keys::make();
     let nodes = keys.cluster(3, true);
     let (from, to) = (nodes.ports.at(1), nodes.ports.at(0));
@@ -219,14 +219,14 @@ fn only_nodes_speak_as_nodes() {
 }
 
 #[test]
-fn a_node_with_another_secret_is_not_of_the_cluster() {
+fn a_node_with_another_cluster_secret_is_isolated() {
     let keys = Keys::make();
     credentials(&["cluster"], &keys.path("other.secret")).good();
     let mut nodes = keys.cluster(3, false);
     nodes.kill(2);
     nodes.give(2, &keys.args_with("other.secret"));
     nodes.start(2);
-    // It is not heard, and hears no node: the others go on without it, and it alone decides nothing.
+    // Authentication fails in both directions: the others continue without this node, and it decides nothing alone.
     let alone = fault(nodes.try_propose(2, "alone", "alone", 300));
     assert_eq!(alone.code, UNAVAILABLE.code, "{alone}");
     assert_eq!(nodes.propose(0, "together", "default").outcome, Whose::Yours);
@@ -239,7 +239,7 @@ fn a_node_with_another_secret_is_not_of_the_cluster() {
     assert_eq!(nodes.learned(2, "default"), "together");
 }
 
-/// `synod serve` with arguments that it must refuse.
+/// Runs `synod serve` with arguments that it must refuse.
 #[track_caller]
 fn serve(args: &[&str]) -> Ran {
     let data = TempDir::new().unwrap();
@@ -249,7 +249,7 @@ fn serve(args: &[&str]) -> Ran {
 }
 
 #[test]
-fn a_node_is_not_reachable_from_elsewhere_without_credentials() {
+fn listening_beyond_loopback_requires_credentials() {
     for address in ["0.0.0.0:0", "[::]:0"] {
         let ran = serve(&["--listen", address]);
         assert_eq!(ran.ended_with(2), Vec::<&str>::new());
@@ -268,7 +268,7 @@ fn a_node_is_not_reachable_from_elsewhere_without_credentials() {
 }
 
 #[test]
-fn files_that_cannot_be_meant_start_nothing() {
+fn invalid_credential_files_prevent_startup() {
     let keys = Keys::make();
     let path = |name: &str| keys.path(name).to_str().unwrap().to_owned();
     let (good, secret) = (path("credentials.toml"), path("cluster.secret"));
@@ -296,7 +296,7 @@ fn files_that_cannot_be_meant_start_nothing() {
     let ran = serve(&["--listen", "127.0.0.1:0", "--credentials", &good]);
     assert_eq!(ran.code, Some(2));
     ran.complains(&["--cluster-secret"]);
-    // The same from the other side.
+    // `synod credentials` rejects invalid input too.
     assert_eq!(credentials(&["add", NODE_NAME, "--file"], &keys.path("credentials.toml")).code, Some(1));
     assert_eq!(credentials(&["add", "a b", "--file"], &keys.path("credentials.toml")).code, Some(1));
     assert_eq!(credentials(&["cluster"], &keys.path("cluster.secret")).code, Some(1), "a secret is not replaced");
@@ -306,7 +306,7 @@ fn files_that_cannot_be_meant_start_nothing() {
 }
 
 #[test]
-fn the_shell_names_itself() {
+fn the_shell_authenticates_with_user_and_secret() {
     let keys = Keys::make();
     let nodes = keys.cluster(3, true);
     let port = nodes.ports.at(0);
@@ -330,7 +330,7 @@ fn the_shell_names_itself() {
     assert!(nodes.status(0).restarts > 0);
 }
 
-/// Certificates for loopback from an authority of its own: `NAME-ca.pem`, `NAME.pem`, `NAME.key`.
+/// Writes a new CA and a loopback certificate (`NAME-ca.pem`, `NAME.pem`, `NAME.key`), and returns the node's options.
 fn certificates(dir: &Path, name: &str) -> Vec<OsString> {
     let mut authority = CertificateParams::new(Vec::new()).unwrap();
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -362,7 +362,7 @@ fn a_cluster_decides_over_tls() {
         assert_eq!(nodes.propose(node, node as i64, &instance).outcome, Whose::Yours);
         nodes.all_learn(&instance, &node.to_string());
     }
-    // Neither who speaks in the clear nor who trusts others is served; credentials are still asked for.
+    // Plaintext clients and clients that trust another CA fail. Credentials are still required.
     let (port, address) = (nodes.ports.at(0), address_of(nodes.ports.at(0)));
     let quick = |calling: Calling| Calling { timeout: Duration::from_secs(20), ..calling };
     for calling in [keys.as_root(), trusting("theirs")] {
@@ -371,7 +371,7 @@ fn a_cluster_decides_over_tls() {
     }
     is_401(nodes.client_as(0, None).call::<_, Version>("synod.version", &()));
 
-    // The shell, which starts no nodes here but drives them.
+    // The shell connects to the running nodes over TLS.
     let shell = |ca: &str| Shell::connect(port).with([OsString::from("--tls-ca"), keys.path(ca).into_os_string()]);
     let named = |shell: Shell| shell.with(["--user", "root"]).env("SYNOD_SECRET", &keys.root);
     let ran = named(shell("ours-ca.pem")).commands([&*format!("set value 5 on {}", nodes.ports.at(2)), "status"]);
@@ -389,7 +389,7 @@ fn a_cluster_decides_over_tls() {
         ran.complains(&[&address, complaint]);
     }
 
-    // A node with a certificate from elsewhere is none of us, although it knows the secret.
+    // A node with a certificate from another CA is rejected, although it has the cluster secret.
     nodes.kill(2);
     nodes.give(2, &theirs);
     let mut command = nodes.command(2, nodes.ports.at(2), &nodes.data_of(2));
@@ -408,7 +408,7 @@ fn a_cluster_decides_over_tls() {
 }
 
 #[test]
-fn half_of_tls_starts_nothing() {
+fn incomplete_or_swapped_tls_options_prevent_startup() {
     let dir = TempDir::new().unwrap();
     let [ca, cert, key] = ["x-ca.pem", "x.pem", "x.key"].map(|name| dir.path().join(name).to_str().unwrap().to_owned());
     certificates(dir.path(), "x");

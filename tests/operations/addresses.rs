@@ -1,4 +1,4 @@
-//! Which cluster is meant, and from whom it is known: several addresses, variables, and the context file.
+//! How the target cluster and the user are selected: address lists, environment variables, and the context file.
 
 use std::fs;
 use std::path::Path;
@@ -21,7 +21,7 @@ fn addresses(nodes: &Nodes) -> String {
 }
 
 #[test]
-fn one_of_the_given_nodes_is_enough_and_may_die_later() {
+fn one_reachable_address_suffices_and_clients_fail_over() {
     let mut nodes = Nodes::service(3);
     let all = addresses(&nodes);
     nodes.kill(0);
@@ -35,7 +35,7 @@ fn one_of_the_given_nodes_is_enough_and_may_die_later() {
     let printed: Json = serde_json::from_str(ran.ended_with(0)[0]).unwrap();
     assert!(printed["operations"].as_u64().unwrap() > 0, "{printed}");
 
-    // The node that answered first dies.
+    // Kill the node that responded first.
     nodes.start(0);
     until("the first node to vote again", || nodes.status(0).log.filter(|log| log.votes));
     nodes.kill(1);
@@ -72,7 +72,7 @@ fn a_context_names_a_cluster() {
     let ran = shell("context = 'one'").with(["status"]).run("");
     assert!(ran.good().iter().any(|line| line.contains(&port.to_string())), "{}", ran.stdout);
 
-    // One after the other: each of them writes the file.
+    // Built lazily, because each of them overwrites the file.
     let wrong: [&dyn Fn() -> Shell; 3] =
         [&|| shell("").with(["--context", "two"]), &|| shell("context = 'two'"), &|| {
             shell("").env("SYNOD_CONTEXT", "two")
@@ -85,7 +85,7 @@ fn a_context_names_a_cluster() {
     let ran = with_file(home.path(), "[contexts.one]\nconect = []\n").commands(["get k"]);
     assert_eq!(ran.ended_with(2), Vec::<&str>::new());
     ran.complains(&["config.toml, line 2", "unknown field `conect`", "`connect`, `user`, `tls_ca`"]);
-    // A user who names the nodes needs no file.
+    // With `--connect` the context file is not needed.
     let named = with_file(home.path(), "nonsense").with(["--connect", &address_of(port)]);
     assert_eq!(named.commands(["get k"]).good(), ["v"]);
 }
@@ -102,7 +102,7 @@ fn settings(printed: &Json) -> Vec<(String, Json, Json)> {
 }
 
 #[test]
-fn config_tells_where_each_setting_comes_from_and_no_secret() {
+fn config_prints_the_origin_of_each_setting_and_no_secret() {
     let home = TempDir::new().unwrap();
     let file =
         "context = 'a'\n[contexts.a]\nconnect = ['a:1', 'a:2']\nuser = 'alice'\n[contexts.b]\nconnect = ['b:1']\n";
@@ -112,7 +112,7 @@ fn config_tells_where_each_setting_comes_from_and_no_secret() {
         assert!(!ran.stdout.contains("hunter2"), "{}", ran.stdout);
         serde_json::from_str(ran.good()[0]).unwrap()
     };
-    // Of a running cluster; the others are of the one that a shell starts.
+    // The first six settings concern a running cluster; the others concern the lab that a shell starts.
     let settings = |printed: &Json| -> Vec<(Json, Json)> {
         settings(printed).into_iter().take(6).map(|(_, value, from)| (value, from)).collect()
     };
@@ -150,7 +150,7 @@ fn config_tells_where_each_setting_comes_from_and_no_secret() {
 }
 
 #[test]
-fn config_tells_what_a_shell_and_a_node_would_use() {
+fn config_prints_the_effective_shell_and_node_settings() {
     let dir = TempDir::new().unwrap();
     let told = |shell: Shell| -> Vec<(String, Json, Json)> {
         settings(&serde_json::from_str(shell.with(["--output", "json"]).run("").good()[0]).unwrap())
@@ -184,7 +184,7 @@ fn config_tells_what_a_shell_and_a_node_would_use() {
     has(&node, "cluster_secret", secret.to_str().unwrap().into(), "environment");
     has(&node, "tls_cert", Json::Null, "default");
     has(&told(config(&["--id", "2"]).env("XDG_STATE_HOME", "/srv")), "log", "stderr".into(), "default");
-    // What is missing is said, and no secret.
+    // Missing options are reported, and the secret is not.
     let ran = config(&[]).run("");
     let text = ran.good().join("\n");
     assert!(text.contains("also needs --id") && !text.contains("hunter2"), "{text}");
@@ -198,7 +198,7 @@ fn a_shell_takes_its_options_from_the_environment() {
     let sandbox = Sandbox::new();
     let (first, data) = (sandbox.ports.first().to_string(), sandbox.data.path().to_str().unwrap());
     let shell = Shell::bare().env("SYNOD_NODES", "1").env("SYNOD_BASE_PORT", &first).env("SYNOD_DATA", data);
-    // Nodes are told by options where they keep their state, and not by the variable of the shell.
+    // The nodes get their data directories as options, and do not inherit the shell's variable.
     let ran = shell.env("SYNOD_OUTPUT", "json").commands(["status"]);
     let status: Json = serde_json::from_str(ran.good()[0]).unwrap();
     assert!(status["nodes"].as_array().is_some_and(|nodes| nodes.len() == 1), "{status}");
@@ -211,7 +211,7 @@ fn a_node_takes_its_options_from_the_environment() {
     let (address, id) = (address_of(ports.first()), ports.first().to_string());
     let mut serve = Command::new(SYNOD);
     serve.env("SYNOD_ID", &id).env("SYNOD_DATA", data.path()).env("SYNOD_LAB", "yes").env("SYNOD_JOIN", "");
-    // The option is stronger.
+    // The option overrides the variable.
     serve.env("SYNOD_LISTEN", address_of(ports.at(1))).args(["serve", "--new", "--listen", &address]);
     let _node = Process(serve.env("SYNOD_MEMBER", format!("{id}={address}")).spawn().unwrap());
     let client = Client::new(&address, TIMEOUT);
@@ -224,9 +224,9 @@ fn a_node_takes_its_options_from_the_environment() {
     ran.complains(&["invalid value 'x'"]);
 }
 
-/// What is meant for a running cluster, or for another node, does not reach the nodes that a shell starts.
+/// Variables meant for a running cluster or another node are not passed to the nodes that a shell starts.
 #[test]
-fn a_shell_with_nodes_of_its_own_heeds_no_variable() {
+fn a_shell_with_its_own_nodes_ignores_cluster_variables() {
     let sandbox = Sandbox::new();
     let shell = sandbox.shell().env("SYNOD_CONNECT", "127.0.0.1:1").env("SYNOD_CREDENTIALS", "/nowhere");
     let ran = shell.env("SYNOD_TLS_CA", "/nowhere").env("SYNOD_USER", "alice").commands(["status"]);

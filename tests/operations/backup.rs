@@ -1,4 +1,4 @@
-//! Backups of a cluster that works: what is in them, and the new cluster that is made of one. And exports.
+//! Backups of a running cluster, restores into a new cluster, and exports.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -39,7 +39,7 @@ pub(crate) fn back_up(nodes: &Nodes, file: &Path) -> Head {
     look(file).unwrap()
 }
 
-/// A cluster of three nodes whose directories are made from a backup. What its first node had before is in `old`.
+/// A three-node cluster restored from a backup. The previous directory of its first node is kept as `old`.
 pub(crate) fn restored(file: &Path) -> Nodes {
     let mut nodes = Nodes::service(3);
     nodes.kill_all();
@@ -58,18 +58,18 @@ pub(crate) fn restored(file: &Path) -> Nodes {
     nodes
 }
 
-/// Keys with the counters of the entries that wrote them.
+/// Keys, each with the revision of its write.
 type Written = Vec<(String, u64)>;
 
-/// Writes keys by way of all nodes, while `meanwhile` runs.
+/// Writes keys through all nodes while `meanwhile` runs.
 fn under_load<T>(nodes: &Nodes, meanwhile: impl FnOnce(&AtomicU64) -> T) -> (T, Written) {
     let (count, ends) = (AtomicU64::new(0), AtomicBool::new(false));
     let write = |node: usize| {
         let mut written = Vec::new();
-        // The limit ends it, too, if what runs meanwhile fails.
+        // The limit ends the loop if `meanwhile` panics.
         while !ends.load(Ordering::Relaxed) && written.len() < 20_000 {
             let key = format!("key {node} {}", written.len());
-            // With a request id a write goes on to the next leader, should a busy machine elect one.
+            // With a request ID, a write is retried at the next leader if a busy machine causes an election.
             let request = Some(format!("writer-{node}/{}", written.len() + 1));
             let options = WriteOptions { request, ..WriteOptions::default() };
             let wrote: Wrote = nodes.call(node, "kv.put", &(&key, "x".repeat(1000), options));
@@ -87,7 +87,7 @@ fn under_load<T>(nodes: &Nodes, meanwhile: impl FnOnce(&AtomicU64) -> T) -> (T, 
 }
 
 #[test]
-fn a_backup_under_load_holds_one_moment_for_a_new_cluster() {
+fn a_backup_under_load_restores_a_consistent_snapshot() {
     let (old, dir) = (Nodes::service(3), TempDir::new().unwrap());
     let file = dir.path().join("backup");
     let once = || WriteOptions { request: Some("client/1".to_owned()), ..WriteOptions::default() };
@@ -95,7 +95,7 @@ fn a_backup_under_load_holds_one_moment_for_a_new_cluster() {
     let _: Value = old.call(0, "lock.acquire", &("lock", "holder", 60_000));
     let _: Wrote = old.call(0, "files.create", &("file",));
     let (head, written) = under_load(&old, |count| {
-        // Some megabyte, so that it takes many pieces.
+        // Over a megabyte, so that the backup takes many chunks.
         until_so("some keys", || count.load(Ordering::Relaxed) > 1000);
         let head = back_up(&old, &file);
         let before = count.load(Ordering::Relaxed);
@@ -116,8 +116,8 @@ fn a_backup_under_load_holds_one_moment_for_a_new_cluster() {
     assert_eq!(new.call::<Vec<LockRow>>(0, "lock.list", &()), [], "the holder is a client of the old cluster");
     let _: Wrote = new.call(1, "files.append", &("file", "a line"));
 
-    // The new cluster takes no node of the old one, also if an administrator adds it. It takes a node that is started
-    // with its generation.
+    // The new cluster rejects a node of the old one, even if an administrator adds it. It accepts a node that is
+    // started with the new generation.
     let port = old.ports.at(0);
     let refused = fault(new.client(0).call::<_, Wrote>("cluster.add", &(port, address_of(port))));
     assert_eq!(refused.code, NEWCOMER_SILENT.code, "{refused}");
@@ -139,7 +139,7 @@ fn a_backup_under_load_holds_one_moment_for_a_new_cluster() {
     });
 }
 
-/// As a drill does it, night after night: each cluster is made from the backup of the one before.
+/// Like a nightly restore drill: each cluster is restored from the backup of the previous one.
 #[test]
 fn backups_and_restored_nodes_have_equal_state_hashes() {
     let (mut nodes, dir) = (Nodes::service(1), TempDir::new().unwrap());
@@ -149,7 +149,7 @@ fn backups_and_restored_nodes_have_equal_state_hashes() {
         until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("a leader", 1)).is_ok());
         let _: Wrote = nodes.call(0, "kv.put", &(night, "x"));
         let last: Wrote = nodes.call(0, "files.create", &(night,));
-        // The hash also covers the place in the log, so only those of one place can be compared.
+        // The hash covers the log index, so only hashes at the same index are comparable.
         let logs = until("a backup and all nodes at one place", || {
             good(synod(&["backup", "--connect", &address_of(nodes.ports.at(0))], &[&file]));
             let place = look(&file).unwrap().at.counter;
@@ -168,7 +168,7 @@ fn backups_and_restored_nodes_have_equal_state_hashes() {
 }
 
 #[test]
-fn a_backup_without_a_place_says_so_in_a_line() {
+fn a_backup_to_a_missing_directory_fails_with_one_line() {
     let mut command = Command::new(SYNOD);
     let ran = command.env_remove("RUST_LOG").args(["backup", "/nowhere/monday"]).output().unwrap();
     assert_eq!(
@@ -178,7 +178,7 @@ fn a_backup_without_a_place_says_so_in_a_line() {
 }
 
 #[test]
-fn a_node_of_a_new_cluster_that_loses_its_disk_recovers() {
+fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
     let (old, dir) = (Nodes::service(1), TempDir::new().unwrap());
     let file = dir.path().join("backup");
     until_so("a leader", || old.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
@@ -200,9 +200,9 @@ fn a_node_of_a_new_cluster_that_loses_its_disk_recovers() {
     old_node.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut old_node = Some(Process(old_node.spawn().unwrap()));
 
-    // First started without the option it hears the old node, and can begin in the new cluster all the same. What it
-    // heard must not become a reminder to the node with the same id there. The same goes for one that was first started
-    // as a founder, alone.
+    // A node first started without `--generation` receives messages from the old node, and can still join the new
+    // cluster. Its record of the old node must not become a reminder to the new node with the same ID. The same holds
+    // for a node first started alone with `--new`.
     for first in [&[][..], &["--new".into()]] {
         fs::remove_dir_all(new.data_of(2)).unwrap();
         new.give(2, first);
@@ -226,7 +226,7 @@ fn a_node_of_a_new_cluster_that_loses_its_disk_recovers() {
     }
 }
 
-/// Whether a node has stored that it has heard another one.
+/// Whether a node has stored a record of contact with the node on `port`.
 fn knows_of(dir: &Path, port: u16) -> bool {
     let database = Connection::open_with_flags(dir.join("node.db"), OpenFlags::SQLITE_OPEN_READ_ONLY).unwrap();
     let heard = database.query_row("SELECT count(*) FROM heard WHERE node = ?1", [port], |row| row.get::<_, u32>(0));
@@ -234,10 +234,10 @@ fn knows_of(dir: &Path, port: u16) -> bool {
     heard.is_ok_and(|count| count > 0)
 }
 
-/// Counters of the old cluster mean the same in the new one, up to the backup. A watcher of the old one is sent away: it may
-/// have seen what the new one never had.
+/// Revisions up to the backup mean the same in the new cluster. A watch position from the old cluster is rejected,
+/// because its watcher may have seen writes that the new cluster lacks.
 #[test]
-fn the_past_of_keys_is_in_a_backup() {
+fn a_backup_includes_key_history() {
     let (old, dir) = (Nodes::service(1), TempDir::new().unwrap());
     let file = dir.path().join("backup");
     let first: Wrote = until("a leader", || old.client(0).call("kv.put", &("k", "old")).ok());
@@ -255,9 +255,9 @@ fn the_past_of_keys_is_in_a_backup() {
     assert_eq!(refused.code, OTHER_HISTORY.code, "{refused}");
 }
 
-/// A watcher that has not come beyond the backup goes on with its counter, and misses nothing.
+/// A watcher whose revision is not beyond the backup resumes from it and misses nothing.
 #[test]
-fn a_watch_goes_on_after_a_restore() {
+fn a_watch_resumes_after_a_restore() {
     let (old, dir, recorder) = (Nodes::service(1), TempDir::new().unwrap(), Recorder::new());
     let (file, mut writer, mut watcher) = (dir.path().join("backup"), recorder.process(), recorder.process());
     let mut put = |nodes: &Nodes, value: &str| {
@@ -286,7 +286,7 @@ fn a_watch_goes_on_after_a_restore() {
 }
 
 #[test]
-fn files_are_checked() {
+fn truncated_backups_are_rejected_and_failed_backups_overwrite_nothing() {
     let (nodes, dir) = (Nodes::service(1), TempDir::new().unwrap());
     let (file, torn) = (dir.path().join("backup"), dir.path().join("torn"));
     until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
@@ -301,14 +301,14 @@ fn files_are_checked() {
         let said = String::from_utf8_lossy(&ran.stderr);
         assert!(ran.status.code() == Some(1) && said.contains(too_short), "{ran:?}");
     }
-    // What is there stays if a new backup fails.
+    // A failed backup leaves the existing file intact.
     let ran = synod(&["backup", "--connect", &address_of(1)], &[&file]);
     assert_eq!((ran.status.code(), fs::read(&file).unwrap()), (Some(3), bytes), "{ran:?}");
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2);
 }
 
 #[test]
-fn an_import_makes_equal_keys_files_and_posts_once() {
+fn import_reproduces_keys_files_and_posts_idempotently() {
     let (from, to, dir) = (Nodes::service(1), Nodes::service(3), TempDir::new().unwrap());
     let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
     for nodes in [&from, &to] {

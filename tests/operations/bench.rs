@@ -1,4 +1,4 @@
-//! `synod bench` on real processes: are the operations that it counts really there, and is nothing left of its nodes?
+//! `synod bench` on real processes: the operations that it counts are applied, and it cleans up its nodes.
 
 use std::os::unix::process::ExitStatusExt;
 use std::process::{Command, Stdio};
@@ -57,21 +57,21 @@ fn client(nodes: &Nodes) -> Client {
     Client::new(&format!("127.0.0.1:{}", nodes.ports.first()), PATIENCE)
 }
 
-/// How often the benchmark's keys have been put: versions count.
+/// The number of writes to the benchmark's keys, which is the sum of their versions.
 fn puts(nodes: &Nodes) -> u64 {
     let listed: Listed = once_available(|| client(nodes).call("kv.list", &("bench/",))).unwrap();
     assert!(!listed.more, "the tests use few keys");
     listed.entries.iter().map(|row| row.version).sum()
 }
 
-/// How many lines all files have.
+/// The total number of lines in all files.
 fn lines(nodes: &Nodes) -> u64 {
     let files: Vec<FileRow> = client(nodes).call("files.list", &()).unwrap();
     files.iter().map(|file| file.lines).sum()
 }
 
 #[test]
-fn every_operation_that_is_counted_has_been_done() {
+fn every_counted_operation_is_applied() {
     let nodes = Nodes::service(1);
     for words in ["--workload put", "--workload multicall --batch 7"] {
         let (printed, put) = load(&nodes, &format!("{words} --keys 100"), puts);
@@ -79,7 +79,7 @@ fn every_operation_that_is_counted_has_been_done() {
     }
 
     let (printed, put) = load(&nodes, "--workload get --keys 100", puts);
-    // They were all written once more before they were read.
+    // The workload writes each key once before it reads.
     assert_eq!(put, 100, "{printed}");
     let (printed, put) = load(&nodes, "--workload mixed --keys 100", puts);
     assert!(100 < put && put < 100 + acknowledged(&printed), "{put} puts: {printed}");
@@ -140,7 +140,7 @@ fn contenders_share_their_instances_and_use_different_nodes() {
 }
 
 #[test]
-fn it_uses_no_more_keys_than_the_cluster_allows() {
+fn bench_respects_the_clusters_key_limit() {
     let nodes = Nodes::service(1);
     let limits = KvLimitsChange { keys: Some(50), ..KvLimitsChange::default() };
     once_available(|| client(&nodes).call::<_, Wrote>("kv.set_limits", &(&limits,))).unwrap();
@@ -154,7 +154,7 @@ fn it_uses_no_more_keys_than_the_cluster_allows() {
 }
 
 #[test]
-fn its_own_nodes_and_their_directory_are_gone_at_the_end() {
+fn bench_removes_its_nodes_and_their_directory() {
     let (ports, data) = (Ports::take(3), TempDir::new().unwrap());
     let (port, dir) = (ports.first().to_string(), data.path().to_str().unwrap());
     let own = ["--base-port", &port, "--nodes", "3", "--data", dir];
@@ -166,7 +166,7 @@ fn its_own_nodes_and_their_directory_are_gone_at_the_end() {
     assert!(lines[1].contains("operations per second") && lines[1].ends_with(" 0 errors"), "{lines:?}");
     assert_eq!(std::fs::read_dir(data.path()).unwrap().count(), 0);
 
-    // Also if it is told to end early.
+    // It also cleans up when interrupted.
     let mut command = synod(&own);
     command.args(["--seconds", "3600"]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut running = Running::gather(Process(command.spawn().unwrap()));
@@ -184,7 +184,7 @@ fn its_own_nodes_and_their_directory_are_gone_at_the_end() {
 }
 
 #[test]
-fn no_write_is_lost_or_doubled_with_the_leader() {
+fn failover_loses_and_duplicates_no_write() {
     for (how, rounds) in [("kill", 2), ("stop", 2), ("transfer", 1), ("term", 1)] {
         let ports = Ports::take(3);
         let (port, count) = (ports.first().to_string(), rounds.to_string());
@@ -219,7 +219,7 @@ fn failover_reports_the_gap_at_each_round_trip() {
 }
 
 #[test]
-fn what_traces_cost_is_measured_in_turns() {
+fn trace_cost_is_measured_in_alternating_intervals() {
     let nodes = Nodes::service(1);
     let address = format!("127.0.0.1:{}", nodes.ports.first());
     client(&nodes).call::<_, Json>("lab.trace.switch", &(false,)).unwrap();
@@ -238,9 +238,9 @@ fn what_traces_cost_is_measured_in_turns() {
     assert_eq!(printed["cpu"]["ratios"].as_array().unwrap().len(), 12, "{printed}");
 }
 
-/// Few strangers must not be felt. Whether many are depends on the machine, and is for people to measure.
+/// A few hostile clients must have no effect. The effect of many depends on the machine, so it is not asserted.
 #[test]
-fn honest_clients_are_served_beside_every_kind_of_stranger() {
+fn honest_clients_are_served_during_every_kind_of_flood() {
     let (ports, data) = (Ports::take(3), TempDir::new().unwrap());
     let (port, dir) = (ports.first().to_string(), data.path().to_str().unwrap());
     let own = ["flood", "--base-port", &port, "--data", dir, "--clients", "2", "--newcomers", "3", "--seconds", "0.5"];
@@ -261,7 +261,7 @@ fn honest_clients_are_served_beside_every_kind_of_stranger() {
 }
 
 #[test]
-fn a_flood_says_when_the_system_allows_too_few_descriptors() {
+fn flood_reports_an_insufficient_descriptor_limit() {
     let mut command = Command::new("sh");
     let program = env!("CARGO_BIN_EXE_synod");
     command.args(["-c", "ulimit -n 200 && exec \"$0\" bench flood --idle 1000", program]).env_remove("RUST_LOG");

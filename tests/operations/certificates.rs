@@ -1,4 +1,4 @@
-//! Certificates as `synod certs` makes them, and files that a running node reads again.
+//! `synod certs`, and reloading certificates and credentials in a running node.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -23,7 +23,7 @@ use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
 use crate::support::until_so;
 
-/// A directory for all that an operator makes.
+/// A working directory for an operator's certificates and credentials.
 pub(crate) struct OperatorDir(TempDir);
 
 impl OperatorDir {
@@ -43,7 +43,7 @@ impl OperatorDir {
         Ran::of(&mut command, "")
     }
 
-    /// The options for `synod serve` that the program says when it has made a node's certificate.
+    /// Runs a `certs node` command, and returns the `synod serve` options that it prints.
     #[track_caller]
     pub(crate) fn options(&self, line: &str) -> Vec<OsString> {
         let ran = self.run(line);
@@ -53,7 +53,7 @@ impl OperatorDir {
         options.split(' ').map(whole).collect()
     }
 
-    /// How to call nodes whose certificates this desk's present authority has signed.
+    /// Client settings that trust this directory's current CA.
     pub(crate) fn calling(&self, authorization: Option<String>) -> Calling {
         let authorities = Some(Authorities::read(&self.path("certs/ca.pem")).unwrap());
         Calling { authorization, authorities, ..Calling::plain(TIMEOUT) }
@@ -65,46 +65,46 @@ fn mode(path: &Path) -> u32 {
 }
 
 #[test]
-fn two_commands_make_a_cluster_speak_tls() {
-    let desk = OperatorDir::new();
-    let ran = desk.run("certs node node1 --address 127.0.0.1");
+fn two_commands_set_up_tls_for_a_cluster() {
+    let dir = OperatorDir::new();
+    let ran = dir.run("certs node node1 --address 127.0.0.1");
     ran.ended_with(1);
     ran.complains(&["ca.pem", "create a CA with 'synod certs init'"]);
-    desk.run("certs init").good();
-    let options = desk.options("certs node node1 --address 127.0.0.1 node1.example ::1");
+    dir.run("certs init").good();
+    let options = dir.options("certs node node1 --address 127.0.0.1 node1.example ::1");
     for name in ["ca", "node1"] {
-        let key = desk.path(&format!("certs/{name}.key"));
+        let key = dir.path(&format!("certs/{name}.key"));
         assert!(fs::read_to_string(&key).unwrap().starts_with("-----BEGIN PRIVATE KEY-----"), "PKCS#8");
         assert_eq!((mode(&key), mode(&key.with_extension("pem"))), (0o600, 0o644));
     }
-    assert_eq!(fs::read_dir(desk.path("certs")).unwrap().count(), 4, "nothing is left beside them");
-    let nodes = Nodes::guarded(3, false, &options, desk.calling(None));
+    assert_eq!(fs::read_dir(dir.path("certs")).unwrap().count(), 4, "nothing is left beside them");
+    let nodes = Nodes::guarded(3, false, &options, dir.calling(None));
     assert_eq!(nodes.propose(1, "secret", "default").outcome, Whose::Yours);
     nodes.all_learn("default", "secret");
 }
 
 #[test]
-fn certificates_are_replaced_only_if_that_is_wanted() {
-    let desk = OperatorDir::new();
-    desk.run("certs init --days 100").good();
-    // No longer than its authority.
+fn certificates_are_overwritten_only_with_replace() {
+    let dir = OperatorDir::new();
+    dir.run("certs init --days 100").good();
+    // A certificate does not outlive its CA.
     let expiry = |ran: &Ran| ran.stdout.lines().next().unwrap().split_once("valid until ").unwrap().1.to_owned();
-    let node = desk.run("certs node n --address localhost --days 1000");
-    let authority = desk.run("certs init --days 100 --replace");
+    let node = dir.run("certs node n --address localhost --days 1000");
+    let authority = dir.run("certs init --days 100 --replace");
     assert_eq!(expiry(&node), expiry(&authority));
-    let files = ["ca.pem", "ca.key", "n.pem", "n.key"].map(|name| desk.path("certs").join(name));
+    let files = ["ca.pem", "ca.key", "n.pem", "n.key"].map(|name| dir.path("certs").join(name));
     let read = || files.each_ref().map(|file| fs::read(file).unwrap());
     let before = read();
     for line in ["certs init", "certs node n --address localhost"] {
-        let ran = desk.run(line);
+        let ran = dir.run(line);
         ran.ended_with(1);
         ran.complains(&["exists", "--replace", "nothing was changed"]);
     }
-    // One file is enough to refuse.
+    // One existing file is enough for a refusal.
     fs::remove_file(&files[2]).unwrap();
-    desk.run("certs node n --address localhost").ended_with(1);
+    dir.run("certs node n --address localhost").ended_with(1);
     assert_eq!(fs::read(&files[3]).unwrap(), before[3]);
-    desk.run("certs node n --address localhost --replace").good();
+    dir.run("certs node n --address localhost --replace").good();
     let after = read();
     assert!(after[0] == before[0] && after[1] == before[1] && after[2] != before[2] && after[3] != before[3]);
     assert_eq!(mode(&files[3]), 0o600);
@@ -116,11 +116,11 @@ fn certificates_are_replaced_only_if_that_is_wanted() {
         ("certs node ../n --address a", "use letters, digits"),
         ("certs node n --address a --days 0", "expected whole days in 1.."),
     ] {
-        let ran = desk.run(line);
+        let ran = dir.run(line);
         ran.ended_with(2);
         ran.complains(&[says]);
     }
-    // What is no authority signs nothing.
+    // An invalid CA signs nothing.
     for (from, to, says) in [
         ("n.key", "ca.key", "this key does not match"),
         ("n.pem", "ca.pem", "not a CA certificate"),
@@ -129,33 +129,33 @@ fn certificates_are_replaced_only_if_that_is_wanted() {
     ] {
         fs::write(&files[0], &after[0]).unwrap();
         fs::write(&files[1], &after[1]).unwrap();
-        fs::copy(desk.path("certs").join(from), desk.path("certs").join(to)).unwrap();
-        let ran = desk.run("certs node other --address a");
+        fs::copy(dir.path("certs").join(from), dir.path("certs").join(to)).unwrap();
+        let ran = dir.run("certs node other --address a");
         ran.ended_with(1);
         ran.complains(&[to, says, "nothing was changed"]);
-        assert!(!desk.path("certs/other.pem").exists() && !desk.path("certs/other.key").exists());
+        assert!(!dir.path("certs/other.pem").exists() && !dir.path("certs/other.key").exists());
     }
 }
 
 #[test]
-fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
-    let desk = OperatorDir::new();
+fn certificates_and_credentials_reload_without_dropping_connections() {
+    let dir = OperatorDir::new();
     let secret = |ran: Ran| ran.good()[0].to_owned();
-    let alice = secret(desk.run("credentials add alice"));
-    desk.run("credentials cluster").good();
-    desk.run("certs init").good();
-    let mut options = desk.options("certs node n --address 127.0.0.1 --days 20");
+    let alice = secret(dir.run("credentials add alice"));
+    dir.run("credentials cluster").good();
+    dir.run("certs init").good();
+    let mut options = dir.options("certs node n --address 127.0.0.1 --days 20");
     for (option, file) in [("--credentials", "credentials.toml"), ("--cluster-secret", "cluster.secret")] {
-        options.extend([option.into(), desk.path(file).into_os_string()]);
+        options.extend([option.into(), dir.path(file).into_os_string()]);
     }
-    let old = desk.calling(Some(basic("alice", &alice)));
+    let old = dir.calling(Some(basic("alice", &alice)));
     // During a change of the CA, the nodes trust both.
-    let first = fs::read(desk.path("certs/ca.pem")).unwrap();
-    desk.run("certs init --replace").good();
-    let second = fs::read(desk.path("certs/ca.pem")).unwrap();
-    fs::write(desk.path("certs/ca.pem"), [&first[..], &second].concat()).unwrap();
+    let first = fs::read(dir.path("certs/ca.pem")).unwrap();
+    dir.run("certs init --replace").good();
+    let second = fs::read(dir.path("certs/ca.pem")).unwrap();
+    fs::write(dir.path("certs/ca.pem"), [&first[..], &second].concat()).unwrap();
     let mut nodes = Nodes::guarded(1, false, &options, old.clone());
-    fs::write(desk.path("certs/ca.pem"), second).unwrap();
+    fs::write(dir.path("certs/ca.pem"), second).unwrap();
     let address = address_of(nodes.ports.at(0));
     let is_served =
         |calling: &Calling| Client::calling(&address, calling).call::<_, Version>("synod.version", &()).is_ok();
@@ -164,9 +164,10 @@ fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
 
     let (client, calls, (end, ended)) = (nodes.client(0).clone(), AtomicU64::new(0), channel::<()>());
     thread::scope(|scope| {
-        // It ends with this closure, also if that panics.
+        // Dropping the sender stops the client thread, even on a panic.
         let _end = end;
-        // Its connection was made with the old certificate. A new one would fail, because it trusts the old authority.
+        // This connection was made with the old certificate. A new one would fail, because the client trusts only the
+        // old CA.
         let (calls, client) = (&calls, &client);
         let running = scope.spawn(move || {
             while ended.try_recv() == Err(TryRecvError::Empty) {
@@ -179,18 +180,18 @@ fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
             until_so("further calls", || running.is_finished() || calls.load(Ordering::Relaxed) > before + 10);
             assert!(!running.is_finished());
         };
-        desk.run("certs node n --address 127.0.0.1 --days 100 --replace").good();
-        let new = desk.calling(Some(basic("alice", &alice)));
+        dir.run("certs node n --address 127.0.0.1 --days 100 --replace").good();
+        let new = dir.calling(Some(basic("alice", &alice)));
         assert!(is_served(&old) && !is_served(&new), "not before it is told");
         nodes.process(0).signal("HUP");
         log(&nodes, "new connections use this certificate, which expires in 100 days");
         assert!(is_served(&new) && !is_served(&old));
         goes_on();
 
-        // What is broken changes nothing.
-        let (key, callers) = (desk.path("certs/n.key"), desk.path("credentials.toml"));
+        // Reloading invalid files changes nothing.
+        let (key, callers) = (dir.path("certs/n.key"), dir.path("credentials.toml"));
         let good = [&key, &callers].map(|file| fs::read(file).unwrap());
-        fs::copy(desk.path("certs/ca.key"), &key).unwrap();
+        fs::copy(dir.path("certs/ca.key"), &key).unwrap();
         fs::write(&callers, "[alice]\n").unwrap();
         nodes.process(0).signal("HUP");
         log(&nodes, "the old certificate stays in use");
@@ -200,7 +201,7 @@ fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
         goes_on();
         [&key, &callers].into_iter().zip(good).for_each(|(file, good)| fs::write(file, good).unwrap());
 
-        let bob = desk.calling(Some(basic("bob", &secret(desk.run("credentials add bob")))));
+        let bob = dir.calling(Some(basic("bob", &secret(dir.run("credentials add bob")))));
         assert!(!is_served(&bob));
         nodes.process(0).signal("HUP");
         log(&nodes, "credentials.toml: 2 users");
@@ -208,55 +209,55 @@ fn certificates_and_credentials_are_read_again_without_losing_a_connection() {
 
         // Peers would reject a certificate for another host, and one of another CA.
         for (host, why) in [("other.example", "not valid for name"), ("127.0.0.1", "BadSignature")] {
-            desk.run(&format!("certs node n --address {host} --replace")).good();
+            dir.run(&format!("certs node n --address {host} --replace")).good();
             nodes.process(0).signal("HUP");
             log(&nodes, why);
             assert!(is_served(&new));
-            desk.run("certs init --replace").good();
+            dir.run("certs init --replace").good();
         }
         goes_on();
     });
 }
 
 #[test]
-fn a_caller_gets_a_new_secret_only_if_that_is_wanted() {
-    let desk = OperatorDir::new();
-    let old = desk.run("credentials add alice").good()[0].to_owned();
-    let before = fs::read(desk.path("credentials.toml")).unwrap();
-    let ran = desk.run("credentials add alice --role admin");
+fn a_users_secret_is_overwritten_only_with_replace() {
+    let dir = OperatorDir::new();
+    let old = dir.run("credentials add alice").good()[0].to_owned();
+    let before = fs::read(dir.path("credentials.toml")).unwrap();
+    let ran = dir.run("credentials add alice --role admin");
     assert_eq!(ran.ended_with(1), Vec::<&str>::new(), "no secret is told");
     ran.complains(&["user alice already exists", "--replace", "nothing was changed"]);
-    assert_eq!(fs::read(desk.path("credentials.toml")).unwrap(), before);
-    assert_ne!(desk.run("credentials add alice --role admin --replace").good()[0], old);
-    assert_eq!(desk.run("credentials list").good(), ["alice  admin"]);
+    assert_eq!(fs::read(dir.path("credentials.toml")).unwrap(), before);
+    assert_ne!(dir.run("credentials add alice --role admin --replace").good()[0], old);
+    assert_eq!(dir.run("credentials list").good(), ["alice  admin"]);
 }
 
 #[test]
-fn a_certificate_names_its_caller_and_needs_no_secret() {
-    let desk = OperatorDir::new();
-    desk.run("certs init").good();
-    let mut options = desk.options("certs node n --address 127.0.0.1");
-    desk.run("credentials cluster cluster.secret").good();
-    let root = desk.run("credentials add root --role admin").good()[0].to_owned();
-    desk.run("credentials add ann --role reader").good();
+fn a_client_certificate_authenticates_without_a_secret() {
+    let dir = OperatorDir::new();
+    dir.run("certs init").good();
+    let mut options = dir.options("certs node n --address 127.0.0.1");
+    dir.run("credentials cluster cluster.secret").good();
+    let root = dir.run("credentials add root --role admin").good()[0].to_owned();
+    dir.run("credentials add ann --role reader").good();
     for (option, file) in [
         ("--tls-clients", "certs/ca.pem"),
         ("--credentials", "credentials.toml"),
         ("--cluster-secret", "cluster.secret"),
     ] {
-        options.extend([option.into(), desk.path(file).into_os_string()]);
+        options.extend([option.into(), dir.path(file).into_os_string()]);
     }
     for name in ["ann", "bob"] {
-        let ran = desk.run(&format!("certs client {name}"));
+        let ran = dir.run(&format!("certs client {name}"));
         assert!(ran.stdout.contains(&format!("synod credentials add {name}")), "{}", ran.stdout);
     }
-    // The nodes show each other no certificate, and are known by their secret.
-    let mut nodes = Nodes::guarded(3, false, &options, desk.calling(Some(basic("root", &root))));
+    // Nodes present no client certificate to each other; they authenticate with the cluster secret.
+    let mut nodes = Nodes::guarded(3, false, &options, dir.calling(Some(basic("root", &root))));
     until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("x", 5)).is_ok());
     let address = address_of(nodes.ports.at(0));
     let as_caller = |name: &str| {
-        let identity = Some(Identity::read(&desk.path(&format!("certs/{name}.pem"))).unwrap());
-        Client::calling(&address, &Calling { identity, ..desk.calling(None) })
+        let identity = Some(Identity::read(&dir.path(&format!("certs/{name}.pem"))).unwrap());
+        Client::calling(&address, &Calling { identity, ..dir.calling(None) })
     };
     let (ann, bob) = (as_caller("ann"), as_caller("bob"));
     assert!(ann.call::<_, Got>("kv.get", &("x",)).unwrap().found);
@@ -265,23 +266,23 @@ fn a_certificate_names_its_caller_and_needs_no_secret() {
     let refused = fault(bob.call::<_, Got>("kv.get", &("x",)));
     assert!(refused.code == FORBIDDEN.code && refused.string.contains("synod credentials add bob"), "{refused}");
     // The certificate of a node does not name a user, not even one who is in the file.
-    desk.run("credentials add n --role admin").good();
+    dir.run("credentials add n --role admin").good();
     let node = as_caller("n");
     let refused = fault(node.call::<_, Got>("kv.get", &("x",)));
     assert!(refused.code == FORBIDDEN.code && refused.string.contains("synod credentials add node:n"), "{refused}");
-    let nobody = Client::calling(&address, &desk.calling(None)).call::<_, Got>("kv.get", &("x",));
+    let nobody = Client::calling(&address, &dir.calling(None)).call::<_, Got>("kv.get", &("x",));
     assert!(matches!(nobody, Err(CallError::Status(401))), "{nobody:?}");
 
     let shell = |name: &str| {
         let files = format!("--tls-ca certs/ca.pem --client-cert certs/{name}.pem");
-        desk.run(&format!("--connect {address} {files} -c leader"))
+        dir.run(&format!("--connect {address} {files} -c leader"))
     };
     shell("ann").good();
     shell("bob").ended_with(3);
 
-    // The file is read again, and so are the authorities.
-    desk.run("credentials add bob").good();
-    desk.run("credentials add node:n --role reader").good();
+    // A reload covers the credentials file and the client CAs.
+    dir.run("credentials add bob").good();
+    dir.run("credentials add node:n --role reader").good();
     nodes.process(0).signal("HUP");
     until_so("bob to be known", || bob.call::<_, Wrote>("kv.put", &("x", 7)).is_ok());
     assert!(node.call::<_, Got>("kv.get", &("x",)).unwrap().found);
@@ -290,40 +291,40 @@ fn a_certificate_names_its_caller_and_needs_no_secret() {
     other.run("certs init").good();
     other.run("certs client ann").good();
     let identity = Some(Identity::read(&other.path("certs/ann.pem")).unwrap());
-    let theirs = || Client::calling(&address, &Calling { identity: identity.clone(), ..desk.calling(None) });
+    let theirs = || Client::calling(&address, &Calling { identity: identity.clone(), ..dir.calling(None) });
     let read = || theirs().call::<_, Got>("kv.get", &("x",));
     assert!(matches!(read(), Err(CallError::NoAnswer(_) | CallError::Unreachable(_))), "of another authority");
-    let authority = |desk: &OperatorDir| fs::read_to_string(desk.path("certs/ca.pem")).unwrap();
-    fs::write(desk.path("certs/ca.pem"), authority(&desk) + &authority(&other)).unwrap();
+    let authority = |dir: &OperatorDir| fs::read_to_string(dir.path("certs/ca.pem")).unwrap();
+    fs::write(dir.path("certs/ca.pem"), authority(&dir) + &authority(&other)).unwrap();
     nodes.process(0).signal("HUP");
     until_so("the other authority", || read().is_ok());
 }
 
 #[test]
-fn a_node_starts_with_a_certificate_that_has_expired_and_complains() {
-    let (desk, ports) = (OperatorDir::new(), Ports::take(1));
+fn a_node_starts_with_an_expired_certificate_and_warns() {
+    let (dir, ports) = (OperatorDir::new(), Ports::take(1));
     let key = KeyPair::generate().unwrap();
     let mut old = CertificateParams::new(vec!["127.0.0.1".to_owned()]).unwrap();
     (old.not_before, old.not_after) = (date_time_ymd(2001, 1, 1), date_time_ymd(2002, 1, 1));
-    fs::write(desk.path("n.pem"), old.self_signed(&key).unwrap().pem()).unwrap();
-    fs::write(desk.path("n.key"), key.serialize_pem()).unwrap();
-    let [socket, log] = ["socket", "log"].map(|name| desk.path(name));
+    fs::write(dir.path("n.pem"), old.self_signed(&key).unwrap().pem()).unwrap();
+    fs::write(dir.path("n.key"), key.serialize_pem()).unwrap();
+    let [socket, log] = ["socket", "log"].map(|name| dir.path(name));
     let address = address_of(ports.first());
     let mut command = Command::new(SYNOD);
     command.env_remove("RUST_LOG").args(["serve", "--new", "--id", "1", "--listen", &address]);
     command.args(["--member", &format!("1={address}"), "--until-stdin-closes"]);
-    desk.run("certs init --dir .").good();
+    dir.run("certs init --dir .").good();
     let files = [("cert", "n.pem"), ("key", "n.key"), ("ca", "ca.pem")];
-    files.into_iter().for_each(|(what, name)| _ = command.arg(format!("--tls-{what}")).arg(desk.path(name)));
-    command.arg(format!("--listen=unix:{}", socket.display())).arg("--data").arg(desk.path("d"));
+    files.into_iter().for_each(|(what, name)| _ = command.arg(format!("--tls-{what}")).arg(dir.path(name)));
+    command.arg(format!("--listen=unix:{}", socket.display())).arg("--data").arg(dir.path("d"));
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(File::create(&log).unwrap());
     let node = Process(command.spawn().unwrap());
-    // A user of this machine sees by its socket what is wrong.
+    // A local user can still diagnose the node through its Unix socket.
     let client = Client::new(&format!("unix:{}", socket.display()), TIMEOUT);
     until_so("the node to answer", || client.call::<_, Version>("synod.version", &()).is_ok());
     let says = |text: &str| until_so(text, || fs::read_to_string(&log).unwrap().contains(text));
     says("the certificate of this node has expired");
-    let status = desk.run(&format!("status --connect unix:{}", socket.display()));
+    let status = dir.run(&format!("status --connect unix:{}", socket.display()));
     assert!(status.good().iter().any(|line| line.starts_with("The certificate of node 1 has expired: ")), "{status:?}");
     let mut stream = UnixStream::connect(&socket).unwrap();
     stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
@@ -332,7 +333,7 @@ fn a_node_starts_with_a_certificate_that_has_expired_and_complains() {
     assert!(metrics.contains("\nsynod_certificate_expiry_seconds -"), "{metrics}");
     node.signal("HUP");
     says("the certificate expired on 2002-01-01");
-    desk.run("certs node n --address 127.0.0.1 --dir . --replace").good();
+    dir.run("certs node n --address 127.0.0.1 --dir . --replace").good();
     node.signal("HUP");
     says("new connections use this certificate");
 }

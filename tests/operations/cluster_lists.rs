@@ -1,4 +1,4 @@
-//! The file of `--cluster`: the server lists of course projects, and files that are no list.
+//! The `--cluster` file: server lists in the format of course projects, and invalid files.
 
 use std::fs::{self, File};
 use std::path::Path;

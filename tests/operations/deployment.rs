@@ -235,7 +235,7 @@ fn reload_reports_a_broken_file() {
     dir.run("reload socket").complains(&["cannot connect to socket"]);
     let mut nodes = secure(&dir);
     nodes.run_under(0, ["env".to_owned(), format!("SYNOD_RELOAD_SOCKET={}", dir.path("socket").display())]);
-    // The second start finds the socket of the first.
+    // The second start finds the stale socket file of the first.
     for _ in 0..2 {
         nodes.kill(0);
         nodes.start(0);
@@ -264,7 +264,7 @@ fn only_the_journal_gets_priorities() {
 }
 
 #[test]
-fn commands_of_root_leave_the_files_to_their_owner() {
+fn commands_run_as_root_preserve_file_ownership() {
     const OWNER: u32 = 10_001;
     if !runs("sh", &["-c", "test $(id -u) = 0"]) {
         return;

@@ -1,4 +1,4 @@
-//! What a node in service tells its operator by its log.
+//! The diagnostic log of a production node.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -21,22 +21,22 @@ use crate::support::process::{Process, Ran};
 use crate::support::shell::Sandbox;
 use crate::support::{until, until_so};
 
-/// Waits until a node has logged a line with all these texts.
+/// Waits until a node has logged a line that contains all of `texts`.
 #[track_caller]
-fn tells(nodes: &Nodes, node: usize, texts: &[&str]) {
-    tells_after(nodes, node, 0, texts);
+fn wait_for_log(nodes: &Nodes, node: usize, texts: &[&str]) {
+    wait_for_log_after(nodes, node, 0, texts);
 }
 
-/// The same, after it had logged so many bytes.
+/// Like [`wait_for_log`], but skips the first `before` bytes.
 #[track_caller]
-fn tells_after(nodes: &Nodes, node: usize, before: usize, texts: &[&str]) {
+fn wait_for_log_after(nodes: &Nodes, node: usize, before: usize, texts: &[&str]) {
     until_so(&texts.join(" … "), || {
         nodes.logged(node)[before..].lines().any(|line| texts.iter().all(|text| line.contains(text)))
     });
 }
 
 #[test]
-fn a_node_tells_who_leads_who_is_lost_and_what_is_slow() {
+fn a_node_logs_leader_changes_unreachable_peers_and_slow_calls() {
     let mut nodes = Nodes::service(3);
     let named = |nodes: &Nodes, node: usize| {
         let port = nodes.ports.at(node);
@@ -47,46 +47,46 @@ fn a_node_tells_who_leads_who_is_lost_and_what_is_slow() {
         nodes.all().find(|&node| u32::from(nodes.ports.at(node)) == leader.number())
     });
     for node in nodes.all() {
-        tells(&nodes, node, &["listens on 127.0.0.1:", "without TLS, as a production node", "data directory /"]);
-        tells(&nodes, node, &[&named(&nodes, leader), "is the leader in epoch"]);
+        wait_for_log(&nodes, node, &["listens on 127.0.0.1:", "without TLS, as a production node", "data directory /"]);
+        wait_for_log(&nodes, node, &[&named(&nodes, leader), "is the leader in epoch"]);
     }
-    // A call that waits for a change is not slow.
+    // A waiting watch is not logged as a slow call.
     let changed = nodes.client(leader).call::<_, IgnoredAny>("kv.watch", &("none", 0, 1500));
     assert!(changed.is_ok(), "{changed:?}");
 
-    // Another one leads, and then none.
+    // Another node becomes the leader, and then there is none.
     let [last, other] = [1, 2].map(|step| (leader + step) % 3);
     let before = nodes.logged(last).len();
     nodes.kill(leader);
-    tells_after(&nodes, last, before, &[&named(&nodes, leader), "is unreachable"]);
+    wait_for_log_after(&nodes, last, before, &[&named(&nodes, leader), "is unreachable"]);
     let old = u32::from(nodes.ports.at(leader));
     until_so("another leader", || {
         nodes.status(last).log.and_then(|log| log.leader).is_some_and(|new| new.number() != old)
     });
     nodes.kill(other);
-    tells(&nodes, last, &["no leader is known"]);
+    wait_for_log(&nodes, last, &["no leader is known"]);
     assert_eq!(fault(nodes.try_propose(last, "x", "x", 1200)).code, UNAVAILABLE.code);
-    tells(&nodes, last, &["a call of propose took", "ms"]);
+    wait_for_log(&nodes, last, &["a call of propose took", "ms"]);
     assert!(nodes.all().all(|node| !nodes.logged(node).contains("kv.watch")));
 
     let before = nodes.logged(last).len();
     nodes.start_those_down();
     for back in [leader, other] {
-        tells_after(&nodes, last, before, &[&named(&nodes, back), "is reachable again"]);
+        wait_for_log_after(&nodes, last, before, &[&named(&nodes, back), "is reachable again"]);
     }
-    // A node that is removed may be the one that leads.
+    // The removed node may be the leader.
     let client = Client::new(&address_of(nodes.ports.at(last)), TIMEOUT);
     let removed = format!("{} was removed", named(&nodes, other));
     until_so("the cluster to remove a node", || {
-        // This fails if an earlier try has removed the node, and its answer was lost.
+        // This fails if an earlier attempt removed the node and its response was lost.
         _ = client.call::<_, Wrote>("cluster.remove", &(i64::from(nodes.ports.at(other)),));
         nodes.logged(last).contains(&removed)
     });
-    tells(&nodes, last, &["membership changed", &removed]);
+    wait_for_log(&nodes, last, &["membership changed", &removed]);
 
     nodes.process(last).signal("TERM");
     nodes.ended(last);
-    tells(&nodes, last, &["is stopping: SIGTERM"]);
+    wait_for_log(&nodes, last, &["is stopping: SIGTERM"]);
     assert!(nodes.logged(last).lines().last().unwrap().contains("has stopped"), "{}", nodes.logged(last));
 }
 
@@ -119,16 +119,16 @@ fn a_log_in_a_file_can_be_rotated() {
     assert_eq!(nodes.logged(0), "");
 
     nodes.give(0, &[]);
-    // A file that cannot be opened is said at once.
+    // A log file that cannot be opened is a startup error.
     let mut command = nodes.command(0, nodes.ports.at(0), &nodes.data_of(0));
     let ran = Ran::of(command.env("SYNOD_LOG", "/nowhere/node.log"), "");
     ran.ended_with(2);
     ran.complains(&["cannot write the diagnostic log to ", "choose another file with --log"]);
 }
 
-/// A pipe that is not read takes some lines, and then none. Those of the audit log wait until it is read.
+/// An unread pipe fills up after some lines. Audit log lines are queued until it is read.
 #[test]
-fn a_node_does_not_wait_for_the_reader_of_its_log() {
+fn a_node_does_not_block_on_an_unread_log_pipe() {
     let (ports, dir) = (Ports::take(1), TempDir::new().unwrap());
     let address = address_of(ports.first());
     let mut command = Command::new(SYNOD);
@@ -138,7 +138,7 @@ fn a_node_does_not_wait_for_the_reader_of_its_log() {
     let mut node = Process(command.spawn().unwrap());
     let client = Client::new(&address, TIMEOUT);
     until("the node to take writes", || client.call::<_, Wrote>("kv.put", &("k", 0)).ok());
-    // Each of these has a line in the audit log: more than the pipe and the queue take together.
+    // Each call adds an audit log line; together they exceed the capacity of the pipe and the queue.
     let limits = KvLimitsChange { keys: Some(1000), ..KvLimitsChange::default() };
     let count = 6000;
     for number in 0..count {

@@ -1,4 +1,4 @@
-//! Where nodes keep their state, and who can read it.
+//! The location and permissions of data directories.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -17,7 +17,7 @@ use crate::support::process::{Process, Ran, Running};
 use crate::support::shell::Shell;
 use crate::support::{until, until_so};
 
-/// The program in this directory, of a user whose home is this one.
+/// A `synod` command with this working directory and home directory.
 fn synod(dir: &Path, home: &Path) -> Command {
     let mut command = Command::new(SYNOD);
     command.current_dir(dir).env("HOME", home).env_remove("XDG_STATE_HOME").env_remove("RUST_LOG");
@@ -25,12 +25,12 @@ fn synod(dir: &Path, home: &Path) -> Command {
     command
 }
 
-/// All that is below a directory, each with its mode.
+/// All paths below a directory, each with its mode.
 fn below(dir: &Path) -> Vec<(PathBuf, u32)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
-        // A file of SQLite's may vanish meanwhile.
+        // SQLite may delete one of its files in the meantime.
         let Ok(about) = fs::metadata(&path) else { continue };
         found.push((path.clone(), about.permissions().mode() & 0o777));
         if about.is_dir() {
@@ -41,7 +41,7 @@ fn below(dir: &Path) -> Vec<(PathBuf, u32)> {
 }
 
 #[test]
-fn the_state_is_in_the_home_of_its_user_who_alone_can_read_it() {
+fn state_defaults_to_a_private_directory_in_the_users_home() {
     let (dir, home, ports) = (TempDir::new().unwrap(), TempDir::new().unwrap(), Ports::take(3));
     let data = home.path().join(".local/state/synod");
     let told = |command: &mut Command| -> Json {
@@ -53,7 +53,7 @@ fn the_state_is_in_the_home_of_its_user_who_alone_can_read_it() {
 
     let first = ports.first().to_string();
     let mut shell = synod(dir.path(), home.path());
-    // What the user lets others read by default makes no difference.
+    // The user's umask makes no difference.
     let script = format!("set value 5 on {first}\nput k v\ncreate notes\n");
     Ran::of(shell.args(["--nodes", "3", "--base-port", &first]), &script).good();
     let found = below(&home.path().join(".local"));
@@ -66,7 +66,7 @@ fn the_state_is_in_the_home_of_its_user_who_alone_can_read_it() {
     assert!(data.join(&first).join("node.db").exists());
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 
-    // In a checkout it is as the README says.
+    // In a source checkout the default is `./data`, as documented in the README.
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     assert_eq!(told(&mut synod(root, home.path())), *root.join("data").to_str().unwrap());
 }
@@ -180,7 +180,7 @@ fn permission_fixes_take_one_log_line_per_node() {
 }
 
 #[test]
-fn who_cannot_keep_state_learns_which_option_helps() {
+fn an_unusable_directory_error_names_the_option_to_change() {
     let (dir, ports) = (TempDir::new().unwrap(), Ports::take(1));
     let (first, good) = (ports.first().to_string(), dir.path().join("good"));
     let address = format!("127.0.0.1:{first}");
@@ -189,7 +189,7 @@ fn who_cannot_keep_state_learns_which_option_helps() {
         let args = ["serve", "--id", "1", "--listen", &address, "--member", &member, "--data", data, "--seal", seal];
         Ran::of(synod(dir.path(), dir.path()).args(args), "")
     };
-    // Not even root can make a directory there.
+    // Not even root can create a directory there.
     for (ran, option) in [
         (serve("/proc/synod", "seals"), "--data"),
         (serve(good.to_str().unwrap(), "/dev/null/seals"), "--seal"),

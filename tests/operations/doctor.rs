@@ -1,4 +1,4 @@
-//! `synod doctor` and `synod report`, asked about a cluster that runs.
+//! `synod doctor` and `synod report` against a running cluster.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -17,17 +17,17 @@ use crate::support::nodes::{Nodes, address_of, wait_until_settled};
 use crate::support::shell::Shell;
 use crate::support::until;
 
-/// What this machine may have by itself: it is busy with other tests, and its disk may be full.
-const OF_THE_MACHINE: [&str; 3] = ["disk_low", "slow_syncs", "lag"];
+/// Findings that the test machine itself can cause: it is busy with other tests, and its disk may be full.
+const MACHINE_FINDINGS: [&str; 3] = ["disk_low", "slow_syncs", "lag"];
 
-/// What the doctor says of a cluster whose nodes include this one: the names of the findings, and all of it.
+/// Runs `synod doctor` through `node`. Returns the names of the findings, and the whole report.
 #[track_caller]
 fn examine(nodes: &Nodes, node: usize) -> (Vec<String>, Json) {
     let ran =
         Shell::bare().with(["doctor", "--output", "json", "--connect", &address_of(nodes.ports.at(node))]).run("");
     let said: Json = serde_json::from_str(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {ran:?}"));
     let findings = said["findings"].as_array().unwrap();
-    // The worst is first, and gives the exit code.
+    // The most severe finding comes first, and determines the exit code.
     let code = match findings.first().map(|finding| finding["severity"].as_str().unwrap()) {
         None => 0,
         Some("warning") => 1,
@@ -35,17 +35,17 @@ fn examine(nodes: &Nodes, node: usize) -> (Vec<String>, Json) {
     };
     assert_eq!((ran.code, &said["exit_code"]), (Some(code), &json!(code)), "{said}");
     let names = findings.iter().map(|finding| finding["name"].as_str().unwrap().to_owned());
-    (names.filter(|name| !OF_THE_MACHINE.contains(&&**name)).collect(), said)
+    (names.filter(|name| !MACHINE_FINDINGS.contains(&&**name)).collect(), said)
 }
 
 #[test]
-fn the_doctor_finds_what_was_broken() {
+fn doctor_reports_unreachable_nodes_and_a_missing_leader() {
     let mut nodes = Nodes::service(3);
     wait_until_settled(&nodes.ports.all());
     let (found, said) = examine(&nodes, 0);
     assert!(found.is_empty(), "{said}");
     assert_eq!(said["nodes"].as_array().unwrap().len(), 3, "{said}");
-    // What the rules look for is there.
+    // The histogram bucket that the doctor's rules read exists.
     let metrics = get(nodes.ports.at(0), "/metrics", &[]).body;
     let rules = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("client/admin/doctor/rules.rs")).unwrap();
     let slow = rules.split("const SLOW_SYNC: &str = \"").nth(1).unwrap().split('"').next().unwrap();
@@ -140,8 +140,8 @@ fn a_node_of_the_first_release_is_older_and_not_corrupt() {
 }
 
 #[test]
-fn a_report_has_nothing_that_users_wrote() {
-    // Each begins so, and nothing else does.
+fn a_support_bundle_contains_no_user_data() {
+    // The prefix of all user data in this test, and of nothing else.
     const MARK: &str = "Zebra";
     let (nodes, dir) = (Nodes::lab(3), TempDir::new().unwrap());
     let address = address_of(nodes.ports.at(0));
@@ -180,7 +180,7 @@ fn a_report_has_nothing_that_users_wrote() {
     }
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
 
-    // What cannot be read changes nothing.
+    // Unreadable input leaves the existing bundle unchanged.
     let before = fs::read(&file).unwrap();
     let ran = report(&["--trace", log.to_str().unwrap()]);
     ran.ended_with(2);

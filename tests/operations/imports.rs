@@ -36,7 +36,7 @@ fn lines(records: impl IntoIterator<Item = Json>) -> String {
 }
 
 #[test]
-fn the_format_is_named_and_doubtful_input_changes_nothing() {
+fn the_format_is_reported_and_ambiguous_input_changes_nothing() {
     let nodes = Nodes::service(1);
     let blue = "{\"key\":\"a\",\"value\":\"blue\"}\n";
     for (options, input, format) in [
@@ -130,7 +130,7 @@ fn every_limit_and_conflict_is_found_before_the_first_write() {
 }
 
 #[test]
-fn an_import_that_just_fits_is_accepted_and_a_named_remedy_works() {
+fn an_import_at_the_limit_is_accepted_and_the_suggested_fix_works() {
     let nodes = Nodes::service(1);
     let keys = |a: usize, z: usize| {
         lines([json!({"key": "a", "value": "x".repeat(a)}), json!({"key": "z", "value": "x".repeat(z)})])

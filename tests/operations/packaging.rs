@@ -1,5 +1,5 @@
-//! What packages have beside the program: the metrics that the dashboard and the alerts name, the pages and completions
-//! that the program writes, and what it tells the service manager.
+//! Packaging: the metrics used by the dashboard and the alerts, man pages, shell completions, and service manager
+//! notifications.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -23,12 +23,12 @@ fn metrics_in(file: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn the_dashboard_and_the_alerts_name_metrics_that_there_are() {
+fn the_dashboard_and_the_alerts_use_existing_metrics() {
     let nodes = Nodes::lab(3);
     let text = get(nodes.ports.at(0), "/metrics", &[]).body;
     let samples = text.lines().filter(|line| !line.starts_with('#'));
     let mut there: BTreeSet<&str> = samples.filter_map(|line| line.split(['{', ' ']).next()).collect();
-    // Only nodes with TLS have this one: tests/operations/certificates.rs looks for it there.
+    // Only nodes with TLS export this metric; `tests/operations/certificates.rs` checks it.
     there.insert("synod_certificate_expiry_seconds");
     for (file, least) in [("grafana.json", 20), ("alerts.yml", 12)] {
         let named = metrics_in(file);
@@ -71,11 +71,11 @@ fn shells_get_completions() {
     Ran::of(Command::new(SYNOD).args(["completions", "sh"]), "").ended_with(2);
 }
 
-/// Runs a node that tells `manager`, whose socket has this name, and reads what it says.
+/// Starts and stops a node with `NOTIFY_SOCKET` set to `name`, and checks the notifications that `manager` receives.
 #[track_caller]
-fn node_tells(manager: &UnixDatagram, name: &str) {
+fn assert_notifications(manager: &UnixDatagram, name: &str) {
     manager.set_read_timeout(Some(PATIENCE)).unwrap();
-    let hear = || {
+    let receive = || {
         let mut message = [0; 64];
         let length = manager.recv(&mut message).unwrap();
         String::from_utf8(message[..length].to_vec()).unwrap()
@@ -87,18 +87,18 @@ fn node_tells(manager: &UnixDatagram, name: &str) {
     command.arg(dir.path()).arg("--until-stdin-closes").env("NOTIFY_SOCKET", name);
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut node = Process(command.spawn().unwrap());
-    assert_eq!(hear(), "READY=1");
+    assert_eq!(receive(), "READY=1");
     assert_eq!(get(ports.first(), "/livez", &[]).status, 200);
     node.signal("TERM");
-    assert_eq!(hear(), "STOPPING=1");
+    assert_eq!(receive(), "STOPPING=1");
     assert!(node.ended().success());
 }
 
 #[test]
-fn the_service_manager_hears_when_a_node_is_ready_and_when_it_stops() {
+fn the_service_manager_is_notified_of_readiness_and_shutdown() {
     let dir = TempDir::new().unwrap();
     let path = dir.path().join("notify");
-    node_tells(&UnixDatagram::bind(&path).unwrap(), path.to_str().unwrap());
+    assert_notifications(&UnixDatagram::bind(&path).unwrap(), path.to_str().unwrap());
 }
 
 #[cfg(target_os = "linux")]
@@ -109,5 +109,5 @@ fn the_notify_socket_may_be_abstract() {
 
     let name = format!("synod-test-{}", std::process::id());
     let address = SocketAddr::from_abstract_name(&name).unwrap();
-    node_tells(&UnixDatagram::bind_addr(&address).unwrap(), &format!("@{name}"));
+    assert_notifications(&UnixDatagram::bind_addr(&address).unwrap(), &format!("@{name}"));
 }

@@ -1,4 +1,4 @@
-//! What the shell's commands print, and how scripts end.
+//! The output of the shell's commands, and the exit codes of scripts.
 
 use std::fs;
 
@@ -10,7 +10,7 @@ use crate::support::nodes::Nodes;
 use crate::support::process::Ran;
 use crate::support::shell::{Sandbox, Shell};
 
-/// Every command, and the words that stand for it.
+/// Every command, with its aliases and other spellings.
 const COMMANDS: [(&str, &[&str]); 55] = [
     ("set", &["SET"]),
     ("A_wins", &["a_wins"]),
@@ -70,15 +70,15 @@ const COMMANDS: [(&str, &[&str]); 55] = [
 ];
 
 #[test]
-fn set_prints_the_response_and_says_plainly_when_another_value_had_been_chosen() {
+fn set_prints_the_response_and_reports_an_already_chosen_value() {
     let sandbox = Sandbox::new();
     let [p0, p1, p2] = [0, 1, 2].map(|node| sandbox.port(node));
     let ran = sandbox.shell().commands([format!("set value 5 on {p0}")]);
     assert_eq!(ran.good(), [format!("Node {p0} responded: Value '5' has been updated and committed.")]);
-    // The same value once more is what was asked for.
+    // Proposing the chosen value again succeeds.
     let ran = sandbox.shell().commands([format!("set value 5 on {p2}")]);
     assert_eq!(ran.good(), [format!("Node {p2} responded: Value '5' has been updated and committed.")]);
-    // The text 5 is not the number 5.
+    // The string "5" differs from the number 5.
     for (typed, shown, chosen) in [("6", "'6'", "'5'"), ("\"5\"", "\"5\"", "5"), ("\"\"", "''", "'5'")] {
         let ran = sandbox.shell().commands([format!("set value {typed} on {p1}")]);
         let lines = ran.ended_with(1);
@@ -121,7 +121,7 @@ fn values_are_kept_as_typed() {
 }
 
 #[test]
-fn restart_says_so_for_each_node_and_wipes_the_files() {
+fn restart_reports_each_node_and_wipes_the_files() {
     let sandbox = Sandbox::new();
     let ran = sandbox.shell().commands([format!("set value 5 on {}", sandbox.port(4)), "restart".to_owned()]);
     let mut expected = vec![format!("Node {} responded: Value '5' has been updated and committed.", sandbox.port(4))];
@@ -135,13 +135,13 @@ fn restart_says_so_for_each_node_and_wipes_the_files() {
 }
 
 #[test]
-fn status_is_a_table_of_what_each_node_knows() {
+fn status_prints_a_table_of_each_nodes_state() {
     let sandbox = Sandbox::new();
     let [p0, p3] = [0, 3].map(|node| sandbox.port(node));
     let mut session = sandbox.shell().session();
     let mut lines = session.tell("status --log", "5 of 5 nodes are up; 2 more may fail.");
     session.tell(&format!("set value \"two words\" on {p0}"), &format!("Node {p0} responded: "));
-    // The files say when all have heard of the decision.
+    // The files show when all nodes have learned the decision.
     sandbox.until_files_say("two words");
     session.tell(&format!("crash {p3}"), &format!("Node {p3} was killed."));
     lines.extend(session.tell("show --log", "4 of 5 nodes are up; 1 more may fail."));
@@ -157,7 +157,7 @@ fn status_is_a_table_of_what_each_node_knows() {
     };
     let rows: Vec<Vec<String>> = lines.iter().filter(|line| line.starts_with('│')).map(|line| cells(line)).collect();
     assert_eq!(rows.len(), 24, "{lines:?}");
-    // Behind each table stands one about the log.
+    // Each status table is followed by one for the replicated log.
     let (about_logs, rows): (Vec<_>, Vec<_>) = rows.into_iter().enumerate().partition(|(at, _)| at / 6 % 2 == 1);
     let rows: Vec<Vec<String>> = rows.into_iter().map(|(_, row)| row).collect();
     let header = ["replica", "leader", "epoch", "election", "committed", "applied", "voting"];
@@ -183,7 +183,7 @@ fn status_is_a_table_of_what_each_node_knows() {
 }
 
 #[test]
-fn crash_and_start_keep_what_was_decided_and_tell_when_too_few_are_left() {
+fn crash_and_start_keep_decisions_and_status_reports_a_lost_quorum() {
     let sandbox = Sandbox::new();
     let ports = sandbox.ports.all();
     let mut script = format!("set value 5 on {}\n", ports[0]);
@@ -193,7 +193,7 @@ fn crash_and_start_keep_what_was_decided_and_tell_when_too_few_are_left() {
     ran.ended_with(1);
     ran.complains(&[&format!("node {} is already down", ports[0]), &format!("start {}", ports[0])]);
     assert!(ran.stdout.contains("2 of 5 nodes are up; a quorum needs 3."), "{}", ran.stdout);
-    // A new shell starts them all, and they remember.
+    // A new shell starts all nodes, with their durable state.
     let ran = sandbox.shell().commands([format!("start {}", ports[0])]);
     ran.ended_with(1);
     ran.complains(&["already up"]);
@@ -203,14 +203,14 @@ fn crash_and_start_keep_what_was_decided_and_tell_when_too_few_are_left() {
 
 #[test]
 #[ignore = "slow"]
-fn unavailable_ends_with_3() {
+fn unavailability_exits_with_3() {
     let sandbox = Sandbox::new();
     let ports = sandbox.ports.all();
-    // The node that is asked is down: nothing was sent.
+    // The target node is down, so nothing is sent.
     let ran = sandbox.shell().commands([format!("crash {}", ports[0]), format!("set value 5 on {}", ports[0])]);
     ran.ended_with(3);
     ran.complains(&["unavailable", &format!("node {} is down", ports[0]), &format!("start {}", ports[0])]);
-    // It is up, and has no majority: after the default deadline.
+    // The node is up but has no majority, so the command fails after the default deadline.
     let mut commands: Vec<String> = ports[2..].iter().map(|port| format!("crash {port}")).collect();
     commands.push(format!("set value 5 on {}", ports[0]));
     let ran = sandbox.shell().commands(&commands);
@@ -224,7 +224,7 @@ fn unavailable_ends_with_3() {
 
 #[test]
 #[ignore = "slow"]
-fn usage_errors_end_with_2_and_say_where_and_how() {
+fn usage_errors_exit_with_2_and_show_location_and_usage() {
     let sandbox = Sandbox::new();
     let port = sandbox.port(0);
     for (line, texts) in [
@@ -246,11 +246,11 @@ fn usage_errors_end_with_2_and_say_where_and_how() {
         ran.complains(texts);
         ran.complains(&["stdin:3: "]);
     }
-    // A node that does not exist is a mistake too.
+    // An unknown node is a usage error too.
     let ran = sandbox.shell().commands([format!("set value 5 on {}", port - 1)]);
     ran.ended_with(2);
     ran.complains(&[&format!("unknown node {}", port - 1), &format!("{port}, ")]);
-    // And so are the program's own arguments.
+    // So are invalid command-line arguments.
     for args in [&["--nodes", "0"][..], &["--nodes", "10"], &["--base-port", "65534"], &["-c", "status", "-f", "x"]] {
         Shell::bare().with(args).run("").ended_with(2);
     }
@@ -261,7 +261,7 @@ fn usage_errors_end_with_2_and_say_where_and_how() {
 }
 
 #[test]
-fn a_script_stops_at_its_first_error_unless_told_to_go_on() {
+fn a_script_stops_at_its_first_error_without_keep_going() {
     let sandbox = Sandbox::new();
     let port = sandbox.port(0);
     let script = format!("set value 5 on {port}\nset value 6 on {port}\nnonsense\nset value 5 on {port}\n");
@@ -283,7 +283,7 @@ fn a_script_stops_at_its_first_error_unless_told_to_go_on() {
 
 #[test]
 #[ignore = "slow"]
-fn arguments_a_file_and_a_pipe_say_the_same() {
+fn arguments_files_and_pipes_produce_the_same_output() {
     let sandbox = Sandbox::new();
     let port = sandbox.port(1);
     let [five, six] = ["5", "6"].map(|value| format!("set value {value} on {port}"));
@@ -293,7 +293,7 @@ fn arguments_a_file_and_a_pipe_say_the_same() {
     let file = dir.path().join("demo.synod");
     fs::write(&file, format!("\u{feff}{}", script.replace('\n', "\r\n"))).unwrap();
     let keep_going = || sandbox.shell().with(["--keep-going"]);
-    // How wide the table about the log is, and who votes yet, is a matter of how far an election has come.
+    // The width of the log table and the set of voters depend on the progress of the election.
     let is_of_table = |line: &str| line.starts_with(['│', '┌', '╞', '└']) || line.contains(" does not vote: ");
     let without_table = |ran: Ran| {
         ran.ended_with(1);
@@ -304,7 +304,7 @@ fn arguments_a_file_and_a_pipe_say_the_same() {
     assert_eq!(without_table(keep_going().commands(lines)), piped);
     assert_eq!(without_table(keep_going().with(["-f".as_ref(), file.as_os_str()]).run("")), piped);
     assert_eq!(without_table(keep_going().with(["-f", "-"]).run(&script)), piped);
-    // A last line without its line feed counts.
+    // A last line without a line feed is executed too.
     assert_eq!(without_table(keep_going().run(script.trim_end())), piped);
 }
 
@@ -323,20 +323,20 @@ fn commands_are_case_insensitive_and_values_are_not() {
 }
 
 #[test]
-fn state_stays_from_one_shell_to_the_next() {
+fn state_persists_across_shells() {
     let sandbox = Sandbox::new();
     sandbox.shell().commands([format!("set value stays on {}", sandbox.port(2))]).good();
     let ran = sandbox.shell().commands([format!("set value other on {}", sandbox.port(3))]);
     assert!(ran.ended_with(1)[1].contains("'stays' was already chosen"), "{}", ran.stdout);
     sandbox.files_come_to_say("stays");
-    // A restart stays too.
+    // The effect of `restart` persists too.
     sandbox.shell().commands(["restart"]).good();
     let ran = sandbox.shell().commands([format!("set value other on {}", sandbox.port(3))]);
     ran.good();
 }
 
 #[test]
-fn json_is_one_object_a_command() {
+fn json_output_is_one_object_per_command() {
     let sandbox = Sandbox::new();
     let [p0, p1] = [0, 1].map(|node| sandbox.port(node));
     let commands = [
@@ -375,7 +375,7 @@ fn json_is_one_object_a_command() {
 }
 
 #[test]
-fn json_is_one_object_for_the_shells_own_commands_too() {
+fn json_output_is_one_object_per_built_in_command() {
     let sandbox = Sandbox::new();
     let ran = sandbox.shell().with(["--output", "json"]).commands(["help exit", "history", "sleep 0.001", "status"]);
     let lines = ran.ended_with(0);
@@ -387,7 +387,7 @@ fn json_is_one_object_for_the_shells_own_commands_too() {
 }
 
 #[test]
-fn json_tells_of_a_cluster_that_cannot_be_reached() {
+fn json_output_reports_an_unreachable_cluster() {
     let sandbox = Sandbox::new();
     let ran = Shell::connect(sandbox.port(0)).with(["--output", "json"]).commands(["status"]);
     let lines = ran.ended_with(3);
@@ -425,7 +425,7 @@ fn every_command_has_a_help_text() {
         commands.push(format!("help {name}"));
         commands.extend(spellings.iter().map(|spelling| format!("HELP {spelling}")));
     }
-    // One shell for all: as JSON, one line for each.
+    // Run all in one shell. With JSON output, each command prints one line.
     let ran = sandbox.shell().with(["--output", "json"]).commands(&commands);
     let texts: Vec<Json> = ran.good().iter().map(|line| serde_json::from_str(line).unwrap()).collect();
     let mut texts = texts.iter().map(|object| object["lines"].as_array().unwrap());
@@ -450,7 +450,7 @@ fn history_and_exit_work_in_scripts() {
 }
 
 #[test]
-fn the_program_explains_itself() {
+fn help_and_version_print_usage_and_guide_chapters() {
     for (args, texts) in [
         (&["--help"][..], &["Exit codes:\n  0  success\n  1  rejected", "--base-port", "--connect"][..]),
         (&["serve", "--help"], &["--member", "--cluster", "--lab"]),
@@ -471,7 +471,7 @@ fn the_program_explains_itself() {
 }
 
 #[test]
-fn bytes_that_are_no_text_are_told_with_their_line() {
+fn invalid_utf8_is_reported_with_its_line() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
     session.tell("put k v", "Key 'k'");
@@ -484,7 +484,7 @@ fn bytes_that_are_no_text_are_told_with_their_line() {
     let ran = connect().with(["--keep-going", "-f"]).with([&file]).run("");
     assert_eq!(ran.ended_with(2), ["v", "v"]);
     ran.complains(&["script:2: the line is not UTF-8 text", "script:3: the line is not UTF-8 text"]);
-    // A token that cannot be read is not none: nothing would be fenced. Nor is a secret.
+    // A token that is not UTF-8 must not count as absent, or the write would be unfenced. The same holds for a secret.
     let odd: &std::ffi::OsStr = std::os::unix::ffi::OsStrExt::from_bytes(b"7\xe4");
     for (name, more) in [("SYNOD_LOCK_TOKEN", &[][..]), ("SYNOD_SECRET", &["--user", "alice"])] {
         let ran = connect().env_of(name, odd).with(more).commands(["put k unfenced"]);

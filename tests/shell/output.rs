@@ -1,5 +1,5 @@
-//! Output that cannot be written: every subcommand says so, with an exit code of its own, and does nothing that only its
-//! output tells of.
+//! Unwritable stdout: every subcommand reports it with a dedicated exit code, and makes no change whose result appears
+//! only in its output.
 
 #[cfg(target_os = "linux")]
 use std::fs::{self, File};
@@ -16,7 +16,7 @@ use crate::support::nodes::{Nodes, address_of};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
 
-/// What the program says on stderr when its stdout is this, and how it ends.
+/// Runs `synod` with the given stdout, and captures its stderr and exit code.
 #[track_caller]
 fn run(stdout: impl Into<Stdio>, args: &[&str]) -> Ran {
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
@@ -35,7 +35,7 @@ fn full() -> File {
 
 #[cfg(target_os = "linux")]
 #[track_caller]
-fn is_unwritten(args: &[&str]) {
+fn assert_stdout_error(args: &[&str]) {
     let ran = run(full(), args);
     assert_eq!(ran.code, Some(5), "{args:?}: {}", ran.stderr);
     ran.complains(&["cannot write to stdout"]);
@@ -43,7 +43,7 @@ fn is_unwritten(args: &[&str]) {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn what_the_shell_says_must_be_written() {
+fn shell_commands_fail_if_stdout_is_unwritable() {
     let nodes = Nodes::lab(3);
     let address = address_of(nodes.ports.at(0));
     let connect = ["--connect", &address];
@@ -56,53 +56,53 @@ fn what_the_shell_says_must_be_written() {
         &["--output", "json", "-c", "help put"],
         &["--keep-going", "-c", "status", "-c", "sleep 0"],
     ] {
-        is_unwritten(&[&connect, rest].concat());
+        assert_stdout_error(&[&connect, rest].concat());
     }
-    is_unwritten(&["status", "--connect", &address]);
-    // What went wrong otherwise is said with its own code.
+    assert_stdout_error(&["status", "--connect", &address]);
+    // Another failure keeps its own exit code.
     let ran = run(full(), &[&connect[..], &["-c", "get nothing"]].concat());
     assert_eq!(ran.code, Some(1), "{}", ran.stderr);
 }
 
 #[cfg(target_os = "linux")]
 #[test]
-fn what_subcommands_say_must_be_written() {
+fn subcommands_fail_if_stdout_is_unwritable() {
     let histories = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/histories/valid");
     let history = fs::read_dir(histories).unwrap().next().unwrap().unwrap().path();
-    is_unwritten(&["check", history.to_str().unwrap()]);
-    is_unwritten(&["sim", "--seeds", "1"]);
-    is_unwritten(&["--help"]);
-    is_unwritten(&["sim", "--help"]);
-    is_unwritten(&["--version"]);
+    assert_stdout_error(&["check", history.to_str().unwrap()]);
+    assert_stdout_error(&["sim", "--seeds", "1"]);
+    assert_stdout_error(&["--help"]);
+    assert_stdout_error(&["sim", "--help"]);
+    assert_stdout_error(&["--version"]);
     let (ports, dir) = (Ports::take(3), TempDir::new().unwrap());
     let (first, data) = (ports.first().to_string(), dir.path().to_str().unwrap());
-    is_unwritten(&["up", "--nodes", "3", "--base-port", &first, "--data", data]);
+    assert_stdout_error(&["up", "--nodes", "3", "--base-port", &first, "--data", data]);
     let mut nodes = Nodes::lab(1);
     nodes.kill_all();
     let data = nodes.data_of(0);
-    is_unwritten(&["verify", data.to_str().unwrap()]);
-    is_unwritten(&["recover", data.to_str().unwrap()]);
+    assert_stdout_error(&["verify", data.to_str().unwrap()]);
+    assert_stdout_error(&["recover", data.to_str().unwrap()]);
 }
 
 #[cfg(target_os = "linux")]
 #[test]
-fn a_secret_that_nobody_has_seen_is_in_no_file() {
+fn a_secret_that_cannot_be_printed_is_not_stored() {
     let dir = TempDir::new().unwrap();
     let file = dir.path().join("credentials.toml");
     let path = file.to_str().unwrap();
     let add = ["credentials", "add", "alice", "--replace", "--file", path];
-    is_unwritten(&add);
+    assert_stdout_error(&add);
     assert!(!file.exists());
     run(File::create(dir.path().join("secret")).unwrap(), &add).ended_with(0);
     let before = fs::read(&file).unwrap();
-    is_unwritten(&add);
-    is_unwritten(&["credentials", "remove", "alice", "--file", path]);
-    is_unwritten(&["credentials", "list", "--file", path]);
-    // A pipe without a reader is no better for a secret.
+    assert_stdout_error(&add);
+    assert_stdout_error(&["credentials", "remove", "alice", "--file", path]);
+    assert_stdout_error(&["credentials", "list", "--file", path]);
+    // A pipe without a reader would lose the secret too.
     let (reader, writer) = pipe().unwrap();
     drop(reader);
     assert_eq!(run(writer, &add).code, Some(5));
-    // Nor is a stdout that was closed before the program began.
+    // So would a stdout that was closed before the program started.
     let mut closed = Command::new("sh");
     closed.args(["-c", "exec \"$0\" \"$@\" >&-", env!("CARGO_BIN_EXE_synod")]).args(add).env_remove("RUST_LOG");
     let ran = Ran::of(&mut closed, "");
@@ -110,13 +110,13 @@ fn a_secret_that_nobody_has_seen_is_in_no_file() {
     ran.complains(&["cannot write to stdout", "nothing was changed"]);
     assert_eq!(fs::read(&file).unwrap(), before);
     let cluster = dir.path().join("cluster.secret");
-    is_unwritten(&["credentials", "cluster", cluster.to_str().unwrap()]);
+    assert_stdout_error(&["credentials", "cluster", cluster.to_str().unwrap()]);
     assert!(!cluster.exists());
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 2, "nothing is left beside them");
 }
 
 #[test]
-fn a_pipe_that_nobody_reads_is_left_in_peace() {
+fn a_broken_pipe_exits_silently_with_0() {
     let nodes = Nodes::lab(3);
     let address = address_of(nodes.ports.at(0));
     for args in [&["--help"][..], &["--connect", &address, "-c", "help"], &["status", "--connect", &address]] {

@@ -1,4 +1,4 @@
-//! Whose nodes are they? Shells that share nodes, ports that are taken, signals, and directories in use.
+//! Ownership of nodes: shells that share nodes, ports in use, signals, and directories in use.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -14,7 +14,7 @@ use crate::support::process::{Process, Ran};
 use crate::support::shell::{Sandbox, Shell};
 use crate::support::{until, until_so};
 
-/// `synod up`, once it is ready. What else it prints is thrown away.
+/// Starts `synod up` and waits until it is ready. Its further output is discarded.
 fn up(sandbox: &Sandbox) -> Process {
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
     command
@@ -36,12 +36,12 @@ fn a_shell_uses_the_nodes_that_run_and_leaves_them_running() {
     let [p0, p1] = [0, 1].map(|node| sandbox.port(node));
     let mut up = up(&sandbox);
     sandbox.shell().commands([format!("set value 5 on {p0}")]).good();
-    // The second one finds what the first one did, on the same nodes.
+    // Later shells use the same nodes, and see the first shell's decision.
     for shell in [sandbox.shell(), Shell::connect(sandbox.port(3))] {
         let ran = shell.commands([format!("set value 6 on {p1}")]);
         assert!(ran.ended_with(1)[1].contains("'5' was already chosen"), "{}", ran.stdout);
     }
-    // The nodes pass these on to `synod up`. The shell names the very node that it has connected to.
+    // The nodes forward these commands to `synod up`. The shell crashes the node that it is connected to.
     Shell::connect(p0).commands([format!("crash {p0}")]).good();
     assert!(!is_listening(p0));
     sandbox.shell().commands([format!("start {p0}")]).good();
@@ -50,7 +50,7 @@ fn a_shell_uses_the_nodes_that_run_and_leaves_them_running() {
     ran.complains(&["not started by this shell"]);
     let status = sandbox.shell().commands(["status"]);
     assert!(status.good().contains(&"5 of 5 nodes are up; 2 more may fail."), "{}", status.stdout);
-    // A race needs nothing of its own either.
+    // A race works on shared nodes too.
     sandbox.shell().commands(["restart".to_owned(), format!("B_wins {p0} {p1} 1 2")]).good();
     up.signal("TERM");
     assert_eq!(up.ended().code(), Some(0));
@@ -65,7 +65,7 @@ fn two_shells_share_the_nodes_of_the_first() {
     let ran = sandbox.shell().commands([format!("set value 5 on {p1}"), format!("crash {p1}")]);
     assert_eq!(ran.good()[0], format!("Node {p1} responded: Value '5' has been updated and committed."));
     first.tell("status", "4 of 5 nodes are up");
-    // The first shell starts it, although it waits for a line; and so the node ends with that shell.
+    // The first shell starts the node, even while it waits for input, so the node exits with that shell.
     sandbox.shell().commands([format!("start {p1}")]).good();
     first.tell("status", "5 of 5 nodes are up");
     first.leave();
@@ -91,13 +91,13 @@ fn sigterm_and_ctrl_c_end_a_node_and_a_cluster_with_0() {
 }
 
 #[test]
-fn the_nodes_of_a_cluster_that_is_killed_go_away_by_themselves() {
+fn nodes_exit_when_synod_up_is_killed() {
     let sandbox = Sandbox::new();
     let mut cluster = up(&sandbox);
     sandbox.shell().commands([format!("set value 5 on {}", sandbox.port(0))]).good();
     cluster.kill();
     until_so("the nodes to go away", || !sandbox.ports.all().into_iter().any(is_listening));
-    // And what they had is there again, once they have let go of it: a node closes its port before its directory.
+    // Their state survives. Retry until they release it: a node closes its port before it unlocks its directory.
     let set = format!("set value 6 on {}", sandbox.port(1));
     let ran = until("the directories to be free", || {
         Some(sandbox.shell().commands([&set])).filter(|ran| !ran.stderr.contains("is in use by another process"))
@@ -106,9 +106,10 @@ fn the_nodes_of_a_cluster_that_is_killed_go_away_by_themselves() {
 }
 
 #[test]
-fn a_port_that_another_program_uses_is_named() {
+fn a_port_used_by_another_program_is_reported() {
     thread::scope(|scope| {
-        // One never answers at all, one speaks another protocol, one answers with something else, one hangs up.
+        // The other program never responds, speaks another protocol, returns other HTTP content, or closes the
+        // connection.
         let html = "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nhi!";
         for answer in [None, Some("SSH-2.0-rubbish\r\n"), Some(html), Some("")] {
             scope.spawn(move || {
@@ -129,7 +130,7 @@ fn a_port_that_another_program_uses_is_named() {
     }
 }
 
-/// Another program on a port: it hangs up after this answer, or never answers.
+/// Occupies a port like another program: sends `answer` and closes the connection, or never responds if it is `None`.
 fn other_program(port: u16, answer: Option<&'static str>) -> TcpListener {
     // A process that another test is just starting may still hold a copy of the listener that found this port free.
     let listener = until("the port to be free", || TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok());
@@ -146,7 +147,7 @@ fn other_program(port: u16, answer: Option<&'static str>) -> TcpListener {
 }
 
 #[test]
-fn up_and_serve_name_a_port_that_is_taken() {
+fn up_and_serve_report_a_port_in_use() {
     let sandbox = Sandbox::new();
     let taken = sandbox.port(1);
     let _listener = other_program(taken, Some(""));
@@ -166,7 +167,7 @@ fn up_and_serve_name_a_port_that_is_taken() {
 }
 
 #[test]
-fn up_refuses_the_ports_of_a_cluster_that_runs() {
+fn up_refuses_the_ports_of_a_running_cluster() {
     let sandbox = Sandbox::new();
     let _first = up(&sandbox);
     let data = TempDir::new().unwrap();
@@ -190,7 +191,7 @@ fn a_second_process_refuses_a_directory_in_use() {
     ran.ended_with(3);
     ran.complains(&[&data.display().to_string()]);
     assert!(!is_listening(spare.first()));
-    // The first one is none the worse for it.
+    // The first process is unaffected.
     nodes.propose(1, 5, "default");
     nodes.all_learn("default", "5");
 }
@@ -208,12 +209,12 @@ fn a_node_refuses_the_directory_of_another() {
 }
 
 #[test]
-fn a_cluster_file_says_who_is_where() {
+fn a_cluster_file_supplies_the_member_addresses() {
     let ports = Ports::take(3);
     let dir = TempDir::new().unwrap();
     let file = dir.path().join("cluster.toml");
     let members: String = ports.all().iter().map(|port| format!("{port} = \"127.0.0.1:{port}\"\n")).collect();
-    // With a byte order mark, as some editors put it there.
+    // With a byte order mark, as some editors write it.
     fs::write(&file, format!("\u{feff}[members]\n{members}")).unwrap();
     let start = |port: u16| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
@@ -232,7 +233,7 @@ fn ctrl_c_ends_a_script_and_its_nodes() {
     let sandbox = Sandbox::new();
     let running = sandbox.shell().start("sleep 3600");
     until_so("the nodes to listen", || sandbox.ports.all().into_iter().all(is_listening));
-    // It sleeps, or is about to.
+    // The shell is sleeping, or about to.
     running.process.signal("INT");
     let ran = running.finish();
     assert_eq!(ran.code, None, "it ends by SIGINT: {ran:?}");
@@ -240,7 +241,7 @@ fn ctrl_c_ends_a_script_and_its_nodes() {
 }
 
 #[test]
-fn a_node_is_started_again_also_when_the_program_was_rebuilt_meanwhile() {
+fn a_node_restarts_after_the_binary_is_replaced() {
     let sandbox = Sandbox::new();
     let port = sandbox.port(1);
     let program = sandbox.data.path().join("synod");

@@ -1,4 +1,4 @@
-//! The shell starts no more than it needs, ignores no option, and says where a script failed.
+//! The shell starts nodes only when needed, ignores no option, and reports where a script failed.
 
 use std::fs;
 use std::net::TcpListener;
@@ -22,7 +22,7 @@ fn nothing_is_started_for_commands_that_need_no_nodes() {
 }
 
 #[test]
-fn options_that_the_running_nodes_contradict_are_refused() {
+fn options_that_conflict_with_running_nodes_are_refused() {
     let (sandbox, elsewhere) = (Sandbox::new(), TempDir::new().unwrap());
     let mut first = sandbox.shell().session();
     first.tell("status", "5 of 5 nodes are up");
@@ -37,7 +37,7 @@ fn options_that_the_running_nodes_contradict_are_refused() {
 }
 
 #[test]
-fn a_command_that_fails_is_named_by_file_and_line() {
+fn a_failed_command_is_reported_with_file_and_line() {
     let sandbox = Sandbox::new();
     let script = sandbox.data.path().join("script");
     fs::write(&script, "create a\n\nread b\n").unwrap();
@@ -101,7 +101,7 @@ fn a_grown_lab_survives_the_loss_of_its_initial_member() {
 }
 
 #[test]
-fn options_that_the_stored_lab_cannot_follow_are_refused() {
+fn options_that_conflict_with_the_stored_lab_are_refused() {
     let sandbox = Sandbox::new();
     lab(&sandbox, 0, Some(2)).commands(["put k kept", &format!("set value red on {}", sandbox.port(0))]).good();
     let command = format!("'synod --base-port {} --data {}'", sandbox.port(0), sandbox.data.path().display());

@@ -14,10 +14,10 @@ use crate::support::tools::runs;
 use crate::support::until_so;
 
 const TEXT: &str = "one\rtwo\u{9b}31m\u{202e}end";
-/// Names may hold no C0 or C1 controls, but bidirectional ones.
+/// Names cannot contain C0 or C1 control characters, but can contain bidirectional ones.
 const NAME: &str = "name\u{202e}end";
 
-/// What a run of the program writes to a terminal, with plain line feeds.
+/// Runs `synod` on a pseudo-terminal, and returns its output with plain line feeds.
 fn on_terminal(arguments: &[&str]) -> String {
     let words: Vec<_> = [SYNOD].iter().chain(arguments).map(|word| shell_word(word)).collect();
     let mut script = Command::new("script");

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What nothing under `src/protocol` may name.
+/// Sources of I/O and nondeterminism, which no code under `src/protocol` may use.
 const IMPURE: [&str; 13] = [
     "std::net",
     "std::thread",
@@ -22,11 +22,11 @@ const IMPURE: [&str; 13] = [
 ];
 
 #[test]
-fn protocols_name_nothing_of_the_outside() {
+fn protocols_use_no_io_clock_or_nondeterminism() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let mut looked_at = 0;
     for folder in ["protocol"] {
-        // The switches of the mutants are thread-local, and are no protocol.
+        // The mutant switches are thread-local, and not part of any protocol.
         let mutants = root.join(folder).join("mutants");
         for file in
             rust_files(&root.join(folder)).into_iter().filter(|file| !file.with_extension("").starts_with(&mutants))
@@ -62,7 +62,7 @@ fn mutants_occur_only_in_named_rules() {
 }
 
 /// The modules of the server's crate, each with those that it may import. A module is listed before those it imports.
-const FOLDERS: [(&str, &[&str]); 8] = [
+const MODULES: [(&str, &[&str]); 8] = [
     ("startup", &["web", "rpc", "node"]),
     ("web", &["control", "rpc", "api", "guide", "node"]),
     ("control", &["api", "rpc"]),
@@ -75,13 +75,13 @@ const FOLDERS: [(&str, &[&str]); 8] = [
 
 #[test]
 fn the_servers_modules_form_no_cycle() {
-    for (number, (folder, below)) in FOLDERS.iter().enumerate() {
-        let is_later = |name: &&str| FOLDERS[number + 1..].iter().any(|(later, _)| later == name);
+    for (number, (folder, below)) in MODULES.iter().enumerate() {
+        let is_later = |name: &&str| MODULES[number + 1..].iter().any(|(later, _)| later == name);
         assert!(below.iter().all(is_later), "{folder} and something that it may name form a circle");
     }
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/server");
     let mut looked_at = 0;
-    for (folder, below) in FOLDERS {
+    for (folder, below) in MODULES {
         let mut files = rust_files(&source.join(folder));
         files.extend(Some(source.join(format!("{folder}.rs"))).filter(|file| file.exists()));
         assert!(!files.is_empty(), "the module {folder} does not exist");
@@ -92,7 +92,7 @@ fn the_servers_modules_form_no_cycle() {
             for (number, line) in code.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//")) {
                 for named in line.split("crate::").skip(1) {
                     let named: String = named.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect();
-                    let is_folder = FOLDERS.iter().any(|(known, _)| *known == named);
+                    let is_folder = MODULES.iter().any(|(known, _)| *known == named);
                     assert!(
                         !is_folder || named == folder || below.contains(&&*named),
                         "{}:{}: {folder} names {named}, and may not",
@@ -106,7 +106,7 @@ fn the_servers_modules_form_no_cycle() {
     assert!(looked_at > 50, "only {looked_at} files were looked at");
 }
 
-/// A file up to its tests.
+/// The source text before its inline test module.
 fn without_tests(text: &str) -> &str {
     ["mod tests {", "pub(super) mod tests {", "pub(crate) mod tests {"]
         .iter()
@@ -122,9 +122,10 @@ fn variants(file: &Path) -> BTreeSet<String> {
     names.filter(|name| name.starts_with(|first: char| first.is_ascii_uppercase())).collect()
 }
 
-/// Only a protocol's folder knows what its messages are. The simulation does, too: its checks must not trust the protocol.
+/// Only a protocol's own module may name its messages. The simulation is exempt: its checks must not trust the
+/// protocol.
 #[test]
-fn messages_are_named_in_their_protocols_folder_only() {
+fn message_variants_are_private_to_their_protocols_module() {
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
     let protocols = source.join("protocol");
     let of_all = variants(&protocols.join("lib.rs"));
@@ -166,7 +167,7 @@ fn messages_are_named_in_their_protocols_folder_only() {
     assert!(looked_at > 200 && known > 50 && of_all.len() > 5, "{looked_at} files, {known} messages");
 }
 
-/// The sources below a folder, without their tests; none if there is no such folder yet.
+/// The source files below a directory, except tests; empty if the directory does not exist.
 fn rust_files(folder: &Path) -> Vec<PathBuf> {
     let Ok(entries) = fs::read_dir(folder) else { return Vec::new() };
     let mut files = Vec::new();

@@ -1,4 +1,4 @@
-//! The simulation by hand, and the museum. `tests/browser/explore.test.mjs` has the page.
+//! The interactive simulation and the museum. `tests/browser/explore.test.mjs` tests the page.
 
 use std::fs;
 
@@ -11,13 +11,13 @@ use synod::sim::{self, Options, Protocol};
 
 use crate::support::shell::Shell;
 
-/// Plays the lines of a file, which are separated by semicolons here.
+/// Opens a saved run whose lines are separated by semicolons.
 #[track_caller]
 fn play(lines: &str) -> Session {
     Session::open(&format!("synod-run 1\ncluster {}", lines.replace(';', "\n"))).unwrap().0
 }
 
-/// One cell of all nodes that are up.
+/// The value of the cell `name` at each running node.
 fn cells(session: &Session, name: &str) -> Vec<String> {
     let all = session.view().nodes.into_iter().flat_map(|node| node.cells);
     all.filter(|(known, _)| *known == name).map(|(_, value)| value).collect()
@@ -62,7 +62,7 @@ fn any_choice(view: &View, rng: &mut Pcg64Mcg) -> String {
     }
 }
 
-/// `SYNOD_TEST_WALKS=100` takes more walks.
+/// `SYNOD_TEST_WALKS=100` runs more random walks.
 #[test]
 fn random_choices_violate_nothing_and_can_be_undone_and_saved() {
     let walks = std::env::var("SYNOD_TEST_WALKS").map_or(3, |walks| walks.parse().unwrap());
@@ -155,7 +155,7 @@ fn open_seed(seed: u64, options: Options) -> Session {
 }
 
 #[test]
-fn a_failed_seed_opens_at_its_violation_and_goes_on_by_hand() {
+fn a_failed_seed_opens_at_its_violation_and_continues_interactively() {
     let options = Options { nodes: Some(3), faults: "crash,stale,unsaid".parse().unwrap(), ..Options::default() };
     let failed = (0..1000).find_map(|seed| sim::run(seed, options).err()).unwrap();
     let mut session = open_seed(failed.seed, options);
@@ -169,7 +169,7 @@ fn a_failed_seed_opens_at_its_violation_and_goes_on_by_hand() {
 }
 
 #[test]
-fn a_person_can_take_over_from_a_seed_of_each_protocol() {
+fn a_seeded_run_of_each_protocol_continues_interactively() {
     for (protocol, seed) in Protocol::ALL.into_iter().flat_map(|it| (0..3).map(move |seed| (it, seed))) {
         let mut session = play(&format!("{protocol} 3; seed {seed} 1000 all; replay 600"));
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
@@ -205,19 +205,19 @@ fn a_wrong_file_is_refused_with_its_line() {
     ran.complains(&["/dev/null: expected a trace, or a saved run"]);
 }
 
-/// Whether a run shows what an exhibit is there for.
-fn does_harm(session: &Session) -> bool {
+/// Whether a run shows the violation that an exhibit is meant to demonstrate.
+fn shows_violation(session: &Session) -> bool {
     let view = session.view();
     view.violation.is_some() && (view.conflict.is_some() || !matches!(view.protocol, Protocol::Paxos | Protocol::Bully))
 }
 
 #[test]
-fn each_run_of_the_museum_fails_with_its_mistake_and_holds_without() {
+fn each_exhibit_fails_with_its_mistake_and_passes_without() {
     assert!(EXHIBITS.len() >= 15);
     for exhibit in EXHIBITS {
         let session = exhibit.play().unwrap();
         let view = session.view();
-        assert!(does_harm(&session) && view.mistake == Some(exhibit.name), "{}", exhibit.name);
+        assert!(shows_violation(&session) && view.mistake == Some(exhibit.name), "{}", exhibit.name);
         assert!(view.invariants.contains(&&*view.violation.unwrap().rule), "{}", exhibit.name);
         let (mut correct, _) = session.with_mistake(None).unwrap();
         correct.choose(Choice::Run(60)).unwrap();
@@ -226,14 +226,14 @@ fn each_run_of_the_museum_fails_with_its_mistake_and_holds_without() {
 }
 
 #[test]
-fn each_run_of_the_museum_needs_all_its_choices() {
+fn each_exhibit_is_minimal() {
     for exhibit in EXHIBITS {
         let mut session = exhibit.play().unwrap();
         let choices = session.choices();
         for left_out in (0..choices.len()).rev() {
             session.go_to(left_out).unwrap();
             choices[left_out + 1..].iter().for_each(|choice| _ = session.choose(choice.clone()));
-            assert!(!does_harm(&session), "{} does not need {}", exhibit.name, choices[left_out]);
+            assert!(!shows_violation(&session), "{} does not need {}", exhibit.name, choices[left_out]);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What clients of a real cluster saw, recorded while nodes are killed, and checked; and `synod check` on files.
+//! Linearizability of client histories recorded while nodes are killed, and `synod check` on files.
 
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -18,11 +18,11 @@ use crate::support::shell::Shell;
 use crate::support::until_so;
 
 const CLIENTS: usize = 4;
-/// How many calls in a row are about the same instance: those of all clients meet there.
+/// The number of consecutive calls that each client makes on one instance, so that the clients contend.
 const CALLS_EACH: usize = 6;
 
 #[test]
-fn what_clients_saw_while_nodes_were_killed_is_linearizable() {
+fn client_history_is_linearizable_while_nodes_are_killed() {
     let mut nodes = Nodes::lab(5);
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("history.jsonl");
@@ -32,10 +32,10 @@ fn what_clients_saw_while_nodes_were_killed_is_linearizable() {
     recorder.finish().unwrap();
     let report = check(&history, Options::default()).unwrap();
     assert!(report.is_valid(), "{:#?}", report.witnesses().map(ToString::to_string).collect::<Vec<_>>());
-    // It is worth something: clients met on many instances, and called nodes that were down.
+    // The history is not trivial: clients contended on many instances, and called nodes that were down.
     assert!(report.trials.iter().filter(|trial| trial.operations > CLIENTS).count() >= 5, "{report:?}");
     assert!(history.failed() + history.open() > 0, "no call met a node that was down");
-    // The program says the same of the file, and no longer once a client has seen what cannot be.
+    // `synod check` agrees on the file, and rejects it once an impossible read is appended.
     let ran = checked(&path, &[]);
     assert!(ran.good().last().unwrap().starts_with("valid: "), "{}", ran.stdout);
     let later = u64::MAX - 1;
@@ -49,7 +49,7 @@ fn what_clients_saw_while_nodes_were_killed_is_linearizable() {
     assert!(ran.stdout.contains("No client had requested that write before."), "{lines:#?}");
 }
 
-/// Clients propose and ask, each going from node to node, until two nodes have been killed and started again.
+/// Clients propose and read, rotating over the nodes, until two nodes have been killed and restarted.
 fn record(nodes: &mut Nodes, recorder: &Recorder) {
     let clients: Vec<Client> = nodes.all().map(|node| nodes.client(node).clone()).collect();
     let (count, over) = (AtomicUsize::new(0), AtomicBool::new(false));
@@ -72,7 +72,7 @@ fn record(nodes: &mut Nodes, recorder: &Recorder) {
             });
         }
         for node in [0, 3] {
-            // Enough that every client has been at every node.
+            // Enough calls for every client to reach every node.
             let more = |what| {
                 let enough = count.load(Ordering::Relaxed) + 2 * CLIENTS * clients.len();
                 until_so(what, || count.load(Ordering::Relaxed) >= enough);
@@ -101,7 +101,7 @@ fn ask(client: &Client, instance: &str, pending: Pending<'_, '_>) {
     }
 }
 
-/// Records that a call had no answer; says whether it certainly had no effect.
+/// Records a failed call. Returns whether the failure is definite.
 pub(crate) fn did_not_return(error: &CallError, pending: Pending<'_, '_>) -> bool {
     let is_definite = match error {
         CallError::Fault(fault) => FaultKind::of_code(fault.code).is_some_and(|kind| kind.definite),
@@ -116,7 +116,7 @@ pub(crate) fn did_not_return(error: &CallError, pending: Pending<'_, '_>) -> boo
     is_definite
 }
 
-/// `synod check` must find that some order explains all that was recorded.
+/// Asserts that `synod check` finds the recorded history linearizable.
 #[track_caller]
 pub(crate) fn is_valid(recorder: &Recorder) {
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -134,7 +134,7 @@ fn known(name: &str) -> PathBuf {
 }
 
 #[test]
-fn check_tells_valid_invalid_and_undecided_apart() {
+fn check_distinguishes_valid_invalid_and_undecided() {
     let ran = checked(&known("valid/key_one_cas_wins"), &[]);
     assert_eq!(
         ran.good(),
@@ -153,7 +153,7 @@ fn check_tells_valid_invalid_and_undecided_apart() {
 }
 
 #[test]
-fn check_says_why_it_did_not_check() {
+fn check_reports_unreadable_and_malformed_input() {
     let ran = checked(&known("valid/no_such_history"), &[]);
     assert!(ran.ended_with(2).is_empty());
     ran.complains(&["error: not checked: ", "no_such_history.jsonl", "cannot read"]);

@@ -20,7 +20,7 @@ fn recorded(name: &str) -> Trace {
     Trace::read(&std::fs::read_to_string(path(&format!("{name}.jsonl"))).unwrap()).unwrap()
 }
 
-/// Compares a text with the recorded file, or records it.
+/// Compares `text` with its golden file, or rewrites that file if `UPDATE_GOLDENFILES` is set.
 #[track_caller]
 fn golden(file: &str, text: &str) {
     let path = path(file);
@@ -39,7 +39,7 @@ fn path(file: &str) -> PathBuf {
 }
 
 #[test]
-fn recorded_runs_are_drawn_as_recorded() {
+fn recorded_runs_match_their_golden_diagrams() {
     for name in RECORDED {
         let trace = recorded(name);
         let picture = Picture::of(&trace, Scope::Fitting, 500);
@@ -51,7 +51,7 @@ fn recorded_runs_are_drawn_as_recorded() {
     golden("B_wins.svg", &svg::draw(&picture));
     golden("B_wins.html", &html::draw(&trace, &picture, "B_wins"));
     golden("B_wins.log", &shiviz::draw(&trace));
-    // The README begins with this picture, up to the first answer to a client.
+    // The README begins with this picture, up to the first response to a client.
     let is_answer = |row: &Row| matches!(row.shape, Shape::Marks(Mark::Answers, _));
     let end = picture.rows.iter().position(is_answer).unwrap();
     let mut picture = picture;
@@ -60,7 +60,7 @@ fn recorded_runs_are_drawn_as_recorded() {
 }
 
 #[test]
-fn terminals_have_eighty_columns() {
+fn terminal_diagrams_fit_eighty_columns() {
     for name in RECORDED {
         for scope in [Scope::Fitting, Scope::All] {
             let text = terminal::draw(&Picture::of(&recorded(name), scope, 500), terminal::WIDTH);
@@ -120,7 +120,7 @@ fn drawn(words: &[&str]) -> Vec<String> {
 }
 
 #[test]
-fn what_belongs_together_is_one_row_and_order_is_kept() {
+fn related_messages_share_a_row_and_keep_causal_order() {
     assert_eq!(
         drawn(&["1>2 Prepare", "2>1 Promise", "+1>3 Prepare", "3>1 Promise"]),
         ["    ●──────▶┼──────▶│    Prepare 1.1", "    │◀──────●───────●    Promise 1.1 ✓ 2 of 3",]
@@ -137,7 +137,7 @@ fn what_belongs_together_is_one_row_and_order_is_kept() {
 }
 
 #[test]
-fn losses_gates_and_deaths_are_seen() {
+fn lost_and_held_messages_and_crashes_are_drawn() {
     assert_eq!(
         drawn(&["1x2 Accept", "1|3 Accept", "2 crash", "3>1 Accepted", "1-2 Accept", "2 start"]),
         [
@@ -152,7 +152,7 @@ fn losses_gates_and_deaths_are_seen() {
 }
 
 #[test]
-fn hostile_text_stays_text() {
+fn markup_in_traces_is_escaped() {
     let mut trace = trace(&["1>2 Accept"]);
     for event in &mut trace.events {
         event.about.value = Some("</title><script>\"'&\u{0}\n".to_owned());
@@ -168,7 +168,7 @@ fn hostile_text_stays_text() {
 }
 
 #[test]
-fn long_runs_show_their_end() {
+fn long_runs_are_truncated_to_their_last_rows() {
     let words: Vec<String> = (0..50).flat_map(|_| ["1>2 Prepare".to_owned(), "2>1 Reject".to_owned()]).collect();
     let words: Vec<&str> = words.iter().map(String::as_str).collect();
     let picture = Picture::of(&trace(&words), Scope::Fitting, 10);
@@ -219,7 +219,7 @@ fn a_majority_has_a_mark_for_each_vote() {
 }
 
 #[test]
-fn the_messages_of_the_log_are_drawn_in_words() {
+fn log_messages_have_readable_labels() {
     for seed in 0..3 {
         let (_, trace) = sim::traced(seed, sim::Options { steps: 300, ..sim::Protocol::Log.options() });
         let rows = Picture::of(&trace, Scope::All, usize::MAX).rows;
@@ -228,7 +228,7 @@ fn the_messages_of_the_log_are_drawn_in_words() {
 }
 
 #[test]
-fn the_leader_of_a_write_has_its_mark_without_an_election() {
+fn the_leader_is_marked_even_if_the_trace_has_no_election() {
     let steps = |trace: &Trace| steps::of(trace, &Picture::of(trace, Scope::All, 10));
     assert!(steps(&trace(&["2>1 log.accept"]))[0].nodes[1].leads);
 }
@@ -284,6 +284,6 @@ fn every_protocol_has_steps_and_a_picture_without_inline_style() {
 }
 
 #[test]
-fn an_accept_that_the_own_acceptor_refuses_is_no_vote() {
+fn an_accept_refused_by_the_proposers_own_acceptor_is_not_a_vote() {
     assert_eq!(drawn(&["1>1 Accept", "1>2 Accept"]), ["    ●──────▶│       │    Accept 1.1"]);
 }

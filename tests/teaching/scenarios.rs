@@ -6,7 +6,7 @@ use synod::lab::trace::{Header, Trace};
 
 use crate::support::shell::{Sandbox, Shell};
 
-/// What each scenario must report, in the order of `SCENARIOS`. An unplanned election changes none of it.
+/// The expected output of each scenario, in the order of `SCENARIOS`. An unplanned election does not change it.
 const OUTCOMES: [&str; 16] = [
     "takes over, after",
     "takes over again",

@@ -1,4 +1,4 @@
-//! `synod sim`: what it prints, how it ends, and what it leaves behind.
+//! `synod sim`: output, exit codes and trace files.
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
@@ -23,7 +23,7 @@ fn hash_of(ran: &Ran) -> String {
 }
 
 #[test]
-fn seeds_that_hold_are_summed_up() {
+fn passing_seeds_are_summarized() {
     let ran = sim("--seeds 20 --protocol paxos --steps 300");
     let lines = ran.good();
     assert_eq!(lines.last(), Some(&"All invariants held in 20 seeds."));
@@ -34,7 +34,7 @@ fn seeds_that_hold_are_summed_up() {
 }
 
 #[test]
-fn a_seed_gives_the_same_hash_every_time_and_another_seed_another() {
+fn trace_hash_is_determined_by_the_seed() {
     let [one, same, other] = ["--seed 7", "--seed 7", "--seed 8"].map(|line| hash_of(&sim(line)));
     assert_eq!(one, same);
     assert_ne!(one, other);
@@ -42,7 +42,7 @@ fn a_seed_gives_the_same_hash_every_time_and_another_seed_another() {
 }
 
 #[test]
-fn a_run_of_whole_nodes_is_reproduced_by_its_seed_and_branches() {
+fn a_full_node_run_is_reproduced_by_its_seed_and_branches() {
     let dir = TempDir::new().unwrap();
     let file = dir.path().join("run.log");
     let traced = format!("--trace {}", file.display());
@@ -54,7 +54,7 @@ fn a_run_of_whole_nodes_is_reproduced_by_its_seed_and_branches() {
 }
 
 #[test]
-fn a_shard_of_whole_nodes_reports_what_it_has_not_reached() {
+fn a_full_node_shard_reports_unreached_coverage() {
     let ran = sim("--full --nodes 1 --seeds 4 --shard 1/2");
     let lines = ran.good();
     assert_eq!(
@@ -66,7 +66,7 @@ fn a_shard_of_whole_nodes_reports_what_it_has_not_reached() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn ctrl_c_ends_a_run_of_whole_nodes_by_sigint_after_its_report() {
+fn ctrl_c_ends_a_full_node_run_by_sigint_after_its_report() {
     let mut command = Command::new(SYNOD);
     command.args(["sim", "--full", "--nodes", "1", "--seeds", "100000"]).stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut running = Running::gather(Process(command.spawn().unwrap()));
@@ -79,7 +79,7 @@ fn ctrl_c_ends_a_run_of_whole_nodes_by_sigint_after_its_report() {
 }
 
 #[test]
-fn shards_share_the_seeds() {
+fn shards_partition_the_seeds() {
     let shards = ["0/3", "1/3", "2/3"].map(|shard| sim(&format!("--seed 5 --seeds 10 --steps 50 --shard {shard}")));
     let lines = shards.each_ref().map(|ran| {
         let lines = ran.good();
@@ -94,10 +94,10 @@ fn shards_share_the_seeds() {
 }
 
 #[test]
-fn a_violation_is_told_shrunk_and_written_down() {
+fn a_violation_is_reported_shrunk_and_saved() {
     let dir = TempDir::new().unwrap();
     let file = dir.path().join("run.jsonl");
-    // Disks that are put back from old copies, and no node says what it remembers of this one: what Paxos cannot survive.
+    // Disks are rolled back to old copies, and no peer reports the rollback. Paxos cannot survive that.
     let ran = sim(&format!("--faults crash,stale,unsaid --nodes 3 --trace {}", file.display()));
     let lines = ran.ended_with(1);
     assert!(lines[0].starts_with("VIOLATION in seed "), "{}", ran.stdout);
@@ -109,14 +109,14 @@ fn a_violation_is_told_shrunk_and_written_down() {
     let events: Vec<Json> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(events[0]["synod_trace"], 2);
     assert_eq!(events.last().unwrap()["kind"], "violation");
-    // What it says to type shows the same.
+    // The suggested command reproduces the same trace.
     let second = dir.path().join("again.jsonl");
     sim(&format!("{again} --trace {}", second.display())).ended_with(1);
     assert_eq!(fs::read_to_string(&second).unwrap(), text);
 }
 
 #[test]
-fn a_trace_of_a_run_that_holds_can_be_had_too() {
+fn a_passing_run_can_be_traced() {
     let dir = TempDir::new().unwrap();
     let file = dir.path().join("run.jsonl");
     let ran = sim(&format!("--seed 42 --steps 200 --trace {}", file.display()));
@@ -126,20 +126,20 @@ fn a_trace_of_a_run_that_holds_can_be_had_too() {
 }
 
 #[test]
-fn overlays_fail_in_small_and_are_measured_in_large() {
+fn small_overlays_are_fault_tested_and_large_ones_measured() {
     let ran = sim("--protocol overlay --seeds 2");
     assert_eq!(ran.good().last(), Some(&"All invariants held in 2 seeds."));
     let [one, same] = ["--protocol overlay --nodes 20 --seed 3"; 2].map(sim);
     for words in ["½ log2 n", "moved per join", "failing at once", "no lookup was lost while 20 %"] {
         assert!(one.stdout.contains(words), "no '{words}' in\n{}", one.stdout);
     }
-    // All but the last line of figures, which has the time.
+    // Omit the last line of figures, which contains the elapsed time.
     let figures = |ran: &Ran| ran.good()[..20].iter().map(|&line| line.to_owned()).collect::<Vec<_>>();
     assert_eq!(figures(&one), figures(&same));
 }
 
 #[test]
-fn mistakes_exit_with_2() {
+fn invalid_sim_options_exit_with_2() {
     for (line, says) in [
         ("--faults fire", "unknown fault"),
         ("--protocol raft", "unknown protocol"),

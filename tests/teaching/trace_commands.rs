@@ -1,4 +1,4 @@
-//! What happened, from real nodes: kept, joined in causal order, drawn, explained and saved.
+//! Traces of real nodes: recording, merging in causal order, drawing, explaining and saving.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,7 +20,7 @@ use crate::support::process::Process;
 use crate::support::shell::{Sandbox, Shell};
 use crate::support::until_so;
 
-/// All that a node keeps, a few events at a time.
+/// Fetches a node's whole trace, page by page.
 pub(crate) fn all(nodes: &Nodes, node: usize) -> Part {
     let (mut rows, mut next) = (Vec::new(), 0);
     loop {
@@ -36,7 +36,7 @@ pub(crate) fn all(nodes: &Nodes, node: usize) -> Part {
 }
 
 #[test]
-fn nodes_keep_what_happens_and_it_joins_in_causal_order() {
+fn node_traces_merge_in_causal_order() {
     let nodes = Nodes::lab(3);
     until_so("a leader", || {
         let status = |node| nodes.client(node).call::<_, StrongStatus>("bully.status", &()).unwrap();
@@ -59,7 +59,8 @@ fn nodes_keep_what_happens_and_it_joins_in_causal_order() {
             (Kind::Send, Some(id)) => assert!(sent.insert(id.clone(), event).is_none(), "{id} is sent twice"),
             (Kind::Receive, Some(id)) => {
                 let Some(send) = sent.get(id) else {
-                    // The nodes are read one after the other: its sender was, before it sent this.
+                    // The nodes are read one after another, so the sender's trace was fetched before it sent this
+                    // message.
                     let (from, count) = parsed(id);
                     assert!(last_sent[&from] < count, "{id} is received before it is sent: {event:?}");
                     continue;
@@ -77,7 +78,7 @@ fn nodes_keep_what_happens_and_it_joins_in_causal_order() {
         assert!(trace.events.iter().any(|event| event.name.as_deref() == Some(name)), "{name}");
     }
     assert!(trace.events.iter().all(|event| event.name.as_deref() != Some("bully.heartbeat")));
-    // Switched off it keeps nothing more; cleared it has nothing.
+    // With tracing off a node records nothing, and clearing empties its trace.
     let _: Value = nodes.client(0).call("lab.trace.switch", &(false,)).unwrap();
     let _: Value = nodes.client(0).call("lab.trace.clear", &()).unwrap();
     nodes.propose(0, 6, "unseen");
@@ -106,7 +107,7 @@ fn a_lossy_link_and_a_gate_are_in_the_trace() {
     assert!(has(Kind::Release, "Accept", nodes.ports.at(2).into()));
 }
 
-/// Runs a script, and gives the object of each command.
+/// Runs a script, and returns the JSON output of each command.
 #[track_caller]
 fn objects(shell: Shell, script: &str) -> Vec<Json> {
     let ran = shell.with(["--output", "json"]).run(script);
@@ -118,7 +119,7 @@ fn lines(object: &Json, member: &str) -> String {
     lines.iter().map(|line| line.as_str().unwrap()).collect::<Vec<_>>().join(" ")
 }
 
-/// Every race is drawn if wanted, explained, saved, and drawn from the file.
+/// Every race is drawn on request, explained, saved, and drawn again from the file.
 #[test]
 fn races_are_drawn_explained_and_saved() {
     let sandbox = Sandbox::new();
@@ -168,7 +169,7 @@ fn races_are_drawn_explained_and_saved() {
 }
 
 #[test]
-fn events_have_names_that_can_be_compared() {
+fn happened_before_compares_events_by_id() {
     let nodes = Nodes::lab(3);
     let shell = || Shell::connect(nodes.ports.at(0));
     let first = nodes.ports.at(0);
@@ -241,7 +242,7 @@ fn the_election_is_explained_at_once_and_with_the_first_write_after_it() {
 }
 
 #[test]
-fn explain_and_diagram_describe_the_last_operation_or_say_that_they_cannot() {
+fn explain_and_diagram_describe_the_last_operation_or_report_it_as_unsupported() {
     let sandbox = Sandbox::new();
     let [p0, p1, p2] = [0, 1, 2].map(|node| sandbox.port(node));
     let mut session = sandbox.shell().with(["--output", "json"]).session();

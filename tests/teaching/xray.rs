@@ -1,4 +1,4 @@
-//! The quorum x-ray: its findings on made-up clusters, and that real nodes behave as it says.
+//! The quorum x-ray: its findings on synthetic clusters, and their agreement with real nodes.
 
 use proptest::prelude::*;
 use synod::lab::xray::{Cluster, Node, Outcome, Protocol};
@@ -21,7 +21,7 @@ fn cluster(words: &str) -> Cluster {
 }
 
 #[test]
-fn an_instance_is_told_with_its_reason() {
+fn instance_verdict_includes_its_reason() {
     for (nodes, outcome, text) in [
         ("- - - - -", Outcome::Open, "free to propose its own value"),
         ("1red - - - -", Outcome::Open, "'red' or its own value, depending"),
@@ -82,7 +82,7 @@ proptest! {
     }
 }
 
-fn until_xray_says(port: u16, texts: &[&str]) {
+fn until_xray_prints(port: u16, texts: &[&str]) {
     until_so(texts[0], || {
         let said = Shell::connect(port).commands(["xray"]).good().join("\n");
         texts.iter().all(|text| said.contains(text))
@@ -90,30 +90,30 @@ fn until_xray_says(port: u16, texts: &[&str]) {
 }
 
 #[test]
-fn the_shell_sees_sides_and_a_choice_that_no_node_knows() {
+fn xray_shows_partitions_and_a_chosen_value_that_no_reachable_node_learned() {
     let mut nodes = Nodes::lab(3);
     let [a, b, c] = [0, 1, 2].map(|node| nodes.ports.at(node));
-    until_xray_says(
+    until_xray_prints(
         a,
         &["Each node can choose a value: 3 of 3 voters reachable, 2 needed. Tolerates any single crash"],
     );
     nodes.all().for_each(|node| nodes.hold(node, "learn", nodes.all().filter(|&to| to != node)));
     nodes.hold(0, "commit", [1, 2]);
     nodes.propose(0, "red", "default");
-    until_xray_says(b, &[&format!("'red' is chosen. It has been learned by {a}.")]);
+    until_xray_prints(b, &[&format!("'red' is chosen. It has been learned by {a}.")]);
     until_so("all to accept", || {
         nodes.all().all(|node| nodes.row(node, "default").is_some_and(|row| row.accepted_value.is_some()))
     });
     nodes.kill(0);
     let critical = format!("Does not tolerate a crash of any one of {b} and {c}.");
-    until_xray_says(b, &["'red' is chosen, but no reachable node has learned it yet", &critical]);
+    until_xray_prints(b, &["'red' is chosen, but no reachable node has learned it yet", &critical]);
     let ran = Shell::connect(b).commands([format!("cut {b} -> {c}"), "xray other".to_owned()]);
     assert!(ran.good().contains(&&*format!("Partition: {c}")), "{}", ran.stdout);
     assert!(ran.stdout.contains("Instance other: No value can be chosen now."), "{}", ran.stdout);
 }
 
 #[test]
-fn in_service_the_heartbeats_tell_the_links() {
+fn production_xray_derives_links_from_heartbeats() {
     let nodes = Nodes::service(3);
-    until_xray_says(nodes.ports.at(0), &["Each node can lead: 3 of 3 voters reachable"]);
+    until_xray_prints(nodes.ports.at(0), &["Each node can lead: 3 of 3 voters reachable"]);
 }

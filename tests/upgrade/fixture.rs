@@ -1,4 +1,4 @@
-//! Directories written by the real binary of a release, with what that release answers from them.
+//! Directories written by the real binary of a release, with that release's responses to calls on them.
 //!
 //! `tests/upgrade/record COMMIT` regenerates them.
 
@@ -25,7 +25,7 @@ pub(super) struct Recorded {
     /// The name and secret of an administrator, if the cluster needs credentials.
     pub(super) caller: Option<(String, String)>,
     pub(super) nodes: Vec<Node>,
-    /// Method, parameters and answer.
+    /// Method, parameters and response.
     pub(super) calls: Vec<(String, Json, Json)>,
 }
 
@@ -57,7 +57,7 @@ impl Recorded {
         serde_json::from_slice(&fs::read(file(release, &format!("{name}.json"))).unwrap()).unwrap()
     }
 
-    /// Makes the recorded calls of the methods that `wanted` selects, and compares the answers.
+    /// Makes the recorded calls of the methods that `wanted` selects, and compares the responses.
     #[track_caller]
     pub(super) fn replay(&self, client: &Client, wanted: impl Fn(&str) -> bool) {
         for (method, params, expected) in self.calls.iter().filter(|(method, ..)| wanted(method)) {
@@ -145,7 +145,7 @@ impl Fixture {
         Client::calling(&node.address, &Calling { authorization, ..Calling::plain(TIMEOUT) })
     }
 
-    /// What the last process of a node has logged.
+    /// The diagnostic log of a node's most recent process.
     pub(super) fn log(&self, node: &Node) -> String {
         fs::read_to_string(self.log_file(node)).unwrap()
     }

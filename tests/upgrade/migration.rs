@@ -14,7 +14,7 @@ use crate::support::nodes::SYNOD;
 use crate::support::process::Ran;
 use crate::support::tools::{has_strace, may_mount};
 
-/// It has a snapshot, several epochs and a write-ahead log that was never checkpointed.
+/// A fixture with a snapshot, several epochs and a write-ahead log that was never checkpointed.
 fn fixture() -> Fixture {
     Fixture::unpack("2ffe049", "snapshot-killed")
 }
@@ -25,7 +25,7 @@ fn files(dir: &Path) -> BTreeMap<&'static str, Vec<u8>> {
     ["node.db", "node.db-wal", "seal"].into_iter().filter_map(read).collect()
 }
 
-/// All that a release reads from a directory.
+/// Everything that a release reads from a directory.
 #[derive(Debug, PartialEq)]
 struct Contents {
     format: i64,
@@ -94,7 +94,7 @@ fn inject_at_each(calls: &[&str], fault: &str, repeat: &str) -> [usize; 2] {
 }
 
 #[test]
-fn killed_at_every_sync_and_rename_it_leaves_the_old_or_the_new_directory() {
+fn migration_killed_at_any_sync_or_rename_leaves_the_old_or_the_new_directory() {
     if has_strace() {
         let calls = ["fsync", "fdatasync", "?rename,?renameat,?renameat2", "linkat", "?unlink,unlinkat", "ftruncate"];
         let [old, new] = inject_at_each(&calls, "signal=SIGKILL", "");
@@ -113,7 +113,7 @@ fn failed_syncs_and_writes_leave_the_old_or_the_new_directory() {
 }
 
 #[test]
-fn on_a_full_disk_it_changes_nothing_and_says_why() {
+fn migration_on_a_full_disk_changes_nothing_and_logs_the_cause() {
     if !may_mount() {
         return;
     }
@@ -146,7 +146,7 @@ fn assert_refused(fixture: &Fixture, node: &Node, reason: &str) {
 }
 
 #[test]
-fn what_cannot_be_verified_is_refused_unchanged() {
+fn an_unverifiable_directory_is_refused_unchanged() {
     let fixture = Fixture::unpack("2ffe049", "snapshot");
     let node = &fixture.recorded.nodes[0];
     let database = || Connection::open(fixture.data(node).join("node.db")).unwrap();

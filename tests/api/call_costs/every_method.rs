@@ -19,7 +19,7 @@ use super::{HOUR_MS, call, capped, fill, store_large_items};
 use crate::support::http::get;
 use crate::support::nodes::Nodes;
 
-/// Methods whose purpose is to change the epoch or to remove what the others read, and the multicall itself.
+/// Methods whose purpose is to change the epoch or to remove data that other methods read, and the multicall itself.
 const SKIPPED: [&str; 4] = ["bully.elect", "restart", "dht.leave", "system.multicall"];
 const INVALID_PARAMS: i32 = -32602;
 const INTERNAL_ERROR: i32 = -32603;
@@ -39,7 +39,7 @@ struct Generator<'a> {
 }
 
 impl Generator<'_> {
-    /// An ordinary input of this schema.
+    /// A typical valid input for `schema`.
     fn ordinary(&self, name: &str, schema: &Json) -> Json {
         match (name, kind(schema)) {
             ("node" | "from_node" | "to_node" | "to", "integer") => json!(self.port),
@@ -94,7 +94,7 @@ impl Generator<'_> {
             "object" => {
                 let members = schema["properties"].as_object().into_iter().flatten();
                 let cases_of = |(member, schema): (&String, &Json)| {
-                    // As an option it is a time that is cut to the longest deadline.
+                    // The option `wait_ms` has no limit: it is clamped to the longest deadline.
                     let cases = if member == "wait_ms" { Vec::new() } else { self.cases(member, schema) };
                     let wrap = |case: Case| {
                         let mut input = companions(name, member);
@@ -109,7 +109,7 @@ impl Generator<'_> {
         }
     }
 
-    /// The limit of a number; `None` for those that any value is cheap for, such as tokens and revisions.
+    /// The limit of a numeric parameter; `None` if its value does not affect the cost, as with tokens and revisions.
     fn max_number(&self, name: &str) -> Option<u64> {
         let Limits { lock_ms, waiters, .. } = Limits::default();
         let is_of = |prefixes: &[&str]| prefixes.iter().any(|prefix| self.method.starts_with(prefix));
@@ -139,7 +139,7 @@ impl Generator<'_> {
     }
 }
 
-/// The other members that a member of this struct needs.
+/// The other members that are required alongside `member` in the struct `of`.
 fn companions(of: &str, member: &str) -> Json {
     match (of, member) {
         (_, "lock") => json!({"token": 1}),
@@ -179,7 +179,7 @@ fn fill_state(nodes: &Nodes) {
     fill(nodes, "board.strong.post", 1000, |n| json!([format!("post {n}")]));
 }
 
-/// What is wrong with the outcome of a case, if anything.
+/// Describes the error if the outcome of a case contradicts its limit.
 fn violation(case: &Case, fault: Option<&Fault>) -> Option<String> {
     // A single node has no links, which `lab.link.*` report first.
     let refusals = [TOO_LARGE.code, BAD_OPTION.code, KEY_TOO_LONG.code, NO_LINK.code, INVALID_PARAMS];
@@ -193,7 +193,7 @@ fn violation(case: &Case, fault: Option<&Fault>) -> Option<String> {
     (!is_right).then(|| format!("{} {side} its limit: {:.200}", case.name, format!("{fault:?}")))
 }
 
-/// Calls each case alone, and then all in turn in a multicall that is full by calls, bytes or values.
+/// Calls each case alone, then all of them cyclically in a multicall filled to its limit of calls, bytes or values.
 fn run(nodes: &Nodes, method: &str, cases: &[&Case], violations: &mut BTreeSet<String>) {
     let mut judge = |case: &Case, fault: Option<&Fault>| {
         violations.extend(violation(case, fault).map(|text| format!("{method}: {text}")));

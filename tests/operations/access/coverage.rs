@@ -4,7 +4,7 @@
 //! locks and more next to the script's names, and the other has none. For every call of the script:
 //!
 //! - its rules allow it, and it is refused if any one of them is weakened;
-//! - both clusters give the same answer, so it reads nothing else;
+//! - both clusters return the same response, so it reads nothing else;
 //! - whatever it changes is covered by one of its write rules, and each method changes something for each of them.
 //!
 //! A new method fails the test until it is in the script.
@@ -26,11 +26,11 @@ use crate::support::http::post;
 use crate::support::nodes::Nodes;
 use crate::support::until;
 
-/// Each line is `RULES | METHOD PARAMETERS | TEXT THAT THE ANSWER CONTAINS`.
+/// Each line is `RULES | METHOD PARAMETERS | TEXT THAT THE RESPONSE CONTAINS`.
 ///
 /// A rule ends in `r` or `w`. With a leading `+` the call is not refused without it. Instead of rules, `root` is a call
-/// of the administrator, and `hidden` one that only the first cluster gets. `$token` and `$id` are the last ones that an
-/// answer had, and `$foreign` is a token that holds a hidden lock in the first cluster and has expired in the second.
+/// of the administrator, and `hidden` one that only the first cluster gets. `$token` and `$id` are the latest ones from
+/// a response, and `$foreign` is a token that holds a hidden lock in the first cluster and has expired in the second.
 const SCRIPT: &str = r#"
 kv:app/x w | kv.put ["app/x", 1] | "version":1
 kv:app/x w | kv.cas ["app/x", 1, 2] | "version":2
@@ -163,7 +163,7 @@ index:app w | index.remove ["app"] | copies
 
 /// The keys that only the first cluster has. They sort directly before and after those of the script.
 const HIDDEN_KEYS: [&str; 6] = ["app", "app.", "app0", "payroll/ann", "service/web", "service/web2/a"];
-/// The kinds of names that no method lists, with a method that writes one and a method that reads one.
+/// The namespaces that no method lists, each with its write method and its read method.
 const UNLISTED: [(Space, &str, &str); 4] = [
     (Space::Register, "register.write", "register.read"),
     (Space::Dht, "dht.set", "dht.get"),
@@ -202,7 +202,7 @@ impl Line {
             .collect()
     }
 
-    /// The sets of rules that fall just short: one rule has lost its write, its wildcard, or its name.
+    /// The rule sets that are just insufficient: one rule loses its write permission, its wildcard, or its name.
     fn weakened(&self) -> Vec<Vec<String>> {
         let needed = self.short_rules().enumerate().filter(|(_, rule)| !rule.starts_with('+'));
         let weaken = |(index, _)| {
@@ -291,7 +291,7 @@ impl Cluster {
         answer
     }
 
-    fn remember(&mut self, answer: &Json) {
+    fn save_variables(&mut self, answer: &Json) {
         for (variable, member) in [("$token", "token"), ("$id", "id")] {
             self.variables.extend(answer.get(member).map(|value| (variable, value.clone())));
         }
@@ -302,7 +302,7 @@ impl Cluster {
         self.flooded = self.values("flood.get");
     }
 
-    /// The values of the script's name and of the hidden one, of a kind that no method lists.
+    /// The values under the script's name and the hidden name, in a namespace that no method lists.
     fn values(&self, method: &str) -> Vec<(String, Json)> {
         let value = |name: &str| self.call(&self.root, method, &json!([name]).to_string())["value"].clone();
         ["app", "app0"].map(|name| (name.to_owned(), value(name))).into()
@@ -342,7 +342,7 @@ impl Cluster {
     }
 }
 
-/// An answer without the numbers that differ by cluster.
+/// A response without the numbers that differ by cluster.
 fn masked(answer: &Json) -> Json {
     let without_digits = |text: &str| text.replace(|c: char| c.is_ascii_digit(), "");
     match answer {
@@ -386,14 +386,14 @@ fn each_method_is_authorized_against_the_names_that_it_reads_and_writes() {
     let (mut full, mut bare) = (Cluster::start(&keys, true), Cluster::start(&keys, false));
 
     let mut failures = Vec::new();
-    // For each method and kind of names that it may write: whether a call has changed one.
+    // For each method and namespace that it may write: whether a call has changed a name there.
     let mut has_written: BTreeMap<(&str, String), bool> = BTreeMap::new();
     let mut state = full.state();
     for line @ &Line { who, method, parameters, expected } in &script {
         if line.is_setup() {
             for cluster in [&mut full, &mut bare].into_iter().take(if who == "root" { 2 } else { 1 }) {
                 let answer = cluster.setup(method, parameters, expected);
-                cluster.remember(&answer);
+                cluster.save_variables(&answer);
             }
             state = full.state();
             continue;
@@ -408,14 +408,14 @@ fn each_method_is_authorized_against_the_names_that_it_reads_and_writes() {
         let rules = line.rules();
         let [answer, other] = [&mut full, &mut bare].map(|cluster| {
             let answer = cluster.call(&callers.with(&rules), method, parameters);
-            cluster.remember(&answer);
+            cluster.save_variables(&answer);
             masked(&answer)
         });
         let text = answer.to_string();
         if !text.contains(expected) {
             fail(format!("expected {expected} in {text}"));
         }
-        // A rule for all names of one kind covers the hidden ones of that kind.
+        // A wildcard rule for a whole namespace covers its hidden names too.
         let is_leak = match who.split_once(":*") {
             Some((space, _)) => text.replace(&format!("hidden-{space}"), "").contains("hidden"),
             None => answer != other,

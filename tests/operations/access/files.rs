@@ -10,7 +10,7 @@ use tempfile::TempDir;
 use super::{certificates, credentials, serve};
 
 #[test]
-fn what_is_no_regular_file_is_not_replaced_by_credentials() {
+fn credentials_commands_refuse_non_regular_files() {
     let dir = TempDir::new().unwrap();
     let pipe = dir.path().join("pipe");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
@@ -24,9 +24,9 @@ fn what_is_no_regular_file_is_not_replaced_by_credentials() {
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing is left beside it");
 }
 
-/// Key material that is right, but not usable here.
+/// The key material is well-formed, but of an unsupported kind.
 #[test]
-fn keys_and_certificates_that_cannot_be_used_are_told_what_they_are() {
+fn unusable_keys_and_certificates_get_specific_errors() {
     const PKCS8: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----
 MIGbMFcGCSqGSIb3DQEFDTBKMCkGCSqGSIb3DQEFDDAcBAjbnJMr5cNjZAICCAAw
 DAYIKoZIhvcNAgkFADAdBglghkgBZQMEASoEEGzRhCQ5jvbyh3eqiVqlxxIEQOD2
@@ -52,7 +52,7 @@ qAZZSr7VWHdjXfeP/lDWYIm3EUqUsdvmqKDdokEOOZCDcVekW2j0
     let [ca, cert, key] = ["x-ca.pem", "x.pem", "x.key"].map(|name| dir.path().join(name).to_str().unwrap().to_owned());
     certificates(dir.path(), "x");
     let odd = dir.path().join("odd").to_str().unwrap().to_owned();
-    let told = |option: &str, text: &[u8], word: &str| {
+    let fails = |option: &str, text: &[u8], word: &str| {
         fs::write(&odd, text).unwrap();
         let mut args = vec!["--listen", "127.0.0.1:0"];
         for (name, file) in [("--tls-cert", &cert), ("--tls-key", &key), ("--tls-ca", &ca)] {
@@ -63,32 +63,32 @@ qAZZSr7VWHdjXfeP/lDWYIm3EUqUsdvmqKDdokEOOZCDcVekW2j0
         ran.complains(&[&odd, word]);
     };
     for key in [PKCS8, OLD] {
-        told("--tls-key", key.as_bytes(), "is encrypted; Synod cannot prompt for a password: decrypt it with");
+        fails("--tls-key", key.as_bytes(), "is encrypted; Synod cannot prompt for a password: decrypt it with");
     }
-    told("--tls-key", SECP256K1.as_bytes(), "unsupported private key type or size");
-    told("--tls-key", pem("OPENSSH PRIVATE KEY").as_bytes(), "is in OpenSSH format");
-    told("--tls-key", pem("DSA PRIVATE KEY").as_bytes(), "DSA");
-    told("--tls-key", pem("PUBLIC KEY").as_bytes(), "expected a private key, got a public key");
-    told("--tls-key", pem("CERTIFICATE").as_bytes(), "expected a private key, got a certificate;");
-    told("--tls-key", &[0x30, 0x82, 1, 2, 0xff], "DER or PKCS#12");
-    told("--tls-cert", pem("PRIVATE KEY").as_bytes(), "are the two files swapped");
-    told("--tls-cert", pem("CERTIFICATE REQUEST").as_bytes(), "got a certificate signing request");
-    told("--tls-cert", pem("PKCS7").as_bytes(), "PKCS#7");
-    told("--tls-ca", pem("PRIVATE KEY").as_bytes(), "expected a certificate, got a private key");
-    told("--tls-ca", &[0x30, 0x82, 1, 2, 0xff], "DER or PKCS#12");
-    // What is nothing of all that is told as before.
-    told("--tls-key", b"nothing", "no private key found");
-    told("--tls-cert", b"nothing", "no certificate found");
+    fails("--tls-key", SECP256K1.as_bytes(), "unsupported private key type or size");
+    fails("--tls-key", pem("OPENSSH PRIVATE KEY").as_bytes(), "is in OpenSSH format");
+    fails("--tls-key", pem("DSA PRIVATE KEY").as_bytes(), "DSA");
+    fails("--tls-key", pem("PUBLIC KEY").as_bytes(), "expected a private key, got a public key");
+    fails("--tls-key", pem("CERTIFICATE").as_bytes(), "expected a private key, got a certificate;");
+    fails("--tls-key", &[0x30, 0x82, 1, 2, 0xff], "DER or PKCS#12");
+    fails("--tls-cert", pem("PRIVATE KEY").as_bytes(), "are the two files swapped");
+    fails("--tls-cert", pem("CERTIFICATE REQUEST").as_bytes(), "got a certificate signing request");
+    fails("--tls-cert", pem("PKCS7").as_bytes(), "PKCS#7");
+    fails("--tls-ca", pem("PRIVATE KEY").as_bytes(), "expected a certificate, got a private key");
+    fails("--tls-ca", &[0x30, 0x82, 1, 2, 0xff], "DER or PKCS#12");
+    // Unrecognized content gets the generic error.
+    fails("--tls-key", b"nothing", "no private key found");
+    fails("--tls-cert", b"nothing", "no certificate found");
 }
 
 #[test]
 fn a_credentials_file_keeps_its_link_its_mode_and_its_owner() {
     use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
     let dir = TempDir::new().unwrap();
-    let place = |name: &str| dir.path().join(name);
-    fs::create_dir(place("real")).unwrap();
-    let (target, link) = (place("real/callers.toml"), place("link.toml"));
-    // A link that leads nowhere yet, and counts from where it is.
+    let in_dir = |name: &str| dir.path().join(name);
+    fs::create_dir(in_dir("real")).unwrap();
+    let (target, link) = (in_dir("real/callers.toml"), in_dir("link.toml"));
+    // A dangling symlink with a relative target.
     symlink("real/callers.toml", &link).unwrap();
     let add = |name: &str| credentials(&["add", name, "--file"], &link);
     add("alice").good();
@@ -97,7 +97,7 @@ fn a_credentials_file_keeps_its_link_its_mode_and_its_owner() {
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o7777;
     assert_eq!(mode(&target), 0o600, "a new one is private");
     fs::set_permissions(&target, fs::Permissions::from_mode(0o640)).unwrap();
-    // Only root can give a file away; everybody else keeps its own.
+    // Only root can change a file's owner; for other users the owner stays the same.
     let given = chown(&target, Some(12_345), Some(54_321));
     assert!(given.is_ok() || std::env::var_os("CI").is_none(), "no check may be skipped in CI: {given:?}");
     let owner = || fs::metadata(&target).map(|data| (data.uid(), data.gid())).unwrap();
@@ -106,22 +106,22 @@ fn a_credentials_file_keeps_its_link_its_mode_and_its_owner() {
     credentials(&["remove", "alice", "--file"], &link).good();
     assert_eq!((is_link(), mode(&target), owner()), (true, 0o640, before));
     assert_eq!(credentials(&["list", "--file"], &target).good(), ["bob  client"]);
-    // Links to links, and nothing is left beside the file.
-    symlink(&link, place("second")).unwrap();
-    credentials(&["add", "carol", "--file"], &place("second")).good();
+    // A chain of symlinks works, and no temporary file is left.
+    symlink(&link, in_dir("second")).unwrap();
+    credentials(&["add", "carol", "--file"], &in_dir("second")).good();
     assert_eq!(credentials(&["list", "--file"], &target).good(), ["bob  client", "carol  client"]);
-    assert_eq!(fs::read_dir(place("real")).unwrap().count(), 1);
-    symlink("loop", place("loop")).unwrap();
-    credentials(&["add", "dave", "--file"], &place("loop")).ended_with(1);
-    // The secret of a cluster is a file of the same kind.
-    symlink("real/secret", place("secret")).unwrap();
-    credentials(&["cluster"], &place("secret")).good();
-    assert_eq!(mode(&place("real/secret")), 0o600);
-    credentials(&["cluster"], &place("secret")).ended_with(1);
+    assert_eq!(fs::read_dir(in_dir("real")).unwrap().count(), 1);
+    symlink("loop", in_dir("loop")).unwrap();
+    credentials(&["add", "dave", "--file"], &in_dir("loop")).ended_with(1);
+    // The cluster secret's file is handled in the same way.
+    symlink("real/secret", in_dir("secret")).unwrap();
+    credentials(&["cluster"], &in_dir("secret")).good();
+    assert_eq!(mode(&in_dir("real/secret")), 0o600);
+    credentials(&["cluster"], &in_dir("secret")).ended_with(1);
 }
 
 #[test]
-fn those_who_write_a_credentials_file_at_the_same_time_lose_nothing() {
+fn concurrent_credentials_updates_lose_nothing() {
     let dir = TempDir::new().unwrap();
     let file = dir.path().join("credentials.toml");
     let names: Vec<String> = (0..8).map(|number| format!("caller-{number}")).collect();

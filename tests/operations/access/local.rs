@@ -1,4 +1,4 @@
-//! The Unix socket of a node, whose mode is the credential.
+//! A node's Unix socket, where the file mode replaces credentials.
 
 use std::ffi::OsString;
 use std::fs;
@@ -16,7 +16,7 @@ use crate::support::nodes::{Nodes, SYNOD};
 use crate::support::process::Ran;
 use crate::support::until_so;
 
-/// The answer of a node behind a Unix socket to a call without credentials.
+/// Makes a call without credentials over a Unix socket, and returns the raw response.
 #[track_caller]
 fn call(path: &Path, method: &str, body: &str) -> String {
     let mut stream = UnixStream::connect(path).unwrap();
@@ -29,7 +29,7 @@ fn call(path: &Path, method: &str, body: &str) -> String {
 }
 
 #[test]
-fn who_may_open_the_socket_is_an_administrator() {
+fn unix_socket_clients_are_administrators() {
     let keys = Keys::make();
     let path = keys.path("synod.sock");
     let mut args = keys.args();
@@ -43,14 +43,14 @@ fn who_may_open_the_socket_is_an_administrator() {
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o660);
     let members = |answer: &str| answer.starts_with("HTTP/1.1 200 ") && answer.contains("\"members\"");
     assert!(members(&call(&path, "cluster.members", "")), "{}", call(&path, "cluster.members", ""));
-    // These answers wait for others, and one is too long to be sent at once.
+    // These responses are deferred, and one is too long for a single write.
     let long = "x".repeat(300_000);
     let put = format!("[\"long\", \"{long}\"]");
     until_so("a leader", || call(&path, "kv.put", &put).starts_with("HTTP/1.1 200 "));
     assert!(call(&path, "kv.get", "[\"long\"]").contains(&long));
-    // This one is for administrators: there is no such member.
+    // An administrators' method passes authorization, and fails only because the member does not exist.
     assert!(call(&path, "cluster.remove", "[7]").contains("\"code\":125"));
-    // On its port the node wants credentials, and keeps to their roles.
+    // On its TCP port the node requires credentials and enforces roles.
     let (port, media) = (nodes.ports.at(0), "Content-Type: application/json");
     let stranger = post(port, "/v1/cluster.members", "", &[media]);
     assert_eq!((stranger.status, stranger.header("Content-Type")), (401, Some("application/problem+json")));
@@ -93,13 +93,13 @@ fn each_command_takes_the_socket_as_an_address() {
         Ran::of(command.env_remove("RUST_LOG").env("SYNOD_CONNECT", &address).args(words), "")
     };
     until_so("a leader", || run(&["-c", "put a 1"]).code == Some(0));
-    // The other nodes want a name and a secret, and are not asked for what this one can answer.
+    // The other nodes require credentials, and are not contacted for calls that this node can serve.
     assert!(run(&["-c", "get a"]).good()[0].contains('1'));
     let list = format!("127.0.0.1:1,{address}");
     let status = run(&["status", "--connect", &list]);
     let states = |state: &str| status.good().iter().filter(|line| line.contains(&format!("   {state} "))).count();
     assert_eq!((states("up"), states("closed")), (1, 2), "{}", status.stdout);
-    // They run, so nothing says that they are down or lost.
+    // They are running, so they must not be reported as down or unreachable.
     assert!(
         status.stdout.contains("is up but not accessible: ") && status.stdout.contains("--user"),
         "{}",
@@ -115,7 +115,7 @@ fn each_command_takes_the_socket_as_an_address() {
     run(&["backup", file.to_str().unwrap()]).good();
     let load = ["bench", "--connect", &address, "--clients", "2", "--seconds", "2", "--warm-up", "0"];
     run(&load).ended_with(0);
-    // Nothing is sent to a socket that is not there.
+    // A missing socket is reported as unavailable.
     let missing = run(&["-c", "put a 2", "--connect", "unix:/nowhere/synod.sock"]);
     missing.ended_with(3);
     missing.complains(&["unix:/nowhere/synod.sock does not exist: ", "--listen unix:"]);

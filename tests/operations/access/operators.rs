@@ -1,4 +1,4 @@
-//! What operators see of their callers, the audit log, and what they open to those without a name.
+//! The audit log, and unauthenticated access to metrics.
 
 use serde_json::Value as Json;
 use synod::api::{WriteOptions, Wrote};
@@ -11,7 +11,7 @@ use crate::support::http::get;
 use crate::support::nodes::{Nodes, fault};
 use crate::support::until_so;
 
-/// The audit log of a node, as far as it was written.
+/// The audit log entries that a node has written so far.
 fn audited(nodes: &Nodes, node: usize) -> Vec<Json> {
     let log = nodes.logged(node);
     let lines = log.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok());
@@ -24,7 +24,7 @@ fn row(line: &Json) -> [String; 5] {
 }
 
 #[test]
-fn the_audit_log_has_each_act_and_each_refusal_and_no_values() {
+fn the_audit_log_records_admin_actions_and_refusals_without_values() {
     let keys = Keys::make();
     let words = ["add", "ann", "--allow", "kv:app/* read,write", "--file"];
     let ann = basic("ann", credentials(&words, &keys.path("credentials.toml")).good()[0]);
@@ -39,7 +39,7 @@ fn the_audit_log_has_each_act_and_each_refusal_and_no_values() {
     assert_eq!(fault(root.call::<_, Wrote>("cluster.remove", &(7,))).code, NO_MEMBER.code);
     assert_eq!(fault(alice.call::<_, Wrote>("kv.set_limits", &(limit(1001),))).code, FORBIDDEN.code);
     assert_eq!(fault(ann.call::<_, Wrote>("kv.put", &("prod/x", "hunter2"))).code, FORBIDDEN.code);
-    // What clients may do is not in it, and neither is what an administrator only looks at.
+    // Permitted client calls and an administrator's reads are not audited.
     ann.call::<_, Wrote>("kv.put", &("app/x", "hunter2", WriteOptions::default())).unwrap();
     root.call::<_, Value>("lab.trace", &(0, 0)).unwrap();
     let no_member = NO_MEMBER.code.to_string();
@@ -55,7 +55,7 @@ fn the_audit_log_has_each_act_and_each_refusal_and_no_values() {
     assert!(lines.iter().all(|line| line["address"] == "127.0.0.1" && line["at"].is_string()), "{lines:?}");
     assert!(!nodes.logged(0).contains("hunter2"));
 
-    // Strangers cannot fill the log, and keep no act out of it.
+    // Unauthenticated clients cannot flood the audit log or displace administrative actions.
     const CALLS: usize = 200;
     const ACTS: usize = 20;
     let stranger = nodes.client_as(0, None);
@@ -75,7 +75,7 @@ fn the_audit_log_has_each_act_and_each_refusal_and_no_values() {
 }
 
 #[test]
-fn metrics_are_open_only_if_that_is_wanted() {
+fn metrics_are_public_only_with_open_metrics() {
     let keys = Keys::make();
     let open = [keys.args(), vec!["--open-metrics".into()]].concat();
     for (args, status) in [(keys.args(), 401), (open, 200)] {

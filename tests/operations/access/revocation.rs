@@ -41,7 +41,7 @@ fn shows(stream: &mut TcpStream, text: &str) -> bool {
 }
 
 #[test]
-fn a_live_stream_ends_when_its_caller_loses_the_page() {
+fn a_live_stream_ends_when_its_callers_access_is_revoked() {
     let keys = Keys::make();
     let callers = ["removed", "rekeyed", "restricted", "kept"].map(|name| (name, caller(&keys, name, "reader", &[])));
     let mut nodes = start(&keys);
@@ -66,7 +66,7 @@ fn a_live_stream_ends_when_its_caller_loses_the_page() {
 }
 
 #[test]
-fn a_waiting_call_delivers_nothing_once_its_caller_has_lost_the_right() {
+fn a_pending_call_returns_no_data_after_revocation() {
     let keys = Keys::make();
     let [removed, narrowed, kept] =
         [("removed", "kv:app/* read"), ("narrowed", "kv:app/* read"), ("kept", "kv:* read")]

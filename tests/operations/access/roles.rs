@@ -1,4 +1,4 @@
-//! Each method is for the callers of its role, and for no others.
+//! Each method is restricted to the callers with its role.
 
 use synod::protocol::faults::{
     ABORTED, BAD_OPTION, COMPARE, EXISTS, FORBIDDEN, MEMBER, NO_KEY, NO_LINK, NO_MEMBER, NO_SESSION, NOT_FOUND,
@@ -14,7 +14,7 @@ use super::{Keys, is_401, record};
 use crate::support::nodes::fault;
 use crate::support::until_so;
 
-/// Arguments that a method takes, so that only the caller's role can be what is wrong.
+/// Valid arguments for a method, so that only the caller's role can cause a rejection.
 pub(crate) fn arguments(method: &str, to: u16) -> Vec<Value> {
     let number = |number: i64| Value::Int(number);
     let to = Value::Int(to.into());
@@ -94,17 +94,17 @@ pub(crate) fn arguments(method: &str, to: u16) -> Vec<Value> {
         "dht.get" | "flood.get" | "index.get" | "dht.remove" | "flood.remove" | "index.remove" => vec!["x".into()],
         "kv.delete" | "kv.get" | "kv.list" | "kv.history" => vec!["x".into()],
         "files.create" | "files.delete" | "files.read" | "files.lines" => vec!["x".into()],
-        said if is_said(said) => {
+        name if is_peer_message(name) => {
             let envelope = record(&[("from", to.clone()), ("to", to.clone()), ("generation", number(1))]);
-            vec![said_by(said, &to), envelope]
+            vec![peer_message(name, &to), envelope]
         }
-        // The rest takes none, or none that must be given.
+        // The other methods have no required parameters.
         _ => vec![],
     }
 }
 
 /// Whether a method is a message that nodes send each other.
-fn is_said(method: &str) -> bool {
+fn is_peer_message(method: &str) -> bool {
     let own = ["bully.status", "bully.elect", "bully.mode", "register.read", "register.write", "register.quorum"];
     let transfers = ["abort", "acknowledge", "commit", "inquire", "prepare", "vote"];
     if let Some(name) = method.strip_prefix("tpc.") {
@@ -114,8 +114,8 @@ fn is_said(method: &str) -> bool {
     (families.iter().any(|family| method.starts_with(family)) && !own.contains(&method)) || method.ends_with(".message")
 }
 
-/// The members of such a message, from a node to itself: old news, so that it changes nothing.
-fn said_by(method: &str, node: &Value) -> Value {
+/// The members of a peer message from a node to itself. It is stale, so it changes nothing.
+fn peer_message(method: &str, node: &Value) -> Value {
     let number = |number: i64| Value::Int(number);
     let rank = record(&[("counter", number(0)), ("id", node.clone())]);
     let no = || Value::from(false);
@@ -192,12 +192,12 @@ fn shown_int(value: &Value) -> String {
 }
 
 #[test]
-fn each_method_is_for_its_role() {
+fn each_method_requires_its_role() {
     let keys = Keys::make();
     let nodes = keys.cluster(3, true);
     let port = nodes.ports.at(0);
     let client = |authorization| nodes.client_as(0, authorization);
-    // To check a secret against its hash is slow on purpose, so these are tried with one method.
+    // Verifying a secret is deliberately slow, so wrong secrets are tried with only one method.
     for (name, secret) in [("alice", &*keys.root), ("nobody", &keys.alice), ("alice", "")] {
         is_401(client(Some(basic(name, secret))).call::<_, Value>("status", &()));
     }
@@ -207,10 +207,10 @@ fn each_method_is_for_its_role() {
         (client(Some(basic("alice", &keys.alice))), &[Role::Reader, Role::Client]),
         (client(Some(basic("root", &keys.root))), &[Role::Peer, Role::Reader, Role::Client, Role::Admin]),
     ];
-    // The services answer once the nodes have met and elected.
+    // The services are available once a leader is elected.
     let root = client(Some(basic("root", &keys.root)));
     until_so("a leader", || root.call::<_, Value>("kv.put", &("a leader", 1)).is_ok());
-    // Restarting comes last, as it makes the others wait for one generation.
+    // `restart` comes last, because it makes other calls wait until all nodes have the same generation.
     let is_restart = |method: &&Method| method.name == "restart";
     for method in METHODS.iter().filter(|method| !is_restart(method)).chain(METHODS.iter().filter(is_restart)) {
         let arguments = arguments(method.name, port);
@@ -219,19 +219,19 @@ fn each_method_is_for_its_role() {
         }
         for (client, roles) in &known {
             let answer = client.call::<_, Value>(method.name, &arguments);
-            // Who may not call a multicall has none of its calls answered; an empty one tells nothing.
+            // A multicall is authorized call by call, so an empty one succeeds for any role.
             if !roles.contains(&method.role) && !method.is_multicall() {
                 let fault = fault(answer);
                 let text = format!("forbidden: {} requires the role", method.name);
                 assert!(fault.code == FORBIDDEN.code && fault.string.starts_with(&text), "{roles:?}: {fault}");
             } else if let Err(error) = answer {
-                // Refused or not for other reasons, but not for who calls; that a test of the suite takes more than a
-                // bare struct, that only nodes have an envelope, and that what is asked for is not there, is known.
+                // The call may fail, but not because of the role. Expected causes: a validator method needs more than
+                // an empty struct, only nodes may send an envelope, or the requested object does not exist.
                 let code = if let CallError::Fault(fault) = &error { fault.code } else { 0 };
-                let has_envelope = ["learn", "paxos.batch"].contains(&method.name) || is_said(method.name);
+                let has_envelope = ["learn", "paxos.batch"].contains(&method.name) || is_peer_message(method.name);
                 let is_known = has_envelope && roles.contains(&Role::Admin)
                     || method.name.starts_with("validator1.") && code == BAD_OPTION.code
-                    // The account is there from the call before, and holds too little.
+                    // The account exists from the previous call, and its balance is too low.
                     || method.name == "tpc.open" && code == BAD_OPTION.code
                     || method.name == "tpc.transfer" && code == ABORTED.code
                     || [NOT_FOUND, EXISTS, NOT_HOLDER, NO_SESSION, COMPARE, MEMBER, NO_MEMBER, NO_LINK, NO_KEY, NOT_NOW]

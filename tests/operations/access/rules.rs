@@ -1,4 +1,4 @@
-//! What a reader and a caller with rules may do, by every way in.
+//! The permissions of readers and of callers with access rules, on every API.
 
 use std::fs;
 use std::process::Command;
@@ -20,16 +20,16 @@ use crate::support::process::Ran;
 use crate::support::shell::Shell;
 use crate::support::{until, until_so};
 
-/// What a method is for callers with few rights.
+/// The restricted callers that may use a method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]
 pub(super) enum For {
     /// Readers, and callers with any rules.
     Everyone,
-    /// Callers with any rules, for what is their own, and no readers.
+    /// Callers with any rules, for their own sessions. No readers.
     Clients,
-    /// Readers, and callers with a rule to read what it concerns.
+    /// Readers, and callers with a read rule for the affected names.
     Readers,
-    /// Callers with a rule to write what it concerns.
+    /// Callers with a write rule for the affected names.
     Writers,
     /// Readers without rules.
     ReadersOfAll,
@@ -160,7 +160,7 @@ pub(super) fn caller(keys: &Keys, name: &str, role: &str, rules: &[&str]) -> Str
 const SPACES: [&str; 9] = ["kv", "files", "lock", "board", "instance", "register", "dht", "flood", "index"];
 
 #[test]
-fn each_method_says_what_a_reader_and_a_caller_with_rules_may_do() {
+fn each_method_enforces_the_reader_role_and_access_rules() {
     let keys = Keys::make();
     let all = |usage: &str| SPACES.map(|space| format!("{space}:* {usage}"));
     let (reads, writes) = (all("read"), all("read,write"));
@@ -193,7 +193,7 @@ fn each_method_says_what_a_reader_and_a_caller_with_rules_may_do() {
     assert_eq!((nodes.status(0).generation, nodes.status(0).restarts), (1, 0));
 }
 
-/// The text of a refusal.
+/// Asserts that a call is forbidden, and returns the fault's message.
 #[track_caller]
 fn refused<T: std::fmt::Debug>(answer: Result<T, CallError>) -> String {
     let fault = fault(answer);
@@ -230,7 +230,7 @@ impl Ann {
 }
 
 #[test]
-fn a_rule_covers_its_names_and_no_more_by_any_way_in() {
+fn a_rule_covers_exactly_its_names_on_every_api() {
     let ann = Ann::begin();
     let (client, port) = (ann.client(), ann.nodes.ports.at(0));
     client.call::<_, Wrote>("kv.put", &("app/x", 1)).unwrap();
@@ -240,7 +240,7 @@ fn a_rule_covers_its_names_and_no_more_by_any_way_in() {
          synod credentials allow ann 'kv:prod/x read,write'; nothing was done"
     );
     refused(client.call::<_, Wrote>("kv.put", &("motd", 1)));
-    // A list and a watch show all that begins so, and so does the name of a single key.
+    // A list or a watch exposes every key with its prefix, so a rule for a single key does not allow it.
     let list = |prefix: &str, options: ReadOptions| client.call::<_, Listed>("kv.list", &(prefix, options));
     assert_eq!(list("app/", ReadOptions::default()).unwrap().entries.len(), 1);
     for prefix in ["", "app", "motd", "prod/"] {
@@ -251,7 +251,7 @@ fn a_rule_covers_its_names_and_no_more_by_any_way_in() {
     }
     let after = ReadOptions { after: Some("a".to_owned()), ..ReadOptions::default() };
     assert!(list("app/", after).unwrap().entries.iter().all(|row| row.key.starts_with("app/")));
-    // A transaction is refused for each name in it.
+    // A transaction is refused if any name in it is forbidden.
     let allowed = r#"{"put": "app/x", "value": 1}"#;
     for (compare, then, otherwise) in [
         (r#"{"key": "prod/x", "version": 1}"#, allowed, allowed),
@@ -267,14 +267,14 @@ fn a_rule_covers_its_names_and_no_more_by_any_way_in() {
         assert!(refused(answer).contains("nothing was done"), "{compare} {then} {otherwise}");
     }
     assert!(transact(&client, r#"{"key": "motd", "exists": true}"#, allowed, r#"{"get": "motd"}"#).is_ok());
-    // The token of a lock tells something of that lock.
+    // A fencing token reveals the state of its lock, so it needs read access to that lock.
     let fenced = |lock: &str| {
         let options = WriteOptions { token: Some(1), lock: Some(lock.to_owned()), ..WriteOptions::default() };
         client.call::<_, Wrote>("kv.put", &("app/x", 1, options))
     };
     assert!(refused(fenced("prod")).contains("may not read the lock 'prod'"));
     assert_ne!(fault(fenced("app")).code, FORBIDDEN.code);
-    // Without a name the default instance is meant.
+    // Without an instance name, the rule for `default` applies.
     assert!(refused(client.call::<_, IgnoredAny>("propose", &(5,))).contains("the instance 'default'"));
 
     // Each call of a multicall is checked, however it is written.
@@ -289,7 +289,7 @@ fn a_rule_covers_its_names_and_no_more_by_any_way_in() {
         );
     }
 
-    // What shows the state of a node shows none of other names.
+    // Status and pages reveal no names outside the rules.
     ann.nodes.propose(0, "hidden", "theirs");
     ann.nodes.propose(0, "seen", "mine");
     let status: Status = client.call("status", &()).unwrap();
@@ -305,7 +305,7 @@ fn a_rule_covers_its_names_and_no_more_by_any_way_in() {
 }
 
 #[test]
-fn an_admin_grants_what_the_fault_says() {
+fn the_rule_suggested_by_a_fault_grants_access() {
     let mut ann = Ann::begin();
     let client = ann.client();
     let put = || client.call::<_, Wrote>("kv.put", &("prod/x", 1));

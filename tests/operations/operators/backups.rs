@@ -1,4 +1,4 @@
-//! A backup has all of the state, and goes wherever a file can.
+//! A backup contains all state, and can be written to and read from any kind of file.
 
 use serde_json::json;
 use synod::api::{EntryRow, Whose};

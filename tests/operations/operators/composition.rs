@@ -1,4 +1,4 @@
-//! The program among other programs: pipes, JSON, signals and proxies.
+//! Composing `synod` with other programs: pipes, JSON, signals and proxies.
 
 use std::collections::BTreeSet;
 

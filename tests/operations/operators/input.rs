@@ -9,7 +9,7 @@ use crate::support::ports::Ports;
 use crate::support::tools::has_strace;
 
 #[test]
-fn options_and_nodes_are_not_stored_as_data() {
+fn options_and_node_selectors_are_not_stored_as_data() {
     let nodes = Nodes::service(3);
     let (work, last) = (Workdir::of(&nodes), nodes.ports.at(2));
     work.run("synod -c 'put --ttl=31536000 k v'").good();

@@ -19,11 +19,11 @@ use synod::sim;
 use super::evidence::{Evidence, Nodes, is, owner};
 use super::{RECORDED, recorded};
 
-/// All faults that leave a node its synced records. After the others, votes can be forgotten and ballots used again.
+/// All faults that preserve a node's synced records. The others can lose votes and cause ballots to be reused.
 const FAULTS: &str = "loss,duplication,delay,reorder,cut,pause,crash,tear,sync,clock,full";
 
-/// A sentence and the check of its claim, which gets the text of each group. `<b>` is a ballot, `<n>` a number, `<l>` a
-/// list of nodes, `<v>` a value; the rest is a regular expression, except that a full stop is one.
+/// A sentence pattern and the check of its claim, which gets the captured groups. `<b>` is a ballot, `<n>` a number,
+/// `<l>` a list of nodes, `<v>` a value; the rest is a regular expression in which a full stop is literal.
 type Form = (&'static str, fn(&Evidence<'_>, &[&str]) -> bool);
 
 const BALLOTS: &[Form] = &[
@@ -186,7 +186,7 @@ const STEPS: &[Form] = &[
     ("<n> starts ballot <b>.", |e, w| e.of(Tell, "Proposing", w[1]).any(|it| it.1 == node(w[0]))),
     (r"(\w+)\(<b>(?:, <v>)?\) from <l> (?:finally )?reaches <l>.", |e, w| {
         ["", e.value(w[1]).unwrap_or_default()].contains(&w[2])
-            && each(w[4], |to| nodes(w[3]).contains(&to) || heard(e, w[0], (to, w[3]), |_| true))
+            && each(w[4], |to| nodes(w[3]).contains(&to) || received(e, w[0], (to, w[3]), |_| true))
     }),
     (r"Accept\(<b>, <v>\) from <n> reaches its own acceptor.", |e, w| {
         e.value(w[0]) == Some(w[1])
@@ -212,13 +212,13 @@ const STEPS: &[Form] = &[
     ("<n> receives Promise from <l> for <b>, reporting (?:nothing|<v> in <b>).", |e, w| {
         let reports =
             |it: &Event| [&it.about.value, &it.about.accepted].map(|it| it.as_deref().unwrap_or("")) == w[3..];
-        w[2] == e.ballot && heard(e, "Promise", (node(w[0]), w[1]), reports)
+        w[2] == e.ballot && received(e, "Promise", (node(w[0]), w[1]), reports)
     }),
     ("<n> receives Accepted from <l> for <b>.", |e, w| {
-        w[2] == e.ballot && heard(e, "Accepted", (node(w[0]), w[1]), |_| true)
+        w[2] == e.ballot && received(e, "Accepted", (node(w[0]), w[1]), |_| true)
     }),
     ("<n> receives Reject from <l> for <b>, reporting a promise for <b>.", |e, w| {
-        w[2] == e.ballot && heard(e, "Reject", (node(w[0]), w[1]), |it| is(&it.about.promised, w[3]))
+        w[2] == e.ballot && received(e, "Reject", (node(w[0]), w[1]), |it| is(&it.about.promised, w[3]))
     }),
     ("<l> have promised: <n> of <n> are a majority.", |e, w| {
         counts(e, w[0], &w[1..]) && e.promises(&e.ballot).into_keys().eq(nodes(w[0]))
@@ -416,23 +416,23 @@ fn is_majority(e: &Evidence<'_>, list: &str) -> bool {
     nodes(list).len() >= e.majority() && each(list, |node| e.trace.header.nodes.contains(&node))
 }
 
-/// Whether a list is a majority, and the two numbers are its length and that of the cluster.
+/// Whether `list` is a majority, and `numbers` are its length and the cluster size.
 fn counts(e: &Evidence<'_>, list: &str, numbers: &[&str]) -> bool {
     is_majority(e, list) && [nodes(list).len(), e.trace.header.nodes.len()].map(|count| count.to_string()) == *numbers
 }
 
-/// The ballots whose beginning no crash interrupted.
+/// The ballots whose start no crash interrupted.
 fn ballots<'a>(e: &Evidence<'a>) -> BTreeSet<&'a str> {
     let begun = e.all(Save, "Promise").filter(|it| !e.is_interrupted(it.0));
     begun.filter_map(|(.., it)| it.about.ballot.as_deref()).collect()
 }
 
-/// The words are the proposer and the value.
+/// Whether node `w[0]` proposed value `w[1]` in the current ballot, after a majority promised.
 fn proposed(e: &Evidence<'_>, w: &[&str]) -> bool {
     owner(&e.ballot) == node(w[0]) && e.value(&e.ballot) == Some(w[1]) && e.promises(&e.ballot).len() == e.majority()
 }
 
-/// The words are all nodes that accepted, and the value.
+/// Whether exactly the nodes `w[0]` accepted value `w[1]` in the current ballot.
 fn accepted(e: &Evidence<'_>, w: &[&str]) -> bool {
     e.accepted(&e.ballot) == nodes(w[0]) && e.value(&e.ballot) == Some(w[1])
 }
@@ -441,12 +441,12 @@ fn is_chosen(e: &Evidence<'_>, ballot: &str, value: &str) -> bool {
     e.chosen().is_some_and(|(chosen, _)| chosen == ballot) && e.value(ballot) == Some(value)
 }
 
-/// The words are the first majority, the value and the ballot.
+/// Whether the nodes `w[0]` were the first majority, and chose value `w[1]` in ballot `w[2]`.
 fn chose(e: &Evidence<'_>, w: &[&str]) -> bool {
     is_chosen(e, w[2], w[1]) && e.accepted_before(w[2], e.chosen().unwrap().1) == nodes(w[0])
 }
 
-/// The words are the nodes and the value.
+/// Whether the nodes `w[0]` learned value `w[1]`.
 fn learned(e: &Evidence<'_>, w: &[&str]) -> bool {
     each(w[0], |node| e.all(Tell, "Decided").any(|(_, by, it)| by == node && is(&it.about.value, w[1])))
 }
@@ -455,8 +455,8 @@ fn is_unaware(e: &Evidence<'_>, w: &[&str]) -> bool {
     !learned(e, w) && e.chosen().is_some_and(|(ballot, _)| e.value(ballot) == Some(w[1]))
 }
 
-/// Whether a node has received such a message of the ballot from each node of a list.
-fn heard(e: &Evidence<'_>, name: &str, (to, from): (u32, &str), fits: impl Fn(&Event) -> bool) -> bool {
+/// Whether `to` has received a matching message of the current ballot from each node in `from`.
+fn received(e: &Evidence<'_>, name: &str, (to, from): (u32, &str), fits: impl Fn(&Event) -> bool) -> bool {
     each(from, |from| e.of(Receive, name, &e.ballot).any(|(_, by, it)| by == to && it.peer == Some(from) && fits(it)))
 }
 

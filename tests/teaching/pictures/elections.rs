@@ -1,4 +1,4 @@
-//! What `explain` says of elections and writes is true, in random runs of the log that end at many moments.
+//! Every claim of `explain` about elections and writes is true, in random runs of the log truncated at many points.
 //!
 //! As in [`super::claims`], each clause must match a form, whose check looks its claim up in the raw events.
 //! `SYNOD_TEST_EXPLAINED_RUNS` sets the number of endings here too.
@@ -19,7 +19,7 @@ use super::recorded;
 
 const ENDINGS: usize = 10;
 
-/// A run, and what the text has named so far.
+/// A trace, and the leader, epoch and entry that the explanation has named so far.
 struct Run<'a> {
     trace: &'a Trace,
     leader: u32,
@@ -51,7 +51,7 @@ const FORMS: &[Form] = &[
     }),
     ("Winning is not enough: <n> sent Prepare for epoch <b>, and <l> promised it(?:, <n> of <n>)?", |r, w| {
         r.epoch = w[1].to_owned();
-        let votes = |by| r.heard(by, "log.promise").any(|it| it.about.note.is_none());
+        let votes = |by| r.received(by, "log.promise").any(|it| it.about.note.is_none());
         [node(w[0]), owner(w[1])] == [r.leader; 2]
             && each(w[2], |by| by == r.leader || votes(by))
             && (w[3].is_empty() || r.is_majority(w[2], &w[3..]))
@@ -81,7 +81,7 @@ const FORMS: &[Form] = &[
          (?:. That is <n> of <n>, a majority: the entry is committed)?",
         |r, w| {
             let covers = |it: &Event| it.about.counter >= Some(r.entry);
-            let has_accepted = |by: &u32| r.heard(*by, "log.accepted").any(covers);
+            let has_accepted = |by: &u32| r.received(*by, "log.accepted").any(covers);
             r.leader == node(w[0])
                 && each(w[1], |to| r.accepts().any(|it| it.peer == Some(to) && covers(it)))
                 && nodes(w[2]) == r.trace.header.nodes.iter().copied().filter(has_accepted).collect()
@@ -90,7 +90,7 @@ const FORMS: &[Form] = &[
     ),
     ("<n> has announced that the entry is committed", |r, w| r.leader == node(w[0]) && r.is_announced()),
     ("<n> has not yet announced that the entry is committed", |r, w| r.leader == node(w[0]) && !r.is_announced()),
-    // Headings, rules of the protocol, and what the trace does not show: they name no node and no number.
+    // Headings, protocol rules, and remarks on gaps in the trace. They name no node and no number.
     (r"[^\d.;:]+", |_, _| true),
 ];
 
@@ -114,7 +114,7 @@ fn every_sentence_about_a_random_election_or_write_is_true() {
     };
     let checked: Vec<usize> = (0..runs / ENDINGS as u64).into_par_iter().flat_map(check_seed).collect();
     eprintln!("{runs} endings, {} clauses", checked.len());
-    // Only real nodes record that they miss a leader.
+    // Only real nodes record the loss of a leader.
     let real = recorded("leader_dies");
     let checked: BTreeSet<usize> =
         checked.into_iter().chain(check(&real, &leader::tell(&real).unwrap().join(" ")).unwrap()).collect();
@@ -136,7 +136,7 @@ fn random_run(seed: u64) -> Trace {
     trace
 }
 
-/// The indexes of the forms of a text, or its first wrong clause.
+/// The indexes of the forms that `text` matches, or its first false clause.
 fn check(trace: &Trace, text: &str) -> Result<Vec<usize>, String> {
     let (mut run, mut rest, mut forms) = (Run { trace, leader: 0, epoch: String::new(), entry: 0 }, text, Vec::new());
     while !rest.is_empty() {
@@ -161,7 +161,7 @@ impl Run<'_> {
     }
 
     /// The messages of the epoch that the leader has received from a node.
-    fn heard(&self, from: u32, name: &str) -> impl Iterator<Item = &Event> {
+    fn received(&self, from: u32, name: &str) -> impl Iterator<Item = &Event> {
         self.at(self.leader, Receive, name).filter(move |it| it.peer == Some(from) && is(&it.about.ballot, &self.epoch))
     }
 
@@ -179,13 +179,13 @@ impl Run<'_> {
         self.at(node, Send, "bully.election").map(rank).collect()
     }
 
-    /// Whether each node of a list has stood with a rank that compares so with one of the winner.
+    /// Whether each node in `list` has a candidacy rank for which `holds(winner's rank, its rank)` is true.
     fn compare(&self, list: &str, holds: impl Fn(Rank, Rank) -> bool) -> bool {
         let fits = |won: Rank| each(list, |by| self.ranks(by).into_iter().any(|other| holds(won, other)));
         self.ranks(self.leader).into_iter().any(fits)
     }
 
-    /// Whether a list is a majority, and the two numbers are its length and that of the cluster.
+    /// Whether `list` is a majority, and `numbers` are its length and the cluster size.
     fn is_majority(&self, list: &str, numbers: &[&str]) -> bool {
         let (count, all) = (nodes(list).len(), self.trace.header.nodes.len());
         2 * count > all && [count, all].map(|number| number.to_string()) == *numbers

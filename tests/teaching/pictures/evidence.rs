@@ -41,7 +41,7 @@ impl<'a> Evidence<'a> {
         events.filter(move |(_, event)| event.is(kind, name)).map(|(at, event)| (at, event.node.unwrap_or(0), event))
     }
 
-    /// The same for one ballot.
+    /// Like [`Self::all`], restricted to one ballot.
     pub(super) fn of(&self, kind: Kind, name: &str, ballot: &str) -> impl Iterator<Item = (usize, u32, &'a Event)> {
         self.all(kind, name).filter(move |(.., event)| is(&event.about.ballot, ballot))
     }
@@ -110,8 +110,8 @@ impl<'a> Evidence<'a> {
         records.filter(|record| record.1 == node).filter_map(|(.., event)| event.ballot()).max()
     }
 
-    /// Whether a value wins if the run is different from an index on: the proposer and a majority are left alone, and
-    /// then all other messages arrive in random order, among them every Accept that was really sent before.
+    /// Whether `value` is chosen in a run that diverges at index `end`: the messages of the proposer and `majority` are
+    /// delivered first, then all others in random order, including every Accept that was really sent before.
     pub(super) fn would_win(&self, value: &str, proposer: u32, majority: &Nodes, end: usize) -> bool {
         let id = |node| NodeId::new(node).unwrap();
         let members = Members::new(self.trace.header.nodes.iter().copied().map(id)).unwrap();

@@ -11,7 +11,7 @@ use synod::lab::trace::{Event, Header, Kind, Trace};
 use super::{RECORDED, golden, recorded};
 
 #[test]
-fn recorded_runs_have_the_recorded_steps() {
+fn recorded_runs_match_their_golden_steps() {
     for name in RECORDED {
         let trace = recorded(name);
         let mut lines = Vec::new();
@@ -26,7 +26,7 @@ fn recorded_runs_have_the_recorded_steps() {
 }
 
 #[test]
-fn recorded_runs_are_told_of_as_recorded() {
+fn recorded_runs_match_their_golden_explanations() {
     for name in RECORDED {
         let trace = recorded(name);
         let mut text = tell(&trace).expect(name).join("\n");
@@ -65,7 +65,7 @@ fn done(node: u32, clock: [u64; 2], (entry, stamp, what): (&str, &str, &str)) ->
 }
 
 #[test]
-fn of_the_eventual_board_is_told_which_stamp_beat_which() {
+fn eventual_board_explanation_names_the_winning_timestamp() {
     let told = |events| {
         let trace = Trace { header: Header::of(vec![1, 2]), events };
         tell(&trace).unwrap().join(" ")
@@ -127,13 +127,13 @@ fn the_simulation_refutes_a_wrong_counterfactual() {
     assert!(found.holds(&story));
     found.majority.pop();
     assert!(!found.holds(&story), "two of five");
-    // To begin before 'red' is chosen is not enough: this majority hears of it.
+    // Starting before 'red' is chosen is not enough: this majority reports it in its promises.
     found.majority = story.ballots[1].promisers();
     assert!(!found.holds(&story));
 }
 
 #[test]
-fn a_broken_rule_is_not_explained_away() {
+fn explanation_reports_a_protocol_violation() {
     let mut trace = recorded("A_wins");
     for event in &mut trace.events {
         if event.name.as_deref() == Some("Accept") && event.ballot() == Some((2, 8001)) {
@@ -146,7 +146,7 @@ fn a_broken_rule_is_not_explained_away() {
 }
 
 #[test]
-fn a_restart_ends_the_story_and_a_lost_leader_comes_before_an_old_decision() {
+fn explanation_starts_after_a_restart_and_prefers_a_lost_leader_to_an_old_decision() {
     let mut trace = recorded("A_wins");
     let restart = r#"{"node":8000,"kind":"tell","name":"Restarted","text":""}"#;
     trace.events.push(serde_json::from_str(restart).unwrap());
