@@ -18,12 +18,12 @@ use super::types::{Instance, NodeId};
 use super::{Record, recovery};
 pub use crate::compat::in_durable::*;
 
-/// A node's memory.
+/// A node's persistent state.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Durable {
-    /// Counts how often the lab was wiped; the first life is 1.
+    /// The generation, from 1. A lab's wipe or a restore raises it.
     pub generation: u64,
-    /// Whether the node followed the others into its generation, and was not itself told to restart since.
+    /// Whether the node adopted its generation from a peer, and has had no restart request since.
     pub followed: bool,
     /// The restarts and resets in this generation, as in [`Record::Restart`].
     pub restarts: u64,
@@ -31,7 +31,7 @@ pub struct Durable {
     pub archive: Archive,
     /// How far it has read each peer's learned values.
     pub cursors: BTreeMap<NodeId, Cursor>,
-    /// What it promised, accepted and learned, by instance.
+    /// The promises, acceptances and learned values, by instance.
     pub instances: BTreeMap<Instance, InstanceState>,
     /// The decided instances, in the order in which this node learned them.
     pub decided: Vec<Instance>,
@@ -39,9 +39,9 @@ pub struct Durable {
     pub retired: Prefixes,
     /// The replicated log.
     pub log: DurableState,
-    /// What the protocols of the registry have saved.
+    /// The state of the protocols in the registry.
     pub registered: DurableStates,
-    /// Its life, what of all this it may have forgotten, and what it has heard of the other nodes' lives.
+    /// The boot IDs of the node and its peers, and the parts of this state that may be lost.
     pub recovery: recovery::state::DurableState,
 }
 
@@ -64,32 +64,32 @@ impl Default for Durable {
 }
 
 impl Durable {
-    /// What an empty disk comes to.
+    /// The state of an empty disk.
     #[must_use]
     pub fn empty() -> Self {
         Self { recovery: recovery::state::DurableState::empty(), ..Self::default() }
     }
 
-    /// Takes one record more.
+    /// Applies a record.
     pub fn apply(&mut self, record: &Record) {
         match record {
             Record::Promise { instance, ballot } => self.instance(instance).promised = Some(*ballot),
             Record::Accept { instance, ballot, value } => {
-                let remembered = self.instance(instance);
-                remembered.promised = Some(*ballot);
-                remembered.accepted = Some((*ballot, value.clone()));
-                remembered.is_inherited = false;
+                let state = self.instance(instance);
+                state.promised = Some(*ballot);
+                state.accepted = Some((*ballot, value.clone()));
+                state.is_inherited = false;
             }
             Record::Inherit { instance, ballot, value } => {
-                let remembered = self.instance(instance);
-                remembered.promised = remembered.promised.max(Some(*ballot));
-                remembered.accepted = Some((*ballot, value.clone()));
-                remembered.is_inherited = true;
+                let state = self.instance(instance);
+                state.promised = state.promised.max(Some(*ballot));
+                state.accepted = Some((*ballot, value.clone()));
+                state.is_inherited = true;
             }
             Record::Decide { instance, ballot, value } => {
-                let remembered = self.instance(instance);
-                if remembered.decided.is_none() {
-                    remembered.decided = Some((*ballot, value.clone()));
+                let state = self.instance(instance);
+                if state.decided.is_none() {
+                    state.decided = Some((*ballot, value.clone()));
                     self.decided.push(instance.clone());
                 }
             }
@@ -124,7 +124,7 @@ impl Durable {
                 self.follow_recovery(record);
             }
             Record::Generation { generation, followed } => {
-                // A restart forgets what was agreed, but not whether this node's memory was whole, nor whom it met.
+                // A restart discards the data, but keeps the recovery state and whether the log was intact.
                 let log = DurableState { proven: self.log.proven, ..DurableState::default() };
                 let mut recovery = std::mem::take(&mut self.recovery);
                 recovery.cluster.enter(*generation);
@@ -169,50 +169,42 @@ impl Durable {
         !self.instances.is_empty() || self.archive.loaded.count > 0
     }
 
-    /// Whether there is nothing to lose: the disk is empty, or the node has forgotten all and has heard nothing of it
-    /// yet.
+    /// Whether there is nothing to lose: the disk is empty, or the node has lost all state and recovered none yet.
     #[must_use]
     pub fn is_blank(&self) -> bool {
-        let has_forgotten_all = self.recovery.forgotten.len() == recovery::state::Part::ALL.len();
-        let has_no_votes = !self.recovery.is_founded || has_forgotten_all;
+        let has_lost_all = self.recovery.forgotten.len() == recovery::state::Part::ALL.len();
+        let has_no_votes = !self.recovery.is_founded || has_lost_all;
         has_no_votes && !self.has_instances() && self.log.length() == 0
     }
 
-    /// What has the node begin in another generation, where it asks the others for what they know; `None` if there is
-    /// something to lose. This is the same as to begin there with an empty disk: what the node heard of others is about
-    /// nodes of the earlier generation, which may have the ids of nodes in this one. Reminded of a life in the other
-    /// cluster, those would believe that they have lost their memory.
+    /// The records that move the node to another generation, where it recovers from its peers; `None` if it has data to
+    /// lose. The result equals an empty disk in that generation. The stored boot IDs are dropped, because nodes of the
+    /// earlier generation may have the IDs of nodes in this one, which would then appear rolled back.
     #[must_use]
     pub fn begin_in(&self, generation: u64) -> Option<Vec<Record>> {
-        use recovery::state::{Part, PeerState, Record as OfMemory};
-        let was_told_nothing =
+        use recovery::state::{Part, PeerState, Record as RecoveryRecord};
+        let has_no_data =
             !self.has_instances() && self.log.length() == 0 && self.registered == DurableStates::default();
-        if !self.is_blank() && !was_told_nothing {
+        if !self.is_blank() && !has_no_data {
             return None;
         }
-        let unheard = self.recovery.heard.keys().map(|&node| OfMemory::Hear { node, heard: PeerState::default() });
-        // It founded another cluster.
-        let forgets = self.recovery.is_founded.then(|| OfMemory::Forget { parts: Part::ALL.into() });
-        let unknown = (self.recovery.cluster != Stored::default()).then(|| OfMemory::Cluster(Box::default()));
-        let of_memory = unheard.chain(forgets).chain(unknown).map(Record::Recovery);
-        Some([Record::Generation { generation, followed: false }].into_iter().chain(of_memory).collect())
+        let cleared_peers =
+            self.recovery.heard.keys().map(|&node| RecoveryRecord::Hear { node, heard: PeerState::default() });
+        // It has bootstrapped another cluster.
+        let lost_parts = self.recovery.is_founded.then(|| RecoveryRecord::Forget { parts: Part::ALL.into() });
+        let cleared_cluster =
+            (self.recovery.cluster != Stored::default()).then(|| RecoveryRecord::Cluster(Box::default()));
+        let recovery_records = cleared_peers.chain(lost_parts).chain(cleared_cluster).map(Record::Recovery);
+        Some([Record::Generation { generation, followed: false }].into_iter().chain(recovery_records).collect())
     }
 
-    /// What a process that starts with this memory saves before it says anything.
+    /// The records that a starting process saves before it sends any message.
     #[must_use]
-    pub fn begin(&self, how: recovery::StartContext) -> Vec<Record> {
-        self.recovery.begin(how, self.has_forgotten_log())
+    pub fn begin(&self, context: recovery::StartContext) -> Vec<Record> {
+        self.recovery.begin(context, self.has_lost_log())
     }
 
-    /// Whether the log is not what was written, although nothing in it is damaged by itself: it was to be repaired when the
-    /// process ended, or the row of its epochs is older than the entries.
-    pub(super) fn has_forgotten_log(&self) -> bool {
-        let newest = self.log.entries.get(self.log.length()).map(|last| last.epoch);
-        let is_older = newest > self.log.accepted || self.log.accepted > self.log.promised;
-        (self.recovery.is_founded && !self.log.proven) || (is_older && !mutant!(StaleEpochBelieved))
-    }
-
-    /// What a record about the memory means for its parts.
+    /// Applies the effect of a recovery record on the other parts.
     fn follow_recovery(&mut self, record: &recovery::state::Record) {
         use recovery::state::{Part, Record};
         match record {
@@ -241,5 +233,17 @@ impl Durable {
             self.instances.insert(instance.clone(), InstanceState::default());
         }
         self.instances.get_mut(instance).expect("it was just inserted")
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Durable {
+    /// Whether the log has lost data although no record is corrupt: its recovery was incomplete when the process ended,
+    /// or the row of its epochs is older than the entries.
+    pub(super) fn has_lost_log(&self) -> bool {
+        let newest = self.log.entries.get(self.log.length()).map(|last| last.epoch);
+        let is_older = newest > self.log.accepted || self.log.accepted > self.log.promised;
+        (self.recovery.is_founded && !self.log.proven) || (is_older && !mutant!(StaleEpochBelieved))
     }
 }

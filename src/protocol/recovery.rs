@@ -63,8 +63,8 @@
 //! | `Remember` | the receiver of a stale boot ID | its sender | the newer boot ID |
 //! | `Progress` | every node | one peer of an earlier release, in turn | periodically reports its progress |
 //!
-//! `host::admission` has the messages that tell two processes with one ID apart, and `host::comparison` those that detect
-//! divergence.
+//! `host::admission` has the messages that distinguish two processes with one ID, and `host::comparison` those that
+//! detect divergence.
 //!
 //! # Invariants
 //!
@@ -111,10 +111,10 @@ use super::types::NodeId;
 use super::{Out, Record as AnyRecord};
 pub use crate::compat::in_recovery::*;
 
-/// How often a node sends its questions, in ticks.
-const ASK_TICKS: u64 = 5;
-/// After how many ticks without an answer a question is repeated.
-const AGAIN_TICKS: u64 = 20;
+/// How often an empty node sends `Blank`, in ticks.
+const BLANK_TICKS: u64 = 5;
+/// After how many ticks without a response an inquiry is repeated.
+const RETRY_TICKS: u64 = 20;
 /// How long an empty node without contacts listens for former peers before it bootstraps, in ticks.
 const LISTEN_TICKS: u64 = 100;
 /// How often a node reports its progress to another one, in ticks.
@@ -123,7 +123,7 @@ const PROGRESS_TICKS: u64 = 100;
 /// The circumstances of a process's start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StartContext {
-    /// Whether an empty memory is correct, because the cluster is new.
+    /// Whether an empty disk is correct, because the cluster is new.
     pub is_new: bool,
     /// Whether the node joins an existing cluster.
     pub joins: bool,
@@ -135,26 +135,26 @@ pub struct StartContext {
 
 impl DurableState {
     /// The records that a starting process saves before it sends any message; see [`super::durable::Durable::begin`].
-    pub(super) fn begin(&self, how: StartContext, has_forgotten_log: bool) -> Vec<AnyRecord> {
-        let StartContext { is_new, joins, progress, random } = how;
+    pub(super) fn begin(&self, context: StartContext, has_lost_log: bool) -> Vec<AnyRecord> {
+        let StartContext { is_new, joins, progress, random } = context;
         let life = self.life.next(random, progress);
         let mut records = vec![Record::Start { life }];
         let bootstraps = self.is_empty() && is_new;
         // An empty disk may be that of a member that lost its state. So a node that leaves the empty state by joining or by
         // corruption has no intact part.
-        let leaves_empty = !self.is_founded && !bootstraps && (joins || has_forgotten_log || !self.is_empty());
-        let had_forgotten_all = self.forgotten.len() == Part::ALL.len();
-        let forgot_all = leaves_empty || had_forgotten_all;
+        let leaves_empty = !self.is_founded && !bootstraps && (joins || has_lost_log || !self.is_empty());
+        let had_lost_all = self.forgotten.len() == Part::ALL.len();
+        let has_lost_all = leaves_empty || had_lost_all;
         if bootstraps {
             records.push(Record::Found);
-        } else if leaves_empty && !had_forgotten_all {
+        } else if leaves_empty && !had_lost_all {
             records.push(Record::Forget { parts: Part::ALL.into() });
         }
-        if has_forgotten_log && !self.forgotten.contains(&Part::Log) {
+        if has_lost_log && !self.forgotten.contains(&Part::Log) {
             records.push(Record::Forget { parts: [Part::Log].into() });
         }
-        if !self.forgotten.is_empty() || has_forgotten_log || forgot_all {
-            records.push(Record::Renew { incarnation: BootId::renewed(life.incarnation, random, forgot_all) });
+        if !self.forgotten.is_empty() || has_lost_log || has_lost_all {
+            records.push(Record::Renew { incarnation: BootId::renewed(life.incarnation, random, has_lost_all) });
         }
         records.into_iter().map(AnyRecord::Recovery).collect()
     }
@@ -165,20 +165,20 @@ impl DurableState {
 pub enum Disposition {
     /// The message counts.
     Counts,
-    /// The message is from an earlier life, or from one that has forgotten a later one, and must be ignored.
+    /// The message is from an earlier boot, or from a node that was rolled back, and must be ignored.
     Forgotten,
-    /// The sender knows a newer incarnation of *this* node, which the node has forgotten.
+    /// The sender knows a newer incarnation of *this* node, which has therefore lost its state.
     Reminded,
 }
 
-/// The answers of the other members about a part.
+/// The responses of the other members about a part.
 #[derive(Debug, Clone, Default)]
 struct PendingInquiry {
-    /// The members that have answered completely.
+    /// The members whose responses are complete.
     done: BTreeSet<NodeId>,
-    /// The progress of the others: the last name received, and when they were last asked.
-    under_way: BTreeMap<NodeId, (Option<Arc<str>>, u64)>,
-    /// The nodes that have responded that they cannot answer.
+    /// For each queried node, the last name received and the tick of the last request.
+    pending: BTreeMap<NodeId, (Option<Arc<str>>, u64)>,
+    /// The nodes that have responded without a page.
     abstained: BTreeSet<NodeId>,
     /// The states of their logs.
     logs: BTreeMap<NodeId, message::Log>,
@@ -186,23 +186,23 @@ struct PendingInquiry {
     salvaged: BTreeSet<NodeId>,
 }
 
-/// The status of a node's memory, for observers.
+/// The status of a node's recovery, for observers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Status {
-    /// This node's life.
+    /// This node's boot ID.
     pub life: BootId,
     /// Whether it still waits to learn whether the cluster is new.
     pub is_blank: bool,
-    /// The parts that it may have forgotten, and the missing answers.
+    /// The parts that it may have lost, and the missing responses.
     pub waits: BTreeMap<Part, MissingResponses>,
 }
 
-/// The answers that a node needs to recover a part.
+/// The responses that a node needs to recover a part.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MissingResponses {
-    /// The members that have not answered yet.
+    /// The members that have not responded yet.
     pub silent: Vec<NodeId>,
-    /// How many other members must answer.
+    /// How many other members must respond.
     pub needed: usize,
 }
 
@@ -214,27 +214,27 @@ pub struct Recovery {
     identity: Arc<Identity>,
     rng: Pcg64Mcg,
     now_ticks: u64,
-    /// The nodes that have reported, in this life, that they have no memory either.
+    /// The nodes that have reported, to this boot, that they are empty too.
     blank: BTreeSet<NodeId>,
     /// The nodes that have reported, to this incarnation, that the cluster has never been used.
     unused: BTreeSet<NodeId>,
-    asking: BTreeMap<Part, PendingInquiry>,
-    /// The parts that this node asks for although it has not lost them: those that it copies from the previous acceptors,
-    /// and a log that it cannot repair.
+    inquiries: BTreeMap<Part, PendingInquiry>,
+    /// The parts that this node requests although it has not lost them: those that it copies from the previous
+    /// acceptors, and a log that it cannot repair.
     copying: BTreeSet<Part>,
     /// The learned values to request from each peer with an inquiry about Paxos instances.
     page_requests: BTreeMap<NodeId, learner::Ask>,
     /// The measured latency, in ticks.
     latency_ticks: u64,
-    /// Nodes whose life went backwards, with that life.
-    gone_back: BTreeMap<NodeId, BootId>,
+    /// The nodes that were rolled back, each with its stale boot ID.
+    rolled_back: BTreeMap<NodeId, BootId>,
     /// The number of synced batches, and the number last reported.
     progress: u64,
-    told_progress: u64,
+    reported_progress: u64,
     next_peer: usize,
     /// Whether each peer's messages carry its progress. Such a peer reads this node's there too, and needs no reports.
-    witnesses: BTreeMap<NodeId, bool>,
-    /// Whether inquiries ask for incomplete state too.
+    carries_progress: BTreeMap<NodeId, bool>,
+    /// Whether inquiries request incomplete state too.
     is_forced: bool,
 }
 
@@ -251,18 +251,18 @@ impl Recovery {
             now_ticks: 0,
             blank: BTreeSet::new(),
             unused: BTreeSet::new(),
-            asking: BTreeMap::new(),
+            inquiries: BTreeMap::new(),
             copying: BTreeSet::new(),
             page_requests: BTreeMap::new(),
             latency_ticks: 0,
-            gone_back: BTreeMap::new(),
+            rolled_back: BTreeMap::new(),
             progress,
-            told_progress: progress,
+            reported_progress: progress,
             next_peer: 0,
-            witnesses: BTreeMap::new(),
+            carries_progress: BTreeMap::new(),
             is_forced: false,
         };
-        recovery.identify();
+        recovery.update_identity();
         recovery
     }
 
@@ -284,18 +284,12 @@ impl Recovery {
         self.durable.is_empty()
     }
 
-    /// Whether a part is forgotten, so that its protocol must not act.
-    #[must_use]
-    pub fn is_forgotten(&self, part: Part) -> bool {
-        (self.is_blank() || self.durable.forgotten.contains(&part)) && !mutant!(ForgottenVotes)
-    }
-
     /// Sets the number of synced batches.
     pub const fn set_progress(&mut self, batches: u64) {
         self.progress = batches;
     }
 
-    fn identify(&mut self) {
+    fn update_identity(&mut self) {
         let renewed = self.durable.heard.iter().filter(|(_, heard)| heard.life.incarnation > 0);
         let incarnations = renewed.map(|(&node, heard)| (node, heard.life.incarnation)).collect();
         let (life, cluster) = (self.durable.life, self.durable.cluster.cluster.clone());
@@ -312,20 +306,20 @@ impl Recovery {
         self.latency_ticks = ticks;
     }
 
-    /// Saves what the node knows of its cluster.
+    /// Saves the cluster's identity and acceptors.
     pub(super) fn save_cluster(&mut self, stored: Stored, out: &mut Out) {
         self.save(Record::Cluster(Box::new(stored)), out);
     }
 
-    /// A lab enters a generation; the record of the generation has the same effect on the disk.
+    /// Enters a generation. The generation's record has the same effect on the disk.
     pub(super) fn enter(&mut self, generation: u64) {
         self.durable.cluster.enter(generation);
-        self.identify();
+        self.update_identity();
     }
 
     fn save(&mut self, record: Record, out: &mut Out) {
         self.durable.apply(&record);
-        self.identify();
+        self.update_identity();
         out.save(AnyRecord::Recovery(record));
     }
 
@@ -334,29 +328,34 @@ impl Recovery {
     /// Whether messages with this identity count, as far as known.
     #[must_use]
     pub fn counts(&self, from: NodeId, identity: &Identity) -> bool {
-        let reminds = identity.incarnations.get(&self.id).is_some_and(|known| *known > self.durable.life.incarnation);
-        !reminds && self.is_current(from, identity.life)
+        let known = identity.incarnations.get(&self.id);
+        known.is_none_or(|known| *known <= self.durable.life.incarnation) && self.is_current(from, identity.life)
     }
 
-    /// Whether a peer's boot is the recorded one, or a later one that lacks nothing of it.
+    /// The stored state of a peer; the default for an unknown one.
+    pub(super) fn peer(&self, node: NodeId) -> PeerState {
+        self.durable.heard.get(&node).copied().unwrap_or_default()
+    }
+
+    /// Whether a peer's boot ID is the recorded one, or a later one that has lost nothing of it.
     pub(super) fn is_current(&self, peer: NodeId, life: BootId) -> bool {
-        let PeerState { life: newest, progress } = self.durable.heard.get(&peer).copied().unwrap_or_default();
+        let PeerState { life: newest, progress } = self.peer(peer);
         life == newest || is_newer(life, newest, progress)
     }
 
     /// Records the progress in a message that counts.
-    pub(super) fn witness(&mut self, from: NodeId, progress: Option<u64>, out: &mut Out) {
-        self.witnesses.insert(from, progress.is_some());
+    pub(super) fn record_progress(&mut self, from: NodeId, progress: Option<u64>, out: &mut Out) {
+        self.carries_progress.insert(from, progress.is_some());
         progress.into_iter().for_each(|batches| self.on_progress(from, batches, out));
     }
 
     /// Whether a peer's last message came from a release before 0.3.0.
     pub(crate) fn is_of_earlier_release(&self, peer: NodeId) -> bool {
-        self.witnesses.get(&peer) == Some(&false)
+        self.carries_progress.get(&peer) == Some(&false)
     }
 
-    /// Discards what an empty node has heard in another generation, whose nodes may have the same IDs.
-    pub(super) fn forget_cluster(&mut self, out: &mut Out) {
+    /// Discards an empty node's records of the cluster of another generation, whose nodes may have the same IDs.
+    pub(super) fn reset_cluster(&mut self, out: &mut Out) {
         for node in self.durable.heard.keys().copied().collect::<Vec<_>>() {
             self.save(Record::Hear { node, heard: PeerState::default() }, out);
         }
@@ -371,31 +370,29 @@ impl Recovery {
         for (&node, &incarnation) in &identity.incarnations {
             if node == self.id {
                 if incarnation > self.durable.life.incarnation {
-                    self.forget_all(incarnation, from, out);
+                    self.on_rollback(incarnation, from, out);
                     return Disposition::Reminded;
                 }
-            } else if node != from && incarnation > self.incarnation(node) && !mutant!(IncarnationsUntold) {
-                // The node must still account for its last start, unless it has forgotten everything.
-                let known = self.durable.heard.get(&node).copied().unwrap_or_default();
-                let forgot_all = BootId::has_lost_all_between(known.life.incarnation, incarnation);
-                let mut heard = if forgot_all { PeerState::default() } else { known };
+            } else if node != from && self.is_new_incarnation(node, incarnation) {
+                // The node must still account for its last start, unless it has lost all state.
+                let known = self.peer(node);
+                let has_lost_all = BootId::has_lost_all_between(known.life.incarnation, incarnation);
+                let mut heard = if has_lost_all { PeerState::default() } else { known };
                 heard.life.incarnation = incarnation;
                 self.save(Record::Hear { node, heard }, out);
                 renewed.push(node);
             }
         }
         let life = identity.life;
-        let known = self.durable.heard.get(&from).copied();
-        let PeerState { life: newest, progress } = known.unwrap_or_default();
+        let PeerState { life: newest, progress } = self.peer(from);
         if life == newest {
             return Disposition::Counts;
         }
-        if !is_newer(life, newest, progress) && !mutant!(EarlierLifeHeard) {
-            if life.incarnation == newest.incarnation && life.start >= newest.start {
-                // Logged once per life, because the node may send many messages before it learns of its newer life.
-                if self.gone_back.insert(from, life) != Some(life) {
-                    warn!("{from} was rolled back: it reports boot ID {life}, but was last seen with {newest}");
-                }
+        if is_stale(life, newest, progress) {
+            let is_rollback = life.incarnation == newest.incarnation && life.start >= newest.start;
+            // Logged once per boot, because the node may send many messages before it learns of the rollback.
+            if is_rollback && self.rolled_back.insert(from, life) != Some(life) {
+                warn!("{from} was rolled back: it reports boot ID {life}, but was last seen with {newest}");
             }
             out.send(from, Message::Remember { life: newest, progress });
             return Disposition::Forgotten;
@@ -409,7 +406,7 @@ impl Recovery {
 
     /// Saves the boot ID of a node that has not called before. Returns whether its incarnation is newer than known.
     pub(super) fn note_caller(&mut self, from: NodeId, life: BootId, out: &mut Out) -> bool {
-        let known = self.durable.heard.get(&from).copied().unwrap_or_default();
+        let known = self.peer(from);
         if known.is_first_hand() || !is_newer(life, known.life, known.progress) {
             return false;
         }
@@ -417,27 +414,8 @@ impl Recovery {
         life.incarnation > known.life.incarnation
     }
 
-    /// A node has lost its memory, and with it this node's incarnation. So its answers no longer count, and it is asked again.
-    pub fn renewed(&mut self, node: NodeId) {
-        if mutant!(EarlierAnswersCount) {
-            return;
-        }
-        self.unused.remove(&node);
-        for PendingInquiry { done, under_way, abstained, logs, salvaged } in self.asking.values_mut() {
-            salvaged.remove(&node);
-            done.remove(&node);
-            abstained.remove(&node);
-            under_way.remove(&node);
-            logs.remove(&node);
-        }
-    }
-
-    fn incarnation(&self, node: NodeId) -> u64 {
-        self.durable.heard.get(&node).map_or(0, |heard| heard.life.incarnation)
-    }
-
-    /// Another node remembers a later state of this node than it does itself.
-    fn forget_all(&mut self, highest: u64, from: NodeId, out: &mut Out) {
+    /// Handles a rollback or wipe: a peer has seen a later state of this node.
+    fn on_rollback(&mut self, highest: u64, from: NodeId, out: &mut Out) {
         error!(
             "{from} has seen a later state of this node: this node's disk was rolled back or wiped; recovering from \
              peers"
@@ -445,29 +423,27 @@ impl Recovery {
         self.renew(Part::ALL.into(), highest, out);
     }
 
-    /// Marks these parts as forgotten, and takes a new incarnation.
+    /// Marks these parts as lost, and takes a new incarnation.
     fn renew(&mut self, parts: BTreeSet<Part>, highest: u64, out: &mut Out) {
         let highest = highest.max(self.durable.life.incarnation);
         let incarnation = BootId::renewed(highest, self.rng.random(), parts.len() == Part::ALL.len());
         self.save(Record::Forget { parts }, out);
         self.save(Record::Renew { incarnation }, out);
-        self.asking.clear();
+        self.inquiries.clear();
         self.unused.clear();
     }
 
-    /// Handles a `Remember` message. Returns whether this node has therefore forgotten everything.
+    /// Handles a `Remember` message. Returns whether it shows that this node has lost all its state.
     pub fn on_remember(&mut self, from: NodeId, life: BootId, progress: u64, out: &mut Out) -> bool {
         let mine = self.durable.life;
         let has_lost_batches =
             life.incarnation == mine.incarnation && life.start < mine.start && progress > mine.progress_after(life);
         let is_behind = !mine.accounts_for(life) || has_lost_batches;
-        if is_behind && !mutant!(GoneBackUntold) {
-            self.forget_all(life.incarnation, from, out);
-        }
+        self.recover_if_behind(is_behind, life, from, out);
         is_behind
     }
 
-    /// Another node reports its progress.
+    /// Records a peer's progress.
     pub fn on_progress(&mut self, from: NodeId, batches: u64, out: &mut Out) {
         let Some(heard) = self.durable.heard.get_mut(&from) else { return };
         if batches > heard.progress {
@@ -477,23 +453,23 @@ impl Recovery {
         }
     }
 
-    // A new cluster.
+    // Bootstrap.
 
-    /// Another node asks whether this one has a memory.
+    /// Responds to a `Blank` message; `blank` is whether this node is empty too.
     pub fn on_blank(&mut self, from: NodeId, blank: bool, out: &mut Out) {
-        self.answer_blank(from, blank, None, out);
+        self.respond_to_blank(from, blank, None, out);
     }
 
-    /// The same, with the initial members that this node has or proposes.
-    pub(super) fn answer_blank(&self, from: NodeId, blank: bool, initial: Option<Arc<Membership>>, out: &mut Out) {
+    /// As [`Recovery::on_blank`], with the initial members that this node has or proposes.
+    pub(super) fn respond_to_blank(&self, from: NodeId, blank: bool, initial: Option<Arc<Membership>>, out: &mut Out) {
         let life = self.durable.heard.get(&from).map(|heard| heard.life);
         out.send(from, Message::Memory { blank, life, initial });
     }
 
-    /// Another node reports whether it has a memory. Returns whether this node has therefore forgotten everything.
+    /// Handles a peer's report whether it is empty. Returns whether it shows that this node has lost all its state.
     pub fn on_memory(&mut self, from: NodeId, blank: bool, out: &mut Out) -> bool {
         if blank || !self.is_blank() {
-            self.note_blank(from, blank);
+            set_contains(&mut self.blank, from, blank);
             return false;
         }
         info!("{from} belongs to an existing cluster and this node has no state; recovering from the members");
@@ -501,64 +477,56 @@ impl Recovery {
         true
     }
 
-    fn note_blank(&mut self, node: NodeId, blank: bool) {
-        if blank {
-            self.blank.insert(node);
-        } else {
-            self.blank.remove(&node);
-        }
-    }
-
-    /// If no other member has a memory, this node cannot have forgotten anything. Returns whether that is so.
-    fn found_if_all_are_blank(&mut self, members: &Members, out: &mut Out) -> bool {
+    /// Bootstraps if all other members are empty, since this node then cannot have lost anything. Returns whether it
+    /// did.
+    fn bootstrap_if_all_are_empty(&mut self, members: &Members, out: &mut Out) -> bool {
         let all = members.contains(self.id) && members.others(self.id).all(|other| self.blank.contains(&other));
-        let has_listened = members.len() > 1 || self.now_ticks >= LISTEN_TICKS || mutant!(BootstrapsAtOnce);
-        let founds = self.is_blank() && all && has_listened;
-        if founds {
+        let bootstraps = self.is_blank() && all && self.has_listened(members);
+        if bootstraps {
             self.save(Record::Found, out);
         }
-        founds
+        bootstraps
     }
 
     // Time.
 
-    /// One tick (10 ms) has passed. Returns whether [`Recovery::ask`] has anything to do; mostly it has not.
+    /// One tick (10 ms) has passed. Returns whether [`Recovery::ask`] has anything to do, which is rare.
     #[must_use]
     pub fn on_tick(&mut self) -> bool {
         self.now_ticks += 1;
-        self.is_blank() || self.wanted().next().is_some() || self.is_to_tell_progress()
+        self.is_blank() || self.wanted().next().is_some() || self.is_progress_report_due()
     }
 
-    const fn is_to_tell_progress(&self) -> bool {
-        self.now_ticks.is_multiple_of(PROGRESS_TICKS) && self.progress > self.told_progress
+    const fn is_progress_report_due(&self) -> bool {
+        self.now_ticks.is_multiple_of(PROGRESS_TICKS) && self.progress > self.reported_progress
     }
 
-    /// Sends the questions and reports that are due in this tick. `founders` are asked whether the cluster is new,
-    /// `members` for the content of a part. Returns whether the cluster turned out to be new.
+    /// Sends the requests and reports that are due in this tick: `Blank` to the `founders`, and inquiries about each
+    /// part to its `members`. Returns whether the cluster turned out to be new.
     pub fn ask(&mut self, founders: &Members, members: impl Fn(Part) -> Members, out: &mut Out) -> bool {
-        let founds = self.found_if_all_are_blank(founders, out);
-        if self.is_blank() && self.now_ticks % ASK_TICKS == 1 {
+        let bootstraps = self.bootstrap_if_all_are_empty(founders, out);
+        if self.is_blank() && self.now_ticks % BLANK_TICKS == 1 {
             founders.others(self.id).for_each(|to| out.send(to, Message::Blank));
         }
         for part in self.wanted().collect::<Vec<_>>() {
             members(part).others(self.id).for_each(|to| self.inquire(part, to, out));
         }
-        if self.is_to_tell_progress() {
+        if self.is_progress_report_due() {
             let peers: Vec<NodeId> = members(Part::Log).others(self.id).collect();
             if let Some(&to) = peers.get(self.next_peer % peers.len().max(1)) {
                 self.next_peer += 1;
                 if self.next_peer.is_multiple_of(peers.len()) {
-                    self.told_progress = self.progress;
+                    self.reported_progress = self.progress;
                 }
-                if self.witnesses.get(&to) != Some(&true) {
+                if self.carries_progress.get(&to) != Some(&true) {
                     out.send(to, Message::Progress { batches: self.progress });
                 }
             }
         }
-        founds
+        bootstraps
     }
 
-    /// The parts that this node asks for.
+    /// The parts that this node requests.
     fn wanted(&self) -> impl Iterator<Item = Part> + '_ {
         self.durable.forgotten.union(&self.copying).copied()
     }
@@ -567,12 +535,12 @@ impl Recovery {
         self.wanted().any(|wanted| wanted == part)
     }
 
-    /// Sets whether the log has a gap without a source, so that this node asks the others about their logs.
+    /// Sets whether the log has a gap without a source, so that this node requests the state of its peers' logs.
     pub(super) fn set_repair_stuck(&mut self, is_stuck: bool) {
         if is_stuck {
             self.copying.insert(Part::Log);
         } else if self.copying.remove(&Part::Log) {
-            self.asking.remove(&Part::Log);
+            self.inquiries.remove(&Part::Log);
         }
     }
 
@@ -583,31 +551,30 @@ impl Recovery {
         self.renew([Part::Log].into(), 0, out);
     }
 
-    /// Asks a node for a part, if that is due.
+    /// Sends an inquiry about a part, if one is due.
     pub(super) fn inquire(&mut self, part: Part, to: NodeId, out: &mut Out) {
         let now = self.now_ticks;
-        let asking = self.asking.entry(part).or_default();
-        // The log grows meanwhile, and its members change. So this node repeats the question even to members that have
-        // answered.
-        if part != Part::Log && asking.done.contains(&to) {
+        let inquiry = self.inquiries.entry(part).or_default();
+        // The log grows meanwhile, and its members change. So this node repeats the inquiry even to members that have
+        // responded.
+        if part != Part::Log && inquiry.done.contains(&to) {
             return;
         }
-        let (_, asked) = asking.under_way.entry(to).or_insert((None, 0));
-        if *asked == 0 || *asked + AGAIN_TICKS + 3 * self.latency_ticks <= now {
+        let (_, sent_ticks) = inquiry.pending.entry(to).or_insert((None, 0));
+        if *sent_ticks == 0 || *sent_ticks + RETRY_TICKS + 3 * self.latency_ticks <= now {
             self.inquire_again(part, to, out);
         }
     }
 
-    /// Asks a node for the pending page of a part now.
+    /// Requests the pending page of a part now.
     pub(super) fn inquire_again(&mut self, part: Part, to: NodeId, out: &mut Out) {
-        let Some((after, asked)) = self.asking.get_mut(&part).and_then(|it| it.under_way.get_mut(&to)) else { return };
-        *asked = self.now_ticks.max(1);
+        let Some(inquiry) = self.inquiries.get_mut(&part) else { return };
+        let Some((after, sent_ticks)) = inquiry.pending.get_mut(&to) else { return };
+        *sent_ticks = self.now_ticks.max(1);
         let learn = self.page_requests.get(&to).filter(|_| part == Part::Single).cloned().map(Box::new);
         let incarnation = self.durable.life.incarnation;
-        out.send(
-            to,
-            Message::Inquire(Inquiry { part, incarnation, after: after.clone(), learn, is_forced: self.is_forced }),
-        );
+        let inquiry = Inquiry { part, incarnation, after: after.clone(), learn, is_forced: self.is_forced };
+        out.send(to, Message::Inquire(inquiry));
     }
 
     /// Sets the learned values to request from a peer.
@@ -623,20 +590,21 @@ impl Recovery {
         self.copying.insert(Part::Single);
     }
 
-    /// The acceptors have changed, so earlier answers about their parts are void. With `copies` this node is a new acceptor, and
-    /// asks for these parts although it has lost nothing.
+    /// Discards the responses about the acceptors' parts, because the acceptors have changed. With `copies` this node
+    /// is a new acceptor, and requests these parts although it has lost nothing.
     pub fn copy(&mut self, copies: bool) {
-        self.asking.retain(|part, _| !part.is_founders());
+        self.inquiries.retain(|part, _| !part.is_founders());
         self.copying.retain(|part| !part.is_founders());
         self.copying.extend(Part::ALL.into_iter().filter(|part| copies && part.is_founders()));
     }
 
-    /// Ends the copying of each intact part for which the answers intersect every majority of the previous acceptors. Returns
-    /// whether this node has all their state.
+    /// Ends the copying of each intact part for which the responses intersect every majority of the previous acceptors.
+    /// Returns whether this node has all their state.
     pub(super) fn finish_copying(&mut self, previous: &Members) -> bool {
-        let Self { id, copying, asking, durable, .. } = self;
+        let Self { id, copying, inquiries, durable, .. } = self;
         copying.retain(|part| {
-            let has = |node: &NodeId| node == id || asking.get(part).is_some_and(|asking| asking.done.contains(node));
+            let has =
+                |node: &NodeId| node == id || inquiries.get(part).is_some_and(|inquiry| inquiry.done.contains(node));
             !part.is_founders()
                 || durable.forgotten.contains(part)
                 || previous.iter().filter(has).count() < previous.blocking()
@@ -649,14 +617,14 @@ impl Recovery {
         self.unused.insert(node);
     }
 
-    /// Whether there are other initial members, each has answered or abstained for every lost part, and they, the contacts
-    /// and all nodes that have sent a message report an unused cluster.
+    /// Whether there are other initial members, each has responded or abstained for every lost part, and they, the
+    /// contacts and all nodes that have sent a message report an unused cluster.
     pub(super) fn are_all_unused(&self, initial: &Members, contacts: &Members) -> bool {
         let has_responded = |node| {
-            let about = |asking: &PendingInquiry| asking.done.contains(&node) || asking.abstained.contains(&node);
-            self.durable.forgotten.iter().all(|part| self.asking.get(part).is_some_and(about))
+            let about = |inquiry: &PendingInquiry| inquiry.done.contains(&node) || inquiry.abstained.contains(&node);
+            self.durable.forgotten.iter().all(|part| self.inquiries.get(part).is_some_and(about))
         };
-        // A node known only through peers has no address, so it cannot be asked.
+        // A node known only through peers has no address, so it cannot be queried.
         let callers = self.durable.heard.iter().filter(|(_, heard)| heard.is_first_hand()).map(|(node, _)| *node);
         let mut known = initial.others(self.id).chain(contacts.others(self.id)).chain(callers);
         initial.others(self.id).next().is_some()
@@ -664,141 +632,131 @@ impl Recovery {
             && known.all(|node| self.unused.contains(&node))
     }
 
-    /// Whether a page is the answer to a pending question. The caller takes over its content before
+    /// Whether a page is the response to a pending inquiry. The caller merges its content before
     /// [`Recovery::take_page`].
     #[must_use]
-    pub fn expects(&self, from: NodeId, told: &InquiryResponse) -> bool {
-        let asking = self.asking.get(&told.part).and_then(|asking| asking.under_way.get(&from));
-        self.wants(told.part)
-            && told.incarnation == self.durable.life.incarnation
-            && asking.is_some_and(|(after, _)| *after == told.after)
+    pub fn expects(&self, from: NodeId, response: &InquiryResponse) -> bool {
+        let inquiry = self.inquiries.get(&response.part).and_then(|inquiry| inquiry.pending.get(&from));
+        self.wants(response.part)
+            && response.incarnation == self.durable.life.incarnation
+            && inquiry.is_some_and(|(after, _)| *after == response.after)
     }
 
-    /// Notes a page, and asks for the next one.
-    pub fn take_page(&mut self, from: NodeId, told: InquiryResponse, out: &mut Out) {
-        let InquiryResponse { part, page, is_salvaged, .. } = told;
-        let (now, Some(asking)) = (self.now_ticks, self.asking.get_mut(&part)) else { return };
+    /// Records a page, and requests the next one.
+    pub fn take_page(&mut self, from: NodeId, response: InquiryResponse, out: &mut Out) {
+        let InquiryResponse { part, page, is_salvaged, .. } = response;
+        let (now, Some(inquiry)) = (self.now_ticks, self.inquiries.get_mut(&part)) else { return };
         if is_salvaged {
-            asking.salvaged.insert(from);
+            inquiry.salvaged.insert(from);
         } else if matches!(page, Some(Page::Log(_))) {
-            asking.salvaged.remove(&from);
+            inquiry.salvaged.remove(&from);
         }
         let next = match page {
-            // The node may be able to answer later.
+            // The node may be able to send the part later.
             None => {
-                asking.abstained.insert(from);
+                inquiry.abstained.insert(from);
                 return;
             }
             Some(Page::Single { rows, more: true }) => rows.last().map(|(instance, _)| Arc::from(instance.as_str())),
             Some(Page::Held { rows, more: true }) => rows.last().map(|(name, _)| name.clone()),
             Some(Page::Log(log)) => {
-                asking.logs.insert(from, *log);
+                inquiry.logs.insert(from, *log);
                 None
             }
             Some(_) => None,
         };
         if let Some(after) = next {
-            asking.abstained.remove(&from);
-            asking.under_way.insert(from, (Some(after), now));
+            inquiry.abstained.remove(&from);
+            inquiry.pending.insert(from, (Some(after), now));
             self.inquire_again(part, from, out);
         } else {
-            asking.done.insert(from);
+            inquiry.done.insert(from);
         }
     }
 
-    /// Whether enough members have answered completely.
+    /// Whether enough members have responded completely.
     #[must_use]
     pub fn has_heard_enough(&self, part: Part, members: &Members) -> bool {
-        let Some(asking) = self.asking.get(&part).filter(|_| self.wants(part)) else {
-            return false;
-        };
-        let done = asking
-            .done
-            .difference(&asking.salvaged)
-            .filter(|node| members.contains(**node) && **node != self.id)
-            .count();
-        done >= needed(members)
+        let Some(inquiry) = self.inquiries.get(&part).filter(|_| self.wants(part)) else { return false };
+        let intact = inquiry.done.difference(&inquiry.salvaged);
+        intact.filter(|node| members.contains(**node) && **node != self.id).count() >= needed(members)
     }
 
-    /// Whether all other nodes of these have responded completely, intact or not.
-    pub(super) fn has_heard_all(&self, part: Part, nodes: &Members) -> bool {
-        nodes.others(self.id).all(|node| self.asking.get(&part).is_some_and(|asking| asking.done.contains(&node)))
+    /// Whether all other nodes in `nodes` have responded completely, intact or not.
+    pub(super) fn have_all_responded(&self, part: Part, nodes: &Members) -> bool {
+        nodes.others(self.id).all(|node| self.inquiries.get(&part).is_some_and(|inquiry| inquiry.done.contains(&node)))
     }
 
-    /// The intact logs of the other members, from their answers.
+    /// The intact logs in the responses.
     pub fn logs(&self) -> impl Iterator<Item = (NodeId, &message::Log)> {
-        let asking = self.asking.get(&Part::Log);
-        self.all_logs().filter(move |(node, _)| asking.is_some_and(|asking| !asking.salvaged.contains(node)))
+        let inquiry = self.inquiries.get(&Part::Log);
+        self.all_logs().filter(move |(node, _)| inquiry.is_some_and(|inquiry| !inquiry.salvaged.contains(node)))
     }
 
-    /// The same with the incomplete ones.
+    /// All logs in the responses, including incomplete ones.
     pub(super) fn all_logs(&self) -> impl Iterator<Item = (NodeId, &message::Log)> {
-        let logs = self.asking.get(&Part::Log).map(|asking| &asking.logs);
+        let logs = self.inquiries.get(&Part::Log).map(|inquiry| &inquiry.logs);
         logs.into_iter().flatten().map(|(&node, log)| (node, log))
     }
 
-    /// The log of the highest rank among the answers.
+    /// The most up-to-date log in the responses.
     pub fn newest_log(&self) -> Option<&message::Log> {
         self.logs().map(|(_, log)| log).max_by_key(|log| log.rank())
     }
 
     /// Withdraws the recovery of a part that this node has not voted with yet.
-    pub(super) fn ask_again(&mut self, part: Part, out: &mut Out) {
+    pub(super) fn withdraw_recovery(&mut self, part: Part, out: &mut Out) {
         self.save(Record::Forget { parts: [part].into() }, out);
     }
 
     /// Marks a part as recovered.
     pub fn recovered(&mut self, part: Part, out: &mut Out) {
         info!("recovered state '{part}'");
-        self.asking.remove(&part);
+        self.inquiries.remove(&part);
         self.copying.remove(&part);
         self.save(Record::Recover { part }, out);
     }
 
-    /// The node begins a generation, or the agreement after so many restarts in it. Earlier answers do not count there.
+    /// Sets the restart count after a new generation, a restart or a reset. Earlier responses no longer count.
     pub fn begin_anew(&mut self, restarts: u64) {
         Arc::make_mut(&mut self.identity).restarts = restarts;
         self.discard_responses();
     }
 
-    /// Asks all nodes again.
+    /// Discards all responses, so that every node is queried again.
     pub(super) fn discard_responses(&mut self) {
-        self.asking.clear();
+        self.inquiries.clear();
     }
 
     /// The status, for observers.
     #[must_use]
     pub fn status(&self, members: impl Fn(Part) -> Members) -> Status {
-        let waits = |part: &Part| {
+        let missing = |part: &Part| {
             let members = members(*part);
-            let done = self.asking.get(part).map(|asking| asking.done.clone()).unwrap_or_default();
-            let silent = members.others(self.id).filter(|node| !done.contains(node)).collect();
+            let done = self.inquiries.get(part).map(|inquiry| &inquiry.done);
+            let silent = members.others(self.id).filter(|node| done.is_none_or(|done| !done.contains(node))).collect();
             (*part, MissingResponses { silent, needed: needed(&members) })
         };
-        Status {
-            life: self.durable.life,
-            is_blank: self.is_blank(),
-            waits: self.durable.forgotten.iter().map(waits).collect(),
-        }
+        let waits = self.durable.forgotten.iter().map(missing).collect();
+        Status { life: self.durable.life, is_blank: self.is_blank(), waits }
     }
 
-    /// The founders that have not yet reported that they have no memory either.
+    /// The initial members that have not yet reported that they are empty too.
     pub fn unasked<'a>(&'a self, founders: &'a Members) -> impl Iterator<Item = NodeId> + 'a {
         founders.others(self.id).filter(|node| !self.blank.contains(node))
     }
 }
 
-/// Whether a life is newer than the newest known one of a node that had synced this many batches.
+/// Adds a node to a set, or removes it.
+pub(crate) fn set_contains(set: &mut BTreeSet<NodeId>, node: NodeId, contains: bool) {
+    _ = if contains { set.insert(node) } else { set.remove(&node) };
+}
+
+/// Whether a boot ID is newer than the newest known one of a node that had synced this many batches.
 const fn is_newer(life: BootId, newest: BootId, progress: u64) -> bool {
     life.accounts_for(newest)
         && (life.incarnation > newest.incarnation
             || (life.start > newest.start && life.progress_after(newest) >= progress))
-}
-
-/// How many of the other members must answer: N − m + 1, which intersects every majority.
-#[must_use]
-pub fn needed(members: &Members) -> usize {
-    members.blocking() - usize::from(mutant!(AsksOneTooFew))
 }
 
 /// Omits timing and randomness, for the model checker.
@@ -806,11 +764,65 @@ pub fn needed(members: &Members) -> usize {
 impl std::hash::Hash for Recovery {
     fn hash<H: std::hash::Hasher>(&self, hasher: &mut H) {
         (&self.durable, &self.blank).hash(hasher);
-        for (part, PendingInquiry { done, under_way, .. }) in &self.asking {
+        for (part, PendingInquiry { done, pending, .. }) in &self.inquiries {
             (part, done).hash(hasher);
-            under_way.iter().for_each(|(node, (after, _))| (node, after).hash(hasher));
+            pending.iter().for_each(|(node, (after, _))| (node, after).hash(hasher));
         }
     }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Recovery {
+    /// Whether a part may have lost data, so that its protocol must not vote.
+    #[must_use]
+    pub fn is_forgotten(&self, part: Part) -> bool {
+        (self.is_blank() || self.durable.forgotten.contains(&part)) && !mutant!(ForgottenVotes)
+    }
+
+    /// Discards the responses of a node that has lost state, and with it its record of this incarnation. It is queried
+    /// again.
+    pub fn renewed(&mut self, node: NodeId) {
+        if mutant!(EarlierAnswersCount) {
+            return;
+        }
+        self.unused.remove(&node);
+        for PendingInquiry { done, pending, abstained, logs, salvaged } in self.inquiries.values_mut() {
+            salvaged.remove(&node);
+            done.remove(&node);
+            abstained.remove(&node);
+            pending.remove(&node);
+            logs.remove(&node);
+        }
+    }
+
+    /// Crash-consistent quorums: a node learns of a new incarnation from any peer, not only from the node itself.
+    fn is_new_incarnation(&self, node: NodeId, incarnation: u64) -> bool {
+        incarnation > self.peer(node).life.incarnation && !mutant!(IncarnationsUntold)
+    }
+
+    /// A node that is behind the boot ID that a peer has seen must recover all parts.
+    fn recover_if_behind(&mut self, is_behind: bool, seen: BootId, from: NodeId, out: &mut Out) {
+        if is_behind && !mutant!(GoneBackUntold) {
+            self.on_rollback(seen.incarnation, from, out);
+        }
+    }
+
+    /// An empty node without contacts listens for former peers before it bootstraps.
+    fn has_listened(&self, members: &Members) -> bool {
+        members.len() > 1 || self.now_ticks >= LISTEN_TICKS || mutant!(BootstrapsAtOnce)
+    }
+}
+
+/// A message counts only if its boot ID is the newest known one, or newer.
+fn is_stale(life: BootId, newest: BootId, progress: u64) -> bool {
+    !is_newer(life, newest, progress) && !mutant!(EarlierLifeHeard)
+}
+
+/// The number of other members that must respond: N − m + 1, which intersects every majority.
+#[must_use]
+pub fn needed(members: &Members) -> usize {
+    members.blocking() - usize::from(mutant!(AsksOneTooFew))
 }
 
 #[cfg(test)]

@@ -26,19 +26,19 @@ use super::{Out, wire};
 
 /// Finds a protocol among all of them. The registry implements it.
 pub trait Registered: Protocol {
-    /// This one of all, if the node runs it.
+    /// This protocol, if the node runs it.
     fn of(all: &Protocols) -> Option<&Self>;
-    /// This one of all, if the node runs it.
+    /// This protocol, if the node runs it.
     fn of_mut(all: &mut Protocols) -> Option<&mut Self>;
-    /// The end of a call of this protocol; `None` for one of another.
+    /// The result of a call, if it belongs to this protocol.
     fn done(done: Done) -> Option<Self::Done>;
-    /// A record of this protocol among those of the node.
+    /// Wraps a record of this protocol as a record of the node.
     fn to_save(record: RecordOf<Self>) -> super::Record;
-    /// What a record of the node says, if it is one of this protocol.
+    /// Unwraps a record of the node, if it belongs to this protocol.
     fn saved(record: &super::Record) -> Option<&RecordOf<Self>>;
 }
 
-/// What a step of a protocol changes.
+/// The type of a protocol's records.
 pub type RecordOf<P> = <<P as Protocol>::Memory as Persistent>::Record;
 
 macro_rules! registry {
@@ -51,37 +51,37 @@ macro_rules! registry {
             $($(#[$about])* $Name(<$Name as Protocol>::Message),)*
         }
 
-        /// What a client asks of one of them.
+        /// A client's call to one of the protocols.
         #[derive(Debug, Clone, PartialEq, Eq, Hash)]
         pub enum Ask {
             $($(#[$about])* $Name(<$Name as Protocol>::Ask),)*
         }
 
-        /// What became of that.
+        /// The result of such a call.
         #[derive(Debug, Clone, PartialEq, Eq, Hash)]
         pub enum Done {
             $($(#[$about])* $Name(<$Name as Protocol>::Done),)*
         }
 
-        /// What one of them saves.
+        /// A record of one of the protocols.
         #[derive(Debug, Clone, PartialEq, Eq, Hash)]
         pub enum Record {
             $($(#[$about])* $Name(RecordOf<$Name>),)*
         }
 
-        /// What a node has saved of all of them.
+        /// The persistent state of all protocols.
         #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
         pub struct DurableStates {
             $($(#[$about])* pub $module: <$Name as Protocol>::Memory,)*
         }
 
-        /// What can be set about each; a node does not run those without.
+        /// The options of each protocol; a node does not run those without.
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
         pub struct Options {
             $($(#[$about])* pub $module: Option<<$Name as Protocol>::Options>,)*
         }
 
-        /// All of them that a node runs.
+        /// The protocols that a node runs.
         #[derive(Debug, Clone, Default)]
         pub struct Protocols {
             $(pub(super) $module: Option<$Name>,)*
@@ -130,11 +130,11 @@ macro_rules! registry {
             }
         )*
 
-        /// The tables of each. Databases have them in this order.
+        /// The tables of each protocol, in database order.
         const TABLES: &[&[Table]] = &[$(<$Name as Protocol>::Memory::TABLES,)*];
 
         impl Options {
-            /// All protocols, as nodes in service run them.
+            /// All protocols, as production nodes run them.
             #[must_use]
             pub fn all() -> Self {
                 Self { $($module: Some(Default::default()),)* }
@@ -144,28 +144,26 @@ macro_rules! registry {
         impl DurableStates {
             /// Applies a record.
             pub(super) fn apply(&mut self, record: &Record) {
-                match record {
-                    $(Record::$Name(record) => self.$module.apply(record),)*
-                }
+                match record { $(Record::$Name(record) => self.$module.apply(record),)* }
             }
 
-            /// Takes over a row of a table; `None` if it is not valid.
+            /// Loads a row of a table; `None` if it is not valid.
             #[doc(hidden)] pub fn read(&mut self, table: &str, row: &[Field<'_>]) -> Option<()> {
-                let taken = None;
-                $(let taken = taken.or_else(|| {
+                let loaded = None;
+                $(let loaded = loaded.or_else(|| {
                     self.$module.read(<$Name as Protocol>::NAME, table, row)
                 });)*
-                taken
+                loaded
             }
 
-            /// These parts are forgotten: see [`Persistent::forget`].
+            /// Discards the unreliable state of these lost parts: see [`Persistent::forget`].
             #[doc(hidden)] pub fn forget(&mut self, parts: &BTreeSet<Part>) {
                 $(if has_table_of::<$Name>(parts) {
                     self.$module.forget();
                 })*
             }
 
-            /// What to save if a person gives up these parts.
+            /// The records to save if an administrator gives up these parts.
             pub(super) fn give_up(&self, parts: &BTreeSet<Part>, losses: u64) -> Vec<super::Record> {
                 let mut records = Vec::new();
                 $(if has_table_of::<$Name>(parts) {
@@ -174,7 +172,7 @@ macro_rules! registry {
                 records
             }
 
-            /// Puts back the tables of this part as they were.
+            /// Rolls the tables of this part back to `old`.
             #[doc(hidden)] pub fn put_back(&mut self, old: &Self, part: Part) {
                 $(if has_table_of::<$Name>(&[part].into()) {
                     self.$module.put_back(&old.$module);
@@ -182,7 +180,7 @@ macro_rules! registry {
             }
         }
 
-        /// Writes what [`DurableStates::forget`] changes.
+        /// Writes the changes of [`DurableStates::forget`].
         #[doc(hidden)] pub fn write_forgetting<W: Writer>(parts: &BTreeSet<Part>, writer: &mut W) -> Result<(), W::Error> {
             $(if has_table_of::<$Name>(parts) {
                 <$Name as Protocol>::Memory::write_forgetting(writer)?;
@@ -193,61 +191,57 @@ macro_rules! registry {
         impl Record {
             /// Writes its rows.
             #[doc(hidden)] pub fn write<W: Writer>(&self, writer: &mut W) -> Result<(), W::Error> {
-                match self {
-                    $(Self::$Name(record) => <$Name as Protocol>::Memory::write(record, writer),)*
-                }
+                match self { $(Self::$Name(record) => <$Name as Protocol>::Memory::write(record, writer),)* }
             }
 
-            /// How many bytes of values it has, about, where that can be many.
+            /// The approximate size of its values in bytes, if they can be large.
             #[doc(hidden)] pub fn weight(&self) -> usize {
-                match self {
-                    $(Self::$Name(record) => <$Name as Protocol>::Memory::weight(record),)*
-                }
+                match self { $(Self::$Name(record) => <$Name as Protocol>::Memory::weight(record),)* }
             }
 
             pub(super) fn about(&self) -> Description {
-                match self {
-                    $(Self::$Name(record) => <$Name as Protocol>::Memory::about(record),)*
-                }
+                match self { $(Self::$Name(record) => <$Name as Protocol>::Memory::about(record),)* }
             }
         }
 
         impl Protocols {
-            /// Starts those that the node runs. `seeded` gives each its generator, and is told whether that is one of the first.
+            /// Starts the protocols that the node runs. `seeded` maps each one's `IS_SEEDED_FIRST` to its generator.
             pub(super) fn new(
                 start: Start<'_>,
                 options: &Options,
-                memories: DurableStates,
+                states: DurableStates,
                 mut seeded: impl FnMut(bool) -> Pcg64Mcg,
             ) -> Self {
                 $(
                     let $module = options.$module.map(|options| {
                         let rng = seeded($Name::IS_SEEDED_FIRST);
-                        <$Name as Protocol>::new(start, options, memories.$module, rng)
+                        <$Name as Protocol>::new(start, options, states.$module, rng)
                     });
                 )*
                 Self { $($module,)* }
             }
 
-            /// Each that runs.
+            /// The running protocols.
             pub(super) fn each(&self) -> impl Iterator<Item = &dyn Recoverable> {
                 [$(self.$module.as_ref().map(|protocol| -> &dyn Recoverable { protocol }),)*].into_iter().flatten()
             }
 
-            /// Each that runs.
             pub(super) fn each_mut(&mut self) -> impl Iterator<Item = &mut dyn Recoverable> {
                 [$(self.$module.as_mut().map(|protocol| -> &mut dyn Recoverable { protocol }),)*].into_iter().flatten()
             }
 
-            /// The part of the persistent state that the protocol of a message keeps.
-            pub(super) fn part_of(&self, message: &Message) -> Option<Part> {
-                match message {
-                    $(Message::$Name(_) => self.$module.as_ref().and_then(Recoverable::part),)*
-                }
+            /// The running protocols that keep this part of the persistent state.
+            pub(super) fn of_part_mut(&mut self, part: Part) -> impl Iterator<Item = &mut dyn Recoverable> {
+                self.each_mut().filter(move |protocol| protocol.part() == Some(part))
             }
 
-            /// Whether the protocol of a message listens to this node.
-            pub(super) fn hears(&self, from: NodeId, message: &Message, founders: &Members, members: &Members) -> bool {
+            /// The part of the persistent state that the protocol of a message keeps.
+            pub(super) fn part_of(&self, message: &Message) -> Option<Part> {
+                match message { $(Message::$Name(_) => self.$module.as_ref().and_then(Recoverable::part),)* }
+            }
+
+            /// Whether the protocol of a message accepts this sender.
+            pub(super) fn accepts(&self, from: NodeId, message: &Message, founders: &Members, members: &Members) -> bool {
                 match message {
                     $(Message::$Name(_) => {
                         self.$module.as_ref().is_none_or(|protocol| protocol.hears(from, founders, members))
@@ -291,12 +285,10 @@ macro_rules! registry {
 
             /// The method of this message.
             pub(super) fn method(&self) -> &'static str {
-                match self {
-                    $(Self::$Name(message) => wire::name(message),)*
-                }
+                match self { $(Self::$Name(message) => wire::name(message),)* }
             }
 
-            /// The message of a method, from its members.
+            /// Decodes a message from its method and its struct members.
             pub(super) fn read<'de, D: Deserializer<'de>>(method: &str, members: D) -> Result<Self, D::Error> {
                 $(if wire::names::<<$Name as Protocol>::Message>().contains(&method) {
                     return wire::read(method, members).map(Self::$Name);
@@ -304,69 +296,47 @@ macro_rules! registry {
                 Err(D::Error::custom(format!("unknown peer method {method}")))
             }
 
-            /// Writes the members.
+            /// Encodes the struct members.
             pub(super) fn write<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                match self {
-                    $(Self::$Name(message) => wire::write(message, serializer),)*
-                }
+                match self { $(Self::$Name(message) => wire::write(message, serializer),)* }
             }
 
-            /// How many bytes of values it has, about, where that can be many.
+            /// The approximate size of its values in bytes, if they can be large.
             pub(super) fn weight(&self) -> usize {
-                match self {
-                    $(Self::$Name(message) => <$Name as Protocol>::weight(message),)*
-                }
+                match self { $(Self::$Name(message) => <$Name as Protocol>::weight(message),)* }
             }
 
             /// The values that are passed on without being read.
             pub(crate) fn values(&self) -> Vec<&Value> {
-                match self {
-                    $(Self::$Name(message) => <$Name as Protocol>::values(message),)*
-                }
+                match self { $(Self::$Name(message) => <$Name as Protocol>::values(message),)* }
             }
 
-            /// Whether nodes exchange it without any call of a client.
+            /// Whether it is periodic maintenance, which no client's call causes.
             pub(crate) fn is_upkeep(&self) -> bool {
-                match self {
-                    $(Self::$Name(message) => <$Name as Protocol>::is_upkeep(message),)*
-                }
+                match self { $(Self::$Name(message) => <$Name as Protocol>::is_upkeep(message),)* }
             }
 
             pub(super) fn about(&self) -> Description {
-                match self {
-                    $(Self::$Name(message) => {
-                        <$Name as Protocol>::about(message, wire::name(message))
-                    })*
-                }
+                match self { $(Self::$Name(message) => <$Name as Protocol>::about(message, wire::name(message)),)* }
             }
         }
 
         #[allow(unreachable_code, reason = "some protocols answer all calls at once")]
         impl Ask {
             pub(super) fn disk_full_result(&self) -> Done {
-                match self {
-                    $(Self::$Name(ask) => Done::$Name(<$Name as Protocol>::disk_full_result(ask)),)*
-                }
+                match self { $(Self::$Name(ask) => Done::$Name(<$Name as Protocol>::disk_full_result(ask)),)* }
             }
         }
 
         #[allow(unreachable_code, reason = "some protocols answer all calls at once")]
         impl Done {
             pub(super) fn withheld(self, is_alone: bool) -> Self {
-                match self {
-                    $(Self::$Name(done) => {
-                        Self::$Name(<$Name as Protocol>::withheld(done, is_alone))
-                    })*
-                }
+                match self { $(Self::$Name(done) => Self::$Name(<$Name as Protocol>::withheld(done, is_alone)),)* }
             }
 
-            /// What the trace calls it, and says of it.
+            /// The name and the description of this result in the trace.
             #[doc(hidden)] pub fn about(&self) -> (&'static str, String) {
-                match self {
-                    $(Self::$Name(done) => {
-                        ($Name::ENDED, <$Name as Protocol>::about_done(done))
-                    })*
-                }
+                match self { $(Self::$Name(done) => ($Name::ENDED, <$Name as Protocol>::about_done(done)),)* }
             }
         }
 
@@ -384,7 +354,7 @@ pub fn tables() -> impl Iterator<Item = &'static Table> {
     TABLES.iter().copied().flatten()
 }
 
-/// How many that are.
+/// The number of these tables.
 #[doc(hidden)]
 pub const TABLE_COUNT: usize = {
     let (mut at, mut count) = (0, 0);
@@ -399,11 +369,11 @@ pub const TABLE_COUNT: usize = {
 macro_rules! with_protocols {
     ($define:ident) => {
         $define! {
-            /// The eventually consistent board: a node answers without asking the others.
+            /// The eventually consistent board: a node responds without contacting its peers.
             eventual::Eventual;
-            /// The quorum register: a value that no node leads, read and written by asking a quorum.
+            /// The quorum register: a leaderless value, read and written through a quorum.
             register::Register;
-            /// A hash table, flooding and an index: three ways to find who holds a key.
+            /// A hash table, flooding and an index: three ways to find the node that holds a key.
             overlay::Overlay;
             /// Two-phase commit: money moves between accounts of several nodes, on all of them or on none.
             tpc::Tpc;

@@ -15,7 +15,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Host, Message, Out, Sender};
+use super::{Clock, Host, Message, Out, Sender, State};
 use crate::recovery::state::BootId;
 use crate::recovery::{Identity, Message as Recovery};
 use crate::types::NodeId;
@@ -30,10 +30,10 @@ const REFUSED_TICKS: u64 = 200;
 #[derive(Debug, Clone, Default)]
 pub(super) struct Admission {
     /// The tick of the last message of each peer's recorded process.
-    heard_ticks: BTreeMap<NodeId, u64>,
+    last_message_ticks: BTreeMap<NodeId, u64>,
     /// The callers to probe for at the next tick.
     unknown: BTreeMap<NodeId, BootId>,
-    /// The tick of the first probe to each address since the last sign of life there.
+    /// The tick of the first probe to each address since the last message from there.
     probed_ticks: BTreeMap<NodeId, u64>,
     /// The processes that have responded to a probe for themselves.
     confirmed: BTreeMap<NodeId, BootId>,
@@ -46,13 +46,22 @@ pub(super) struct Admission {
 }
 
 impl Admission {
-    pub(super) fn heard(&mut self, peer: NodeId, now_ticks: u64) {
-        self.heard_ticks.insert(peer, now_ticks);
+    pub(super) fn on_message(&mut self, peer: NodeId, now_ticks: u64) {
+        self.last_message_ticks.insert(peer, now_ticks);
         self.probed_ticks.remove(&peer);
     }
 
     pub(super) fn disconnected(&mut self, peer: NodeId) {
-        self.heard_ticks.remove(&peer);
+        self.last_message_ticks.remove(&peer);
+    }
+
+    pub(super) fn is_running(&self, peer: NodeId, clock: Clock) -> bool {
+        self.last_message_ticks.get(&peer).is_some_and(|last| clock.now_ticks < last + clock.timeout(RUNNING_TICKS))
+    }
+
+    /// Whether the probes to a peer's address have had no response for too long.
+    fn is_silent(&self, peer: NodeId, clock: Clock) -> bool {
+        self.probed_ticks.get(&peer).is_some_and(|probed| probed + clock.timeout(SILENT_TICKS) < clock.now_ticks)
     }
 
     /// The peers that keep refusing this node.
@@ -67,7 +76,7 @@ impl Host {
     #[doc(hidden)]
     pub fn on_call(&mut self, sender: Sender, message: Message, out: &mut Out) {
         let (from, is_probe) = (sender.from, matches!(message, Message::Recovery(Recovery::Probe { .. })));
-        self.contact_checks.called(from);
+        self.contacts.on_call(from);
         let Some(caller) = sender.identity.as_ref().filter(|caller| !is_probe && !self.admits(from, caller)) else {
             return self.on_message(sender, message, out);
         };
@@ -86,18 +95,15 @@ impl Host {
     }
 
     fn admits(&self, from: NodeId, caller: &Identity) -> bool {
-        let known = self.recovery.memory().heard.get(&from).copied().unwrap_or_default();
-        // Earlier releases report no progress, and do not respond to probes.
-        let is_exempt = self.options.lab || caller.progress.is_none() || mutant!(AnyCallerIsMember);
-        if caller.life == known.life || is_exempt || !self.has_address_of_member(from) {
+        let known = self.recovery.peer(from);
+        if caller.life == known.life || self.is_exempt(caller) || !self.has_address_of_member(from) {
             return true;
         }
 
-        let patience = SILENT_TICKS + 3 * self.latency_ticks;
-        let is_silent = self.admission.probed_ticks.get(&from).is_some_and(|probed| probed + patience < self.now_ticks);
         let continues =
             self.recovery.is_current(from, caller.life) && caller.life.incarnation == known.life.incarnation;
-        let has_moved = continues && is_silent && !self.is_running(from);
+        let has_moved =
+            continues && self.admission.is_silent(from, self.clock) && !self.admission.is_running(from, self.clock);
         let is_harmless = match (self.cluster().id, caller.cluster.id) {
             // A node of another cluster is ignored anyway.
             (Some(ours), Some(theirs)) => ours != theirs || has_moved || !known.is_first_hand(),
@@ -113,11 +119,6 @@ impl Host {
             && self.reachable().contains(node)
     }
 
-    pub(super) fn is_running(&self, peer: NodeId) -> bool {
-        let patience = RUNNING_TICKS + 3 * self.latency_ticks;
-        self.admission.heard_ticks.get(&peer).is_some_and(|heard| self.now_ticks < heard + patience)
-    }
-
     /// Handles a message of this protocol, and returns whether it was one. Nothing of its sender's identity is saved.
     pub(super) fn on_admission(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> bool {
         let (from, Some(theirs), Message::Recovery(admission)) = (sender.from, &sender.identity, message) else {
@@ -129,8 +130,8 @@ impl Host {
         match *admission {
             Recovery::Probe { life, is_listed } => {
                 // A probe may be the only sign of its former cluster that an empty node gets before it would bootstrap.
-                if self.recovery.is_blank()
-                    && sender.generation == Some(self.generation)
+                if self.state() == State::Empty
+                    && sender.generation == Some(self.generation())
                     && self.is_former_peer(from, &theirs.cluster, message)
                 {
                     self.begin_recovery(from, out);
@@ -138,11 +139,11 @@ impl Host {
                 out.send(from, Recovery::Present { life, serves: self.has_quorum(), is_listed })
             }
             // It comes from the member's other address.
-            Recovery::Present { is_listed, .. } if is_listed != self.contact_checks.uses_listed(from) => {}
+            Recovery::Present { is_listed, .. } if is_listed != self.contacts.uses_listed(from) => {}
             Recovery::Present { life, serves, .. } if life.is_same_process(self.identity().life) => {
                 self.on_contact(from, theirs, serves);
             }
-            Recovery::Present { .. } if self.contact_checks.is_trying(from) => {}
+            Recovery::Present { .. } if self.contacts.is_trying(from) => {}
             Recovery::Present { life, .. } if life.is_same_process(theirs.life) => {
                 self.admission.confirmed.insert(from, life);
             }
@@ -154,7 +155,7 @@ impl Host {
             Recovery::Refused { life, .. } if !life.is_same_process(self.identity().life) => {}
             Recovery::Refused { is_duplicate: true, .. } => self.admission.rejected_by = Some(from),
             Recovery::Refused { .. } => {
-                self.admission.refusals.entry(from).or_insert((self.now_ticks, 0)).1 = self.now_ticks;
+                self.admission.refusals.entry(from).or_insert((self.clock.now_ticks, 0)).1 = self.clock.now_ticks;
             }
             _ => return false,
         }
@@ -164,9 +165,18 @@ impl Host {
     /// A probe leaves at a tick, because a message to a caller would be the response to its call.
     pub(super) fn tick_admission(&mut self, out: &mut Out) {
         for (node, life) in std::mem::take(&mut self.admission.unknown) {
-            self.admission.probed_ticks.entry(node).or_insert(self.now_ticks);
-            out.send(node, Recovery::Probe { life, is_listed: self.contact_checks.uses_listed(node) });
+            self.admission.probed_ticks.entry(node).or_insert(self.clock.now_ticks);
+            out.send(node, Recovery::Probe { life, is_listed: self.contacts.uses_listed(node) });
         }
-        self.admission.refusals.retain(|_, (_, last)| self.now_ticks < *last + RUNNING_TICKS);
+        self.admission.refusals.retain(|_, (_, last)| self.clock.now_ticks < *last + RUNNING_TICKS);
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Host {
+    /// Only lab nodes and earlier releases skip admission. These report no progress, and do not respond to probes.
+    fn is_exempt(&self, caller: &Identity) -> bool {
+        self.options.lab || caller.progress.is_none() || mutant!(AnyCallerIsMember)
     }
 }

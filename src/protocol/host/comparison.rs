@@ -1,14 +1,14 @@
 //! Divergence detection: once a second, each node sends [`Digests`] of its replicated state to the members.
 //!
-//! Nodes are seldom at the same position, so each keeps some recent digests, and the one that is ahead compares. It
+//! Nodes are seldom at the same log index, so each keeps some recent digests, and the one that is ahead compares. It
 //! returns its verdict, which both keep until the next one. If the digests of the learned values differ, they read each
 //! other's values to find the instance.
 
 use std::collections::BTreeSet;
 
-use super::{Host, Out};
-use crate::recovery::Message as Recovery;
+use super::{Host, Out, State};
 use crate::recovery::message::{Digests, Verdict};
+use crate::recovery::{Message as Recovery, set_contains};
 use crate::service::command::VERSION;
 use crate::strong::Strong;
 use crate::types::NodeId;
@@ -24,17 +24,14 @@ pub(super) struct Disagreements {
 }
 
 impl Host {
-    /// The log, unless it is being recovered.
+    /// The log, unless it is being recovered or repaired.
     fn comparable_log(&self) -> Option<&Strong> {
-        self.strong.as_ref().filter(|strong| strong.log().votes())
+        self.strong.as_ref().filter(|_| self.state() == State::Voting)
     }
 
     pub(super) fn tick_comparison(&mut self, out: &mut Out) {
-        let Some(strong) =
-            self.comparable_log().filter(|_| self.now_ticks % COMPARE_TICKS == 1 && !self.paxos.is_recovering())
-        else {
-            return;
-        };
+        let is_due = self.clock.now_ticks % COMPARE_TICKS == 1 && !self.paxos.is_recovering();
+        let Some(strong) = self.comparable_log().filter(|_| is_due) else { return };
         let (position, (names, values)) = (strong.services().applied(), self.paxos.digests());
         let digests = Digests {
             version: VERSION,
@@ -57,7 +54,7 @@ impl Host {
         self.on_verdict(from, verdict);
     }
 
-    /// `None` if this node has no digest of the same position.
+    /// `None` if this node has no digest at the same log index.
     fn has_same_log(&self, theirs: &Digests) -> Option<bool> {
         let strong = self.comparable_log()?;
         let chains = strong.log().memory().entries.hash_at(theirs.applied).zip(theirs.chain);
@@ -84,11 +81,7 @@ impl Host {
     pub(super) fn on_verdict(&mut self, peer: NodeId, verdict: Verdict) {
         let Disagreements { log, instances } = &mut self.disagreements;
         for (peers, agrees) in [(log, verdict.log), (instances, verdict.instances)] {
-            match agrees {
-                Some(true) => _ = peers.remove(&peer),
-                Some(false) => _ = peers.insert(peer),
-                None => {}
-            }
+            agrees.into_iter().for_each(|agrees| set_contains(peers, peer, !agrees));
         }
         verdict.instances.into_iter().for_each(|agrees| self.paxos.set_suspect(peer, !agrees));
     }

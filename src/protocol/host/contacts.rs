@@ -1,16 +1,18 @@
-//! Compares the contacts in a node's start options with its stored cluster.
+//! The addresses of other nodes, and the comparison of the contacts in the start options with the stored cluster.
 //!
 //! - The options and the log may give different addresses for a member, and either may be the newer one. The node begins
 //!   with the log's, and alternates until the member responds. It sends only probes to the listed address at first, because a
 //!   replaced machine may be running there.
 //! - A contact may serve another cluster, for example after separate restores. If there are enough such *rivals* for a
-//!   majority of this node's members, clients cannot tell which cluster is meant, and the node does not serve.
+//!   majority of this node's members, clients cannot know which cluster is meant, and the node does not serve.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Host, Message, Out};
-use crate::recovery::{Identity, Message as Recovery};
+use super::{Clock, Host, Message, Out, Sender};
+use crate::log::members::{MAX_MEMBERS, Membership};
+use crate::quorum::Members;
+use crate::recovery::{Identity, Message as Recovery, set_contains};
 use crate::types::NodeId;
 
 /// How often a contact with two addresses is probed, and how often a silent one, in ticks.
@@ -20,8 +22,16 @@ const SILENT_TICKS: u64 = 100;
 const TRY_TICKS: u64 = 150;
 const KEEP_TICKS: u64 = 1000;
 
-#[derive(Debug, Clone, Default)]
-pub(super) struct ContactChecks {
+type Addresses = BTreeMap<NodeId, Arc<str>>;
+
+#[derive(Debug, Clone)]
+pub(super) struct Contacts {
+    /// The nodes in the start options, including this one unless it joins.
+    listed: Membership,
+    /// The nodes that peers have named during this node's recovery.
+    referred: Addresses,
+    /// The peers whose start options name no other node.
+    without_contacts: BTreeSet<NodeId>,
     routes: BTreeMap<NodeId, Route>,
     pub(super) rivals: BTreeSet<NodeId>,
 }
@@ -38,7 +48,47 @@ struct Route {
     until_ticks: u64,
 }
 
-impl ContactChecks {
+impl Contacts {
+    pub(super) fn new(listed: Membership) -> Self {
+        let (referred, without_contacts, routes, rivals) = Default::default();
+        Self { listed, referred, without_contacts, routes, rivals }
+    }
+
+    pub(super) const fn listed(&self) -> &Membership {
+        &self.listed
+    }
+
+    pub(super) const fn members(&self) -> &Members {
+        self.listed.members()
+    }
+
+    /// Keeps the addresses in a peer's referral, up to a bound.
+    pub(super) fn refer(&mut self, named: &Membership) {
+        for (node, address) in named.addresses() {
+            if self.referred.len() < 4 * MAX_MEMBERS || self.referred.contains_key(node) {
+                self.referred.insert(*node, address.clone());
+            }
+        }
+    }
+
+    /// Drops the referred addresses, and returns whether there were any.
+    pub(super) fn clear_referrals(&mut self) -> bool {
+        !std::mem::take(&mut self.referred).is_empty()
+    }
+
+    /// The addresses of the initial members, the referred nodes, the acceptors and the contacts. A later source takes
+    /// precedence, except that an empty address of an acceptor or a contact replaces none.
+    pub(super) fn addresses(&self, initial: &Membership, acceptors: [Option<Membership>; 2]) -> Addresses {
+        let mut all = initial.addresses().clone();
+        all.extend(self.referred.clone());
+        for (node, address) in acceptors.iter().flatten().chain([&self.listed]).flat_map(Membership::addresses) {
+            if !address.is_empty() || !all.contains_key(node) {
+                all.insert(*node, address.clone());
+            }
+        }
+        all
+    }
+
     pub(super) fn disconnected(&mut self, peer: NodeId, now_ticks: u64) {
         self.rivals.remove(&peer);
         if let Some(route) = self.routes.get_mut(&peer) {
@@ -46,7 +96,7 @@ impl ContactChecks {
         }
     }
 
-    pub(super) fn called(&mut self, peer: NodeId) {
+    pub(super) fn on_call(&mut self, peer: NodeId) {
         self.routes.entry(peer).and_modify(|route| route.is_urgent = true);
     }
 
@@ -64,62 +114,100 @@ impl ContactChecks {
         let moved = self.routes.iter().filter(|(_, route)| route.uses_listed && route.has_responded);
         moved.map(|(node, route)| (*node, &*route.listed))
     }
+
+    /// Switches to the other address of each member whose present one has timed out.
+    fn alternate_routes(&mut self, id: NodeId, clock: Clock) {
+        for (node, route) in &mut self.routes {
+            let pause = if route.is_urgent { 0 } else { KEEP_TICKS };
+            if *node != id && route.until_ticks + pause <= clock.now_ticks {
+                (route.uses_listed, route.has_responded, route.is_urgent) = (!route.uses_listed, false, false);
+                route.until_ticks = clock.now_ticks + clock.timeout(TRY_TICKS);
+            }
+        }
+    }
 }
 
 impl Host {
+    /// The nodes that this one may send to, with their addresses; `None` without a log.
+    #[must_use]
+    pub fn addresses(&self) -> Option<BTreeMap<NodeId, Arc<str>>> {
+        self.log().map(|log| log.correspondents())
+    }
+
+    /// All nodes whose address this one has.
+    pub(super) fn reachable(&self) -> Members {
+        // Simulated nodes need no address.
+        let needs_address = self.contacts.listed.addresses().values().any(|address| !address.is_empty());
+        let known = self.addresses().into_iter().flatten().filter(|(_, address)| !needs_address || !address.is_empty());
+        Members::new(known.map(|(node, _)| node)).unwrap_or_else(|| self.members().clone())
+    }
+
+    /// The members known to have no other node in their start options; none in a cluster of one.
+    #[must_use]
+    pub fn members_without_contacts(&self) -> Vec<NodeId> {
+        let members = self.current_members();
+        let lacks_itself = |node| node == self.id && self.identity().lacks_contacts;
+        let lacks = |node| self.contacts.without_contacts.contains(&node) || lacks_itself(node);
+        members.iter().filter(|node| members.len() > 1 && lacks(*node)).collect()
+    }
+
+    /// Notes whether a member has contacts. Only heartbeats report that; responses do not.
+    pub(super) fn note_contact_options(&mut self, sender: &Sender, message: &Message) {
+        if let (Message::Bully(message), Some(identity)) = (message, &sender.identity)
+            && message.is_upkeep()
+        {
+            let is_member = self.log().is_some_and(|log| log.members().contains(sender.from));
+            set_contains(&mut self.contacts.without_contacts, sender.from, identity.lacks_contacts && is_member);
+        }
+    }
+
     /// Whether this node's cluster can serve clients, as far as the node knows.
     pub(super) fn has_quorum(&self) -> bool {
-        self.strong.as_ref().is_some_and(|strong| {
-            strong.leader().is_some() || strong.log().memory().votes() && strong.log().members().iter().eq([self.id])
-        })
+        let is_alone = self.log().is_some_and(|log| log.memory().votes() && log.members().iter().eq([self.id]));
+        is_alone || self.strong.as_ref().is_some_and(|strong| strong.leader().is_some())
     }
 
     /// Whether the driver may send a message as a call.
     #[doc(hidden)]
     #[must_use]
     pub fn may_send(&self, to: NodeId, message: &Message) -> bool {
-        !self.contact_checks.is_trying(to) || matches!(message, Message::Recovery(Recovery::Probe { .. }))
+        !self.contacts.is_trying(to) || matches!(message, Message::Recovery(Recovery::Probe { .. }))
     }
 
     /// A contact has responded to a probe.
     pub(super) fn on_contact(&mut self, from: NodeId, theirs: &Identity, serves: bool) {
-        let is_replaced = self.contact_checks.is_trying(from)
+        let is_replaced = self.contacts.is_trying(from)
             && theirs.cluster.id.is_some()
             && !self.recovery.is_current(from, theirs.life);
-        let (is_foreign, checks) = (self.is_foreign(&theirs.cluster), &mut self.contact_checks);
-        if is_foreign && serves {
-            checks.rivals.insert(from);
-        } else {
-            checks.rivals.remove(&from);
-        }
-        if let Some(route) = checks.routes.get_mut(&from).filter(|_| !is_foreign && !is_replaced) {
-            (route.has_responded, route.until_ticks) = (true, self.now_ticks + KEEP_TICKS);
+        let is_foreign = self.is_foreign(&theirs.cluster);
+        set_contains(&mut self.contacts.rivals, from, is_foreign && serves);
+        if let Some(route) = self.contacts.routes.get_mut(&from).filter(|_| !is_foreign && !is_replaced) {
+            (route.has_responded, route.until_ticks) = (true, self.clock.now_ticks + KEEP_TICKS);
         }
     }
 
     /// Finds the members with two addresses, and passes the listed ones that are in use to the log.
     pub(super) fn update_routes(&mut self) {
-        let (Some(strong), routes) = (&mut self.strong, &mut self.contact_checks.routes) else { return };
+        let Some(strong) = &mut self.strong else { return };
+        let Contacts { listed, referred, routes, .. } = &mut self.contacts;
         // The log of a recovering node is out of date, but its peers report the addresses in theirs.
         let own = strong.log().membership().addresses();
-        let mut overrides = self.referred.clone();
+        let mut overrides = referred.clone();
         overrides.retain(|node, address| {
             !address.is_empty() && own.get(node).is_some_and(|own| !own.is_empty() && own != address)
         });
-        for (&node, listed) in self.contacts.addresses() {
+        for (&node, listed) in listed.addresses() {
             let logged = overrides.get(&node).or_else(|| own.get(&node));
             let logged = logged.or_else(|| strong.services().learners().addresses().get(&node));
             match logged.filter(|logged| *logged != listed && !listed.is_empty()) {
                 None => _ = routes.remove(&node),
                 Some(logged) if routes.get(&node).is_some_and(|route| route.logged == *logged) => {}
                 Some(logged) => {
-                    let (listed, logged, uses_listed) =
-                        (listed.clone(), logged.clone(), node == self.id && self.now_ticks == 0);
-                    let (has_responded, until_ticks) = (node == self.id, self.now_ticks + TRY_TICKS);
-                    routes.insert(
-                        node,
-                        Route { listed, logged, uses_listed, has_responded, is_urgent: true, until_ticks },
-                    );
+                    let (listed, logged, now) = (listed.clone(), logged.clone(), self.clock.now_ticks);
+                    let (uses_listed, has_responded) = (node == self.id && now == 0, node == self.id);
+                    let until_ticks = now + TRY_TICKS;
+                    let route = Route { listed, logged, uses_listed, has_responded, is_urgent: true, until_ticks };
+                    routes.insert(node, route);
                 }
             }
         }
@@ -129,29 +217,21 @@ impl Host {
     }
 
     pub(super) fn tick_contacts(&mut self, out: &mut Out) {
-        let now = self.now_ticks;
-        let is_due = now % ROUTE_TICKS == 1;
-        for (node, route) in &mut self.contact_checks.routes {
-            let pause = if route.is_urgent { 0 } else { KEEP_TICKS };
-            if is_due && *node != self.id && route.until_ticks + pause <= now {
-                (route.uses_listed, route.has_responded, route.is_urgent) = (!route.uses_listed, false, false);
-                route.until_ticks = now + TRY_TICKS + 3 * self.latency_ticks;
-            }
+        let now = self.clock.now_ticks;
+        if now % ROUTE_TICKS != 1 {
+            return self.update_routes();
         }
+        self.contacts.alternate_routes(self.id, self.clock);
         self.update_routes();
-        if !is_due {
-            return;
-        }
         // Passes the addresses to the transport before the probes.
         self.strong.iter_mut().for_each(|strong| strong.settle(out));
-        let ContactChecks { routes, rivals } = &self.contact_checks;
+        let Contacts { routes, rivals, .. } = &self.contacts;
         for node in self.contacts.members().others(self.id) {
-            let is_silent = now % SILENT_TICKS == 1 && !self.options.lab && !self.is_running(node);
+            let is_silent =
+                now % SILENT_TICKS == 1 && !self.options.lab && !self.admission.is_running(node, self.clock);
             if is_silent || routes.contains_key(&node) || rivals.contains(&node) {
-                out.send(
-                    node,
-                    Recovery::Probe { life: self.identity().life, is_listed: self.contact_checks.uses_listed(node) },
-                );
+                let is_listed = self.contacts.uses_listed(node);
+                out.send(node, Recovery::Probe { life: self.identity().life, is_listed });
             }
         }
     }

@@ -1,29 +1,49 @@
-//! Updates a node's [`Cluster`] from messages and from the log, and passes it to the protocols. The design is in
+//! Updates a node's [`Cluster`] from messages, and passes it to the protocols. The design is in
 //! `synod::guide::membership`; the leader's side is in `strong::membership`.
-
-use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use synod_base::info;
 
-use super::{Host, Message, Out, Sender};
+use super::{Host, Message, Out, Screening, Sender, State};
 use crate::cluster::{Cluster, ClusterId, Stored};
 use crate::log::members::Membership;
-use crate::quorum::Configuration;
-
-use crate::recovery::message::Message as Recovery;
-use crate::recovery::state::Part;
-use crate::strong::Strong;
+use crate::recovery::Message as Recovery;
 use crate::types::NodeId;
 
-/// How often a new acceptor reports that it has copied the state, in ticks.
-const REPORT_TICKS: u64 = 3;
+/// The volatile part of the cluster's identity; the recovery protocol persists the [`Cluster`] itself.
+#[derive(Debug, Clone)]
+pub(super) struct ClusterIdentity {
+    /// The initial members, or the contacts while they are unknown.
+    initial_members: Membership,
+    /// The random part of the ID that this node would propose.
+    candidate_id: u64,
+    /// The last node of another cluster that has sent a message, and its cluster.
+    foreign: Option<(NodeId, Cluster)>,
+}
 
-/// How long an empty node tries to bootstrap after its peers have, in ticks.
-const BOOTSTRAP_TICKS: u64 = 300;
+impl ClusterIdentity {
+    pub(super) fn new(stored: &Stored, contacts: &Membership, seed: u64) -> Self {
+        let candidate_id = xxhash_rust::xxh3::xxh3_64(&seed.to_le_bytes());
+        Self { initial_members: initial_members(stored, contacts), candidate_id, foreign: None }
+    }
+
+    pub(super) const fn initial_members(&self) -> &Membership {
+        &self.initial_members
+    }
+
+    /// Makes the initial members unknown again.
+    pub(super) fn reset(&mut self, contacts: &Membership) {
+        self.initial_members = contacts.clone();
+    }
+
+    /// Rejects a message from another cluster, and keeps its sender for the status.
+    fn reject(&mut self, from: NodeId, theirs: &Cluster) -> Screening {
+        self.foreign = Some((from, theirs.clone()));
+        Err("the sender belongs to another cluster")
+    }
+}
 
 /// The initial members, or else the contacts. An address in the start options replaces the stored one.
-pub(super) fn initial_members(stored: &Stored, contacts: &Membership) -> Membership {
+fn initial_members(stored: &Stored, contacts: &Membership) -> Membership {
     let address = |node| contacts.addresses().get(&node).or_else(|| stored.addresses.get(&node)).cloned();
     let initial = stored.cluster.initial.as_ref();
     let addresses =
@@ -32,62 +52,38 @@ pub(super) fn initial_members(stored: &Stored, contacts: &Membership) -> Members
 }
 
 impl Host {
-    /// What this node knows of its cluster.
+    /// The cluster's ID, initial members and acceptors, as far as this node knows them.
     #[must_use]
     pub const fn cluster(&self) -> &Cluster {
         &self.recovery.memory().cluster.cluster
     }
 
-    /// The acceptors of single values and registers.
-    #[must_use]
-    pub const fn acceptors(&self) -> &Configuration {
-        self.paxos.acceptors()
-    }
-
     /// The last node of another cluster that has sent a message, and its cluster.
     #[must_use]
     pub const fn foreign(&self) -> Option<&(NodeId, Cluster)> {
-        self.foreign.as_ref()
+        self.cluster_identity.foreign.as_ref()
     }
 
-    /// The members whose start options name no other node, as far as this node has heard; none in a cluster of one.
-    #[must_use]
-    pub fn members_without_contacts(&self) -> Vec<NodeId> {
-        let members = self.strong.as_ref().map_or_else(|| self.members(), |strong| strong.log().members());
-        let lacks =
-            |node: &NodeId| self.without_contacts.contains(node) || *node == self.id && self.identity().lacks_contacts;
-        members.iter().filter(|node| members.len() > 1 && lacks(node)).collect()
-    }
-
-    /// The nodes that this one may send to, with their addresses; `None` without a log.
-    #[must_use]
-    pub fn addresses(&self) -> Option<BTreeMap<NodeId, Arc<str>>> {
-        self.strong.as_ref().map(|strong| strong.log().correspondents())
-    }
-
-    /// Compares the sender's cluster with this node's, and saves what is new. Returns whether to handle the message.
-    pub(super) fn meet_cluster(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> bool {
+    /// Rejects a message from another cluster, and saves any news about this one.
+    pub(super) fn check_cluster(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, unknown) = (sender.from, Cluster::default());
         let theirs = sender.identity.as_ref().map_or(&unknown, |identity| &identity.cluster);
-        if self.is_foreign(theirs) && !mutant!(ClustersMix) {
-            self.foreign = Some((from, theirs.clone()));
-            out.ignore(from, "the sender belongs to another cluster");
-            return false;
+        if from == self.id {
+            return Ok(());
         }
+        self.check_cluster_id(from, theirs)?;
         if self.cluster().succeeds(theirs) {
-            out.ignore(from, "the sender has the cluster ID from before a forced recovery");
-            return false;
+            return Err("the sender has the cluster ID from before a forced recovery");
         }
-        if sender.generation != Some(self.generation) {
-            return true;
+        if sender.generation != Some(self.generation()) {
+            return Ok(());
         }
-        let is_guarded = !self.options.lab && !mutant!(ClustersMix);
-        if is_guarded && !self.is_vouched_for(sender, message, out) {
-            return false;
+        if self.requires_known_boot_id() {
+            self.check_unidentified(sender, message, out)?;
         }
-        if self.recovery.is_blank() {
-            if !self.is_former_peer(from, theirs, message) && !self.has_missed_bootstrap(from, theirs) {
-                return true;
+        if self.state() == State::Empty {
+            if !self.has_missed_bootstrap(from, theirs, message) {
+                return Ok(());
             }
             self.begin_recovery(from, out);
         }
@@ -100,74 +96,47 @@ impl Host {
         if let Some(merged) = self.cluster().merged(theirs) {
             self.save_cluster(merged, out);
         }
-        // Only heartbeats: a response does not say.
-        if let (Message::Bully(message), Some(identity)) = (message, &sender.identity)
-            && message.is_upkeep()
-        {
-            if identity.lacks_contacts
-                && self.strong.as_ref().is_some_and(|strong| strong.log().members().contains(from))
-            {
-                self.without_contacts.insert(from);
-            } else {
-                self.without_contacts.remove(&from);
-            }
-        }
-        let is_for_acceptors = match message {
-            Message::Paxos(_) => true,
-            Message::Registered(message) => self.registered.part_of(message).is_some_and(Part::is_founders),
-            Message::Recovery(Recovery::Told(told)) => told.part.is_founders(),
-            _ => false,
-        };
-        if is_for_acceptors && theirs.view_number() < self.cluster().view_number() {
-            out.send(from, Message::Elsewhere);
-            out.ignore(from, "the sender's set of acceptors is out of date");
-            return false;
-        }
-        true
+        self.note_contact_options(sender, message);
+        self.check_view(from, theirs, message, out)
     }
 
-    /// A new cluster has no ID before its first commit, and its node ids may be those of an established one. So between a node
-    /// with an ID and one without, only known lives count. A voting node without an ID asks a node that it does not know, and
-    /// takes over the ID if that node accepts its life.
-    fn is_vouched_for(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> bool {
-        let (from, Some(theirs)) = (sender.from, &sender.identity) else { return true };
-        let (memory, life) = (self.recovery.memory(), self.identity().life);
-        let is_known = memory.heard.get(&from).is_some_and(|heard| heard.life == theirs.life);
-        let reminds = matches!(message, Message::Recovery(Recovery::Remember { .. }))
+    /// A new cluster has no ID before its first commit, and its node IDs may be those of an established one. So between
+    /// a node with an ID and one without, only known boot IDs count. A voting node without an ID queries an unknown
+    /// peer, and adopts the ID if that peer accepts its boot ID.
+    fn check_unidentified(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
+        let (from, Some(theirs)) = (sender.from, &sender.identity) else { return Ok(()) };
+        let (durable, life) = (self.recovery.memory(), self.identity().life);
+        let is_known = durable.heard.get(&from).is_some_and(|known| known.life == theirs.life);
+        let reports_rollback = matches!(message, Message::Recovery(Recovery::Remember { .. }))
             || theirs.incarnations.get(&self.id).is_some_and(|known| *known > life.incarnation);
         let is_foreign = match (self.cluster().id, theirs.cluster.id) {
-            (Some(_), None) => reminds && !self.recovery.is_current(from, theirs.life),
+            (Some(_), None) => reports_rollback && !self.recovery.is_current(from, theirs.life),
             // The members of a restored cluster have all met before it gets an ID.
-            (None, Some(_)) if self.is_restoring() => !memory.heard.contains_key(&from),
-            (None, Some(_)) if !is_known && memory.is_founded && memory.forgotten.is_empty() => match message {
-                // A node that has just bootstrapped has no past. A later start may have been rolled back.
-                _ if reminds => life.start == 1,
+            (None, Some(_)) if self.is_restoring() => !durable.heard.contains_key(&from),
+            (None, Some(_)) if !is_known && durable.is_founded && durable.forgotten.is_empty() => match message {
+                // A node in its first boot has no earlier state. A later boot may have been rolled back.
+                _ if reports_rollback => life.start == 1,
                 Message::Recovery(Recovery::Memory { life: accepted, .. }) if *accepted == Some(life) => false,
                 _ => {
                     out.send(from, Recovery::Blank);
-                    out.ignore(from, "the sender may belong to another cluster");
-                    return false;
+                    return Err("the sender may belong to another cluster");
                 }
             },
             _ => false,
         };
-        if is_foreign {
-            self.foreign = Some((from, theirs.cluster.clone()));
-            out.ignore(from, "the sender belongs to another cluster");
-        }
-        !is_foreign
+        if is_foreign { self.cluster_identity.reject(from, &theirs.cluster) } else { Ok(()) }
     }
 
-    /// Without IDs the initial members tell clusters apart, as long as they are this node's configuration.
+    /// Whether a cluster is another one. Without IDs the initial members distinguish clusters, as long as they are this
+    /// node's configuration.
     pub(super) fn is_foreign(&self, theirs: &Cluster) -> bool {
         let ours = self.cluster();
         if let Some((own, other)) = ours.id.zip(theirs.id) {
             let is_other_generation = self.options.lab && own.generation != other.generation;
             return own != other && !is_other_generation && !ours.succeeds(theirs) && !self.has_taken_part_in(theirs);
         }
-        let has_changed = |strong: &Strong| strong.log().memory().members_at(u64::MAX).is_some();
         let differs = ours.initial.as_ref().zip(theirs.initial.as_ref()).is_some_and(|(own, other)| own != other);
-        differs && !self.strong.as_ref().is_some_and(has_changed)
+        differs && self.log().is_none_or(|log| log.memory().members_at(u64::MAX).is_none())
     }
 
     /// Whether the other cluster results from a forced recovery of this one, to which this node has contributed its state. All
@@ -184,29 +153,8 @@ impl Host {
             || theirs.succeeds(self.cluster())
     }
 
-    /// Whether a message to an empty node shows that its contacts are not the whole story. Nodes of earlier releases name no
-    /// cluster, but only a member sends anything other than questions.
-    pub(super) fn is_former_peer(&self, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
-        let listed = self.contacts.members();
-        let is_former = match &theirs.initial {
-            Some(initial) => initial != listed || !listed.contains(from),
-            None => !listed.contains(from) && matches!(message, Message::Bully(_) | Message::Log(_)),
-        };
-        is_former && self.strong.is_some()
-    }
-
-    /// A bootstrap needs all contacts, a recovery only some. So an empty node recovers if enough peers to readmit it have
-    /// bootstrapped a while ago.
-    fn has_missed_bootstrap(&mut self, from: NodeId, theirs: &Cluster) -> bool {
-        if theirs.initial.is_some() {
-            self.bootstrapped.entry(from).or_insert(self.now_ticks);
-        }
-        let ahead = self.bootstrapped.values().filter(|since| **since + BOOTSTRAP_TICKS < self.now_ticks);
-        ahead.count() >= self.members().blocking()
-    }
-
     pub(super) fn save_cluster(&mut self, cluster: Cluster, out: &mut Out) {
-        let stored = Stored { cluster, generation: self.generation, ..self.recovery.memory().cluster.clone() };
+        let stored = Stored { cluster, generation: self.generation(), ..self.recovery.memory().cluster.clone() };
         self.save_stored(stored, out);
     }
 
@@ -216,9 +164,9 @@ impl Host {
         if let Some(id) = now.id.filter(|id| before.id != Some(*id)) {
             info!("the cluster's ID is {id}");
         }
-        self.initial_members = initial_members(&stored, &self.contacts);
+        self.cluster_identity.initial_members = initial_members(&stored, self.contacts.listed());
         if stored.cluster.initial.is_some() {
-            stored.addresses = self.initial_members.addresses().clone();
+            stored.addresses = self.cluster_identity.initial_members.addresses().clone();
             stored.addresses.retain(|_, address| !address.is_empty());
         }
         self.recovery.save_cluster(stored, out);
@@ -240,7 +188,7 @@ impl Host {
             self.recovery.copy_instances();
         }
         for protocol in self.registered.each_mut() {
-            protocol.set_initial_members(self.initial_members.members());
+            protocol.set_initial_members(self.cluster_identity.initial_members.members());
             protocol.set_acceptors(&acceptors, out);
         }
     }
@@ -248,70 +196,46 @@ impl Host {
     pub(super) fn configure_paxos(&mut self, out: &mut Out) {
         let view = self.cluster().view.clone();
         let acceptors = view.map_or_else(|| self.members().clone().into(), |view| view.acceptors);
-        self.paxos.set_latency(self.latency_ticks);
+        self.paxos.set_latency(self.clock.latency_ticks);
         self.update_paxos();
         self.paxos.set_acceptors(acceptors, self.cluster().view_number(), out);
     }
 
     /// Passes the applied limits on instances to Paxos, and whether the cluster has had a leader.
     pub(super) fn update_paxos(&mut self) {
-        self.paxos
-            .set_bootstrapping(self.strong.as_ref().is_some_and(|strong| strong.log().memory().accepted.is_none()));
+        self.paxos.set_bootstrapping(self.log().is_some_and(|log| log.memory().accepted.is_none()));
         self.strong.iter().for_each(|strong| self.paxos.set_byte_limit(strong.services().instance_byte_limit()));
         let limit = self.strong.as_ref().and_then(|strong| strong.services().instance_limit());
         self.paxos.set_instance_limit(limit.map(|limit| usize::try_from(limit).unwrap_or(usize::MAX)));
     }
 
-    /// Tells the log the identity, and the addresses that it must keep beside those of its members.
+    /// Passes the cluster's identity to the log, and the addresses that it must keep beside those of its members.
     pub(super) fn configure_log(&mut self) {
-        let cluster = self.cluster();
-        let candidate =
-            cluster.id.is_none().then_some(ClusterId { random: self.candidate_id, generation: self.generation });
-        let is_known = cluster.initial.is_some();
+        let ClusterIdentity { initial_members, candidate_id, .. } = &self.cluster_identity;
+        let (cluster, generation) = (&self.recovery.memory().cluster.cluster, self.generation());
+        let candidate = cluster.id.is_none().then_some(ClusterId { random: *candidate_id, generation });
         let Some(strong) = &mut self.strong else { return };
-        strong.identify(&self.initial_members, is_known, candidate);
+        strong.identify(initial_members, cluster.initial.is_some(), candidate);
         let assigned = strong.services().acceptors();
-        let mut contacts = self.initial_members.addresses().clone();
-        contacts.extend(self.referred.clone());
-        for membership in [assigned.previous(), assigned.members(), Some(self.contacts.clone())].into_iter().flatten() {
-            let known = membership
-                .addresses()
-                .iter()
-                .filter(|(node, address)| !address.is_empty() || !contacts.contains_key(node));
-            let known: Vec<_> = known.map(|(node, address)| (*node, address.clone())).collect();
-            contacts.extend(known);
-        }
-        strong.set_contacts(contacts);
-        self.assigned = strong.services().acceptors().number();
+        strong.set_contacts(self.contacts.addresses(initial_members, [assigned.previous(), assigned.members()]));
+        self.handoff.assignment = strong.services().acceptors().number();
     }
+}
 
-    /// Takes over the ID and the acceptors from the applied log.
-    pub(super) fn follow_log(&mut self, out: &mut Out) {
-        let Some(strong) = &self.strong else { return };
-        let (id, assigned) = (strong.applied_id(), strong.services().acceptors());
-        let is_new = assigned.number() > self.cluster().view_number();
-        if is_new || (id.is_some() && self.cluster().id.is_none()) {
-            let merged = self.cluster().merged(&Cluster { id, initial: None, view: assigned.view() });
-            merged.into_iter().for_each(|merged| self.save_cluster(merged, out));
-        } else if assigned.number() != self.assigned {
-            // A message brought the view first, but without addresses.
-            self.configure_log();
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Host {
+    /// Votes of two clusters never mix.
+    fn check_cluster_id(&mut self, from: NodeId, theirs: &Cluster) -> Screening {
+        if self.is_foreign(theirs) && !mutant!(ClustersMix) {
+            self.cluster_identity.reject(from, theirs)
+        } else {
+            Ok(())
         }
     }
 
-    /// A new acceptor reports to the leader once it has the state of the previous ones. After the handoff it copies the
-    /// instances once more, from the present ones, before it uses the fast ballot.
-    pub(super) fn tick_handoff(&mut self, out: &mut Out) {
-        if self.paxos.needs_copy() && self.recovery.finish_copying(&self.paxos.acceptors().members) {
-            self.paxos.copied();
-        }
-        let Configuration { members, previous: Some(previous) } = self.paxos.acceptors() else { return };
-        let number = self.cluster().view_number();
-        if members.contains(self.id)
-            && self.recovery.finish_copying(previous)
-            && self.now_ticks.is_multiple_of(REPORT_TICKS)
-        {
-            self.strong.iter_mut().for_each(|strong| strong.report_copied(number, out));
-        }
+    /// In production that also holds while one of them has no ID yet.
+    fn requires_known_boot_id(&self) -> bool {
+        !self.options.lab && !mutant!(ClustersMix)
     }
 }

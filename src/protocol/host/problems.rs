@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 use super::{Host, Out};
 use crate::types::NodeId;
 
-/// Something that a node reports for an operator to solve.
+/// A problem that a node reports for an operator to solve.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Problem {
     /// Its kind: one of the constants of this type, or a name of a later version.
     pub name: String,
-    /// A sentence for people.
+    /// A human-readable description.
     pub what: String,
     /// The other nodes that it concerns.
     pub peers: Vec<NodeId>,
@@ -31,7 +31,7 @@ impl Problem {
     /// A member responds at another address than the one in the replicated log.
     pub const STALE_ADDRESS: &str = "stale_address";
 
-    /// `None` if it concerns no peer. `describe` gets their list.
+    /// `None` if `peers` is empty. `describe` receives their IDs, separated by commas.
     fn of(name: &str, peers: Vec<NodeId>, refuses: bool, describe: impl FnOnce(String) -> String) -> Option<Self> {
         let list = (!peers.is_empty()).then(|| peers.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "))?;
         let what = describe(list) + if refuses { ", and does not serve that data" } else { "" };
@@ -58,9 +58,8 @@ impl Host {
         let (id, Some(strong)) = (self.id, &self.strong) else { return Vec::new() };
         // After a membership change, a contact that is no member may have been removed, and its machine reused.
         let has_changed = strong.log().memory().members_at(u64::MAX).is_some();
-        let rivals = self.contact_checks.rivals.iter().copied();
-        let rivals: Vec<NodeId> =
-            rivals.filter(|node| !has_changed || strong.log().members().contains(*node)).collect();
+        let is_relevant = |node: &NodeId| !has_changed || strong.log().members().contains(*node);
+        let rivals: Vec<NodeId> = self.contacts.rivals.iter().copied().filter(is_relevant).collect();
         let refuses = rivals.len() >= strong.log().members().majority();
         let rival = Problem::of(Problem::RIVAL_CLUSTER, rivals, refuses, |rivals| {
             format!("node {id} has the data of another cluster than its contacts {rivals}")
@@ -71,8 +70,8 @@ impl Host {
                  correct --id, or run 'members update {id} HOST:PORT'"
             )
         });
-        // One node's options are enough, and those of several may differ.
-        let moved = self.contact_checks.moved().filter(|_| strong.log().leads().is_some()).map(|(node, address)| {
+        // Only the leader reports this: one node's options are enough, and those of several may differ.
+        let moved = self.contacts.moved().filter(|_| strong.log().leads().is_some()).map(|(node, address)| {
             Problem::of(Problem::STALE_ADDRESS, vec![node], false, |node| {
                 format!("node {id} lists member {node} at {address}, but the replicated log has another address")
             })
@@ -90,7 +89,7 @@ impl Host {
         })
     }
 
-    /// A lab node goes on serving, because two chosen values are the result of its user's experiment.
+    /// A lab node keeps serving, because two chosen values are the result of its user's experiment.
     fn instance_divergence(&self) -> Option<Problem> {
         let members = &self.acceptors().members;
         let differs =

@@ -10,21 +10,21 @@ use super::state::{BootId, Corruption, DurableState, Part, Record};
 use crate::durable::Durable;
 use crate::{Out, Record as AnyRecord};
 
-/// How the mark of a forced recovery begins until another mark ends it.
+/// The prefix of the mark that requests a forced recovery. A later mark ends the request.
 const REQUESTED: &str = "requested";
 
-/// What would be given up, and the records for it.
+/// The losses of a forced recovery, and the records that request it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ForcedRecovery {
-    /// What is lost or may be wrong afterwards, one sentence each.
+    /// The data that are lost or may be wrong afterwards, one sentence each.
     pub losses: Vec<String>,
     /// The records in order; empty if there is nothing to give up.
     pub records: Vec<AnyRecord>,
 }
 
 impl Durable {
-    /// What is necessary so that the node continues with the data that it and the other members still have. `at` is the local
-    /// time.
+    /// Plans a forced recovery, after which the node continues with the data that it and the other members still have.
+    /// `at` is the local time.
     #[must_use]
     pub fn give_up(&self, at: &str, random: u64) -> ForcedRecovery {
         let losses = self.losses();
@@ -33,18 +33,13 @@ impl Durable {
         }
         let is_lost = |part: &Part| !self.recovery.is_founded || *part == Part::Log && !self.log.votes();
         let incarnation = BootId::renewed(self.recovery.life.incarnation, random, false);
-        let records = [
-            Record::Forget { parts: Part::ALL.into_iter().filter(is_lost).collect() },
-            Record::Renew { incarnation },
-            Record::Mark {
-                what: format!("{REQUESTED} in incarnation {}: {}", incarnation >> 32, losses.join("; ")),
-                at: at.to_owned(),
-            },
-        ];
+        let what = format!("{REQUESTED} in incarnation {}: {}", incarnation >> 32, losses.join("; "));
+        let (parts, at) = (Part::ALL.into_iter().filter(is_lost).collect(), at.to_owned());
+        let records = [Record::Forget { parts }, Record::Renew { incarnation }, Record::Mark { what, at }];
         ForcedRecovery { losses, records: records.map(AnyRecord::Recovery).into() }
     }
 
-    /// What this node has lost, one sentence each.
+    /// This node's losses, one sentence each.
     #[doc(hidden)]
     #[must_use]
     pub fn losses(&self) -> Vec<String> {
@@ -66,18 +61,14 @@ impl Durable {
     #[doc(hidden)]
     #[must_use]
     pub fn declare_complete(&self, at: &str, random: u64) -> Vec<AnyRecord> {
-        let life =
-            BootId { incarnation: BootId::renewed(self.recovery.life.incarnation, random, true), ..self.recovery.life };
+        let before = self.recovery.life;
+        let life = BootId { incarnation: BootId::renewed(before.incarnation, random, true), ..before };
         let what = format!("a new cluster was made from this node in incarnation {}", life.count());
         let marks =
             [Record::Renew { incarnation: life.incarnation }, Record::Mark { what, at: at.to_owned() }, Record::Found];
         let recovered = self.recovery.forgotten.iter().map(|part| Record::Recover { part: *part });
         let mut records = self.registered.give_up(&self.recovery.forgotten, life.count());
-        records.extend(crate::tpc::Tpc::carry_over(
-            &self.registered.tpc,
-            self.recovery.life.incarnation,
-            life.incarnation,
-        ));
+        records.extend(crate::tpc::Tpc::carry_over(&self.registered.tpc, before.incarnation, life.incarnation));
         records.extend(marks.into_iter().chain(recovered).map(AnyRecord::Recovery));
         records
     }
@@ -92,20 +83,19 @@ impl DurableState {
     }
 
     fn request(&self) -> Option<&Corruption> {
-        self.damages
-            .iter()
-            .rfind(|mark| mark.table == Corruption::BY_HAND)
-            .filter(|mark| mark.what.starts_with(REQUESTED))
+        let last_mark = self.damages.iter().rfind(|mark| mark.table == Corruption::BY_HAND);
+        last_mark.filter(|mark| mark.what.starts_with(REQUESTED))
     }
 }
 
 impl Recovery {
-    /// Sets whether inquiries ask for incomplete state too.
+    /// Sets whether inquiries request incomplete state too.
     pub(crate) const fn set_forced(&mut self, is_forced: bool) {
         self.is_forced = is_forced;
     }
 
-    /// Once all parts are recovered, the administrator's consent does not extend to a later loss.
+    /// Ends a forced recovery once all parts are recovered: the administrator's consent does not extend to a later
+    /// loss.
     pub(crate) fn end_forced(&mut self, out: &mut Out) {
         if let Some(request) = self.durable.request().filter(|_| self.durable.forgotten.is_empty()) {
             let (what, at) = (format!("completed in incarnation {}", self.durable.life.count()), request.at.clone());
@@ -129,7 +119,7 @@ mod tests {
         let mut durable = Durable::default();
         (durable.log.promised, durable.log.accepted, durable.log.proven) = (Some(epoch), Some(epoch), true);
         durable.log.entries = entries;
-        assert_eq!(durable.give_up("now", 1), ForcedRecovery::default(), "nothing is given up that is whole");
+        assert_eq!(durable.give_up("now", 1), ForcedRecovery::default(), "intact state is not given up");
         durable.log.gaps.push_back(Gap { through: 6, hash: 7, rest: Vec::new() });
         durable.recovery.forgotten.insert(Part::Single);
         let ForcedRecovery { losses, records } = durable.give_up("now", 1);
@@ -137,7 +127,7 @@ mod tests {
         let before = durable.recovery.life.incarnation;
         records.iter().for_each(|record| durable.apply(record));
         assert!(!durable.log.votes() && durable.recovery.is_forced() && durable.log.length() == 4);
-        assert!(durable.recovery.life.incarnation > before, "what it said before no longer counts");
+        assert!(durable.recovery.life.incarnation > before, "its earlier votes no longer count");
         assert!(durable.recovery.damages[0].what.contains("entries 5 to 6"));
         assert_eq!(durable.give_up("now", 1), ForcedRecovery::default());
     }

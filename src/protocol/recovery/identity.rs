@@ -8,16 +8,16 @@ use super::state::BootId;
 use crate::cluster::Cluster;
 use crate::types::{Malformed, NodeId, digits};
 
-/// The sender's identity, which accompanies every message: its life, and the incarnations it knows of other nodes.
+/// The sender's identity, which accompanies every message: its boot ID, and the incarnations it knows of other nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Identity {
-    /// The sender's life.
+    /// The sender's boot ID.
     pub life: BootId,
-    /// The known incarnations of nodes that have lost their memory at least once.
+    /// The known incarnations of nodes that have lost state at least once.
     pub incarnations: BTreeMap<NodeId, u64>,
     /// The restarts and resets of its lab in this generation, as in [`crate::Record::Restart`].
     pub restarts: u64,
-    /// What the sender knows of its cluster. This and the next fields are not part of the text form, which earlier releases
+    /// The sender's view of its cluster. This and the next fields are not part of the text form, which earlier releases
     /// must parse; they travel beside it.
     pub cluster: Cluster,
     /// Whether the sender's start options name no other node.

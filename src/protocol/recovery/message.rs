@@ -18,27 +18,26 @@ use crate::wire::encoded;
 /// The messages of the recovery; see the table in [`super`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Message {
-    /// The sender has no memory, and does not know whether it ever had one.
+    /// The sender's disk is empty, and it does not know whether it ever had state.
     #[serde(rename = "recovery.blank")]
     Blank,
-    /// The answer to `Blank`.
+    /// The response to `Blank`.
     #[serde(rename = "recovery.memory")]
     Memory {
-        /// Whether the sender has no memory either, and has found no damage.
+        /// Whether the sender is empty too, and has found no corruption.
         #[serde(rename = "flag")]
         blank: bool,
-        /// The life of the node that asked; the answer counts only for this one. Earlier releases leave it out.
+        /// The requester's boot ID; the response counts only for this one. Earlier releases leave it out.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         life: Option<BootId>,
         /// The initial members with which the sender would bootstrap, or has.
         #[serde(default, skip_serializing_if = "Option::is_none", with = "encoded")]
         initial: Option<Arc<Membership>>,
     },
-    /// Tells the receiver of its own newer life: the answer to a message from an earlier life, or from one that
-    /// remembers less.
+    /// A rollback notice: the response to a message from an earlier boot, or from a node that has lost state.
     #[serde(rename = "recovery.remember")]
     Remember {
-        /// The receiver's newest life known to the sender.
+        /// The receiver's newest boot ID known to the sender.
         life: BootId,
         /// How many batches the receiver had reported as synced.
         #[serde(rename = "batches")]
@@ -47,16 +46,16 @@ pub enum Message {
     /// The sender's number of synced batches.
     #[serde(rename = "recovery.progress")]
     Progress {
-        /// The number.
+        /// The number of batches.
         batches: u64,
     },
-    /// Asks for the receiver's state of a part that the sender may have forgotten.
+    /// Requests the receiver's state of a part that the sender may have lost.
     #[serde(rename = "recovery.inquire")]
     Inquire(Inquiry),
-    /// One page of the answer.
+    /// One page of the response to `Inquire`.
     #[serde(rename = "recovery.told")]
     Told(InquiryResponse),
-    /// Asks which process runs at a node's address.
+    /// Checks which process runs at a node's address.
     #[serde(rename = "recovery.probe")]
     Probe {
         /// The boot ID of the caller in question, or else the sender's own.
@@ -86,7 +85,7 @@ pub enum Message {
         #[serde(rename = "flag")]
         is_duplicate: bool,
     },
-    /// Asks the receiver to compare its replicated state with the sender's.
+    /// Requests a comparison of the receiver's replicated state with the sender's.
     #[serde(rename = "recovery.compare")]
     Compare {
         /// The sender's digests.
@@ -120,7 +119,7 @@ pub struct Digests {
     pub(crate) values: i64,
 }
 
-/// Whether two nodes agree; `None` where they have no position in common.
+/// Whether two nodes agree; `None` where they have no comparable digests.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Verdict {
@@ -138,8 +137,8 @@ impl Verdict {
 
 impl Message {
     /// Whether it carries promises and acceptances of single-decree Paxos.
-    pub(crate) fn tells_single_decisions(&self) -> bool {
-        matches!(self, Self::Told(told) if told.part == Part::Single)
+    pub(crate) fn carries_instances(&self) -> bool {
+        matches!(self, Self::Told(response) if response.part == Part::Single)
     }
 
     /// See [`crate::Message::repeats`].
@@ -150,30 +149,37 @@ impl Message {
         inquiry.part != Part::Log && position(inquiry) == position(earlier)
     }
 
-    /// Whether it tells the receiver of a newer life of its own.
-    pub(crate) const fn reminds(&self) -> bool {
+    pub(crate) const fn is_rollback_notice(&self) -> bool {
         matches!(self, Self::Remember { .. })
+    }
+
+    /// The approximate size of its rows, in bytes.
+    pub(crate) fn weight(&self) -> usize {
+        let Self::Told(InquiryResponse { page, learned, .. }) = self else { return 0 };
+        let learned = learned.iter().flat_map(|learned| &learned.decided);
+        let rows: usize = match page {
+            Some(Page::Single { rows, .. }) => rows.iter().map(|(_, state)| state.weight() + 128).sum(),
+            Some(Page::Held { rows, .. }) => {
+                rows.iter().map(|(name, held)| name.len() + held.value.as_str().len() + 128).sum()
+            }
+            _ => 0,
+        };
+        rows + learned.map(|known| known.value.as_str().len() + 128).sum::<usize>()
     }
 
     /// Whether it is periodic maintenance.
     pub(crate) const fn is_upkeep(&self) -> bool {
-        matches!(
-            self,
-            Self::Progress { .. }
-                | Self::Probe { .. }
-                | Self::Present { .. }
-                | Self::Compare { .. }
-                | Self::Compared { .. }
-        )
+        use Message::{Compare, Compared, Present, Probe, Progress};
+        matches!(self, Progress { .. } | Probe { .. } | Present { .. } | Compare { .. } | Compared { .. })
     }
 }
 
 /// A request for one page.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Inquiry {
-    /// The forgotten part.
+    /// The requested part.
     pub part: Part,
-    /// The sender's incarnation; the answer counts only for this one.
+    /// The sender's incarnation; the response counts only for this one.
     pub incarnation: u64,
     /// The last name on the previous page; `None` for the first page.
     #[serde(default, rename = "name", skip_serializing_if = "Option::is_none")]
@@ -181,27 +187,27 @@ pub struct Inquiry {
     /// Requests the learned values of Paxos instances apart from the other instances: see [`crate::paxos::catch_up`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub learn: Option<Box<learner::Ask>>,
-    /// Whether the receiver should send what it has even if that is incomplete: see [`super::forced`].
+    /// Whether the receiver should send its state even if that is incomplete: see [`super::forced`].
     #[serde(default, rename = "forced", skip_serializing_if = "std::ops::Not::not")]
     pub is_forced: bool,
 }
 
-/// One page of an answer.
+/// One page of a response.
 #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "Members", into = "Members")]
 pub struct InquiryResponse {
-    /// The part of the memory.
+    /// The requested part.
     pub part: Part,
-    /// The incarnation of the asking node.
+    /// The requester's incarnation.
     pub incarnation: u64,
     /// The last name on the previous page.
     pub after: Option<Arc<str>>,
-    /// The content; `None` if the sender may have forgotten something of this part itself, or if more
-    /// learned values must come first.
+    /// The content; `None` if the sender may have lost some of this part itself, or if more learned values must come
+    /// first.
     pub page: Option<Page>,
     /// The response to [`Inquiry::learn`]. With it, `page` omits the instances that have a learned value.
     pub learned: Option<Box<learner::Answer>>,
-    /// With an answer about the log, even one without content. Earlier releases leave it out.
+    /// Sent with a response about the log or the instances, even one without content. Earlier releases leave it out.
     pub referral: Option<Box<Referral>>,
     /// Whether the content may be incomplete, so that it counts only in a forced recovery.
     pub is_salvaged: bool,
@@ -224,14 +230,14 @@ impl std::fmt::Debug for InquiryResponse {
     }
 }
 
-/// What any node can report about its cluster, whether it votes or not.
+/// A node's report about its cluster, which it sends whether it votes or not.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Referral {
-    /// The last members in its log: further nodes to ask.
+    /// The last members in its log: further nodes to query.
     pub members: Option<Arc<Membership>>,
     /// The initial members with which it would bootstrap, or has.
     pub initial: Option<Arc<Membership>>,
-    /// Whether it has never held client data, nor heard of any.
+    /// Whether it has never held client data, and knows of none.
     pub is_unused: bool,
 }
 
@@ -245,22 +251,22 @@ pub enum Page {
         /// Whether more follow.
         more: bool,
     },
-    /// What the sender holds of each name, in order.
+    /// Registers ordered by name.
     Held {
-        /// The names.
+        /// The names, each with its timestamped value.
         rows: Vec<(Arc<str>, Timestamped)>,
         /// Whether more follow.
         more: bool,
     },
     /// The state of the sender's log.
     Log(Box<Log>),
-    /// No content: the part has its own protocol for this, or it is enough that the node was asked.
+    /// No content: the part has its own recovery protocol, or the inquiry alone suffices.
     Nothing,
 }
 
-/// The most rows per page.
+/// The maximum number of rows per page.
 const PAGE_ROWS: usize = 256;
-/// The most bytes of values per page.
+/// The maximum number of value bytes per page.
 const PAGE_BYTES: usize = 512 << 10;
 
 impl Page {
@@ -314,7 +320,7 @@ pub(crate) struct InstanceRow {
     pub(crate) decided: Option<(Ballot, crate::types::Value)>,
 }
 
-/// What is held of a name, in encoded form.
+/// A register in encoded form.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HeldRow {
     pub(crate) name: Arc<str>,
@@ -323,7 +329,7 @@ pub(crate) struct HeldRow {
 
 // The encoding of pages.
 
-/// The fields of `recovery.told`. The flag tells whether more pages follow; without it there is no content.
+/// The fields of `recovery.told`. `flag` is whether more pages follow; without it there is no content.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(default)]
 struct Members {
@@ -368,40 +374,32 @@ struct Members {
 }
 
 impl From<InquiryResponse> for Members {
-    fn from(
-        InquiryResponse { part, incarnation, after, page, learned, referral, is_salvaged, retired }: InquiryResponse,
-    ) -> Self {
-        let mut told = Self {
-            part: Some(part),
-            incarnation: Some(incarnation),
-            name: after,
-            learned,
-            salvaged: is_salvaged,
-            retired,
-            ..Self::default()
-        };
-        if let Some(referral) = referral {
-            (told.peers, told.initial, told.unused) = (referral.members, referral.initial, Some(referral.is_unused));
+    fn from(response: InquiryResponse) -> Self {
+        let InquiryResponse { part, incarnation, after, page, learned, referral, is_salvaged, retired } = response;
+        let (part, incarnation, name, salvaged) = (Some(part), Some(incarnation), after, is_salvaged);
+        let mut fields = Self { part, incarnation, name, learned, salvaged, retired, ..Self::default() };
+        if let Some(Referral { members, initial, is_unused }) = referral.map(|referral| *referral) {
+            (fields.peers, fields.initial, fields.unused) = (members, initial, Some(is_unused));
         }
         match page {
-            None => told,
+            None => fields,
             Some(Page::Single { rows, more }) => {
                 let row = |(instance, known)| {
                     let InstanceState { promised, accepted, decided, .. } = known;
                     InstanceRow { instance, promised, accepted, decided }
                 };
-                Self { instances: Some(rows.into_iter().map(row).collect()), flag: Some(more), ..told }
+                Self { instances: Some(rows.into_iter().map(row).collect()), flag: Some(more), ..fields }
             }
             Some(Page::Held { rows, more }) => {
                 let rows = rows.into_iter().map(|(name, held)| HeldRow { name, held });
-                Self { registers: Some(rows.collect()), flag: Some(more), ..told }
+                Self { registers: Some(rows.collect()), flag: Some(more), ..fields }
             }
             Some(Page::Log(log)) => {
                 let Log { promised, holds: Holding { accepted, length, committed }, hash, members, previous } = *log;
                 let (length, committed, hash) = (Some(length), Some(committed), Some(hash.cast_signed()));
-                Self { promised, accepted, length, committed, hash, members, previous, flag: Some(false), ..told }
+                Self { promised, accepted, length, committed, hash, members, previous, flag: Some(false), ..fields }
             }
-            Some(Page::Nothing) => Self { flag: Some(false), ..told },
+            Some(Page::Nothing) => Self { flag: Some(false), ..fields },
         }
     }
 }
@@ -436,20 +434,4 @@ fn page(members: Members, more: bool) -> Option<Page> {
     let holds = Holding { accepted: members.accepted, length, committed: members.committed? };
     let Members { promised, members, previous, .. } = members;
     Some(Page::Log(Box::new(Log { promised, holds, hash: hash.cast_unsigned(), members, previous })))
-}
-
-impl Message {
-    /// The approximate size of its rows, in bytes.
-    pub(crate) fn weight(&self) -> usize {
-        let Self::Told(InquiryResponse { page, learned, .. }) = self else { return 0 };
-        let learned = learned.iter().flat_map(|learned| &learned.decided);
-        let rows: usize = match page {
-            Some(Page::Single { rows, .. }) => rows.iter().map(|(_, state)| state.weight() + 128).sum(),
-            Some(Page::Held { rows, .. }) => {
-                rows.iter().map(|(name, held)| name.len() + held.value.as_str().len() + 128).sum()
-            }
-            _ => 0,
-        };
-        rows + learned.map(|known| known.value.as_str().len() + 128).sum::<usize>()
-    }
 }

@@ -10,13 +10,13 @@ use crate::types::{Malformed, NodeId, digits};
 
 /// One start of a node's process with one history of its disk. Formatted as `incarnation.start.nonce.progress`.
 ///
-/// A node that continues from its disk keeps its incarnation and increments its start. A node whose disk has forgotten
-/// something takes a new incarnation, above all that any node knows.
+/// A node that continues from its disk keeps its incarnation and increments its start. A node that has lost state takes
+/// a new incarnation, above all that any node knows.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BootId {
-    /// Identifies the memory: 0 for the one with which the cluster was founded. The upper half is a counter
-    /// ([`BootId::count`]). In the lower half, the first 8 bits tell how many incarnations ago everything was forgotten,
-    /// and the others are random, so that two memories never share a number.
+    /// Identifies the persistent state: 0 for the state since the bootstrap. The upper half counts the losses
+    /// ([`BootId::count`]). In the lower half, the first 8 bits hold how many incarnations ago all state was lost, and
+    /// the others are random, so that two incarnations never share a number.
     pub incarnation: u64,
     /// The number of the start, from 1; 0 if the node was never started.
     pub start: u64,
@@ -40,7 +40,7 @@ impl fmt::Debug for BootId {
 }
 
 impl BootId {
-    /// How many times the node has lost its memory.
+    /// How many times the node has lost state.
     #[must_use]
     pub const fn count(&self) -> u64 {
         self.incarnation >> 32
@@ -48,20 +48,20 @@ impl BootId {
 
     /// The next incarnation after `highest`, with 24 random bits.
     #[must_use]
-    pub const fn renewed(highest: u64, random: u64, forgot_all: bool) -> u64 {
-        let known = (highest >> 24) & NEVER;
-        let ago = if forgot_all { 0 } else { known + (known < NEVER) as u64 };
+    pub const fn renewed(highest: u64, random: u64, has_lost_all: bool) -> u64 {
+        let known = (highest >> 24) & MAX_AGE;
+        let ago = if has_lost_all { 0 } else { known + (known < MAX_AGE) as u64 };
         (((highest >> 32) + 1) << 32) | (ago << 24) | (random & 0xff_ffff)
     }
 
-    /// Whether a node has forgotten everything after the first of these incarnations and up to the second.
+    /// Whether a node has lost all state after the first of these incarnations and up to the second.
     #[must_use]
     pub const fn has_lost_all_between(earlier: u64, later: u64) -> bool {
-        let ago = (later >> 24) & NEVER;
-        ago < NEVER && (later >> 32).saturating_sub(ago) > earlier >> 32
+        let ago = (later >> 24) & MAX_AGE;
+        ago < MAX_AGE && (later >> 32).saturating_sub(ago) > earlier >> 32
     }
 
-    /// The life of the next start.
+    /// The boot ID of the next start.
     #[must_use]
     pub const fn next(self, random: u64, progress: u64) -> Self {
         // The first start gives the directory a random identity.
@@ -80,21 +80,21 @@ impl BootId {
         self.progress.saturating_sub(self.start.saturating_sub(earlier.start).saturating_sub(1))
     }
 
-    /// Whether this life can have continued from an earlier one, some starts later: then its nonce contains the random
-    /// bits of the earlier starts. After a rollback the bits differ, even if the number of starts has caught up.
+    /// Whether this boot can descend from an earlier one: then its nonce contains the random bits of the earlier
+    /// starts. After a rollback the bits differ, even if the number of starts has caught up.
     #[must_use]
     pub const fn goes_on_from(self, earlier: Self) -> bool {
         let Some(starts) = self.start.checked_sub(earlier.start) else { return false };
-        // Of a life with start 0 nothing is stored, and of an old one no random bits are left.
-        if earlier.start == 0 || starts > KNOWN_STARTS {
+        // Nothing is stored of start 0, and no random bits are left of an old start.
+        if earlier.start == 0 || starts > MAX_COMPARED_STARTS {
             return true;
         }
         let later = starts as u32 * NONCE_BITS;
         self.nonce >> later == earlier.nonce & (u64::MAX >> later)
     }
 
-    /// Whether this life covers everything that the node said in an earlier one: it remembers that, or knows that it
-    /// forgot it.
+    /// Whether this boot covers all messages of an earlier one: it descends from that boot, or knows that it has lost
+    /// all state since.
     #[must_use]
     pub const fn accounts_for(self, earlier: Self) -> bool {
         self.incarnation >= earlier.incarnation
@@ -102,12 +102,12 @@ impl BootId {
     }
 }
 
-/// Stands for this many incarnations or more.
-const NEVER: u64 = 0xff;
+/// The saturated age of a total loss: this many incarnations ago or more.
+const MAX_AGE: u64 = 0xff;
 /// How many random bits a start adds to the nonce.
 const NONCE_BITS: u32 = 12;
 /// The most starts over which nonces are compared; 16 of the earlier bits are left then.
-const KNOWN_STARTS: u64 = 4;
+const MAX_COMPARED_STARTS: u64 = 4;
 
 impl fmt::Display for BootId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -133,7 +133,7 @@ impl FromStr for BootId {
     }
 }
 
-/// A part of a node's memory that can be forgotten and recovered separately.
+/// A part of a node's persistent state that can be lost and recovered separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Part {
     /// The promises, acceptances and decisions of single-decree Paxos.
@@ -158,7 +158,7 @@ impl Part {
         matches!(self, Self::Single | Self::Register)
     }
 
-    /// The name on disk, in messages and for people.
+    /// The name on disk, in messages and in output.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
@@ -169,10 +169,8 @@ impl Part {
             Self::Overlay => "overlay",
         }
     }
-}
 
-impl Part {
-    /// What may be wrong if a person gives this part up.
+    /// The possible consequences if an administrator gives this part up.
     pub(super) const fn lost(self) -> &'static str {
         match self {
             Self::Single => {
@@ -205,7 +203,7 @@ impl FromStr for Part {
     }
 }
 
-/// A record that was found damaged.
+/// A record that was found corrupt.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Corruption {
     /// The table or file.
@@ -217,14 +215,14 @@ pub struct Corruption {
 }
 
 impl Corruption {
-    /// Used instead of a table for data that a person has given up.
+    /// Used instead of a table for data that an administrator has given up.
     pub const BY_HAND: &str = "recover";
 }
 
 /// The stored state of another node.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct PeerState {
-    /// Its newest known life.
+    /// Its newest known boot ID.
     pub life: BootId,
     /// The number of batches that it last reported as synced.
     pub progress: u64,
@@ -238,15 +236,15 @@ impl PeerState {
     }
 }
 
-/// The records that a node saves about memories.
+/// The records of the recovery protocol.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Record {
     /// The process has started.
     Start {
-        /// The life of the process.
+        /// The boot ID of the process.
         life: BootId,
     },
-    /// The node belongs to a founded cluster, and its memory was rightly empty before.
+    /// The node has bootstrapped: its empty disk was no state loss.
     Found,
     /// These parts may have lost data: the node takes no part in their protocols until they are recovered.
     Forget {
@@ -263,7 +261,7 @@ pub enum Record {
         /// The part.
         part: Part,
     },
-    /// A person has given up data that could not be recovered; the mark stays as a record of this.
+    /// An administrator has given up data that could not be recovered; the mark stays as a record of this.
     Mark {
         /// A description of the data.
         what: String,
@@ -277,22 +275,22 @@ pub enum Record {
         /// Its new state.
         heard: PeerState,
     },
-    /// The node knows more of its cluster.
+    /// The cluster's identity or acceptors have changed.
     Cluster(Box<Stored>),
 }
 
-/// The durable state of the recovery. The default is that of a new member of a founded cluster.
+/// The durable state of the recovery. The default is that of a member right after the bootstrap.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct DurableState {
-    /// This node's life.
+    /// This node's boot ID.
     pub life: BootId,
-    /// Whether the node belongs to a founded cluster. If not, and no part is forgotten, it may be new.
+    /// Whether the node has bootstrapped or was readmitted. If not, and no part is lost, its cluster may be new.
     pub is_founded: bool,
-    /// The parts that may have forgotten something.
+    /// The parts that may have lost data.
     pub forgotten: BTreeSet<Part>,
     /// The states of the other nodes.
     pub heard: BTreeMap<NodeId, PeerState>,
-    /// The damage that is not repaired yet, oldest first.
+    /// The corruptions that are not repaired yet, oldest first.
     pub damages: Vec<Corruption>,
     /// The cluster's identity and acceptors.
     pub cluster: Stored,
@@ -344,7 +342,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lives_are_read_as_they_are_shown() {
+    fn boot_ids_and_parts_round_trip_as_text() {
         let life = BootId { incarnation: (2 << 32) | 7, start: 3, nonce: u64::MAX, progress: 0 };
         assert_eq!(life.to_string().parse(), Ok(life));
         assert_eq!((life.count(), BootId::renewed(life.incarnation, u64::MAX, false) >> 32), (2, 3));
@@ -358,32 +356,33 @@ mod tests {
 
     /// Tries all ways to roll a disk back by some starts and then start it again several times.
     #[test]
-    fn a_life_does_not_go_on_from_one_that_was_lost() {
+    fn rolled_back_boot_id_does_not_account_for_lost_boots() {
         let random = |number: u64| number.wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let after =
             |life: BootId, starts: u64, from: u64| (0..starts).fold(life, |life, n| life.next(random(from + n), 0));
         let copy = after(BootId::default(), 5, 1);
         for lost in 1..=4 {
             let heard = after(copy, lost, 100);
-            for again in 0..=lost + KNOWN_STARTS {
-                let (kept, back) = (after(heard, again, 200), after(copy, again, 300));
+            for again in 0..=lost + MAX_COMPARED_STARTS {
+                let (kept, rolled_back) = (after(heard, again, 200), after(copy, again, 300));
                 assert!(kept.accounts_for(heard), "{lost} {again}");
-                assert!(!back.accounts_for(heard), "{lost} {again}");
+                assert!(!rolled_back.accounts_for(heard), "{lost} {again}");
             }
         }
     }
 
     #[test]
-    fn a_life_after_a_loss_of_everything_accounts_for_all_before_it() {
-        let founded = BootId { start: 9, nonce: 9, ..BootId::default() };
+    fn boot_id_after_total_state_loss_accounts_for_earlier_boots() {
+        let initial = BootId { start: 9, nonce: 9, ..BootId::default() };
         let of = |incarnation| BootId { incarnation, start: 1, ..BootId::default() };
-        let renewed = |life: BootId, forgot_all| of(BootId::renewed(life.incarnation, u64::MAX, forgot_all));
+        let renewed = |life: BootId, has_lost_all| of(BootId::renewed(life.incarnation, u64::MAX, has_lost_all));
         let mut after_all = renewed(of(0), true);
         let mut after_a_part = renewed(of(0), false);
         for losses in 1..1000 {
-            // After too many incarnations the random bits are gone, and the node forgets everything once more.
-            assert_eq!(after_all.accounts_for(founded), losses <= NEVER, "{losses}");
-            assert!(!after_a_part.accounts_for(founded), "{losses}");
+            // After too many incarnations the total loss is no longer recorded, and the node discards all state once
+            // more.
+            assert_eq!(after_all.accounts_for(initial), losses <= MAX_AGE, "{losses}");
+            assert!(!after_a_part.accounts_for(initial), "{losses}");
             (after_all, after_a_part) = (renewed(after_all, false), renewed(after_a_part, false));
         }
     }

@@ -1,9 +1,9 @@
-//! Lives, and the number of answers that a recovery needs.
+//! The text form of identities, and the number of responses that a recovery needs.
 
 use super::*;
 
 #[test]
-fn identities_are_read_as_they_are_shown() {
+fn identities_round_trip_as_text() {
     let node = |id| NodeId::new(id).unwrap();
     let life = BootId { incarnation: 1 << 32, start: 2, nonce: 3, progress: 4 };
     for incarnations in [BTreeMap::new(), BTreeMap::from([(node(8001), 1 << 33), (node(8002), 5)])] {
@@ -16,7 +16,7 @@ fn identities_are_read_as_they_are_shown() {
 }
 
 #[test]
-fn the_answers_meet_every_quorum() {
+fn needed_responses_intersect_every_quorum() {
     for count in 1..=9_u32 {
         let members = Members::new((1..=count).filter_map(NodeId::new)).unwrap();
         assert_eq!((members.majority() - 1) + needed(&members), members.len(), "{count}");

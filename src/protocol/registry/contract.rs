@@ -14,41 +14,41 @@ use crate::recovery::state::BootId;
 use crate::recovery::state::{DurableState as RecoveryState, Part};
 use crate::types::{NodeId, RequestId, Value};
 
-/// Where a protocol starts.
+/// The context in which a protocol starts.
 #[derive(Debug, Clone, Copy)]
 pub struct Start<'a> {
     /// The node.
     pub id: NodeId,
     /// The initial members, or the node's contacts until it knows them.
     pub founders: &'a Members,
-    /// The members of today, as far as this node knows.
+    /// The current members, as far as this node knows.
     pub members: &'a Members,
-    /// What the node knows of its own memory. With [`BootId::has_lost_all_between`] its incarnation tells whether what was
-    /// saved in an earlier one may be stale.
+    /// The node's recovery state. With [`BootId::has_lost_all_between`] its incarnation shows whether the data saved in
+    /// an earlier one may be stale.
     pub recovery: &'a RecoveryState,
 }
 
-/// What a node has all its protocols do.
+/// The inputs that a node passes to all its protocols.
 pub trait Steps: fmt::Debug {
     /// One tick (10 ms) has passed.
     fn on_tick(&mut self, out: &mut Out);
 
-    /// These are the members of today: told before every tick, if the node has a replicated log.
+    /// Sets the current members. Called before every tick, if the node has a replicated log.
     fn meet(&mut self, _members: &Members, _out: &mut Out) {}
 
     /// The node has learned the initial members.
     fn set_initial_members(&mut self, _initial: &Members) {}
 
-    /// These are the acceptors from now on: see `synod::guide::membership`.
+    /// Sets the acceptors: see `synod::guide::membership`.
     fn set_acceptors(&mut self, _acceptors: &Configuration, _out: &mut Out) {}
 
     /// The transport saw that a peer's process has ended.
     fn disconnected(&mut self, _peer: NodeId, _out: &mut Out) {}
 
-    /// Ends all calls, since the node is about to forget what runs: it restarts, or returns to what its disk holds.
+    /// Ends all calls, because the node is about to discard its volatile state: it restarts, or reloads from its disk.
     fn abandon(&mut self, out: &mut Out);
 
-    /// Whether it knows nothing: then a restart of the lab has nothing to forget.
+    /// Whether it has no state, so that a lab's restart has nothing to discard.
     fn is_blank(&self) -> bool;
 
     /// The number of the last change for which clients can wait.
@@ -56,27 +56,27 @@ pub trait Steps: fmt::Debug {
         0
     }
 
-    /// Checks in debug builds, after every step, what must hold.
+    /// Checks the invariants. Called after every step in debug builds.
     fn check_invariants(&self) {}
 }
 
-/// What a protocol does when a node has lost some of its memory; see [`crate::recovery`].
+/// A protocol's role in the recovery from state loss; see [`crate::recovery`].
 pub trait Recoverable: Steps {
-    /// The part of a node's memory that is the protocol's own, if it has tables of its own.
+    /// The protocol's part of the persistent state, if it has its own tables.
     fn part(&self) -> Option<Part> {
         None
     }
 
-    /// The node has just found out that it has lost all its memory, for the `losses`th time.
+    /// The node has just found out that it has lost all its state, for the `losses`th time.
     fn on_state_loss(&mut self, losses: u64, out: &mut Out);
 
-    /// Whether the node may have forgotten some of [`Recoverable::part`], and how often it has lost its memory.
+    /// Sets whether the node may have lost some of [`Recoverable::part`], and how often it has lost state.
     fn set_recovering(&mut self, _is_recovering: bool, _losses: u64) {}
 
-    /// Another node has lost its memory, so that what it said before does not count any more.
+    /// Another node has lost its state, so its earlier messages no longer count.
     fn renewed(&mut self, _node: NodeId) {}
 
-    /// The cluster is new, so there is nothing that the node can have forgotten.
+    /// The cluster is new, so the node cannot have lost anything.
     fn founded(&mut self) {}
 
     /// Whether it holds anything that a quorum relies on: then this cluster is not new.
@@ -84,15 +84,15 @@ pub trait Recoverable: Steps {
         false
     }
 
-    /// A page of what it holds, behind this name, for a node that has forgotten its own.
+    /// A page of its state, after this name, for a recovering node.
     fn page(&self, _after: Option<&str>) -> Page {
         Page::Nothing
     }
 
-    /// Takes over what another node holds.
+    /// Merges a page of a peer's state.
     fn inherit(&mut self, _page: &Page, _out: &mut Out) {}
 
-    /// Enough other nodes have told what they hold. Returns whether the protocol has its memory again.
+    /// Enough peers have sent their state. Returns whether the protocol has recovered.
     fn recovered(&mut self, _losses: u64, _out: &mut Out) -> bool {
         true
     }
@@ -114,7 +114,7 @@ pub trait Recoverable: Steps {
 pub trait Protocol: Recoverable + Sized {
     /// Its name.
     const NAME: &'static str;
-    /// What the trace calls the end of a client's call.
+    /// The name of a call's result in the trace.
     const ENDED: &'static str = "Ended";
     /// Has no effect: every node runs every protocol.
     #[deprecated(since = "0.2.0", note = "implement `Steps::set_acceptors`")]
@@ -122,66 +122,66 @@ pub trait Protocol: Recoverable + Sized {
     /// Whether its generator is seeded before that of the recovery. Those of the protocols that are older than this registry
     /// were, and a seed of the simulation must still give the same run.
     const IS_SEEDED_FIRST: bool = false;
-    /// What can be set.
+    /// Its options.
     type Options: fmt::Debug + Clone + Copy + Default + Eq;
-    /// What its nodes say to each other: an enum whose variants have the names of the wire's methods.
+    /// Its peer messages: an enum whose variants have the names of the wire's methods.
     type Message;
-    /// What clients ask for that takes other nodes.
+    /// The client calls that involve other nodes.
     type Ask;
-    /// What becomes of that.
+    /// The results of these calls.
     type Done;
-    /// What it saves.
+    /// Its persistent state.
     type Memory: Persistent;
 
-    /// Starts from what the node has saved.
+    /// Starts from the persistent state.
     fn new(start: Start<'_>, options: Self::Options, durable: Self::Memory, rng: Pcg64Mcg) -> Self;
 
     /// Handles a message of a member, or of this node itself.
     fn on_message(&mut self, from: NodeId, message: Self::Message, out: &mut Out);
 
-    /// Whether it listens to this node. `members` are those of today.
+    /// Whether it accepts messages from this node. `founders` are the initial members, `members` the current ones.
     fn hears(&self, from: NodeId, founders: &Members, members: &Members) -> bool {
         founders.contains(from) || members.contains(from)
     }
 
-    /// The lab was restarted, and this has just begun anew. `before` is what it was.
+    /// Called on the new instance after a lab's restart. `before` is the instance that it replaces.
     fn follow(&mut self, _before: &Self, _out: &mut Out) {}
 
-    /// Starts what a client asks for; [`Out::done`] ends it within so many ticks, or a little later.
+    /// Starts a client's call; [`Out::done`] ends it by the deadline or slightly later.
     fn ask(&mut self, request: RequestId, ask: Self::Ask, deadline_ticks: u64, out: &mut Out);
 
-    /// A save has failed because the disk is full, and the node is about to return to what its disk holds: this. Ends all
-    /// calls with what is known of them.
+    /// A save has failed because the disk is full, and the node is about to reload `kept` from it. Ends all calls with
+    /// their known results.
     fn on_disk_full(&mut self, _kept: &Self::Memory, out: &mut Out) {
         self.abandon(out);
     }
 
-    /// The end of a call that arrived when the disk was full: nothing was done.
+    /// The result of a call that arrived when the disk was full: nothing was done.
     fn disk_full_result(ask: &Self::Ask) -> Self::Done;
 
-    /// What a client is told instead of `done`, if the disk did not take what `done` rests on. `is_alone` says that there is
-    /// no other node that may have taken it.
+    /// The result that replaces `done` if the save that it depends on has failed. `is_alone` means that no other node
+    /// can have saved the change.
     fn withheld(done: Self::Done, is_alone: bool) -> Self::Done;
 
-    /// How many bytes of values a message has, about, where that can be many.
+    /// The approximate size of a message's values in bytes, if they can be large.
     fn weight(_message: &Self::Message) -> usize {
         0
     }
 
-    /// The values in a message that are passed on without being read: they must be checked before.
+    /// The values in a message that are passed on without being read, and so must be validated first.
     fn values(_message: &Self::Message) -> Vec<&Value> {
         Vec::new()
     }
 
-    /// Whether nodes exchange such a message without any call of a client.
+    /// Whether a message is periodic maintenance, which no client's call causes.
     fn is_upkeep(_message: &Self::Message) -> bool {
         false
     }
 
-    /// What the trace says of a message.
+    /// Describes a message for the trace.
     fn about(message: &Self::Message, method: &'static str) -> Description;
 
-    /// What the trace says of the end of a call.
+    /// Describes a call's result for the trace.
     fn about_done(done: &Self::Done) -> String;
 
     #[doc(hidden)]

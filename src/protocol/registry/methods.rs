@@ -8,7 +8,7 @@ use crate::method::{Caller, Entry, Methods, NodeInfo, Runner};
 
 /// The methods of a protocol that clients call.
 pub trait Callable: Protocol {
-    /// All of them.
+    /// The enum of these methods.
     type Methods: Methods<Node = NodeInfo>;
 }
 
@@ -16,7 +16,7 @@ macro_rules! protocol_methods {
     ($($(#[$about:meta])* $module:ident::$Name:ident;)*) => {
         $(use crate::$module::$Name;)*
 
-        /// A call of one of their methods.
+        /// A call of a method of any protocol.
         #[derive(Debug)]
         pub enum ProtocolMethods {
             $($Name(<$Name as Callable>::Methods),)*
@@ -44,27 +44,19 @@ macro_rules! protocol_methods {
             }
 
             fn i8(&self) -> Option<bool> {
-                match self {
-                    $(Self::$Name(method) => method.i8(),)*
-                }
+                match self { $(Self::$Name(method) => method.i8(),)* }
             }
 
             fn objects(&self) -> Option<Vec<Object<'_>>> {
-                match self {
-                    $(Self::$Name(method) => method.objects(),)*
-                }
+                match self { $(Self::$Name(method) => method.objects(),)* }
             }
 
             fn is_given_up(&self) -> bool {
-                match self {
-                    $(Self::$Name(method) => method.is_given_up(),)*
-                }
+                match self { $(Self::$Name(method) => method.is_given_up(),)* }
             }
 
             fn start<R: Runner>(self, node_info: &NodeInfo, caller: &Caller<'_>, runner: R) -> R::Started {
-                match self {
-                    $(Self::$Name(method) => method.start(node_info, caller, runner),)*
-                }
+                match self { $(Self::$Name(method) => method.start(node_info, caller, runner),)* }
             }
         }
     };

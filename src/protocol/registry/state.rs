@@ -12,9 +12,9 @@ use std::sync::Arc;
 use crate::description::Description;
 use crate::recovery::state::Part;
 
-/// What a protocol has saved.
+/// A protocol's persistent state.
 pub trait Persistent: fmt::Debug + Clone + Default + Eq + Hash {
-    /// What a step changes. After a crash all of it is there, or nothing.
+    /// One change, which is atomic across a crash.
     type Record: fmt::Debug + Clone + Eq + Hash;
     /// Its own tables. A new one needs a new format of the database.
     const TABLES: &'static [Table];
@@ -25,43 +25,43 @@ pub trait Persistent: fmt::Debug + Clone + Default + Eq + Hash {
     /// Writes the rows of a record.
     ///
     /// # Errors
-    /// Those of the writer.
+    /// Any error of the writer.
     fn write<W: Writer>(record: &Self::Record, writer: &mut W) -> Result<(), W::Error>;
 
-    /// Takes over a row of a table; `None` if it is not valid, or not a row of this protocol.
+    /// Loads a row of a table; `None` if it is not valid, or not a row of this protocol.
     fn read(&mut self, protocol: &str, table: &str, row: &[Field<'_>]) -> Option<()>;
 
-    /// Damage has put the tables in doubt: drops what must not be relied on until other nodes have told theirs.
+    /// The tables may be corrupt: drops the state that is unreliable until the peers have sent theirs.
     fn forget(&mut self) {}
 
-    /// Writes what [`Persistent::forget`] changes.
+    /// Writes the changes of [`Persistent::forget`].
     ///
     /// # Errors
-    /// Those of the writer.
+    /// Any error of the writer.
     fn write_forgetting<W: Writer>(_writer: &mut W) -> Result<(), W::Error> {
         Ok(())
     }
 
-    /// What to save if a person decides that the node goes on without what it has forgotten.
+    /// The records to save if an administrator decides that the node continues without its lost state.
     fn give_up(&self, _losses: u64) -> Vec<Self::Record> {
         Vec::new()
     }
 
-    /// The simulation puts older rows in place of these, as far as the store notices that.
+    /// Rolls the state back to `old`, as far as the store would detect that. For the simulation.
     fn put_back(&mut self, old: &Self) {
         self.clone_from(old);
     }
 
-    /// What the trace says of a record.
+    /// Describes a record for the trace.
     fn about(record: &Self::Record) -> Description;
 
-    /// How many bytes of values a record has, about, where that can be many.
+    /// The approximate size of a record's values in bytes, if they can be large.
     fn weight(_record: &Self::Record) -> usize {
         0
     }
 }
 
-/// A table that holds what one protocol has saved.
+/// A table of one protocol's persistent state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Table {
     /// Its name.
@@ -70,9 +70,9 @@ pub struct Table {
     pub columns: &'static [&'static str],
     /// How many columns, from the first one on, are the key.
     pub keys: usize,
-    /// The part of a node's memory that is in doubt if the table is damaged.
+    /// The part of the persistent state that counts as lost if the table is corrupt.
     pub part: Part,
-    /// Whether other nodes have a copy of each row: then a damaged one is simply dropped.
+    /// Whether other nodes have a copy of each row, so that a corrupt one is simply dropped.
     pub is_copy: bool,
     /// The statement that creates it, checksum included. A database contains this text, so not even a space may change.
     pub sql: &'static str,
@@ -89,13 +89,13 @@ pub enum Field<'a> {
 
 /// Writes rows, inside the transaction of their batch.
 pub trait Writer {
-    /// Why that fails.
+    /// The error of a failed write.
     type Error;
 
-    /// Writes a row, in place of the one with the same key.
+    /// Writes a row, replacing the one with the same key.
     ///
     /// # Errors
-    /// It cannot be written.
+    /// The row cannot be written.
     fn put(&mut self, table: &str, row: &[Field<'_>]) -> Result<(), Self::Error>;
 
     /// Deletes the row with this key, if there is one.
@@ -111,7 +111,7 @@ pub trait Writer {
     fn clear(&mut self, table: &str) -> Result<(), Self::Error>;
 }
 
-/// Texts by key.
+/// Strings by key.
 pub type Rows = BTreeMap<Arc<str>, Arc<str>>;
 
 /// Rows that are saved together.
@@ -119,11 +119,11 @@ pub type Rows = BTreeMap<Arc<str>, Arc<str>>;
 pub struct Change {
     /// The protocol's name.
     pub protocol: &'static str,
-    /// By key, the new text; `None` removes the row.
+    /// The new value of each key; `None` removes the row.
     pub rows: BTreeMap<Arc<str>, Option<Arc<str>>>,
 }
 
-/// The table of all protocols whose memory is [`Rows`].
+/// The table of all protocols whose persistent state is [`Rows`].
 pub(crate) const SHARED: &str = "protocol_rows";
 
 impl Persistent for Rows {
@@ -155,19 +155,20 @@ impl Persistent for Rows {
     }
 
     fn about(Change { protocol, rows }: &Change) -> Description {
-        let rows: Vec<String> = rows.iter().map(|(key, text)| format!("{key}={}", Shown(text.as_deref()))).collect();
+        let rows: Vec<String> =
+            rows.iter().map(|(key, text)| format!("{key}={}", Truncated(text.as_deref()))).collect();
         Description::named(protocol, rows.join(", "))
     }
 }
 
-/// The beginning of a row's text.
-struct Shown<'a>(Option<&'a str>);
+/// Displays a row's value, truncated.
+struct Truncated<'a>(Option<&'a str>);
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for Truncated<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const LONGEST: usize = 60;
+        const MAX_CHARS: usize = 60;
         let Some(text) = self.0 else { return f.write_str("removed") };
-        let end = text.char_indices().nth(LONGEST).map_or(text.len(), |(at, _)| at);
+        let end = text.char_indices().nth(MAX_CHARS).map_or(text.len(), |(at, _)| at);
         write!(f, "{}{}", &text[..end], if end < text.len() { "…" } else { "" })
     }
 }

@@ -1,5 +1,7 @@
 //! A cluster of complete hosts with contact lists, on a network on which a node reaches only the addresses that it knows.
 
+use rand::RngExt;
+
 use super::*;
 use crate::log::members::Change;
 use crate::recovery::StartContext;
@@ -28,8 +30,8 @@ impl Adapter for HostAdapter {
     fn start(cluster: &mut HostCluster, id: NodeId) {
         let (is_new, contacts) = cluster.adapter.arguments[&id].clone();
         let disk = cluster.disks.entry(id).or_insert_with(Durable::empty);
-        let how = StartContext { is_new, joins: !contacts.contains(id), random: cluster.rng.random(), progress: 0 };
-        disk.begin(how).iter().for_each(|record| disk.apply(record));
+        let context = StartContext { is_new, joins: !contacts.contains(id), random: cluster.rng.random(), progress: 0 };
+        disk.begin(context).iter().for_each(|record| disk.apply(record));
         let registry = registry::Options { register: Some(Default::default()), ..Default::default() };
         let (paxos, strong) = (paxos::Options::default().for_service(), Some(strong::Options::default().for_service()));
         let options = Options { lab: false, paxos, strong, registry };
@@ -88,12 +90,16 @@ impl HostCluster {
         &self.nodes[&node(id)]
     }
 
+    pub(super) fn log(&self, id: u32) -> &Log {
+        self.host(id).log().unwrap()
+    }
+
     /// Starts a node; it joins unless it is among its contacts.
     pub(super) fn boot(&mut self, id: u32, contacts: &[u32]) {
         self.boot_as(false, id, contacts);
     }
 
-    /// The same, with or without `--new`.
+    /// As `boot`, with or without `--new`.
     pub(super) fn boot_as(&mut self, is_new: bool, id: u32, contacts: &[u32]) {
         self.adapter.arguments.insert(node(id), (is_new, Members::new(contacts.iter().copied().map(node)).unwrap()));
         self.start(node(id));
@@ -115,7 +121,7 @@ impl HostCluster {
         (log.committed, log.gaps) = (first - 1, [crate::log::state::Gap { through, hash, rest }].into());
     }
 
-    pub(super) fn until(&mut self, what: &str, is_done: impl Fn(&Self) -> bool) {
+    pub(super) fn until(&mut self, what: &str, mut is_done: impl FnMut(&Self) -> bool) {
         for _ in 0..6000 {
             if is_done(self) {
                 return;
@@ -129,9 +135,7 @@ impl HostCluster {
 
     /// Whether a node votes in all protocols.
     pub(super) fn votes(&self, id: u32) -> bool {
-        self.nodes
-            .get(&node(id))
-            .is_some_and(|host| host.strong().unwrap().log().votes() && host.memory_status().waits.is_empty())
+        self.nodes.contains_key(&node(id)) && self.log(id).votes() && self.host(id).memory_status().waits.is_empty()
     }
 
     /// Starts a call, and returns its number.

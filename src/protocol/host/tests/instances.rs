@@ -39,15 +39,10 @@ fn in_handoff(count: u64) -> Durable {
 }
 
 /// Delivers the recovery messages among a node's effects, and returns the receiver's effects.
-fn deliver(from: &Host, sent: Vec<Effect>, to: &mut Host) -> Vec<Effect> {
+fn deliver(from: &Host, done: Vec<Effect>, to: &mut Host) -> Vec<Effect> {
     let sender = Sender { identity: Some(from.identity().clone()), ..of(from.id.number(), 1) };
-    effects(to, |host, out| {
-        for effect in sent {
-            if let Effect::Send { message: message @ Message::Recovery(_), .. } = effect {
-                host.on_message(sender.clone(), message, out);
-            }
-        }
-    })
+    let messages = sent(done).filter(|(_, message)| matches!(message, Message::Recovery(_)));
+    effects(to, |host, out| messages.for_each(|(_, message)| host.on_message(sender.clone(), message, out)))
 }
 
 /// Node 1, which has two learned values, and its responses to the first inquiries of node 2.
@@ -60,8 +55,7 @@ fn response_to(new: &mut Host) -> (Host, Vec<Effect>) {
 
 /// The ballot in which a new instance is chosen.
 fn chosen_in(cluster: &mut HostCluster, id: u32, number: u64) -> Ballot {
-    let proposal = Proposal { instance: named(number), value: Value::new("A"), impatient: 0, ballot_ticks: None };
-    match cluster.call(id, Ask::Propose(proposal)) {
+    match cluster.call(id, proposal(named(number), "A")) {
         Done::Chosen(Outcome::Chosen { ballot, .. }) => ballot,
         other => panic!("{other:?}"),
     }
@@ -130,7 +124,7 @@ fn the_fast_ballot_resumes_after_a_membership_change_once_the_node_has_copied() 
 
 /// A node that joins copies every value before it becomes an acceptor, if it ever does.
 #[test]
-fn a_node_that_is_not_an_acceptor_evicts_too() {
+fn non_acceptor_evicts_archived_instances() {
     let source = Arc::new(MockSource::default());
     let mut durable = Durable { archive: source.load(), ..Durable::default() };
     let (ballot, value) = (ballot(1, 1), Value::new(&"x".repeat(1 << 20)));

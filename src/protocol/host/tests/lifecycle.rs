@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use rand::RngExt;
+
 use super::adapter::HostCluster;
 use super::*;
 use crate::log::members::Change;
@@ -10,8 +12,7 @@ use crate::register::Register;
 const THREE: [u32; 3] = [1, 2, 3];
 
 pub(super) fn propose(instance: u64, value: &str) -> Ask {
-    let (instance, value) = (format!("i{instance}").parse().unwrap(), Value::new(value));
-    Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None })
+    proposal(format!("i{instance}").parse().unwrap(), value)
 }
 
 fn chosen(done: Done) -> Option<Value> {
@@ -20,6 +21,14 @@ fn chosen(done: Done) -> Option<Value> {
 
 fn register(value: Option<&str>) -> register::Ask {
     register::Ask { name: "r".to_owned(), value: value.map(Value::new) }
+}
+
+fn has_one_key(cluster: &HostCluster, id: u32) -> bool {
+    cluster.host(id).strong().unwrap().services().keys() == 1
+}
+
+fn find_leader(cluster: &HostCluster) -> Option<&Host> {
+    cluster.nodes.values().find(|host| host.log().unwrap().leads().is_some())
 }
 
 /// Five members that grew from three. Node 1 and the joiners have a write that 2 and 3 lack; all are stopped.
@@ -42,21 +51,21 @@ pub(crate) fn contacts_are_not_the_members() {
     cluster.stop(&[2, 3]);
     cluster.boot(4, &[1]);
     cluster.run(300);
-    assert!(!cluster.host(4).strong().unwrap().log().votes(), "one answer of three members");
+    assert!(!cluster.log(4).votes(), "one response of three members");
     cluster.boot(2, &[1]);
     cluster.until("readmission", |cluster| cluster.votes(4));
 }
 
 #[test]
-pub(crate) fn a_node_with_a_corrupt_entry_does_not_answer() {
+pub(crate) fn node_with_a_corrupt_entry_sends_no_log_state() {
     let mut cluster = grown();
     cluster.wipe(1);
     cluster.corrupt(3, 2..=2);
     cluster.boot(3, &THREE);
-    assert!(cluster.host(3).strong().unwrap().log().tell().is_none());
+    assert!(cluster.log(3).tell().is_none());
     [1, 2].into_iter().for_each(|id| cluster.boot(id, &THREE));
     cluster.run(500);
-    assert!(cluster.votes(3) && !cluster.votes(1), "3 is repaired, and 1 has two answers of five members");
+    assert!(cluster.votes(3) && !cluster.votes(1), "3 is repaired, and 1 has two responses of five members");
     cluster.boot(4, &[1]);
     cluster.until("readmission", |cluster| cluster.votes(1));
 }
@@ -76,8 +85,7 @@ pub(crate) fn a_wiped_first_member_listens_for_its_peers() {
     cluster.boot(1, &[1]);
     cluster.run(40);
     [2, 3].into_iter().for_each(|id| cluster.boot(id, &[1]));
-    cluster
-        .until("readmission", |cluster| cluster.votes(1) && cluster.host(1).strong().unwrap().services().keys() == 1);
+    cluster.until("readmission", |cluster| cluster.votes(1) && has_one_key(cluster, 1));
     assert_eq!(cluster.host(1).cluster().id, id);
 }
 
@@ -91,7 +99,7 @@ fn a_failed_save_denies_a_chosen_value_only_while_no_other_node_can_have_it() {
 }
 
 #[test]
-fn a_failed_save_does_not_end_the_time_in_which_a_sole_member_listens() {
+fn sole_member_keeps_listening_after_a_failed_save() {
     let mut cluster = HostCluster::of(&[1], 1);
     cluster.stop(&[1]);
     cluster.boot(1, &[1]);
@@ -113,9 +121,8 @@ fn a_sole_acceptor_listens_whatever_its_log_holds() {
             durable.log.entries.append(ballot(1, 1), Command::Members(members));
             (durable.log.promised, durable.log.accepted) = (Some(ballot(1, 1)), Some(ballot(1, 1)));
         }
-        let options = Options { strong: Some(strong::Options::default()), ..Options::default() };
-        let host = Host::new(node(1), Members::new([node(1)]).unwrap(), options, durable, 7);
-        assert_eq!(host.listening_ticks, LISTEN_TICKS);
+        let host = host_with_log(1, 1, durable);
+        assert!(host.readmission.is_listening(crate::recovery::state::Part::Single));
     }
 }
 
@@ -135,10 +142,9 @@ pub(crate) fn a_member_rolled_back_to_when_it_was_alone_does_not_lead() {
     cluster.boot(1, &[1]);
     for _ in 0..30 {
         cluster.run(1);
-        assert_eq!(cluster.host(1).strong().unwrap().log().leads(), None);
+        assert_eq!(cluster.log(1).leads(), None);
     }
-    cluster
-        .until("readmission", |cluster| cluster.votes(1) && cluster.host(1).strong().unwrap().services().keys() == 1);
+    cluster.until("readmission", |cluster| cluster.votes(1) && has_one_key(cluster, 1));
 }
 
 #[test]
@@ -154,7 +160,7 @@ pub(crate) fn nodes_of_different_clusters_ignore_each_other() {
 }
 
 #[test]
-fn a_node_of_a_new_cluster_does_not_take_the_place_of_a_member() {
+fn node_of_a_new_cluster_does_not_replace_a_member() {
     let mut cluster = HostCluster::of(&THREE, 1);
     assert!(cluster.put(1, "ours"));
     cluster.run(50);
@@ -197,12 +203,12 @@ fn an_initial_member_that_starts_late_gets_the_id() {
     [1, 2].into_iter().for_each(|id| cluster.boot_as(true, id, &THREE));
     assert!(cluster.put(1, "early"));
     cluster.boot_as(true, 3, &THREE);
-    cluster.until("catch-up", |cluster| cluster.host(3).strong().unwrap().services().keys() == 1);
+    cluster.until("catch-up", |cluster| has_one_key(cluster, 3));
     assert_eq!(cluster.host(3).cluster(), cluster.host(1).cluster());
 }
 
 #[test]
-fn bootstrap_completes_whatever_is_emptied_before_the_first_write() {
+fn bootstrap_completes_if_any_nodes_are_wiped_before_the_first_write() {
     for (ticks, emptied) in [1, 3, 8, 100].into_iter().flat_map(|ticks| (1..8).map(move |emptied| (ticks, emptied))) {
         let mut cluster = HostCluster::empty(ticks);
         cluster.adapter.delay = (1, 1);
@@ -232,7 +238,7 @@ fn bootstrap_completes_if_the_source_of_a_recovering_node_is_emptied() {
 }
 
 #[test]
-fn two_lost_disks_of_three_are_no_bootstrap_after_a_write() {
+fn wiped_nodes_do_not_bootstrap_again_after_a_write() {
     let mut cluster = HostCluster::of(&THREE, 1);
     assert!(cluster.put(1, "acknowledged"));
     cluster.run(50);
@@ -261,12 +267,11 @@ pub(crate) fn elections_back_off_until_responses_arrive_in_time() {
     cluster.adapter.delay = (8, 0);
     let (leader, _) = cluster.host(1).strong().unwrap().leader().unwrap();
     cluster.stop(&[leader.number()]);
-    cluster
-        .until("leader", |cluster| cluster.nodes.values().any(|host| host.strong().unwrap().log().leads().is_some()));
+    cluster.until("leader", |cluster| find_leader(cluster).is_some());
 }
 
 #[test]
-fn decisions_and_registers_outlive_all_members() {
+fn decisions_and_registers_survive_replacing_all_members() {
     let mut cluster = HostCluster::of(&THREE, 1);
     cluster.stop(&[3]);
     cluster.call(1, register(Some("old"))).of::<Register>().unwrap().unwrap();
@@ -344,13 +349,9 @@ fn churn(seed: u64) -> u64 {
             75..95 => _ = cluster.ask(id, Ask::Change(Change::Add { node: node(other), address: "".into() })),
             95..98 => cluster.boot(id, &contacts(id)),
             _ => {
-                let has_spare = |host: &Host| {
-                    host.acceptors().sets().chain([host.strong().unwrap().log().members()]).all(|set| set.len() > 2)
-                };
-                let leads = |host: &&Host| host.strong().unwrap().log().leads().is_some();
-                if ALL.into_iter().all(|id| cluster.votes(id))
-                    && cluster.nodes.values().find(leads).is_some_and(has_spare)
-                {
+                let has_spare =
+                    |host: &Host| host.acceptors().sets().chain([host.current_members()]).all(|set| set.len() > 2);
+                if ALL.into_iter().all(|id| cluster.votes(id)) && find_leader(&cluster).is_some_and(has_spare) {
                     cluster.wipe(id);
                     cluster.boot(id, &contacts(id));
                 }
@@ -361,25 +362,11 @@ fn churn(seed: u64) -> u64 {
     }
     cluster.adapter.faults = 0.0;
     cluster.run(1100);
-    let leader = cluster
-        .nodes
-        .iter()
-        .find(|(_, host)| host.strong().unwrap().log().leads().is_some())
-        .expect("a leader")
-        .0
-        .number();
-    proposals
-        .extend((0..30).map(|instance| (instance, cluster.ask(leader, propose(instance, "last")))).collect::<Vec<_>>());
+    let leader = find_leader(&cluster).expect("a leader").id().number();
+    proposals.extend((0..30).map(|instance| (instance, cluster.ask(leader, propose(instance, "last")))));
     cluster.run(300);
-    assert!(
-        proposals.iter().rev().take(30).all(|(_, request)| cluster
-            .adapter
-            .results
-            .get(request)
-            .cloned()
-            .and_then(chosen)
-            .is_some())
-    );
+    let is_chosen = |request| cluster.adapter.results.get(request).cloned().and_then(chosen).is_some();
+    assert!(proposals.iter().rev().take(30).all(|(_, request)| is_chosen(request)));
     for (instance, request) in proposals {
         if let Some(value) = cluster.adapter.results.remove(&request).and_then(chosen) {
             assert_eq!(*decided.entry(instance).or_insert_with(|| value.clone()), value, "instance {instance}");

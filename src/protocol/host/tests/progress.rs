@@ -5,12 +5,8 @@ use super::lifecycle::propose;
 use super::*;
 use crate::log;
 
-fn length(cluster: &HostCluster, id: u32) -> u64 {
-    cluster.host(id).strong().unwrap().log().memory().length()
-}
-
 /// A cluster whose leader has an entry that no other node has. Returns the leader too.
-fn with_unreplicated_entry(members: &[u32]) -> (HostCluster, u32) {
+pub(super) fn with_unreplicated_entry(members: &[u32]) -> (HostCluster, u32) {
     let mut cluster = HostCluster::of(members, 1);
     assert!(cluster.put(1, "old"));
     cluster.run(50);
@@ -85,7 +81,7 @@ fn corrupt_entries_are_fetched_from_a_member_that_they_name() {
     cluster.add(2, 1);
     assert!(cluster.put(1, "old"));
     cluster.run(50);
-    let end = length(&cluster, 1);
+    let end = cluster.log(1).memory().length();
     cluster.stop(&[1]);
     cluster.corrupt(1, 1..=end);
     cluster.boot(1, &[1]);
@@ -97,7 +93,7 @@ fn corrupt_entries_are_fetched_from_a_member_that_they_name() {
 #[test]
 fn a_corrupt_entry_without_a_copy_is_given_up() {
     let (mut cluster, leader) = with_unreplicated_entry(&[1, 2]);
-    let end = length(&cluster, leader);
+    let end = cluster.log(leader).memory().length();
     cluster.stop(&[leader]);
     cluster.corrupt(leader, end..=end);
     cluster.adapter.is_lost = None;
@@ -110,7 +106,7 @@ fn a_corrupt_first_entry_without_a_copy_is_given_up() {
     let mut cluster = HostCluster::empty(1);
     cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(log::Message::Accept { .. })));
     [1, 2].into_iter().for_each(|id| cluster.boot_as(true, id, &[1, 2]));
-    cluster.until("first entry", |cluster| length(cluster, 2) == 1);
+    cluster.until("first entry", |cluster| cluster.log(2).memory().length() == 1);
     cluster.stop(&[2]);
     cluster.corrupt(2, 1..=1);
     cluster.adapter.is_lost = None;
@@ -122,7 +118,7 @@ fn a_corrupt_first_entry_without_a_copy_is_given_up() {
 #[test]
 fn a_corrupt_entry_is_kept_while_too_few_members_respond() {
     let (mut cluster, leader) = with_unreplicated_entry(&[1, 2, 3]);
-    let end = length(&cluster, leader);
+    let end = cluster.log(leader).memory().length();
     cluster.stop(&[leader, leader % 3 + 1]);
     cluster.corrupt(leader, end..=end);
     cluster.boot(leader, &[1, 2, 3]);
@@ -131,7 +127,7 @@ fn a_corrupt_entry_is_kept_while_too_few_members_respond() {
 }
 
 #[test]
-fn a_recovery_outlives_the_only_holder_of_the_best_log() {
+fn recovery_completes_after_the_only_holder_of_the_best_log_stops() {
     let all = [1, 2, 3, 4];
     let (mut cluster, leader) = with_unreplicated_entry(&all);
     let (wiped, late) = (leader % 4 + 1, (leader + 1) % 4 + 1);
@@ -139,7 +135,7 @@ fn a_recovery_outlives_the_only_holder_of_the_best_log() {
     cluster.stop(&[wiped, late]);
     cluster.wipe(wiped);
     cluster.boot(wiped, &all);
-    cluster.until("transfer", |cluster| cluster.host(wiped).strong().unwrap().log().is_fetching());
+    cluster.until("transfer", |cluster| cluster.log(wiped).is_fetching());
     cluster.stop(&[leader]);
     // Otherwise the write is forwarded to the stopped leader.
     cluster.run(50);

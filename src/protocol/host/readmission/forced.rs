@@ -5,23 +5,21 @@ use synod_base::warn;
 use super::{Host, Out};
 use crate::cluster::Cluster;
 use crate::quorum::Configuration;
-use crate::recovery::message::Log;
-use crate::recovery::state::Part;
-use crate::strong::Strong;
+use crate::recovery::{message::Log, state::Part};
 use crate::types::NodeId;
 
-/// How long a node listens for former peers first, in ticks.
+/// How long a node listens for former peers before a forced recovery, in ticks.
 const LISTEN_TICKS: u64 = 100;
 
 impl Host {
     /// Whether this node's directory was restored on its own. Each such directory skips to another revision, so the members
     /// must first settle on the highest.
-    pub(super) fn is_restoring(&self) -> bool {
-        let (memory, Some(log)) = (self.recovery.memory(), self.strong.as_ref().map(Strong::log)) else { return false };
+    pub(in crate::host) fn is_restoring(&self) -> bool {
+        let (durable, Some(log)) = (self.recovery.memory(), self.log()) else { return false };
         self.cluster().id.is_none()
-            && self.generation > 1
-            && memory.forgotten.iter().eq(&[Part::Log])
-            && memory.damages.is_empty()
+            && self.generation() > 1
+            && durable.forgotten.iter().eq(&[Part::Log])
+            && durable.damages.is_empty()
             && log.memory().snapshot.as_ref().is_some_and(|snapshot| snapshot.slot == log.memory().length())
     }
 
@@ -29,7 +27,7 @@ impl Host {
         self.recovery.memory().is_forced() || self.is_restoring()
     }
 
-    /// Adopts the best log that any member has, if the recovery is forced and all have responded. Returns whether it has.
+    /// Adopts the best log of any member, if the recovery is forced and all have responded. Returns whether it did.
     pub(super) fn force_log(&mut self, out: &mut Out) -> bool {
         let Some(strong) = self.strong.as_ref().filter(|_| self.is_forced()) else { return false };
         let reported = self.recovery.all_logs().map(|(node, log)| (node, log.clone()));
@@ -39,14 +37,13 @@ impl Host {
         let previous = best.previous.as_ref().map(|previous| previous.members().clone());
         // That log may predate the present members, so any other sign of a node counts too.
         let acceptors = self.cluster().view.iter().flat_map(|view| view.acceptors.members.iter());
-        let running = self.recovery.memory().heard.keys().copied().filter(|node| self.is_running(*node));
+        let running =
+            self.recovery.memory().heard.keys().copied().filter(|node| self.admission.is_running(*node, self.clock));
         let contacts = self.contacts.members().iter().filter(|_| best.holds.length == 0);
         let others: Vec<NodeId> = acceptors.chain(running).chain(contacts).collect();
         let is_silent = |node| logs.iter().all(|(responder, _)| *responder != node);
-        if !self.has_forced && others.into_iter().any(is_silent) {
-            return false;
-        }
-        if !self.force(Part::Log, &Configuration { members, previous }, out) {
+        let must_wait = !self.readmission.has_changed_id && others.into_iter().any(is_silent);
+        if must_wait || !self.force(Part::Log, &Configuration { members, previous }, out) {
             return false;
         }
         if best.members.is_none() {
@@ -59,14 +56,15 @@ impl Host {
     /// Whether the recovery is forced, and all these nodes have responded about a part. Acknowledged writes may be lost then,
     /// so the cluster gets a new ID.
     pub(super) fn force(&mut self, part: Part, configuration: &Configuration, out: &mut Out) -> bool {
-        let has_listened = self.now_ticks >= LISTEN_TICKS || self.is_restoring();
+        let has_listened = self.clock.now_ticks >= LISTEN_TICKS || self.is_restoring();
         let nodes = configuration.nodes();
-        if !(self.is_forced() && has_listened && nodes.contains(self.id) && self.recovery.has_heard_all(part, &nodes)) {
+        let is_complete = nodes.contains(self.id) && self.recovery.have_all_responded(part, &nodes);
+        if !(self.is_forced() && has_listened && is_complete) {
             return false;
         }
 
         if (part == Part::Log || part.is_founders())
-            && !std::mem::replace(&mut self.has_forced, true)
+            && !std::mem::replace(&mut self.readmission.has_changed_id, true)
             && let Some(id) = self.cluster().id
         {
             warn!("forced recovery: continuing with what the members still have; cluster {id} gets a new ID");
@@ -76,7 +74,7 @@ impl Host {
             return false;
         }
         if nodes.len() == 1 {
-            self.registered.each_mut().filter(|it| it.part() == Some(part)).for_each(|protocol| protocol.founded());
+            self.registered.of_part_mut(part).for_each(|protocol| protocol.founded());
         }
         true
     }

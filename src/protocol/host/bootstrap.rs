@@ -1,0 +1,131 @@
+//! Bootstrap: an empty node starts a new cluster only if there is no sign of an existing one. Otherwise it recovers.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use super::{Host, Message, Out, Sender};
+use crate::cluster::Cluster;
+use crate::log::members::Membership;
+use crate::recovery::state::Part;
+use crate::registry::Recoverable;
+use crate::types::NodeId;
+
+/// How long an empty node tries to bootstrap after its peers have, in ticks.
+const BOOTSTRAP_TICKS: u64 = 300;
+
+#[derive(Debug, Clone, Default)]
+pub(super) struct Bootstrap {
+    /// The peers that have bootstrapped while this node was empty, each with the tick of its first message since.
+    peers_ahead: BTreeMap<NodeId, u64>,
+}
+
+impl Bootstrap {
+    /// Notes whether a sender has bootstrapped, and returns how many peers have done so too long ago.
+    fn count_ahead(&mut self, from: NodeId, theirs: &Cluster, now_ticks: u64) -> usize {
+        if theirs.initial.is_some() {
+            self.peers_ahead.entry(from).or_insert(now_ticks);
+        }
+        self.peers_ahead.values().filter(|since| **since + BOOTSTRAP_TICKS < now_ticks).count()
+    }
+}
+
+impl Host {
+    /// Whether a message shows an empty node that it must recover. A bootstrap needs all contacts, a recovery only some.
+    /// So the node also recovers if enough peers to readmit it have bootstrapped a while ago.
+    pub(super) fn has_missed_bootstrap(&mut self, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
+        self.is_former_peer(from, theirs, message)
+            || self.bootstrap.count_ahead(from, theirs, self.clock.now_ticks) >= self.members().blocking()
+    }
+
+    /// Whether a message to an empty node shows that the cluster differs from its contacts. Nodes of earlier releases
+    /// name no cluster, but only a member sends messages of the election or the log.
+    pub(super) fn is_former_peer(&self, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
+        let listed = self.contacts.members();
+        let is_former = match &theirs.initial {
+            Some(initial) => initial != listed || !listed.contains(from),
+            None => !listed.contains(from) && matches!(message, Message::Bully(_) | Message::Log(_)),
+        };
+        is_former && self.strong.is_some()
+    }
+
+    /// The cluster is new, so the empty state is complete.
+    pub(super) fn complete_bootstrap(&mut self, out: &mut Out) {
+        self.strong.iter_mut().for_each(|strong| strong.founded());
+        self.registered.each_mut().for_each(|protocol| protocol.founded());
+        self.update_recovering();
+        self.adopt_contacts(out);
+    }
+
+    /// At bootstrap the contacts become the initial members.
+    pub(super) fn adopt_contacts(&mut self, out: &mut Out) {
+        if self.cluster().initial.is_none() {
+            self.save_cluster(Cluster { initial: Some(self.members().clone()), ..self.cluster().clone() }, out);
+        }
+    }
+
+    /// The initial members that this node has, or with which it would bootstrap.
+    pub(super) fn proposed_members(&self) -> Option<Arc<Membership>> {
+        (self.cluster().initial.is_some() || self.members().contains(self.id))
+            .then(|| Arc::new(self.cluster_identity.initial_members().clone()))
+    }
+
+    /// Whether another node's initial members are this node's.
+    pub(super) fn agrees_on(&self, initial: Option<&Membership>) -> bool {
+        initial.is_some_and(|initial| initial.members() == self.members())
+    }
+
+    /// Whether this node holds a single value or a register.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_accepted(&self) -> bool {
+        self.paxos.decided_count() > 0
+            || self.paxos.instances().values().any(|state| state.accepted.is_some())
+            || self.registered.each().any(Recoverable::has_voted)
+    }
+
+    /// Whether this node has never held client data, and knows of no such data and of no membership change.
+    pub(super) fn is_unused(&self) -> bool {
+        let durable = self.recovery.memory();
+        !durable.cluster.is_used
+            && durable.cluster.cluster.view.is_none()
+            && durable.damages.is_empty()
+            && self.log().is_none_or(|log| log.is_unused())
+            && !self.has_accepted()
+    }
+
+    /// Whether a recovering node may bootstrap after all, because every known node confirms that the cluster is unused.
+    pub(super) fn may_bootstrap_again(&self) -> bool {
+        self.recovery.memory().forgotten.contains(&Part::Log)
+            && self.proposed_members().is_some()
+            && self.recovery.are_all_unused(self.members(), self.contacts.members())
+            && self.is_unused()
+    }
+
+    /// A caller other than the initial members may hold the last copy of the data. It must therefore confirm a bootstrap,
+    /// even if its message is ignored.
+    pub(super) fn note_caller(&mut self, sender: &Sender, message: &Message, out: &mut Out) {
+        let (from, Some(identity)) = (sender.from, &sender.identity) else { return };
+        let is_outsider = from != self.id && !self.members().contains(from);
+        if is_outsider && sender.generation == Some(self.generation()) && self.strong.is_some() && self.is_unused() {
+            if self.recovery.note_caller(from, identity.life, out) {
+                self.void_votes(from);
+            }
+            self.inquire_of_caller(from, message, out);
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Host {
+    /// Whether this node may report to an empty peer that it is empty too: it has no votes, and has lost none.
+    ///
+    /// Only data that need a quorum count, because then the cluster has enough nodes to send the peer the rest. A
+    /// board's server recovers its lost operations from the board itself.
+    pub(super) fn has_no_votes(&self) -> bool {
+        let durable = self.recovery.memory();
+        let has_log = self.log().is_some_and(|log| log.memory().accepted.is_some());
+        let is_intact = durable.forgotten.is_empty() && durable.damages.is_empty() || mutant!(DamageCountsAsBlank);
+        !self.has_accepted() && !has_log && is_intact
+    }
+}

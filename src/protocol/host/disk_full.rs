@@ -1,0 +1,86 @@
+//! Low disk space, and saves that fail on a full disk: see [`crate::strong::disk_full`].
+
+use rand::RngExt;
+
+use super::Host;
+use crate::ask::Done;
+use crate::durable::Durable;
+use crate::paxos::Outcome;
+use crate::recovery::state::{Part, Record as RecoveryRecord};
+use crate::{Event, Out, Record, strong};
+
+/// The disk's status. The host keeps it, because a lab's restart replaces the protocols that act on it.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Disk {
+    is_low: bool,
+}
+
+impl Host {
+    /// Sets whether the disk is low on space: see [`crate::strong::disk_full`].
+    pub fn set_disk_low(&mut self, disk_low: bool) {
+        self.disk.is_low = disk_low;
+        self.update_disk();
+    }
+
+    /// Passes the disk's status to the protocols.
+    pub(super) fn update_disk(&mut self) {
+        self.paxos.set_disk_low(self.disk.is_low);
+        self.strong.iter_mut().for_each(|strong| strong.set_disk_low(self.disk.is_low));
+    }
+
+    /// Handles a save that failed on a full disk. The node reloads its persistent state, as after a crash, and marks
+    /// the disk as low; waiting clients get the known results. Nothing in `out` needs a save. Returns the highest log
+    /// index whose entry may be on this disk or on another node.
+    pub fn on_disk_full(&mut self, mut durable: Durable, out: &mut Out) -> u64 {
+        // The commit index is saved only periodically. Entries that are on disk stay committed, so local reads go
+        // back only if the failed save replaced entries or installed a snapshot.
+        if let Some(log) = self.log() {
+            durable.log.committed = log.committed_in(&durable.log);
+        }
+        resume_log_recovery(&mut durable);
+        self.paxos.on_disk_full(out);
+        let kept = durable.log.length();
+        let reached = self.strong.as_mut().map_or(0, |strong| strong.on_disk_full(kept, out));
+        self.registered.on_disk_full(&durable.registered, out);
+        let reloaded = Self::new(self.id, self.contacts.listed().clone(), self.options, durable, self.rng.random());
+        *self = Self { readmission: self.readmission.after_reload(), ..reloaded };
+        self.update_recovering();
+        self.set_disk_low(true);
+        self.addresses().into_iter().for_each(|addresses| out.notify(Event::Correspondents { addresses }));
+        reached
+    }
+}
+
+impl Done {
+    /// The result that replaces this one if the save that it depends on failed on a full disk. Log entries up to
+    /// `reached` may be on some disk. `host` is the node after [`Host::on_disk_full`].
+    #[must_use]
+    pub fn withheld(self, host: &Host, reached: u64) -> Self {
+        let alone =
+            [host.members(), host.current_members(), &host.acceptors().nodes()].iter().all(|nodes| nodes.len() == 1);
+        let node = host.id();
+        match self {
+            Self::Chosen(Outcome::Chosen { ballot, attempts, .. }) => {
+                let unknown = Outcome::Unknown { ballot, silent: Vec::new(), attempts };
+                Self::Chosen(if alone { Outcome::NoRoom } else { unknown })
+            }
+            Self::Chosen(Outcome::Retired) => Self::Chosen(Outcome::NoRoom),
+            Self::Chosen(outcome) => Self::Chosen(outcome),
+            Self::Applied { result, entry } => {
+                Self::Applied { result: strong::disk_full::withheld(node, result, entry, reached), entry }
+            }
+            Self::Readable(result) => Self::Readable(result.and(Err(strong::Failure::NoRoom { node }))),
+            Self::Registered(done) => Self::Registered(done.withheld(alone)),
+        }
+    }
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+/// The length that a recovering log must reach is volatile, so the node inquires again, as it does after a start. It has
+/// not voted in this incarnation, and so needs no new one, which it could not save.
+fn resume_log_recovery(durable: &mut Durable) {
+    if durable.has_lost_log() && !mutant!(FullDiskEndsRepair) {
+        durable.apply(&Record::Recovery(RecoveryRecord::Forget { parts: [Part::Log].into() }));
+    }
+}

@@ -1,0 +1,71 @@
+//! The handoff: the log assigns the acceptors of instances and registers, and new acceptors copy the state of the previous
+//! ones. The leader's side is in `strong::membership`.
+
+use super::{Host, Message, Out, Screening};
+use crate::cluster::Cluster;
+use crate::quorum::Configuration;
+use crate::recovery::{Message as Recovery, state::Part};
+use crate::types::NodeId;
+
+/// How often a new acceptor reports that it has copied the state, in ticks.
+const REPORT_TICKS: u64 = 3;
+
+/// The volatile state of the handoff; the recovery protocol tracks the copying.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Handoff {
+    /// The number of the last assignment of acceptors whose addresses were passed to the log.
+    pub(super) assignment: u64,
+}
+
+impl Host {
+    /// The acceptors of single values and registers.
+    #[must_use]
+    pub const fn acceptors(&self) -> &Configuration {
+        self.paxos.acceptors()
+    }
+
+    /// Adopts the cluster's ID and the acceptors from the applied log.
+    pub(super) fn follow_log(&mut self, out: &mut Out) {
+        let Some(strong) = &self.strong else { return };
+        let (id, assigned) = (strong.applied_id(), strong.services().acceptors());
+        let is_new = assigned.number() > self.cluster().view_number();
+        if is_new || (id.is_some() && self.cluster().id.is_none()) {
+            let merged = self.cluster().merged(&Cluster { id, initial: None, view: assigned.view() });
+            merged.into_iter().for_each(|merged| self.save_cluster(merged, out));
+        } else if assigned.number() != self.handoff.assignment {
+            // A message brought the view first, but without addresses.
+            self.configure_log();
+        }
+    }
+
+    /// Rejects a message about the acceptors' state from a sender with an earlier view, and notifies the sender.
+    pub(super) fn check_view(&self, from: NodeId, theirs: &Cluster, message: &Message, out: &mut Out) -> Screening {
+        let is_for_acceptors = match message {
+            Message::Paxos(_) => true,
+            Message::Registered(message) => self.registered.part_of(message).is_some_and(Part::is_founders),
+            Message::Recovery(Recovery::Told(response)) => response.part.is_founders(),
+            _ => false,
+        };
+        if is_for_acceptors && theirs.view_number() < self.cluster().view_number() {
+            out.send(from, Message::Elsewhere);
+            return Err("the sender's set of acceptors is out of date");
+        }
+        Ok(())
+    }
+
+    /// A new acceptor reports to the leader once it has the state of the previous ones. After the handoff it copies the
+    /// instances once more, from the present ones, before it uses the fast ballot.
+    pub(super) fn tick_handoff(&mut self, out: &mut Out) {
+        if self.paxos.needs_copy() && self.recovery.finish_copying(&self.paxos.acceptors().members) {
+            self.paxos.copied();
+        }
+        let Configuration { members, previous: Some(previous) } = self.paxos.acceptors() else { return };
+        let number = self.cluster().view_number();
+        if members.contains(self.id)
+            && self.recovery.finish_copying(previous)
+            && self.clock.now_ticks.is_multiple_of(REPORT_TICKS)
+        {
+            self.strong.iter_mut().for_each(|strong| strong.report_copied(number, out));
+        }
+    }
+}

@@ -1,0 +1,272 @@
+//! Generations, restarts and resets: the three ways in which a lab discards state. [`super`] has the rules.
+
+use super::{Host, MAX_GENERATION_LEAP, Screening, Sender, fork_rng};
+use crate::ask::Done;
+use crate::durable::Durable;
+use crate::log::state::DurableState;
+use crate::paxos::{Outcome, Paxos, retirement::Prefixes};
+use crate::recovery::{Identity, message::Verdict, state::Part};
+use crate::registry::{Protocols, Start};
+use crate::restart_count::RestartCount;
+use crate::strong::Strong;
+use crate::types::Instance;
+use crate::{Event, Message, Out, Record};
+
+/// The node's generation. The restart count within it is part of the node's [`Identity`].
+#[derive(Debug, Clone)]
+pub(super) struct Restarts {
+    generation: u64,
+    /// Whether the node adopted its generation from a peer, and has had no restart request since.
+    followed_generation: bool,
+    /// The same for the last restart of Paxos. It is not saved: at worst the node counts one restart more.
+    followed_restart: bool,
+    /// A peer's later generation, which this node may not adopt.
+    later_generation: Option<u64>,
+}
+
+impl Restarts {
+    pub(super) const fn new(durable: &Durable) -> Self {
+        let Durable { generation, followed: followed_generation, .. } = *durable;
+        Self { generation, followed_generation, followed_restart: false, later_generation: None }
+    }
+}
+
+// Generations.
+
+impl Host {
+    /// This node's generation, which its messages carry.
+    #[must_use]
+    pub const fn generation(&self) -> u64 {
+        self.restarts.generation
+    }
+
+    /// A later generation of its peers, if this node has no data yet and may not follow them. A node with data belongs
+    /// to another cluster.
+    #[must_use]
+    pub fn later_generation(&self) -> Option<u64> {
+        let has_log = self.log().is_some_and(|log| log.memory().length() > 0);
+        self.restarts.later_generation.filter(|_| self.paxos.instance_count() == 0 && !has_log)
+    }
+
+    /// Discards all state, and moves to a new generation. The lab's `restart --all`.
+    pub fn restart(&mut self, out: &mut Out) {
+        // A promised epoch binds like an acceptance: discarding it within the generation would break the promise.
+        let is_empty = self.paxos.instance_count() == 0
+            && self.log().is_none_or(|log| log.memory().promised.is_none())
+            && self.registered.each().all(|protocol| protocol.is_blank());
+        let stays = self.restarts.followed_generation && is_empty && self.identity().restarts == 0;
+        self.enter_generation(self.generation().saturating_add(u64::from(!stays)), false, out);
+    }
+
+    /// Follows a sender into a later generation, and rejects any message of another generation.
+    pub(super) fn check_generation(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
+        let Some(theirs) = sender.generation else { return Ok(()) };
+        if theirs > self.generation() {
+            if !self.may_follow_generation(sender) {
+                self.restarts.later_generation = Some(theirs);
+                if has_cluster_id(sender) {
+                    self.on_verdict(sender.from, Verdict::of_both(false));
+                }
+                return Err("the sender is in a later generation, and this is a production node");
+            }
+            if theirs - self.generation() > MAX_GENERATION_LEAP {
+                return Err("the sender's generation is too far ahead");
+            }
+            self.adopt_generation(theirs, out);
+        }
+        if self.is_stale_generation(theirs) {
+            if *message != Message::Elsewhere {
+                out.send(sender.from, Message::Elsewhere);
+            }
+            return Err("the sender is in an earlier generation");
+        }
+        Ok(())
+    }
+
+    /// Whether this node follows a sender's restarts. A production member that was started as a lab node by mistake
+    /// must not. Earlier releases report neither their progress nor their mode.
+    fn shares_lab_with(&self, sender: Option<&Identity>) -> bool {
+        self.is_lab() && sender.is_none_or(|sender| sender.is_lab || sender.progress.is_none())
+    }
+
+    /// An empty production node adopts the generation of a restored cluster, unless its start options have named one.
+    pub(super) fn follow_restore(&mut self, sender: &Sender, generation: u64, out: &mut Out) {
+        if self.generation() == 1
+            && (2..=MAX_GENERATION_LEAP).contains(&generation)
+            && has_cluster_id(sender)
+            && !self.options.lab
+            && self.cluster().id.is_none()
+            && Part::ALL.into_iter().all(|part| self.recovery.is_forgotten(part))
+            && !self.has_accepted()
+            && self.log().is_some_and(|log| log.memory().end().0 == 0)
+        {
+            self.recovery.reset_cluster(out);
+            self.cluster_identity.reset(self.contacts.listed());
+            self.enter_generation(generation, false, out);
+        }
+    }
+
+    fn enter_generation(&mut self, generation: u64, followed: bool, out: &mut Out) {
+        self.disagreements = Default::default();
+        self.recovery.enter(generation);
+        self.clear_instances(0, false, Prefixes::default(), out);
+        let before = self.addresses();
+        (self.restarts.generation, self.restarts.followed_generation) = (generation, followed);
+        if let (Some(strong), Some(options)) = (&mut self.strong, self.options.strong) {
+            strong.abandon(out);
+            // A restart discards the log, but does not make lost state count as intact.
+            let log = DurableState { proven: strong.log().memory().proven, ..DurableState::default() };
+            let initial = self.cluster_identity.initial_members().clone();
+            *strong = Strong::new(self.id, initial, options, log, fork_rng(&mut self.rng));
+        }
+        self.update_disk();
+        self.registered.each_mut().for_each(|protocol| protocol.abandon(out));
+        let members = self.cluster_identity.initial_members().members();
+        let start = Start { id: self.id, founders: members, members, recovery: self.recovery.memory() };
+        let fresh = Protocols::new(start, &self.options.registry, Default::default(), |_| fork_rng(&mut self.rng));
+        let earlier = std::mem::replace(&mut self.registered, fresh);
+        self.update_recovering();
+        self.configure(out);
+        if let Some(addresses) = self.addresses().filter(|now| Some(now) != before.as_ref()) {
+            out.notify(Event::Correspondents { addresses });
+        }
+        out.save(Record::Generation { generation, followed });
+        // After the generation's record, which empties the disk.
+        self.registered.follow(&earlier, out);
+        out.notify(Event::Restarted { generation });
+    }
+
+    // Restarts and resets of single-decree Paxos.
+
+    /// Deletes all promises, acceptances and decisions of single-decree Paxos, and starts a new election. The lab's
+    /// `restart`.
+    pub fn restart_agreement(&mut self, out: &mut Out) {
+        let stays = self.restarts.followed_restart && self.paxos.instance_count() == 0;
+        let count = self.restart_count();
+        self.enter_restart(if stays { count } else { count.after_restart() }, false, out);
+        // One election is enough, so only the node that would win in a new cluster starts it.
+        if let Some(strong) = &mut self.strong
+            && strong.bully().status().hears.iter().all(|peer| *peer <= self.id)
+        {
+            strong.elect(out);
+        }
+    }
+
+    /// Deletes all promises, acceptances and the decision of the instance `default`. The lab's `lab.reset`.
+    pub fn reset_default_instance(&mut self, out: &mut Out) {
+        self.enter_reset(self.restart_count().after_reset(), out);
+    }
+
+    /// The number of restarts of single-decree Paxos in this generation.
+    #[must_use]
+    pub fn restarts(&self) -> u64 {
+        self.restart_count().restarts.into()
+    }
+
+    /// The number of resets of the instance `default` since the last restart.
+    #[must_use]
+    pub fn resets(&self) -> u64 {
+        self.restart_count().resets.into()
+    }
+
+    fn restart_count(&self) -> RestartCount {
+        self.identity().restarts.into()
+    }
+
+    /// Follows a sender that has counted more restarts or resets, and rejects messages about instances with another count.
+    pub(super) fn check_restart_count(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
+        let (from, Some(sender)) = (sender.from, &sender.identity) else { return Ok(()) };
+        let (theirs, ours) = (RestartCount::from(sender.restarts), self.restart_count());
+        // A production cluster may have begun as a lab. A node without instances loses nothing by following it.
+        let follows = self.shares_lab_with(Some(sender))
+            || self.recovery.is_forgotten(Part::Single) && self.paxos.instance_count() == 0;
+        if follows && theirs.is_ahead_of(ours, MAX_GENERATION_LEAP) {
+            if theirs.restarts > ours.restarts {
+                self.enter_restart(theirs, true, out);
+            } else {
+                self.enter_reset(theirs, out);
+            }
+        }
+        let is_about_instances = matches!(message, Message::Paxos(_))
+            || matches!(message, Message::Recovery(message) if message.carries_instances());
+        if theirs == self.restart_count() || !is_about_instances {
+            return Ok(());
+        }
+        if theirs < self.restart_count() {
+            out.send(from, Message::Elsewhere);
+        }
+        Err("the sender has a different Paxos restart or reset count")
+    }
+
+    fn enter_restart(&mut self, count: RestartCount, followed: bool, out: &mut Out) {
+        self.clear_instances(count.into(), followed, self.paxos.retired().clone(), out);
+        self.update_disk();
+        self.update_recovering();
+        out.save(Record::Restart { restarts: count.at_last_restart().into() });
+        if count.is_reset() {
+            out.save(Record::Restart { restarts: count.into() });
+        }
+        out.notify(Event::Restarted { generation: self.generation() });
+    }
+
+    fn enter_reset(&mut self, count: RestartCount, out: &mut Out) {
+        let instance = Instance::default();
+        // First, so that the responses to the waiting clients wait for the save.
+        out.save(Record::Restart { restarts: count.into() });
+        for request in self.paxos.delete(&instance) {
+            out.done(request, Done::Chosen(Outcome::Restarted));
+        }
+        self.set_restart_count(count.into(), false);
+        out.notify(Event::Reset { instance });
+    }
+
+    /// Empties single-decree Paxos in memory, and fails the waiting calls.
+    fn clear_instances(&mut self, restarts: u64, followed: bool, retired: Prefixes, out: &mut Out) {
+        for request in self.paxos.waiting() {
+            out.done(request, Done::Chosen(Outcome::Restarted));
+        }
+        self.discard_paxos_state(retired, out);
+        self.set_restart_count(restarts, followed);
+    }
+
+    fn set_restart_count(&mut self, restarts: u64, followed: bool) {
+        self.restarts.followed_restart = followed;
+        self.disagreements.instances.clear();
+        self.recovery.begin_anew(restarts);
+    }
+}
+
+fn has_cluster_id(sender: &Sender) -> bool {
+    sender.identity.as_ref().is_some_and(|identity| identity.cluster.id.is_some())
+}
+
+// The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
+
+impl Host {
+    /// A production node stays in its generation permanently.
+    fn may_follow_generation(&self, sender: &Sender) -> bool {
+        self.shares_lab_with(sender.identity.as_deref()) || mutant!(ServiceFollows)
+    }
+
+    /// A node discards its state before it handles a message of a later generation.
+    fn adopt_generation(&mut self, generation: u64, out: &mut Out) {
+        if !mutant!(LaterGenerationHeard) {
+            self.enter_generation(generation, true, out);
+        }
+    }
+
+    /// A message sent before a restart never takes effect after it.
+    fn is_stale_generation(&self, generation: u64) -> bool {
+        generation < self.generation() && !mutant!(EarlierGenerationHeard)
+    }
+
+    /// No promise, acceptance or decision survives a restart.
+    fn discard_paxos_state(&mut self, retired: Prefixes, out: &mut Out) {
+        let rng = fork_rng(&mut self.rng);
+        if !mutant!(RestartForgetsNothing) {
+            let durable = Durable { archive: self.paxos.empty_archive(), retired, ..Durable::default() };
+            self.paxos = Paxos::new(self.id, self.members().clone(), self.options.paxos, durable, rng);
+            self.configure_paxos(out);
+        }
+    }
+}

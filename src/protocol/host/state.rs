@@ -1,0 +1,43 @@
+//! The states of a node, as in `synod::guide::membership`.
+
+use super::Host;
+
+/// Only a voting node counts towards quorums.
+///
+/// | from | to | when |
+/// |---|---|---|
+/// | `Empty` | `Voting` | `--new`, or all contacts are empty too and have the same list (bootstrap) |
+/// | `Empty` | `Recovering` | `--join`, corruption at startup, or a peer has state or has seen this node before |
+/// | `Empty` | `Recovering` | enough peers to readmit it have bootstrapped more than 3 s ago |
+/// | `Voting` | `Recovering` | corruption at startup, or a peer has seen a later state of it |
+/// | `Voting` | `Repairing` | log entries are corrupt at startup |
+/// | `Recovering` | `Voting` | it is readmitted |
+/// | `Repairing` | `Voting` | it has fetched the entries from any peers |
+/// | `Repairing` | `Recovering` | no reachable node has the entries, and enough members respond to readmit it |
+///
+/// The state is that of the node's log, which determines the members. The other parts of the persistent state are
+/// readmitted one by one, and only once the log votes. A sole member counts as recovering while it listens for former
+/// peers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum State {
+    /// The disk is empty, and the node does not know yet whether its cluster is new.
+    Empty,
+    /// The node may have lost promises or acceptances.
+    Recovering,
+    /// The log's promise and extent are intact, but some entries are corrupt.
+    Repairing,
+    Voting,
+}
+
+impl Host {
+    /// Derived on demand, because the recovery and the log persist the underlying facts.
+    pub(super) fn state(&self) -> State {
+        match self.log() {
+            _ if self.recovery.is_blank() => State::Empty,
+            Some(log) if log.votes() => State::Voting,
+            Some(log) if log.memory().proven && !log.memory().gaps.is_empty() => State::Repairing,
+            None if self.recovery.memory().forgotten.is_empty() => State::Voting,
+            _ => State::Recovering,
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! The transitions in the table of [`State`].
+
+use super::State::{Empty, Recovering, Repairing, Voting};
+use super::adapter::HostCluster;
+use super::progress::with_unreplicated_entry;
+use super::*;
+
+/// Starts a node of a cluster of two, and returns the states through which it passes until it votes.
+fn states_after_boot(cluster: &mut HostCluster, id: u32) -> Vec<State> {
+    cluster.adapter.delay = (2, 0);
+    cluster.boot(id, &[1, 2]);
+    let mut states = Vec::new();
+    cluster.until("vote", |cluster| {
+        states.push(cluster.host(id).state());
+        cluster.votes(id)
+    });
+    states.dedup();
+    states
+}
+
+#[test]
+fn node_passes_through_the_states_of_the_table() {
+    let mut cluster = HostCluster::empty(1);
+    cluster.boot(2, &[1, 2]);
+    assert_eq!(states_after_boot(&mut cluster, 1), [Empty, Voting], "bootstrap");
+    cluster.run(300);
+    let backup = cluster.disks[&node(1)].clone();
+    assert_eq!(states_after_boot(&mut cluster, 1), [Voting], "restart");
+    assert!(cluster.put(2, "value"));
+    cluster.run(50);
+    cluster.stop(&[1]);
+    cluster.corrupt(1, 1..=1);
+    assert_eq!(states_after_boot(&mut cluster, 1), [Repairing, Voting], "corrupt entry");
+    cluster.run(50);
+    cluster.replace_disk(node(1), backup);
+    assert_eq!(states_after_boot(&mut cluster, 1), [Voting], "rollback, not yet detected");
+    cluster.until("detection", |cluster| cluster.host(1).state() == Recovering);
+    cluster.until("readmission", |cluster| cluster.votes(1));
+    cluster.wipe(1);
+    assert_eq!(states_after_boot(&mut cluster, 1), [Empty, Recovering, Voting], "wipe");
+
+    let (mut cluster, leader) = with_unreplicated_entry(&[1, 2]);
+    let end = cluster.log(leader).memory().length();
+    cluster.stop(&[leader]);
+    cluster.corrupt(leader, end..=end);
+    cluster.adapter.is_lost = None;
+    assert_eq!(
+        states_after_boot(&mut cluster, leader),
+        [Repairing, Recovering, Voting],
+        "corrupt entry without a copy"
+    );
+}
