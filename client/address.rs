@@ -2,10 +2,10 @@
 
 use synod::rpc::client::UNIX;
 
-/// The most bytes that the system takes as the path of a socket.
+/// The operating system's limit on the length of a Unix socket path, in bytes.
 const MAX_SOCKET_PATH: usize = if cfg!(target_os = "linux") { 107 } else { 103 };
 
-/// An address at which a client can call a node: `HOST:PORT` or `unix:PATH`.
+/// Parses the address at which a client calls a node: `HOST:PORT` or `unix:PATH`.
 pub(crate) fn to_called_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     match text.strip_prefix(UNIX) {
@@ -18,7 +18,7 @@ pub(crate) fn to_called_address(text: &str) -> Result<String, String> {
     }
 }
 
-/// An address that a node can be called at.
+/// Parses a node's `HOST:PORT`; port 0 is rejected.
 pub(crate) fn to_address(text: &str) -> Result<String, String> {
     match to_listen_address(text)? {
         address if address.ends_with(":0") => Err("port 0 is only valid for listening".to_owned()),
@@ -26,8 +26,8 @@ pub(crate) fn to_address(text: &str) -> Result<String, String> {
     }
 }
 
-/// An address to listen at, where port 0 stands for any free port. An IPv6 host stands in brackets. Spaces around it, as
-/// in a list, are left out.
+/// Parses a listen address, where port 0 means any free port. An IPv6 host needs brackets. Surrounding spaces, as in a
+/// list, are trimmed.
 pub(crate) fn to_listen_address(text: &str) -> Result<String, String> {
     let text = text.trim();
     if let Some((scheme, _)) = text.split_once("://") {
@@ -51,7 +51,7 @@ pub(crate) fn to_listen_address(text: &str) -> Result<String, String> {
     }
 }
 
-/// A number of digits only; `parse` alone would take `+5`.
+/// Parses digits only; `parse` alone would accept `+5`.
 pub(crate) fn to_number(text: &str) -> Option<u32> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
 }

@@ -171,10 +171,10 @@ pub(crate) enum Action {
 }
 
 impl Args {
-    /// Reads the process's arguments; prints and exits by itself for `--help` (0) and for mistakes (2).
+    /// Parses the process's arguments. Prints and exits on `--help` (code 0) and on usage errors (code 2).
     pub(crate) fn from_process() -> Self {
         Self::read(env::args_os()).unwrap_or_else(|error| match error.print() {
-            // Help goes to stdout, and is what was asked for.
+            // Help goes to stdout and is the requested output, so a failed write is an error.
             Err(failed) if !error.use_stderr() && failed.kind() != io::ErrorKind::BrokenPipe => {
                 _ = writeln!(io::stderr().lock(), "error: cannot write to stdout: {failed}");
                 process::exit(Status::Unwritten.code().into())
@@ -183,7 +183,7 @@ impl Args {
         })
     }
 
-    /// Reads arguments, the program's name first.
+    /// Parses arguments, of which the first is the program's name.
     fn read<T: Into<OsString> + Clone>(words: impl IntoIterator<Item = T>) -> Result<Self, clap::Error> {
         let mut words: Vec<OsString> = words.into_iter().map(Into::into).collect();
         // `synod credentials help add` means `synod help credentials add`.
@@ -192,17 +192,17 @@ impl Args {
             words.swap(1, 2);
         }
         let command = Self::command();
-        let shell_command = shell_command::extract(&command, &mut words).map_err(mistake)?;
+        let shell_command = shell_command::extract(&command, &mut words).map_err(usage_error)?;
         let matches = command.try_get_matches_from(words)?;
         let mut args = Self::from_arg_matches(&matches)?;
         match &mut args.action {
             None => {
                 if !shell_command.words.is_empty() && (!args.shell.command.is_empty() || args.shell.file.is_some()) {
                     let text = "--command and --file cannot be used with a command; --from FILE reads a value";
-                    return Err(mistake(text.to_owned()));
+                    return Err(usage_error(text.to_owned()));
                 }
                 args.shell.subcommand = shell_command;
-                args.shell.connection.unless_local(&matches).map_err(mistake)?;
+                args.shell.connection.unless_local(&matches).map_err(usage_error)?;
                 args.shell.local.record_given(&matches);
             }
             Some(Action::Up(local)) => {
@@ -212,20 +212,20 @@ impl Args {
             }
             Some(Action::Config(config)) => {
                 if let Some(matches) = matches.subcommand_matches("config") {
-                    config.record_settings(&Self::command(), matches).map_err(mistake)?;
+                    config.record_settings(&Self::command(), matches).map_err(usage_error)?;
                 }
             }
             Some(Action::Bench(bench)) if bench.action.is_none() => {
                 matches
                     .subcommand_matches("bench")
                     .map_or(Ok(()), |matches| bench.load.connection.unless_local(matches))
-                    .map_err(mistake)?;
+                    .map_err(usage_error)?;
             }
             Some(_) => {}
         }
         match &args.action {
             None => check_ports(args.shell.local.base_port, args.shell.local.nodes)?,
-            Some(Action::Sim(sim)) => simulate::args::check(sim).map_err(mistake)?,
+            Some(Action::Sim(sim)) => simulate::args::check(sim).map_err(usage_error)?,
             Some(
                 Action::Credentials { .. }
                 | Action::Certs { .. }
@@ -251,13 +251,13 @@ impl Args {
             ) => {}
             Some(Action::Up(local)) => check_ports(local.base_port, local.nodes)?,
             Some(Action::Bench(bench)) => check_ports(bench.own().base_port, bench.own().nodes)?,
-            Some(Action::Serve(serve)) => serve.check_members().map_err(mistake)?,
+            Some(Action::Serve(serve)) => serve.check_members().map_err(usage_error)?,
         }
         if args.action.is_some() {
             check_no_shell_arguments(&matches)?;
         }
         match &args.action {
-            // What clap knows, it says best by itself.
+            // Help on a subcommand is clap's own `--help`.
             Some(Action::Help { topic }) if topic.first().is_none_or(|name| is_subcommand(name)) => {
                 let words = ["synod"].into_iter().chain(topic.iter().map(String::as_str)).chain(["--help"]);
                 Self::read(words.map(OsString::from).collect::<Vec<_>>())
@@ -271,8 +271,8 @@ fn is_subcommand(name: &str) -> bool {
     Args::command().find_subcommand(name).is_some()
 }
 
-/// What is meant for the shell must not silently do nothing in front of a subcommand. Clap could forbid it by itself,
-/// but then `-v` as well.
+/// Rejects shell options before a subcommand, where they would be silently ignored. Clap's own check would reject `-v`
+/// as well.
 fn check_no_shell_arguments(matches: &ArgMatches) -> Result<(), clap::Error> {
     let command = Args::command();
     let given = command.get_arguments().find(|arg| {
@@ -280,7 +280,7 @@ fn check_no_shell_arguments(matches: &ArgMatches) -> Result<(), clap::Error> {
     });
     match given.and_then(Arg::get_long) {
         Some(name) => {
-            Err(mistake(format!("--{name} is a shell option; put a subcommand's options after the subcommand")))
+            Err(usage_error(format!("--{name} is a shell option; put a subcommand's options after the subcommand")))
         }
         None => Ok(()),
     }
@@ -291,10 +291,10 @@ fn check_ports(base_port: u32, nodes: u32) -> Result<(), clap::Error> {
     if last <= u32::from(u16::MAX) {
         return Ok(());
     }
-    Err(mistake(format!("{nodes} nodes from port {base_port} need ports up to {last}, but the maximum is 65535")))
+    Err(usage_error(format!("{nodes} nodes from port {base_port} need ports up to {last}, but the maximum is 65535")))
 }
 
-fn mistake(message: String) -> clap::Error {
+fn usage_error(message: String) -> clap::Error {
     Args::command().error(ErrorKind::ValueValidation, message)
 }
 

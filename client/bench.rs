@@ -34,7 +34,7 @@ use crate::connection::Connection;
 use crate::interrupt;
 use crate::status::Status;
 
-/// What a multicall may weigh: a node takes 4 MiB.
+/// The maximum payload of a multicall, below a node's request limit of 4 MiB.
 const MAX_MULTICALL: u64 = 3 << 20;
 
 /// Runs a benchmark to its end.
@@ -69,7 +69,7 @@ fn load(args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
             args.batch, args.value_bytes
         )));
     }
-    // What it writes stays, so the default context is not meant.
+    // The written data is never removed, so the default context does not apply.
     let connection = Connection::find(&args.connection, false)?;
     if args.node_down && args.own.nodes < 3 {
         return Err(Failure::Usage("--node-down needs at least three nodes".to_owned()));

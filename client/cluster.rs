@@ -46,26 +46,26 @@ use wait::Wait;
 
 use crate::port::{Port, listed};
 
-/// A call of the shell waits longer than the longest deadline it asks a node for.
+/// The call timeout, which exceeds the longest deadline that the shell sends to a node.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(65);
 
-/// A question that a healthy node answers at once.
+/// The timeout of calls to which a healthy node responds immediately.
 pub(crate) const QUICK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// One node, as the shell sees it.
 pub(crate) struct Member {
     pub(crate) address: String,
     pub(crate) client: Client,
-    /// For what is answered at once, so that a node that hangs does not hold up the shell.
+    /// A client with [`QUICK_TIMEOUT`], so that a hung node does not block the shell.
     pub(crate) quick: Monitored,
-    /// For the services, where another node can be asked instead.
+    /// A client for calls to the services, which can fail over to another node.
     pub(crate) service: Client,
     /// Its process, if this program has started it.
     process: Option<Arc<Process>>,
 }
 
 impl Member {
-    /// Whether it was told to stand still, so that it cannot answer.
+    /// Whether its process is suspended by SIGSTOP, and so cannot respond.
     pub(crate) fn is_paused(&self) -> bool {
         self.process.as_ref().is_some_and(|process| process.is_paused())
     }
@@ -73,11 +73,11 @@ impl Member {
 
 /// All nodes, by port.
 pub(crate) struct Cluster {
-    /// Set by Ctrl-C, if a user waits for the calls of races and restarts.
+    /// Set by Ctrl-C, to cancel the calls of races and restarts.
     pub(crate) interrupted: Arc<AtomicBool>,
     /// The members, and former members that are still needed.
     nodes: BTreeMap<Port, Member>,
-    /// The members, by the log.
+    /// The current members, according to the replicated log.
     present: BTreeSet<Port>,
     /// The initial members, which the shell's own nodes get as `--member`.
     initial: BTreeSet<Port>,
@@ -87,33 +87,32 @@ pub(crate) struct Cluster {
     is_in_handoff: bool,
     /// The cluster that all calls are for.
     expected: Arc<ExpectedCluster>,
-    /// Nodes of this shell's that may yet become members.
+    /// Nodes that this shell has started and that may still become members.
     joining: BTreeSet<Port>,
-    /// As of which generation and entry of the log this is so, and who said so.
+    /// The generation and log index as of which this view is valid.
     known: (u64, u64),
     last_source: Option<Port>,
     calling: Calling,
-    /// How long the first call took, including the connection and authentication.
+    /// The duration of the first call, including the connection and authentication.
     round_trip: Duration,
     routes: Routes,
     /// The clients of [`Routes::extra`].
     extra: Vec<(Port, Member)>,
-    /// Where the nodes keep their state, if they are children of this process.
+    /// The parent of the nodes' data directories, if the nodes are children of this process.
     data: Option<PathBuf>,
     /// The processes of its own nodes, for the threads that serve their requests.
     pub(crate) processes: Processes,
-    /// What its own nodes are started for.
     mode: Mode,
-    /// Further options for the nodes that it starts.
+    /// Extra `synod serve` options for the nodes that it starts.
     options: Vec<OsString>,
-    /// Whether the nodes that are being started have no memory because the cluster is new.
+    /// Whether the cluster is being bootstrapped, so that an empty data directory does not mean lost state.
     is_new: bool,
 }
 
-/// What nodes are started for.
+/// The mode in which nodes are started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// To be looked at: gates and restarts are allowed.
+    /// For teaching: message gates and restarts are allowed.
     Lab,
     /// For production use.
     Production,
@@ -128,7 +127,7 @@ pub(crate) enum Refreshed {
 }
 
 impl Cluster {
-    /// A running cluster, of which some addresses are known. The first node that answers names the members.
+    /// Connects to a running cluster through some of its addresses. The first node that responds supplies the members.
     pub(crate) fn connect(addresses: &[String], calling: &Calling) -> Result<Self, ClusterError> {
         let quick = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
         let mut cluster = Self::local(&[], calling.clone(), Mode::Lab);
@@ -182,13 +181,13 @@ impl Cluster {
         cluster
     }
 
-    /// Holds until a node's status says otherwise.
+    /// The initial assumption, until a node's status corrects it.
     fn assume_all_are_members(&mut self) {
         self.present = self.nodes.keys().copied().collect();
         (self.initial, self.acceptors) = (self.present.clone(), self.present.clone());
     }
 
-    /// Starts the nodes as child processes, and waits until all answer. Each also gets these `options`.
+    /// Starts the nodes as child processes with these extra `options`, and waits until all respond.
     pub(crate) fn start(
         ports: &[Port],
         data: &Path,
@@ -224,7 +223,7 @@ impl Cluster {
         self.data.as_deref()
     }
 
-    /// The members, by the log, as far as is known.
+    /// The last known members, according to the replicated log.
     pub(crate) fn ports(&self) -> Vec<Port> {
         self.present.iter().copied().collect()
     }
@@ -249,7 +248,6 @@ impl Cluster {
         self.nodes.keys().copied().collect()
     }
 
-    /// One of these nodes.
     pub(crate) fn member(&self, port: Port) -> Option<&Member> {
         self.nodes.get(&port)
     }
@@ -263,7 +261,7 @@ impl Cluster {
         ports.into_iter().filter_map(|port| Some((port, self.nodes.get(&port)?)))
     }
 
-    /// Where service calls may go: to the members, and to the other given addresses.
+    /// The endpoints of service calls: the members, and the other given addresses.
     pub(crate) fn endpoints(&self) -> Vec<Endpoint> {
         let endpoint = |port: Port, member: &Member, may_return| Endpoint {
             node: port.node(),
@@ -330,35 +328,35 @@ impl Cluster {
         Member { address: address.to_owned(), client, quick, service, process: None }
     }
 
-    /// Why a node cannot be used, and what to do.
+    /// Explains why a node cannot be used, with advice.
     pub(crate) fn why(&self, member: &Member, error: &CallError) -> String {
         why(&member.address, error, &self.calling)
     }
 
-    /// Kills a node as a crash would: at once, with whatever it was doing.
+    /// Kills a node with SIGKILL, to simulate a crash.
     pub(crate) fn crash(&mut self, port: Port) -> Result<(), ClusterError> {
         self.process(port)?.kill()
     }
 
-    /// Starts a node that is down, on what it had on disk.
+    /// Restarts a stopped node from its persistent state.
     pub(crate) fn start_again(&mut self, port: Port) -> Result<(), ClusterError> {
         self.own(port)?;
         self.spawn(port)?;
         self.wait_until_up(port)
     }
 
-    /// Sends a signal to a node, to stop it without its noticing and to let it go on.
+    /// Sends a signal to a node, to suspend or resume its process.
     pub(crate) fn signal(&mut self, port: Port, signal: Signal) -> Result<(), ClusterError> {
         self.own(port)?.quick.reset();
         self.process(port)?.signal(signal)
     }
 
-    /// Whether a node of ours was told to stand still.
+    /// Whether the node is a child process that is suspended by SIGSTOP.
     pub(crate) fn is_paused(&self, port: Port) -> bool {
         self.nodes.get(&port).is_some_and(Member::is_paused)
     }
 
-    /// Nodes of ours that have ended, but not by a command.
+    /// Reaps the child nodes that have exited unexpectedly, and returns their ports.
     pub(crate) fn reap(&mut self) -> Vec<Port> {
         let has_ended = |member: &Member| member.process.as_ref().is_some_and(|process| process.reap());
         self.nodes.iter().filter(|(_, member)| has_ended(member)).map(|(port, _)| *port).collect()
@@ -403,7 +401,7 @@ impl Cluster {
             options.extend(["--member".into(), format!("{other}={}", member.address).into()]);
         }
         let Some(member) = self.nodes.get_mut(&port) else { return Ok(()) };
-        // A process has started whichever cluster its directory belongs to.
+        // No cluster ID is expected: the process serves whichever cluster its directory belongs to.
         let client = || Client::calling(&member.address, &Calling { timeout: QUICK_TIMEOUT, ..self.calling.clone() });
         let process = member.process.get_or_insert_with(|| self.processes.add(port, dir, client()));
         process.set_options(options);
@@ -414,9 +412,9 @@ impl Cluster {
         self.process(port)?.wait_until_up()
     }
 
-    /// The cluster on these ports: started if nothing listens there, used if nodes answer.
+    /// Connects to the nodes on these ports, or starts them if nothing listens there.
     pub(crate) fn open(local: &LocalArgs) -> Result<Self, ClusterError> {
-        // What is wrong with the directory matters only if no node runs.
+        // Errors in the data directory matter only if no node runs.
         let stored = Directories::read(local.data_dir().path()).lab(local).ok().flatten();
         let ports = stored.map_or_else(|| local.ports(), |lab| lab.initial);
         let listening: Vec<Port> = ports.iter().copied().filter(|&port| is_listening(port)).collect();
@@ -440,7 +438,7 @@ impl Cluster {
                 return Err(ClusterError::PortInUse { port });
             }
         }
-        let Some(option) = cluster.contradicted(local, first) else { return Ok(cluster) };
+        let Some(option) = cluster.conflicting_option(local, first) else { return Ok(cluster) };
         Err(ClusterError::Settings(format!(
             "nodes {} are already running, and were not started with {option}; omit that option to use them, or \
              choose other ports with --base-port",
@@ -448,13 +446,13 @@ impl Cluster {
         )))
     }
 
-    /// The same nodes by name only, for commands that call none.
+    /// A cluster with ports but no running nodes, for commands that make no calls.
     pub(crate) fn unstarted(local: &LocalArgs) -> Self {
         Self::local(&local.ports(), Calling::plain(TIMEOUT), Mode::Lab)
     }
 
-    /// An option that the user gave and that is not true of these nodes, of which `up` runs.
-    fn contradicted(&self, local: &LocalArgs, up: Port) -> Option<String> {
+    /// The first given option that contradicts the running nodes. `up` is one of them.
+    fn conflicting_option(&self, local: &LocalArgs, up: Port) -> Option<String> {
         // A node locks its directory while it runs.
         let lock = File::open(local.data.join(up.to_string()).join("lock"));
         let is_its_data = lock.is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)));
@@ -469,7 +467,7 @@ impl Cluster {
         })
     }
 
-    /// Asks a node who the members are, first the one that could tell the last time, and goes by that.
+    /// Updates the membership from a node's status, trying the previous source first.
     pub(crate) fn refresh_members(&mut self) -> Refreshed {
         let mut ports: Vec<Port> = self.present.iter().copied().collect();
         let first = ports.iter().position(|port| Some(*port) == self.last_source).unwrap_or(0);
@@ -478,7 +476,7 @@ impl Cluster {
         for &port in &ports {
             let Some(member) = self.nodes.get(&port).filter(|member| !member.is_paused()) else { continue };
             match status_of(member) {
-                Ok(status) if self.is_news(&status) => {
+                Ok(status) if self.is_up_to_date(&status) => {
                     self.last_source = Some(port);
                     return Refreshed::Same { stopped: self.follow(&status) };
                 }
@@ -499,8 +497,8 @@ impl Cluster {
         }
     }
 
-    /// Makes the cluster of the node at this member's address the one that later calls are for. Clients that were cloned
-    /// before stay with the former cluster.
+    /// Switches later calls to the cluster of the node at this member's address. Clients that were cloned before stay
+    /// with the former cluster.
     pub(crate) fn switch_to(&mut self, at: Port) {
         self.expected = Arc::default();
         (self.known, self.last_source) = ((0, 0), Some(at));
@@ -519,12 +517,13 @@ impl Cluster {
         self.is_in_handoff
     }
 
-    /// From now on no node is believed that does not know this entry of the log: it changed the members.
+    /// Records a membership change at this log index. From now on, the status of a node that has not committed it is
+    /// ignored.
     pub(crate) fn expect(&mut self, counter: u64) {
         self.known.1 = self.known.1.max(counter);
     }
 
-    fn is_news(&self, status: &NodeStatus) -> bool {
+    fn is_up_to_date(&self, status: &NodeStatus) -> bool {
         (status.generation, status.log.as_ref().map_or(0, |log| log.committed)) >= self.known
     }
 
@@ -568,8 +567,8 @@ impl Cluster {
         ran
     }
 
-    /// Starts a node of this shell's that is to join; `false` if it is up already, or not for this shell to start.
-    pub(crate) fn enlist(&mut self, port: Port, address: &str) -> Result<bool, ClusterError> {
+    /// Starts a joining node as a child process; `false` if it is already up, or this shell cannot start it.
+    pub(crate) fn start_joining(&mut self, port: Port, address: &str) -> Result<bool, ClusterError> {
         if !self.is_own() || address != address_of(port) || self.nodes.contains_key(&port) || is_listening(port) {
             return Ok(false);
         }
@@ -577,23 +576,23 @@ impl Cluster {
         self.joining.insert(port);
         let up = self.spawn(port).and_then(|()| self.wait_until_up(port));
         if up.is_err() {
-            self.dismiss(port);
+            self.stop_joining(port);
         }
         up.map(|()| true)
     }
 
-    /// Whether this shell has started a node that is no member, or not yet.
+    /// Whether this shell has started the node, and it is not a member yet.
     pub(crate) fn is_joining(&self, port: Port) -> bool {
         self.joining.contains(&port)
     }
 
-    /// Stops a node that was to join, and did not, or that was a learner.
-    pub(crate) fn dismiss(&mut self, port: Port) {
+    /// Stops a node that failed to join, or that was a learner.
+    pub(crate) fn stop_joining(&mut self, port: Port) {
         self.joining.remove(&port);
         end(self.nodes.remove(&port).into_iter().map(|member| (port, member)).collect());
     }
 
-    /// Refreshes the members, and starts those of this shell's that joined when it ran before.
+    /// Refreshes the members, and starts the local ones that joined in an earlier run of the shell.
     fn start_joined(&mut self) -> Result<(), ClusterError> {
         self.refresh_members();
         let unstarted = self.members().filter(|(_, member)| member.process.is_none()).map(|(port, _)| port);
@@ -605,7 +604,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Whether a node is a process of this shell's, or would be if it were up.
+    /// Whether this shell manages the node's process, running or not.
     fn runs(&self, port: Port) -> bool {
         self.is_own() && self.nodes.get(&port).is_some_and(|member| member.address == address_of(port))
     }
@@ -626,7 +625,7 @@ impl Nodes for Cluster {
         }
         // An interrupted race still makes calls, to open its gates. So Ctrl-C ends only those that hang.
         let mut wait = Wait::until(&self.interrupted);
-        member.service.call_while(method, params, || wait.goes_on(port) || !wait.is_shown())
+        member.service.call_while(method, params, || wait.keep_waiting(port) || !wait.is_shown())
     }
 }
 
@@ -653,7 +652,7 @@ fn ports(nodes: impl Iterator<Item = NodeId>) -> impl Iterator<Item = Port> {
     nodes.filter_map(|node| Port::new(node.number()))
 }
 
-/// Stops those that are processes of this shell's.
+/// Stops those members that are child processes of this shell.
 fn end(members: Vec<(Port, Member)>) {
     processes::end(members.into_iter().filter_map(|(_, member)| member.process));
 }

@@ -25,14 +25,14 @@ use crate::tls;
 /// The default address of the first node of the shell's local cluster.
 pub(crate) const LOCAL: &str = "127.0.0.1:8000";
 
-/// A value, and who gave it.
+/// A setting's value and its origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Given<T> {
     pub(crate) value: T,
     pub(crate) origin: Origin,
 }
 
-/// Who gave a value.
+/// The source of a setting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Origin {
     /// An option of the command line.
@@ -43,7 +43,7 @@ pub(crate) enum Origin {
     File,
     /// The file that lists the members of a node's cluster.
     Cluster,
-    /// The program itself.
+    /// The built-in default.
     Default,
 }
 
@@ -59,7 +59,7 @@ impl Origin {
     }
 }
 
-/// Which running cluster is meant, and how it is called, as far as options and environment say it.
+/// The connection settings from options and environment variables.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConnectArgs {
     pub(crate) connect: Option<Given<Vec<String>>>,
@@ -67,7 +67,7 @@ pub(crate) struct ConnectArgs {
     pub(crate) tls_ca: Option<Given<PathBuf>>,
     pub(crate) client_cert: Option<Given<PathBuf>>,
     pub(crate) context: Option<Given<String>>,
-    /// Whether a cluster on this machine was asked for instead.
+    /// Whether an option selects a local cluster instead.
     pub(crate) is_local: bool,
 }
 
@@ -144,8 +144,8 @@ impl ConnectArgs {
         [connect, self.context.as_ref().map(|context| context.origin)].contains(&Some(Origin::Option))
     }
 
-    /// An option that describes a cluster on this machine beats variables that name a running one. Clap's own conflicts
-    /// would not tell options from variables.
+    /// Lets an option for a local cluster override variables that name a running one. Clap's own conflict check does
+    /// not distinguish options from variables.
     pub(crate) fn unless_local(&mut self, matches: &ArgMatches) -> Result<(), String> {
         let is_option = |id: &&str| matches.value_source(id) == Some(ValueSource::CommandLine);
         let Some(local) = LocalArgs::OPTIONS.iter().find(|id| is_option(id)) else { return Ok(()) };
@@ -161,12 +161,12 @@ impl ConnectArgs {
     }
 }
 
-/// A running cluster, and how it is called.
+/// The resolved addresses and credentials of a running cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Connection {
-    /// The context that it was taken from.
+    /// The context that supplied the settings.
     pub(crate) context: Option<Given<String>>,
-    /// Addresses of some of its nodes; `None` if no running cluster is meant.
+    /// Addresses of some of its nodes; `None` if no running cluster is selected.
     pub(crate) connect: Option<Given<Vec<String>>>,
     pub(crate) user: Option<Given<String>>,
     pub(crate) tls_ca: Option<Given<PathBuf>>,
@@ -174,19 +174,19 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Which cluster is meant. The default context counts only if `takes_default` is set.
+    /// Resolves the settings. The default context applies only if `takes_default` is set.
     ///
     /// # Errors
-    /// The context file cannot be understood, there is no such context, or options say how to call a cluster, but not which.
+    /// The context file is invalid, or has no such context.
     pub(crate) fn find(args: &ConnectArgs, takes_default: bool) -> Result<Self, ClusterError> {
         let takes_default = takes_default && args.connect.is_none() && !args.is_local;
-        // A file that is not needed cannot be in the way.
+        // The file is read only if needed, so that an invalid one does not block other commands.
         let file =
             if takes_default || args.context.is_some() { ContextFile::read() } else { Ok(ContextFile::default()) };
         file.and_then(|file| Self::choose(args, &file, takes_default)).map_err(ClusterError::Settings)
     }
 
-    /// The same for commands that only look at a cluster: without any address the one of the shell on this machine.
+    /// Like [`Self::find`], for read-only commands: without an address, it selects the shell's local cluster.
     pub(crate) fn find_or_local(args: &ConnectArgs) -> Result<Self, ClusterError> {
         let found = Self::find(args, true)?;
         let local = || Given { value: vec![LOCAL.to_owned()], origin: Origin::Default };
@@ -207,16 +207,16 @@ impl Connection {
         let is_option = context.as_ref().is_some_and(|context| context.origin == Origin::Option);
         let connect = Some(settings.connect).filter(|addresses| !addresses.is_empty());
         let found = Self {
-            connect: strongest(&args.connect, connect, is_option),
-            user: strongest(&args.user, settings.user, is_option),
-            tls_ca: strongest(&args.tls_ca, settings.tls_ca, is_option),
-            client_cert: strongest(&args.client_cert, settings.client_cert, is_option),
+            connect: resolve(&args.connect, connect, is_option),
+            user: resolve(&args.user, settings.user, is_option),
+            tls_ca: resolve(&args.tls_ca, settings.tls_ca, is_option),
+            client_cert: resolve(&args.client_cert, settings.client_cert, is_option),
             context,
         };
         Ok(found)
     }
 
-    /// The addresses to try, one after the other; `None` if no running cluster is meant.
+    /// The addresses to try in order; `None` if no running cluster is selected.
     ///
     /// # Errors
     /// A connection option is given without a cluster.
@@ -224,8 +224,8 @@ impl Connection {
         let user = self.user.as_ref().map(|user| ("--user", user.origin));
         let tls_ca = self.tls_ca.as_ref().map(|tls_ca| ("--tls-ca", tls_ca.origin));
         let client_cert = self.client_cert.as_ref().map(|file| ("--client-cert", file.origin));
-        let lonely = [user, tls_ca, client_cert].into_iter().flatten().find(|(_, origin)| *origin == Origin::Option);
-        match (&self.connect, lonely) {
+        let stray = [user, tls_ca, client_cert].into_iter().flatten().find(|(_, origin)| *origin == Origin::Option);
+        match (&self.connect, stray) {
             (Some(connect), _) => Ok(Some(&connect.value)),
             (None, Some((option, _))) => Err(ClusterError::Settings(format!(
                 "{option} applies to a running cluster; select one with --connect or --context"
@@ -234,10 +234,10 @@ impl Connection {
         }
     }
 
-    /// How to call its nodes.
+    /// The timeout, credentials and TLS settings for calls to its nodes.
     ///
     /// # Errors
-    /// The secret or the file with the authorities cannot be read.
+    /// The secret or a certificate file cannot be read.
     pub(crate) fn calling(&self) -> Result<Calling, ClusterError> {
         let user = self.user.as_ref().map(|user| &user.value);
         let authorization = user.map(|user| secret().map(|secret| basic(user, &secret.unwrap_or_default())));
@@ -257,7 +257,7 @@ impl Connection {
 }
 
 /// Picks between a value given directly and the context's; an option takes precedence.
-fn strongest<T: Clone>(given: &Option<Given<T>>, in_context: Option<T>, context_is_option: bool) -> Option<Given<T>> {
+fn resolve<T: Clone>(given: &Option<Given<T>>, in_context: Option<T>, context_is_option: bool) -> Option<Given<T>> {
     let in_context = in_context.map(|value| Given { value, origin: Origin::File });
     match given {
         Some(given) if context_is_option && given.origin != Origin::Option => {

@@ -16,12 +16,12 @@ const BAD: Style = Style::new().fg_color(Some(Color::Ansi(AnsiColor::Red)));
 
 const FAINT: Style = Style::new().dimmed();
 
-/// Where in a script a line stood.
+/// The location of a line in a script.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SourceLocation {
     /// The script: a file name, `-c` or `stdin`.
     pub(crate) source: String,
-    /// Its line, from 1.
+    /// The line number, from 1.
     pub(crate) line: usize,
 }
 
@@ -38,17 +38,17 @@ pub(crate) type Printer = Box<dyn FnMut(&str) + Send>;
 pub(crate) struct Console {
     output: Output,
     colours: bool,
-    /// The members of the object that this command is going to be, in the order in which they were given.
+    /// The members of the current command's JSON object, in insertion order.
     object: Map<String, Json>,
-    /// What was said while the object was gathered.
-    said: Vec<String>,
-    /// The line that was said last.
+    /// The lines of text that go into that object.
+    lines: Vec<String>,
+    /// The last line of output.
     last: String,
-    /// Where the present command stands, if that is a file.
+    /// The location of the current command, if it comes from a file.
     location: Option<SourceLocation>,
-    /// Whether the reader of stdout has gone.
+    /// Whether stdout is a closed pipe.
     reader_gone: bool,
-    /// Whether something that this command said could not be written, for another reason.
+    /// Whether a write of the current command has failed for another reason.
     unwritten: bool,
 }
 
@@ -59,7 +59,7 @@ impl Console {
             output,
             colours,
             object: Map::new(),
-            said: Vec::new(),
+            lines: Vec::new(),
             last: String::new(),
             location: None,
             reader_gone: false,
@@ -71,62 +71,62 @@ impl Console {
         self.reader_gone
     }
 
-    /// Whether programs read it, which want one object a command and nothing else.
+    /// Whether the output is JSON: one object per command and nothing else.
     pub(crate) const fn is_json(&self) -> bool {
         matches!(self.output, Output::Json)
     }
 
-    /// A line of the result.
+    /// Prints a line of the result.
     pub(crate) fn say(&mut self, line: impl Into<String>) {
         self.line(line.into(), Style::new());
     }
 
-    /// Lines of the result that may be more than a screen has; then a pager shows them.
+    /// Prints lines of the result, through a pager if they exceed the screen.
     pub(crate) fn page(&mut self, lines: Vec<String>) {
         if self.is_json() || !screen::page(&lines) {
             lines.into_iter().for_each(|line| self.say(line));
         }
     }
 
-    /// A line that says that all is well.
+    /// Prints a success line, in green.
     pub(crate) fn say_good(&mut self, line: impl Into<String>) {
         self.line(line.into(), GOOD);
     }
 
-    /// A line that says that something is not as the user wanted it.
+    /// Prints a line about a problem, in red.
     pub(crate) fn say_bad(&mut self, line: impl Into<String>) {
         self.line(line.into(), BAD);
     }
 
-    /// A line that tells what is going on.
+    /// Prints a progress line, dimmed.
     pub(crate) fn tell(&mut self, line: impl Into<String>) {
         self.line(line.into(), FAINT);
     }
 
-    /// A member of the JSON object.
+    /// Adds a member to the command's JSON object.
     pub(crate) fn put(&mut self, name: &str, value: Json) {
         self.object.insert(name.to_owned(), value);
     }
 
-    /// Several members of the JSON object, which are those of another.
+    /// Merges another object's members into the command's JSON object.
     pub(crate) fn put_all(&mut self, members: Json) {
         if let Json::Object(members) = members {
             self.object.extend(members);
         }
     }
 
-    /// Ends a command: as JSON, its object is written now.
+    /// Ends a command. With JSON output, this writes its object.
     pub(crate) fn end(&mut self, command: &str, status: Status) -> Status {
         self.last.clear();
         self.location = None;
-        let (object, said) = (std::mem::take(&mut self.object), std::mem::take(&mut self.said));
+        let (object, lines) = (std::mem::take(&mut self.object), std::mem::take(&mut self.lines));
         if self.output == Output::Json {
             let mut all = Map::new();
             all.insert("command".to_owned(), json!(command));
             all.insert("status".to_owned(), json!(name_of(status)));
             all.insert("exit_code".to_owned(), json!(status.code()));
             all.extend(object);
-            all.insert("lines".to_owned(), json!(said));
+            all.insert("lines".to_owned(), json!(lines));
             self.write(&format!("{}\n", Json::Object(all)));
         }
         let unwritten = std::mem::take(&mut self.unwritten);
@@ -147,13 +147,13 @@ impl Console {
         log::warn!("{}", self.located(text));
     }
 
-    /// Something went wrong.
+    /// Reports an error: on stderr, or as the `error` member of the JSON object.
     pub(crate) fn error(&mut self, text: &str) {
         let text = self.located(text);
         match self.output {
             Output::Json => self.put("error", json!(text)),
             Output::Text => {
-                // Nowhere is left to complain if stderr is closed.
+                // A failed write to stderr cannot be reported.
                 _ = writeln!(output::stderr(), "{}", screen::wrapped(&format!("error: {text}")));
             }
         }
@@ -176,8 +176,8 @@ impl Console {
         table::lines(&header.map(cell), numbers, &rows).into_iter().for_each(|line| self.say(line));
     }
 
-    /// Whether this line was the last one, and need not be said again.
-    pub(crate) fn has_said(&self, line: &str) -> bool {
+    /// Whether this line repeats the last one.
+    pub(crate) fn is_last_line(&self, line: &str) -> bool {
         self.last == line
     }
 
@@ -185,13 +185,13 @@ impl Console {
         self.last.clone_from(&line);
         let line = self.escaped(&line);
         match self.output {
-            Output::Json => self.said.push(line),
+            Output::Json => self.lines.push(line),
             Output::Text if self.colours => self.write(&format!("{style}{}{style:#}\n", screen::wrapped(&line))),
             Output::Text => self.write(&format!("{}\n", screen::wrapped(&line))),
         }
     }
 
-    /// The text as stdout may show it. JSON is escaped as a whole when it is written, which keeps its meaning.
+    /// Escapes text for stdout. JSON is escaped as a whole when it is written, which keeps its meaning.
     fn escaped(&self, text: &str) -> String {
         if self.is_json() { text.to_owned() } else { output::stdout().escape(text).into_owned() }
     }
@@ -223,7 +223,7 @@ impl Console {
                 return;
             }
             if !self.unwritten {
-                // To stderr also if the output is JSON: that is what cannot be written.
+                // Even with JSON output this goes to stderr, because stdout has failed.
                 _ = writeln!(output::stderr(), "error: cannot write to stdout: {error}");
             }
             self.unwritten = true;
@@ -243,7 +243,7 @@ const fn name_of(status: Status) -> &'static str {
     }
 }
 
-/// `text` without what would begin a new line or steer a terminal.
+/// `text` with line breaks and other control characters escaped.
 pub(crate) fn one_line(text: &str) -> String {
     let mut line = String::with_capacity(text.len());
     for c in text.chars() {

@@ -60,15 +60,16 @@ impl DataDir {
     }
 }
 
-/// Whether a node has run in this directory. A seal without a database counts: that node has lost state, and must know it.
+/// Whether a node has run in this directory. A seal without a database counts: that node must detect that it has lost
+/// state.
 pub(crate) fn is_node_dir(dir: &Path) -> bool {
     ["node.db", "seal"].iter().any(|name| dir.join(name).is_file())
 }
 
-/// Where nodes keep their state unless an option says otherwise: in `data` if the current directory is a checkout of this
-/// project, and else in the user's directory for state. Who has no home has `data` everywhere.
+/// The default parent of the data directories: `data` in a checkout of this project, and otherwise `synod` in
+/// [`state_home`]. Without a home directory it is always `data`.
 pub(crate) fn default_data() -> PathBuf {
-    // The command line asks for it once for each subcommand that has it.
+    // Cached, because clap evaluates it for each subcommand that has the option.
     static FOUND: LazyLock<PathBuf> = LazyLock::new(|| {
         let here = || PathBuf::from(LOCAL_DATA);
         if is_checkout(Path::new("")) { here() } else { state_home().map_or_else(here, |home| home.join("synod")) }
@@ -91,7 +92,7 @@ fn is_checkout(dir: &Path) -> bool {
     manifest.is_some_and(|manifest| manifest.package.name == env!("CARGO_PKG_NAME"))
 }
 
-/// Where programs of this user keep what they remember: `$XDG_STATE_HOME`, or `~/.local/state`.
+/// The user's state directory: `$XDG_STATE_HOME`, or `~/.local/state`.
 pub(crate) fn state_home() -> Option<PathBuf> {
     let configured = env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     let home =
@@ -99,13 +100,13 @@ pub(crate) fn state_home() -> Option<PathBuf> {
     configured.or_else(home)
 }
 
-/// Gives all that this process makes from now on to its user alone: directories have mode 0700 then, and files 0600.
+/// Sets the umask, so that new directories have mode 0700 and new files 0600.
 pub(crate) fn keep_private() {
     umask(Mode::RWXG | Mode::RWXO);
 }
 
-/// Makes a directory for state, if it is not there, and sees that files can be made in it and that only its user can read
-/// them. `option` is the one that names another directory.
+/// Creates a state directory if needed, checks that it is writable, and restricts it to its owner. `option` is the
+/// option that errors suggest for choosing another directory.
 pub(crate) fn make(dir: &Path, option: &str) -> Result<(), String> {
     let made = synod::store::create_directory(dir);
     let made = made.and_then(|()| access(dir, Access::WRITE_OK | Access::EXEC_OK).map_err(io::Error::from));
@@ -115,20 +116,20 @@ pub(crate) fn make(dir: &Path, option: &str) -> Result<(), String> {
         format!("cannot use directory {}: {error}; choose another with {option}{or}", dir.display())
     })?;
     if dir.join("node.db").exists() {
-        tighten(dir);
+        restrict_to_owner(dir);
     }
     Ok(())
 }
 
-/// How the names of a node's files begin. A user may have others in the same directory.
+/// The name prefixes of a node's files. A user may keep other files in the same directory.
 const OWN_FILES: [&str; 8] = ["node.", "state-", "decided", "seal", "reserve", "lock", "founders", "cluster"];
-/// What users have of a directory in which each may delete only their own files. It is no node's.
+/// The sticky bit, which marks a shared directory such as `/tmp`. Its mode is never changed.
 const STICKY: u32 = 0o1000;
 const OTHERS: u32 = 0o077;
 
 /// Removes the group's and others' permissions, which earlier releases left, from a node's directory and files. Logs at
 /// most one line. The node runs even if some cannot be changed.
-fn tighten(dir: &Path) {
+fn restrict_to_owner(dir: &Path) {
     let is_own = |path: &PathBuf| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         OWN_FILES.iter().any(|own| name.starts_with(own)) && !name.ends_with(".toml")
@@ -136,10 +137,11 @@ fn tighten(dir: &Path) {
     let files = fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).filter(is_own);
     let (mut is_changed, mut failures) = (false, Vec::new());
     for path in [dir.to_owned()].into_iter().chain(files) {
-        // Behind a link there may be anything, and a socket has a mode of its own choice.
-        let Ok(about) = fs::symlink_metadata(&path) else { continue };
-        let mode = about.permissions().mode();
-        if !(about.is_dir() || about.is_file()) || mode & OTHERS == 0 {
+        // Symbolic links are skipped because they may point anywhere, and sockets because their mode is configured
+        // separately.
+        let Ok(metadata) = fs::symlink_metadata(&path) else { continue };
+        let mode = metadata.permissions().mode();
+        if !(metadata.is_dir() || metadata.is_file()) || mode & OTHERS == 0 {
             continue;
         }
         let changed = match mode & STICKY {
@@ -168,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_earlier_versions_left_open_is_closed() {
+    fn permissions_from_earlier_releases_are_restricted() {
         let dir = TempDir::new().unwrap();
         let path = |name: &str| dir.path().join(name);
         let set = |name: &str, mode: u32| fs::set_permissions(path(name), Permissions::from_mode(mode)).unwrap();
@@ -189,7 +191,7 @@ mod tests {
         assert_eq!((mode(""), mode("decided"), mode("notes")), (0o2700, 0o700, 0o644));
         assert_eq!(mode("cluster.toml"), 0o644, "the user's own");
         names[..5].iter().for_each(|name| assert_eq!(mode(name), 0o600, "{name}"));
-        // What no node has used yet is as its owner made it.
+        // A directory that no node has used keeps its mode.
         fs::remove_file(path("node.db")).unwrap();
         set("", 0o755);
         make(dir.path(), "--data").unwrap();

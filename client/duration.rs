@@ -59,7 +59,7 @@ pub(crate) fn whole(text: &str, unit: Duration) -> Option<u64> {
     })
 }
 
-/// Decimal seconds to the nanosecond, without the rounding of a float, so that printing gives back what was typed.
+/// Parses decimal seconds to the nanosecond, without floating-point rounding, so that the value prints as it was typed.
 pub(crate) fn seconds(text: &str) -> Option<Duration> {
     // `parse` alone would accept `+5`.
     let digits = |text: &str| text.parse::<u32>().ok().filter(|_| !text.starts_with('+'));

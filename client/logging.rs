@@ -21,25 +21,26 @@ use synod::protocol::text::escape_controls;
 
 use crate::output::has_colours_on;
 
-/// What the log says by default, except that of `synod serve`: warnings and errors.
+/// The default filter, except for `synod serve`: warnings and errors.
 pub(crate) const QUIET: &str = "warn";
 
 /// The target of the audit log.
 const AUDIT: &str = "audit";
 
-/// How long the end of a node waits for a log that takes no lines.
-const PATIENCE: Duration = Duration::from_secs(1);
+/// How long a stopping node waits for a blocked log output.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The log of a node; other subcommands have none.
+/// The log queue of a node; other subcommands have none.
 static NODE: OnceLock<Arc<Shared>> = OnceLock::new();
 
-/// Starts the log. Without `-v` RUST_LOG decides, and without that `quiet` does; `for_programs` if it is about nodes.
+/// Starts the diagnostic log. The filter comes from `-v`, else `RUST_LOG`, else `quiet`. With `for_programs`, a
+/// redirected stderr gets JSON lines.
 pub(crate) fn start(verbose: u8, quiet: &str, for_programs: bool) {
     let mut builder = builder(verbose, quiet);
     if for_programs && !io::stderr().is_terminal() {
         builder.format(line);
     } else if verbose == 0 && env::var_os("RUST_LOG").is_none() {
-        builder.format(complaint);
+        builder.format(format_plain);
     }
     let logger = builder.build();
     log::set_max_level(logger.filter());
@@ -74,22 +75,22 @@ impl<L: Log> Log for Escaped<L> {
     }
 }
 
-/// Starts the log of a node, which goes to this file or to stderr. No thread of the node waits for it: a terminal that
-/// stands still, or a pipe that is not read, would otherwise stop the node.
+/// Starts a node's diagnostic log, to this file or to stderr. Logging never blocks: a suspended terminal or an unread
+/// pipe would otherwise stall the node.
 ///
 /// # Errors
 /// The file cannot be written.
 pub(crate) fn start_node(verbose: u8, quiet: &str, file: Option<&Path>) -> Result<(), String> {
     let is_terminal = file.is_none() && io::stderr().is_terminal();
     let is_journal = file.is_none() && is_stderr_the_journal();
-    let tell = match (is_terminal, is_journal) {
-        (true, _) => lost_for_people,
-        (_, true) => lost_for_journal,
-        _ => lost_for_programs,
+    let loss_notice = match (is_terminal, is_journal) {
+        (true, _) => loss_notice_text,
+        (_, true) => loss_notice_journal,
+        _ => loss_notice_json,
     };
     let started = match file {
-        Some(path) => open(path).and_then(|file| Queue::start(to_file(path.to_owned(), file), tell)),
-        None => Queue::start(|line: &[u8], _| io::stderr().write_all(line), tell),
+        Some(path) => open(path).and_then(|file| Queue::start(to_file(path.to_owned(), file), loss_notice)),
+        None => Queue::start(|line: &[u8], _| io::stderr().write_all(line), loss_notice),
     };
     let (queue, shared) = started.map_err(|error| {
         let name = file.map_or_else(|| "stderr".to_owned(), |file| file.display().to_string());
@@ -113,7 +114,7 @@ pub(crate) fn start_node(verbose: u8, quiet: &str, file: Option<&Path>) -> Resul
     install(log, is_terminal).map_err(|error| error.to_string())
 }
 
-/// The log of a node, whose queue has to know the lines of the audit log.
+/// A node's logger. Audit records have a logger of their own, so that the queue can recognise them.
 struct NodeLog {
     audit: Logger,
     others: Logger,
@@ -137,12 +138,12 @@ impl Log for NodeLog {
     fn flush(&self) {}
 }
 
-/// Opens a file for lines; only its owner can read it if it is new.
+/// Opens a file for appending; a new one is readable only by its owner.
 fn open(path: &Path) -> io::Result<File> {
     File::options().create(true).append(true).mode(0o600).open(path)
 }
 
-/// Writes lines to a file, which may have got another name whenever it is to be opened again.
+/// A sink that appends lines to a file, and reopens the path on request, for log rotation.
 fn to_file(path: PathBuf, mut file: File) -> impl FnMut(&[u8], bool) -> io::Result<()> {
     move |line, reopens| {
         if reopens {
@@ -157,7 +158,7 @@ fn to_file(path: PathBuf, mut file: File) -> impl FnMut(&[u8], bool) -> io::Resu
     }
 }
 
-/// Has the file of the log opened again, before the next line.
+/// Requests that the log file be reopened before the next line.
 pub(crate) fn reopen() {
     if let Some(shared) = NODE.get() {
         shared.reopen();
@@ -165,10 +166,10 @@ pub(crate) fn reopen() {
     }
 }
 
-/// Waits a moment for the last lines of a node.
+/// Waits briefly until a node's queued lines are written.
 pub(crate) fn finish() {
     if let Some(shared) = NODE.get() {
-        shared.finish(PATIENCE);
+        shared.finish(FLUSH_TIMEOUT);
     }
 }
 
@@ -177,16 +178,16 @@ fn text_of(Lost { lines, of_audit }: Lost) -> String {
     format!("dropped {lines} log lines{audit} because the output failed or was too slow")
 }
 
-fn lost_for_people(lost: Lost) -> String {
+fn loss_notice_text(lost: Lost) -> String {
     format!("[{:.0} WARN  {}] {}\n", Timestamp::now(), module_path!(), text_of(lost))
 }
 
-fn lost_for_programs(lost: Lost) -> String {
+fn loss_notice_json(lost: Lost) -> String {
     format!("{}\n", as_json(&format!("{:.3}", Timestamp::now()), "WARN", module_path!(), &text_of(lost)))
 }
 
-fn lost_for_journal(lost: Lost) -> String {
-    format!("<{}>{}", priority(Level::Warn), lost_for_programs(lost))
+fn loss_notice_journal(lost: Lost) -> String {
+    format!("<{}>{}", priority(Level::Warn), loss_notice_json(lost))
 }
 
 /// Whether systemd reads stderr. A process with redirected output may have inherited the variable.
@@ -221,13 +222,13 @@ fn filtered(filters: &str) -> Builder {
     builder
 }
 
-/// One record for a person who has typed a command and asked for no log: as the shell says what went wrong.
-fn complaint(out: &mut Formatter, record: &Record<'_>) -> io::Result<()> {
+/// Formats a record like the shell's own errors and warnings, for a user who has not requested a log.
+fn format_plain(out: &mut Formatter, record: &Record<'_>) -> io::Result<()> {
     let kind = if record.level() == Level::Error { "error" } else { "warning" };
     writeln!(out, "{kind}: {}", record.args())
 }
 
-/// One record as a line of JSON.
+/// Formats a record as a line of JSON.
 fn line(out: &mut Formatter, record: &Record<'_>) -> io::Result<()> {
     let at = out.timestamp_millis().to_string();
     writeln!(out, "{}", as_json(&at, record.level().as_str(), record.target(), &record.args().to_string()))
@@ -236,7 +237,7 @@ fn line(out: &mut Formatter, record: &Record<'_>) -> io::Result<()> {
 fn as_json(at: &str, level: &str, target: &str, message: &str) -> serde_json::Value {
     let thread = thread::current().name().unwrap_or_default().to_owned();
     let mut line = serde_json::json!({ "at": at, "level": level, "target": target, "thread": thread });
-    // A line of the audit log is an object itself, whose members stand beside the others.
+    // An audit record is itself a JSON object, whose members are merged into the line.
     match serde_json::from_str::<serde_json::Map<_, _>>(message) {
         Ok(members) if target == AUDIT => members.into_iter().for_each(|(name, value)| line[name] = value),
         _ => line["message"] = message.into(),
@@ -244,7 +245,7 @@ fn as_json(at: &str, level: &str, target: &str, message: &str) -> serde_json::Va
     line
 }
 
-/// What a line of a node's log says, without when, where and how loud.
+/// The message of a log line, without its timestamp, level and target.
 pub(crate) fn message_of(line: &str) -> String {
     let parsed: Option<serde_json::Value> = serde_json::from_str(line).ok();
     let message = parsed.as_ref().and_then(|line| line.get("message")?.as_str());
@@ -256,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_line_says() {
+    fn message_is_extracted_from_json_and_text_lines() {
         assert_eq!(message_of(r#"{"at":"x","message":"it \"ended\""}"#), "it \"ended\"");
         assert_eq!(message_of("[2026-11-20T10:00:00Z ERROR synod] it ended"), "it ended");
         assert_eq!(message_of("thread 'main' panicked"), "thread 'main' panicked");

@@ -48,7 +48,7 @@ use status::Status;
 
 fn main() -> ExitCode {
     let args = Args::from_process();
-    // Simulated nodes are there to be harmed: what they complain of is news to those who ask for it only.
+    // Simulated nodes suffer faults on purpose, so their warnings are shown only on request.
     let quiet = match &args.action {
         Some(Action::Sim(_)) => "off,synod::args=warn,synod::output=error,synod::simulate=error",
         Some(Action::Explore(_) | Action::Museum(_)) => {

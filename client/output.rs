@@ -71,7 +71,7 @@ impl<W: Write> Write for Escaping<W> {
 /// Writes a whole string to stdout.
 ///
 /// # Errors
-/// It cannot be written; a pipe without a reader is no error.
+/// The write fails; a closed pipe is not an error.
 pub(crate) fn write(text: &str) -> io::Result<()> {
     match write_all(text) {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
@@ -82,18 +82,18 @@ pub(crate) fn write(text: &str) -> io::Result<()> {
 /// Writes a whole string to stdout, which must have a reader.
 ///
 /// # Errors
-/// It cannot be written.
+/// The write fails, or stdout is closed or `/dev/null`.
 pub(crate) fn write_strictly(text: &str) -> io::Result<()> {
-    if is_nowhere()? {
+    if is_dev_null()? {
         return Err(io::Error::other("it is closed or redirected to /dev/null"));
     }
     write_all(text)
 }
 
 /// Whether stdout is `/dev/null`. Rust also opens that if stdout was closed at startup.
-fn is_nowhere() -> io::Result<bool> {
-    let nowhere = rustix::fs::stat("/dev/null").map(|found| found.st_rdev);
-    Ok(nowhere.is_ok_and(|device| device != 0) && rustix::fs::fstat(io::stdout())?.st_rdev == nowhere?)
+fn is_dev_null() -> io::Result<bool> {
+    let null_device = rustix::fs::stat("/dev/null").map(|found| found.st_rdev);
+    Ok(null_device.is_ok_and(|device| device != 0) && rustix::fs::fstat(io::stdout())?.st_rdev == null_device?)
 }
 
 fn write_all(text: &str) -> io::Result<()> {
@@ -102,8 +102,8 @@ fn write_all(text: &str) -> io::Result<()> {
     stdout.flush()
 }
 
-/// Writes a whole string to stdout, and returns how the program ends. `what` is what else to say if stdout takes
-/// nothing.
+/// Writes a whole string to stdout, and returns the exit status. `what` is appended to the error message if the write
+/// fails.
 pub(crate) fn print(text: &str, what: &str) -> Status {
     match write(text) {
         Ok(()) => Status::Done,
@@ -111,7 +111,7 @@ pub(crate) fn print(text: &str, what: &str) -> Status {
     }
 }
 
-/// Like [`print`], for a coloured text: see [`Escaping::write_styled`].
+/// Like [`print`], for coloured text: see [`Escaping::write_styled`].
 pub(crate) fn print_styled(text: &str) -> Status {
     match stdout().write_styled(text) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => failed(&error, ""),
@@ -125,12 +125,12 @@ pub(crate) fn failed(error: &io::Error, what: &str) -> Status {
     Status::Unwritten
 }
 
-/// Whether output to stdout may be coloured: it is a terminal that can, and `NO_COLOR` does not forbid it.
+/// Whether output to stdout may be coloured: it is a capable terminal, and `NO_COLOR` is not set.
 pub(crate) fn has_colours() -> bool {
     has_colours_on(&io::stdout())
 }
 
-/// The same for another output.
+/// Like [`has_colours`], for any stream.
 pub(crate) fn has_colours_on(output: &impl IsTerminal) -> bool {
     may_colour(output.is_terminal(), env::var_os("NO_COLOR").as_deref(), env::var_os("TERM").as_deref())
 }
@@ -139,7 +139,7 @@ fn may_colour(is_terminal: bool, no_color: Option<&OsStr>, term: Option<&OsStr>)
     is_terminal && no_color.is_none_or(OsStr::is_empty) && term.is_none_or(|term| term != "dumb")
 }
 
-/// A path as a shell takes it for one word.
+/// A path, quoted as one shell word.
 pub(crate) fn quoted(path: &Path) -> String {
     shell_word(&path.to_string_lossy()).into_owned()
 }

@@ -9,7 +9,7 @@ use synod::protocol::types::NodeId;
 pub(crate) struct Port(u32);
 
 impl Port {
-    /// The port `number`, if there is one.
+    /// `None` if `number` is out of range.
     pub(crate) fn new(number: u32) -> Option<Self> {
         (1..=u32::from(u16::MAX)).contains(&number).then_some(Self(number))
     }
@@ -31,7 +31,7 @@ impl fmt::Display for Port {
     }
 }
 
-/// Ports as a sentence names them.
+/// The ports as a comma-separated list.
 pub(crate) fn listed(ports: &[Port]) -> String {
     ports.iter().map(Port::to_string).collect::<Vec<_>>().join(", ")
 }

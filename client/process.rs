@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, getsid};
 
-/// Where the facts come from.
+/// The source of process information.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Source {
     Procfs,
@@ -65,7 +65,7 @@ impl Source {
         }
     }
 
-    /// The most resident memory that this process has had; `ps` does not report it.
+    /// The peak resident memory of this process; `ps` does not report it.
     pub(crate) fn peak_resident_kib(self) -> Option<u64> {
         match self {
             Self::Procfs => kib(&status_field("self", "VmHWM:")?),
@@ -96,7 +96,7 @@ impl Source {
     }
 }
 
-/// This program; on Linux also when its file was replaced meanwhile, as by a build.
+/// The path of this executable. On Linux it works even if the file has been replaced, as by a build.
 pub(crate) fn this_program() -> io::Result<PathBuf> {
     let program = env::current_exe()?;
     let running = Path::new("/proc/self/exe");

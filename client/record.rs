@@ -10,35 +10,35 @@ use crate::repl::command::shell::help::{details, everything, groups, overview};
 use crate::repl::command::table::{COMMANDS, find};
 use crate::status::Status;
 
-/// The width of the terminal: by itself the help would be as wide as the one in which the test runs.
+/// A fixed width, so that the help does not depend on the terminal that runs the test.
 const COLUMNS: usize = 100;
 
 /// The help that `synod` prints for these arguments.
-fn answer(words: &[&str]) -> String {
+fn help_output(words: &[&str]) -> String {
     let command = Args::command().term_width(COLUMNS);
     let help = command.try_get_matches_from([&["synod"], words].concat()).expect_err("help ends the program");
     format!("== synod {}\n{help}\n", words.join(" "))
 }
 
-/// The help of a subcommand, whose words are these, and of all below it.
-fn helps(command: &Command, words: &[&str]) -> String {
-    let below = command.get_subcommands().map(|command| helps(command, &[words, &[command.get_name()]].concat()));
-    answer(&[words, &["--help"]].concat()) + &below.collect::<String>()
+/// The help of the subcommand that `words` name, and of all its subcommands.
+fn help_tree(command: &Command, words: &[&str]) -> String {
+    let below = command.get_subcommands().map(|command| help_tree(command, &[words, &[command.get_name()]].concat()));
+    help_output(&[words, &["--help"]].concat()) + &below.collect::<String>()
 }
 
 #[test]
-fn help_says_what_it_said() {
-    let subcommands = helps(&Args::command(), &[]);
+fn help_matches_golden_file() {
+    let subcommands = help_tree(&Args::command(), &[]);
     let commands = COMMANDS.iter().map(|command| format!("== help {}\n{}\n", command.name(), details(command)));
     let shell = commands.collect::<String>();
     synod_testkit::golden(
         "help.txt",
-        &format!("{}{subcommands}== help\n{}\n{shell}", answer(&["-h"]), overview() + &everything()),
+        &format!("{}{subcommands}== help\n{}\n{shell}", help_output(&["-h"]), overview() + &everything()),
     );
 }
 
 #[test]
-fn tables_say_what_the_definitions_say() {
+fn doc_tables_match_definitions() {
     synod_testkit::golden_tables("client/", |path, wanted| match path {
         "client/repl/command/table.rs" if wanted.is_empty() => command_groups(),
         "client/repl/command/table.rs" => commands(wanted),
@@ -92,7 +92,7 @@ fn exit_codes() -> String {
     format!("| exit code | meaning |\n|---|---|\n{}", rows.concat())
 }
 
-/// Code in a cell of a table.
+/// Formats code for a cell of a Markdown table.
 fn code(text: &str) -> String {
     format!("`{}`", text.replace('|', "\\|"))
 }

@@ -70,7 +70,7 @@ pub(crate) struct ShellArgs {
 /// Runs the shell to its end. If Ctrl-C has ended it, the process terminates by SIGINT.
 pub(crate) fn run(args: &ShellArgs) -> Status {
     let mut console = Console::new(args.output);
-    // Read before any node is started: a script that is not there starts nothing.
+    // Opened before any node is started, so that a missing script starts nothing.
     let source = args.subcommand.parse().and_then(|command| match command {
         Some(command) => Ok(Source::Command(command)),
         None => Source::choose(&args.command, args.file.as_deref()),
@@ -112,14 +112,14 @@ fn run_source(args: &ShellArgs, source: Source, console: Console, interrupted: &
     shell::run(source, &mut lab, args.keep_going, history_file(), interrupted)
 }
 
-/// `synod help` about what the shell's `help` knows: its commands, and the chapters of the guide.
+/// Runs `synod help` for the topics of the shell's `help`: its commands, and the chapters of the guide.
 pub(crate) fn help(topic: &str) -> Status {
     let text = match table::parse(&format!("help {topic}")) {
         Ok(Some(Command { work: Work::Say(text) | Work::Help(text), .. })) => text,
-        // Only the shell's `help` begins so.
+        // Unreachable: a line that begins with `help` always yields text.
         Ok(_) => String::new(),
         Err(error) => {
-            // Nowhere is left to complain if stderr is closed.
+            // A failed write to stderr cannot be reported.
             _ = writeln!(output::stderr(), "error: {error}");
             return Status::Usage;
         }
@@ -185,7 +185,7 @@ impl Executor for Lab {
         self.begin_operation(command);
         let ended = match &command.work {
             Work::Lab(work) => work.run(self),
-            // The shell keeps these for itself.
+            // The shell loop handles these itself.
             Work::Say(_) | Work::Help(_) | Work::Sleep(_) | Work::History | Work::Leave => Ok(Status::Done),
         };
         self.end_race();

@@ -8,7 +8,7 @@ use synod::lab::explain::{WIDTH, wrap};
 use synod::protocol::text::escape_controls;
 use unicode_width::UnicodeWidthStr;
 
-/// The columns and rows; `None` if stdout is no terminal, or one without a size.
+/// The columns and rows; `None` if stdout is not a terminal, or has no size.
 fn size() -> Option<(usize, usize)> {
     let size = rustix::termios::tcgetwinsize(io::stdout()).ok()?;
     (size.ws_col > 0 && size.ws_row > 0).then(|| (size.ws_col.into(), size.ws_row.into()))
@@ -29,7 +29,7 @@ pub(crate) fn wrapped(line: &str) -> String {
     }
 }
 
-/// A label and a text beside it. On a terminal the text breaks between words, and goes on below its own beginning.
+/// Lays out text beside a label. On a terminal the text is word-wrapped with a hanging indent.
 pub(crate) fn labelled(label: &str, text: &str) -> Vec<String> {
     let Some((columns, _)) = size() else { return vec![format!("{label}{text}")] };
     let indent = label.chars().count();
@@ -54,6 +54,6 @@ fn show(pager: &mut Command, text: &str) -> bool {
     let Ok(mut child) = pager.env("LESSCHARSET", "utf-8").stdin(Stdio::piped()).spawn() else { return false };
     // The reader may quit before the end.
     _ = child.stdin.take().map(|mut stdin| stdin.write_all(text.as_bytes()));
-    // These are the codes with which a shell says that it could not run the program.
+    // A shell exits with these codes if it cannot run the program.
     child.wait().is_ok_and(|status| !matches!(status.code(), Some(126 | 127)))
 }

@@ -37,10 +37,10 @@ use crate::output;
 use crate::status::Status;
 use crate::tls::authorities;
 
-/// How often a foreground process looks whether what it runs is still there.
+/// How often a foreground process checks that its nodes are still running.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Runs one node until it is told to stop.
+/// Runs one node until it receives a stop request.
 pub(crate) fn serve(args: &ServeArgs) -> Status {
     allocator::configure();
     match try_serve(args) {
@@ -59,7 +59,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     let unavailable = |text: String| (Status::Unavailable, text);
     #[cfg(debug_assertions)]
     switch_mutant_on(args).map_err(usage)?;
-    let (listen, members) = who_is_where(args).map_err(usage)?;
+    let (listen, members) = resolve_addresses(args).map_err(usage)?;
     let id = NodeId::new(args.node_id()).ok_or_else(|| usage(format!("{} is not a valid node ID", args.node_id())))?;
     let listener = bind(&listen).map_err(unavailable)?;
     let signals = [SIGINT, SIGTERM, SIGHUP, SIGUSR1];
@@ -81,7 +81,8 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
         Some(authorities) => ServerCertificate::read_for_clients_of(cert, key, authorities),
     };
     let tls = tls.map(read).transpose().map_err(|error| usage(error.to_string()))?;
-    // A lab shows the lecture's messages, to all, and none without a client's call; a service saves what it can.
+    // A lab sends the textbook's messages to all nodes, and none without a client call; production nodes avoid what
+    // messages they can.
     let (mut paxos, mut strong) = (paxos::Options::default(), strong::Options::default());
     if !args.lab {
         (paxos, strong) = (paxos.for_service(), strong.for_service());
@@ -131,7 +132,7 @@ fn try_serve(args: &ServeArgs) -> Result<(), Failure> {
     running::run(args, &node, reloadable.as_ref(), &requests, reloads.as_ref()).map_err(|error| failure(&error))
 }
 
-/// Wrong settings have an exit code of their own, at which a service manager does not start the node again.
+/// Invalid settings have their own exit code, on which a service manager does not restart the node.
 fn failure(error: &NodeError) -> Failure {
     let status = if matches!(error, NodeError::Settings(_)) { Status::Usage } else { Status::Unavailable };
     (status, error.to_string())
@@ -153,15 +154,15 @@ fn parent() -> io::Result<Parent> {
     Ok(Parent::new(io::stdout().as_fd().try_clone_to_owned()?.into()))
 }
 
-/// Where a node keeps its state. Logs the choice if `./data` has state that is not in the default directory.
+/// The node's data directory. Logs the choice if `./data` has state that is not in the default directory.
 pub(crate) fn data_of(args: &ServeArgs) -> PathBuf {
     args.data
         .clone()
         .unwrap_or_else(|| DataDir::of_nodes(&[args.node_id()]).announce().join(args.node_id().to_string()))
 }
 
-/// Where this node listens, and where all members do.
-fn who_is_where(args: &ServeArgs) -> Result<(String, BTreeMap<NodeId, String>), String> {
+/// This node's listen address, and the addresses of all members.
+fn resolve_addresses(args: &ServeArgs) -> Result<(String, BTreeMap<NodeId, String>), String> {
     args.check_listen()?;
     let mut members = args.listed_members()?;
     for member in &args.members {
@@ -188,24 +189,24 @@ fn bind(address: &str) -> Result<TcpListener, String> {
     })
 }
 
-/// What a process in the foreground is asked to do.
+/// A control request to a foreground process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Request {
-    /// To stop, for this reason.
+    /// Stop, for this reason.
     Stop(&'static str),
-    /// The same by SIGTERM, which stops one node while the others go on.
+    /// Stop on SIGTERM, while the other nodes keep running.
     Terminate,
-    /// To read its files again.
+    /// Reload the configuration files.
     Reload,
-    /// To open its log again.
+    /// Reopen the log file.
     ReopenLog,
 }
 
-/// Yields what the process is asked to do by these signals, and if wanted by the end of stdin.
+/// A channel of the requests that these signals cause, and optionally the end of stdin.
 fn requests(signals: &[i32], until_stdin_closes: bool) -> io::Result<Receiver<Request>> {
     let (sender, requests) = channel();
     let mut signals = Signals::new(signals)?;
-    let tell = |sender: &Sender<Request>, request| {
+    let notify = |sender: &Sender<Request>, request| {
         // If the receiver is gone, the process is stopping already.
         _ = sender.send(request);
     };
@@ -221,20 +222,20 @@ fn requests(signals: &[i32], until_stdin_closes: bool) -> io::Result<Receiver<Re
                 SIGUSR1 => Request::ReopenLog,
                 _ => Request::Terminate,
             };
-            tell(&on_signal, request);
+            notify(&on_signal, request);
         }
     })?;
     if until_stdin_closes {
         thread::Builder::new().name("stdin".to_owned()).spawn(move || {
             let mut sink = [0; 64];
             while io::stdin().read(&mut sink).is_ok_and(|count| count > 0) {}
-            tell(&sender, Request::Stop("its stdin was closed"));
+            notify(&sender, Request::Stop("its stdin was closed"));
         })?;
     }
     Ok(requests)
 }
 
-/// Runs a local cluster until it is told to stop.
+/// Runs a local cluster until SIGINT or SIGTERM.
 pub(crate) fn up(local: &LocalArgs) -> Status {
     match try_up(local) {
         Ok(status) => status,

@@ -23,7 +23,7 @@ use synod::sim::{Fault, MAX_NODES, Options, Protocol, Report, Tally, Violation, 
 use crate::output;
 use crate::status::Status;
 
-/// Seeds that are run before anyone looks whether one failed: so the first that fails is the same every time.
+/// The seeds per batch. Failures are checked between batches, so the reported seed is deterministic.
 const CHUNK: u64 = 2048;
 
 pub(crate) fn run(args: &SimArgs) -> Status {
@@ -36,7 +36,7 @@ pub(crate) fn run(args: &SimArgs) -> Status {
     match done {
         Ok(status) => status,
         Err(error) if out.failed && error.kind() != io::ErrorKind::BrokenPipe => output::failed(&error, ""),
-        // Nothing is said of the invariants then.
+        // The verdict on the invariants is unknown in this case.
         Err(error) => {
             error!("{error}");
             Status::Unavailable
@@ -44,7 +44,7 @@ pub(crate) fn run(args: &SimArgs) -> Status {
     }
 }
 
-/// Stdout, and whether it has refused something: files are written here, too.
+/// Stdout with a failure flag, to distinguish its errors from those of trace files.
 struct Out {
     stdout: io::StdoutLock<'static>,
     failed: bool,
@@ -92,7 +92,7 @@ fn try_run(args: &SimArgs, out: &mut impl Write) -> io::Result<Status> {
             write_verdict(seeds, out)?;
             Ok(Status::Done)
         }
-        Err(violation) => tell(out, options, violation, args.trace.clone()).map(|()| Status::Refused),
+        Err(violation) => explain(out, options, violation, args.trace.clone()).map(|()| Status::Refused),
     }
 }
 
@@ -111,14 +111,14 @@ fn in_file(file: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", file.display()))
 }
 
-/// What all runs did together.
+/// The totals of all runs.
 #[derive(Default)]
 struct Sum {
     seeds: u64,
     steps: u64,
     ticks: u64,
     tally: Tally,
-    /// The hash of the trace, if there was but one run.
+    /// The hash of the trace, if there was only one run.
     only_hash: Option<u64>,
 }
 
@@ -193,8 +193,8 @@ fn table(sum: &Sum, protocol: Protocol, seconds: f64, cores: usize) -> String {
     format!("{table}\n{rate:.0} protocol steps per second per core, {seconds:.1} s\n")
 }
 
-/// Says what failed, finds a smaller run that fails the same way, and writes down what happens in it.
-fn tell(out: &mut impl Write, options: Options, violation: Violation, file: Option<PathBuf>) -> io::Result<()> {
+/// Reports a violation, shrinks it to a smaller run that fails the same way, and writes that run's trace.
+fn explain(out: &mut impl Write, options: Options, violation: Violation, file: Option<PathBuf>) -> io::Result<()> {
     let seed = violation.seed;
     writeln!(out, "VIOLATION in seed {seed}, after {} steps:", violation.step)?;
     writeln!(out, "  invariant: {}\n  violation: {}", violation.rule, violation.what)?;
@@ -215,7 +215,7 @@ fn tell(out: &mut impl Write, options: Options, violation: Violation, file: Opti
     )
 }
 
-/// Returns the number of nodes that found the cluster.
+/// Returns the number of initial members.
 fn write_trace(seed: u64, options: Options, file: &Path) -> io::Result<usize> {
     let (_, trace) = traced(seed, options);
     File::create(file).and_then(|file| trace.write(BufWriter::new(file))).map_err(|error| in_file(file, &error))?;

@@ -7,19 +7,19 @@ use std::process::{ExitCode, ExitStatus};
 /// How a command ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Status {
-    /// It did what it was asked to.
+    /// Success.
     Done,
-    /// It was refused, or something else was chosen than asked for.
+    /// The request was rejected, or another value was chosen.
     Refused,
-    /// The command itself was wrong.
+    /// The command line was invalid.
     Usage,
-    /// Too few nodes could be reached; nothing happened.
+    /// Too few nodes were reachable; the command had no effect.
     Unavailable,
-    /// It may have happened, or may yet.
+    /// The outcome is indefinite: the command may have taken effect, or still may.
     Unknown,
-    /// What there was to say could not be written.
+    /// The output could not be written.
     Unwritten,
-    /// A program that it ran ended with this code, which is not 0.
+    /// A child program exited with this non-zero code.
     Program(u8),
 }
 
@@ -27,7 +27,7 @@ impl Status {
     /// Ctrl-C ended the command, or the program that it ran.
     pub(crate) const INTERRUPTED: Self = Self::Program(130);
 
-    /// What the exit codes mean; beside these there are those of programs.
+    /// The meanings of the exit codes, except those of child programs.
     pub(crate) const MEANINGS: [(Self, &'static str); 6] = [
         (Self::Done, "success"),
         (Self::Refused, "rejected, or another value was chosen"),
@@ -57,7 +57,7 @@ impl From<Status> for ExitCode {
     }
 }
 
-/// As shells give it: a program that a signal has ended counts from 128.
+/// The exit code as shells report it: 128 plus the signal number if a signal ended the program.
 pub(crate) fn code_of(status: ExitStatus) -> u8 {
     let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal)).unwrap_or(1);
     u8::try_from(code).unwrap_or(u8::MAX)

@@ -9,7 +9,7 @@ pub(crate) const DAY_SECONDS: i64 = 24 * 60 * 60;
 /// How many days before its certificate expires the node begins to warn, once a day.
 const WARNING_DAYS: i64 = 30;
 
-/// What to say of a certificate that expires after so many seconds, if that is soon.
+/// The warning for a certificate that expires in `seconds`, if that is soon.
 pub(crate) fn expiry(seconds: i64) -> Option<String> {
     match seconds.div_euclid(DAY_SECONDS) {
         ..0 => Some("has expired".to_owned()),
@@ -18,7 +18,7 @@ pub(crate) fn expiry(seconds: i64) -> Option<String> {
     }
 }
 
-/// The authorities in a file.
+/// Reads the CA certificates in a file.
 pub(crate) fn authorities(path: &Path) -> Result<Authorities, String> {
     Authorities::read(path).map_err(|error| format!("{}: {error}", path.display()))
 }
@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn certificates_are_told_for_thirty_days() {
+    fn expiry_warning_starts_thirty_days_ahead() {
         let days = |days: i64| expiry(days * DAY_SECONDS);
         assert_eq!((days(30), days(29).as_deref()), (None, Some("expires in 29 days")));
         assert_eq!(expiry(-1).as_deref(), Some("has expired"));

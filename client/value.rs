@@ -10,7 +10,7 @@ use synod::xmlrpc::{self, from_fragment, to_fragment, to_json_preserving};
 use crate::home;
 use crate::interrupt::Input;
 
-/// The value with the bytes of a file, or of stdin for `-`. Ctrl-C makes it fail.
+/// Reads a value from a file, or from stdin for `-`. Ctrl-C makes it fail.
 pub(crate) fn read(path: &str) -> io::Result<xmlrpc::Value> {
     if path == "-" && io::stdin().is_terminal() {
         return Err(io::Error::other("stdin is a terminal; give the value as an argument, or pipe it in"));

@@ -6,8 +6,8 @@ use clap::{Arg, Command};
 
 use crate::repl::command::table::{Subcommand, find};
 
-/// If the arguments name a shell command, removes and returns its words. The program's own options remain, wherever they
-/// stand before a `--`. A request for help becomes `synod help COMMAND`.
+/// If the arguments name a shell command, removes and returns its words. The program's own options remain, wherever
+/// they appear before a `--`. A request for help becomes `synod help COMMAND`.
 pub(super) fn extract(program: &Command, arguments: &mut Vec<OsString>) -> Result<Subcommand, String> {
     let mut start = 1;
     while let Some(width) = arguments.get(start).and_then(|argument| option_width(program, argument)) {

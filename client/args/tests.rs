@@ -1,4 +1,4 @@
-//! The command line, given as words.
+//! Tests of command-line parsing.
 
 use synod::guide::CHAPTERS;
 
@@ -12,7 +12,7 @@ fn parse(line: &str) -> Result<Args, clap::Error> {
 }
 
 #[test]
-fn clap_finds_no_contradiction() {
+fn clap_definition_is_consistent() {
     Args::command().debug_assert();
 }
 
@@ -27,7 +27,7 @@ fn the_shell_has_defaults() {
 }
 
 #[test]
-fn good_lines_are_taken() {
+fn valid_command_lines_parse() {
     for line in [
         "--nodes 9 --base-port 65527 --data /tmp/x",
         "--connect localhost:8000 -c status -c show",
@@ -77,7 +77,7 @@ fn good_lines_are_taken() {
 }
 
 #[test]
-fn spaces_may_stand_between_addresses() {
+fn spaces_around_listed_addresses_are_trimmed() {
     let args = Args::read(["synod", "--connect", "a:1, b:2 , unix:/run/s.sock"]).unwrap();
     assert_eq!(args.shell.connection.connect.unwrap().value, ["a:1", "b:2", "unix:/run/s.sock"]);
     let error = Args::read(["synod", "--connect", "a:1 b:2"]).unwrap_err().to_string();
@@ -85,8 +85,8 @@ fn spaces_may_stand_between_addresses() {
 }
 
 #[test]
-fn mistakes_exit_with_2_and_say_what_is_wrong() {
-    for (line, says) in [
+fn usage_errors_exit_with_2_and_name_the_cause() {
+    for (line, expected) in [
         ("--nodes 0", "0 is not in 1..=9"),
         ("--nodes 10", "10 is not in 1..=9"),
         ("--base-port 0", "0 is not in 1..=65535"),
@@ -154,12 +154,12 @@ fn mistakes_exit_with_2_and_say_what_is_wrong() {
     ] {
         let error = parse(line).expect_err(line);
         assert_eq!(error.exit_code(), 2, "{line}");
-        assert!(error.to_string().contains(says), "{line}: {error}");
+        assert!(error.to_string().contains(expected), "{line}: {error}");
     }
 }
 
 #[test]
-fn help_about_arguments_is_what_they_say_themselves() {
+fn help_subcommand_matches_help_flag() {
     for (line, same) in
         [("help", "--help"), ("help serve", "serve --help"), ("help bench failover", "bench failover --help")]
     {
@@ -173,9 +173,9 @@ fn help_about_arguments_is_what_they_say_themselves() {
 #[test]
 fn arguments_in_the_guide_and_the_readme_exist() {
     let program = Args::command();
-    let mut looked_at = 0;
+    let mut checked = 0;
     for text in CHAPTERS.iter().map(|chapter| chapter.markdown).chain([include_str!("../../README.md")]) {
-        // A line that ends in a backslash goes on in the next one.
+        // A trailing backslash continues the line.
         for line in text.replace("\\\n", " ").lines().filter(|line| line.starts_with("$ ")) {
             // For kubectl, `synod` is a name, except in the command of `exec`.
             let line = if line.contains("kubectl ") {
@@ -200,15 +200,15 @@ fn arguments_in_the_guide_and_the_readme_exist() {
                     }
                     _ => assert!(at > 0 || word.starts_with('-'), "{line}"),
                 }
-                looked_at += 1;
+                checked += 1;
             }
         }
     }
-    assert!(looked_at > 40, "{looked_at}");
+    assert!(checked > 40, "{checked}");
 }
 
 #[test]
-fn members_are_split() {
+fn member_options_parse_into_id_and_address() {
     let args = parse("serve --id 1 --listen h:1 --member 1=h:1 --member 2=[::1]:9").unwrap();
     let Some(Action::Serve(serve)) = args.action else { panic!("not serve") };
     let members = [MemberArg { id: 1, address: "h:1".to_owned() }, MemberArg { id: 2, address: "[::1]:9".to_owned() }];
@@ -244,7 +244,7 @@ fn a_node_listens_on_one_address_and_one_unix_socket() {
 }
 
 #[test]
-fn the_hidden_flag_is_hidden() {
+fn until_stdin_closes_is_hidden_from_help() {
     let mut command = Args::command();
     let serve = command.find_subcommand_mut("serve").unwrap();
     assert!(!serve.render_long_help().to_string().contains("until-stdin-closes"));

@@ -9,31 +9,30 @@ use std::ffi::OsString;
 use clap::builder::BoolishValueParser;
 use clap::{Arg, ArgAction, Command};
 
-/// What begins the name of each variable.
 const PREFIX: &str = "SYNOD_";
 
-/// The subcommands whose variables do not name them: they are about the cluster of a shell, as the program itself, or
-/// about a node, which has an environment of its own.
-const PLAIN: [&str; 4] = ["", "serve", "up", "config"];
+/// The subcommands whose variables omit the subcommand's name. They configure either the shell's cluster, like the
+/// program itself, or a node, which has its own environment.
+const UNPREFIXED: [&str; 4] = ["", "serve", "up", "config"];
 
 /// The options that mean the same in every command.
 const SHARED: [&str; 6] = ["connect", "user", "tls-ca", "client-cert", "context", "output"];
 
-/// The options without a variable, by their subcommands. They are true of a single run, and a variable that is still
-/// set would have the next one do the same, unasked.
-const OF_ONE_RUN: [(&str, &[&str]); 11] = [
-    // The run itself.
+/// The options without a variable, by subcommand. They apply to a single run, and a variable that is still set would
+/// silently apply them to the next one.
+const SINGLE_RUN_OPTIONS: [(&str, &[&str]); 11] = [
+    // The commands and programs to run.
     ("", &["command", "file"]),
     ("grade", &["start", "client", "value", "build", "count"]),
-    // Only the first start of a node founds its cluster, and only one that a shell started ends with it.
+    // Only a node's first start bootstraps its cluster, and only a node that a shell started exits with that shell.
     ("serve", &["new", "until-stdin-closes", "parent-on-stdout"]),
     // Consent to lose or replace something.
     ("recover", &["yes", "new-cluster", "discard", "highest"]),
     ("import", &["format", "replace"]),
-    // What one caller may do, and which names are one node's.
+    // The permissions of one user, and the names of one node.
     ("credentials", &["replace", "role", "allow"]),
     ("certs", &["replace", "address"]),
-    // The files that are given away, and the directories that are made.
+    // Files to disclose, and directories to create.
     ("report", &["trace", "log"]),
     ("restore", &["data", "member", "cluster", "highest"]),
     ("man", &["dir"]),
@@ -43,7 +42,7 @@ const OF_ONE_RUN: [(&str, &[&str]); 11] = [
 
 /// Gives each option of the program a variable.
 pub(super) fn of_program(arg: Arg) -> Arg {
-    or_variable(arg, "")
+    with_variable(arg, "")
 }
 
 /// Gives each option of a subcommand, and of those below it, a variable.
@@ -53,7 +52,7 @@ pub(super) fn of_subcommand(command: Command) -> Command {
 }
 
 fn of_command(command: Command, subcommand: &str) -> Command {
-    command.mut_args(|arg| or_variable(arg, subcommand)).mut_subcommands(|below| {
+    command.mut_args(|arg| with_variable(arg, subcommand)).mut_subcommands(|below| {
         // `synod config serve` takes the options of `synod serve`.
         let subcommand = if below.get_name() == "serve" { "serve" } else { subcommand };
         of_command(below, subcommand)
@@ -62,22 +61,22 @@ fn of_command(command: Command, subcommand: &str) -> Command {
 
 /// The variable of an option, if it has one. `RUST_LOG` stands for `--verbose`.
 fn name_of(option: &str, subcommand: &str) -> Option<String> {
-    let of_one_run = OF_ONE_RUN.iter().any(|(of, options)| *of == subcommand && options.contains(&option));
-    if of_one_run || option == "verbose" {
+    let is_single_run = SINGLE_RUN_OPTIONS.iter().any(|(of, options)| *of == subcommand && options.contains(&option));
+    if is_single_run || option == "verbose" {
         return None;
     }
-    let is_plain = PLAIN.contains(&subcommand) || SHARED.contains(&option);
+    let is_plain = UNPREFIXED.contains(&subcommand) || SHARED.contains(&option);
     let name = if is_plain { option.to_owned() } else { format!("{subcommand}-{option}") };
     Some(format!("{PREFIX}{}", name.replace('-', "_").to_uppercase()))
 }
 
-/// Has an option taken from the environment where it is not given. An empty variable counts as none.
-fn or_variable(arg: Arg, subcommand: &str) -> Arg {
+/// Makes an option fall back to its environment variable. An empty variable counts as unset.
+fn with_variable(arg: Arg, subcommand: &str) -> Arg {
     let Some(name) = arg.get_long().and_then(|option| name_of(option, subcommand)) else { return arg };
     if env::var_os(&name).is_some_and(|value| value.is_empty()) {
         return arg;
     }
-    // What they hold now is nothing for a help text.
+    // The current values do not belong in the help.
     let arg = arg.env(name).hide_env_values(true);
     match arg.get_action() {
         ArgAction::SetTrue => arg.value_parser(BoolishValueParser::new()),
@@ -87,7 +86,7 @@ fn or_variable(arg: Arg, subcommand: &str) -> Arg {
 }
 
 /// Variables that belong to no option: the secret, those of programs that `lock` and `watch` run, and the Debian package's.
-const OTHERS: [&str; 10] = [
+const NON_OPTION_VARIABLES: [&str; 10] = [
     "SECRET",
     "SECRET_FILE",
     "LOCK",
@@ -110,7 +109,7 @@ pub(crate) fn warn_of_unknown(command: impl FnOnce() -> Command) {
     if names.is_empty() {
         return;
     }
-    let mut known: Vec<String> = OTHERS.map(str::to_owned).into();
+    let mut known: Vec<String> = NON_OPTION_VARIABLES.map(str::to_owned).into();
     each_option(&command(), "", &mut |arg, _| {
         known.extend(arg.get_env().and_then(|name| name.to_str()?.strip_prefix(PREFIX)).map(str::to_owned));
     });
@@ -132,7 +131,7 @@ fn is_foreign(name: &str, value: &str) -> bool {
         || ["SERVICE_HOST", "SERVICE_PORT", "_TCP", "_UDP"].iter().any(|part| name.contains(part))
 }
 
-/// Visits the options of a command and of all below it, with the words that call the command.
+/// Visits the options of a command and its subcommands, each with its command's path.
 fn each_option(command: &Command, words: &str, visit: &mut impl FnMut(&Arg, &str)) {
     command.get_arguments().filter(|arg| arg.get_long().is_some()).for_each(|arg| visit(arg, words));
     for below in command.get_subcommands() {
@@ -152,7 +151,7 @@ mod tests {
     use crate::args::Args;
 
     #[test]
-    fn each_option_has_a_variable_but_those_of_one_run() {
+    fn every_option_has_a_variable_except_single_run_options() {
         let mut without: BTreeSet<(String, String)> = BTreeSet::new();
         let mut meanings: BTreeMap<String, BTreeSet<(String, String)>> = BTreeMap::new();
         each_option(&Args::command(), "", &mut |arg, words| {
@@ -167,7 +166,7 @@ mod tests {
                 }
             }
         });
-        let listed = OF_ONE_RUN.iter().flat_map(|(of, options)| options.iter().map(|option| (*of, *option)));
+        let listed = SINGLE_RUN_OPTIONS.iter().flat_map(|(of, options)| options.iter().map(|option| (*of, *option)));
         let listed = listed.chain([("", "verbose")]).map(|(of, option)| (of.to_owned(), option.to_owned()));
         assert_eq!(without, listed.collect());
         for (name, options) in &meanings {

@@ -47,20 +47,20 @@ impl Caller {
         Ok(Self { failover, fence, interrupted: None })
     }
 
-    /// The same for a user who waits: see [`Wait`]. Its forks work in the background, and Ctrl-C does not end their calls.
+    /// Makes calls interactive: see [`Wait`]. Forks work in the background, and Ctrl-C does not cancel their calls.
     pub(crate) fn until(self, interrupted: &Arc<AtomicBool>) -> Self {
         Self { interrupted: Some(interrupted.clone()), ..self }
     }
 
-    /// Follows a change of the members.
-    pub(crate) fn meet(&self, cluster: &Cluster) {
+    /// Updates the endpoints after a membership change.
+    pub(crate) fn update_endpoints(&self, cluster: &Cluster) {
         self.failover.set_endpoints(cluster.endpoints());
     }
 
     /// Continues with another cluster. Existing forks stay with the former one, so the new one refuses their calls.
     pub(crate) fn switch_to(&mut self, cluster: &Cluster) {
         self.failover.detach();
-        self.meet(cluster);
+        self.update_endpoints(cluster);
     }
 
     /// Whether this process runs under a lock.
@@ -68,7 +68,7 @@ impl Caller {
         self.fence.is_some()
     }
 
-    /// Another one for concurrent calls. Its writes carry no token: it keeps locks itself.
+    /// A second caller, for concurrent calls. Its writes carry no fencing token, because it manages locks itself.
     pub(crate) fn fork(&mut self) -> Self {
         Self { failover: self.failover.fork(), fence: None, interrupted: None }
     }
@@ -86,7 +86,7 @@ impl Caller {
         self.run(Effect::Read, |failover, wait| failover.read(method, params, wait))
     }
 
-    /// The same for a method that takes no options.
+    /// Like [`Self::read`], for a method without options.
     pub(crate) fn ask<P: Serialize, T: DeserializeOwned>(
         &mut self,
         method: &str,
@@ -114,7 +114,7 @@ impl Caller {
         self.write_within(ATTEMPT, method, params)
     }
 
-    /// The same for what a lock can guard: keys and files.
+    /// Like [`Self::write`], with the fencing token, for writes to keys and files.
     pub(crate) fn guarded<P: Serialize, T: DeserializeOwned>(
         &mut self,
         method: &str,
@@ -130,7 +130,7 @@ impl Caller {
         found.map_err(|failure| self.explain(failure, Effect::Read))
     }
 
-    /// Makes calls at this node alone, if one is given.
+    /// Runs `calls` pinned to this node, if one is given.
     pub(crate) fn on<T>(
         &mut self,
         port: Option<Port>,
@@ -180,7 +180,7 @@ fn port_of(node: NodeId) -> Port {
 
 fn keep_waiting(interrupted: Option<&Arc<AtomicBool>>) -> impl FnMut(NodeId) -> bool + use<> {
     let mut wait = interrupted.map(Wait::until);
-    move |node| wait.as_mut().is_none_or(|wait| wait.goes_on(port_of(node)))
+    move |node| wait.as_mut().is_none_or(|wait| wait.keep_waiting(port_of(node)))
 }
 
 fn unreachable(ports: &[Port], effect: Effect) -> Failed {
@@ -193,10 +193,10 @@ fn unreachable(ports: &[Port], effect: Effect) -> Failed {
     Failed::new(Status::Unavailable, text)
 }
 
-/// What is known of a call that the user gave up; `doubted` if an attempt may have had its effect.
-fn interrupted(request: Option<&str>, doubted: bool) -> Failed {
+/// The failure of an interrupted call; `doubted` if an attempt may have taken effect.
+fn interrupted(request: Option<&str>, is_in_doubt: bool) -> Failed {
     match request {
-        Some(request) if doubted => Failed::new(
+        Some(request) if is_in_doubt => Failed::new(
             Status::Unknown,
             format!("outcome unknown: interrupted; the write is applied at most once; check with 'outcome {request}'"),
         ),
@@ -205,7 +205,8 @@ fn interrupted(request: Option<&str>, doubted: bool) -> Failed {
     }
 }
 
-/// Only nodes of another cluster answer. Their refusal says nothing about an earlier attempt that is in `doubt`.
+/// The failure when only nodes of another cluster respond. Their refusal does not resolve an earlier attempt in
+/// `doubt`.
 fn replaced(foreign: Failed, doubt: Option<Failed>) -> Failed {
     let cause = foreign.text.split("; ").next().unwrap_or_default();
     let what = format!("only another cluster responds ({cause})");
@@ -218,9 +219,9 @@ fn replaced(foreign: Failed, doubt: Option<Failed>) -> Failed {
     }
 }
 
-/// No node could tell how a write ended.
+/// The failure of a write whose outcome no node could confirm.
 fn in_doubt(first: Failed, request: &str) -> Failed {
-    // What the node says of the outcome and of what to do is said better here.
+    // The node's own verdict and advice are replaced by more specific ones.
     let cause = first.text.replacen("outcome unknown: ", "", 1);
     let cause = cause.split("; ").next().unwrap_or_default();
     // Only the node knows that it is cut off.
@@ -241,7 +242,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_in_doubt_stays_in_doubt_when_another_cluster_answers() {
+    fn indefinite_write_stays_indefinite_when_another_cluster_responds() {
         let failed = |kind: FaultKind| Failed::of(Port::new(1).unwrap(), &CallError::Fault(kind.fault("why")));
         let definite = replaced(failed(OTHER_CLUSTER), None);
         assert_eq!((definite.status, definite.code), (Status::Refused, Some(OTHER_CLUSTER.code)));
@@ -250,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_in_doubt_keeps_the_advice_to_heal() {
+    fn indefinite_write_keeps_the_advice_to_heal() {
         let fault = UNKNOWN.fault("no response; retry; 1 is cut off from 2: 'heal' the partition");
         let failed = in_doubt(Failed::of(Port::new(1).unwrap(), &CallError::Fault(fault)), "me/1");
         assert!(failed.text.ends_with("reachable; 1 is cut off from 2: 'heal' the partition"), "{failed:?}");

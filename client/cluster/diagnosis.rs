@@ -10,14 +10,14 @@ use synod::protocol::faults::FaultKind;
 use synod::rpc::client::{CallError, Calling};
 use ureq::Error;
 
-/// Why a node at this address, which was called so, cannot be used, and what to do.
+/// Explains why a call to this address with these settings failed, with advice.
 pub(crate) fn why(address: &str, error: &CallError, calling: &Calling) -> String {
     let (what, advice) = match error {
         CallError::Unreachable(Error::Io(cause)) if error.misdirected().is_some() => {
             (format!("was not reached, because {cause}"), "start the node, or pass an address of its own (--connect)")
         }
-        CallError::Unreachable(error) | CallError::NoAnswer(error) => without_answer(error, calling),
-        CallError::Status(status) => refused(*status, calling),
+        CallError::Unreachable(error) | CallError::NoAnswer(error) => transport_failure(error, calling),
+        CallError::Status(status) => http_failure(*status, calling),
         CallError::Garbled(_) => ("responds, but is not a Synod node".to_owned(), OTHER_ADDRESS),
         CallError::Fault(fault) if error.is_other_cluster() => {
             // The fault names both clusters.
@@ -27,7 +27,7 @@ pub(crate) fn why(address: &str, error: &CallError, calling: &Calling) -> String
         CallError::Fault(_) if error.is_stopping() => {
             ("is stopping".to_owned(), "retry, or list more nodes (--connect)")
         }
-        // Nodes have faults of their own, and every node tells its status.
+        // Synod nodes use only known fault codes, and all of them implement `status`.
         CallError::Fault(fault) if FaultKind::of_code(fault.code).is_none() => {
             ("speaks XML-RPC, but is not a Synod node".to_owned(), OTHER_ADDRESS)
         }
@@ -36,8 +36,7 @@ pub(crate) fn why(address: &str, error: &CallError, calling: &Calling) -> String
     format!("{address} {what}: {advice}")
 }
 
-/// Whether this shows that a node runs, and only does not serve calls that are made so: it may want TLS, a name and a
-/// secret, or another host name, or have too many callers now.
+/// Whether the node is running but not accessible: it requires TLS, credentials or another host name, or is overloaded.
 pub(crate) fn is_closed(error: &CallError) -> bool {
     match error {
         CallError::Status(status) => matches!(status, 401 | 403 | 429 | 503),
@@ -50,7 +49,7 @@ pub(crate) fn is_closed(error: &CallError) -> bool {
     }
 }
 
-/// How a table calls the state of a node whose call failed so.
+/// The state that tables show for a node whose call failed with this error.
 pub(crate) fn state_of(error: &CallError) -> &'static str {
     match error {
         _ if error.is_other_cluster() => "other cluster",
@@ -59,7 +58,7 @@ pub(crate) fn state_of(error: &CallError) -> &'static str {
     }
 }
 
-/// What the TLS library found, if it is behind the error.
+/// The TLS error inside an I/O error, if any.
 fn tls_error(error: &io::Error) -> Option<&TlsError> {
     error.get_ref()?.downcast_ref()
 }
@@ -67,8 +66,8 @@ fn tls_error(error: &io::Error) -> Option<&TlsError> {
 const OTHER_ADDRESS: &str = "check the address (--connect)";
 const OTHER_USER: &str = "pass --user and set SYNOD_SECRET";
 
-/// The call was not answered over HTTP.
-fn without_answer(error: &Error, calling: &Calling) -> (String, &'static str) {
+/// The cause and advice for a call that got no HTTP response.
+fn transport_failure(error: &Error, calling: &Calling) -> (String, &'static str) {
     let is_tls = calling.authorities.is_some();
     let error = match error {
         Error::Timeout(_) => {
@@ -86,7 +85,7 @@ fn without_answer(error: &Error, calling: &Calling) -> (String, &'static str) {
         Some(TlsError::InvalidMessage(_)) => {
             return ("does not use TLS".to_owned(), "remove --tls-ca, SYNOD_TLS_CA and the context's tls_ca");
         }
-        // Another authority of the same name has another key, so what it has signed looks forged.
+        // Another CA of the same name has another key, so its signatures look forged.
         Some(TlsError::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
             return (
                 "presented a certificate from an untrusted CA".to_owned(),
@@ -122,8 +121,8 @@ fn without_answer(error: &Error, calling: &Calling) -> (String, &'static str) {
     }
 }
 
-/// The call was refused with an HTTP status.
-fn refused(status: u16, calling: &Calling) -> (String, &'static str) {
+/// The cause and advice for an HTTP error status.
+fn http_failure(status: u16, calling: &Calling) -> (String, &'static str) {
     let (what, advice) = match status {
         401 if calling.authorization.is_none() => ("requires authentication", OTHER_USER),
         401 => ("rejected the user name or secret", "check --user and SYNOD_SECRET"),

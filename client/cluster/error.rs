@@ -4,7 +4,7 @@ use std::io;
 
 use crate::port::Port;
 
-/// Why the shell has no cluster.
+/// An error in starting or reaching a cluster.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClusterError {
     #[error(
@@ -12,7 +12,7 @@ pub(crate) enum ClusterError {
          that program"
     )]
     PortInUse { port: Port },
-    #[error("{}", none_answered(.0))]
+    #[error("{}", describe_failures(.0))]
     NoNode(Vec<String>),
     #[error("{0}")]
     Settings(String),
@@ -24,10 +24,10 @@ pub(crate) enum ClusterError {
     Io { doing: String, source: io::Error },
 }
 
-/// Why no address led to a cluster.
-fn none_answered(whys: &[String]) -> String {
-    match whys {
+/// The message when every address has failed.
+fn describe_failures(reasons: &[String]) -> String {
+    match reasons {
         [why] => why.clone(),
-        whys => format!("cannot reach a cluster at any of these addresses:\n  {}", whys.join("\n  ")),
+        reasons => format!("cannot reach a cluster at any of these addresses:\n  {}", reasons.join("\n  ")),
     }
 }

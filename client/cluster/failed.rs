@@ -12,43 +12,43 @@ use crate::status::Status;
 /// The fault code of a node of an earlier release that lacks a method.
 pub(crate) const NO_METHOD: i32 = -32601;
 
-/// What a command comes to.
+/// The result of a command.
 pub(crate) type Ended = Result<Status, Failed>;
 
-/// Why there is no result.
+/// The failure of a command.
 #[derive(Debug)]
 pub(crate) struct Failed {
     pub(crate) status: Status,
-    /// Who said so; `None` if it is about all nodes.
+    /// The node whose call failed; `None` if the failure concerns no single node.
     pub(crate) node: Option<Port>,
-    /// The code of the fault, or the HTTP status of a call that was not read.
+    /// The fault code, or the HTTP status of a request that was rejected unread.
     pub(crate) code: Option<i32>,
-    /// What is known, and what to do.
+    /// The message, with advice.
     pub(crate) text: String,
 }
 
 impl Failed {
-    /// Something that the shell itself finds.
+    /// A failure that the shell itself detects.
     pub(crate) fn new(status: Status, text: impl Into<String>) -> Self {
         Self { status, node: None, code: None, text: text.into() }
     }
 
-    /// A refusal of the shell's own.
+    /// A refusal by the shell itself.
     pub(crate) fn refused(text: impl Into<String>) -> Self {
         Self::new(Status::Refused, text)
     }
 
-    /// The command does not fit the cluster.
+    /// A usage error that is detected only when the command runs.
     pub(crate) fn usage(text: impl Into<String>) -> Self {
         Self::new(Status::Usage, text)
     }
 
-    /// There is no such node among these.
+    /// The usage error for a node that is not among `ports`.
     pub(crate) fn unknown_node(port: Port, ports: &[Port]) -> Self {
         Self::usage(format!("unknown node {port}; the nodes are {}", listed(ports)))
     }
 
-    /// What a failed call of a node means.
+    /// Classifies a failed call to a node.
     pub(crate) fn of(port: Port, error: &CallError) -> Self {
         let mut code = None;
         let (status, text) = match error {

@@ -33,7 +33,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(2);
 
-/// The processes of all nodes, as long as the cluster has these nodes.
+/// The registry of node processes. It holds weak references, so an entry is valid only while the cluster has that node.
 #[derive(Clone, Default)]
 pub(crate) struct Processes(Arc<Mutex<BTreeMap<Port, Weak<Process>>>>);
 
@@ -48,15 +48,15 @@ pub(super) struct Process {
 
 #[derive(Default)]
 struct State {
-    /// The options of `synod serve`; `None` once the node is stopped for good.
+    /// The options of `synod serve`; `None` once the node is permanently stopped.
     options: Option<Vec<OsString>>,
     child: Option<Child>,
-    /// Whether the child was told to stand still.
+    /// Whether the child is suspended by SIGSTOP.
     paused: bool,
 }
 
 impl Processes {
-    /// A node that does not run yet, with its directory and a client that calls it.
+    /// Registers a node that is not running yet, with its directory and a client for it.
     pub(super) fn add(&self, port: Port, dir: PathBuf, client: Client) -> Arc<Process> {
         let process = Arc::new(Process { port, dir, client, all: self.clone(), state: Mutex::default() });
         self.0.lock().insert(port, Arc::downgrade(&process));
@@ -94,7 +94,7 @@ impl Process {
         self.state.lock().options = Some(options);
     }
 
-    /// Starts the node, and does not wait for it. `is_new` tells it that its empty directory is no loss.
+    /// Starts the node without waiting for it. With `is_new`, it does not treat an empty directory as lost state.
     pub(super) fn spawn(&self, is_new: bool) -> Result<(), ClusterError> {
         let (port, mut state) = (self.port, self.state.lock());
         if state.is_up() {
@@ -115,8 +115,8 @@ impl Process {
         if env::var_os("RUST_LOG").is_none() {
             command.env("RUST_LOG", logging::QUIET);
         }
-        // A group of its own: Ctrl-C at the terminal is meant for the shell. The pipe ends with the shell, however that
-        // ends, and the node with the pipe.
+        // A separate process group, because Ctrl-C at the terminal is meant for the shell. However the shell exits, the
+        // stdin pipe closes, which stops the node.
         command.process_group(0).stdin(Stdio::piped()).stderr(log);
         let child = self.serve().and_then(|socket| command.stdout(socket).spawn());
         let child = child.map_err(io(format!("cannot start node {port}")))?;
@@ -140,13 +140,13 @@ impl Process {
             let mut state = self.state.lock();
             let ended = state.reap();
             let Some(expected) = state.child.as_ref().map(Child::id) else {
-                let said = last_line(&self.dir.join("node.log"));
+                let message = last_line(&self.dir.join("node.log"));
                 let how = ended.map(|status| format!(" with {status}")).unwrap_or_default();
-                let why = if said.is_empty() { format!("it exited{how}") } else { said };
+                let why = if message.is_empty() { format!("it exited{how}") } else { message };
                 return Err(ClusterError::NotStarted { port, why });
             };
             drop(state);
-            // Another node may have had the port before: then ours is about to end.
+            // Another node may already own the port; ours is then about to exit.
             let why = match answer {
                 Ok(version) if version.process == expected => return Ok(()),
                 Ok(version) => format!("process {} is listening on its port", version.process),
@@ -190,7 +190,7 @@ impl Process {
         self.state.lock().paused
     }
 
-    /// Whether the node has ended by itself since the last look.
+    /// Whether the node has exited by itself since the last call.
     pub(super) fn reap(&self) -> bool {
         self.state.lock().reap().inspect(|status| warn!("node {} exited: {status}", self.port)).is_some()
     }
@@ -223,12 +223,12 @@ fn is_client_setting(name: &OsStr) -> bool {
     name.as_encoded_bytes().starts_with(b"SYNOD_") && name != "SYNOD_MUTANT"
 }
 
-/// Asks all at once to stop for good, then waits for each.
+/// Stops the nodes permanently: closes the stdin of all, then waits for each.
 pub(super) fn end(processes: impl Iterator<Item = Arc<Process>>) {
     let mut children = Vec::new();
     for process in processes {
         let State { child: Some(mut child), paused, .. } = std::mem::take(&mut *process.state.lock()) else { continue };
-        // One that stands still would not notice.
+        // A suspended process would not notice the closed pipe.
         if paused && let Err(error) = kill_process(Pid::from_child(&child), Signal::CONT) {
             debug!("cannot resume a paused node: {error}");
         }
@@ -248,7 +248,7 @@ pub(super) fn end(processes: impl Iterator<Item = Arc<Process>>) {
     }
 }
 
-/// What the last line of a node's log says.
+/// The message of the last line in a node's diagnostic log.
 fn last_line(log: &Path) -> String {
     const TAIL: u64 = 2000;
     let read = || -> io::Result<String> {

@@ -108,7 +108,7 @@ impl Cluster {
     /// Adds or removes one node, and waits for the handoff. Repeating a change with an unknown outcome is harmless.
     fn change_member(&mut self, port: Port, adds: bool) -> Result<(), String> {
         if adds {
-            self.enlist(port, &address_of(port)).map_err(|error| error.to_string())?;
+            self.start_joining(port, &address_of(port)).map_err(|error| error.to_string())?;
         }
         self.retry(|cluster| {
             cluster.check_settled()?;

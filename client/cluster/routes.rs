@@ -23,10 +23,10 @@ use crate::port::Port;
 /// single node once in 256 times; the other node then counts as down.
 const SAMPLES: usize = 8;
 
-/// The given addresses that are no member's own.
+/// The given addresses that differ from every member's own.
 #[derive(Debug, Default)]
 pub(super) struct Routes {
-    /// Those that replace a member's address, because that cannot be reached or they are a socket.
+    /// Addresses that replace a member's own, because that is unreachable or they are Unix sockets.
     pub(super) replacements: BTreeMap<Port, String>,
     /// The others, each with the node that has responded there.
     pub(super) extra: Vec<(Port, String)>,
@@ -39,7 +39,7 @@ pub(crate) fn first<T: DeserializeOwned + Send + 'static>(
     method: &'static str,
     explain: impl Fn(&str, &CallError) -> String,
 ) -> Result<First<T>, ClusterError> {
-    // The default address is no load balancer's.
+    // The default address is not a load balancer.
     let patience = if addresses == [LOCAL] { Duration::ZERO } else { QUICK_TIMEOUT };
     hedge::first(addresses, connect, method, patience).map_err(|failures| {
         ClusterError::NoNode(failures.iter().map(|(address, error)| explain(address, error)).collect())
@@ -99,7 +99,7 @@ impl Routes {
         self.replacements.get(&port).is_some_and(|address| !address.starts_with(UNIX))
     }
 
-    /// The node that is called through its Unix socket, and the address of that.
+    /// The node that is called through its Unix socket, and the socket's address.
     pub(super) fn socket(&self) -> Option<(Port, &str)> {
         let found = self.replacements.iter().find(|(_, address)| address.starts_with(UNIX));
         found.map(|(port, address)| (*port, address.as_str()))

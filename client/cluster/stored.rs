@@ -20,7 +20,7 @@ pub(super) struct Directories {
     nodes: BTreeMap<Port, NodeDir>,
 }
 
-/// What one node has stored about its cluster.
+/// A node's stored cluster identity.
 #[derive(Default)]
 struct NodeDir {
     identity: Identity,

@@ -11,10 +11,10 @@ use synod::rpc::client::{CallError, Client};
 
 use crate::port::Port;
 
-/// A shorter wait is not shown.
-const UNSHOWN: Duration = Duration::from_secs(1);
+/// The delay before the spinner appears.
+const SPINNER_DELAY: Duration = Duration::from_secs(1);
 
-/// The wait for one answer, which may take several calls.
+/// The wait for one response, which may take several calls.
 pub(crate) struct Wait {
     interrupted: Arc<AtomicBool>,
     began: Instant,
@@ -35,18 +35,18 @@ impl Wait {
         method: &str,
         params: &P,
     ) -> Result<T, CallError> {
-        client.call_while(method, params, || self.goes_on(port))
+        client.call_while(method, params, || self.keep_waiting(port))
     }
 
-    /// Whether it has lasted long enough to be shown.
+    /// Whether the spinner has appeared.
     pub(crate) const fn is_shown(&self) -> bool {
         self.spinner.is_some()
     }
 
-    /// Shows the wait for this node. Returns whether the user still wants the answer.
-    pub(crate) fn goes_on(&mut self, port: Port) -> bool {
+    /// Updates the spinner for this node. Returns `false` after Ctrl-C.
+    pub(crate) fn keep_waiting(&mut self, port: Port) -> bool {
         let waited = self.began.elapsed();
-        if waited >= UNSHOWN {
+        if waited >= SPINNER_DELAY {
             let new = || ProgressBar::new_spinner().with_finish(ProgressFinish::AndClear);
             let spinner = self.spinner.get_or_insert_with(new);
             spinner.set_message(format!("waiting for node {port} ({} s); Ctrl-C to cancel", waited.as_secs()));

@@ -10,43 +10,43 @@ use synod::rpc::client::UNIX;
 
 use crate::address::to_called_address;
 
-/// What the file says; nothing if there is none.
+/// The parsed context file; empty if there is none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ContextFile {
-    /// Where it is, or would be; `None` if this user has no home.
+    /// Its path, whether or not it exists; `None` if the user has no home directory.
     pub(crate) path: Option<PathBuf>,
     pub(crate) settings: Settings,
 }
 
-/// The file itself.
+/// The file's TOML schema.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Settings {
-    /// The context that counts where no address is given.
+    /// The default context, used if no address is given.
     context: Option<String>,
     #[serde(default)]
     pub(crate) contexts: BTreeMap<String, Context>,
 }
 
-/// A cluster, with settings that are called as the options are.
+/// A named cluster. Its settings have the names of the options.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Context {
-    /// The path of a socket may be relative, as those below.
+    /// A socket path may be relative, like the paths below.
     pub(crate) connect: Vec<String>,
     pub(crate) user: Option<String>,
-    /// A relative path begins at the file's directory.
+    /// A relative path is resolved against the file's directory.
     pub(crate) tls_ca: Option<PathBuf>,
-    /// The same.
+    /// Resolved like `tls_ca`.
     pub(crate) client_cert: Option<PathBuf>,
 }
 
 impl ContextFile {
-    /// Reads the file of this user.
+    /// Reads the current user's file.
     pub(crate) fn read() -> Result<Self, String> {
         let Some(path) = path() else { return Ok(Self::default()) };
         let text = match synod_base::text::read(&path) {
-            // Many have none, and then nothing is said of contexts.
+            // The file is optional: a missing one defines no contexts.
             Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => String::new(),
             text => text.map_err(|error| format!("{}: {error}", path.display()))?,
         };
@@ -82,7 +82,6 @@ impl ContextFile {
         Ok(Self { path: Some(path), settings })
     }
 
-    /// The default context.
     pub(crate) fn default_context(&self) -> Option<String> {
         self.settings.context.clone()
     }
@@ -100,7 +99,7 @@ impl ContextFile {
     }
 }
 
-/// Where the file of this user is.
+/// The path of the current user's context file.
 fn path() -> Option<PathBuf> {
     let configured = env::var_os("XDG_CONFIG_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
     let home = || Some(PathBuf::from(env::var_os("HOME").filter(|home| !home.is_empty())?).join(".config"));

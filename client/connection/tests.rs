@@ -15,12 +15,12 @@ fn parse(text: &str) -> Result<ContextFile, String> {
 }
 
 #[test]
-fn options_beat_the_environment_and_that_beats_the_file() {
+fn options_override_environment_which_overrides_file() {
     use Origin::{Environment, File, Option};
     let file = parse(FILE).unwrap();
     let given = |value: &str, origin| Some(Given { value: value.to_owned(), origin });
     let none = || None::<Given<String>>;
-    // What options and environment say of context, addresses and user; and what comes of that.
+    // The context, addresses and user from options and environment, and the expected result.
     for (context, connect, user, expected) in [
         (none(), none(), none(), [given("home", File), given("home:1", File), None, None]),
         (none(), given("x:1", Environment), none(), [None, given("x:1", Environment), None, None]),
@@ -87,18 +87,18 @@ fn options_beat_the_environment_and_that_beats_the_file() {
 }
 
 #[test]
-fn how_to_call_a_cluster_needs_one() {
+fn user_option_requires_a_cluster_address() {
     let user = |origin| Some(Given { value: "alice".to_owned(), origin });
-    let lonely = Connection { user: user(Origin::Option), ..Connection::default() };
-    assert!(lonely.addresses().unwrap_err().to_string().contains("--user applies to a running cluster"));
+    let without_address = Connection { user: user(Origin::Option), ..Connection::default() };
+    assert!(without_address.addresses().unwrap_err().to_string().contains("--user applies to a running cluster"));
     // A variable may be meant for other commands.
     let idle = Connection { user: user(Origin::Environment), ..Connection::default() };
     assert_eq!(idle.addresses().unwrap(), None);
 }
 
 #[test]
-fn mistakes_in_the_file_are_told_with_what_is_known() {
-    for (text, says) in [
+fn context_file_errors_name_location_and_valid_choices() {
+    for (text, expected) in [
         ("contxt = 'a'", &["line 1", "unknown field `contxt`", "`context`", "`contexts`"][..]),
         (
             "[contexts.a]\nconnect = ['a:1']\nsecret = 'hunter2'",
@@ -112,7 +112,7 @@ fn mistakes_in_the_file_are_told_with_what_is_known() {
     ] {
         let error = parse(text).unwrap_err();
         assert!(error.starts_with("/etc/synod/config.toml") && !error.contains("hunter2"), "{text}: {error}");
-        says.iter().for_each(|says| assert!(error.contains(says), "{text}: no '{says}' in {error}"));
+        expected.iter().for_each(|expected| assert!(error.contains(expected), "{text}: no '{expected}' in {error}"));
     }
     let unknown = parse(FILE).unwrap().context("prd").unwrap_err();
     assert_eq!(unknown, "unknown context 'prd': /etc/synod/config.toml defines home, prod");

@@ -38,7 +38,7 @@ use values::{and, word_of};
 use warnings::Warning;
 use words::Word;
 
-// What most commands need, so that each can take it from here.
+// Imported here so that each command can take them from this module.
 use crate::cluster::caller::Answered;
 use crate::cluster::failed::{Ended, Failed};
 use crate::console::one_line;
@@ -47,30 +47,30 @@ use crate::repl::lab::Lab;
 use crate::repl::names::Kind;
 use crate::status::Status;
 
-/// All there is to say about a command.
+/// The definition of a command: its syntax, help, parser and completion.
 pub(crate) struct Definition {
-    /// The whole line, which begins with the command's name; `<v>` is to be filled in, `[v]` may be left out.
+    /// The usage line, which begins with the command's name; `<v>` is a placeholder, and `[v]` is optional.
     pub(crate) usage: &'static str,
-    /// Other first words that mean the same.
+    /// Alternative names.
     pub(crate) aliases: &'static [&'static str],
-    /// What it does, in one line.
+    /// A one-line description.
     pub(crate) summary: &'static str,
-    /// The lines that it can be, if there are several, each with what it does.
+    /// The command's forms, if there are several, each with a description.
     pub(crate) forms: &'static [(&'static str, &'static str)],
     /// The long explanation, with examples, for someone who has never seen Paxos.
     pub(crate) help: &'static str,
-    /// Reads what stands behind the name. What is left then is one word too many.
+    /// Parses the arguments after the name. Any word that it leaves is an unexpected argument.
     pub(crate) parse: fn(&mut Arguments<'_>) -> Result<Command, UsageError>,
-    /// What the next word could be. One that wants another word behind it ends in a space.
+    /// The completions of the next word. One that requires a further word ends in a space.
     pub(crate) complete: fn(&Typed<'_>) -> Vec<String>,
-    /// What is still missing behind these words, the name among them.
+    /// The arguments still missing after these words, which include the name.
     pub(crate) missing: fn(&Self, &[Word<'_>]) -> String,
-    /// Behind so many words quotes are plain characters, unless one comes next.
+    /// The number of words before free text. In that text quotes are plain characters, unless it starts with one.
     pub(crate) text_at: usize,
 }
 
 impl Definition {
-    /// What most commands have in common. Each must say how it is parsed, or its examples would not be understood.
+    /// The defaults. Every command must override `parse`, or the test of its examples fails.
     const COMMON: Self = Self {
         usage: "",
         aliases: &[],
@@ -93,12 +93,12 @@ impl Definition {
         std::iter::once(self.name()).chain(self.aliases.iter().copied())
     }
 
-    /// The words of the usage line behind its first `given`.
+    /// The usage line without its first `given` words.
     pub(crate) fn parameters(&self, given: usize) -> String {
         words_after(self.usage, given)
     }
 
-    /// What is still missing if the second word is a verb, each with arguments of its own.
+    /// The missing arguments of a command whose second word is a verb with its own arguments.
     fn missing_after_verb(&self, words: &[Word<'_>], verbs: &[(&str, &str)]) -> String {
         let Some(verb) = words.get(1) else { return self.parameters(1) };
         let found = verbs.iter().find(|(name, _)| verb.is(name));
@@ -114,16 +114,16 @@ fn words_after(usage: &str, given: usize) -> String {
 pub(crate) struct Typed<'a> {
     /// The words that are complete; the first is the command's name.
     pub(crate) words: &'a [Word<'a>],
-    /// The beginning of the next.
+    /// The partial word at the cursor.
     pub(crate) begun: &'a str,
-    /// The nodes that there are.
+    /// The cluster's nodes.
     pub(crate) ports: &'a [Port],
-    /// Looks up names that begin so.
+    /// Looks up names by kind and prefix.
     pub(crate) names: &'a dyn Fn(Kind, &str) -> Vec<String>,
 }
 
 impl Typed<'_> {
-    /// The ports.
+    /// The ports, as completions.
     pub(crate) fn any_port(&self) -> Vec<String> {
         self.ports.iter().map(Port::to_string).collect()
     }
@@ -133,7 +133,7 @@ impl Typed<'_> {
         if self.words.len() == 1 { self.any_port() } else { Vec::new() }
     }
 
-    /// The names that there are in the cluster, if there are so many words before.
+    /// The cluster's names of this kind, if the cursor is in the word at `position`.
     pub(crate) fn known(&self, position: usize, kind: Kind) -> Vec<String> {
         if self.words.len() != position {
             return Vec::new();
@@ -141,26 +141,25 @@ impl Typed<'_> {
         (self.names)(kind, self.begun).iter().map(|name| word_of(name).to_string()).collect()
     }
 
-    /// The same for a command that wants another word behind the name.
-    pub(crate) fn known_and_more(&self, position: usize, kind: Kind) -> Vec<String> {
+    /// Like [`Self::known`], for a name that another word must follow.
+    pub(crate) fn known_with_space(&self, position: usize, kind: Kind) -> Vec<String> {
         self.known(position, kind).into_iter().map(|name| name + " ").collect()
     }
 
-    /// These, if the command's name is all that there is.
+    /// These completions, if only the command's name has been typed.
     pub(crate) fn first(&self, words: &[&str]) -> Vec<String> {
         if self.words.len() == 1 { words.iter().map(|&word| word.to_owned()).collect() } else { Vec::new() }
     }
 }
 
-/// One thing to do. Its `Display` is the canonical spelling and parses back to the same command.
+/// A parsed command. Its `Display` is the canonical spelling and parses back to the same command.
 #[derive(Debug)]
 pub(crate) struct Command {
     spelling: String,
-    /// What is to be done.
     pub(crate) work: Work,
-    /// Whether `diagram` and `explain` are about it from then on.
+    /// Whether it becomes the subject of `diagram` and `explain`.
     pub(crate) begins_a_run: bool,
-    /// Whether nodes must run for it.
+    /// Whether it requires running nodes.
     pub(crate) needs_nodes: bool,
     /// Whether it reads a value from stdin.
     pub(crate) reads_stdin: bool,
@@ -170,26 +169,25 @@ pub(crate) struct Command {
     pub(crate) warnings: Vec<Warning>,
 }
 
-/// What a command comes down to.
+/// The action of a command.
 #[derive(Debug)]
 pub(crate) enum Work {
-    /// Something with the nodes.
+    /// Run against the cluster.
     Lab(Box<dyn Run>),
-    /// The shell itself says this.
+    /// Print this text.
     Say(String),
-    /// The same, with the ports of its nodes in the examples.
+    /// Print this text, with the cluster's actual ports in its examples.
     Help(String),
-    /// The shell waits.
+    /// Wait.
     Sleep(Duration),
-    /// The shell lists the lines given so far.
+    /// List the lines entered so far.
     History,
-    /// The shell ends.
+    /// Exit the shell.
     Leave,
 }
 
-/// What is done with the nodes, together with its arguments.
+/// An action on the cluster, bound to its arguments.
 pub(crate) trait Run: fmt::Debug {
-    /// Does it.
     fn run(&self, lab: &mut Lab) -> Ended;
 }
 
@@ -211,7 +209,7 @@ impl<A: fmt::Debug> Run for Bound<A> {
 }
 
 impl Command {
-    /// What `run` does with these arguments.
+    /// A command that calls `run` with these arguments.
     pub(crate) fn new<A: fmt::Debug + 'static>(
         spelling: impl Into<String>,
         arguments: A,
@@ -220,7 +218,7 @@ impl Command {
         Self::of_shell(spelling, Work::Lab(Box::new(Bound { arguments, run })))
     }
 
-    /// What the shell does by itself.
+    /// A command with any kind of work, usually one that the shell loop handles itself.
     pub(crate) fn of_shell(spelling: impl Into<String>, work: Work) -> Self {
         // A script sleeps to let its nodes run.
         let needs_nodes = matches!(work, Work::Lab(_) | Work::Sleep(_));
@@ -235,12 +233,12 @@ impl Command {
         }
     }
 
-    /// The same for work that may do without nodes, as with a trace from a file.
+    /// Overrides whether nodes are required; a trace from a file needs none.
     pub(crate) fn needing_nodes(self, needs_nodes: bool) -> Self {
         Self { needs_nodes, ..self }
     }
 
-    /// The same; `diagram` and `explain` are about it from then on.
+    /// Makes the command the subject of `diagram` and `explain`.
     pub(crate) fn beginning_a_run(self) -> Self {
         Self { begins_a_run: true, ..self }
     }

@@ -28,32 +28,31 @@ use crate::repl::trace_cache::TraceCache;
 use crate::repl::watches::Watches;
 use crate::status::Status;
 
-/// How often a question looks for Ctrl-C.
-const SLICE: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
+/// How often a prompt for an answer checks for Ctrl-C.
+const POLL: Timespec = Timespec { tv_sec: 0, tv_nsec: 50_000_000 };
 
 /// The longest answer, in bytes.
 const MAX_ANSWER: usize = 4096;
 
-/// Everything that commands work on.
+/// The execution context of commands.
 pub(crate) struct Lab {
-    /// Ended before the nodes are, so that they do not complain.
+    /// Dropped before the nodes stop, so that the watches report no errors.
     pub(crate) watches: Watches,
     pub(crate) cluster: Cluster,
     pub(crate) console: Console,
-    /// What it remembers of what happened.
     pub(crate) trace_cache: TraceCache,
     pub(crate) interrupted: Arc<AtomicBool>,
-    /// For calls to all nodes at once: they block, so they have threads of their own.
+    /// Threads for parallel calls to all nodes, because calls block.
     pub(crate) pool: rayon::ThreadPool,
-    /// For the services.
+    /// The failover client that calls the services.
     pub(crate) caller: Caller,
     /// Whether a script is read from stdin, which no command may read then.
     pub(crate) script_on_stdin: bool,
-    /// What keeps signals from ending the shell before a program under a lock.
+    /// Defers fatal signals, so that the shell outlives a program that runs under a lock.
     pub(crate) guard: Option<SignalGuard>,
-    /// The signal that would have ended the shell meanwhile.
+    /// The fatal signal that was deferred, if any.
     pub(crate) ended_by: Option<u8>,
-    /// The tokens of the locks that were taken here, by lock and owner.
+    /// The fencing tokens of the locks that this shell has acquired, by lock and owner.
     pub(crate) tokens: BTreeMap<(String, String), u64>,
 }
 
@@ -97,7 +96,7 @@ impl Lab {
         }
     }
 
-    /// Says why something failed, for a command that goes on or has ended.
+    /// Reports a failure and returns its status, without ending the command.
     pub(crate) fn fail(&mut self, failed: &Failed) -> Status {
         if let Some(node) = failed.node {
             self.console.put("node", json!(node.number()));
@@ -114,17 +113,17 @@ impl Lab {
         self.cluster.member(port).ok_or_else(|| Failed::unknown_node(port, &self.cluster.ports()))
     }
 
-    /// The status of every node, about the instance `default`.
+    /// The status of every member, for the instance `default`.
     pub(crate) fn statuses(&self) -> Vec<(Port, Result<NodeStatus, CallError>)> {
         self.ask_all(|member| member.quick.call("status", &(&Instance::default(),)))
     }
 
-    /// The same of the acceptors.
+    /// Like [`Self::statuses`], for the acceptors.
     pub(crate) fn statuses_of_acceptors(&self) -> Vec<(Port, Result<NodeStatus, CallError>)> {
         self.ask_each(&self.cluster.acceptors(), |member| member.quick.call("status", &(&Instance::default(),)))
     }
 
-    /// Goes by who the members are now.
+    /// Refreshes the membership, and updates the caller's endpoints.
     ///
     /// # Errors
     /// Another cluster has replaced the one that the command was meant for.
@@ -136,11 +135,11 @@ impl Lab {
         for port in stopped {
             self.console.say(format!("Node {port} was removed and has been stopped; its data directory is kept."));
         }
-        self.caller.meet(&self.cluster);
+        self.caller.update_endpoints(&self.cluster);
         Ok(())
     }
 
-    /// Ends all that belongs to the former cluster, and continues with the one at this node's address.
+    /// Discards the watches and tokens of the former cluster, and continues with the one at this node's address.
     fn switch_cluster(&mut self, at: Port) -> Result<(), Failed> {
         let former = self.cluster.id().unwrap_or_default().to_owned();
         let what = format!("another cluster has replaced cluster {former} at these addresses");
@@ -162,12 +161,12 @@ impl Lab {
         Err(refusal(format!("{what}; nothing was done; later commands use the new cluster")))
     }
 
-    /// Asks all members at once; the answers come in the order of the ports.
+    /// Calls all members in parallel, and returns the results in port order.
     pub(crate) fn ask_all<T: Send>(&self, ask: impl Fn(&Member) -> T + Sync) -> Vec<(Port, T)> {
         self.ask_each(&self.cluster.ports(), ask)
     }
 
-    /// Asks these nodes at once.
+    /// Calls these nodes in parallel.
     pub(crate) fn ask_each<T: Send>(&self, ports: &[Port], ask: impl Fn(&Member) -> T + Sync) -> Vec<(Port, T)> {
         let members: Vec<_> = ports.iter().filter_map(|&port| Some((port, self.cluster.member(port)?))).collect();
         let answers: Vec<_> = members.iter().map(|_| Mutex::new(None)).collect();
@@ -180,7 +179,8 @@ impl Lab {
         self.pool.install(|| (0..count).into_par_iter().for_each(job));
     }
 
-    /// Asks one node: this one, or else the first that can be reached. What it took is never sent to another.
+    /// Calls the node `on`, or else the first reachable one. A request that a node has received is never sent to
+    /// another.
     pub(crate) fn ask_one<P: Serialize, T: DeserializeOwned>(
         &self,
         on: Option<Port>,
@@ -190,7 +190,7 @@ impl Lab {
         self.ask_one_with(|member| &member.service, on, method, params)
     }
 
-    /// The same with another of a member's clients, which has another timeout.
+    /// Like [`Self::ask_one`], with another of a member's clients, for a different timeout.
     pub(crate) fn ask_one_with<P: Serialize, T: DeserializeOwned>(
         &self,
         client: fn(&Member) -> &Client,
@@ -211,7 +211,7 @@ impl Lab {
             .unwrap_or_else(|| Failed::refused(format!("{missing}the nodes are {}", listed(&self.cluster.ports())))))
     }
 
-    /// For a call that may take long.
+    /// An interruptible wait with a spinner, for a call that may take long.
     pub(crate) fn wait(&self) -> Wait {
         Wait::until(&self.interrupted)
     }
@@ -220,12 +220,12 @@ impl Lab {
         self.interrupted.load(Ordering::Relaxed)
     }
 
-    /// Whether a question would be shown, and its answer not taken from a script.
-    pub(super) const fn can_ask(&self) -> bool {
+    /// Whether the user can be prompted: the output is not JSON, and stdin holds no script.
+    pub(super) const fn can_prompt(&self) -> bool {
         !self.script_on_stdin && !self.console.is_json()
     }
 
-    /// Asks until the answer is the number of a choice, and returns its index.
+    /// Prompts until the user enters the number of a choice, and returns its index.
     pub(super) fn choose(&mut self, question: &str, choices: &[impl AsRef<str>]) -> Option<usize> {
         self.console.say(question);
         for (choice, number) in choices.iter().zip(1..) {
@@ -243,18 +243,18 @@ impl Lab {
     pub(super) fn ask(&mut self, prompt: &str) -> Option<String> {
         self.console.raw(prompt);
         let line = self.read_line();
-        // Only a terminal has shown the Enter.
+        // Only a terminal echoes the Enter key.
         if line.is_none() || !io::stdin().is_terminal() {
             self.console.raw("\n");
         }
         line.filter(|typed| !typed.eq_ignore_ascii_case("q"))
     }
 
-    /// Reads byte by byte, so that the lines behind this one are left for the shell's prompt.
+    /// Reads byte by byte, so that the following lines are left for the shell's prompt.
     fn read_line(&self) -> Option<String> {
         let (stdin, mut line, mut byte) = (io::stdin(), Vec::new(), [0]);
         while !self.is_interrupted() && line.len() < MAX_ANSWER {
-            if matches!(poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&SLICE)), Ok(0) | Err(Errno::INTR)) {
+            if matches!(poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&POLL)), Ok(0) | Err(Errno::INTR)) {
                 continue;
             }
             rustix::io::read(&stdin, &mut byte).ok().filter(|count| *count > 0)?;

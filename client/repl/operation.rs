@@ -16,8 +16,8 @@ use crate::repl::command::Command;
 use crate::repl::command::usage::shown;
 use crate::repl::lab::Lab;
 
-/// How long to wait for an election, and how often to look.
-const ELECTION: Duration = Duration::from_secs(3);
+/// How long to wait for an election, and how often to poll.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL: Duration = Duration::from_millis(100);
 
 /// The command that began the last run.
@@ -33,7 +33,7 @@ pub(crate) struct Origin {
 
 /// An operation, ready to be shown.
 pub(crate) struct Operation {
-    /// What messages call it.
+    /// Its name in messages.
     pub(crate) name: String,
     pub(crate) trace: Trace,
     pub(crate) explanation: Option<Vec<String>>,
@@ -102,10 +102,10 @@ impl Lab {
                 .filter(|origin| cache.race.is_none() && requested.is_none_or(|seen| origin.subject.appears_as(seen)));
             let subject = own.map(|own| own.subject).or_else(|| origin.and(requested)).or_else(|| Subject::last(&run));
             let whole = self.fetch_all(cache.ended.clone(), Self::recent)?;
-            let may_follow = own.is_some_and(|own| own.began.elapsed() < ELECTION) && !has_election(&run);
+            let may_follow = own.is_some_and(|own| own.began.elapsed() < ELECTION_TIMEOUT) && !has_election(&run);
             // The election may also have ended between the two fetches.
             let is_open = || may_follow || is_electing(&whole) || has_election(&run) != has_election(&self.run_trace());
-            if subject != Some(Subject::Election) || began.elapsed() > ELECTION || !is_open() {
+            if subject != Some(Subject::Election) || began.elapsed() > ELECTION_TIMEOUT || !is_open() {
                 return Ok(describe(subject.unwrap_or(Subject::Untraced), own, run, &whole));
             }
             thread::sleep(POLL);
@@ -141,7 +141,7 @@ mod tests {
     use super::*;
     use crate::repl::command::table::{COMMANDS, parse};
 
-    /// The lines that are no operations. `*` stands for any arguments.
+    /// The lines that are not operations. `*` stands for any arguments.
     const PASSIVE: &str = "status*, decisions*, set diagram*, explain*, diagram*, xray*, trace*, happened-before*, \
         tutorial*, explore*, museum*, scenario, heal, delay*, drop*, hold*, release, step, resume*, faults, leader, \
         members, ls*, files*, board show*, board diff, board eventual show*, board eventual status, list*, limits, \

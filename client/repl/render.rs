@@ -24,7 +24,7 @@ impl Drawing {
         for font in [dejavu::sans::regular(), dejavu::sans::bold()] {
             options.fontdb_mut().load_font_source(Source::Binary(Arc::new(font)));
         }
-        // The library warns of each such character each time that it occurs; the caller says it once.
+        // The library would warn at every occurrence of a missing character; the caller warns once.
         let level = log::max_level();
         log::set_max_level(level.min(LevelFilter::Error));
         let tree = Tree::from_str(svg, &options);

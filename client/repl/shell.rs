@@ -26,26 +26,26 @@ use crate::repl::command::{Command, UsageError, Work, table};
 use crate::repl::names::Names;
 use crate::status::Status;
 
-/// Whoever carries out commands and says what came of them.
+/// Executes commands and reports their results.
 pub(crate) trait Executor {
-    /// Carries out a command; never one of those that the shell keeps for itself.
+    /// Executes a command other than those that the shell loop handles itself.
     fn run(&mut self, command: &Command) -> Status;
 
-    /// Is told where in a file the next command stands.
+    /// Sets the source location of the next command.
     fn set_location(&mut self, _location: SourceLocation) {}
 
-    /// The ports of the nodes, for completion. Asked before each prompt, so it must not wait for the network.
+    /// The ports of the nodes, for completion. Called before each prompt, so it must not wait for the network.
     fn ports(&self) -> Vec<Port>;
 
-    /// What looks up names for completion: only then it asks a node.
+    /// The name lookup for completion. It calls a node only when it is used.
     fn names(&self) -> Names {
         Names::default()
     }
 
-    /// Says, in the output format, what was wrong with a line.
+    /// Reports an invalid line in the output format.
     fn report_usage(&mut self, error: &UsageError);
 
-    /// Ends a command that the shell itself carried out; its text for people (help, history) ends in a line feed.
+    /// Prints the output of a command that the shell loop handled (help, history). `text` ends in a line feed.
     fn conclude(&mut self, _command: &Command, text: &str, status: Status) -> Status {
         let mut stdout = crate::output::stdout();
         match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
@@ -57,37 +57,38 @@ pub(crate) trait Executor {
         }
     }
 
-    /// Is given a way to print lines above the prompt while somebody types at it.
+    /// Provides a printer for output above the prompt while the user types.
     fn set_printer(&mut self, _print: Printer) {}
 
-    /// The signal that would have ended the shell, had it not had to end something else first.
+    /// The fatal signal that was deferred during a command, if any.
     fn ended_by(&self) -> Option<u8> {
         None
     }
 
-    /// Whether a write to stdout has met a closed pipe. Nobody reads any more, so the shell then ends quietly.
+    /// Whether stdout is a closed pipe, in which case the shell exits quietly.
     fn is_reader_gone(&self) -> bool {
         false
     }
 }
 
-/// Where lines come from.
+/// The source of input lines.
 pub(crate) enum Source {
     /// The prompt.
     Terminal,
-    /// A script, and what to call it in messages.
+    /// A script, and its name in messages.
     Lines(Box<dyn BufRead>, String),
     /// One command, given as a subcommand.
     Command(Command),
 }
 
 impl Source {
-    /// What stdin is called.
+    /// The name of stdin in messages.
     pub(crate) const STDIN: &'static str = "stdin";
-    /// What the commands of the command line are called.
+    /// The name of the `-c` commands in messages.
     const OPTION: &'static str = "-c";
 
-    /// Whether any of these commands needs nodes. Of a prompt and a pipe that cannot be known, so they do.
+    /// Whether any of these commands needs nodes. A prompt or a pipe cannot be read ahead, so it is assumed to need
+    /// them.
     pub(crate) fn needs_nodes(&self, commands: &[String], file: Option<&Path>, keep_going: bool) -> bool {
         if let Self::Command(command) = self {
             return command.needs_nodes;
@@ -99,8 +100,8 @@ impl Source {
         }
     }
 
-    /// What the arguments ask for: the commands of `-c`, else the file of `-f` (`-` is stdin), else stdin, which is the
-    /// prompt if it is a terminal.
+    /// Selects the source: the commands of `-c`, else the file of `-f` (`-` is stdin), else stdin, which is the prompt
+    /// if it is a terminal.
     pub(crate) fn choose(commands: &[String], file: Option<&Path>) -> Result<Self, UsageError> {
         if !commands.is_empty() {
             let script = io::Cursor::new(commands.join("\n"));
@@ -118,10 +119,10 @@ impl Source {
 }
 
 /// Runs all commands of `source`. A script ends at the first command that is not [`Status::Done`], unless `keep_going`,
-/// and the result is the first status that was not `Done`. At the prompt nothing ends it but leaving, with `Done`.
+/// and the result is the first such status. The prompt ignores failures, and returns `Done` when the user exits.
 ///
-/// `history` is the file that the prompt remembers lines in. Whoever handles Ctrl-C sets `interrupted`, which ends a
-/// `sleep`, and a script with [`Status::INTERRUPTED`]; the prompt clears it before each command.
+/// `history` is the prompt's history file. The Ctrl-C handler sets `interrupted`, which ends a `sleep`, and ends a
+/// script with [`Status::INTERRUPTED`]; the prompt clears it before each command.
 pub(crate) fn run(
     source: Source,
     executor: &mut dyn Executor,
@@ -129,7 +130,7 @@ pub(crate) fn run(
     history: Option<PathBuf>,
     interrupted: &AtomicBool,
 ) -> Status {
-    let mut session = Session { executor, interrupted, past: VecDeque::new() };
+    let mut session = Session { executor, interrupted, history: VecDeque::new() };
     match source {
         Source::Terminal => terminal::run(session, history.as_deref()),
         Source::Lines(mut reader, name) => script::run(session, &mut *reader, &name, keep_going),
@@ -146,21 +147,21 @@ pub(crate) fn run(
     }
 }
 
-/// The longest line that is taken, in bytes.
+/// The maximum length of a line, in bytes.
 const MAX_LINE: usize = 1 << 20;
 
-/// How many lines `history` remembers.
+/// The maximum number of lines in `history`.
 const MAX_HISTORY: usize = 1000;
 
 /// How many bytes of a script's line `history` keeps. Whole lines could fill a gigabyte.
 const MAX_HISTORY_LINE: usize = 4096;
 
-/// What running a line leads to.
+/// The result of running a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
-    /// It was carried out or was wrong; `None` if there was nothing to do.
+    /// The status of the command or usage error; `None` for a blank line or comment.
     Ran(Option<Status>),
-    /// The session is over: `exit`, or nobody reads the output any more.
+    /// The session is over: `exit`, or stdout is a closed pipe.
     Leave,
 }
 
@@ -173,11 +174,11 @@ impl Step {
     }
 }
 
-/// What stays from one line to the next.
+/// The state that is kept between lines.
 struct Session<'a> {
     executor: &'a mut dyn Executor,
     interrupted: &'a AtomicBool,
-    past: VecDeque<String>,
+    history: VecDeque<String>,
 }
 
 impl Session<'_> {
@@ -188,9 +189,9 @@ impl Session<'_> {
         }
         match location {
             Some(_) if line.len() > MAX_HISTORY_LINE => {
-                self.remember(&format!("{}…", &line[..line.floor_char_boundary(MAX_HISTORY_LINE)]));
+                self.add_to_history(&format!("{}…", &line[..line.floor_char_boundary(MAX_HISTORY_LINE)]));
             }
-            _ => self.remember(line),
+            _ => self.add_to_history(line),
         }
         match table::parse(line) {
             Ok(None) => Step::Ran(None),
@@ -214,7 +215,7 @@ impl Session<'_> {
             Work::Leave => return Step::Leave,
             Work::Say(text) => (text.clone(), Status::Done),
             Work::Help(text) => (with_ports(text, &self.executor.ports()), Status::Done),
-            Work::History => (self.numbered_past(), Status::Done),
+            Work::History => (self.numbered_history(), Status::Done),
             Work::Sleep(duration) => (String::new(), self.sleep(*duration)),
         };
         let status = self.executor.conclude(command, &text, status);
@@ -261,25 +262,25 @@ impl Session<'_> {
     fn status_after_signal(&self, first_failure: Option<Status>, last_failure: Option<Status>) -> Status {
         match (self.executor.ended_by(), last_failure) {
             (Some(signal), _) => first_failure.unwrap_or(Status::Program(128 | signal)),
-            // The program got the signal too, and its exit code tells whether it handled it.
+            // The program got the signal too, and its exit code shows whether it handled it.
             (None, Some(status @ Status::Program(_))) => status,
             (None, _) => Status::INTERRUPTED,
         }
     }
 
-    fn remember(&mut self, line: &str) {
+    fn add_to_history(&mut self, line: &str) {
         if line.trim().is_empty() {
             return;
         }
-        if self.past.len() == MAX_HISTORY {
-            self.past.pop_front();
+        if self.history.len() == MAX_HISTORY {
+            self.history.pop_front();
         }
-        self.past.push_back(line.trim_end().to_owned());
+        self.history.push_back(line.trim_end().to_owned());
     }
 
-    fn numbered_past(&self) -> String {
+    fn numbered_history(&self) -> String {
         let mut text = String::new();
-        for (index, line) in self.past.iter().enumerate() {
+        for (index, line) in self.history.iter().enumerate() {
             // Writing to a String cannot fail.
             let _ = writeln!(text, "{:>5}  {line}", index + 1);
         }

@@ -19,20 +19,20 @@ use crate::repl::lab::Lab;
 use crate::repl::operation::Origin;
 use crate::status::Status;
 
-/// Events that are fetched of one node, at most.
+/// The maximum number of events to fetch from one node.
 const MAX_FETCHED: usize = 20_000;
 
-/// The most parts of traces that are kept of ended incarnations.
+/// The maximum number of trace parts to keep from ended incarnations.
 const MAX_KEPT: usize = 64;
 
-/// Where the last run began, and the events that nodes can no longer return.
+/// The start of the last run, and the events that nodes can no longer return.
 pub(crate) struct TraceCache {
     started: Instant,
-    /// From which event on each node's belong to the last run.
+    /// For each node, the sequence number of the last run's first event.
     marks: BTreeMap<Port, u64>,
     /// The events of ended incarnations, including their crashes.
     pub(super) ended: Vec<Part>,
-    /// Where in them the last run began.
+    /// The index in `ended` at which the last run began.
     pub(super) ended_mark: usize,
     /// The trace of the last run, if that was a race.
     pub(super) race: Option<Trace>,
@@ -59,13 +59,13 @@ impl Default for TraceCache {
 }
 
 impl Lab {
-    /// Notes that a run begins here, which `diagram` and `explain` are about from now on.
+    /// Marks the start of a run, which becomes the subject of `diagram` and `explain`.
     pub(crate) fn begin_run(&mut self) {
         let pages = self.ask_all(|member| {
             let page = || member.quick.call::<_, TracePage>("lab.trace", &(0, 0)).ok();
             if member.is_paused() { None } else { page() }
         });
-        // A node that does not tell has no events, or keeps none.
+        // A node that returns no page has no events, or records none.
         let mark = |(port, page): (Port, Option<TracePage>)| Some((port, page?.last));
         self.trace_cache.marks.extend(pages.into_iter().filter_map(mark));
         self.trace_cache.ended_mark = self.trace_cache.ended.len();
@@ -73,7 +73,7 @@ impl Lab {
         self.trace_cache.has_race_ended = false;
     }
 
-    /// Marks the end of a race, so that a later request from another client can be told from it.
+    /// Marks the end of a race, to distinguish it from a later request by another client.
     pub(super) fn end_race(&mut self) {
         if !self.trace_cache.has_race_ended
             && let Some(race) = self.trace_cache.race.take()
@@ -83,10 +83,10 @@ impl Lab {
         }
     }
 
-    /// Keeps what happened at a node that is about to die.
+    /// Caches the events of a node that is about to be killed.
     pub(crate) fn cache_trace(&mut self, port: Port) {
         let Some(mut part) = self.fetch(port, self.recent(port)) else { return };
-        // What came before this run is kept too: without a node's votes, an earlier decision cannot be explained.
+        // Earlier events are kept too: without a node's votes, an earlier decision cannot be explained.
         let start = part.rows.partition_point(|row| row.seq < self.mark(port));
         let of_run = Part { rows: part.rows.split_off(start), ..part };
         self.trace_cache.ended.insert(self.trace_cache.ended_mark, part);
@@ -119,7 +119,7 @@ impl Lab {
         self.trace_cache.marks.get(&port).copied().unwrap_or(0)
     }
 
-    /// An event well before the last run, but not so far that fetching would stop short of the run.
+    /// A sequence number well before the last run, but close enough that one fetch still reaches the run.
     pub(super) fn recent(&self, port: Port) -> u64 {
         self.mark(port).saturating_sub(MAX_FETCHED as u64 / 2)
     }
@@ -153,7 +153,7 @@ impl Lab {
         }
     }
 
-    /// The race alone, with its own names of events, if the last run was one; else what `fetch` gives.
+    /// The race's own trace and event names, if the last run was a race; otherwise the result of `fetch`.
     pub(super) fn race_or(&self, fetch: impl FnOnce(&Self) -> Result<Trace, Failed>) -> Result<Trace, Failed> {
         if let Some(scenario) = self.foreign_scenario() {
             return Ok(scenario);
@@ -206,18 +206,18 @@ impl Lab {
         Ok(merge(ports.iter().map(|port| port.number()).collect(), parts))
     }
 
-    /// The events of one node from this one on; `None` if it does not tell.
+    /// Fetches a node's events from the sequence number `since`; `None` if the node is paused or the call fails.
     fn fetch(&self, port: Port, since: u64) -> Option<Part> {
         let client = &self.cluster.member(port).filter(|member| !member.is_paused())?.quick;
         let (mut rows, mut next, mut offset_us) = (Vec::new(), since, 0);
-        // A busy node records events as fast as they are fetched, so the first answer fixes the end.
+        // A busy node records events as fast as they are fetched, so the first response fixes the end.
         let mut end = None;
         while rows.len() < MAX_FETCHED && end.is_none_or(|end| next < end) {
             let page: Result<TracePage, CallError> = client.call("lab.trace", &(next, MAX_EVENTS));
             let page = page.ok()?;
-            // Both clocks run at one speed; where they differ is found out anew with each answer.
+            // Both clocks run at the same rate; their offset is estimated again from each response.
             offset_us = signed(micros(self.trace_cache.started)) - signed(page.now_us);
-            // Of too many events, the newest are kept.
+            // If there are too many events, the newest are kept.
             let oldest = end.get_or_insert(page.last).saturating_sub(MAX_FETCHED as u64);
             if next < oldest {
                 next = oldest;

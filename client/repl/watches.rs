@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 
 use crate::console::Printer;
 
-/// The watches of a prompt.
+/// The background watches, by prefix.
 #[derive(Default)]
 pub(crate) struct Watches {
     /// Prints above the prompt; absent in scripts.
@@ -20,25 +20,25 @@ pub(crate) struct Watches {
 #[derive(Default)]
 pub(super) struct WatchFlags {
     pub(super) over: AtomicBool,
-    /// The cluster was restarted without its state, so the position is void.
+    /// The cluster was restarted without its state, so the watch cursor is invalid.
     pub(super) restarted: AtomicBool,
 }
 
 impl Watches {
     pub(crate) fn set_printer(&mut self, printer: Printer) {
         match &self.printer {
-            // Those who print already have it too.
+            // Replaced inside the mutex, so that running watches use the new printer too.
             Some(known) => *known.lock() = printer,
             None => self.printer = Some(Arc::new(Mutex::new(printer))),
         }
     }
 
-    /// After a restart of the nodes, whose revisions start from scratch.
+    /// Resets the watches after the nodes were wiped, because revisions then start from scratch.
     pub(crate) fn restart(&self) {
         self.running.values().for_each(|running| running.restarted.store(true, Ordering::Relaxed));
     }
 
-    /// Ends the watch of this prefix, or all; the prefixes of those that there were.
+    /// Stops the watch on this prefix, or all watches. Returns the prefixes of those that were running.
     pub(crate) fn stop(&mut self, prefix: Option<&str>) -> Vec<String> {
         let stopped: Vec<_> = match prefix {
             None => std::mem::take(&mut self.running).into_iter().collect(),

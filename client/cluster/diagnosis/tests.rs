@@ -17,14 +17,14 @@ use tempfile::TempDir;
 
 use super::*;
 
-/// Serves one connection after the other, and gives its address.
+/// Starts a server that handles connections sequentially, and returns its address.
 fn server(serve: impl Fn(&mut TcpStream) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
     thread::spawn(move || {
         for mut stream in listener.incoming().map_while(Result::ok) {
             serve(&mut stream);
-            // Reads to the end: a connection that is closed before may take its last words along.
+            // Drains the input: closing with unread data resets the connection, which may discard the response.
             _ = stream.shutdown(Shutdown::Write);
             _ = io::copy(&mut stream, &mut io::sink());
         }
@@ -32,20 +32,20 @@ fn server(serve: impl Fn(&mut TcpStream) + Send + 'static) -> String {
     address
 }
 
-/// A server that says this to whatever it hears.
-fn says(answer: String) -> String {
+/// A server that sends these bytes in response to any request.
+fn raw_server(answer: String) -> String {
     server(move |stream| {
         _ = stream.read(&mut [0; 4096]);
         _ = stream.write_all(answer.as_bytes());
     })
 }
 
-fn answers(status: u16, body: &str) -> String {
-    says(format!("HTTP/1.1 {status} So\r\nRetry-After: 1\r\nContent-Length: {}\r\n\r\n{body}", body.len()))
+fn http_server(status: u16, body: &str) -> String {
+    raw_server(format!("HTTP/1.1 {status} So\r\nRetry-After: 1\r\nContent-Length: {}\r\n\r\n{body}", body.len()))
 }
 
-/// A server with TLS, whose certificate is for this host. The authority of that is in the file `ca.pem`.
-fn speaks_tls(dir: &Path, host: &str) -> String {
+/// A TLS server with a certificate for this host. Writes the CA certificate to `ca.pem`.
+fn tls_server(dir: &Path, host: &str) -> String {
     let mut authority = CertificateParams::new(Vec::new()).unwrap();
     authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate().unwrap()).unwrap();
@@ -63,9 +63,9 @@ fn speaks_tls(dir: &Path, host: &str) -> String {
 }
 
 #[test]
-fn each_failure_says_what_happened_where_and_what_to_do() {
+fn each_failure_reports_address_cause_and_advice() {
     let [ours, theirs] = [TempDir::new().unwrap(), TempDir::new().unwrap()];
-    let (tls, other_host) = (speaks_tls(ours.path(), "127.0.0.1"), speaks_tls(theirs.path(), "elsewhere.example"));
+    let (tls, other_host) = (tls_server(ours.path(), "127.0.0.1"), tls_server(theirs.path(), "elsewhere.example"));
     let plain = Calling::plain(Duration::from_secs(60));
     let named = Calling { authorization: Some(basic("alice", "secret-of-alice")), ..plain.clone() };
     let trusting = |dir: &TempDir| Calling {
@@ -76,8 +76,8 @@ fn each_failure_says_what_happened_where_and_what_to_do() {
     let fault = "<methodResponse><fault><value><struct><member><name>faultCode</name><value><int>1</int></value></member>\
                  <member><name>faultString</name><value>no such method</value></member></struct></value></fault>\
                  </methodResponse>";
-    let hurried = Calling::plain(Duration::from_millis(250));
-    // These run.
+    let brief = Calling::plain(Duration::from_millis(250));
+    // The failures that show a running node.
     let closed = [
         "requires TLS",
         "does not use TLS",
@@ -91,35 +91,35 @@ fn each_failure_says_what_happened_where_and_what_to_do() {
     ];
     for (address, calling, what, advice) in [
         ("127.0.0.1:1".to_owned(), &plain, "refused the connection", "start the node"),
-        (server(|stream| _ = io::copy(stream, &mut io::sink())), &hurried, "timed out", "--connect"),
-        (says(String::new()), &plain, "closed the connection without a response", "--tls-ca"),
+        (server(|stream| _ = io::copy(stream, &mut io::sink())), &brief, "timed out", "--connect"),
+        (raw_server(String::new()), &plain, "closed the connection without a response", "--tls-ca"),
         (tls.clone(), &plain, "requires TLS", "--tls-ca"),
-        (answers(400, ""), &ours, "does not use TLS", "remove --tls-ca"),
+        (http_server(400, ""), &ours, "does not use TLS", "remove --tls-ca"),
         (tls, &theirs, "an untrusted CA", "--tls-ca"),
         (other_host, &theirs, "an invalid certificate", "a name listed in the certificate"),
-        (answers(401, ""), &plain, "requires authentication (HTTP status 401)", "--user"),
-        (answers(401, ""), &named, "rejected the user name or secret (HTTP status 401)", "SYNOD_SECRET"),
-        (answers(403, ""), &named, "does not accept this host name (HTTP status 403)", "--listen"),
-        (answers(429, ""), &named, "too many wrong secrets (HTTP status 429)", "retry later"),
-        (answers(503, ""), &named, "is overloaded (HTTP status 503)", "retry"),
-        (answers(404, "<html>"), &plain, "an HTTP server, but not a Synod node (HTTP status 404)", "--connect"),
-        (answers(200, "<html>hello</html>"), &plain, "responds, but is not a Synod node", "--connect"),
-        (answers(200, fault), &plain, "speaks XML-RPC, but is not a Synod node", "--connect"),
-        (says("SSH-2.0-OpenSSH\r\n".to_owned()), &plain, "does not speak HTTP", "--connect"),
+        (http_server(401, ""), &plain, "requires authentication (HTTP status 401)", "--user"),
+        (http_server(401, ""), &named, "rejected the user name or secret (HTTP status 401)", "SYNOD_SECRET"),
+        (http_server(403, ""), &named, "does not accept this host name (HTTP status 403)", "--listen"),
+        (http_server(429, ""), &named, "too many wrong secrets (HTTP status 429)", "retry later"),
+        (http_server(503, ""), &named, "is overloaded (HTTP status 503)", "retry"),
+        (http_server(404, "<html>"), &plain, "an HTTP server, but not a Synod node (HTTP status 404)", "--connect"),
+        (http_server(200, "<html>hello</html>"), &plain, "responds, but is not a Synod node", "--connect"),
+        (http_server(200, fault), &plain, "speaks XML-RPC, but is not a Synod node", "--connect"),
+        (raw_server("SSH-2.0-OpenSSH\r\n".to_owned()), &plain, "does not speak HTTP", "--connect"),
     ] {
         let answer = Client::calling(&address, calling).call::<_, NodeStatus>("status", &());
         let error = answer.expect_err(what);
         assert_eq!(is_closed(&error), closed.contains(&what), "{what}");
         let text = why(&address, &error, calling);
-        let told = text.strip_prefix(&format!("{address} ")).and_then(|text| text.split_once(": "));
-        assert!(told.is_some_and(|told| told.0.contains(what) && told.1.contains(advice)), "{what}, {advice}: {text}");
+        let parts = text.strip_prefix(&format!("{address} ")).and_then(|text| text.split_once(": "));
+        assert!(parts.is_some_and(|it| it.0.contains(what) && it.1.contains(advice)), "{what}, {advice}: {text}");
         assert!(!text.contains("secret-of-alice"), "{text}");
     }
 }
 
 #[test]
 fn a_503_without_retry_after_is_indefinite() {
-    let proxy = says("HTTP/1.1 503 So\r\nContent-Length: 0\r\n\r\n".to_owned());
+    let proxy = raw_server("HTTP/1.1 503 So\r\nContent-Length: 0\r\n\r\n".to_owned());
     let error = Client::new(&proxy, crate::cluster::TIMEOUT).call::<_, NodeStatus>("status", &()).unwrap_err();
     assert!(matches!(error, CallError::NoAnswer(_)), "{error}");
 }

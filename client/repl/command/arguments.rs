@@ -6,20 +6,20 @@
 
 use std::time::Duration;
 
-use super::values::whole_number;
 use super::warnings::{self, Role, Warning};
 use super::words::{self, Shape, Word, Words, is_option, is_short_option};
 use super::{Command, Definition, Ended, Lab, Literal, Port, UsageError, shown, word_of};
+use crate::address::to_number;
 use crate::duration;
 
-/// The longest time that anything may be asked to take: a day.
+/// The default limit on a duration argument: one day.
 pub(super) const MAX_TIME: Duration = Duration::from_secs(86_400);
 
-/// The words that are still to be read. Most methods take a word, and what it is called if it is missing or wrong.
+/// The unparsed words of a command. Most methods consume one word; their `what` names it in error messages.
 pub(crate) struct Arguments<'a> {
     pub(super) words: Words<'a>,
     pub(super) definition: &'static Definition,
-    /// Whether the words are the program's arguments, and not a line.
+    /// Whether the words come from the program's arguments instead of a line.
     pub(super) is_subcommand: bool,
     /// The program's own options that were removed from a subcommand, each with its offset in the line.
     pub(super) removed: &'a [(usize, &'a str)],
@@ -52,7 +52,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// A mistake; the hint is how the command is used.
+    /// A usage error, with the command's usage line as its hint.
     pub(super) fn error(&self, message: &str) -> UsageError {
         UsageError::new(message, format!("usage: {}", self.definition.usage))
     }
@@ -61,7 +61,7 @@ impl<'a> Arguments<'a> {
         self.words.rest().trim_start().is_empty()
     }
 
-    /// Nothing may follow; `what` is where it would stand.
+    /// Fails if a word remains; `what` describes its position in the message.
     pub(super) fn end(&mut self, what: &str) -> Result<(), UsageError> {
         match self.words.next() {
             None => Ok(()),
@@ -70,12 +70,12 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// The next word, which stays.
+    /// The next word, without consuming it.
     pub(super) fn peek(&self) -> Option<Word<'a>> {
         self.words.clone().next()
     }
 
-    /// Takes the next word if it is this one, in any case.
+    /// Consumes the next word if it is `keyword`, ignoring case.
     pub(super) fn takes(&mut self, keyword: &str) -> bool {
         let is_next = self.peek().is_some_and(|word| word.is(keyword)) && !(self.is_past_options && is_option(keyword));
         if is_next {
@@ -84,12 +84,12 @@ impl<'a> Arguments<'a> {
         is_next
     }
 
-    /// Takes an option that has a value, as `--name value` or `--name=value`. The value is the next word.
+    /// Consumes the name in `--name value` or `--name=value`, so that the value is the next word.
     pub(super) fn option(&mut self, name: &str) -> bool {
         self.takes(name) || !self.is_past_options && self.words.skip_name(name)
     }
 
-    /// Takes a `--` that more words follow.
+    /// Consumes a `--` if more words follow.
     pub(super) fn skip_separator(&mut self) {
         if !self.is_past_options && self.words.clone().nth(1).is_some() {
             self.is_past_options = self.takes("--");
@@ -126,7 +126,7 @@ impl<'a> Arguments<'a> {
         Ok(program)
     }
 
-    /// One of these words, in any case.
+    /// Parses one of these keywords, ignoring case.
     pub(super) fn keyword(&mut self, known: &[&'static str]) -> Result<&'static str, UsageError> {
         let word = self.words.next();
         known.iter().copied().find(|known| word.is_some_and(|word| word.is(known))).ok_or_else(|| {
@@ -140,7 +140,7 @@ impl<'a> Arguments<'a> {
         self.words.next().ok_or_else(|| self.error(&format!("the {what} is missing")))
     }
 
-    /// A value of one word or one quoted text.
+    /// Parses a value: one word or one quoted string.
     pub(super) fn value(&mut self, what: &str) -> Result<Literal, UsageError> {
         self.literal(what, Role::Value)
     }
@@ -171,7 +171,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// One word that is a text, whatever it looks like.
+    /// Parses one word as a string, even if it looks like a number.
     pub(super) fn text(&mut self, what: &str) -> Result<String, UsageError> {
         match self.peek() {
             Some(word) if is_short_option(word.raw) && !self.is_past_options => Err(self.unknown_option(word.raw)),
@@ -223,7 +223,7 @@ impl<'a> Arguments<'a> {
         bare(self, rest, what)
     }
 
-    /// Like the above, for a command that may end with `on <port>`.
+    /// Like [`Self::rest_as`], for a command that may end with `on <port>`.
     pub(super) fn rest_and_node(&mut self, what: &str, bare: Bare<'a>) -> Result<(Literal, Option<Port>), UsageError> {
         self.skip_separator_before_text(what);
         if self.words.at_quote() {
@@ -275,7 +275,7 @@ impl<'a> Arguments<'a> {
         let words: Vec<&str> = text.split_whitespace().collect();
         let found = words.iter().enumerate().find_map(|(at, word)| {
             let role = if at == 0 { first } else { Role::Continuation };
-            // What is left of shell syntax in a subcommand was quoted.
+            // Any shell syntax that reaches a subcommand was quoted.
             let shell = warnings::shell_syntax(word, role).filter(|_| !self.is_subcommand);
             let is_confirmed = self.is_past_options && (self.is_subcommand || role != Role::Argument);
             let foreign = warnings::foreign_syntax(word, words.get(at + 1).copied(), role).filter(|_| !is_confirmed);
@@ -367,8 +367,8 @@ impl<'a> Arguments<'a> {
         if text.is_empty() || !text.bytes().all(|byte| byte.is_ascii_digit()) {
             return Err(self.error(&format!("the {what} must be a number such as 8000, not '{}'", shown(text))));
         }
-        // Only digits: what does not fit into the number is too large for a port as well.
-        whole_number(text)
+        // The text has only digits, so a parse error means overflow, which is out of range as well.
+        to_number(text)
             .and_then(Port::new)
             .ok_or_else(|| self.error(&format!("the {what} must be from 1 to 65535, not {}", shown(text))))
     }
@@ -418,13 +418,13 @@ impl<'a> Arguments<'a> {
         })
     }
 
-    /// A command that takes a port and nothing else.
+    /// Parses a command whose only argument is a port.
     pub(super) fn only_port(&mut self, run: fn(&mut Lab, &Port) -> Ended) -> Result<Command, UsageError> {
         let port = self.port("port")?;
         Ok(Command::new(format!("{} {port}", self.definition.name()), port, run))
     }
 
-    /// A command that takes one text and nothing else.
+    /// Parses a command whose only argument is a string.
     pub(super) fn only_text(&mut self, what: &str, run: fn(&mut Lab, &String) -> Ended) -> Result<Command, UsageError> {
         let text = self.text(what)?;
         Ok(Command::new(format!("{} {}", self.definition.name(), word_of(&text)), text, run))
@@ -442,5 +442,5 @@ fn whole_milliseconds(time: Duration) -> Option<u64> {
 fn split_node(line: &str) -> Option<(&str, Port)> {
     let (before, port) = line.rsplit_once(char::is_whitespace)?;
     let (text, on) = before.trim_end().rsplit_once(char::is_whitespace)?;
-    on.eq_ignore_ascii_case("on").then_some((text.trim(), Port::new(whole_number(port)?)?))
+    on.eq_ignore_ascii_case("on").then_some((text.trim(), Port::new(to_number(port)?)?))
 }

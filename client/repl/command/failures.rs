@@ -24,21 +24,21 @@ use synod::xmlrpc::Value as Wire;
 
 use crate::repl::command::{Arguments, Ended, Failed, Lab, Port, Status, Typed, UsageError};
 
-/// Faults of links and closed gates end by themselves after this, should the shell be killed.
+/// The TTL of link faults and gates, so that they expire if the shell is killed.
 const TTL_MS: u32 = 600_000;
 
-/// A link: who sends, and who hears.
+/// A directed link: sender and receiver.
 type Link = (Port, Port);
 
-/// Links: from each of some nodes to each of others, and back if `both`. `None` is all nodes.
+/// A set of links: from each node in `from` to each in `to`, and back if `both`. `None` means all nodes.
 #[derive(Debug)]
-struct Way {
+struct LinkSet {
     from: Option<Vec<Port>>,
     to: Option<Vec<Port>>,
     both: bool,
 }
 
-impl fmt::Display for Way {
+impl fmt::Display for LinkSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ends = |ends: &Option<Vec<Port>>| ends.as_deref().map_or_else(|| "all".to_owned(), comma_separated);
         write!(f, "{} {} {}", ends(&self.from), if self.both { "<->" } else { "->" }, ends(&self.to))
@@ -49,8 +49,8 @@ fn comma_separated(ports: &[Port]) -> String {
     ports.iter().map(Port::to_string).collect::<Vec<_>>().join(",")
 }
 
-/// `8000 -> 8001,8002`, `8000 <-> all`, up to the end of the line.
-fn way(words: &mut Arguments<'_>) -> Result<Way, UsageError> {
+/// Parses the rest of the line as `8000 -> 8001,8002` or `8000 <-> all`.
+fn link_set(words: &mut Arguments<'_>) -> Result<LinkSet, UsageError> {
     let rest = words.rest();
     let (both, arrow) = if rest.contains("<->") { (true, "<->") } else { (false, "->") };
     let Some((from, to)) = rest.split_once(arrow) else {
@@ -62,7 +62,7 @@ fn way(words: &mut Arguments<'_>) -> Result<Way, UsageError> {
     {
         return Err(words.error(&format!("a link needs two different nodes, but both ends are {port}")));
     }
-    Ok(Way { from, to, both })
+    Ok(LinkSet { from, to, both })
 }
 
 fn ends(words: &Arguments<'_>, text: &str) -> Result<Option<Vec<Port>>, UsageError> {
@@ -73,20 +73,20 @@ fn ports(words: &Arguments<'_>, text: &str) -> Result<Vec<Port>, UsageError> {
     text.split(',').map(|port| words.to_port(port.trim(), "port")).collect()
 }
 
-/// What comes next in `<ports> -> <ports>`, which begins behind so many words.
-fn complete_way(typed: &Typed<'_>, before: usize) -> Vec<String> {
+/// Completes `<ports> -> <ports>`, which starts after `before` words.
+fn complete_link_set(typed: &Typed<'_>, before: usize) -> Vec<String> {
     let names = typed.any_port().into_iter().chain(["all".to_owned()]);
     match typed.words.get(before..) {
         Some([]) => names.map(|name| format!("{name} ")).collect(),
         Some([_]) => vec!["-> ".to_owned(), "<-> ".to_owned()],
-        // A link has two ends, so the first one is no candidate.
+        // The two ends must differ, so the first one is not offered.
         Some([first, _]) => names.filter(|name| name != first.raw).collect(),
         _ => Vec::new(),
     }
 }
 
-impl Way {
-    /// Does the same to all these links, by a method of the nodes that send, and says `what` is so now.
+impl LinkSet {
+    /// Calls a fault method at the sender of each link, and prints `what` as the links' new state.
     fn call<T: Serialize>(&self, lab: &mut Lab, what: &str, method: impl Fn(u32) -> (&'static str, T)) -> Ended {
         let links = self.links(&lab.cluster.ports())?;
         call_links(lab, &links, method)?;
@@ -100,7 +100,7 @@ impl Way {
         Ok(Status::Done)
     }
 
-    /// The links that are meant, if there are these nodes.
+    /// The individual links, in a cluster of these nodes.
     fn links(&self, ports: &[Port]) -> Result<Vec<Link>, Failed> {
         let known = |ends: &Option<Vec<Port>>| {
             let ends = ends.clone().unwrap_or_else(|| ports.to_vec());
@@ -117,7 +117,7 @@ impl Way {
     }
 }
 
-/// Calls the method that it gives for each of these links at the node that sends.
+/// Makes one call at the sender of each link; `method` maps the receiver to the method and parameters.
 fn call_links<T: Serialize>(
     lab: &mut Lab,
     links: &[Link],
@@ -130,7 +130,7 @@ fn call_links<T: Serialize>(
     Ok(())
 }
 
-/// Calls a method of the lab; `None` if the node is down, which is said.
+/// Calls a lab method. If the node is down, prints that and returns `None`.
 fn call<T: DeserializeOwned>(
     lab: &mut Lab,
     port: Port,
@@ -141,7 +141,7 @@ fn call<T: DeserializeOwned>(
         Ok(answer) => Ok(Some(answer)),
         Err(CallError::Unreachable(_)) => {
             let line = format!("Node {port} is down; it will start with no faults on its outgoing links.");
-            if !lab.console.has_said(&line) {
+            if !lab.console.is_last_line(&line) {
                 lab.console.say_bad(line);
             }
             Ok(None)
@@ -150,7 +150,7 @@ fn call<T: DeserializeOwned>(
     }
 }
 
-/// Calls a method of all nodes, whose answers have a number with this name; the sum of them.
+/// Calls a method on all nodes, and sums the member `name` of their responses.
 fn count_on_all(lab: &mut Lab, method: &str, name: &str) -> Result<u64, Failed> {
     let mut sum = 0;
     for port in lab.cluster.ports() {

@@ -15,7 +15,7 @@ struct Section {
     text: String,
 }
 
-/// The text of every section with this heading, in any case; empty if there is none.
+/// The text of every section with this heading, ignoring case; empty if there is none.
 pub(super) fn titled(heading: &str) -> String {
     let found = candidates(heading).filter(|section| section.heading.eq_ignore_ascii_case(heading));
     let shown =
@@ -69,7 +69,7 @@ impl Section {
     fn hit(&self, query: &str) -> Option<(usize, String)> {
         let words = self.text.split_whitespace().filter(|word| !word.starts_with("---") && !word.starts_with("==="));
         let text = words.collect::<Vec<_>>().join(" ");
-        // ASCII case folding keeps byte offsets valid in `text`.
+        // Lowercasing only ASCII keeps byte offsets valid in `text`.
         let (folded, query) = (text.to_ascii_lowercase(), query.to_ascii_lowercase());
         let starts = folded.match_indices(&query).map(|(at, _)| at);
         let starts: Vec<_> = starts.filter(|&at| !text[..at].ends_with(char::is_alphanumeric)).collect();

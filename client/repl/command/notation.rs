@@ -66,7 +66,7 @@ impl Notation {
     }
 }
 
-/// What a reader can see of a string in a table.
+/// The visible form of a string in a table.
 fn appearance(text: &str) -> String {
     let line = one_line(text);
     let visible = line.trim().chars().filter(|c| c.width() != Some(0));

@@ -16,20 +16,20 @@ use crate::repl::command::{
 };
 use crate::value::with_value;
 
-/// What can be done with the keys of every overlay.
-const OF_KEYS: [&str; 3] = ["set", "get", "remove"];
+/// The verbs that all overlays have.
+const KEY_VERBS: [&str; 3] = ["set", "get", "remove"];
 
-/// A key of an overlay, which is named by the command's first word and the first part of its methods' names.
+/// A key in an overlay. The overlay's name is both the command's name and the prefix of its methods.
 #[derive(Debug)]
 struct Key {
     overlay: &'static str,
     name: String,
-    /// Which node is asked; any, if none is named.
+    /// The node to call; `None` for any.
     on: Option<Port>,
 }
 
-/// What stands behind one of [`OF_KEYS`].
-fn of_keys(words: &mut Arguments<'_>, verb: &str) -> Result<Command, UsageError> {
+/// Parses the arguments after one of [`KEY_VERBS`].
+fn parse_key_command(words: &mut Arguments<'_>, verb: &str) -> Result<Command, UsageError> {
     let (overlay, name) = (words.definition.name(), words.text("key")?);
     let value = if verb == "set" { Some(words.value("value")?) } else { None };
     let on = optional_port(words)?;
@@ -46,7 +46,7 @@ fn optional_port(words: &mut Arguments<'_>) -> Result<Option<Port>, UsageError> 
     if words.is_at_end() { Ok(None) } else { words.port("port").map(Some) }
 }
 
-/// What follows the verb.
+/// Completes the verb and the port.
 fn complete(typed: &Typed<'_>) -> Vec<String> {
     let port_is_next = match typed.words {
         [_, verb] => ["join", "leave", "ring", "fingers"].iter().any(|word| verb.is(word)),
@@ -74,7 +74,7 @@ fn set(lab: &mut Lab, (key, value): &(Key, Literal)) -> Ended {
     let value = value.encoded()?;
     let done = call(lab, key.overlay, "set", &(&key.name, &value), key.on)?;
     let (key, value, route) = (one_line(&key.name), one_line(&shown(&value)), route(&done.answer.hops));
-    let copies = many(done.answer.copies, "copy", "copies");
+    let copies = pluralize(done.answer.copies, "copy", "copies");
     lab.console.say_good(format!("Key '{key}' is '{value}' ({copies}). {route}"));
     Ok(Status::Done)
 }
@@ -94,12 +94,12 @@ fn get(lab: &mut Lab, key: &Key) -> Ended {
 
 fn remove(lab: &mut Lab, key: &Key) -> Ended {
     let done = call(lab, key.overlay, "remove", &(&key.name,), key.on)?;
-    let (key, copies) = (one_line(&key.name), many(done.answer.copies, "copy", "copies"));
+    let (key, copies) = (one_line(&key.name), pluralize(done.answer.copies, "copy", "copies"));
     lab.console.say_good(format!("Key '{key}' was removed ({copies}). {}", route(&done.answer.hops)));
     Ok(Status::Done)
 }
 
-/// Calls a method that answers with a route, and notes that for programs.
+/// Calls an overlay method, and adds the returned route to the JSON output.
 fn call<P: Serialize>(
     lab: &mut Lab,
     overlay: &str,
@@ -109,15 +109,15 @@ fn call<P: Serialize>(
 ) -> Result<Answered<KeyAnswer>, Failed> {
     let done: Answered<KeyAnswer> = lab.ask_one(on, &format!("{overlay}.{verb}"), params)?;
     lab.console.put_all(json!({ "node": done.node.number(), "hops": done.answer.hops, "copies": done.answer.copies }));
-    if OF_KEYS.contains(&verb) {
+    if KEY_VERBS.contains(&verb) {
         let lookup = format!("{} looked up the key. {}", done.node, route(&done.answer.hops));
-        lab.report_operation(vec![lookup, rule(overlay).to_owned()], None);
+        lab.report_operation(vec![lookup, lookup_description(overlay).to_owned()], None);
     }
     Ok(done)
 }
 
-/// How an overlay finds a key.
-fn rule(overlay: &str) -> &'static str {
+/// Describes an overlay's lookup algorithm.
+fn lookup_description(overlay: &str) -> &'static str {
     match overlay {
         "dht" => {
             "The key is hashed to a position on the ring, and the next node on the ring owns it. Each node on the \
@@ -140,6 +140,6 @@ fn route(hops: &[NodeId]) -> String {
     format!("Route: {}.", hops.join(" → "))
 }
 
-fn many(count: u64, one: &str, more: &str) -> String {
+fn pluralize(count: u64, one: &str, more: &str) -> String {
     format!("{count} {}", if count == 1 { one } else { more })
 }

@@ -17,7 +17,7 @@ use synod::protocol::paxos::methods::committed;
 use synod::protocol::types::Instance;
 use synod::store::decided_files::Line;
 
-use super::values::whole_number;
+use crate::address::to_number;
 use crate::console::Console;
 use crate::repl::command::{
     Arguments, Command, Ended, Failed, Lab, Literal, Notation, Port, Status, Typed, UsageError, and, shown,
@@ -26,10 +26,10 @@ use crate::value::typed;
 
 /// The longest time between two steps.
 const MAX_PACE: Duration = Duration::from_secs(10);
-/// The time between two rounds of a livelock without end, unless `--pace` gives one.
+/// The time between two rounds of an endless livelock, unless `--pace` gives one.
 const ROUND: Duration = Duration::from_secs(1);
 
-/// A race as it was typed.
+/// The parsed arguments of a race.
 #[derive(Debug)]
 struct Request {
     case: Case,
@@ -37,7 +37,7 @@ struct Request {
     ports: [Port; 2],
     values: [Literal; 2],
     playback: Playback,
-    /// Whether it is drawn when it has ended.
+    /// Whether to draw a diagram afterwards.
     diagram: bool,
 }
 
@@ -65,7 +65,7 @@ fn parse(words: &mut Arguments<'_>, case: Case) -> Result<Command, UsageError> {
     if playback.step && playback.pace.is_some() {
         return Err(words.error("--step and --pace cannot be used together"));
     }
-    if length == Some(Rounds::Forever) && playback.asks() {
+    if length == Some(Rounds::Forever) && playback.is_interactive() {
         return Err(words.error("--step and --quiz need a finite livelock; give a number of rounds"));
     }
     let count = and(length.map(|length| match length {
@@ -89,7 +89,7 @@ fn proposals(words: &mut Arguments<'_>) -> Result<([Port; 2], [Literal; 2]), Usa
 
 fn rounds(words: &mut Arguments<'_>) -> Result<Rounds, UsageError> {
     let word = words.word("number of rounds")?;
-    match whole_number(word.raw) {
+    match to_number(word.raw) {
         Some(count @ 1..=MAX_ROUNDS) => Ok(Rounds::Count(count)),
         _ if word.is("forever") => Ok(Rounds::Forever),
         _ => Err(words.error(&format!(
@@ -101,7 +101,7 @@ fn rounds(words: &mut Arguments<'_>) -> Result<Rounds, UsageError> {
 }
 
 fn complete(typed: &Typed<'_>) -> Vec<String> {
-    // The two proposers must differ, so the first one is no candidate for the second.
+    // The two proposers must differ, so the first one is not offered again.
     let first = match typed.words {
         [_] => None,
         [_, first] => Some(first.raw),
@@ -116,7 +116,7 @@ fn complete(typed: &Typed<'_>) -> Vec<String> {
 
 fn run(lab: &mut Lab, request: &Request) -> Ended {
     let Request { case, ports, values: [v1, v2], playback, diagram } = request;
-    if playback.asks() && !lab.can_ask() {
+    if playback.is_interactive() && !lab.can_prompt() {
         let text = "--step and --quiz are interactive: use them at the prompt or with -c, and without JSON output";
         return Err(Failed::usage(text));
     }
@@ -134,7 +134,7 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
     if !is_live {
         playback.show(lab, &played);
     }
-    say_answers(&mut lab.console, &played);
+    print_responses(&mut lab.console, &played);
     if notation == Notation::Exact {
         let [first, second] = race.values.each_ref().map(|value| notation.quoted(value));
         lab.console.tell(format!("The proposed values look alike above, but differ: {first} and {second}."));
@@ -145,13 +145,13 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
     Ok(Status::Done)
 }
 
-/// Follows a race while it runs.
+/// Prints the narration of a running race, and paces an endless livelock.
 struct Narrator<'a> {
     console: &'a mut Console,
     interrupted: &'a AtomicBool,
     /// Whether the narration is shown at once, and not in a playback.
     is_live: bool,
-    /// The time between two rounds, as long as a livelock runs that only Ctrl-C ends.
+    /// The time between two rounds, while an endless livelock runs.
     endless: Option<Duration>,
 }
 
@@ -173,14 +173,14 @@ impl Observer for Narrator<'_> {
     fn wants_another_round(&mut self) -> bool {
         self.endless = self.endless.filter(|time| !self.console.is_reader_gone() && pause(*time, self.interrupted));
         if self.endless.is_none() {
-            // This Ctrl-C was meant for the rounds, and the race goes on to its end.
+            // This Ctrl-C ends only the rounds; the race then runs to completion.
             self.interrupted.store(false, Ordering::Relaxed);
         }
         self.endless.is_some()
     }
 }
 
-fn say_answers(console: &mut Console, played: &Played) {
+fn print_responses(console: &mut Console, played: &Played) {
     let mut responses = Vec::new();
     for answer in &played.answers {
         let message = committed(&answer.value);

@@ -50,7 +50,7 @@ fn on(port: Option<Port>) -> String {
     and(port.map(|port| format!("on {port}")))
 }
 
-/// All that a method lists page by page: each page begins behind the last row of the one before.
+/// Collects all rows of a paginated method. `page` receives the last row so far as its cursor.
 fn all_pages<T, E>(mut page: impl FnMut(Option<&T>) -> Result<Vec<T>, E>) -> Result<Vec<T>, E> {
     let mut rows = Vec::new();
     loop {
@@ -66,12 +66,12 @@ pub(super) fn put_wrote(console: &mut Console, done: &Answered<Wrote>) {
     console.put_all(json!({ "node": done.node.number(), "epoch": done.answer.epoch, "counter": done.answer.counter }));
 }
 
-/// Where in the log a write stands, for people.
+/// The epoch and revision of a write, for messages.
 pub(super) fn log_position(wrote: &Wrote) -> String {
     format!("epoch {}, revision {}", wrote.epoch, wrote.counter)
 }
 
-/// How a value is shown in a sentence.
+/// A value as one line of text.
 pub(super) fn value_line(value: &Value) -> String {
     one_line(&shown(value))
 }
@@ -92,7 +92,7 @@ fn print_value(console: &mut Console, value: &Value, is_raw: bool) {
     if is_raw && !console.is_json() { console.write_bytes(&to_bytes(value)) } else { console.say(shown(value)) }
 }
 
-/// Says that a key has a value.
+/// Reports a successful write of a key.
 fn wrote_key(lab: &mut Lab, key: &str, value: &Literal, done: &Answered<Wrote>) {
     let version = done.answer.version.unwrap_or(0);
     put_wrote(&mut lab.console, done);

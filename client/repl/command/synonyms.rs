@@ -1,4 +1,4 @@
-//! What textbooks and other programs call the shell's commands and the manual's topics.
+//! Synonyms from textbooks and other programs for the shell's commands and the manual's topics.
 
 use super::Definition;
 use super::table::find;

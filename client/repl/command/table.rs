@@ -8,9 +8,9 @@ use super::{
     Arguments, Command, Definition, UsageError, failures, lab, overlays, races, services, shell, shown, traces,
 };
 
-/// Every command, in the order in which `help` lists them; that also says where each of its groups begins.
+/// Every command, in the order of `help`, whose groups are contiguous ranges of this list.
 pub(crate) const COMMANDS: &[&Definition] = &[
-    // The nodes, and the agreement that the races are about.
+    // Single-decree Paxos, races and node control.
     &lab::set::COMMAND,
     &races::race::COMMAND,
     &races::a_wins::COMMAND,
@@ -24,7 +24,7 @@ pub(crate) const COMMANDS: &[&Definition] = &[
     &lab::retire::COMMAND,
     &lab::crash::COMMAND,
     &lab::start::COMMAND,
-    // What happened.
+    // Traces and explanations.
     &traces::explain::COMMAND,
     &traces::diagram::COMMAND,
     &traces::xray::COMMAND,
@@ -33,7 +33,7 @@ pub(crate) const COMMANDS: &[&Definition] = &[
     &traces::tutorial::COMMAND,
     &traces::explore::COMMAND,
     &traces::museum::COMMAND,
-    // What breaks.
+    // Fault injection.
     &failures::partition::COMMAND,
     &failures::cut::COMMAND,
     &failures::heal::COMMAND,
@@ -91,7 +91,7 @@ pub(crate) const COMMANDS: &[&Definition] = &[
     &shell::exit::COMMAND,
 ];
 
-/// Reads one line. `None` is a line that asks for nothing: blank, or a comment that starts with `#`.
+/// Parses one line; `None` if it is blank or a comment that starts with `#`.
 pub(crate) fn parse(line: &str) -> Result<Option<Command>, UsageError> {
     parse_line(line, None)
 }
@@ -100,7 +100,7 @@ pub(crate) fn parse(line: &str) -> Result<Option<Command>, UsageError> {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Subcommand {
     pub(crate) words: Vec<String>,
-    /// The program's own options that stood among the words, each with the index of the word after it.
+    /// The program's own options that appeared among the words, each with the index of the word after it.
     pub(crate) removed: Vec<(usize, String)>,
 }
 
@@ -136,27 +136,27 @@ fn parse_line<'a>(line: &'a str, removed: Option<&'a [(usize, &'a str)]>) -> Res
     Ok(Some(Command { reads_stdin, runs_program, warnings, ..command }))
 }
 
-/// The command whose name or alias is `word`, in any case.
+/// The command whose name or alias is `word`, ignoring case.
 pub(crate) fn find(word: &str) -> Option<&'static Definition> {
     COMMANDS.iter().copied().find(|definition| definition.names().any(|name| name.eq_ignore_ascii_case(word)))
 }
 
-/// Every name and alias, with the command that it is of.
+/// Every name and alias, with its command.
 pub(crate) fn all_names() -> impl Iterator<Item = (&'static Definition, &'static str)> {
     COMMANDS.iter().flat_map(|&definition| definition.names().map(move |name| (definition, name)))
 }
 
-/// A word that is no command; the hint is the one that may be meant.
+/// The error for an unknown command, with a suggestion if there is one.
 pub(crate) fn unknown_command(word: &str) -> UsageError {
-    let hint = meant(word).map_or_else(
+    let hint = suggestion(word).map_or_else(
         || "'help' lists the commands".to_owned(),
         |command| format!("did you mean '{}'? usage: {}", command.name(), command.usage),
     );
     UsageError::new(format!("unknown command '{}'", shown(word)), hint)
 }
 
-/// The command that has `word` as its synonym, else the only one that begins so, else the nearest.
-fn meant(word: &str) -> Option<&'static Definition> {
+/// The command to suggest: by synonym, else by unique prefix, else by edit distance.
+fn suggestion(word: &str) -> Option<&'static Definition> {
     if let Some(command) = super::synonyms::command(word) {
         return Some(command);
     }
@@ -169,9 +169,9 @@ fn meant(word: &str) -> Option<&'static Definition> {
     }
 }
 
-/// The command whose name or alias is nearest to `word`, unless it is too far to be a slip of the fingers.
+/// The command whose name or alias is nearest to `word`, unless the distance is too large for a typo.
 fn nearest(word: &str) -> Option<&'static Definition> {
-    const LONGEST: usize = 16; // no name is longer, so nothing longer is a slip; it also bounds the work
+    const LONGEST: usize = 16; // no name is longer, so nothing longer is a typo; it also bounds the work
     if word.chars().nth(LONGEST).is_some() {
         return None;
     }

@@ -1,4 +1,4 @@
-//! The language: [`lines`] has what is understood, [`mistakes`] what is not, [`guide`] what is typed in the guide.
+//! Parser tests: [`lines`] covers valid lines, [`mistakes`] invalid ones, and [`guide`] the guide's examples.
 
 mod guide;
 mod lines;
@@ -15,50 +15,50 @@ use super::*;
 
 /// The command without its warnings, which depend on how it was typed.
 #[track_caller]
-fn understood(line: &str) -> Command {
+fn parsed(line: &str) -> Command {
     match parse(line) {
         Ok(Some(command)) => Command { warnings: Vec::new(), ..command },
         other => panic!("{line:?}: {other:?}"),
     }
 }
 
-/// The message and the hint about a line that is wrong.
+/// The message and the hint for an invalid line.
 #[track_caller]
-fn wrong(line: &str) -> (String, String) {
+fn parse_error(line: &str) -> (String, String) {
     let error = parse(line).expect_err(line);
     (error.message, error.hint)
 }
 
-/// Each line has this canonical spelling, which means the same.
+/// Checks that each line has this canonical spelling, which parses to the same command.
 fn check(lines: &[(&str, &str)]) {
     for (line, canonical) in lines {
-        let command = understood(line);
+        let command = parsed(line);
         assert_eq!(command.to_string(), *canonical, "{line:?}");
-        assert_eq!(format!("{:?}", understood(canonical)), format!("{command:?}"), "{line:?}");
+        assert_eq!(format!("{:?}", parsed(canonical)), format!("{command:?}"), "{line:?}");
     }
 }
 
-/// Each line is its own canonical spelling.
+/// Checks that each line is its own canonical spelling.
 fn are_canonical(lines: &[&str]) {
     lines.iter().for_each(|line| check(&[(line, line)]));
 }
 
-/// Each line is wrong: this is said, and how the command is used.
+/// Checks that each line fails with this message, and with the usage line as the hint.
 fn check_errors(usage: &str, lines: &[(&str, &str)]) {
     for (line, message) in lines {
-        assert_eq!(wrong(line), ((*message).to_owned(), format!("usage: {usage}")), "{line:?}");
+        assert_eq!(parse_error(line), ((*message).to_owned(), format!("usage: {usage}")), "{line:?}");
     }
 }
 
 #[test]
-fn lines_that_ask_for_nothing() {
+fn blank_lines_and_comments_yield_no_command() {
     for line in ["", " ", "\t \r\n", "# set value 5 on 8000", "   #x", "\u{a0}"] {
         assert!(matches!(parse(line), Ok(None)), "{line:?}");
     }
 }
 
 #[test]
-fn an_error_reads_well() {
+fn usage_error_shows_location_message_and_hint() {
     let error = parse("crash 8O00").unwrap_err();
     let lines = "the port must be a number such as 8000, not '8O00'\nusage: crash <port>";
     assert_eq!(error.to_string(), lines);
@@ -66,7 +66,7 @@ fn an_error_reads_well() {
 }
 
 #[test]
-fn huge_lines_are_answered_briefly() {
+fn huge_lines_get_short_errors() {
     let long = "x".repeat(1 << 20);
     for line in [
         long.clone(),
@@ -79,7 +79,7 @@ fn huge_lines_are_answered_briefly() {
         assert!(error.to_string().len() < 400, "{error}");
     }
     let value = "x ".repeat(1 << 19);
-    let canonical = understood(&format!("set value {value} on 8000")).to_string();
+    let canonical = parsed(&format!("set value {value} on 8000")).to_string();
     assert!(canonical == format!("set value \"{}\" on 8000", value.trim_end()));
 }
 
@@ -95,7 +95,7 @@ fn every_command_is_explained_with_an_example_that_parses() {
         let lines: Vec<_> = examples.lines().skip(1).collect();
         assert!(!lines.is_empty(), "{name} has no example");
         for line in lines {
-            are_canonical(&[&understood(line).to_string()]);
+            are_canonical(&[&parsed(line).to_string()]);
             let first = line.split_whitespace().next().unwrap();
             assert_eq!(find(first).map(Definition::name), Some(name), "{line:?}");
         }
@@ -113,7 +113,7 @@ fn help_fits_a_terminal() {
 }
 
 #[test]
-fn examples_name_the_nodes_that_there_are() {
+fn help_examples_use_the_actual_ports() {
     let ports = [8001, 8002, 9000].map(|port| Port::new(port).unwrap());
     let text = "partition 8000 8001 | 8002 8003 8004\n  2.8000  18000 ms";
     assert_eq!(with_ports(text, &ports), "partition 8001 8002 | 9000\n  2.8001  18000 ms");
@@ -199,7 +199,7 @@ const PATTERNS: &[&str] = &[
     "dht leave P",
 ];
 
-/// Any text, and more often one that could be taken for something else.
+/// Arbitrary strings, biased towards those that resemble syntax.
 fn texts() -> impl Strategy<Value = String> {
     prop_oneof![
         any::<String>(),
@@ -210,7 +210,7 @@ fn texts() -> impl Strategy<Value = String> {
     ]
 }
 
-/// A word of a pattern as it is typed, and how it must stand in the command.
+/// A word of a pattern as typed, and as it must appear in the command's `Debug` output.
 fn typed(at: usize, word: &'static str) -> BoxedStrategy<(String, String)> {
     let text = |text: String| (quote(&text), format!("{text:?}"));
     match word {
@@ -220,7 +220,7 @@ fn typed(at: usize, word: &'static str) -> BoxedStrategy<(String, String)> {
             texts().prop_map(|text| (quote(&text), format!("Text({text:?})"))),
         ]
         .boxed(),
-        // No port stands twice in a line, as races and links do not take that.
+        // Ports are distinct within a line, because races and links reject duplicates.
         "P" => (1..=8191usize)
             .prop_map(move |port| ((8 * port + at % 8).to_string(), format!("Port({})", 8 * port + at % 8)))
             .boxed(),
@@ -237,7 +237,7 @@ fn lines_with_arguments() -> impl Strategy<Value = Vec<(String, String)>> {
         .prop_flat_map(|pattern| pattern.split(' ').enumerate().map(|(at, word)| typed(at, word)).collect::<Vec<_>>())
 }
 
-/// Lines that are nearly right, which find more than noise does.
+/// Almost valid lines, which find more bugs than random bytes do.
 fn near_misses() -> impl Strategy<Value = String> {
     let word = prop::sample::select(vec![
         "set",
@@ -283,27 +283,27 @@ proptest! {
     #[test]
     fn arguments_are_kept_and_the_canonical_form_parses_back(words in lines_with_arguments()) {
         let line = words.iter().map(|(typed, _)| typed.as_str()).collect::<Vec<_>>().join(" ");
-        let command = understood(&line);
+        let command = parsed(&line);
         let (canonical, kept) = (command.to_string(), format!("{:?}", command.work));
         for (_, argument) in &words {
             prop_assert!(kept.contains(argument), "{} is not in {}", argument, kept);
         }
         prop_assert!(!canonical.contains(['\n', '\r']));
-        let again = understood(&canonical);
+        let again = parsed(&canonical);
         prop_assert_eq!((again.to_string(), format!("{:?}", again.work)), (canonical, kept));
     }
 
     #[test]
-    fn anything_is_answered(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
+    fn parser_never_panics_on_arbitrary_bytes(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let _ = parse(&String::from_utf8_lossy(&bytes)).map_err(|error| error.to_string());
     }
 
     #[test]
-    fn near_misses_are_answered(line in near_misses()) {
+    fn near_misses_round_trip_or_fail_with_a_message(line in near_misses()) {
         match parse(&line) {
             Ok(Some(command)) => {
                 let command = Command { warnings: Vec::new(), ..command };
-                prop_assert_eq!(format!("{:?}", understood(&command.to_string())), format!("{command:?}"));
+                prop_assert_eq!(format!("{:?}", parsed(&command.to_string())), format!("{command:?}"));
             }
             Ok(None) => {}
             Err(error) => prop_assert!(!error.message.is_empty()),

@@ -21,12 +21,12 @@ fn from(words: &mut Arguments<'_>) -> Result<Option<String>, UsageError> {
     if words.option("--from") { words.text("file after --from").map(Some) } else { Ok(None) }
 }
 
-/// The same, as it is written.
+/// The canonical spelling of [`from`]'s result.
 fn from_file(from: Option<&String>) -> String {
     and(from.map(|file| format!("--from {}", word_of(file))))
 }
 
-/// An event in a line: its name, what happened, and its clock.
+/// An event as one line: its name, its kind or peer, and its description.
 fn line(trace: &Trace, event: &Event) -> String {
     let name = trace.name_of(event).unwrap_or_else(|| event.node.map_or_else(String::new, |node| node.to_string()));
     let what = match (event.kind, event.peer) {

@@ -4,25 +4,24 @@ use std::fmt;
 
 use crate::console::SourceLocation;
 
-/// A line that is no command. Its `Display` has a line for the message and one for the hint, without a line feed at the
-/// end.
+/// The error for an invalid line. Its `Display` has a line for the message and one for the hint, without a final line
+/// feed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UsageError {
-    /// What was wrong.
     pub(crate) message: String,
-    /// What to type instead; may be empty.
+    /// A suggestion or usage line; may be empty.
     pub(crate) hint: String,
-    /// Where it stood; `None` at the prompt.
+    /// The line's location in a script; `None` at the prompt.
     pub(crate) location: Option<SourceLocation>,
 }
 
 impl UsageError {
-    /// An error with its hint, not yet placed anywhere.
+    /// An error without a location.
     pub(crate) fn new(message: impl Into<String>, hint: impl Into<String>) -> Self {
         Self { message: message.into(), hint: hint.into(), location: None }
     }
 
-    /// The same error, with the place where the line stood.
+    /// Adds the line's source location.
     pub(crate) fn at(mut self, source: &str, line: usize) -> Self {
         self.location = Some(SourceLocation { source: source.to_owned(), line });
         self
@@ -41,7 +40,7 @@ impl fmt::Display for UsageError {
 
 impl std::error::Error for UsageError {}
 
-/// `text` as a message may repeat it: short, and without characters that steer a terminal.
+/// `text` for quoting in a message: truncated, and with control characters escaped.
 pub(crate) fn shown(text: &str) -> String {
     const LIMIT: usize = 40;
     let mut chars = text.chars();

@@ -11,13 +11,12 @@ use crate::cluster::failed::Failed;
 use crate::console::one_line;
 use crate::value;
 
-/// A value as the shell understands it. Its `Display` is how it is typed, not what it says: text gets quotes if it needs
-/// them.
+/// A parsed value. Its `Display` is the input syntax: strings are quoted where needed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Literal {
     /// A bare word that is exactly how an `i64` is printed: `5`, `-3`, `0`.
     Int(i64),
-    /// Everything else, also `007`, `+5`, `-0` and whatever stands in quotes.
+    /// Everything else, including `007`, `+5`, `-0` and anything in quotes.
     Text(String),
     /// The bytes of this file, or of stdin for `-`. They are read when the command runs.
     File(String),
@@ -26,8 +25,7 @@ pub(crate) enum Literal {
 }
 
 impl Literal {
-    /// What the bare words `text` mean. Only the canonical decimal is a number, so that printing a value gives back what
-    /// was typed.
+    /// Interprets unquoted text. Only a canonical decimal is a number, so that a value prints as it was typed.
     pub(super) fn bare(text: &str) -> Self {
         match text.parse::<i64>() {
             Ok(number) if number.to_string() == text => Self::Int(number),
@@ -35,7 +33,7 @@ impl Literal {
         }
     }
 
-    /// What was typed, as a text whatever it looks like.
+    /// The literal as a string, even if it is a number.
     pub(super) fn into_text(self) -> String {
         match self {
             Self::Int(number) => number.to_string(),
@@ -44,7 +42,7 @@ impl Literal {
         }
     }
 
-    /// How a confirmation refers to it. The content of a file may be large or secret, so it is not repeated.
+    /// The value's description in a confirmation. The content of a file may be large or secret, so it is not repeated.
     pub(super) fn summary(&self) -> String {
         match self {
             Self::File(path) if path != "-" => format!("set from {}", one_line(path)),
@@ -53,7 +51,7 @@ impl Literal {
         }
     }
 
-    /// The form in which nodes keep it; a text with characters that XML cannot carry has none.
+    /// Encodes the value as nodes store it. Fails for a string with characters that XML cannot carry.
     pub(crate) fn encoded(&self) -> Result<Value, Failed> {
         let read = |path: &str| {
             value::read(path)
@@ -94,12 +92,12 @@ pub(super) fn is_bare(text: &str) -> bool {
     !text.is_empty() && !text.starts_with(['"', '\'']) && !text.contains(|c: char| c.is_whitespace() || c.is_control())
 }
 
-/// `text` as one word that means it, where a word is a text and never a number.
+/// Spells a string argument as one word, quoted if needed. Digits need no quotes here.
 pub(crate) fn word_of(text: &str) -> String {
     if is_option(text) || is_short_option(text) { quote(text) } else { argument_of(text) }
 }
 
-/// The same after `--`, where nothing is an option.
+/// Like [`word_of`], after `--`, where nothing is an option.
 fn argument_of(text: &str) -> String {
     if is_bare(text) && text != "--" { text.to_owned() } else { quote(text) }
 }
@@ -110,14 +108,9 @@ pub(super) fn and_program(program: &[String]) -> String {
     and((!words.is_empty()).then(|| format!("-- {}", words.join(" "))))
 }
 
-/// `word` behind a space, or nothing.
+/// `word` with a leading space, or an empty string.
 pub(super) fn and<T: fmt::Display>(word: Option<T>) -> String {
     word.map_or_else(String::new, |word| format!(" {word}"))
-}
-
-/// A number of digits only; `parse` alone would take `+5`.
-pub(super) fn whole_number(text: &str) -> Option<u32> {
-    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
 }
 
 /// The inverse of [`crate::duration::seconds`].

@@ -15,7 +15,7 @@ pub(crate) struct Warning {
     pub(crate) node: Option<Port>,
 }
 
-/// What a word is used as.
+/// The role of a word in its line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
     /// A key, prefix, path or other name.
@@ -37,7 +37,7 @@ pub(super) fn shell_syntax(word: &str, role: Role) -> Option<&'static str> {
         || word.starts_with('`');
     let is_operator = matches!(word, "|" | "||" | "&&" | "<" | ">" | ">>" | "2>&1");
     let is_expanded = word.contains('*') || word.starts_with("~/");
-    // A value such as `#fff` is no comment: the line would be incomplete without it.
+    // A value such as `#fff` is not a comment: the line would be incomplete without it.
     let is_comment = matches!(word, "#" | "//") || word.starts_with('#') && role != Role::Value;
     Some(match role {
         _ if is_comment => "a comment needs a line of its own",

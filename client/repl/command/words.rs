@@ -5,32 +5,31 @@
 
 use std::borrow::Cow;
 
-/// How a word was written.
+/// The quoting of a word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Shape {
     /// Without quotes.
     Bare,
-    /// In quotes that are closed, with nothing glued behind them.
+    /// In closed quotes, with no text attached after them.
     Quoted,
-    /// In quotes that the line never closes; it reaches to the end of the line.
+    /// In an unterminated quote, which extends to the end of the line.
     Open,
-    /// In closed quotes with something glued behind them, as in `"a"b`.
+    /// In closed quotes with text attached after them, as in `"a"b`.
     Glued,
 }
 
 /// One word of a line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Word<'a> {
-    /// The byte at which it starts in the line.
+    /// Its byte offset in the line.
     pub(crate) start: usize,
     /// The word as typed, with its quotes.
     pub(crate) raw: &'a str,
-    /// How it was written.
     pub(crate) shape: Shape,
 }
 
 impl Word<'_> {
-    /// Whether this is the bare word `keyword`, in any case.
+    /// Whether this is the bare word `keyword`, ignoring case.
     pub(crate) fn is(&self, keyword: &str) -> bool {
         self.shape == Shape::Bare && self.raw.eq_ignore_ascii_case(keyword)
     }
@@ -46,7 +45,7 @@ pub(crate) fn is_short_option(word: &str) -> bool {
     word.strip_prefix('-').is_some_and(|name| name.starts_with(|c: char| c.is_ascii_alphabetic()))
 }
 
-/// The words of a line, from the left, each found only when asked for.
+/// A lazy iterator over the words of a line.
 #[derive(Clone, Debug)]
 pub(crate) struct Words<'a> {
     line: &'a str,
@@ -60,12 +59,12 @@ impl<'a> Words<'a> {
         Self { line, at: 0, quotes: true }
     }
 
-    /// The rest of the words, none of them quoted: inside a bare value of several words a quote is a plain character.
+    /// Disables quoting for the remaining words: inside a bare value of several words a quote is a plain character.
     pub(crate) fn without_quotes(self) -> Self {
         Self { quotes: false, ..self }
     }
 
-    /// Leaves nothing to be cut: the rest was taken as it stands.
+    /// Consumes the rest of the line.
     pub(crate) fn finish(&mut self) {
         self.at = self.line.len();
     }
@@ -86,7 +85,7 @@ impl<'a> Words<'a> {
         self.rest().trim_start().starts_with(['"', '\''])
     }
 
-    /// What has not been cut yet.
+    /// The unconsumed part of the line.
     pub(crate) fn rest(&self) -> &'a str {
         // `at` is 0 or the end of a word, and so on a character boundary.
         &self.line[self.at..]
@@ -109,7 +108,7 @@ impl<'a> Iterator for Words<'a> {
     }
 }
 
-/// The length of the quoted word that `text` starts with, and how it ends.
+/// The length and shape of the quoted word at the start of `text`.
 fn measure_quoted(text: &str, quote: char) -> (usize, Shape) {
     let Some(closed) = closing_quote(text, quote) else {
         return (text.trim_end().len(), Shape::Open);
@@ -134,14 +133,14 @@ fn closing_quote(text: &str, quote: char) -> Option<usize> {
     None
 }
 
-/// How far `text` goes on without white space.
+/// The length of `text` up to its first white space.
 fn bare_length(text: &str) -> usize {
     text.find(char::is_whitespace).unwrap_or(text.len())
 }
 
-/// What stands between the quotes of a word of shape [`Shape::Quoted`]; `Err` is the escape that does not exist.
+/// The unescaped content of a word of shape [`Shape::Quoted`]; `Err` holds the character of an unknown escape.
 pub(crate) fn unquote(raw: &str) -> Result<Cow<'_, str>, char> {
-    // A quoted word has a one-byte quote at each end, which is what the shape says.
+    // The shape guarantees a one-byte quote at each end.
     let inner = &raw[1..raw.len() - 1];
     if raw.starts_with('\'') || !inner.contains('\\') {
         return Ok(Cow::Borrowed(inner));
@@ -165,7 +164,7 @@ pub(crate) fn unquote(raw: &str) -> Result<Cow<'_, str>, char> {
     Ok(Cow::Owned(plain))
 }
 
-/// `text` in double quotes, so that [`unquote`] gives it back.
+/// `text` in double quotes; the inverse of [`unquote`].
 pub(crate) fn quote(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quoted.push('"');

@@ -7,8 +7,8 @@ use crate::repl::command::table::{all_names, find};
 use crate::repl::command::words::{Shape, Word, Words};
 use crate::repl::names::Kind;
 
-/// What the word before byte `pos` could become: where that word starts, and what to put there. A candidate that wants
-/// another word behind it ends in a space. `names` looks up those that there are in the cluster.
+/// Completes the word before byte `pos`: returns its start and the candidates. A candidate that requires a further word
+/// ends in a space. `names` looks up names in the cluster.
 pub(super) fn complete(
     line: &str,
     pos: usize,
@@ -18,7 +18,7 @@ pub(super) fn complete(
     let Some(before) = line.get(..pos) else {
         return (pos, Vec::new());
     };
-    let mut words = cut(before);
+    let mut words = split_words(before);
     // Inside quotes everything is text.
     if words.last().is_some_and(|word| word.shape == Shape::Open) {
         return (pos, Vec::new());
@@ -30,7 +30,7 @@ pub(super) fn complete(
     (start, candidates)
 }
 
-/// Everything that could stand behind the words that are complete.
+/// All candidates for the word after the complete ones.
 fn candidates(typed: &Typed<'_>) -> Vec<String> {
     let Some(first) = typed.words.first() else {
         let space = |parameters: String| if parameters.is_empty() { "" } else { " " };
@@ -39,12 +39,12 @@ fn candidates(typed: &Typed<'_>) -> Vec<String> {
     find(first.raw).map_or_else(Vec::new, |command| (command.complete)(typed))
 }
 
-/// The rest of the usage line, to be shown behind the cursor if it stands at the end of the line.
+/// The rest of the usage line, shown after the cursor if that is at the end of the line.
 pub(super) fn hint(line: &str, pos: usize) -> Option<String> {
     if pos != line.len() {
         return None;
     }
-    let words = cut(line);
+    let words = split_words(line);
     let first = words.first()?;
     if words.last()?.shape == Shape::Open {
         return None;
@@ -58,8 +58,8 @@ pub(super) fn hint(line: &str, pos: usize) -> Option<String> {
     (!missing.is_empty()).then(|| format!("{space}{missing}"))
 }
 
-/// The words of a line, cut as the parser cuts them.
-fn cut(line: &str) -> Vec<Word<'_>> {
+/// Splits a line into words, as the parser does.
+fn split_words(line: &str) -> Vec<Word<'_>> {
     let mut rest = Words::new(line);
     let mut words: Vec<Word<'_>> = rest.by_ref().take(1).collect();
     let text_at = words.first().and_then(|word| find(word.raw)).map_or(usize::MAX, |command| command.text_at);
@@ -88,7 +88,7 @@ fn only_command(typed: &str) -> Option<String> {
     Some(if parameters.is_empty() { rest.to_owned() } else { format!("{rest} {parameters}") })
 }
 
-/// Whether `name` starts with `typed`, in any case.
+/// Whether `name` starts with `typed`, ignoring case.
 fn starts_with(name: &str, typed: &str) -> bool {
     name.get(..typed.len()).is_some_and(|start| start.eq_ignore_ascii_case(typed))
 }

@@ -62,7 +62,7 @@ impl<R: BufRead> Lines<R> {
         Self { reader, is_in_long_line: false }
     }
 
-    /// The next line without its line feed, or what is wrong with it; `None` at the end.
+    /// The next line without its line feed, or its usage error; `None` at the end.
     fn read(&mut self) -> io::Result<Option<Result<String, UsageError>>> {
         if self.is_in_long_line {
             self.reader.skip_until(b'\n')?;

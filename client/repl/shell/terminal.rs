@@ -29,18 +29,18 @@ const PROMPT: &str = "synod> ";
 const PROMPT_STYLE: Style = AnsiColor::Green.on_default().effects(Effects::BOLD);
 const HINT_STYLE: Style = Style::new().effects(Effects::DIMMED);
 
-/// Asks for lines and runs them until `exit` or Ctrl-D.
+/// Prompts for lines and runs them until `exit` or Ctrl-D.
 pub(super) fn run(mut session: Session<'_>, history: Option<&Path>) -> Status {
     let Some(mut editor) = open(&mut session, history) else { return Status::Unavailable };
-    session.past = editor.history().iter().cloned().collect();
+    session.history = editor.history().iter().cloned().collect();
     let styled = format!("{PROMPT_STYLE}{PROMPT}{PROMPT_STYLE:#}");
     loop {
-        if let Some(assistant) = editor.helper_mut() {
-            (assistant.ports, assistant.names) = (session.executor.ports(), session.executor.names());
+        if let Some(helper) = editor.helper_mut() {
+            (helper.ports, helper.names) = (session.executor.ports(), session.executor.names());
         }
         let input = match editor.readline(&(PROMPT, &styled)) {
             Ok(input) => input,
-            // Ctrl-C throws the line away. A signal is a window that changed its size.
+            // Ctrl-C discards the line. A signal here is a window resize.
             Err(ReadlineError::Interrupted | ReadlineError::Signal(_)) => continue,
             Err(ReadlineError::Eof) => return Status::Done,
             Err(error) if is_broken_pipe(&error) => return Status::Done,
@@ -62,9 +62,9 @@ pub(super) fn run(mut session: Session<'_>, history: Option<&Path>) -> Status {
                 return Status::Unavailable;
             }
         };
-        // What was pasted may be several lines, and each is a command.
+        // Pasted input may have several lines, and each is a command.
         for line in input.lines() {
-            remember(&mut editor, history, line);
+            add_to_history(&mut editor, history, line);
             // A Ctrl-C from before this command was not meant for it.
             session.interrupted.store(false, Ordering::Relaxed);
             if session.line(line, None) == Step::Leave {
@@ -80,8 +80,8 @@ pub(super) fn run(mut session: Session<'_>, history: Option<&Path>) -> Status {
     }
 }
 
-/// Drops what is typed up to the end of the line, or until nothing has come for a second: it must not be taken for a command
-/// of its own. What was typed ahead goes with it, as with Ctrl-C.
+/// Discards input up to the end of the line, or until none has arrived for a second, so that the rest of an invalid
+/// line does not run as a command. Type-ahead is discarded too, as with Ctrl-C.
 fn drop_line() -> io::Result<()> {
     let stdin = io::stdin();
     let before = tcgetattr(&stdin)?;
@@ -100,7 +100,7 @@ fn drop_line() -> io::Result<()> {
     Ok(())
 }
 
-/// Whether the prompt could not be written because nobody reads stdout any more.
+/// Whether writing the prompt failed because stdout is a closed pipe.
 fn is_broken_pipe(error: &ReadlineError) -> bool {
     let kind = match error {
         ReadlineError::Io(error) => error.kind(),
@@ -110,7 +110,7 @@ fn is_broken_pipe(error: &ReadlineError) -> bool {
     kind == io::ErrorKind::BrokenPipe
 }
 
-/// A line editor that remembers, with a way to print above its prompt.
+/// Opens a line editor, loads its history, and gives the executor a printer for output above the prompt.
 fn open(session: &mut Session<'_>, history: Option<&Path>) -> Option<LineEditor> {
     let mut editor = match editor(has_colours()) {
         Ok(editor) => editor,
@@ -129,37 +129,37 @@ fn open(session: &mut Session<'_>, history: Option<&Path>) -> Option<LineEditor>
     }
     load(&mut editor, history);
     if history.is_none() {
-        session.past.iter().for_each(|line| _ = editor.add_history_entry(line));
+        session.history.iter().for_each(|line| _ = editor.add_history_entry(line));
     }
     Some(editor)
 }
 
-type LineEditor = Editor<Assistant, DefaultHistory>;
+type LineEditor = Editor<PromptHelper, DefaultHistory>;
 
 fn editor(colours: bool) -> rustyline::Result<LineEditor> {
     let config = Config::builder()
         .max_history_size(MAX_HISTORY)?
         .history_ignore_dups(true)?
         .completion_type(CompletionType::List)
-        // Rustyline has its own reading of NO_COLOR; forcing makes ours the only one.
+        // Rustyline interprets NO_COLOR itself; forcing the mode leaves the decision to `has_colours`.
         .color_mode(if colours { ColorMode::Forced } else { ColorMode::Disabled })
         .build();
     let mut editor = Editor::with_config(config)?;
-    editor.set_helper(Some(Assistant { ports: Vec::new(), names: Names::default(), colours }));
+    editor.set_helper(Some(PromptHelper { ports: Vec::new(), names: Names::default(), colours }));
     Ok(editor)
 }
 
-/// A history that cannot be kept is no reason to bother anybody.
+/// Loads the history file. A failure is harmless, so it is logged only at debug level.
 fn load(editor: &mut LineEditor, history: Option<&Path>) {
     if let Some(path) = history
-        && let Err(error) = drop_what_is_no_text(path).map_err(Into::into).and_then(|()| editor.load_history(path))
+        && let Err(error) = remove_non_utf8_lines(path).map_err(Into::into).and_then(|()| editor.load_history(path))
     {
         log::debug!("cannot load the history from {}: {error}", path.display());
     }
 }
 
-/// Takes lines that are no UTF-8 out of a history: the editor would read nothing behind them, and write nothing any more.
-fn drop_what_is_no_text(path: &Path) -> io::Result<()> {
+/// Removes non-UTF-8 lines from a history file: the editor would read nothing after them, and stop writing to it.
+fn remove_non_utf8_lines(path: &Path) -> io::Result<()> {
     let kept = fs::read(path)?;
     if str::from_utf8(&kept).is_ok() {
         return Ok(());
@@ -170,8 +170,8 @@ fn drop_what_is_no_text(path: &Path) -> io::Result<()> {
     fs::write(path, text.concat())
 }
 
-/// Keeps a line in the history, at once on disk, so that it survives however the shell ends.
-fn remember(editor: &mut LineEditor, history: Option<&Path>, line: &str) {
+/// Adds a line to the history and writes it to disk immediately, so that it survives however the shell exits.
+fn add_to_history(editor: &mut LineEditor, history: Option<&Path>, line: &str) {
     if line.trim().is_empty() {
         return;
     }
@@ -187,18 +187,18 @@ fn remember(editor: &mut LineEditor, history: Option<&Path>, line: &str) {
     }
 }
 
-/// What rustyline asks while a line is being typed.
-struct Assistant {
+/// The rustyline helper, which provides completion and hints.
+struct PromptHelper {
     ports: Vec<Port>,
     names: Names,
     colours: bool,
 }
 
-impl Helper for Assistant {}
+impl Helper for PromptHelper {}
 
-impl Validator for Assistant {}
+impl Validator for PromptHelper {}
 
-impl Completer for Assistant {
+impl Completer for PromptHelper {
     type Candidate = String;
 
     fn complete(&self, line: &str, pos: usize, _: &Context<'_>) -> rustyline::Result<(usize, Vec<String>)> {
@@ -206,7 +206,7 @@ impl Completer for Assistant {
     }
 }
 
-impl Hinter for Assistant {
+impl Hinter for PromptHelper {
     type Hint = UsageHint;
 
     fn hint(&self, line: &str, pos: usize, _: &Context<'_>) -> Option<UsageHint> {
@@ -215,13 +215,13 @@ impl Hinter for Assistant {
     }
 }
 
-impl Highlighter for Assistant {
+impl Highlighter for PromptHelper {
     fn highlight_hint<'h>(&self, hint: &'h str) -> Cow<'h, str> {
         Cow::Owned(format!("{HINT_STYLE}{hint}{HINT_STYLE:#}"))
     }
 }
 
-/// A hint to read, not to take over: it holds placeholders such as `<port>`.
+/// A hint that is displayed but never inserted, because it holds placeholders such as `<port>`.
 struct UsageHint(String);
 
 impl Hint for UsageHint {
@@ -239,13 +239,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_line_that_is_no_text_does_not_end_the_history() {
+    fn non_utf8_line_does_not_truncate_the_history() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("history");
         fs::write(&path, b"get a\nx\xe4y\nget b\n").unwrap();
         let mut first = editor(false).unwrap();
         load(&mut first, Some(&path));
-        remember(&mut first, Some(&path), "get c");
+        add_to_history(&mut first, Some(&path), "get c");
         let mut second = editor(false).unwrap();
         load(&mut second, Some(&path));
         assert_eq!(second.history().iter().collect::<Vec<_>>(), ["get a", "get b", "get c"]);

@@ -1,4 +1,4 @@
-//! The shell over scripts with an executor that records, and the pure parts of the prompt.
+//! Tests of the shell loop with a recording executor, and of completion and hints.
 
 use std::io::Cursor;
 use std::sync::atomic::AtomicBool;
@@ -9,7 +9,7 @@ use super::completion::{complete, hint};
 use super::*;
 use crate::repl::names::Kind;
 
-/// Writes down what it is asked to do, and answers `crash` with `Unavailable` and `start` with `Refused`.
+/// An executor that records its calls, and fails `crash` with `Unavailable` and `start` with `Refused`.
 #[derive(Default)]
 struct Recorder {
     log: Vec<String>,
@@ -103,7 +103,7 @@ fn exit_ends_a_script() {
 }
 
 #[test]
-fn broken_lines_are_usage_errors() {
+fn non_utf8_and_overlong_lines_are_usage_errors() {
     check(b"status\n\xff\xfe\n".as_slice(), Status::Usage, &["status", "script:2: the line is not UTF-8 text"]);
     let mut long = vec![b'x'; MAX_LINE + 1];
     long.extend_from_slice(b"\nstatus");
@@ -125,7 +125,7 @@ fn a_script_in_utf16_runs() {
 }
 
 #[test]
-fn a_source_that_fails_is_reported() {
+fn script_read_error_is_reported() {
     struct Broken;
     impl io::Read for Broken {
         fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
@@ -140,7 +140,7 @@ fn a_source_that_fails_is_reported() {
 }
 
 #[test]
-fn help_and_history_are_shown_here() {
+fn help_and_history_are_handled_by_the_shell_loop() {
     let (status, log) = run_script("help exit\nhelp\n# note\nhistory", false);
     assert_eq!(status, Status::Done);
     assert!(log[0].starts_with("shown: exit\n"), "{log:?}");
@@ -241,7 +241,7 @@ fn the_arguments_choose_the_source() {
     assert!(error.message.starts_with("cannot open the script '/no/such/file': "), "{error}");
 }
 
-/// What the cluster has.
+/// A stub for the cluster's names.
 fn names(kind: Kind, begun: &str) -> Vec<String> {
     let names: &[&str] = match kind {
         Kind::Key => &["coat", "color", "two words"],
@@ -265,7 +265,7 @@ fn check_completion(line: &str, start: usize, candidates: &[&str]) {
 }
 
 #[test]
-fn completion() {
+fn completion_offers_commands_keywords_ports_and_names() {
     check_completion("a|", 0, &["A_wins ", "append ", "accounts "]);
     check_completion("  B|", 2, &["B_wins ", "BB_wins ", "board "]);
     check_completion(
@@ -344,7 +344,7 @@ fn completion() {
     check_completion("help s|", 5, &topics);
     check_completion("restart |", 8, &["--all"]);
     check_completion("nonsense |", 9, &[]);
-    // What the cluster has.
+    // Names from the cluster.
     check_completion("get co|", 4, &["coat", "color"]);
     check_completion("put |", 4, &["coat ", "color ", "\"two words\" "]);
     check_completion("put color |", 10, &[]);
@@ -362,7 +362,7 @@ fn completion() {
 }
 
 #[test]
-fn hints() {
+fn hints_show_the_missing_arguments() {
     for (line, expected) in [
         ("", None),
         ("s", None),
@@ -416,7 +416,7 @@ fn hints() {
 
 proptest! {
     #[test]
-    fn completion_and_hints_take_any_line(
+    fn completion_and_hints_never_panic(
         words in prop::collection::vec("set|value|on|8000|A_wins|'|\"|é|[ \\t]|\\PC{0,3}", 0..8),
         pos in 0..60usize,
     ) {
@@ -427,9 +427,9 @@ proptest! {
     }
 
     #[test]
-    fn any_bytes_are_a_script(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_script_reports_at_most_once_per_line(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         let lines = bytes.split(|byte| b"\r\n".contains(byte)).count();
-        // Its own sleeps would be the only slow thing in it.
+        // A `sleep` command would slow the test down.
         prop_assume!(!bytes.to_ascii_lowercase().windows(5).any(|window| window == b"sleep"));
         let (_, log) = run_script(bytes, true);
         prop_assert!(log.len() <= lines);

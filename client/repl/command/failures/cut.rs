@@ -1,6 +1,6 @@
 //! `cut`: cuts links.
 
-use super::{TTL_MS, complete_way, way};
+use super::{TTL_MS, complete_link_set, link_set};
 use crate::repl::command::{Command, Definition};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -19,12 +19,12 @@ Examples:
   cut 8000 <-> 8001,8002
   cut all -> 8004",
     parse: |words| {
-        let way = way(words)?;
-        let cut = Command::new(format!("cut {way}"), way, |lab, way| {
-            way.call(lab, "is cut", |to| ("lab.link.cut", (to, TTL_MS)))
+        let link_set = link_set(words)?;
+        let cut = Command::new(format!("cut {link_set}"), link_set, |lab, link_set| {
+            link_set.call(lab, "is cut", |to| ("lab.link.cut", (to, TTL_MS)))
         });
         Ok(cut.beginning_a_run())
     },
-    complete: |typed| complete_way(typed, 1),
+    complete: |typed| complete_link_set(typed, 1),
     ..Definition::COMMON
 };

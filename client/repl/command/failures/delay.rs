@@ -2,7 +2,7 @@
 
 use synod::lab::links::MAX_DELAY;
 
-use super::{TTL_MS, complete_way, way};
+use super::{TTL_MS, complete_link_set, link_set};
 use crate::repl::command::{Command, Definition};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -15,11 +15,11 @@ Examples:
   delay 200ms 8000 -> 8001
   delay 1s all -> 8004",
     parse: |words| {
-        let (ms, way) = (words.milliseconds("delay", MAX_DELAY)?, way(words)?);
-        Ok(Command::new(format!("delay {ms}ms {way}"), (ms, way), |lab, (ms, way)| {
-            way.call(lab, &format!("is delayed by {ms} ms"), |to| ("lab.link.delay", (to, *ms, TTL_MS)))
+        let (ms, link_set) = (words.milliseconds("delay", MAX_DELAY)?, link_set(words)?);
+        Ok(Command::new(format!("delay {ms}ms {link_set}"), (ms, link_set), |lab, (ms, link_set)| {
+            link_set.call(lab, &format!("is delayed by {ms} ms"), |to| ("lab.link.delay", (to, *ms, TTL_MS)))
         }))
     },
-    complete: |typed| complete_way(typed, 2),
+    complete: |typed| complete_link_set(typed, 2),
     ..Definition::COMMON
 };

@@ -1,7 +1,7 @@
 //! `drop`: makes links lose messages at random.
 
-use super::{TTL_MS, complete_way, way};
-use crate::repl::command::values::whole_number;
+use super::{TTL_MS, complete_link_set, link_set};
+use crate::address::to_number;
 use crate::repl::command::{Arguments, Command, Definition, UsageError, shown};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -14,20 +14,20 @@ Examples:
   drop 30% 8000 -> 8001
   drop 50% all <-> all",
     parse: |words| {
-        let (percent, way) = (percent(words)?, way(words)?);
-        Ok(Command::new(format!("drop {percent}% {way}"), (percent, way), |lab, (percent, way)| {
+        let (percent, link_set) = (percent(words)?, link_set(words)?);
+        Ok(Command::new(format!("drop {percent}% {link_set}"), (percent, link_set), |lab, (percent, link_set)| {
             let what = format!("loses {percent}% of messages");
-            way.call(lab, &what, |to| ("lab.link.drop", (to, *percent, TTL_MS)))
+            link_set.call(lab, &what, |to| ("lab.link.drop", (to, *percent, TTL_MS)))
         }))
     },
-    complete: |typed| complete_way(typed, 2),
+    complete: |typed| complete_link_set(typed, 2),
     ..Definition::COMMON
 };
 
-/// `30%`.
+/// Parses a percentage such as `30%`.
 fn percent(words: &mut Arguments<'_>) -> Result<u32, UsageError> {
     let word = words.word("percentage")?;
-    let number = word.raw.strip_suffix('%').filter(|digits| !digits.is_empty()).and_then(whole_number);
+    let number = word.raw.strip_suffix('%').filter(|digits| !digits.is_empty()).and_then(to_number);
     number.filter(|percent| *percent <= 100).ok_or_else(|| {
         words.error(&format!("expected a percentage from 0% to 100%, such as 30%, got '{}'", shown(word.raw)))
     })

@@ -2,7 +2,7 @@
 
 use synod::protocol::delivery::Kind;
 
-use super::{TTL_MS, complete_way, way};
+use super::{TTL_MS, complete_link_set, link_set};
 use crate::repl::command::{Arguments, Command, Definition, UsageError, shown};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -22,20 +22,20 @@ Examples:
   hold accept 8000 -> 8001
   hold accept 8000 -> all",
     parse: |words| {
-        let (kind, way) = (kind(words)?, way(words)?);
-        Ok(Command::new(format!("hold {kind} {way}"), (kind, way), |lab, (kind, way)| {
-            way.call(lab, &format!("holds {kind} messages"), |to| ("lab.gate.hold", (kind.as_str(), to, TTL_MS)))
+        let (kind, link_set) = (kind(words)?, link_set(words)?);
+        Ok(Command::new(format!("hold {kind} {link_set}"), (kind, link_set), |lab, (kind, link_set)| {
+            link_set.call(lab, &format!("holds {kind} messages"), |to| ("lab.gate.hold", (kind.as_str(), to, TTL_MS)))
         }))
     },
     complete: |typed| match typed.words {
-        // What it can hold of single decisions; the other kinds are for who knows them.
+        // Only the messages of single-decree Paxos are offered; the other kinds are for advanced users.
         [_] => typed.first(&["accept ", "commit ", "learn ", "prepare "]),
-        _ => complete_way(typed, 2),
+        _ => complete_link_set(typed, 2),
     },
     ..Definition::COMMON
 };
 
-/// A method's name: `accept`, `log.accept`.
+/// Parses a message kind, which is a method name: `accept`, `log.accept`.
 fn kind(words: &mut Arguments<'_>) -> Result<String, UsageError> {
     let word = words.word("message kind")?;
     let kind = word.raw.to_lowercase();

@@ -36,15 +36,15 @@ Examples:
         if !words.takes("--all") {
             return Ok(Command::new("restart", Scope::Agreement, restart).beginning_a_run());
         }
-        let is_sure = words.takes("--yes");
-        Ok(Command::new(format!("restart --all{}", and(is_sure.then_some("--yes"))), is_sure, wipe).beginning_a_run())
+        let has_yes = words.takes("--yes");
+        Ok(Command::new(format!("restart --all{}", and(has_yes.then_some("--yes"))), has_yes, wipe).beginning_a_run())
     },
     complete: |typed| typed.first(&["--all"]),
     ..Definition::COMMON
 };
 
-fn wipe(lab: &mut Lab, &is_sure: &bool) -> Ended {
-    if !is_sure && lab.can_ask() && io::stdin().is_terminal() && io::stdout().is_terminal() {
+fn wipe(lab: &mut Lab, &has_yes: &bool) -> Ended {
+    if !has_yes && lab.can_prompt() && io::stdin().is_terminal() && io::stdout().is_terminal() {
         let answer = lab.ask("Delete all keys, files, boards and locks of this lab? [y/N] ").unwrap_or_default();
         if !["y", "yes"].contains(&answer.to_lowercase().as_str()) {
             return Err(Failed::refused(

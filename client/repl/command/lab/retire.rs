@@ -27,15 +27,15 @@ Examples:
 };
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
-    let (is_sure, prefix) = (words.takes("--yes"), words.text("prefix")?);
-    let is_sure = is_sure || words.takes("--yes");
-    let line = format!("retire {}{}", word_of(&prefix), and(is_sure.then_some("--yes")));
-    Ok(Command::new(line, (prefix, is_sure), retire).beginning_a_run())
+    let (has_yes, prefix) = (words.takes("--yes"), words.text("prefix")?);
+    let has_yes = has_yes || words.takes("--yes");
+    let line = format!("retire {}{}", word_of(&prefix), and(has_yes.then_some("--yes")));
+    Ok(Command::new(line, (prefix, has_yes), retire).beginning_a_run())
 }
 
-fn retire(lab: &mut Lab, (prefix, is_sure): &(String, bool)) -> Ended {
+fn retire(lab: &mut Lab, (prefix, has_yes): &(String, bool)) -> Ended {
     let shown = one_line(prefix);
-    if !is_sure && lab.can_ask() && io::stdin().is_terminal() && io::stdout().is_terminal() {
+    if !has_yes && lab.can_prompt() && io::stdin().is_terminal() && io::stdout().is_terminal() {
         let answer = lab.ask(&format!("Permanently delete all instances that begin with '{shown}'? [y/N] "));
         if !["y", "yes"].contains(&answer.unwrap_or_default().to_lowercase().as_str()) {
             return Err(Failed::refused("nothing was retired"));

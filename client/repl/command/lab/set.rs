@@ -37,7 +37,7 @@ Examples:
     ..Definition::COMMON
 };
 
-/// `value <v> on <port>`, where only quotes keep `<v>` from being everything up to the last `on`.
+/// Parses `value <v> on <port>`. An unquoted `<v>` extends to the last `on`.
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     if words.takes("diagram") {
         return draw_races(words);
@@ -74,7 +74,7 @@ fn bare_value(words: &mut Arguments<'_>) -> Result<(Literal, Port), UsageError> 
     }))
 }
 
-/// The last word of `text`, behind what stands before it; both without the white space between and around them.
+/// Splits `text` before its last word, dropping the white space between the parts and at the end.
 fn split_last_word(text: &str) -> (&str, &str) {
     let text = text.trim_end();
     match text.char_indices().rev().find(|(_, c)| c.is_whitespace()) {

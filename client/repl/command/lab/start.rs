@@ -22,12 +22,12 @@ Example:
 };
 
 fn start(lab: &mut Lab, &port: &Port) -> Ended {
-    let said = if lab.cluster.is_own() {
+    let message = if lab.cluster.is_own() {
         lab.cluster.start_again(port)?;
         control::started(&lab.cluster, port.node())
     } else {
         control::start(&lab.cluster, port.node())?
     };
-    lab.console.say(said);
+    lab.console.say(message);
     Ok(Status::Done)
 }

@@ -13,7 +13,7 @@ use crate::repl::command::{Command, Definition, Ended, Lab, Notation, Port, Stat
 use crate::tls::expiry;
 use crate::value::typed;
 
-/// What a node says of itself.
+/// A node's response to `status`.
 type Answer = (Port, Result<NodeStatus, CallError>);
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -46,7 +46,7 @@ Examples:
     ..Definition::COMMON
 };
 
-/// The command, understood: `synod status` is the same.
+/// The parsed command, which `synod status` also runs.
 pub(crate) fn command(with_log: bool) -> Command {
     Command::new(if with_log { "status --log" } else { "status" }, with_log, status)
 }
@@ -74,7 +74,7 @@ fn status(lab: &mut Lab, with_log: &bool) -> Ended {
     lab.console.put("nodes", json!(nodes));
     lab.console.table(["node", "state", "promised", "accepted", "learned", "generation"], &[2, 5], rows, "");
     show_logs(&mut lab.console, &statuses, *with_log);
-    tell_of_nodes(lab, &statuses);
+    warn_about_nodes(lab, &statuses);
     let disagreement = disagreement(&statuses);
     if let Some(text) = &disagreement {
         lab.console.put("disagreement", json!(text));
@@ -121,8 +121,8 @@ fn disagreement(statuses: &[Answer]) -> Option<String> {
     })
 }
 
-/// Says which nodes are closed, and whose certificate expires soon.
-fn tell_of_nodes(lab: &mut Lab, statuses: &[Answer]) {
+/// Warns of nodes that are not accessible, and of certificates that expire soon.
+fn warn_about_nodes(lab: &mut Lab, statuses: &[Answer]) {
     for (port, status) in statuses {
         let text = match status {
             Ok(status) => status
@@ -143,9 +143,9 @@ fn tell_of_nodes(lab: &mut Lab, statuses: &[Answer]) {
 
 /// How many nodes are up and how many more may fail, and whether there are enough for a decision.
 fn summary(statuses: &[Answer]) -> (bool, String) {
-    // Of a closed one nothing says that it has no vote.
-    let count = |is_so: fn(&NodeStatus) -> bool| {
-        statuses.iter().filter(|(_, status)| status.as_ref().map_or_else(is_closed, is_so)).count()
+    // An inaccessible node is assumed to vote.
+    let count = |predicate: fn(&NodeStatus) -> bool| {
+        statuses.iter().filter(|(_, status)| status.as_ref().map_or_else(is_closed, predicate)).count()
     };
     let (up, voting) = (count(|_| true), count(|status| status.log.as_ref().is_none_or(|log| log.votes)));
     let (total, majority) = (statuses.len(), statuses.len() / 2 + 1);
@@ -156,7 +156,6 @@ fn summary(statuses: &[Answer]) -> (bool, String) {
     }
 }
 
-/// What there is to show, or a dash.
 fn or_dash(part: Option<impl ToString>) -> String {
     part.map_or_else(|| "-".to_owned(), |part| part.to_string())
 }
@@ -193,7 +192,7 @@ fn as_json(port: Port, row: Option<&InstanceRow>, status: &NodeStatus) -> Json {
     })
 }
 
-/// The members of a node's JSON object about its log.
+/// The `log` member of a node's JSON object.
 fn log_as_json(log: &StrongStatus) -> Json {
     let leadership = leadership_of(log);
     json!({
@@ -208,8 +207,8 @@ fn log_as_json(log: &StrongStatus) -> Json {
     })
 }
 
-/// A table of each node's log, and the sentences about nodes that may not vote.
-fn show_logs(console: &mut Console, statuses: &[Answer], is_asked_for: bool) {
+/// Prints the replicated log's table, and warnings about limits and non-voting nodes.
+fn show_logs(console: &mut Console, statuses: &[Answer], is_requested: bool) {
     let logs: Vec<(Port, Option<&StrongStatus>)> = statuses
         .iter()
         .map(|(port, status)| (*port, status.as_ref().ok().and_then(|status| status.log.as_ref())))
@@ -237,10 +236,10 @@ fn show_logs(console: &mut Console, statuses: &[Answer], is_asked_for: bool) {
     let is_in_use = |status: &NodeStatus| {
         status.mode != "lab" || status.log.as_ref().is_some_and(|log| log.has_data != Some(false) || !log.votes)
     };
-    if is_asked_for || statuses.iter().any(|(_, status)| status.as_ref().is_ok_and(is_in_use)) {
+    if is_requested || statuses.iter().any(|(_, status)| status.as_ref().is_ok_and(is_in_use)) {
         console.table(header, &[2, 4, 5], rows, "");
     }
-    // All nodes keep the same; the newest is the one that has applied most.
+    // Usage is replicated, so the node that has applied the most has the latest figures.
     let newest = logs.iter().filter_map(|(_, log)| *log).max_by_key(|log| log.applied);
     if let Some(alarm) = newest.and_then(|log| log.kv.alarm()) {
         console.say_bad(format!("Nearly full: {alarm}."));
@@ -263,7 +262,7 @@ fn show_logs(console: &mut Console, statuses: &[Answer], is_asked_for: bool) {
 mod tests {
     use super::*;
 
-    /// A node that answers, with a vote or without.
+    /// The status of a running node, voting or not.
     fn up(votes: bool) -> Result<NodeStatus, CallError> {
         let status = json!({
             "node": 1, "address": "a:1", "members": [], "mode": "service", "generation": 1, "uptime_ms": 1,
@@ -292,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn only_nodes_with_a_vote_may_fail() {
+    fn only_voting_nodes_count_towards_fault_tolerance() {
         let closed = || Err(CallError::Status(401));
         let down = || Err(CallError::Unreachable(ureq::Error::ConnectionFailed));
         for (nodes, expected) in [

@@ -4,7 +4,7 @@ use serde_json::json;
 use synod::api::{FingerRow, RingAnswer};
 use synod::protocol::types::NodeId;
 
-use super::{call, complete, many, missing, of_keys, optional_port};
+use super::{call, complete, missing, optional_port, parse_key_command, pluralize};
 use crate::repl::command::{Answered, Arguments, Command, Definition, Ended, Lab, Port, Status, UsageError, and};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -50,9 +50,9 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         "fingers" => fingers,
         "join" => join,
         "leave" => leave,
-        _ => return of_keys(words, verb),
+        _ => return parse_key_command(words, verb),
     };
-    // Which node comes or goes is never left to chance.
+    // The node that joins or leaves must be named.
     let on = if ["join", "leave"].contains(&verb) { Some(words.port("port")?) } else { optional_port(words)? };
     Ok(Command::new(format!("dht {verb}{}", and(on)), on, run))
 }
@@ -65,7 +65,7 @@ fn join(lab: &mut Lab, &on: &Option<Port>) -> Ended {
 
 fn leave(lab: &mut Lab, &on: &Option<Port>) -> Ended {
     let done = call(lab, "dht", "leave", &(), on)?;
-    let keys = many(done.answer.copies, "key", "keys");
+    let keys = pluralize(done.answer.copies, "key", "keys");
     lab.console.say_good(format!("Node {} has handed off {keys} and left the ring.", done.node));
     Ok(Status::Done)
 }
@@ -75,7 +75,7 @@ fn ring(lab: &mut Lab, &on: &Option<Port>) -> Ended {
     lab.console.put_all(json!({
         "node": node.number(), "state": ring.state, "keys": ring.keys, "points": ring.points,
     }));
-    lab.console.say(format!("Node {node}: {}, with {}.", ring.state, many(ring.keys, "key", "keys")));
+    lab.console.say(format!("Node {node}: {}, with {}.", ring.state, pluralize(ring.keys, "key", "keys")));
     if ring.points.is_empty() {
         return Ok(Status::Done);
     }

@@ -1,6 +1,6 @@
 //! `flood`: looks up keys by flooding an unstructured overlay.
 
-use super::{OF_KEYS, complete, missing, of_keys};
+use super::{KEY_VERBS, complete, missing, parse_key_command};
 use crate::repl::command::Definition;
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -20,8 +20,8 @@ Examples:
   flood set song tune 8002
   flood get song 8004",
     parse: |words| {
-        let verb = words.keyword(&OF_KEYS)?;
-        of_keys(words, verb)
+        let verb = words.keyword(&KEY_VERBS)?;
+        parse_key_command(words, verb)
     },
     complete,
     missing,

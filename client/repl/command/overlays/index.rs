@@ -1,6 +1,6 @@
 //! `index`: looks up keys in a central index.
 
-use super::{OF_KEYS, complete, missing, of_keys};
+use super::{KEY_VERBS, complete, missing, parse_key_command};
 use crate::repl::command::Definition;
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -22,8 +22,8 @@ Examples:
   index get song 8004
   index remove song",
     parse: |words| {
-        let verb = words.keyword(&OF_KEYS)?;
-        of_keys(words, verb)
+        let verb = words.keyword(&KEY_VERBS)?;
+        parse_key_command(words, verb)
     },
     complete,
     missing,

@@ -7,7 +7,7 @@ use crate::repl::command::Definition;
 
 pub(crate) const COMMAND: Definition = Definition {
     usage: "livelock <p1> <p2> <v1> <v2> [rounds]",
-    // The course spells it so.
+    // The spelling that the course uses.
     aliases: &["Licelock"],
     summary: "race: p1 and p2 pre-empt each other",
     help: "\

@@ -13,8 +13,8 @@ use synod::lab::steps::{self, Question};
 use crate::repl::command::{Lab, and};
 use crate::screen;
 
-/// How often a pause looks for Ctrl-C.
-const SLICE: Duration = Duration::from_millis(20);
+/// How often a pause checks for Ctrl-C.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// How a race is shown; by default only its narration, at once.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub(super) struct Playback {
     pub(super) quiz: bool,
 }
 
-/// The options as they are typed, each behind a space.
+/// The options as typed, each with a leading space.
 impl fmt::Display for Playback {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let pace = and(self.pace.map(|pace| format!("--pace {}ms", pace.as_millis())));
@@ -36,14 +36,14 @@ impl fmt::Display for Playback {
 }
 
 impl Playback {
-    /// Whether it reads what the user types.
-    pub(super) const fn asks(&self) -> bool {
+    /// Whether it reads user input.
+    pub(super) const fn is_interactive(&self) -> bool {
         self.step || self.quiz
     }
 
     /// Shows the steps, and then the narration. Ctrl-C, Ctrl-D and `q` skip the rest of the steps.
     pub(super) fn show(&self, lab: &mut Lab, played: &Played) {
-        if self.asks() {
+        if self.is_interactive() {
             let step = if self.step { "Press Enter for the next step. " } else { "" };
             let quiz = if self.quiz { "Answer each question with a number. " } else { "" };
             lab.console.tell(format!("{step}{quiz}Type q to skip to the end."));
@@ -58,7 +58,7 @@ impl Playback {
         played.narration.iter().for_each(|line| lab.console.tell(&line.text));
     }
 
-    /// Draws the picture row by row, each with its sentences. Notes of each answer whether it was right.
+    /// Draws the diagram row by row, each with its explanation. Records in `answers` whether each answer was correct.
     fn show_steps(&self, lab: &mut Lab, played: &Played, answers: &mut Vec<bool>) -> Option<()> {
         let mut picture = Picture::of(&played.trace, Scope::Fitting, usize::MAX).until_answered();
         let steps = steps::of(&played.trace, &picture);
@@ -74,7 +74,7 @@ impl Playback {
         Some(())
     }
 
-    /// Waits for the next step; `None` if the user has had enough.
+    /// Waits for the next step; `None` if the user quits.
     fn wait(&self, lab: &mut Lab) -> Option<()> {
         if self.step {
             return lab.ask("").map(drop);
@@ -84,7 +84,7 @@ impl Playback {
     }
 }
 
-/// Asks a question, and returns whether the answer was right.
+/// Poses a quiz question, and returns whether the answer was correct.
 fn ask(lab: &mut Lab, question: &Question) -> Option<bool> {
     let Question { text, choices, right, explanation } = question;
     let is_right = lab.choose(text, choices)? == *right;
@@ -102,7 +102,7 @@ pub(super) fn pause(time: Duration, interrupted: &AtomicBool) -> bool {
     let end = Instant::now() + time;
     while !interrupted.load(Ordering::Relaxed) {
         let Some(left) = end.checked_duration_since(Instant::now()) else { return true };
-        thread::sleep(left.min(SLICE));
+        thread::sleep(left.min(POLL_INTERVAL));
     }
     false
 }

@@ -20,6 +20,6 @@ Examples:
         });
         Ok(append.beginning_a_run())
     },
-    complete: |typed| typed.known_and_more(1, Kind::File),
+    complete: |typed| typed.known_with_space(1, Kind::File),
     ..Definition::COMMON
 };

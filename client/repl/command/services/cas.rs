@@ -15,6 +15,6 @@ Examples:
   cas color 0 blue
   cas color 1 green",
     parse: |words| super::put::parse(words, true),
-    complete: |typed| typed.known_and_more(1, Kind::Key),
+    complete: |typed| typed.known_with_space(1, Kind::Key),
     ..Definition::COMMON
 };

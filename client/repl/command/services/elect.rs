@@ -10,7 +10,7 @@ use synod::api::StrongStatus;
 use synod::rpc::client::CallError;
 
 use self::textbook::Election;
-use super::leader::{ELECTION, POLL, leader_views, plurality};
+use super::leader::{ELECTION_TIMEOUT, POLL, leader_views, plurality};
 use crate::repl::command::{Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError};
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -58,7 +58,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 /// Calls every node, because the mode cannot spread across a partition.
 fn switch(lab: &mut Lab, &mode: &&'static str) -> Ended {
     let results = lab.ask_all(|member| member.service.call::<_, StrongStatus>("bully.mode", &(mode,)));
-    // A refusal says more than a node that is down.
+    // A refusal is more informative than a node that is down.
     let best = results.iter().max_by_key(|(_, result)| (result.is_ok(), matches!(result, Err(CallError::Fault(_)))));
     if let Some((port, Err(error))) = best {
         return Err(Failed::of(*port, error));
@@ -72,7 +72,7 @@ fn switch(lab: &mut Lab, &mode: &&'static str) -> Ended {
     Election::watch(lab).report(None, &mut lab.console)
 }
 
-/// Has the given node hold the election, and no other.
+/// Starts an election at exactly this node.
 fn elect(lab: &mut Lab, &port: &Port) -> Ended {
     let client = lab.member(port)?.service.clone();
     let before = plurality(&leader_views(lab));
@@ -92,7 +92,7 @@ fn elect(lab: &mut Lab, &port: &Port) -> Ended {
         return Election::watch(lab).report(Some(port.number()), &mut lab.console);
     }
     let majority = lab.cluster.ports().len() / 2 + 1;
-    let deadline = Instant::now() + ELECTION;
+    let deadline = Instant::now() + ELECTION_TIMEOUT;
     loop {
         // The election is over when the node itself knows a leader again.
         let over = client.call::<_, StrongStatus>("bully.status", &()).is_ok_and(|status| status.leader.is_some());

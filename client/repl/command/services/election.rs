@@ -9,7 +9,7 @@ use super::unlock::release;
 use crate::repl::command::values::decimal_seconds;
 use crate::repl::command::{Arguments, Command, Definition, Ended, Kind, Lab, Status, UsageError, one_line, word_of};
 
-/// How long one call waits for another leader: within this time, the shell notices Ctrl-C.
+/// The long-poll timeout, which bounds how long the shell takes to notice Ctrl-C.
 const WAIT: Duration = Duration::from_millis(500);
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -36,7 +36,7 @@ Examples:
     parse,
     complete: |typed| match typed.words {
         [_, verb] if verb.is("leader") => typed.known(2, Kind::Lock),
-        [_, _] => typed.known_and_more(2, Kind::Lock),
+        [_, _] => typed.known_with_space(2, Kind::Lock),
         _ => typed.first(&["campaign ", "resign ", "leader ", "observe "]),
     },
     missing: |definition, words| {
@@ -102,7 +102,7 @@ fn observe(lab: &mut Lab, (name, time): &(String, Duration)) -> Ended {
     let (until, mut seen) = (Instant::now() + *time, Vec::<LeaderAnswer>::new());
     let status = loop {
         let left = until.saturating_duration_since(Instant::now());
-        // The first call says at once who leads.
+        // The first call returns the current leader immediately.
         let (token, wait) = seen.last().map_or((None, Duration::ZERO), |last| (last.token, left.min(WAIT)));
         let params = (name, token.unwrap_or(0), wait.as_millis() as u64);
         lab.caller.find_current_node()?;

@@ -28,7 +28,7 @@ fn history(lab: &mut Lab, &since: &Option<u64>) -> Ended {
     let (mut all, mut since) = (Vec::new(), since);
     loop {
         let part: History = match since {
-            // Without a counter all that is kept is meant.
+            // Without a revision, the method starts at the oldest retained change.
             None => lab.caller.ask("files.history", &())?.answer,
             Some(since) => lab.caller.read("files.history", |options| (since, options))?.answer,
         };

@@ -12,11 +12,11 @@ use super::elect::textbook::Election;
 use crate::cluster::diagnosis::is_closed;
 use crate::repl::command::{Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError};
 
-/// How long an election is watched.
-pub(super) const ELECTION: Duration = Duration::from_secs(5);
+/// How long to wait for an election.
+pub(super) const ELECTION_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) const POLL: Duration = Duration::from_millis(10);
 
-/// A leader and its epoch, as nodes name them.
+/// A leader's ID and epoch.
 type Leadership = (u32, u64);
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -51,7 +51,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     words.only_port(transfer).map(Command::beginning_a_run)
 }
 
-/// Asks the node that is to lead: it knows first that it does.
+/// Calls the new leader, because it is the first to know that the transfer is complete.
 fn transfer(lab: &mut Lab, &port: &Port) -> Ended {
     let client = lab.member(port)?.service.clone();
     let params = (port.number(),);
@@ -67,8 +67,8 @@ fn transfer(lab: &mut Lab, &port: &Port) -> Ended {
 
 fn leader(lab: &mut Lab, (): &()) -> Ended {
     let total = lab.cluster.ports().len();
-    let deadline = Instant::now() + ELECTION;
-    let up = |leader_views: &LeaderViews| leader_views.values().filter(|view| **view != LeaderView::Silent).count();
+    let deadline = Instant::now() + ELECTION_TIMEOUT;
+    let up = |leader_views: &LeaderViews| leader_views.values().filter(|view| **view != LeaderView::Down).count();
     // Nodes that have just been started, or have just lost their leader, are about to elect one.
     let mut election = None;
     let leader_views = loop {
@@ -80,9 +80,9 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
         }
         let leader_views = views_of(statuses);
         let closed = leader_views.values().filter(|view| **view == LeaderView::Closed).count();
-        let hopeless = up(&leader_views) <= total / 2;
+        let lacks_majority = up(&leader_views) <= total / 2;
         let known = plurality(&leader_views).is_some_and(|(.., count)| count > (total - closed) / 2);
-        if known || hopeless || Instant::now() > deadline || lab.is_interrupted() {
+        if known || lacks_majority || Instant::now() > deadline || lab.is_interrupted() {
             break leader_views;
         }
         thread::sleep(POLL);
@@ -91,8 +91,8 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
     let rows: Vec<Json> = leader_views
         .iter()
         .map(|(port, view)| {
-            let mut row = json!({ "node": port.number(), "up": *view != LeaderView::Silent });
-            if let LeaderView::Names((leader, epoch)) = view {
+            let mut row = json!({ "node": port.number(), "up": *view != LeaderView::Down });
+            if let LeaderView::Leader((leader, epoch)) = view {
                 row["leader"] = json!(leader);
                 row["epoch"] = json!(epoch);
             }
@@ -122,16 +122,16 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
     lab.console.say_good(format!("{leader} is the leader in epoch {epoch}, according to {count} of {total} nodes."));
     for (port, view) in &leader_views {
         match view {
-            LeaderView::Silent => lab.console.say_bad(format!("Node {port} is down.")),
+            LeaderView::Down => lab.console.say_bad(format!("Node {port} is down.")),
             LeaderView::Closed => {
                 lab.console.say_bad(format!("Node {port} is up but not accessible; 'status' shows why."))
             }
-            LeaderView::NamesNone if coordinator_of(port).is_some_and(|coordinator| coordinator != leader) => {}
-            LeaderView::NamesNone => lab.console.say_bad(format!("Node {port} has no leader.")),
-            LeaderView::Names(other) if *other != (leader, epoch) => {
+            LeaderView::NoLeader if coordinator_of(port).is_some_and(|coordinator| coordinator != leader) => {}
+            LeaderView::NoLeader => lab.console.say_bad(format!("Node {port} has no leader.")),
+            LeaderView::Leader(other) if *other != (leader, epoch) => {
                 lab.console.say_bad(format!("Node {port} reports leader {} in epoch {}.", other.0, other.1));
             }
-            LeaderView::Names(_) => {}
+            LeaderView::Leader(_) => {}
         }
     }
     if let Some(election) = &election {
@@ -141,19 +141,18 @@ fn leader(lab: &mut Lab, (): &()) -> Ended {
     Ok(Status::Done)
 }
 
-/// What a node says when it is asked for the leader.
+/// One node's view of the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LeaderView {
-    Names(Leadership),
-    NamesNone,
-    /// It runs, but does not serve this caller.
+    Leader(Leadership),
+    NoLeader,
+    /// The node is running, but not accessible to this caller.
     Closed,
-    Silent,
+    Down,
 }
 
 type LeaderViews = BTreeMap<Port, LeaderView>;
 
-/// What each node says.
 pub(super) fn leader_views(lab: &Lab) -> LeaderViews {
     views_of(statuses(lab))
 }
@@ -164,27 +163,27 @@ pub(super) fn statuses(lab: &Lab) -> Vec<(Port, Result<StrongStatus, CallError>)
 
 fn views_of(statuses: Vec<(Port, Result<StrongStatus, CallError>)>) -> LeaderViews {
     let view = |status: Result<StrongStatus, CallError>| match status {
-        Ok(status) => leadership_of(&status).map_or(LeaderView::NamesNone, LeaderView::Names),
+        Ok(status) => leadership_of(&status).map_or(LeaderView::NoLeader, LeaderView::Leader),
         Err(error) if is_closed(&error) => LeaderView::Closed,
-        Err(_) => LeaderView::Silent,
+        Err(_) => LeaderView::Down,
     };
     statuses.into_iter().map(|(port, status)| (port, view(status))).collect()
 }
 
-/// Whom a node takes for the leader.
+/// The leader and epoch according to this node.
 pub(crate) fn leadership_of(status: &StrongStatus) -> Option<Leadership> {
     Some((status.leader?.number(), status.epoch.map_or(0, |epoch| epoch.round)))
 }
 
-/// The leader and epoch that most nodes name, the newer one of two, and how many name it. A node that does not answer
-/// leads no other node, although some have not noticed yet.
+/// The leader and epoch that most nodes report, and the number of those nodes; the higher epoch breaks ties. A leader
+/// that does not respond is ignored, even if some nodes still report it.
 pub(super) fn plurality(leader_views: &LeaderViews) -> Option<(u32, u64, usize)> {
-    let answers =
-        |leader: u32| Port::new(leader).is_none_or(|port| leader_views.get(&port) != Some(&LeaderView::Silent));
+    let responds =
+        |leader: u32| Port::new(leader).is_none_or(|port| leader_views.get(&port) != Some(&LeaderView::Down));
     let mut count: BTreeMap<Leadership, usize> = BTreeMap::new();
     for view in leader_views.values() {
-        if let LeaderView::Names(leadership) = view
-            && answers(leadership.0)
+        if let LeaderView::Leader(leadership) = view
+            && responds(leadership.0)
         {
             *count.entry(*leadership).or_default() += 1;
         }

@@ -34,8 +34,8 @@ Examples:
     ..Definition::COMMON
 };
 
-/// The prefix, and what else is wanted.
-type Wanted = (String, KeyOptions);
+/// The prefix and the options.
+type Query = (String, KeyOptions);
 
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let (mut prefix, mut options, mut spelling) = (None, KeyOptions::default(), String::new());
@@ -82,8 +82,8 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     Ok(Command::new(format!("list{}{spelling}", and(typed)), (prefix, options), list))
 }
 
-fn list(lab: &mut Lab, (prefix, wanted): &Wanted) -> Ended {
-    // The order in which keys were written changes, so all pages must show one moment.
+fn list(lab: &mut Lab, (prefix, wanted): &Query) -> Ended {
+    // The order by last write changes with every write, so all pages must be read at one revision.
     let first = wanted.at.or_else(|| wanted.newest.map(|_| Revision::Now));
     // A page has entries or keys.
     let (mut entries, mut keys, mut at): (Vec<KeyRow>, Vec<String>, _) = (Vec::new(), Vec::new(), first);

@@ -23,9 +23,8 @@ use crate::repl::command::{
 };
 use crate::{duration, home};
 
-/// How long a lock is held if its command gives no time.
 const DEFAULT_TTL: Duration = Duration::from_secs(30);
-/// The shortest time for which a lock may be taken: below, renewing it would be a matter of luck.
+/// The minimum TTL: a shorter lease could not be renewed reliably.
 const MIN_TTL: Duration = Duration::from_millis(100);
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -85,36 +84,33 @@ Examples:
     ..Definition::COMMON
 };
 
-/// What is to be done with a lock.
+/// The arguments of `lock`.
 #[derive(Debug)]
 struct Lock {
     name: String,
-    /// As whom; this shell if not given.
+    /// Defaults to this shell's name.
     owner: Option<String>,
-    /// For how long, unless renewed.
     ttl: Option<Duration>,
-    /// Whether it is taken from its holder.
+    /// Whether to take the lock from its current holder.
     steals: bool,
-    /// Who may hold it at the same time.
     share: Share,
-    /// How the program runs.
     program_options: ProgramOptions,
     /// The program and its arguments; empty if only the lock is wanted.
     program: Vec<String>,
 }
 
-/// Who may hold a lock at the same time.
+/// The sharing mode: exclusive, shared, semaphore or barrier.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Share {
     #[default]
-    Alone,
+    Exclusive,
     Shared,
     Holders(u64),
     Together(u64),
 }
 
 impl Share {
-    /// The options of a call that asks for the lock.
+    /// The options of `lock.acquire` in this mode.
     fn options(self, WriteOptions { request, token, deadline_ms, .. }: WriteOptions) -> LockOptions {
         let holders = if let Self::Holders(count) = self { Some(count) } else { None };
         let together = if let Self::Together(count) = self { Some(count) } else { None };
@@ -123,11 +119,11 @@ impl Share {
     }
 }
 
-/// As it is typed, with a space before it.
+/// The option as typed, with a leading space.
 impl fmt::Display for Share {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Alone => Ok(()),
+            Self::Exclusive => Ok(()),
             Self::Shared => write!(f, " --shared"),
             Self::Holders(count) => write!(f, " --holders {count}"),
             Self::Together(count) => write!(f, " --together {count}"),
@@ -140,7 +136,7 @@ impl fmt::Display for Share {
 fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     let name = words.text("lock name")?;
     let (mut owner, mut ttl, mut program) = (None, None, Vec::new());
-    let (mut steals, mut share, mut program_options) = (false, Share::Alone, ProgramOptions::default());
+    let (mut steals, mut share, mut program_options) = (false, Share::Exclusive, ProgramOptions::default());
     while let Some(word) = words.peek() {
         let is_time = if owner.is_some() { duration::parse(word.raw) } else { duration::seconds(word.raw) }.is_some();
         if word.is("--") {
@@ -175,7 +171,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     if program.is_empty() && words.is_past_options {
         return Err(words.error("the lock name is missing before '--'"));
     }
-    if steals && share != Share::Alone {
+    if steals && share != Share::Exclusive {
         return Err(words.error("--steal cannot be used with --shared, --holders or --together"));
     }
     let arguments = Lock { name, owner, ttl, steals, share, program_options, program };
@@ -204,7 +200,7 @@ fn time_to_live(words: &mut Arguments<'_>) -> Result<Duration, UsageError> {
 
 impl Lock {
     fn spelling(&self) -> String {
-        // A bare number would be the time.
+        // A bare number would be parsed as the TTL.
         let owner = |owner: &String| if duration::seconds(owner).is_some() { quote(owner) } else { word_of(owner) };
         let (owner, ttl) = (and(self.owner.as_ref().map(owner)), and(self.ttl.map(decimal_seconds)));
         let program = and_program(&self.program);
@@ -233,10 +229,11 @@ fn take(lab: &mut Lab, lock: &Lock) -> Ended {
         let params = |options| (name, &owner, millis(ttl), 0, share.options(WriteOptions { token, ..options }));
         lab.caller.write::<_, LockAnswer>("lock.acquire", params)
     };
-    // Who holds it already says so with the token, and keeps it as it is. If that grant is over, this is a new one.
+    // A current holder presents its token, and keeps its sharing mode. If that grant has ended, the lock is acquired
+    // again.
     let mut taken = match known {
         _ if lock.steals => steal(&mut lab.caller, name, &owner, ttl),
-        Some(_) => acquire(lab, known, Share::Alone),
+        Some(_) => acquire(lab, known, Share::Exclusive),
         None => acquire(lab, None, lock.share),
     };
     if known.is_some() && taken.as_ref().is_err_and(|failed| failed.is(NOT_HOLDER)) {
@@ -269,12 +266,12 @@ fn take(lab: &mut Lab, lock: &Lock) -> Ended {
     )))
 }
 
-/// Takes it from its holder, which only administrators may do.
+/// Takes the lock from its holder, which only administrators may do.
 fn steal(caller: &mut Caller, name: &str, owner: &str, ttl: Duration) -> Result<Answered<LockAnswer>, Failed> {
     caller.write("lock.steal", |options| (name, owner, millis(ttl), options))
 }
 
-/// Who holds a lock.
+/// The current holders of a lock.
 pub(super) fn holders(lab: &mut Lab, name: &str) -> Result<Vec<LockRow>, Failed> {
     let locks: Answered<Vec<LockRow>> = lab.caller.read("lock.list", |options| (options,))?;
     Ok(locks.answer.into_iter().filter(|lock| lock.name == name && lock.token > 0).collect())

@@ -25,7 +25,7 @@ fn locks(lab: &mut Lab, (): &()) -> Ended {
     let rows = locks.iter().map(|lock| {
         let queue: Vec<String> = lock.queue.iter().map(|owner| one_line(owner)).collect();
         let (name, queue) = (one_line(&lock.name), queue.join(", "));
-        // Clients may wait for each other, or for an item of a queue.
+        // A lock can have waiters but no holder: at a barrier, or for an empty queue.
         if lock.token == 0 {
             return [name, "-".to_owned(), "-".to_owned(), "-".to_owned(), "-".to_owned(), queue];
         }

@@ -122,19 +122,19 @@ fn update(lab: &mut Lab, (node, address): &(Port, String)) -> Ended {
     }
 }
 
-/// Without an address the node listens on this machine, at the port that is its id.
+/// The default address is 127.0.0.1, with the node's ID as the port.
 fn join(lab: &mut Lab, (node, address): &(Port, Option<String>), options: AddOptions) -> Ended {
     let local = format!("127.0.0.1:{node}");
     let address = address.as_ref().unwrap_or(&local);
-    let started = lab.cluster.enlist(*node, address)?;
+    let started = lab.cluster.start_joining(*node, address)?;
     if started {
         lab.console.say(format!("Started joining node {node}."));
     }
     let params = (node.number(), address, options);
     let status = change(lab, "cluster.add", &params).unwrap_or_else(|failed| lab.fail(&failed));
-    // One that may yet be a member goes on.
+    // A node that may still become a member keeps running.
     if started && !matches!(status, Status::Done | Status::Unknown) {
-        lab.cluster.dismiss(*node);
+        lab.cluster.stop_joining(*node);
         lab.console.say(format!("Stopped node {node}."));
     }
     Ok(status)
@@ -143,7 +143,7 @@ fn join(lab: &mut Lab, (node, address): &(Port, Option<String>), options: AddOpt
 fn remove(lab: &mut Lab, node: &Port) -> Ended {
     let status = change(lab, "cluster.remove", &(node.number(),))?;
     if status == Status::Done && lab.cluster.is_joining(*node) {
-        lab.cluster.dismiss(*node);
+        lab.cluster.stop_joining(*node);
         lab.console.say(format!("Stopped node {node}; its data directory is kept."));
     }
     if status == Status::Done && lab.cluster.is_own() && lab.cluster.initial_members().contains(node) {
@@ -152,7 +152,7 @@ fn remove(lab: &mut Lab, node: &Port) -> Ended {
     Ok(status)
 }
 
-/// Asks the first node that can be reached. Never a second one after that: the change might have been made.
+/// Calls the first reachable node. There is no retry at another node, because the change might have been applied.
 fn change(lab: &mut Lab, method: &str, params: &impl Serialize) -> Ended {
     let wrote: Wrote = lab.ask_one_with(|member| &member.client, None, method, params)?.answer;
     report(lab, wrote)

@@ -17,17 +17,17 @@ use crate::repl::command::{
     Answered, Arguments, Command, Definition, Ended, Failed, Lab, Port, Status, UsageError, and,
 };
 
-/// How many clients there are if the command gives no number, and at most.
+/// The default and maximum numbers of clients.
 const CLIENTS: u64 = 4;
 const MAX_CLIENTS: u64 = 16;
 
-/// How often each client counts.
+/// The increments per client.
 const TIMES: u64 = 5;
-/// How long a client thinks between reading and writing.
-const THOUGHT: Duration = Duration::from_millis(3);
+/// The delay between a client's read and write, which provokes lost updates.
+const THINK_TIME: Duration = Duration::from_millis(3);
 const LOCK: &str = "mutex-demo";
 const TTL_MS: u64 = 10_000;
-/// How long a client waits in the queue before it asks again, below what a call may take.
+/// How long one request waits in the lock's queue; below the call timeout.
 const WAIT_MS: u64 = 3000;
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -139,14 +139,14 @@ format!("With the lock, each client requested it, waited for the grant, incremen
     lab.report_operation(explanation, Some(Trace { events, ..lab.empty_trace() }));
 }
 
-/// Lets each client count; those that have a caller take the lock meanwhile. Returns the final number and all turns.
+/// Runs the clients; those with a caller take the lock. Returns the final number and all turns.
 fn count(file: &File, callers: Vec<Option<Caller>>) -> Result<(u64, Vec<Turn>), Failed> {
     let turns = &Mutex::new(Vec::new());
     file.write(0).map_err(|error| file.failed(&error))?;
     thread::scope(|scope| {
         let client = |(number, mut caller): (usize, Option<Caller>)| {
             let owner = format!("client-{}", number + 1);
-            scope.spawn(move || (0..TIMES).try_for_each(|_| once(file, caller.as_mut(), &owner, turns)))
+            scope.spawn(move || (0..TIMES).try_for_each(|_| increment(file, caller.as_mut(), &owner, turns)))
         };
         let threads: Vec<_> = callers.into_iter().enumerate().map(client).collect();
         let ended = threads
@@ -157,11 +157,11 @@ fn count(file: &File, callers: Vec<Option<Caller>>) -> Result<(u64, Vec<Turn>), 
     Ok((file.read().map_err(|error| file.failed(&error))?, std::mem::take(&mut *turns.lock())))
 }
 
-/// Counts once: reads, thinks, writes.
-fn once(file: &File, caller: Option<&mut Caller>, owner: &str, turns: &Mutex<Vec<Turn>>) -> Result<(), Failed> {
+/// One read-modify-write, under the lock if there is a caller.
+fn increment(file: &File, caller: Option<&mut Caller>, owner: &str, turns: &Mutex<Vec<Turn>>) -> Result<(), Failed> {
     let count = || {
         let number = file.read()?;
-        thread::sleep(THOUGHT);
+        thread::sleep(THINK_TIME);
         file.write(number + 1)
     };
     let Some(caller) = caller else { return count().map_err(|error| file.failed(&error)) };
@@ -183,7 +183,7 @@ fn once(file: &File, caller: Option<&mut Caller>, owner: &str, turns: &Mutex<Vec
     released.map(|_| ())
 }
 
-/// The file, which goes when it is no longer needed.
+/// The shared file, which is removed on drop.
 struct File(PathBuf);
 
 impl File {
@@ -192,7 +192,7 @@ impl File {
         text.trim().parse().map_err(|_| io::Error::other(format!("'{}' is not a number", text.trim())))
     }
 
-    /// Written whole, so that no client reads half a number.
+    /// Replaces the file atomically, so that no client reads a partial number.
     fn write(&self, number: u64) -> io::Result<()> {
         let temporary = self.0.with_extension(format!("{:?}", thread::current().id()));
         fs::write(&temporary, format!("{number}\n"))?;

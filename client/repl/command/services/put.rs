@@ -33,7 +33,7 @@ Examples:
   put --ttl 60 otp/ann 1234
   put --keep-ttl otp/ann 5678",
     parse: |words| parse(words, false),
-    complete: |typed| typed.known_and_more(if has_ttl(typed.words) { 3 } else { 1 }, Kind::Key),
+    complete: |typed| typed.known_with_space(if has_ttl(typed.words) { 3 } else { 1 }, Kind::Key),
     missing: |definition, words| match has_ttl(words) {
         true => definition.missing_after_verb(words, &[(TTL, "<s> <key> <v>")]),
         false => definition.parameters(words.len()),

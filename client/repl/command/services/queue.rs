@@ -13,7 +13,7 @@ use crate::repl::command::{
 };
 use crate::value::with_value;
 
-/// For how long an item is taken if the command gives no time.
+/// The default lease of an item.
 const DEFAULT_TTL: Duration = Duration::from_secs(30);
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -40,7 +40,7 @@ Examples:
   queue ack mails 7",
     parse,
     complete: |typed| match typed.words {
-        [_, verb] if verb.is("put") || verb.is("ack") => typed.known_and_more(2, Kind::Queue),
+        [_, verb] if verb.is("put") || verb.is("ack") => typed.known_with_space(2, Kind::Queue),
         [_, _] => typed.known(2, Kind::Queue),
         _ => typed.first(&["put ", "take ", "ack ", "list "]),
     },
@@ -85,7 +85,7 @@ fn put(lab: &mut Lab, (name, value): &(String, Literal)) -> Ended {
 fn take(lab: &mut Lab, (name, ttl): &(String, Option<Duration>)) -> Ended {
     let (owner, ttl) = (lab.caller.name().to_owned(), ttl.unwrap_or(DEFAULT_TTL));
     let params = |options| (name, &owner, ttl.as_millis() as u64, 0, options);
-    // Who asks again under the same name gets the same item again.
+    // A new client, because a repeated request under the same name would get the same item.
     let Answered { node, answer } =
         lab.caller.fork().until(&lab.interrupted).write::<_, LockAnswer>("queue.take", params)?;
     let mut taken = json!(answer);

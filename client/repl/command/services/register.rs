@@ -61,7 +61,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     })
 }
 
-/// For calls that the shell waits for.
+/// Options with the shell's deadline for one attempt.
 fn options() -> RegisterOptions {
     RegisterOptions { deadline_ms: u32::try_from(ATTEMPT.as_millis()).ok(), i8: None }
 }
@@ -87,18 +87,18 @@ fn read(lab: &mut Lab, (name, on, is_raw): &(String, Option<Port>, bool)) -> End
     Ok(Status::Done)
 }
 
-/// Shows the sizes of the quorums, of a read and of a write, or sets them first.
+/// Shows the read and write quorum sizes, after setting them if `sizes` is given.
 fn quorums(lab: &mut Lab, sizes: &Option<(u64, u64)>) -> Ended {
     let answers = lab.ask_each(&lab.cluster.acceptors(), |member| match sizes {
         Some(sizes) => member.quick.call::<_, Quorum>("register.quorum", sizes),
         None => member.quick.call::<_, Quorum>("register.quorum", &()),
     });
-    let (mut worst, mut nodes, mut apart) = (Status::Done, Vec::new(), false);
+    let (mut worst, mut nodes, mut are_disjoint) = (Status::Done, Vec::new(), false);
     for (port, answer) in answers {
         match answer {
             Ok(quorum) => {
                 nodes.push(json!({ "node": port.number(), "quorum": quorum }));
-                apart |= !quorum.intersect;
+                are_disjoint |= !quorum.intersect;
                 let Quorum { read, write, nodes, .. } = quorum;
                 lab.console.say(format!("Node {port}: read quorum {read} of {nodes}, write quorum {write}."));
             }
@@ -107,7 +107,7 @@ fn quorums(lab: &mut Lab, sizes: &Option<(u64, u64)>) -> Ended {
         }
     }
     lab.console.put("nodes", json!(nodes));
-    if apart {
+    if are_disjoint {
         lab.console.say_bad("These quorums do not intersect: reads can be stale ('register stale' shows how).");
     }
     Ok(worst)

@@ -39,8 +39,8 @@ Examples:
     parse,
     complete: |typed| match typed.words {
         [_, verb] if verb.is("renew") || verb.is("close") => typed.known(2, Kind::Session),
-        [_, verb] if verb.is("put") || verb.is("lock") => typed.known_and_more(2, Kind::Session),
-        [_, verb, _] if verb.is("put") => typed.known_and_more(3, Kind::Key),
+        [_, verb] if verb.is("put") || verb.is("lock") => typed.known_with_space(2, Kind::Session),
+        [_, verb, _] if verb.is("put") => typed.known_with_space(3, Kind::Key),
         [_, verb, _] if verb.is("lock") => typed.known(3, Kind::Lock),
         _ => typed.first(&["open ", "renew ", "put ", "lock ", "close ", "show"]),
     },

@@ -26,7 +26,7 @@ Examples:
     ..Definition::COMMON
 };
 
-/// It is this shell's, if no owner is named.
+/// The owner defaults to this shell.
 fn unlock(lab: &mut Lab, (name, owner): &(String, Option<String>)) -> Ended {
     let owner = owner.clone().unwrap_or_else(|| lab.caller.name().to_owned());
     release(lab, name, &owner).map_err(|failed| {
@@ -38,12 +38,12 @@ fn unlock(lab: &mut Lab, (name, owner): &(String, Option<String>)) -> Ended {
     Ok(Status::Done)
 }
 
-/// Ends an owner's grant, or its wait.
+/// Releases an owner's grant, or removes the owner from the wait queue.
 pub(super) fn release(lab: &mut Lab, name: &str, owner: &str) -> Result<(), Failed> {
     let held = holders(lab, name)?.into_iter().find(|lock| lock.owner == owner);
     let done: Answered<Wrote> = match held {
         Some(held) => lab.caller.write("lock.release", |options| (name, owner, held.token, options))?,
-        // It may wait in the queue. Leaving that twice does no harm, and the method takes no options without a token.
+        // The owner may be a waiter. Leaving the queue is idempotent, and the method takes no options without a token.
         None => lab.caller.ask("lock.release", &(name, owner))?,
     };
     lab.tokens.remove(&(name.to_owned(), owner.to_owned()));

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use follow::{Follow, Seen};
+use follow::{Follow, PollResult};
 use parking_lot::Mutex;
 use serde_json::json;
 use synod::api::EventRow;
@@ -23,10 +23,10 @@ use crate::repl::command::{
 use crate::repl::watches::WatchFlags;
 use crate::value::with_value;
 
-/// How long a script watches if it does not say.
+/// The default duration of a watch in a script.
 const DEFAULT_TIME: Duration = Duration::from_secs(10);
 
-/// How long one call waits: within this time, the thread that watches notices that the user has ended the watch.
+/// The long-poll timeout, which bounds how long the thread takes to notice that the watch was stopped.
 const WAIT: Duration = Duration::from_millis(500);
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -60,7 +60,7 @@ Examples:
     ..Definition::COMMON
 };
 
-/// The arguments.
+/// The arguments of `watch`.
 #[derive(Debug)]
 struct Watch {
     prefix: String,
@@ -95,12 +95,12 @@ impl Lab {
     fn watch(&mut self, watch: &Watch) -> Ended {
         let (caller, Watch { prefix, time, since, program, .. }) = (self.caller.fork(), watch);
         match self.watches.printer.clone().filter(|_| program.is_empty()) {
-            Some(printer) => Ok(self.watch_above(Follow::begin(caller, prefix, *since)?, *time, printer)),
-            None => self.watch_here(Follow::begin(caller.until(&self.interrupted), prefix, *since)?, watch),
+            Some(printer) => Ok(self.watch_in_background(Follow::begin(caller, prefix, *since)?, *time, printer)),
+            None => self.watch_in_foreground(Follow::begin(caller.until(&self.interrupted), prefix, *since)?, watch),
         }
     }
 
-    fn watch_here(&mut self, mut follow: Follow, watch: &Watch) -> Ended {
+    fn watch_in_foreground(&mut self, mut follow: Follow, watch: &Watch) -> Ended {
         let time = if watch.streams { watch.time } else { watch.time.or(Some(DEFAULT_TIME)) };
         let deadline = time.map(|time| Instant::now() + time);
         let (mut events, mut is_quiet, mut status) = (Vec::new(), true, Status::Done);
@@ -110,7 +110,7 @@ impl Lab {
             let left = deadline.map_or(WAIT, |deadline| deadline.saturating_duration_since(Instant::now()));
             let mut is_over = left.is_zero();
             match follow.next(left.min(WAIT)) {
-                Ok(Seen::Events(new)) => {
+                Ok(PollResult::Events(new)) => {
                     is_quiet &= new.is_empty();
                     events.extend(new.iter().filter(|_| !watch.streams).map(json_of));
                     new.iter().try_for_each(|event| self.report_change(event, watch))?;
@@ -118,11 +118,11 @@ impl Lab {
                         is_over = last.counter >= *end.get_or_insert_with(|| follow.now().unwrap_or(u64::MAX));
                     }
                 }
-                Ok(Seen::Gap | Seen::Restarted) if watch.streams => {
+                Ok(PollResult::Gap | PollResult::Restarted) if watch.streams => {
                     break Err(Failed::refused("the watch has missed changes; read the keys, and start it again"));
                 }
-                Ok(Seen::Gap) => status = self.report_missed(follow.gap()),
-                Ok(Seen::Restarted) => status = self.report_missed(follow.restarted()),
+                Ok(PollResult::Gap) => status = self.report_missed(follow.gap()),
+                Ok(PollResult::Restarted) => status = self.report_missed(follow.restarted()),
                 Err(_) if self.is_interrupted() => {}
                 Err(failed) => break Err(failed),
             }
@@ -162,7 +162,7 @@ impl Lab {
         Status::Refused
     }
 
-    fn watch_above(&mut self, follow: Follow, time: Option<Duration>, printer: Arc<Mutex<Printer>>) -> Status {
+    fn watch_in_background(&mut self, follow: Follow, time: Option<Duration>, printer: Arc<Mutex<Printer>>) -> Status {
         let prefix = follow.prefix.clone();
         let running = Arc::new(WatchFlags::default());
         let (seen, deadline, json) = (running.clone(), time.map(|time| Instant::now() + time), self.console.is_json());
@@ -176,7 +176,7 @@ impl Lab {
             |time| format!("for {} s, or until 'unwatch'", time.as_secs_f64()),
         );
         self.console.tell(format!("Watching '{}': changes appear above the prompt, {until}.", one_line(&prefix)));
-        // A watch of the same prefix is replaced: once is enough.
+        // A new watch replaces one on the same prefix, so that no change is printed twice.
         if let Some(before) = self.watches.running.insert(prefix, running) {
             before.over.store(true, Ordering::Relaxed);
         }
@@ -184,8 +184,8 @@ impl Lab {
     }
 }
 
-/// Prints changes until the user ends the watch, or only another cluster answers. Nodes that are down are waited for:
-/// changes are not lost by that.
+/// Prints changes until the watch is stopped, or only another cluster responds. Retries while nodes are down, which
+/// loses no changes.
 fn print_above(
     mut follow: Follow,
     deadline: Option<Instant>,
@@ -193,7 +193,7 @@ fn print_above(
     printer: &Mutex<Printer>,
     json: bool,
 ) {
-    let mut troubled = false;
+    let mut has_reported_failure = false;
     loop {
         let left = deadline.map_or(WAIT, |deadline| deadline.saturating_duration_since(Instant::now()));
         if running.over.load(Ordering::Relaxed) || left.is_zero() {
@@ -207,8 +207,8 @@ fn print_above(
             return;
         }
         match seen {
-            Ok(Seen::Events(events)) => {
-                troubled = false;
+            Ok(PollResult::Events(events)) => {
+                has_reported_failure = false;
                 for event in &events {
                     let line = if json {
                         json!({ "event": json_of(event) }).to_string()
@@ -218,14 +218,14 @@ fn print_above(
                     (printer.lock())(&line);
                 }
             }
-            Ok(Seen::Gap) => (printer.lock())(&follow.gap()),
-            Ok(Seen::Restarted) => (printer.lock())(&follow.restarted()),
+            Ok(PollResult::Gap) => (printer.lock())(&follow.gap()),
+            Ok(PollResult::Restarted) => (printer.lock())(&follow.restarted()),
             Err(failed) if failed.is(OTHER_CLUSTER) => {
                 running.over.store(true, Ordering::Relaxed);
                 (printer.lock())(&format!("watch '{}' has ended: {}", one_line(&follow.prefix), failed.text));
             }
             Err(failed) => {
-                if !std::mem::replace(&mut troubled, true) {
+                if !std::mem::replace(&mut has_reported_failure, true) {
                     (printer.lock())(&format!("watch '{}': {}; retrying", one_line(&follow.prefix), failed.text));
                 }
                 thread::sleep(WAIT);
@@ -234,7 +234,7 @@ fn print_above(
     }
 }
 
-/// A change, for people.
+/// A change as a line of text.
 pub(crate) fn line_of(event: &EventRow, notation: Notation) -> String {
     let key = one_line(&event.key);
     let (version, position) = (event.version, format!("epoch {}, revision {}", event.epoch, event.counter));

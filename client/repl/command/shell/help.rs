@@ -101,7 +101,7 @@ fn described(topic: &str) -> Option<Command> {
     Some(Command::of_shell(format!("help {}", term.unwrap_or(topic)), Work::Say(text)))
 }
 
-/// If the rest of the line is a term of the glossary, takes it, and returns the command that prints its definition.
+/// If the rest of the line is a glossary term, consumes it and returns the command that prints its definition.
 pub(crate) fn define(words: &mut Arguments<'_>) -> Option<Command> {
     let (term, _) = guide::term(words.words.rest().trim().trim_matches('"'))?;
     words.words.finish();
@@ -115,7 +115,7 @@ fn definition(name: &str) -> String {
     wrap(&format!("{term}: {}", text.replace(['`', '*'], "")), 79).join("\n") + "\n"
 }
 
-/// The names of the commands, and their aliases once something is typed that only they could mean.
+/// The names of the commands, plus their aliases once part of a word is typed.
 pub(crate) fn names(typed: &Typed<'_>) -> impl Iterator<Item = (&'static Definition, &'static str)> + use<> {
     let has_begun = !typed.begun.is_empty();
     all_names().filter(move |(definition, name)| *name == definition.name() || has_begun)
@@ -126,7 +126,7 @@ pub(crate) fn groups() -> impl Iterator<Item = (&'static str, &'static [&'static
     GROUPS.into_iter().map(|(name, _)| name).zip(commands)
 }
 
-/// What `help` says, on a screen of 24 lines. Ends in a line feed.
+/// The output of `help`, which fits a screen of 24 lines. Ends in a line feed.
 pub(crate) fn overview() -> String {
     const INDENT: usize = 16;
     let row = |group: &str, names: Vec<&str>| {
@@ -139,7 +139,7 @@ pub(crate) fn overview() -> String {
     format!("{INTRODUCTION}\n{groups}{chapters}\n{CONCLUSION}")
 }
 
-/// What `help all` says. Ends in a line feed.
+/// The output of `help all`. Ends in a line feed.
 pub(crate) fn everything() -> String {
     let groups: String = groups().map(|(name, commands)| format!("{name}\n{}\n", rows(commands))).collect();
     format!("{groups}{}\n{SPELLING}", chapters())
@@ -150,7 +150,7 @@ fn rows(commands: &[&Definition]) -> String {
     commands.iter().map(|command| format!("  {:width$}  {}\n", command.usage, command.summary)).collect()
 }
 
-/// A text whose examples name these nodes instead of 8000 to 8004. In a smaller cluster the last node stands for the rest.
+/// Replaces the example ports 8000 to 8004 with these. In a smaller cluster, the last node replaces the rest.
 pub(crate) fn with_ports(text: &str, ports: &[Port]) -> String {
     let (Some(last), Ok(usual)) = (ports.last(), Regex::new(r"\b800([0-4])\b")) else { return text.to_owned() };
     let real =
@@ -163,7 +163,7 @@ pub(crate) fn with_ports(text: &str, ports: &[Port]) -> String {
     words.into_iter().rev().collect()
 }
 
-/// The chapters of the guide, with what they are about. Ends in a line feed.
+/// The chapters of the guide, with their summaries. Ends in a line feed.
 pub(crate) fn chapters() -> String {
     let mut text = "Chapters of the guide, for 'help <chapter>':\n".to_owned();
     for (section, chapters) in guide::sections() {
@@ -173,7 +173,7 @@ pub(crate) fn chapters() -> String {
     text
 }
 
-/// What `help <command>` says. Ends in a line feed.
+/// The output of `help <command>`. Ends in a line feed.
 pub(crate) fn details(command: &Definition) -> String {
     let aliases = match command.aliases {
         [] => String::new(),

@@ -1,24 +1,24 @@
-//! What the guide and the README say about commands.
+//! Checks the commands and topics that the guide and the README mention.
 
 use synod::guide::CHAPTERS;
 
-use super::{check, understood, wrong};
+use super::{check, parse_error, parsed};
 use crate::repl::command::shell::help::{details, everything};
 use crate::repl::command::table::find;
 use crate::repl::command::{Work, synonyms};
 
 #[test]
-fn chapters_can_be_asked_for_where_no_command_has_their_name() {
+fn help_shows_a_chapter_unless_a_command_has_its_name() {
     for chapter in CHAPTERS {
         assert!(everything().contains(chapter.summary));
         let expected = find(chapter.name).map_or_else(|| chapter.in_terminal(), details);
-        let Work::Say(text) = understood(&format!("help {}", chapter.name)).work else { panic!("{}", chapter.name) };
+        let Work::Say(text) = parsed(&format!("help {}", chapter.name)).work else { panic!("{}", chapter.name) };
         assert_eq!(text, expected);
     }
 }
 
 fn help(topic: &str) -> String {
-    let Work::Say(text) = understood(&format!("help {topic}")).work else { panic!("{topic}") };
+    let Work::Say(text) = parsed(&format!("help {topic}")).work else { panic!("{topic}") };
     text
 }
 
@@ -43,41 +43,41 @@ fn help_searches_the_guide_for_other_words() {
     let found = help("bloom FILTER");
     assert!(found.contains("instances: The archive") && found.contains("counting Bloom filter of"), "{found}");
     assert!(help("the").lines().count() < 24);
-    assert_eq!(wrong("help loom filter").0, "unknown command 'loom filter'");
+    assert_eq!(parse_error("help loom filter").0, "unknown command 'loom filter'");
 }
 
 #[test]
 fn recovering_or_restarting_one_node_suggests_start() {
     for line in ["recover 8002", "restart 8002"] {
-        assert!(wrong(line).1.starts_with("did you mean 'start"), "{line}");
+        assert!(parse_error(line).1.starts_with("did you mean 'start"), "{line}");
     }
 }
 
 /// The chapters of the guide, and the README.
-fn written() -> impl Iterator<Item = &'static str> {
+fn documents() -> impl Iterator<Item = &'static str> {
     CHAPTERS.iter().map(|chapter| chapter.markdown).chain([include_str!("../../../../README.md")])
 }
 
 #[test]
-fn commands_typed_in_the_guide_are_understood() {
-    let typed: Vec<&str> = written().flat_map(str::lines).filter_map(|line| line.strip_prefix("synod> ")).collect();
+fn commands_typed_in_the_guide_parse() {
+    let typed: Vec<&str> = documents().flat_map(str::lines).filter_map(|line| line.strip_prefix("synod> ")).collect();
     assert!(typed.len() > 20, "{typed:?}");
-    typed.into_iter().for_each(|line| _ = understood(line));
+    typed.into_iter().for_each(|line| _ = parsed(line));
 }
 
 #[test]
 fn commands_in_the_tables_of_the_guide_exist() {
-    let mut looked_at = 0;
+    let mut checked = 0;
     let mut is_about_commands = false;
-    for line in written().flat_map(str::lines) {
+    for line in documents().flat_map(str::lines) {
         is_about_commands = line.starts_with("| command") || is_about_commands && line.starts_with('|');
         let first_cell = line.strip_prefix("| `").and_then(|rest| rest.split(" | ").next());
         let Some(cell) = first_cell.filter(|_| is_about_commands) else { continue };
         for command in cell.split('`').step_by(2) {
             let name = command.split([' ', '\\']).next().unwrap();
             assert!(find(name).is_some(), "{line}");
-            looked_at += 1;
+            checked += 1;
         }
     }
-    assert!(looked_at > 40, "{looked_at}");
+    assert!(checked > 40, "{checked}");
 }

@@ -1,4 +1,4 @@
-//! What each line is understood as: the line in its canonical spelling, in which a text that looks like a number has quotes.
+//! Valid lines and their canonical spellings, in which a string that looks like a number is quoted.
 
 use super::{are_canonical, check};
 
@@ -41,7 +41,7 @@ fn the_last_on_ends_a_bare_value() {
 }
 
 #[test]
-fn quotes_make_text() {
+fn quoted_values_are_strings() {
     check(&[
         ("set value '' on 8000", r#"set value "" on 8000"#),
         (r#"set value '\n"' on 8000"#, r#"set value \n" on 8000"#),
@@ -56,7 +56,7 @@ fn quotes_make_text() {
 }
 
 #[test]
-fn races() {
+fn race_commands_parse() {
     check(&[
         ("licelock 1 2 a b --quiz --rounds 3 --step", "livelock 1 2 a b 3 --step --quiz"),
         ("livelock 1 2 a b --pace 1s forever", "livelock 1 2 a b --rounds forever --pace 1000ms"),
@@ -73,7 +73,7 @@ fn races() {
 }
 
 #[test]
-fn small_commands() {
+fn basic_commands_parse() {
     check(&[
         ("STATUS", "status"),
         ("show", "status"),
@@ -103,7 +103,7 @@ fn small_commands() {
 }
 
 #[test]
-fn files() {
+fn file_commands_parse() {
     check(&[
         ("CREATE File.TXT", "create File.TXT"),
         ("create 'two words'", r#"create "two words""#),
@@ -128,7 +128,7 @@ fn files() {
 }
 
 #[test]
-fn what_has_no_leader() {
+fn leaderless_commands_parse() {
     check(&[
         ("board eventual post hello, all of you  on 8001", r#"board eventual post "hello, all of you" on 8001"#),
         ("board eventual post 'x' on 8001", "board eventual post x on 8001"),
@@ -156,7 +156,7 @@ fn what_has_no_leader() {
 }
 
 #[test]
-fn board_and_keys() {
+fn board_and_key_commands_parse() {
     check(&[
         ("board post Hello, all of you", r#"board post "Hello, all of you""#),
         ("board POST 'a  b'", r#"board post "a  b""#),
@@ -188,7 +188,7 @@ fn board_and_keys() {
 }
 
 #[test]
-fn locks_and_leaders() {
+fn lock_and_cluster_commands_parse() {
     check(&[
         ("Leader", "leader"),
         ("members REMOVE 8005", "members remove 8005"),
@@ -239,7 +239,7 @@ fn locks_and_leaders() {
 }
 
 #[test]
-fn overlays() {
+fn overlay_commands_parse() {
     check(&[(r#"flood set 'a b' "5""#, r#"flood set "a b" "5""#), ("DHT Get color 8001", "dht get color 8001")]);
     are_canonical(&[
         "dht set color blue",
@@ -253,7 +253,7 @@ fn overlays() {
 }
 
 #[test]
-fn trace_cache() {
+fn trace_commands_parse() {
     check(&[
         ("TRACE Off", "trace off"),
         ("trace save 'my run.jsonl'", r#"trace save "my run.jsonl""#),
@@ -290,7 +290,7 @@ fn trace_cache() {
 }
 
 #[test]
-fn links() {
+fn link_commands_parse() {
     check(&[
         ("CUT 8000->8001", "cut 8000 -> 8001"),
         ("cut 8000 <-> 8001 , 8002", "cut 8000 <-> 8001,8002"),

@@ -1,9 +1,9 @@
-//! What is said about lines that are wrong: the message, and as a hint how the command is used.
+//! Invalid lines, with their error messages and usage hints.
 
-use super::{check_errors, wrong};
+use super::{check_errors, parse_error};
 
 #[test]
-fn values_and_races() {
+fn invalid_set_and_race_commands_are_rejected() {
     check_errors(
         "set value <v> on <port>",
         &[
@@ -90,7 +90,7 @@ fn values_and_races() {
 }
 
 #[test]
-fn nodes_and_links() {
+fn invalid_node_and_link_commands_are_rejected() {
     check_errors("restart [--all]", &[("restart now", "unexpected argument 'now' for 'restart'")]);
     check_errors(
         "crash <port>",
@@ -143,7 +143,7 @@ fn nodes_and_links() {
 }
 
 #[test]
-fn trace_cache() {
+fn invalid_trace_commands_are_rejected() {
     check_errors(
         "explain [question]",
         &[(
@@ -177,7 +177,7 @@ fn trace_cache() {
 }
 
 #[test]
-fn files_and_board() {
+fn invalid_file_and_board_commands_are_rejected() {
     check_errors(
         "create <file>",
         &[("create", "the file name is missing"), ("create two words", "unexpected argument 'words' for 'create'")],
@@ -221,7 +221,7 @@ fn files_and_board() {
 }
 
 #[test]
-fn keys_and_locks() {
+fn invalid_key_and_lock_commands_are_rejected() {
     check_errors(
         "put <key> <v>",
         &[("put", "the key is missing"), ("put k", r#"the value is missing; use "" for the empty string"#)],
@@ -262,7 +262,7 @@ fn keys_and_locks() {
 }
 
 #[test]
-fn members_and_what_has_no_leader() {
+fn invalid_cluster_and_leaderless_commands_are_rejected() {
     check_errors(
         "elect <port>|textbook|default",
         &[("elect", "the port is missing"), ("elect me", "the port must be a number such as 8000, not 'me'")],
@@ -317,7 +317,7 @@ fn members_and_what_has_no_leader() {
 }
 
 #[test]
-fn the_shell_itself() {
+fn invalid_sleep_and_help_commands_are_rejected() {
     check_errors(
         "sleep <seconds>",
         &[
@@ -334,7 +334,7 @@ fn the_shell_itself() {
 }
 
 #[test]
-fn unknown_commands_get_the_nearest() {
+fn unknown_command_suggests_the_nearest_name() {
     for (line, word, hint) in [
         ("help nonsense", "unknown command 'nonsense'", "'help' lists the commands"),
         ("\u{1b}[31m", r"unknown command '\u{1b}[31m'", "'help' lists the commands"),
@@ -359,12 +359,12 @@ fn unknown_commands_get_the_nearest() {
         ("🦀", "unknown command '🦀'", "'help' lists the commands"),
         ("establishment", "unknown command 'establishment'", "'help' lists the commands"),
     ] {
-        assert_eq!(wrong(line), (word.to_owned(), hint.to_owned()), "{line:?}");
+        assert_eq!(parse_error(line), (word.to_owned(), hint.to_owned()), "{line:?}");
     }
 }
 
 #[test]
-fn beginnings_and_synonyms_lead_to_the_command() {
+fn prefixes_and_synonyms_suggest_the_command() {
     let meant = [
         ("stat", "status"),
         ("PART", "partition"),
@@ -375,7 +375,7 @@ fn beginnings_and_synonyms_lead_to_the_command() {
         ("propose 5", "set"),
     ];
     for (line, name) in meant {
-        let (_, hint) = wrong(line);
+        let (_, hint) = parse_error(line);
         assert!(hint.starts_with(&format!("did you mean '{name}'?")), "{line}: {hint}");
     }
 }

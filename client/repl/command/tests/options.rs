@@ -1,6 +1,6 @@
 //! Options, over the examples of all commands: none is taken for data, and a subcommand means the same as a line.
 
-use super::{COMMANDS, check, parse, understood, wrong};
+use super::{COMMANDS, check, parse, parse_error, parsed};
 use crate::repl::command::table::Subcommand;
 use crate::repl::command::words::{Shape, Words, unquote};
 
@@ -26,9 +26,9 @@ fn no_command_takes_an_unknown_option_for_data() {
         }
     }
     for line in ["put --lease 5 k v", "list --prefix a", "put -ttl 5 k v", "put --ttl= 5 k v", "lock a --steal=no"] {
-        assert!(wrong(line).0.starts_with("unknown or misplaced option"), "{line}");
+        assert!(parse_error(line).0.starts_with("unknown or misplaced option"), "{line}");
     }
-    wrong("lock -- sleep 5");
+    parse_error("lock -- sleep 5");
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn every_example_means_the_same_as_a_subcommand() {
             _ => word.raw.to_owned(),
         });
         let command = parse_subcommand(arguments.collect()).expect(example).unwrap();
-        assert_eq!(command.to_string().replace(" --stream", ""), understood(example).to_string());
+        assert_eq!(command.to_string().replace(" --stream", ""), parsed(example).to_string());
     }
     assert!(parse_subcommand(["put", "k", "one", "two three"].map(str::to_owned).into()).is_err());
 }

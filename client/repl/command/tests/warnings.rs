@@ -1,7 +1,7 @@
 //! Words in the wrong role and the syntax of other shells, over all commands that take them for data.
 
 use super::options::examples;
-use super::{check, parse, quote, understood};
+use super::{check, parse, parsed, quote};
 use crate::repl::command::table::Subcommand;
 
 /// Every command with free text, which is `_`.
@@ -55,7 +55,7 @@ fn check_warning(form: &str, text: &str, advice: &str) {
     let found = warnings(&bare);
     assert!(matches!(&found[..], [only] if only.contains(advice) && only.ends_with(&quote(text))), "{bare}: {found:?}");
     assert_eq!(warnings(&quoted), [""; 0], "{quoted}");
-    assert_eq!(understood(&bare).to_string(), understood(&quoted).to_string());
+    assert_eq!(parsed(&bare).to_string(), parsed(&quoted).to_string());
 }
 
 #[test]

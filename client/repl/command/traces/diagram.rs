@@ -19,13 +19,13 @@ use crate::repl::command::{
 use crate::repl::operation::Operation;
 use crate::{home, screen};
 
-/// Rows of a picture in the terminal, and in a file.
+/// The maximum rows of a diagram in the terminal, and in a file.
 const TERMINAL_ROWS: usize = 400;
 const FILE_ROWS: usize = 4000;
 /// The size of PNG and PDF without `--size`, and the possible lengths of a side, in pixels.
 const SLIDE: (u32, u32) = (1920, 1080);
 const SIDE: RangeInclusive<u32> = 200..=8000;
-/// What the prompt completes.
+/// The completions.
 const KEYWORDS: [&str; 6] = ["all", "--all", "--dark", "--size ", "--names ", "--from "];
 
 pub(crate) const COMMAND: Definition = Definition {
@@ -63,13 +63,13 @@ Examples:
     ..Definition::COMMON
 };
 
-/// What to draw, and how.
+/// The arguments of `diagram`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 struct Request {
     scope: Scope,
-    /// The file to write; its ending selects the format.
+    /// The file to write; its extension selects the format.
     file: Option<String>,
-    /// Whether to go on after the last answer.
+    /// Whether to include messages after the last response.
     is_whole: bool,
     theme: Theme,
     size: Option<(u32, u32)>,
@@ -117,7 +117,7 @@ fn size(words: &mut Arguments<'_>) -> Result<(u32, u32), UsageError> {
 
 impl Request {
     fn spelling(&self) -> String {
-        // Bare, these words would mean something else.
+        // Unquoted, these file names would be parsed as keywords.
         let is_keyword = |file: &str| file.eq_ignore_ascii_case("all") || file.starts_with("--");
         let words = [
             (self.scope == Scope::All).then(|| "all".to_owned()),
@@ -130,17 +130,17 @@ impl Request {
         format!("diagram{}{}", words.map(and).concat(), from_file(self.source.as_ref()))
     }
 
-    /// The file's ending in lower case. An option that its format would ignore is an error.
+    /// The file's extension in lower case. An option that its format would ignore is an error.
     fn format(&self) -> Result<String, Failed> {
-        let ending = self.file.as_ref().and_then(|file| Path::new(file).extension()?.to_str());
-        let ending = ending.unwrap_or_default().to_lowercase();
-        let wrong = match ending.as_str() {
-            "png" | "pdf" | "svg" => return Ok(ending),
+        let extension = self.file.as_ref().and_then(|file| Path::new(file).extension()?.to_str());
+        let extension = extension.unwrap_or_default().to_lowercase();
+        let wrong = match extension.as_str() {
+            "png" | "pdf" | "svg" => return Ok(extension),
             _ if self.size.is_some() => "--size needs a file that ends in .png, .pdf or .svg",
-            "html" | "htm" => return Ok(ending),
+            "html" | "htm" => return Ok(extension),
             _ if self.theme == Theme::Dark => "--dark needs a file that ends in .png, .pdf, .svg or .html",
             "log" if self.names.is_some() => "--names cannot be used with a ShiViz log, which uses node IDs",
-            _ => return Ok(ending),
+            _ => return Ok(extension),
         };
         Err(Failed::usage(wrong))
     }
@@ -154,20 +154,20 @@ impl Request {
 }
 
 impl Lab {
-    /// Draws a race that has ended, if that was asked for.
+    /// Draws the finished race, if `--diagram` or `set diagram on` requests it.
     pub(crate) fn draw_race(&mut self, asked: bool) {
         if asked || self.trace_cache.draws_races {
             match self.last_trace().and_then(|trace| Request::default().picture(&trace, TERMINAL_ROWS)) {
-                // No pager here: it would hide what the race has just said.
+                // No pager here: it would hide the race's output.
                 Ok(picture) => lines(self, &picture).into_iter().for_each(|line| self.console.say(line)),
-                // That it cannot be drawn is said, and does not undo the race.
+                // A failure to draw is reported, but does not fail the race.
                 Err(failed) => _ = self.fail(&failed),
             }
         }
     }
 }
 
-/// The file, and whether the font lacks some of its characters.
+/// The file's bytes, and whether the font lacks some of its characters.
 #[cfg(feature = "slides")]
 fn render(svg: &str, format: &str) -> Result<(Vec<u8>, bool), String> {
     let drawing = crate::repl::render::Drawing::of(svg)?;
@@ -218,8 +218,8 @@ fn run(lab: &mut Lab, request: &Request) -> Ended {
         ("mmd", _) => Ok(mermaid::draw(&picture).into()),
         ("log", _) => Ok(shiviz::draw(&trace).into()),
         _ => {
-            let endings = ".png, .pdf, .svg, .html, .mmd (Mermaid) or .log (ShiViz)";
-            return Err(Failed::usage(format!("the file name must end in {endings}; nothing was written")));
+            let extensions = ".png, .pdf, .svg, .html, .mmd (Mermaid) or .log (ShiViz)";
+            return Err(Failed::usage(format!("the file name must end in {extensions}; nothing was written")));
         }
     };
     bytes

@@ -77,8 +77,8 @@ fn explain(lab: &mut Lab, (question, file): &(Option<Question>, Option<String>))
     let file = file.as_deref();
     let paragraphs = match question {
         Some(question) => {
-            // Without nodes that tell, the question has its general answer.
-            let trace = if file.is_some() { Some(lab.trace_of(file)?) } else { last_story(lab) };
+            // Without a trace, the question gets its general answer.
+            let trace = if file.is_some() { Some(lab.trace_of(file)?) } else { example_trace(lab) };
             let story = trace.as_ref().and_then(Story::of);
             answer(*question, story.as_ref())
         }
@@ -96,8 +96,8 @@ fn explain(lab: &mut Lab, (question, file): &(Option<Question>, Option<String>))
     Ok(Status::Done)
 }
 
-/// What a question is answered by: the last run, or if that decided nothing, all that is kept.
-fn last_story(lab: &Lab) -> Option<Trace> {
+/// The trace that illustrates an answer: the last run, or all retained events if that run decided nothing.
+fn example_trace(lab: &Lab) -> Option<Trace> {
     let last = lab.last_trace().ok().filter(|trace| Story::of(trace).is_some());
     last.or_else(|| lab.whole_trace().ok())
 }

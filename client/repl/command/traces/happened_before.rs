@@ -25,7 +25,7 @@ Example:
     ..Definition::COMMON
 };
 
-/// `8000:17`.
+/// Parses an event name such as `8000:17`.
 fn event(words: &mut Arguments<'_>, what: &str) -> Result<String, UsageError> {
     let word = words.word(what)?;
     let is_event = word.raw.split_once(':').is_some_and(|(node, count)| {

@@ -9,8 +9,8 @@ use synod::rpc::client::CallError;
 use synod::xmlrpc::Value as Wire;
 
 use super::{line, unwritten};
+use crate::address::to_number;
 use crate::home;
-use crate::repl::command::values::whole_number;
 use crate::repl::command::{
     Arguments, Command, Definition, Ended, Failed, Lab, Status, UsageError, and, shown, word_of,
 };
@@ -48,7 +48,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
         }
         "show" => {
             let count = words.words.next().map(|word| {
-                whole_number(word.raw).filter(|count| *count > 0).ok_or_else(|| {
+                to_number(word.raw).filter(|count| *count > 0).ok_or_else(|| {
                     words.error(&format!("the number of events must be a number such as 20, not '{}'", shown(word.raw)))
                 })
             });

@@ -45,7 +45,7 @@ fn spelling(chapter: &Chapter, scene: usize) -> String {
 }
 
 fn run(lab: &mut Lab, &(chapter, first): &(&'static Chapter, usize)) -> Ended {
-    if !lab.can_ask() {
+    if !lab.can_prompt() {
         return Err(Failed::usage("the tutorial is interactive: run 'synod tutorial', without JSON output"));
     }
     lab.console.tell("Answer each question with a number, or type q to stop.");

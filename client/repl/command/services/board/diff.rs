@@ -12,13 +12,13 @@ use crate::cluster::Member;
 use crate::console::Console;
 use crate::repl::command::{Ended, Lab, Notation, Port, Status};
 
-/// The texts that a node shows, by the names of their posts or entries.
+/// The texts on one node's board, by post or entry ID.
 type Shown<K> = BTreeMap<K, String>;
 
 pub(super) fn diff(lab: &mut Lab, (): &()) -> Ended {
     let answers = lab.ask_all(|member| Ok::<_, CallError>((posts(member)?, entries(member)?)));
     let mut nodes = Vec::new();
-    let mut strong: Vec<(Port, Shown<u64>)> = Vec::new();
+    let mut replicated: Vec<(Port, Shown<u64>)> = Vec::new();
     let mut eventual: Vec<(Port, Shown<_>)> = Vec::new();
     for (port, answer) in answers {
         let Ok((posts, rows)) = answer else {
@@ -27,19 +27,19 @@ pub(super) fn diff(lab: &mut Lab, (): &()) -> Ended {
             continue;
         };
         nodes.push(json!({ "node": port.number(), "up": true, "strong": posts, "eventual": rows }));
-        strong.push((port, posts.into_iter().map(|PostRow { id, text, .. }| (id, text)).collect()));
+        replicated.push((port, posts.into_iter().map(|PostRow { id, text, .. }| (id, text)).collect()));
         let text = |EntryRow { id, text, .. }: EntryRow| (id, text.unwrap_or_default());
         eventual.push((port, rows.into_iter().map(text).collect()));
     }
     lab.console.put("nodes", json!(nodes));
-    let apart_strong =
-        compare(&mut lab.console, "replicated", "some nodes have not applied the whole log yet", &strong);
-    let apart = compare(&mut lab.console, "eventual", "the nodes have not converged yet", &eventual);
-    lab.console.put_all(json!({ "strong_differs": apart_strong, "eventual_differs": apart }));
+    let replicated_differences =
+        compare(&mut lab.console, "replicated", "some nodes have not applied the whole log yet", &replicated);
+    let differing = compare(&mut lab.console, "eventual", "the nodes have not converged yet", &eventual);
+    lab.console.put_all(json!({ "strong_differs": replicated_differences, "eventual_differs": differing }));
     Ok(Status::Done)
 }
 
-/// Says of one board what each node shows that not all show alike; how many posts those are.
+/// Prints each node's text for the posts that differ between nodes, and returns the number of those posts.
 fn compare<K: Ord + Clone + ToString>(
     console: &mut Console,
     which: &str,
@@ -47,20 +47,20 @@ fn compare<K: Ord + Clone + ToString>(
     nodes: &[(Port, Shown<K>)],
 ) -> usize {
     let all: BTreeSet<&K> = nodes.iter().flat_map(|(_, shown)| shown.keys()).collect();
-    let is_alike = |id: &&&K| {
+    let is_matching = |id: &&&K| {
         let mut texts = nodes.iter().map(|(_, shown)| shown.get(*id));
         let first = texts.next();
         texts.all(|text| Some(text) == first)
     };
-    let (alike, apart): (Vec<&K>, Vec<&K>) = all.into_iter().partition(|id| is_alike(&id));
-    if apart.is_empty() {
-        console.say_good(format!("The {which} board: all nodes show the same {} posts.", alike.len()));
+    let (matching, differing): (Vec<&K>, Vec<&K>) = all.into_iter().partition(|id| is_matching(&id));
+    if differing.is_empty() {
+        console.say_good(format!("The {which} board: all nodes show the same {} posts.", matching.len()));
         return 0;
     }
-    let (same, different) = (alike.len(), apart.len());
+    let (same, different) = (matching.len(), differing.len());
     console.say_bad(format!("The {which} board: {same} posts match on all nodes, {different} differ; {why}."));
     let header = ["post", "node", "text"];
-    let rows: Vec<[String; 3]> = apart
+    let rows: Vec<[String; 3]> = differing
         .iter()
         .flat_map(|id| {
             let notation =
@@ -77,7 +77,7 @@ fn compare<K: Ord + Clone + ToString>(
     different
 }
 
-/// What a node has applied of the strong board.
+/// The posts of the replicated board that a node has applied.
 fn posts(member: &Member) -> Result<Vec<PostRow>, CallError> {
     all_pages(|last: Option<&PostRow>| {
         let after = last.map(|post| post.id.to_string());

@@ -12,7 +12,7 @@ use crate::repl::command::{
     Answered, Arguments, Command, Ended, Failed, Lab, Port, Status, UsageError, one_line, word_of,
 };
 
-/// What stands behind `board eventual`.
+/// Parses the arguments after `board eventual`.
 pub(super) fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     Ok(match words.keyword(&["post", "modify", "delete", "show", "status"])? {
         "post" => {

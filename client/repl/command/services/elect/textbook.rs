@@ -102,7 +102,7 @@ impl Election {
         }
     }
 
-    /// Adds up what the winner's side has sent.
+    /// Prints the total message counts of the winner's side.
     pub(crate) fn report_messages(&self, winner: u32, console: &mut Console) {
         let (mut election, mut ok, mut won, mut challengers, mut challenges) = (0u64, 0u64, 0u64, 0, None);
         for (node, sent) in self.side_of(winner).filter_map(|node| Some((node, self.0.get(&node)?.messages?))) {

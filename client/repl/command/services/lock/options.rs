@@ -8,10 +8,10 @@ use rustix::process::Signal;
 use crate::repl::command::values::decimal_seconds;
 use crate::repl::command::{Arguments, UsageError, shown};
 
-/// Between the signal and SIGKILL, if the command does not say.
+/// The default time between the signal and SIGKILL.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// The signals that a program may get to end.
+/// The signals that `--signal` accepts.
 const SIGNALS: [(&str, Signal); 7] = [
     ("TERM", Signal::TERM),
     ("INT", Signal::INT),
@@ -22,21 +22,21 @@ const SIGNALS: [(&str, Signal); 7] = [
     ("KILL", Signal::KILL),
 ];
 
-/// The options of a program under a lock; `None` is what is usual.
+/// The options of a program under a lock; `None` selects the default.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ProgramOptions {
     /// How long to wait for the lock.
     pub(super) wait: Option<Duration>,
-    /// The code if it was not free in that time.
+    /// The exit code if that wait times out.
     pub(super) exit_code: Option<u8>,
-    /// What the program gets first when it must end.
+    /// The first signal that is sent to stop the program.
     signal: Option<Signal>,
-    /// How long it then has until SIGKILL.
+    /// The time between that signal and SIGKILL.
     grace: Option<Duration>,
 }
 
 impl ProgramOptions {
-    /// Takes one of the options with its value, if the next word is one.
+    /// Parses one of these options with its value, if it comes next.
     pub(super) fn takes(&mut self, words: &mut Arguments<'_>) -> Result<bool, UsageError> {
         if words.option("--wait") {
             self.wait = Some(words.seconds()?);
@@ -77,7 +77,7 @@ pub(super) fn name_of(signal: Signal) -> &'static str {
     SIGNALS.iter().find(|(_, known)| *known == signal).map_or("TERM", |(name, _)| name)
 }
 
-/// As it is typed, with a space before each option.
+/// The options as typed, each with a leading space.
 impl fmt::Display for ProgramOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(wait) = self.wait {

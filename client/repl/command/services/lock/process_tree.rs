@@ -30,7 +30,7 @@ pub(super) struct ProcessTree {
     program: Option<i32>,
     /// The shell's children and orphans from before the program's start.
     unrelated: BTreeSet<i32>,
-    /// Another shell or a page may have this one start a node while the program runs.
+    /// The shell's nodes, which are excluded: another shell or a web page may start one while the program runs.
     nodes: Processes,
     /// `None` if the shell is a subreaper.
     tracking: Option<Tracking>,
@@ -83,7 +83,7 @@ impl ProcessTree {
     pub(super) fn descendants(&mut self) -> Vec<Descendant> {
         let table = self.table();
         let (zombies, running): (Vec<_>, Vec<_>) = self.find(&table).into_iter().partition(|row| row.is_zombie);
-        // No other process waits for those that are children of the shell. For the others their parent will.
+        // The shell must reap its own zombie children. The others are reaped by their parents.
         let adopted = zombies.iter().filter(|row| row.parent == self.shell);
         adopted.filter_map(|row| Pid::from_raw(row.id)).for_each(|id| _ = waitpid(Some(id), WaitOptions::NOHANG));
         if let Some(tracking) = &mut self.tracking {
@@ -202,7 +202,7 @@ mod tests {
         let mut program = command.stderr(Stdio::null()).spawn().unwrap();
         let line = BufReader::new(program.stdout.take().unwrap()).lines().next().unwrap().unwrap();
         let child: i32 = line.parse().unwrap();
-        // No process is the shell here: the children of this one belong to other tests.
+        // No process acts as the shell here, because the test process's children belong to other tests.
         let mut tree = ProcessTree { shell: -1, unrelated: BTreeSet::new(), ..tree(None, Some(Tracking::new(None))) };
         tree.set_program(Some(program.id()));
         tree.track();

@@ -32,8 +32,8 @@ use crate::status::{code_of, not_started};
 
 const POLL: Duration = Duration::from_millis(10);
 
-/// Between two looks for processes that a program has left.
-const REST_POLL: Duration = Duration::from_millis(100);
+/// The interval between scans for a program's remaining descendants.
+const DESCENDANT_POLL: Duration = Duration::from_millis(100);
 
 /// A lock that this process holds for a program.
 struct Held<'a> {
@@ -99,7 +99,7 @@ impl Waiter for Waiting<'_> {
     }
 }
 
-/// Who holds the lock that was not granted, in words.
+/// A sentence that names the current holder; empty if the response has none.
 fn holder_in(answer: &LockAnswer) -> String {
     let Some(holder) = &answer.holder else { return String::new() };
     let held = answer.held_for_ms.map_or_else(String::new, |ms| format!(" (acquired {:.1} s ago)", ms as f64 / 1000.0));
@@ -166,12 +166,12 @@ impl Lab {
         }
     }
 
-    /// The signal that has come while the shell was guarded against it.
+    /// The fatal signal that the guard has deferred, if any.
     fn ending_signal(&self) -> Option<u8> {
         self.guard.as_ref().and_then(SignalGuard::seen)
     }
 
-    /// Waits for the program and all that it started, and keeps the lock meanwhile.
+    /// Waits for the program and its descendants, renewing the lock meanwhile.
     fn supervise(
         &mut self,
         mut child: Child,
@@ -210,7 +210,7 @@ impl Lab {
         let mut ended = None;
         let (mut lost, mut forwarded) = (false, None);
         let (mut stopping, mut killing): (Option<Instant>, bool) = (None, false);
-        let (mut asked, mut killed) = (BTreeSet::new(), BTreeSet::new());
+        let (mut signalled, mut killed) = (BTreeSet::new(), BTreeSet::new());
         let (mut reported, mut next_scan) = (false, Instant::now());
         loop {
             if ended.is_none() {
@@ -232,16 +232,16 @@ impl Lab {
                 forwarded.get_or_insert_with(Instant::now);
             }
             let is_overdue = forwarded.is_some_and(|since| since.elapsed() >= grace);
-            // Ctrl-C ends the program by itself, but not what it has left behind.
+            // Ctrl-C reaches the program directly, but may not end its remaining descendants.
             if self.ending_signal().is_some() || is_overdue || (ended.is_some() && self.is_interrupted()) {
                 stopping.get_or_insert_with(Instant::now);
             }
             if let Some(since) = stopping
                 && Instant::now() >= next_scan
             {
-                next_scan = Instant::now() + REST_POLL;
-                // Again and again: what gets it may start others before it ends.
-                tree.signal(signal, &mut asked);
+                next_scan = Instant::now() + DESCENDANT_POLL;
+                // Repeated, because a signalled process may spawn others before it exits.
+                tree.signal(signal, &mut signalled);
                 if since.elapsed() >= grace {
                     if !killing {
                         killing = true;
@@ -267,14 +267,14 @@ impl Lab {
                     self.console
                         .tell(format!("The program exited; holding lock '{name}' for {left} of its descendants."));
                 }
-                thread::sleep(if stopping.is_some() { POLL } else { REST_POLL });
+                thread::sleep(if stopping.is_some() { POLL } else { DESCENDANT_POLL });
                 continue;
             }
             thread::sleep(POLL);
         }
     }
 
-    /// Says whether the lock was held to the end. If it cannot be released, it ends by itself.
+    /// Releases the lock, and returns whether it was held to the end. If the release fails, the lock expires.
     fn release(&mut self, caller: &mut Caller, held: &Held<'_>) -> bool {
         let params = |options| (held.name, held.owner, held.token, options);
         let Err(failed) = caller.write::<_, Wrote>("lock.release", params) else { return true };
@@ -307,7 +307,7 @@ impl Lab {
 }
 
 impl Held<'_> {
-    /// Holds the lock for its TTL from now on. Each node may try for `attempt`.
+    /// Renews the lock for another TTL. Each node may try for `attempt`.
     fn renew(&self, caller: &mut Caller, attempt: Duration) -> Result<(), Failed> {
         let params = |options| (self.name, self.owner, self.token, millis(self.ttl), options);
         let answer: LockAnswer = caller.write_within(attempt, "lock.renew", params)?.answer;
@@ -319,7 +319,7 @@ fn not_renewed(Failed { status, text, .. }: Failed) -> NotRenewed {
     if status == Status::Refused { NotRenewed::Rejected(text) } else { NotRenewed::Unconfirmed(text) }
 }
 
-/// Gives up waiting. Who asks for a lock without waiting gives up its place; should it be granted just then, it goes back.
+/// Leaves the wait queue, by requesting the lock with a zero wait. If that request is granted, the lock is released.
 fn leave_queue(caller: &mut Caller, Lock { name, share, .. }: &Lock, owner: &str) {
     let left = caller.write("lock.acquire", |options| (name, owner, millis(WAITER_TTL), 0, share.options(options)));
     let left = left.and_then(|Answered { answer, .. }: Answered<LockAnswer>| match answer.token {

@@ -13,13 +13,13 @@ use synod::xmlrpc::Value as Wire;
 use super::options;
 use crate::repl::command::{Ended, Failed, Lab, Literal, Port, Status};
 
-/// What holds the value back on its way to the others.
+/// The message kind that is held, to keep the value from the other nodes.
 const GATE: &str = "register.store";
-/// Gates open by themselves after this, should the shell be killed in the middle.
+/// The TTL of the gates, so that they open if the shell is killed.
 const GATE_MS: u32 = 20_000;
-/// How long the write with majorities is given before it is clear that it cannot finish.
-const SHORT: u32 = 300;
-const PATIENCE: Duration = Duration::from_secs(5);
+/// The deadline in milliseconds of the majority write, which is expected to time out.
+const SHORT_DEADLINE_MS: u32 = 300;
+const TIMEOUT: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(5);
 
 pub(super) fn stale(lab: &mut Lab, (): &()) -> Ended {
@@ -40,7 +40,7 @@ pub(super) fn stale(lab: &mut Lab, (): &()) -> Ended {
     let before: Quorum = on(lab, writer, "register.quorum", &())?;
     let before = (before.read, before.write);
     let shown = play(lab, writer, reader, &ports);
-    // Whatever happened, nothing is left behind.
+    // Restores the quorums and opens the gates, even after a failure.
     for port in [writer, reader] {
         let _: Quorum = on(lab, port, "register.quorum", &before)?;
     }
@@ -60,7 +60,7 @@ fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
     for port in [writer, reader] {
         let _: Quorum = on(lab, port, "register.quorum", &(1, 1))?;
     }
-    until_held(lab, reader, name, "old")?;
+    wait_until_stored(lab, reader, name, "old")?;
     lab.console.say(format!("3. Store messages from {writer} to the other nodes are held back."));
     hold_stores(lab, writer, &others)?;
     lab.console
@@ -77,7 +77,7 @@ fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
     for to in &others {
         let _: Wire = on(lab, writer, "lab.gate.release", &(GATE, to.number()))?;
     }
-    until_held(lab, reader, name, "new")?;
+    wait_until_stored(lab, reader, name, "new")?;
     hold_stores(lab, writer, &others)?;
     let majority = (ports.len() / 2 + 1) as u64;
     lab.console.say(format!(
@@ -88,7 +88,7 @@ fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
     for port in [writer, reader] {
         let _: Quorum = on(lab, port, "register.quorum", &(majority, majority))?;
     }
-    let short = RegisterOptions { deadline_ms: Some(SHORT), i8: None };
+    let short = RegisterOptions { deadline_ms: Some(SHORT_DEADLINE_MS), i8: None };
     match on::<_, Written>(lab, writer, "register.write", &(name, text("newest")?, short)) {
         Ok(_) => return Err(Failed::refused("the write was acknowledged although its messages were held")),
         Err(failed) if failed.code.is_some() => {
@@ -116,9 +116,9 @@ fn hold_stores(lab: &Lab, writer: Port, others: &[Port]) -> Result<(), Failed> {
         .try_for_each(|to| on::<_, Held>(lab, writer, "lab.gate.hold", &(GATE, to.number(), GATE_MS)).map(|_| ()))
 }
 
-/// Waits until a node reads this from its own state.
-fn until_held(lab: &Lab, port: Port, name: &str, value: &str) -> Result<(), Failed> {
-    let deadline = Instant::now() + PATIENCE;
+/// Waits until a node returns this value from its local state.
+fn wait_until_stored(lab: &Lab, port: Port, name: &str, value: &str) -> Result<(), Failed> {
+    let deadline = Instant::now() + TIMEOUT;
     while read_demo(lab, port, name)?.as_deref() != Some(value) {
         if Instant::now() > deadline {
             return Err(Failed::refused(format!("timed out waiting for {port} to store '{value}'; try again")));

@@ -17,11 +17,11 @@ pub(super) struct Follow {
 }
 
 /// The result of one poll.
-pub(super) enum Seen {
+pub(super) enum PollResult {
     Events(Vec<EventRow>),
-    /// Some changes were missed, and the watch goes on from now.
+    /// Some changes were compacted, and the watch resumes at the current revision.
     Gap,
-    /// The nodes have another history than before, and the watch goes on from its beginning.
+    /// The cluster's history was replaced, and the watch resumes at its beginning.
     Restarted,
 }
 
@@ -32,14 +32,14 @@ impl Follow {
             follow.since = follow.now()?.to_string();
             return Ok(follow);
         };
-        // Who names a beginning is refused if that is not kept, and does not go on from elsewhere.
+        // An explicit start revision that has been compacted is an error, instead of a gap to skip.
         follow.since = since.to_string();
         follow.caller.ask::<_, Watched>("kv.watch", &(prefix, &follow.since, 0))?;
         Ok(follow)
     }
 
-    /// The counter of what has been applied. The first call brings the node up to date, so that nothing which was
-    /// answered before counts as new; the second asks how far it is.
+    /// The current revision. The linearizable read brings the node up to date, so that no acknowledged write counts as
+    /// new; the local read then returns its applied revision.
     pub(super) fn now(&mut self) -> Result<u64, Failed> {
         let prefix = self.prefix.as_str();
         let one = |options| ReadOptions { limit: Some(1), ..options };
@@ -49,22 +49,22 @@ impl Follow {
         Ok(listed.answer.freshness.applied.unwrap_or(0))
     }
 
-    /// Waits for changes, for so long at most.
-    pub(super) fn next(&mut self, wait: Duration) -> Result<Seen, Failed> {
+    /// Waits up to `wait` for changes.
+    pub(super) fn next(&mut self, wait: Duration) -> Result<PollResult, Failed> {
         self.caller.find_current_node()?;
         let wait_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
         match self.caller.ask::<_, Watched>("kv.watch", &(&self.prefix, &self.since, wait_ms)) {
             Ok(Answered { answer, .. }) => {
                 self.since = answer.position.unwrap_or_else(|| answer.next.to_string());
-                Ok(Seen::Events(answer.events))
+                Ok(PollResult::Events(answer.events))
             }
             Err(failed) if failed.is(FORGOTTEN) => {
                 self.since = self.now()?.to_string();
-                Ok(Seen::Gap)
+                Ok(PollResult::Gap)
             }
             Err(failed) if failed.is(OTHER_HISTORY) => {
                 self.since = "0".to_owned();
-                Ok(Seen::Restarted)
+                Ok(PollResult::Restarted)
             }
             Err(failed) => Err(failed),
         }
