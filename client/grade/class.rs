@@ -21,7 +21,7 @@ use crate::rubric::{Deductions, Rubric};
 use crate::servers::{Settings, Stop, Submission, supervisor};
 use crate::wire::message::Endpoint;
 
-/// What the files of all labs have in common.
+/// The keys common to all lab files.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct CommonKeys {
@@ -34,10 +34,10 @@ struct CommonKeys {
 
 struct Grader<'a> {
     args: &'a GradeArgs,
-    /// The file of `--rubric`.
+    /// The lab file given with `--rubric`.
     teacher: Option<CommonKeys>,
     interrupted: Arc<AtomicBool>,
-    /// It counts [`STEPS`] for each submission.
+    /// Advances by [`STEPS`] per submission.
     bar: ProgressBar,
 }
 
@@ -82,7 +82,7 @@ pub(super) fn grade(args: &GradeArgs) -> Result<Vec<Grade>, String> {
 }
 
 impl Grader<'_> {
-    /// Fills in the cases of `graded`. `steps` is what remains of the submission's part of the progress bar.
+    /// Fills in the cases of `graded`. `steps` is the submission's remaining share of the progress bar.
     fn grade(&self, file: &Path, graded: &mut Grade, steps: &mut u64) -> Result<(), Stop> {
         let in_file = |why: String| Stop::Setup(format!("{}: {why}", file.display()));
         if let Some(teacher) = &self.teacher {
@@ -90,10 +90,10 @@ impl Grader<'_> {
         }
         let (mut common, text) = read(file).map_err(Stop::Setup)?;
         match &self.teacher {
-            Some(teacher) => common.servers.limit_as(&teacher.servers),
+            Some(teacher) => common.servers.copy_limits_from(&teacher.servers),
             None => (graded.cases, graded.deductions) = self.cases(&common).map_err(in_file)?,
         }
-        // In a class, the directory identifies a group: many will keep the name that the handout's file has.
+        // In a class, the directory identifies a group, because many groups keep the name from the handout's lab file.
         if let Some(name) = common.name.take().filter(|_| !self.args.all) {
             graded.name = name;
         }
@@ -132,7 +132,7 @@ impl Grader<'_> {
         labs::suite(self.args.lab.or(common.lab).unwrap_or(LabKind::Paxos))
     }
 
-    /// The selected cases with the points of the rubric, not played yet. There is at least one.
+    /// The selected cases with the rubric's points, not yet run. There is at least one.
     fn cases(&self, common: &CommonKeys) -> Result<(Vec<CaseResult>, Option<Deductions>), String> {
         let mut cases = self.suite(common).cases;
         let ids: Vec<&str> = cases.iter().map(|case| case.id.as_str()).collect();
@@ -158,7 +158,7 @@ fn read(file: &Path) -> Result<(CommonKeys, String), String> {
     Ok((toml::from_str(&text).map_err(|error| format!("{}: {error}", file.display()))?, text))
 }
 
-/// A different name for each file: the parts of its path that not all files share, or else its directory.
+/// A unique name for each file: the path components that not all files share, or else its directory.
 fn names(files: &[PathBuf]) -> Vec<String> {
     let parts = |file: &PathBuf| -> Vec<String> {
         let path = std::path::absolute(file).unwrap_or_else(|_| file.clone()).with_extension("");

@@ -6,18 +6,18 @@ use crate::results::{CaseResult, Failure, sum};
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Cause {
     pub(crate) title: &'static str,
-    /// Whether it can produce a wrong result, and not only a missing one.
+    /// Whether the defect can produce a wrong result, not just a missing one.
     pub(crate) is_safety: bool,
-    /// The causes of which this one can be a symptom. It is a defect of its own only if none of them is found.
+    /// Possible root causes. This cause counts as a separate defect only if none of them is found.
     symptom_of: &'static [Self],
 }
 
 /// The failures with one cause.
 pub(crate) struct Defect<'a> {
     pub(crate) title: &'static str,
-    /// At least one. The first shows the cause itself, not a symptom.
+    /// Never empty. The first failure shows the root cause, not a symptom.
     failures: Vec<(&'a CaseResult, &'a Failure)>,
-    /// In points.
+    /// The deduction, in points.
     pub(crate) cost: f64,
 }
 
@@ -38,13 +38,13 @@ impl Cause {
         Self { is_safety: true, ..self }
     }
 
-    /// The title of the deepest cause among those that were found.
+    /// The title of the root cause among the causes in `found`.
     fn root(self, found: &[&str]) -> &'static str {
         self.symptom_of.iter().find(|cause| found.contains(&cause.title)).map_or(self.title, |cause| cause.root(found))
     }
 }
 
-/// The defects, with safety defects first. Each costs the points of the cases that it has failed first.
+/// The defects, with safety defects first. A failed case's points are charged to the defect behind its first failure.
 pub(crate) fn group(cases: &[CaseResult]) -> Vec<Defect<'_>> {
     let failures = || cases.iter().flat_map(|case| case.failures().iter().map(move |failure| (case, failure)));
     let found: Vec<&str> = failures().map(|(_, failure)| failure.cause.title).collect();
@@ -78,7 +78,7 @@ impl<'a> Defect<'a> {
         self.failures.iter().any(|(case, _)| case.is_required)
     }
 
-    /// The IDs of the cases that it fails.
+    /// The IDs of the cases that fail because of this defect.
     pub(crate) fn cases(&self) -> Vec<&'a str> {
         let mut ids = Vec::new();
         for (case, _) in &self.failures {

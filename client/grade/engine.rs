@@ -18,7 +18,7 @@ use crate::results::{CaseResult, Verdict};
 use crate::servers::{Stop, Submission};
 use crate::wire::message::Endpoint;
 
-/// The keys that mean the same in the files of all labs.
+/// The keys common to all lab files.
 pub(crate) const COMMON_KEYS: [&str; 6] = ["name", "lab", "transport", "path", "servers", "rubric"];
 
 /// The default of `patience_ms` in a lab file.
@@ -26,7 +26,7 @@ pub(crate) const DEFAULT_PATIENCE_MS: u32 = 10_000;
 
 /// A parsed lab file, with the cases of its protocol.
 pub(crate) trait Lab: Sized + 'static {
-    /// The lab's description of what a case does.
+    /// The lab-specific definition of a case.
     type Plan: 'static;
 
     /// All cases, in the order of the report.
@@ -56,7 +56,7 @@ pub(crate) struct Case<P> {
     pub(crate) title: &'static str,
     /// The default; a rubric overrides it.
     pub(crate) points: f64,
-    /// Simpler cases that this one contains. If one of them fails too, both failures have one cause.
+    /// Simpler cases that this case includes. If one of them also fails, both failures are attributed to one cause.
     pub(crate) builds_on: &'static [&'static str],
     pub(crate) plan: P,
 }

@@ -5,7 +5,7 @@
 //! 2. `calls` follows the proposed value through the recording to identify the calls.
 //! 3. `ballots` replays Prepare and Accept with other numbers. That reveals the ballot, the report of an accepted value,
 //!    and the rejections, none of which one undisturbed proposal shows.
-//! 4. `read` replays Accept without Commit, to tell the chosen value from the accepted one.
+//! 4. `read` replays Accept without Commit, to distinguish the chosen value from the accepted one.
 //! 5. `shape` writes the messages as patterns, and the handshake checks the result.
 
 mod ballots;
@@ -32,10 +32,10 @@ use crate::wire::from_text;
 use crate::wire::message::{DEFAULT_PATH, Endpoint};
 use crate::wire::transport::Transport;
 
-/// The random schedules of servers without instances, which need new processes for each.
+/// The number of random schedules for servers without instances, which need new processes for each schedule.
 const FEW_SCHEDULES: usize = 40;
 
-/// The text of a lab file.
+/// Returns the inferred lab file.
 pub(crate) fn run(args: &InitArgs) -> Result<String, Stop> {
     if args.start.is_empty() {
         return guess::lab_file(&args.urls).map_err(Stop::Setup);
@@ -127,7 +127,7 @@ fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 
-/// Stdout is for the lab file.
+/// Prints to stderr, because stdout carries the lab file.
 fn inform(message: &str) {
     _ = writeln!(io::stderr(), "{}", printable(message));
 }

@@ -8,7 +8,7 @@ use crate::labs::paxos::CASES;
 use crate::rubric::Deductions;
 
 struct Starter {
-    /// Names and texts; the first file is the one that students complete.
+    /// File names and contents; students complete the first file.
     files: &'static [(&'static str, &'static str)],
     /// The lines of `[servers]`.
     servers: &'static str,
@@ -27,7 +27,7 @@ const RUST: Starter = Starter {
         ("src/paxos.rs", include_str!("kit/rust/paxos.rs")),
         ("src/main.rs", include_str!("kit/rust/main.rs")),
         ("src/value.rs", include_str!("kit/rust/value.rs")),
-        // Under its real name, Cargo would leave the folder out of Synod's package.
+        // Under its real name, Cargo would exclude the directory from Synod's package.
         ("Cargo.toml", include_str!("kit/rust/manifest.toml")),
     ],
     servers: "build = \"cargo build --quiet --target-dir target\"\n\

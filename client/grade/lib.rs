@@ -36,7 +36,7 @@ use report::Report;
 use results::Grade;
 use servers::{Stop, supervisor};
 
-/// The result of a `synod grade` that ran to its end.
+/// The result of a completed `synod grade`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// No case failed.

@@ -16,7 +16,7 @@ use crate::results::{CaseResult, Failure, Grade, Rule, Verdict};
 const UNGRADED: &str = "could not be graded";
 const DISAGREEMENT: &str = "With this defect, two values can be chosen:";
 
-/// Results, and how to show them.
+/// The results and the display options.
 #[derive(Clone, Copy)]
 pub(super) struct Report<'a> {
     pub(super) class: &'a [Grade],
@@ -28,7 +28,7 @@ pub(super) struct Report<'a> {
 
 type Format<'a> = fn(&Report<'a>) -> String;
 
-/// The files that the arguments ask for.
+/// The requested report files, each with its format.
 fn files<'a>(args: &GradeArgs) -> impl Iterator<Item = (&PathBuf, Format<'a>)> {
     let formats: [(_, Format<'a>); 5] = [
         (&args.html, Report::html),
@@ -73,12 +73,12 @@ impl Report<'_> {
         if errors.is_empty() { Ok(()) } else { Err(errors.join("\n")) }
     }
 
-    /// The broken rule, if the level of hints shows it.
+    /// The violated rule, if the hint level includes it.
     fn rule(&self, failure: &Failure) -> Option<Rule> {
         (self.hints > 0).then_some(failure.rule)
     }
 
-    /// The hints that the level shows.
+    /// The hints that the hint level includes.
     fn hints(&self, failure: &Failure) -> Vec<&'static str> {
         failure.rule.hints.into_iter().take(self.hints.saturating_sub(1).into()).collect()
     }
@@ -93,17 +93,17 @@ impl Report<'_> {
     }
 }
 
-/// `20 passed, 2 failed, 1 skipped`.
+/// The verdict counts: `20 passed, 2 failed, 1 skipped`.
 fn counts(graded: &Grade) -> String {
     ["passed", "failed", "skipped"].map(|word| format!("{} {word}", graded.cases_with(word).count())).join(", ")
 }
 
-/// `60 of 100 points`.
+/// The score: `60 of 100 points`.
 fn total(graded: &Grade) -> String {
     graded.score().map_or_else(|| UNGRADED.to_owned(), |score| format!("{score} of {} points", graded.possible()))
 }
 
-/// `Constant ballot (safety; costs 40 points)`.
+/// The heading of a defect: `Constant ballot (safety; costs 40 points)`.
 fn headline(defect: &Defect<'_>) -> String {
     let kind = match () {
         () if defect.needs_no_fault() => "two values are chosen without any fault; ",
@@ -141,7 +141,7 @@ fn remark(graded: &Grade) -> String {
     graded.defects().iter().map(|defect| defect.title).chain(skipped.as_deref()).collect::<Vec<_>>().join("; ")
 }
 
-/// Replaces the characters that steer a terminal or are illegal in XML.
+/// Replaces terminal control characters and characters that are illegal in XML.
 pub(super) fn printable(text: &str) -> String {
     text.replace(|c: char| (c.is_control() && !matches!(c, '\n' | '\t')) || matches!(c, '\u{fffe}' | '\u{ffff}'), "·")
 }

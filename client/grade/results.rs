@@ -8,7 +8,7 @@ use crate::defects::{self, Cause, Defect};
 use crate::rubric::Deductions;
 use crate::servers::Stop;
 
-/// A rule that a correct server keeps.
+/// A rule that a correct server satisfies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Rule {
     pub(crate) name: &'static str,
@@ -21,7 +21,7 @@ pub(crate) struct Rule {
     pub(crate) hints: [&'static str; 2],
 }
 
-/// The rule of every lab.
+/// The rule common to all labs.
 pub(crate) const RUNS: Rule = Rule {
     name: "runs",
     cause: Cause::liveness("A server crashes or exceeds a limit"),
@@ -37,11 +37,11 @@ pub(crate) const RUNS: Rule = Rule {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Failure {
     pub(crate) rule: Rule,
-    /// That of the rule, unless the grader has found a deeper one.
+    /// The rule's cause, unless the grader has found a deeper one.
     pub(crate) cause: Cause,
-    /// What the grader saw.
+    /// The observation that shows the violation.
     pub(crate) evidence: String,
-    /// The steps that show it.
+    /// The steps that reproduce the failure.
     pub(crate) schedule: Vec<String>,
     /// The seed, if the schedule was a random one.
     pub(crate) seed: Option<u64>,
@@ -63,7 +63,7 @@ impl Failure {
         }
     }
 
-    /// Whether it shows the harm that a defect does: two different outcomes of one decision.
+    /// Whether the failure is an agreement violation: two different outcomes of one decision.
     pub(crate) fn is_disagreement(&self) -> bool {
         self.rule.name == "agreement"
     }
@@ -72,9 +72,9 @@ impl Failure {
 /// How a case ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// With a note if only a part of the case was played.
+    /// With a note if only part of the case ran.
     Passed(Option<String>),
-    /// The case cannot be played with these servers, for this reason.
+    /// The case cannot run with these servers, for this reason.
     Skipped(String),
     /// With at least one failure.
     Failed(Vec<Failure>),
@@ -98,10 +98,10 @@ impl Verdict {
 /// A case with its verdict.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct CaseResult {
-    /// Its name in the rubric and on the command line.
+    /// The case's name in the rubric and on the command line.
     pub(crate) id: String,
     pub(crate) title: String,
-    /// What passing it earns.
+    /// The points for passing.
     pub(crate) points: f64,
     /// False if the rubric gives it 0 points.
     pub(crate) is_required: bool,
@@ -128,7 +128,7 @@ pub(crate) struct Grade {
     pub(crate) cases: Vec<CaseResult>,
     /// `None` if each failed case costs its own points.
     pub(crate) deductions: Option<Deductions>,
-    /// Why it could not be graded. The cases that were not played are skipped.
+    /// Why the submission could not be graded. The cases that did not run are skipped.
     pub(crate) stop: Option<Stop>,
     pub(crate) duration: Duration,
 }
@@ -144,7 +144,8 @@ impl Grade {
     pub(crate) fn defects(&self) -> Vec<Defect<'_>> {
         let mut defects = defects::group(&self.cases);
         self.deductions.iter().for_each(|deductions| deductions.charge(&mut defects, self.possible()));
-        // Other submissions can lose all points, and none of them may rank below one that fails without any fault.
+        // A submission that violates agreement without any fault loses all points, so that no other submission ranks
+        // below it.
         let remaining = sum(defects.iter().map(|defect| -defect.cost).chain([self.played()])).max(0.0);
         if let Some(defect) = defects.iter_mut().find(|defect| defect.needs_no_fault() && defect.is_required()) {
             defect.cost = sum([defect.cost, remaining].into_iter());
@@ -165,7 +166,7 @@ impl Grade {
         }
     }
 
-    /// The points of all cases. Skipped ones count, or a group would gain by making a case impossible.
+    /// The points of all cases. Skipped cases count, or a group would gain by making a case impossible to run.
     pub(crate) fn possible(&self) -> f64 {
         sum(self.cases.iter().map(|case| case.points))
     }

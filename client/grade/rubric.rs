@@ -16,7 +16,7 @@ pub(crate) struct Rubric {
     pub(crate) points: BTreeMap<String, f64>,
 }
 
-/// What one defect costs, in percent of the maximum.
+/// The cost of one defect, in percent of the maximum score.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Deductions {
     pub(crate) safety: f64,
@@ -52,10 +52,10 @@ impl Rubric {
 }
 
 impl Deductions {
-    /// What new labs use.
+    /// The default for new labs.
     pub(crate) const RECOMMENDED: Self = Self { safety: 40.0, liveness: 10.0 };
 
-    /// What all liveness defects cost together at most: less than one safety defect.
+    /// The cap on the total cost of liveness defects: less than one safety defect.
     pub(crate) fn liveness_limit(self) -> f64 {
         (self.safety - self.liveness).max(self.liveness)
     }
@@ -91,7 +91,7 @@ mod tests {
     const SYMPTOM: Cause = Cause::liveness("symptom").or_symptom_of(&[UNSAFE]);
     const NEW: &str = "safety = 40\nliveness = 10";
 
-    /// Of ten cases with ten points each, the first ones fail with these causes.
+    /// The score of ten cases with ten points each, of which the first ones fail with these causes.
     fn score(rubric: &str, causes: &[Cause]) -> f64 {
         let failure = |cause| Failure { cause, needs_no_fault: cause == BROKEN, ..Failure::new(RUNS, String::new()) };
         let failed = |&cause| Verdict::Failed(vec![failure(cause)]);

@@ -39,7 +39,7 @@ pub(crate) const POLL: Duration = Duration::from_millis(5);
 /// The empty directory that `{data}` names, inside a server's working directory.
 const DATA: &str = "synod-data";
 
-/// Measures how long servers keep the grader waiting, without the delay that a loaded machine adds.
+/// Measures how long the grader waits for servers, discounting the delay caused by machine load.
 pub(crate) struct Stopwatch {
     last: Instant,
     counted: Duration,
@@ -54,8 +54,9 @@ impl Stopwatch {
 
     /// The time counted so far; call it every [`POLL`].
     ///
-    /// While a server wants the processor or the disk, time counts a tenth: not zero, because an endless loop must
-    /// time out, too. A long gap between two calls means that the grader itself did not run, and counts little.
+    /// While a server is runnable or waits for the disk, time advances at a tenth of its rate: not zero, because an
+    /// endless loop must also time out. A long gap between two calls means that the grader itself did not run, and is
+    /// capped.
     pub(crate) fn read(&mut self, servers: &Servers) -> Duration {
         // Sampling all threads is expensive, so it backs off while the servers are busy.
         if self.last.elapsed() >= self.interval {
@@ -77,12 +78,12 @@ pub(crate) struct Servers {
 }
 
 struct Member {
-    /// `None` for a server that the grader finds running.
+    /// `None` for an externally started server.
     command: Option<String>,
     process: Option<Process>,
     listens: bool,
     bridges: Vec<Bridge>,
-    /// Where the grader reaches it.
+    /// The address at which the grader reaches the server.
     address: SocketAddr,
     _port: Option<Reservation>,
 }
@@ -153,7 +154,7 @@ impl Servers {
         self.start(&self.nodes())
     }
 
-    /// Starts those of `nodes` that do not run, and waits until they listen.
+    /// Starts those of `nodes` that are not running, and waits until they listen.
     pub(crate) fn start(&mut self, nodes: &[usize]) -> Result<(), Stop> {
         self.launch(nodes)?;
         let mut stopwatch = Stopwatch::start();
@@ -163,12 +164,12 @@ impl Servers {
         Ok(())
     }
 
-    /// Starts those of `nodes` that do not run, and does not wait.
+    /// Starts those of `nodes` that are not running, without waiting.
     pub(crate) fn launch(&mut self, nodes: &[usize]) -> Result<(), Stop> {
         nodes.iter().try_for_each(|&node| if self.is_running(node) { Ok(()) } else { self.spawn(node) })
     }
 
-    /// Whether all launched servers listen. Fails if one does not, and `waited` exceeds the limit for a start.
+    /// Whether all launched servers listen. Fails if one does not and `waited` exceeds `start_seconds`.
     pub(crate) fn all_listen(&mut self, waited: Duration) -> Result<bool, Stop> {
         self.check()?;
         let limit = self.submission.settings().start_seconds;
@@ -209,7 +210,7 @@ impl Servers {
         self.submission.settings().address(node).unwrap_or_else(|| self.address(node))
     }
 
-    /// Where the calls of one server to another go.
+    /// The address to which server `from` sends its calls for server `to`.
     fn link(&self, from: usize, to: usize) -> SocketAddr {
         self.routes.get(&(from, to)).copied().unwrap_or_else(|| self.address(to))
     }
@@ -267,7 +268,7 @@ impl Servers {
         Ok(())
     }
 
-    /// Makes the call `setup`. The handshake reports a server that does not understand the transport.
+    /// Sends the `setup` call. A server that does not understand the transport is reported later, by the handshake.
     fn set_up(&self, node: usize) -> Result<(), Stop> {
         let Settings { setup: Some(call), endpoint: Some(endpoint), start_seconds, .. } = self.submission.settings()
         else {
@@ -291,7 +292,7 @@ impl Servers {
     fn fail(&mut self, node: usize, what: &str) -> Stop {
         let output = self.members[node - 1].process.take().map(Process::last_output).unwrap_or_default();
         self.kill(node);
-        // Tracebacks name the copy, which is gone when a student reads them.
+        // Tracebacks name the temporary copy, which no longer exists when a student reads them.
         let output = output.replace(&format!("{}/", self.dir(node).display()), "");
         Stop::Server(format!("Server {node} {what}.{output}"))
     }

@@ -17,8 +17,8 @@ const MAX_BODY_BYTES: u64 = 4 << 20;
 /// The most characters of a message that a report quotes.
 const MAX_SHOWN_CHARS: usize = 200;
 
-/// The names for a call to server `node`, which reaches the servers at `addresses`.
-pub(crate) fn server_names(node: usize, addresses: &[SocketAddr]) -> Bindings {
+/// The pattern bindings for a call to server `node`, which reaches the servers at `addresses`.
+pub(crate) fn server_bindings(node: usize, addresses: &[SocketAddr]) -> Bindings {
     let names = |id: usize| {
         let address = addresses[id - 1];
         [
@@ -34,12 +34,12 @@ pub(crate) fn server_names(node: usize, addresses: &[SocketAddr]) -> Bindings {
     names(node).into_iter().chain([("others", list(Some(node))), ("peers", list(None))]).collect()
 }
 
-/// Like [`server_names`], for validating a lab file before any server has an address.
-pub(crate) fn sample_names() -> Bindings {
-    server_names(1, &[SocketAddr::from(([127, 0, 0, 1], 0)); 3])
+/// Like [`server_bindings`], for validating a lab file before any server has an address.
+pub(crate) fn sample_bindings() -> Bindings {
+    server_bindings(1, &[SocketAddr::from(([127, 0, 0, 1], 0)); 3])
 }
 
-/// A value as JSON, for people and for comparisons; a long one is cut.
+/// Formats a value as JSON, for display and comparison. Long values are truncated.
 pub(crate) fn show(value: &Value) -> String {
     excerpt(&xmlrpc::to_json(value))
 }
@@ -48,7 +48,7 @@ fn excerpt(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).trim().chars().take(MAX_SHOWN_CHARS).collect()
 }
 
-/// What a server answered, for people.
+/// Formats a reply for display.
 pub(crate) fn show_reply(reply: Option<&Reply>) -> String {
     match reply {
         Some(Ok(value)) => show(value),
@@ -80,7 +80,7 @@ pub(crate) fn mentions(value: &Value, word: &str) -> bool {
     }
 }
 
-/// Whether a reader would take a reply for a failure, whatever the lab file states.
+/// Whether a human reader would interpret a reply as a failure, regardless of the lab file.
 pub(crate) fn looks_like_failure(reply: &Reply) -> bool {
     fn is_negative(value: &Value) -> bool {
         match value {
@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_plain_failures_look_like_failures() {
+    fn failure_heuristic_matches_only_clear_failures() {
         let is_failure =
             |json: &str| looks_like_failure(&Ok(xmlrpc::from_json(json.as_bytes(), &Default::default()).unwrap()));
         for json in

@@ -17,15 +17,16 @@ use crate::wire::message::{Request, Response};
 use crate::wire::proxy::{Call, Handler, Proxy};
 use crate::wire::transcript::{CLIENT, Transcript};
 
-/// Frees the thread of a request that gets no response. No verdict depends on it: cases use [`Cluster::now`].
+/// Frees the thread of a request that gets no response. Verdicts do not depend on this timeout: cases use
+/// [`Cluster::now`].
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// A longer pause of the driver may have made a server's call time out.
+/// The longest harmless driver stall; a longer one may have made a server's call time out.
 const MAX_LAG: Duration = Duration::from_millis(500);
 
 /// Runs a case on a cluster, and reacts to its events.
 pub(crate) trait Driver: Sized {
-    /// The form in which the lab's interceptor queues a call.
+    /// An intercepted call, as queued by the lab's interceptor.
     type Message: Send + 'static;
 
     fn cluster(&mut self) -> &mut Cluster<Self::Message>;
@@ -50,7 +51,7 @@ pub(crate) trait Driver: Sized {
     }
 }
 
-/// A cluster drives itself where no calls are held.
+/// A driver that ignores all events, for clusters that hold no calls.
 impl<M: Send + 'static> Driver for Cluster<M> {
     type Message = M;
 
@@ -74,7 +75,7 @@ pub(crate) enum Event<M> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RequestId(u64);
 
-/// An [`Event`] on its way to the driver's thread.
+/// An [`Event`] queued for the driver's thread.
 enum Queued<M> {
     Intercepted(M),
     Completed(RequestId, Option<Response>),
@@ -137,7 +138,7 @@ impl<M: Send + 'static> Cluster<M> {
         self.now
     }
 
-    /// Whether the grader itself has delayed messages since the last time that this was called.
+    /// Whether the grader itself has delayed messages. Clears the flag.
     pub(crate) fn take_lag(&mut self) -> bool {
         self.last_poll = None;
         std::mem::take(&mut self.has_lagged)
@@ -261,7 +262,7 @@ impl<M> Network<M> {
 /// Opens a proxy on every directed link, if the submission allows it. A server's calls to itself stay direct.
 fn open_proxies(servers: &mut Servers, handler: &Handler) -> Result<Vec<Proxy>, Stop> {
     let (nodes, mut proxies) = (servers.nodes(), Vec::new());
-    if servers.submission().why_no_links().is_some() {
+    if servers.submission().why_no_proxies().is_some() {
         return Ok(proxies);
     }
     for &from in &nodes {

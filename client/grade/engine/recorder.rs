@@ -1,8 +1,8 @@
-//! Records what the proxies see as a [`Trace`], with the vector clocks that the servers do not send.
+//! Records the proxied traffic as a [`Trace`], adding vector clocks, which the servers do not send.
 
 use synod_lab::trace::{Event, Facts, Header, Kind, Trace};
 
-/// The distance between two events. Real times would make two reports of the same schedule differ.
+/// The synthetic time between two events. Real timestamps would make two reports of the same schedule differ.
 const STEP_US: u64 = 1000;
 
 /// A trace that is being recorded. Nodes count from 1.
@@ -12,7 +12,7 @@ pub(crate) struct Recorder {
     clocks: Vec<Vec<u64>>,
 }
 
-/// A message that was sent.
+/// A handle to a recorded send event.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sent {
     event: usize,
@@ -66,7 +66,7 @@ impl Recorder {
         self.push(Event { kind: Kind::Lose, ..self.trace.events[sent.event].clone() });
     }
 
-    /// The trace. A message that arrived after it was taken for lost is late in it, not lost.
+    /// Returns the trace. A message that arrived after being recorded as lost appears as late instead.
     pub(crate) fn finish(mut self) -> Trace {
         let arrivals = self.trace.events.iter().filter(|event| event.kind == Kind::Receive);
         let arrived: Vec<_> = arrivals.map(|event| event.message.clone()).collect();

@@ -1,4 +1,4 @@
-//! Finds the ballot and the forms of all votes, by experiments on a fresh acceptor.
+//! Infers the ballot and the response patterns of both phases, by experiments on a fresh acceptor.
 //!
 //! Any number that Prepare and Accept share may be the ballot. It is the ballot if the acceptor reports it in a later
 //! promise or, if promises report nothing, rejects a lower one. Two such numbers are the round and the node.
@@ -16,14 +16,15 @@ use crate::wire::message::Request;
 use crate::wire::pattern::Reply;
 use crate::wire::{mentions, show, to_text};
 
-/// What an experiment adds to a candidate, to avoid a coincidence with another number. A server ID may have only one digit.
+/// Offsets added to a candidate, so that it cannot coincide with another number. The small one is for server IDs, which
+/// may be limited to one digit.
 const OFFSETS: [i64; 2] = [700, 5];
-/// What takes a candidate below any initial promise.
+/// An offset that puts a candidate below any initial promise.
 const BELOW_ALL: i64 = -1_000_000;
 /// Each experiment restarts the servers.
 const MAX_CANDIDATES: usize = 12;
 
-/// A part that may be the ballot.
+/// A message field that may be the ballot.
 #[derive(Clone)]
 pub(super) struct Candidate {
     offset: i64,
@@ -33,7 +34,7 @@ pub(super) struct Candidate {
 }
 
 pub(super) struct Inferred {
-    /// `prepare`, `accept` and `ballots`.
+    /// The lab file lines for `prepare`, `accept` and `ballots`.
     pub(super) keys: [String; 3],
     /// The ballot, or its round.
     pub(super) ballot: Candidate,
@@ -45,7 +46,7 @@ struct Votes {
     empty_promise: Value,
     acceptance: Value,
     full_promise: Value,
-    /// Where the second promise reports the accepted candidate.
+    /// The location of the accepted candidate in the second promise.
     in_promise: Option<Location>,
     low_prepare: Option<Reply>,
     low_accept: Option<Reply>,
@@ -120,7 +121,7 @@ fn identify(recording: &mut Recording, proposal: &Proposal) -> Result<Vec<Votes>
 
 impl Votes {
     fn rejects_lower(&self) -> bool {
-        // Responses may repeat the candidate, but flags have only one digit.
+        // Ignore multi-digit numbers, which may echo the candidate; flags have only one digit.
         let form = |value: &Value| -> Vec<_> {
             let is_candidate = |leaf: &Value| to_text(leaf).matches(char::is_numeric).count() > 1;
             leaves(value).filter(|(_, leaf)| !is_candidate(leaf)).map(|(at, leaf)| (at, leaf.clone())).collect()
@@ -131,7 +132,8 @@ impl Votes {
     }
 }
 
-/// The responses to a low Prepare that is the acceptor's first. One whose flag stays set rejects no later one.
+/// The responses of a fresh acceptor to a low first Prepare. An acceptor that never clears its success flag rejects no
+/// later Prepare.
 fn first_rejections(recording: &mut Recording, proposal: &Proposal, ballot: &Candidate) -> Result<Vec<Reply>, Stop> {
     let mut rejections = Vec::new();
     for (accepted, prepared) in [(Some(ballot.offset + 1), ballot.offset), (None, BELOW_ALL)] {
@@ -167,7 +169,8 @@ pub(super) fn outbid(
     unless_crashed(run())
 }
 
-/// The likeliest first: pairs before their elements, and those with the same location in both calls.
+/// The fields that Prepare and Accept share, likeliest first: pairs before their elements, then fields at the same
+/// location in both calls.
 pub(super) fn candidates(prepare: &Sample, accept: &Sample, proposed: &str) -> Vec<Candidate> {
     let mut all = Vec::new();
     for (in_prepare, value) in shape::parts(&prepare.payload.body) {
@@ -208,7 +211,7 @@ fn outweighs(recording: &mut Recording, proposal: &Proposal, first: &Votes, seco
     Ok([promise, acceptance] == [&first.empty_promise, &first.acceptance].map(|vote| Some(Ok(vote.clone()))))
 }
 
-/// Sends a recorded call again, with one part raised.
+/// Resends a recorded call with one field increased.
 fn replay(
     recording: &mut Recording,
     proposal: &Proposal,
@@ -227,11 +230,11 @@ fn raise(sample: &Sample, part: &Location, by: i64) -> Option<Request> {
     sample.exchange.request.with(&payload)
 }
 
-/// Adds to the leading number of anything that can be a ballot.
+/// Adds `by` to the leading number of a possible ballot.
 fn raised(value: &Value, by: i64) -> Option<Value> {
     match value {
         Value::Int(number) => number.checked_add(by).map(Value::Int),
-        // By its digits, so that 1.1 becomes exactly 701.1.
+        // Add in decimal, so that 1.1 becomes exactly 701.1.
         Value::Double(number) => to_text(&raised(&number.to_string().into(), by)?).parse().ok().map(Value::Double),
         Value::String(text) => {
             let rest = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
@@ -245,7 +248,8 @@ fn raised(value: &Value, by: i64) -> Option<Value> {
     }
 }
 
-/// `yes` and `no` for two positive responses, of which the first has the roles, and the response to a low ballot.
+/// Derives the `yes` and `no` patterns from two positive responses and the response to a low ballot. `roles` refers to
+/// the first response.
 fn responses(proposal: &Proposal, [full, empty]: [&Value; 2], roles: Roles, low: Option<&Reply>) -> Responses {
     let marker_at = |value, at: &Location| shape::get(value, at).map(shape::marker);
     let differs = |(at, leaf): &(Location, &Value)| {

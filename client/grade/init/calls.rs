@@ -1,4 +1,4 @@
-//! Identifies the calls of a recorded proposal by their order and content. Method names play no part.
+//! Identifies the calls of a recorded proposal by their order and content, not by method names.
 
 use std::sync::Arc;
 
@@ -23,13 +23,13 @@ pub(super) struct Sample {
 
 pub(super) struct Proposal {
     pub(super) value: String,
-    /// An argument of the client that both phases repeat.
+    /// A client argument that both phases repeat.
     pub(super) instance: Option<Value>,
     pub(super) propose: Sample,
     pub(super) prepare: Sample,
     pub(super) accept: Sample,
     pub(super) commit: Option<Sample>,
-    /// The client's later calls whose responses show the value.
+    /// The client's later calls whose responses contain the value.
     pub(super) reads: Vec<Sample>,
 }
 
@@ -113,7 +113,7 @@ impl Proposal {
         self.commit.as_ref().map(|commit| format!("commit = {}", quoted(&self.peer_call(commit, Roles::new()))))
     }
 
-    /// The key `read` for the line that the last phase added to a file.
+    /// The `read` key for the line that the last phase added to a file.
     pub(super) fn file_key(&self, recording: &Recording) -> Option<String> {
         let last = &self.commit.as_ref().unwrap_or(&self.accept).exchange;
         let (before, node) = (self.lines(&recording.files_before(last)), last.to);
@@ -132,12 +132,13 @@ impl Proposal {
         Some(format!("read = {{ file = {}, line = {} }}", quoted(&file), quoted(&line)))
     }
 
-    /// Each file with a regular expression for each occurrence of the value: the word before it, and the sign after it.
+    /// A file name and a regular expression for each occurrence of the value. The expression matches the preceding word
+    /// and the following character.
     fn lines(&self, files: &Files) -> Vec<(String, String)> {
         let mut found = Vec::new();
         for (path, line) in files.iter().flat_map(|(path, text)| text.lines().map(move |line| (path, line.trim_end())))
         {
-            for word in spellings(&self.value) {
+            for word in encodings(&self.value) {
                 for at in occurrences(line, &word) {
                     let before = self.with_instance(&line[..at]);
                     let is_word = |letter: char| letter.is_alphanumeric() || letter == '_';
@@ -172,7 +173,7 @@ impl Proposal {
         exchange.from != CLIENT && sample.is_ok_and(|it| it.kind(&self.value) == self.accept.kind(&self.value))
     }
 
-    /// The part that marks a failure, with a pattern that the success does not match.
+    /// The field that marks a failure, with a pattern that the success response does not match.
     fn difference(&self, success: &Value, failure: &Value) -> Option<(Location, String)> {
         let role = |(at, leaf): (Location, &Value)| {
             let pattern = match leaf {
@@ -189,7 +190,7 @@ impl Proposal {
         leaves(failure).filter_map(role).min().map(|(.., at, pattern)| (at, pattern))
     }
 
-    /// The part of a positive response that most likely marks it: a boolean, a status, or else its shortest string.
+    /// The field that most likely marks a response as positive: a boolean, a status, or else the shortest string.
     pub(super) fn markers(&self, result: &Value) -> Roles {
         let rank = |leaf: &Value| match leaf {
             Value::Boolean(flag) => Some((false, usize::from(!flag))),
@@ -204,10 +205,10 @@ impl Proposal {
         ranked.min().map(|(_, at, marker)| (at, marker)).into_iter().collect()
     }
 
-    /// The signature of a call between servers, with these further roles.
+    /// The signature of a call between servers, with additional `roles`.
     pub(super) fn peer_call(&self, sample: &Sample, roles: Roles) -> String {
         let [prepare, accept] = [&self.prepare, &self.accept].map(|call| Roles::from_iter(call.tags(&self.value)));
-        // The word that names the method is in both phases, and differs between them.
+        // The method tag is present in both phases, and differs between them.
         let differs = |at: &Location| prepare.get(at).zip(accept.get(at)).is_some_and(|(one, other)| one != other);
         let own = sample.tags(&self.value).into_iter().filter(|(at, _)| differs(at));
         self.call(sample, own.chain(roles).collect(), Purpose::Match)
@@ -219,7 +220,7 @@ impl Proposal {
             if self.instance.as_ref() == Some(leaf) {
                 roles.insert(at, if matches!(leaf, Value::Int(_)) { "slot" } else { "instance" }.to_owned());
             } else if to_text(leaf) == self.value && *leaf != from_text(&self.value) {
-                // A number that travels as a string.
+                // A number encoded as a string.
                 roles.insert(at, "text('{value}')".to_owned());
             }
         }
@@ -237,7 +238,7 @@ impl Sample {
         self.exchange.reply()?.ok()
     }
 
-    /// The words at the top level, one of which names the method.
+    /// The top-level words of the message, one of which is the method tag.
     fn tags(&self, value: &str) -> Vec<(Location, String)> {
         let is_word = |leaf: &Value| {
             matches!(leaf, Value::String(text) if text.starts_with(char::is_alphabetic) && !text.contains(':'))
@@ -252,8 +253,8 @@ impl Sample {
     }
 }
 
-/// How a file may contain the value.
-pub(super) fn spellings(value: &str) -> [String; 2] {
+/// The encodings in which a file may contain the value.
+pub(super) fn encodings(value: &str) -> [String; 2] {
     [value.to_owned(), STANDARD.encode(value)]
 }
 

@@ -10,7 +10,7 @@ use crate::wire::message::{DEFAULT_PATH, Endpoint, Payload, Request};
 use crate::wire::pattern::Reply;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Begins the text of the fault that stands for a response without XML-RPC.
+/// The prefix of the synthetic fault for a response that is not XML-RPC.
 const NO_XML_RPC: &str = "HTTP status";
 
 /// The keys that name a method, each with the usual words for it, the most likely first.
@@ -47,7 +47,7 @@ pub(super) fn lab_file(urls: &[String]) -> Result<String, String> {
     Ok(format!("{text}\n[servers]\n{table}\n"))
 }
 
-/// The keys of the nearest sample, with the names of these methods.
+/// The keys of the closest sample dialect, with these method names substituted.
 fn dialect(mut methods: Vec<String>) -> String {
     let has = |name: &str| methods.iter().any(|method| method == name);
     if has("synod.version") {
@@ -118,7 +118,8 @@ impl Server {
                 .filter_map(|name| if let Value::String(name) = name { Some(name.clone()) } else { None })
                 .collect());
         }
-        // A method that lacks its arguments fails in another way than one that does not exist. A reset needs none.
+        // A call with missing arguments fails differently from a call to an unknown method. Reset is not probed,
+        // because it needs no arguments.
         let failure =
             |name: &str| self.call(name).map(|reply| reply.err().map(|fault| fault.string.replace(name, ""))).ok();
         let unknown = failure("no_such_method");
@@ -141,7 +142,7 @@ impl Server {
         let response = request
             .send(*address, TIMEOUT)
             .map_err(|error| format!("cannot reach {address}: {error}; start the servers first"))?;
-        // Some libraries answer an unknown method with an HTTP error instead of a fault.
+        // Some libraries respond to an unknown method with an HTTP error instead of a fault.
         let fault = synod_xmlrpc::Fault { code: 0, string: format!("{NO_XML_RPC} {}", response.status) };
         Ok(response.reply().unwrap_or(Err(fault)))
     }

@@ -1,4 +1,4 @@
-//! Finds where a server shows the chosen value: in the response to a read, in a file, and in the response to a proposal.
+//! Finds where a server exposes the chosen value: in a read response, in a file, and in a proposal response.
 //!
 //! After an undisturbed proposal, the accepted and the chosen value are equal. Two experiments separate them: a server
 //! that has only accepted must not show the value, and one that has only received the Commit should.
@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Each call costs two restarts.
 const MAX_CALLS: usize = 4;
 
-/// The key `read`: a call of the client, or else a line in a file.
+/// Infers the `read` key: a client call, or else a line in a file.
 pub(super) fn infer(recording: &mut Recording, proposal: &Proposal) -> Result<Option<String>, Stop> {
     let (file, mut fallback) = (proposal.file_key(recording), None);
     for read in proposal.reads.iter().take(MAX_CALLS) {
@@ -48,7 +48,7 @@ pub(super) fn infer(recording: &mut Recording, proposal: &Proposal) -> Result<Op
     Ok(file.or(fallback))
 }
 
-/// The part of the response to a proposal that is the chosen value, and not an echo of the client's own.
+/// The field of the proposal response that holds the chosen value, as opposed to an echo of the client's value.
 pub(super) fn chosen_in_response(
     recording: &mut Recording,
     proposal: &Proposal,
@@ -68,7 +68,7 @@ pub(super) fn chosen_in_response(
     Ok(roles.iter().filter(|role| !shows(role, other)).min_by_key(|role| !shows(role, &proposal.value)).cloned())
 }
 
-/// The response to `read` of a new server that has received only these calls.
+/// The response to `read` from a fresh server that has received only these calls.
 fn read_after(recording: &mut Recording, calls: &[&Sample], read: &Sample) -> Result<Option<Value>, Stop> {
     recording.cluster.recreate()?;
     let node = read.exchange.to;
@@ -94,7 +94,7 @@ fn patterns(proposal: &Proposal, result: &Value) -> Vec<String> {
     markers.iter().flat_map(|marker| values.iter().map(|value| write(marker, value))).collect()
 }
 
-/// A role for each occurrence of the value, also for several in one string.
+/// A role for each occurrence of the value, including multiple occurrences in one string.
 fn value_roles(result: &Value, value: &str) -> Vec<(Location, String)> {
     const NAME: &str = "{value}";
     let mut roles = Vec::new();

@@ -24,7 +24,7 @@ use crate::wire::transcript::{CLIENT, Exchange};
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 /// How long the recording continues after the last call with the value.
 const QUIET: Duration = Duration::from_millis(500);
-/// From this duration of a proposal on, the servers must be sleeping.
+/// A proposal that takes at least this long indicates that the servers sleep.
 const SLOW: Duration = Duration::from_millis(1500);
 const MAX_SNAPSHOTS: usize = 64;
 
@@ -65,24 +65,24 @@ impl Driver for Recording {
 
 impl Recording {
     pub(super) fn make(submission: &Submission, args: &InitArgs) -> Result<Self, Stop> {
-        if let Some(why) = submission.why_no_links() {
+        if let Some(why) = submission.why_no_proxies() {
             return Err(Stop::Setup(format!("cannot record the calls: {why}")));
         }
         let mut cluster = Cluster::new(submission, submission.settings().count(), POLL, Network::enqueue)?;
         cluster.servers.start_all()?;
         cluster.network.transcript.start();
-        let fronts = cluster.servers.nodes().into_iter().map(|node| open_front(&cluster, node));
-        let fronts = fronts.collect::<Result<Vec<_>, _>>()?;
+        let proxies = cluster.servers.nodes().into_iter().map(|node| open_client_proxy(&cluster, node));
+        let proxies = proxies.collect::<Result<Vec<_>, _>>()?;
         let (exchanges, snapshots, value) = (Vec::new(), BTreeMap::new(), super::substitution::word_in(&args.value));
         let mut this = Self { cluster, exchanges, snapshots, is_slow: false, value, span: None };
         match &args.client {
-            Some(command) => this.run_client(command, &args.value, &fronts)?,
-            None => this.await_client(&fronts)?,
+            Some(command) => this.run_client(command, &args.value, &proxies)?,
+            None => this.await_client(&proxies)?,
         }
         this.finish().map(|()| this)
     }
 
-    /// Records these calls of a client instead, on new servers.
+    /// Replaces the recording with one of these client calls, on fresh servers.
     pub(super) fn redo(&mut self, value: &str, calls: Vec<(usize, Request)>) -> Result<(), Stop> {
         self.cluster.recreate()?;
         self.cluster.network.transcript.start();
@@ -101,10 +101,10 @@ impl Recording {
         Ok(())
     }
 
-    fn run_client(&mut self, command: &str, value: &str, fronts: &[Proxy]) -> Result<(), Stop> {
+    fn run_client(&mut self, command: &str, value: &str, proxies: &[Proxy]) -> Result<(), Stop> {
         let mut own = vec![("value".to_owned(), value.to_owned())];
-        let numbered = fronts.iter().map(|front| (format!(".{}", front.target()), front.address()));
-        for (suffix, address) in numbered.chain([(String::new(), fronts[0].address())]) {
+        let numbered = proxies.iter().map(|proxy| (format!(".{}", proxy.target()), proxy.address()));
+        for (suffix, address) in numbered.chain([(String::new(), proxies[0].address())]) {
             own.push((format!("listen{suffix}"), address.to_string()));
             own.push((format!("port{suffix}"), address.port().to_string()));
         }
@@ -120,9 +120,9 @@ impl Recording {
         if self.span.is_some() { Ok(()) } else { result }
     }
 
-    fn await_client(&mut self, fronts: &[Proxy]) -> Result<(), Stop> {
+    fn await_client(&mut self, proxies: &[Proxy]) -> Result<(), Stop> {
         let servers = &self.cluster.servers;
-        let addresses: Vec<_> = fronts.iter().map(|front| front.address().to_string()).collect();
+        let addresses: Vec<_> = proxies.iter().map(|proxy| proxy.address().to_string()).collect();
         let adapter: Vec<_> =
             servers.submission().environment().iter().map(|(name, value)| format!("{name}='{value}'")).collect();
         inform(&format!(
@@ -172,7 +172,7 @@ impl Recording {
     pub(super) fn files(&self, node: usize) -> Files {
         let root = self.cluster.servers.dir(node);
         let read = |path: PathBuf| Some((path.strip_prefix(&root).ok()?.to_owned(), read_file(&path)?));
-        let has_value = |text: &str| super::calls::spellings(&self.value).iter().any(|word| text.contains(word));
+        let has_value = |text: &str| super::calls::encodings(&self.value).iter().any(|word| text.contains(word));
         let files = files_below(&root).into_iter().filter_map(read);
         files.filter(|(_, text)| has_value(text) && !text.contains('\0')).collect()
     }
@@ -184,7 +184,7 @@ impl Recording {
     }
 }
 
-/// An experiment may crash a server, and then has no result.
+/// Maps a server crash to `None`, because an experiment may crash a server.
 pub(super) fn unless_crashed<T>(result: Result<Option<T>, Stop>) -> Result<Option<T>, Stop> {
     if matches!(result, Err(Stop::Server(_))) { Ok(None) } else { result }
 }
@@ -194,8 +194,8 @@ pub(super) fn carries(request: &Request, value: &str) -> bool {
     mentions(&payload.body, value) || payload.route.is_some_and(|route| mentions(&route.into(), value))
 }
 
-/// The proxy through which the client reaches a server.
-fn open_front(cluster: &Cluster<Call>, node: usize) -> Result<Proxy, Stop> {
+/// Opens the proxy through which the client reaches a server.
+fn open_client_proxy(cluster: &Cluster<Call>, node: usize) -> Result<Proxy, Stop> {
     let (network, fixed) = (cluster.network.clone(), cluster.servers.submission().settings().address(node));
     let address = fixed.filter(|fixed| fixed.ip().is_loopback()).unwrap_or_else(|| (Ipv4Addr::LOCALHOST, 0).into());
     Proxy::open(CLIENT, node, address, None, Arc::new(move |call| network.enqueue(call)))

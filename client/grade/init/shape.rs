@@ -1,4 +1,4 @@
-//! Addresses the parts of a recorded message, and writes it as a pattern.
+//! Addresses the fields of a recorded message, and writes the message as a pattern.
 
 use std::collections::BTreeMap;
 
@@ -8,22 +8,22 @@ use crate::wire::message::Payload;
 use crate::wire::pattern::{Bindings, Encoding, Pattern};
 use crate::wire::{mentions, occurrences, show, to_text};
 
-/// The member names and array indexes that lead to a part.
+/// The path to a field: member names and array indexes.
 pub(super) type Location = Vec<String>;
 
-/// The patterns of some parts.
+/// The patterns ("roles") assigned to fields, by location.
 pub(super) type Roles = BTreeMap<Location, String>;
 
-/// What a pattern is for.
+/// The use of a pattern.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// The grader sends such messages, so parts without a role are constants.
+    /// The grader sends the message, so fields without a role are constants.
     Build,
-    /// It receives them, so those parts may be anything.
+    /// The grader receives the message, so fields without a role are wildcards.
     Match,
 }
 
-/// The value and everything in it, parents first.
+/// The value and all nested values, in pre-order.
 pub(super) fn parts(value: &Value) -> Vec<(Location, &Value)> {
     let mut all = vec![(Location::new(), value)];
     for (name, child) in children(value) {
@@ -56,13 +56,13 @@ pub(super) fn get_mut<'a>(value: &'a mut Value, location: &[String]) -> Option<&
     })
 }
 
-/// Gives the role `name` to the parts that contain `word`, in whatever encoding. One part suffices for matching.
+/// Assigns the role `name` to the fields that contain `word`, in any encoding. For matching, one field suffices.
 pub(super) fn find_word(value: &Value, word: &str, name: &str, purpose: Purpose) -> Roles {
     let found = word_roles(value, word, name, purpose);
     found.into_iter().take(if purpose == Purpose::Match { 1 } else { usize::MAX }).collect()
 }
 
-/// All parts that contain `word`, the plainest first.
+/// All fields that contain `word`, shortest pattern first.
 pub(super) fn word_roles(value: &Value, word: &str, name: &str, purpose: Purpose) -> Vec<(Location, String)> {
     let mut found: Vec<_> =
         leaves(value).filter_map(|(at, leaf)| Some((at, wrapped(leaf, word, name, purpose)?))).collect();
@@ -99,7 +99,7 @@ pub(super) fn without_numbers(text: &str, wildcard: &str) -> String {
     runs.map(|run| if run[0].is_ascii_digit() { wildcard.to_owned() } else { run.iter().collect() }).collect()
 }
 
-/// The pattern for a part that marks a kind of message.
+/// The pattern for a field that identifies a kind of message.
 pub(super) fn marker(leaf: &Value) -> String {
     match leaf {
         Value::String(text) if text.contains(|letter: char| letter.is_ascii_digit()) => {
@@ -109,7 +109,7 @@ pub(super) fn marker(leaf: &Value) -> String {
     }
 }
 
-/// Ranks the parts of a response that may mark it as positive or negative.
+/// Whether a response field is unlikely to mark success or failure; used for ranking.
 pub(super) fn is_unlikely_marker(location: &[String], leaf: &Value) -> bool {
     let has_usual_name = location.last().is_some_and(|name| ["status", "type", "result"].contains(&&**name));
     !has_usual_name && !matches!(leaf, Value::Boolean(_))

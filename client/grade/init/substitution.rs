@@ -17,7 +17,7 @@ use crate::wire::{from_text, occurrences, to_text};
 /// Each attempt restarts the servers.
 const MAX_ATTEMPTS: usize = 8;
 
-/// The text to follow: of an array or a struct, its last element.
+/// The string to trace through the recording: the value itself, or the last element of an array or a struct.
 pub(super) fn word_in(value: &str) -> String {
     let parsed = from_json(value.as_bytes(), &Limits::default()).ok().filter(|_| value.starts_with(['[', '{']));
     parsed.and_then(|parsed| Some(to_text(shape::leaves(&parsed).last()?.1))).unwrap_or_else(|| value.to_owned())
@@ -57,7 +57,7 @@ fn redo(recording: &mut Recording, value: &str, calls: Vec<(usize, Request)>) ->
     unless_crashed(recording.redo(value, calls).map(|()| Proposal::find(recording, value).ok()))
 }
 
-/// The request with one occurrence of `old` replaced, the last one first.
+/// The variants of the request with one occurrence of `old` replaced, last occurrence first.
 pub(super) fn variants(request: &Request, old: &str, new: &str) -> Vec<Request> {
     let Ok(Payload { route, body }) = request.payload() else { return Vec::new() };
     let in_routes = route.iter().flat_map(|route| in_text(route, old, new));

@@ -31,20 +31,22 @@ use crate::wire::message::{Endpoint, Request, Response};
 pub(super) struct Board {
     strong: Option<String>,
     eventual: Option<String>,
-    /// Further fields of every form.
+    /// Extra fields submitted with every form.
     #[serde(default)]
     fields: Fields,
 }
 
 impl Scripts for Board {
     const CASES: &'static [Case<Plan<Self>>] = &[
-        case("strong-post", 10.0, "Posts appear on all servers", |lab: &Self, run| lab.strong(run)?.posts(run))
-            .repeating(|lab, run| lab.strong(run).map(drop)),
-        case("strong-edit", 10.0, "Posts can be edited and deleted", |lab, run| lab.strong(run)?.edits(run)),
+        case("strong-post", 10.0, "Posts appear on all servers", |lab: &Self, run| lab.replicated(run)?.posts(run))
+            .repeating(|lab, run| lab.replicated(run).map(drop)),
+        case("strong-edit", 10.0, "Posts can be edited and deleted", |lab, run| lab.replicated(run)?.edits(run)),
         case("strong-order", 15.0, "Concurrent posts always appear in one order", |lab, run| {
-            lab.strong(run)?.one_order(run)
+            lab.replicated(run)?.one_order(run)
         }),
-        case("strong-crash", 15.0, "The board tolerates any single crash", |lab, run| lab.strong(run)?.crashes(run)),
+        case("strong-crash", 15.0, "The board tolerates any single crash", |lab, run| {
+            lab.replicated(run)?.crashes(run)
+        }),
         case("eventual-post", 10.0, "Posts appear on all servers", |lab, run| lab.eventual(run)?.posts(run)),
         case("eventual-edit", 10.0, "Posts can be edited and deleted", |lab, run| lab.eventual(run)?.edits(run)),
         case("eventual-order", 10.0, "Concurrent posts converge to one order", |lab, run| {
@@ -92,7 +94,7 @@ impl Scripts for Board {
 }
 
 impl Board {
-    fn strong(&self, run: &mut Run) -> Outcome<Client> {
+    fn replicated(&self, run: &mut Run) -> Outcome<Client> {
         let client = self.client(run, self.strong.as_deref(), "strong")?;
         run.start_up(|run| client.start(run)).map(|()| client)
     }
@@ -104,7 +106,7 @@ impl Board {
 
     fn client(&self, run: &Run, path: Option<&str>, key: &str) -> Outcome<Client> {
         let path = path.ok_or_else(|| Abort::Skipped(format!("the lab file does not set {key} = \"/PATH\"")))?;
-        // Servers that run already still have the posts of earlier cases.
+        // Externally started servers still have the posts of earlier cases.
         let nonce = run.submission().why_no_restarts().and_then(|_| getrandom::u32().ok()).unwrap_or(0);
         let (prefix, root) = (format!("post{nonce}"), run.endpoint.path.as_deref().unwrap_or("").trim_end_matches('/'));
         Ok(Client {
@@ -123,9 +125,9 @@ impl Board {
 /// A user of one board. Its posts are named by letters; post A has the text `post0A`.
 struct Client {
     path: String,
-    /// The page that has the form for a new post, if the list has none.
+    /// The page with the new-post form, if the board page has none.
     home: String,
-    /// What all texts of this case begin with.
+    /// The prefix of all post texts in this case.
     prefix: String,
     parser: PageParser,
     fields: Fields,
@@ -155,12 +157,12 @@ impl Client {
         self.await_service(run, &REPLICATED)
     }
 
-    /// Some server must show some post.
+    /// Checks that a post appears on at least one server.
     fn handshake(&self, run: &mut Run, key: &'static str) -> Outcome {
         let text = self.probe_text();
         run.eventually(|run| {
             for node in run.running() {
-                self.offer(run, node, &text)?;
+                self.try_post(run, node, &text)?;
                 if run.request(node, get(&self.path))?.is_some_and(|page| contains(&page.body, &text)) {
                     return Ok(());
                 }
@@ -188,7 +190,7 @@ impl Client {
     fn one_order(&self, run: &mut Run) -> Outcome {
         let request_ids = self.post_concurrently(run)?;
         run.step("Read all boards.");
-        // A strong board may make a reader wait for the held messages.
+        // A linearizable board may block a read until the held messages arrive.
         let reads = (1..=3).map(|node| run.send(node, get(&self.path))).collect::<Outcome<Vec<_>>>()?;
         run.settle()?;
         run.heal()?;
@@ -254,7 +256,7 @@ impl Client {
     }
 
     fn late(&self, run: &mut Run) -> Outcome {
-        run.require_links()?;
+        run.require_proxies()?;
         run.messages.clear();
         self.posts(run)?;
         let old = run.messages.clone();
@@ -266,7 +268,8 @@ impl Client {
         self.expect(run, &["BC"], &IDEMPOTENT)
     }
 
-    /// Waits until each server has sent its own update, so that all updates are concurrent. The messages may not show it.
+    /// Waits until each server has sent its own update, so that all updates are concurrent. A timeout is no failure,
+    /// because an update may not be recognisable in the messages.
     fn await_sent(&self, run: &mut Run, updates: &[(usize, char)]) -> Outcome {
         let is_sent = |run: &Run, (node, name): (usize, char)| {
             let text = format!("{}{name}", self.prefix);
@@ -286,7 +289,7 @@ impl Client {
             run.within(2 * run.patience, |run| {
                 let (from, text) = pending[0].clone();
                 pending.rotate_left(1);
-                let response = self.offer(run, from, &text)?;
+                let response = self.try_post(run, from, &text)?;
                 let evidence = format!("Server {from} did not accept a post: it {}.", describe(response.as_ref()));
                 require(response.is_none_or(|response| response.status < 400), rule, evidence)?;
                 run.within(run.patience / 5, |run| {
@@ -306,7 +309,7 @@ impl Client {
     }
 
     /// Loads the form and submits a post, as a browser does. It does not wait long for a server without a leader.
-    fn offer(&self, run: &mut Run, node: usize, text: &str) -> Outcome<Option<Response>> {
+    fn try_post(&self, run: &mut Run, node: usize, text: &str) -> Outcome<Option<Response>> {
         let mut request = |request| {
             let id = run.send(node, request)?;
             run.wait(run.patience / 5, |run| run.cluster.is_completed(id))?;
@@ -329,7 +332,7 @@ impl Client {
         defaults.into_iter().chain(self.fields.clone()).chain([("entry".to_owned(), text.to_owned())]).collect()
     }
 
-    /// Posts A, B and C on three servers that do not hear each other yet.
+    /// Posts A, B and C on three servers while all messages between them are held.
     fn post_concurrently(&self, run: &mut Run) -> Outcome<Vec<RequestId>> {
         run.set_policy("Hold all messages.", |_| Action::Hold)?;
         let request_ids = (1..=3).zip('A'..).map(|(node, name)| self.post(run, node, name)).collect();
@@ -337,11 +340,11 @@ impl Client {
         request_ids
     }
 
-    /// Expects the concurrent posts. One that was answered with an error, as after a timeout, may be missing.
+    /// Expects the concurrent posts. A post whose request failed, for example by timeout, may be missing.
     fn expect_acknowledged(&self, run: &mut Run, request_ids: Vec<RequestId>, rule: &'static Rule) -> Outcome {
         let mut allowed = vec!["ABC", "AB", "AC", "BC", "A", "B", "C", ""];
         for (request_id, name) in request_ids.into_iter().zip('A'..) {
-            if run.response(request_id)?.is_some_and(|answer| answer.status < 400) {
+            if run.response(request_id)?.is_some_and(|response| response.status < 400) {
                 allowed.retain(|names| names.contains(name));
             }
         }
@@ -353,8 +356,8 @@ impl Client {
     fn expect(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> Outcome {
         run.step("Wait until all boards are identical.");
         let compare = |run: &mut Run| self.compare(run, allowed, rule);
-        // Conflicting updates that are still under way can make the boards equal for a moment.
-        let outcome = if *rule == REPLICATED { run.eventually(compare).map(drop) } else { run.steadily(rule, compare) };
+        // Conflicting updates still in flight can make the boards equal briefly.
+        let outcome = if *rule == REPLICATED { run.eventually(compare).map(drop) } else { run.stably(rule, compare) };
         let submitted = self.submitted.take();
         if matches!(outcome, Err(Abort::Violated(..))) {
             submitted.iter().try_for_each(|request| self.expect_accepted(run, request))?;
@@ -362,7 +365,7 @@ impl Client {
         outcome
     }
 
-    /// Replication is not to blame if a server has responded with an error and has not applied the request.
+    /// Reports a request that failed and was not applied as a rejection, not as a replication failure.
     fn expect_accepted(&self, run: &mut Run, request: &Submitted) -> Outcome {
         let Some(Response { status: status @ 400.., .. }) = run.cluster.take_response(request.id) else {
             return Ok(());
@@ -375,7 +378,7 @@ impl Client {
         require(is_applied, &ACCEPTED, format!("{} with HTTP status {status}.", request.description))
     }
 
-    /// The board that all servers show.
+    /// Checks that all servers show the same allowed board, and returns it.
     fn compare(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> Outcome<String> {
         let (mut boards, mut seen) = (Vec::new(), Vec::new());
         for node in run.running() {
@@ -406,16 +409,11 @@ impl Client {
 
     fn post(&self, run: &mut Run, node: usize, name: char) -> Outcome<RequestId> {
         run.step(&format!("Post {name} on server {node}."));
-        self.submit(
-            run,
-            node,
-            self.new_post(node, &format!("{}{name}", self.prefix)),
-            &format!("post {name}"),
-            Effect::Shows(name),
-        )
+        let request = self.new_post(node, &format!("{}{name}", self.prefix));
+        self.submit(run, node, request, &format!("post {name}"), Effect::Shows(name))
     }
 
-    /// Changes a post, or deletes it if there is no `new` one.
+    /// Edits a post, or deletes it if `new` is `None`.
     fn edit(&self, run: &mut Run, node: usize, old: char, new: Option<char>) -> Outcome {
         let post = self.read(run, node, &REPLICATED)?.into_iter().find(|post| post.name == old);
         let Some(Post { id: Some(id), form: defaults, .. }) = post else {
@@ -437,9 +435,9 @@ impl Client {
     }
 
     fn page(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<u8>> {
-        let answer = run.request(node, get(&self.path))?;
-        let evidence = format!("GET {} failed: server {node} {}.", self.path, describe(answer.as_ref()));
-        answer.filter(|page| page.status == 200).map(|page| page.body).ok_or(Abort::Violated(rule, evidence))
+        let response = run.request(node, get(&self.path))?;
+        let evidence = format!("GET {} failed: server {node} {}.", self.path, describe(response.as_ref()));
+        response.filter(|page| page.status == 200).map(|page| page.body).ok_or(Abort::Violated(rule, evidence))
     }
 
     fn read(&self, run: &mut Run, node: usize, rule: &'static Rule) -> Outcome<Vec<Post>> {
@@ -447,7 +445,7 @@ impl Client {
     }
 }
 
-/// The rule that a missing post violates in a case about `rule`. It shows no wrong order.
+/// The rule that a missing post violates in a case about `rule`. A missing post is no evidence of a wrong order.
 fn when_missing(rule: &'static Rule) -> &'static Rule {
     if *rule == ONE_ORDER { &REPLICATED } else { rule }
 }
@@ -475,7 +473,7 @@ fn names(posts: &[Post]) -> String {
     posts.iter().map(|post| post.name).collect()
 }
 
-/// `[A B]`.
+/// Formats post names as `[A B]`.
 fn listed(names: &str) -> String {
     format!("[{}]", names.chars().map(String::from).collect::<Vec<_>>().join(" "))
 }

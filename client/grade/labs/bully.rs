@@ -9,15 +9,16 @@ use crate::engine::{Case, Driver, RequestId};
 use crate::results::Rule;
 use crate::wire::message::Endpoint;
 
-/// The dialect.
+/// The Bully-specific keys of the lab file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Bully {
-    /// Its `value` is the leader that a server follows. Without it, that is the sender of its last announcement.
+    /// The query whose `value` is a server's leader. If absent, the leader is the sender of the server's last received
+    /// announcement.
     leader: Option<Query>,
-    /// How that value names a server, with placeholders; `{id}` if absent.
+    /// The format of that value, with placeholders; `{id}` by default.
     id: Option<String>,
-    /// For servers that do not watch their leader: the call that begins an election.
+    /// The call that starts an election, for servers that do not monitor their leader.
     elect: Option<Query>,
     election: MessageFilter,
     coordinator: MessageFilter,
@@ -47,7 +48,7 @@ impl Scripts for Bully {
     }
 
     fn handshake(&self, run: &mut Run) -> Outcome {
-        if let Some(why) = run.submission().why_no_links() {
+        if let Some(why) = run.submission().why_no_proxies() {
             fits(self.leader.is_some(), "leader", format!("The grader cannot see the announcements: {why}."))?;
         }
         (1..=run.count()).rev().try_for_each(|node| run.start(node))?;
@@ -99,13 +100,14 @@ impl Bully {
         Ok(run.cluster.servers.expand(node, self.id.as_deref().unwrap_or("{id}"))?)
     }
 
-    /// Starts the servers from the top. If all started at once, a late announcement could mislead a correct server.
+    /// Starts the servers in descending ID order. If all started at once, a late announcement could mislead a correct
+    /// server.
     fn begin(&self, run: &mut Run) -> Outcome {
         run.start_up(|run| {
             (1..=run.count()).rev().try_for_each(|node| run.start(node))?;
             self.trigger(run, 1)?;
-            // The elections of the start-up must be over before a case goes on.
-            run.steadily(&HIGHEST, |run| self.expect_highest(run, &HIGHEST))
+            // The start-up elections must finish before the case continues.
+            run.stably(&HIGHEST, |run| self.expect_highest(run, &HIGHEST))
         })
     }
 
@@ -156,7 +158,7 @@ impl Bully {
     }
 
     fn messages(&self, run: &mut Run) -> Outcome {
-        run.require_links()?;
+        run.require_proxies()?;
         self.follower_returns(run)?;
         let Self { election, coordinator, .. } = self;
         let downward = election.sent(run).map(|sent| (sent.from, sent.to)).filter(|(from, to)| from > to).min();
@@ -204,11 +206,11 @@ impl Bully {
         })
     }
 
-    /// Infers from the messages whom the servers follow.
+    /// Infers each server's leader from the messages.
     fn expect_announced(&self, run: &mut Run, highest: usize, rule: &'static Rule) -> Outcome {
         let Self { election, coordinator, .. } = self;
         if highest == 1 {
-            // It has nobody to notify, so only its election shows that it leads.
+            // Server 1 has no lower server to notify, so only its election message shows that it leads.
             let has_won = |run: &Run| {
                 let last = election.sent(run).filter(|message| (message.from, message.to) == (1, 2)).last();
                 last.is_some_and(|message| !message.progress.has_response.get())

@@ -9,7 +9,7 @@ use super::script::{Message, Outcome, Run, fits};
 use crate::servers::{Mismatch, Stop};
 use crate::wire::message::{Endpoint, Request, Response};
 use crate::wire::pattern::{Bindings, MethodPattern, Pattern, Signature};
-use crate::wire::{sample_names, to_text};
+use crate::wire::{sample_bindings, to_text};
 
 /// A call that the grader makes as a client, and the form of a positive response.
 #[derive(Deserialize)]
@@ -23,10 +23,10 @@ pub(super) struct Query {
 
 impl Query {
     pub(super) fn validate(&self, endpoint: &Endpoint) -> Result<(), String> {
-        self.build(endpoint, sample_names(), 0).map(drop)
+        self.build(endpoint, sample_bindings(), 0).map(drop)
     }
 
-    /// For a call whose result the rules depend on.
+    /// Requires that `yes` binds `value`, for a call whose result the rules depend on.
     pub(super) fn require_value(&self, key: &str) -> Result<(), String> {
         if self.yes.has("value") { Ok(()) } else { Err(format!("{key}.yes must contain the name value")) }
     }
@@ -95,7 +95,7 @@ impl fmt::Display for MessageFilter {
     }
 }
 
-/// What a server did with a request, to follow "server 2".
+/// Describes a server's response, as the rest of a sentence that begins with "server 2".
 pub(super) fn describe(response: Option<&Response>) -> String {
     response.map_or_else(|| "did not respond".to_owned(), |response| format!("returned {response}"))
 }

@@ -34,7 +34,7 @@ use self::cases::{Plan, Requirement};
 use self::checker::Violation;
 pub(crate) use self::config::Paxos;
 use self::diagnosis::Findings;
-use self::handshake::{Handshake, Pace};
+use self::handshake::{Handshake, Timings};
 use self::router::{Intercepted, Router};
 use self::run::{Abort, Run};
 use self::schedule::{Delivery, Step};
@@ -42,15 +42,16 @@ use crate::engine::{Case, Cluster, Driver, Lab, Options};
 use crate::results::{Failure, RUNS, Verdict};
 use crate::servers::{POLL, Stop, Submission};
 
-/// From this number of schedules on, a second cluster saves more time than its start takes.
+/// The number of schedules from which starting a second cluster pays off.
 const MANY_SCHEDULES: usize = 40;
 /// How often one search may wait for a server that hangs.
 const MAX_TIMEOUTS: usize = 2;
-/// The share of the time limit that challenges may take. Slower servers are challenged only in `delays`.
+/// The share of the time limit for challenges (see [`Step::Challenge`]). Slower servers are challenged only in
+/// `delays`.
 const CHALLENGE_TIME: f64 = 0.1;
-/// For this many random schedules, one more runs without lost calls.
+/// The number of random schedules per additional schedule without lost calls.
 const SCHEDULES_PER_LOSSLESS: usize = 8;
-/// Checking the processes costs as much as a call, so not every event gets a check.
+/// The interval between process checks. A check costs as much as a call, so it does not run on every event.
 const CHECK_INTERVAL: Duration = POLL.saturating_mul(3);
 
 impl Lab for Paxos {
@@ -78,7 +79,7 @@ impl Lab for Paxos {
     }
 }
 
-/// A running cluster that plays one schedule after another.
+/// A running cluster that executes one schedule after another.
 struct Session<'a> {
     lab: &'a Paxos,
     submission: &'a Submission,
@@ -86,12 +87,12 @@ struct Session<'a> {
     router: Arc<Router>,
     /// The last instance in which clients proposed.
     instance: u32,
-    /// Whether a server was seen to respond to no call while it proposes.
+    /// Whether a server was observed to block all calls while it proposes.
     is_single_threaded: bool,
     isolation: Isolation,
     state: State,
-    pace: Pace,
-    /// How many challenges have ended because a server hung.
+    timings: Timings,
+    /// The number of challenges aborted because a server hung.
     stalled_challenges: usize,
     findings: Findings,
 }
@@ -109,10 +110,10 @@ enum Isolation {
 enum State {
     New,
     Used,
-    /// They may hang, or still work on the last schedule.
+    /// The servers may be hung, or still working on the last schedule.
     Suspect,
-    /// They have failed a schedule, perhaps because they were not ready. Their successors get more time.
-    Doubted,
+    /// The servers failed a schedule, perhaps because they were not ready. Their replacements get a longer warm-up.
+    NeedsWarmUp,
 }
 
 /// A schedule up to the step that broke a rule.
@@ -140,7 +141,7 @@ impl<'a> Session<'a> {
             cluster.servers.replace_command(node, format!("{serve} {}", members.join(" ")));
         }
         cluster.servers.start_all()?;
-        // Servers that were running before may know the instances of an earlier grading.
+        // Externally started servers may still have the instances of an earlier grading run.
         let instance = submission.why_no_restarts().map_or(0, |_| getrandom::u32().unwrap_or_default() >> 2);
         let (isolation, state) = (Isolation::NewProcesses, State::New);
         Ok(Self {
@@ -152,7 +153,7 @@ impl<'a> Session<'a> {
             is_single_threaded: false,
             isolation,
             state,
-            pace: Pace::default(),
+            timings: Timings::default(),
             stalled_challenges: 0,
             findings: Findings::default(),
         })
@@ -167,7 +168,7 @@ impl<'a> Session<'a> {
         (self.instance, self.state) = (self.instance + 1, State::Suspect);
         transcript.start();
         let result = Handshake { lab, cluster: &mut self.cluster, instance: self.instance }.run();
-        self.pace = result.map_err(|stop| stop.blaming("transport").after(transcript.summary()))?;
+        self.timings = result.map_err(|stop| stop.blaming("transport").after(transcript.summary()))?;
         Ok(())
     }
 
@@ -213,13 +214,14 @@ impl<'a> Session<'a> {
     fn can_afford_challenges(&self) -> bool {
         let proposals = CASES.len() * run::CHALLENGE_ROUNDS * self.lab.count;
         self.stalled_challenges < MAX_TIMEOUTS
-            && self.pace.proposal * proposals as u32 <= self.submission.time_limit().mul_f64(CHALLENGE_TIME)
+            && self.timings.proposal * proposals as u32 <= self.submission.time_limit().mul_f64(CHALLENGE_TIME)
     }
 
-    /// After a liveness failure, the remaining fixed schedules are still played for safety, so that it hides no defect.
+    /// Runs the schedules of a case. After a liveness failure, the remaining fixed schedules still run for safety only,
+    /// so that the failure masks no other defect.
     fn play_all(&mut self, schedules: &[SeededSchedule], plan: &Plan) -> Result<Verdict, Stop> {
         let is_safety_only = plan.requirement == Some(Requirement::SafetyOnly);
-        let passed = if is_safety_only { 0 } else { self.screen(schedules, plan.requirement) };
+        let passed = if is_safety_only { 0 } else { self.prescreen(schedules, plan.requirement) };
         let (mut failures, mut note, mut timeouts) = (Vec::<Failure>::new(), None, 0);
         for (at, (seed, steps)) in schedules.iter().enumerate().skip(passed) {
             if at > 0
@@ -238,7 +240,7 @@ impl<'a> Session<'a> {
             let rule = found.violation.rule;
             timeouts += usize::from(found.is_timeout);
             let is_new = failures.iter().all(|known| known.rule.name != found.violation.suspected_rule().name);
-            if is_new && (requirement != Some(Requirement::SafetyOnly) || rules::is_of_safety(rule)) {
+            if is_new && (requirement != Some(Requirement::SafetyOnly) || rules::is_safety_rule(rule)) {
                 failures.extend(self.diagnose(found, *seed, requirement)?);
             }
             if !is_safety_only && (rule.cause.is_safety || seed.is_some() || timeouts >= MAX_TIMEOUTS) {
@@ -253,7 +255,7 @@ impl<'a> Session<'a> {
         self.submission.time_used() > if requirement == Some(Requirement::SafetyOnly) { 0.85 } else { 0.6 }
     }
 
-    /// Plays a case with five of the group's servers. A lab of three does not demand that they can be five.
+    /// Runs a case on five of the group's servers. A three-server lab does not require that they scale to five.
     fn judge_with_five(&self, plan: &Plan) -> Result<Verdict, Stop> {
         if let Some(why) = self.submission.why_not_count(5) {
             return Ok(Verdict::Skipped(why));
@@ -274,9 +276,9 @@ impl<'a> Session<'a> {
         }
     }
 
-    /// Shares many schedules with a second cluster, because one keeps only one processor busy. Returns how many of them
-    /// pass, from the first on; the caller plays the others in order, and so meets any error again.
-    fn screen(&mut self, schedules: &[SeededSchedule], requirement: Option<Requirement>) -> usize {
+    /// Runs the schedules on two clusters in parallel, because one cluster keeps only one CPU busy. Returns the length
+    /// of the passing prefix; the caller runs the rest in order, and so reproduces any error.
+    fn prescreen(&mut self, schedules: &[SeededSchedule], requirement: Option<Requirement>) -> usize {
         if schedules.len() < MANY_SCHEDULES || self.submission.is_exclusive() || !self.cluster.has_proxies() {
             return 0;
         }
@@ -304,9 +306,9 @@ impl<'a> Session<'a> {
         'a: 'b,
     {
         let mut session = Session::start(lab, self.submission)?;
-        let Self { is_single_threaded, isolation, pace, .. } = *self;
-        session.cluster.wait(pace.warm_up, |_| false)?;
-        Ok(Session { is_single_threaded, isolation, pace, findings: self.findings.clone(), ..session })
+        let Self { is_single_threaded, isolation, timings, .. } = *self;
+        session.cluster.wait(timings.warm_up, |_| false)?;
+        Ok(Session { is_single_threaded, isolation, timings, findings: self.findings.clone(), ..session })
     }
 
     fn schedules(&self, plan: &Plan) -> Result<Vec<SeededSchedule>, &'static str> {
@@ -333,9 +335,9 @@ impl<'a> Session<'a> {
         Ok(schedules)
     }
 
-    /// Why these servers cannot play a schedule.
+    /// Why these servers cannot run a schedule, if they cannot.
     fn skip_reason(&self, steps: &[Step]) -> Option<String> {
-        let (no_links, no_restarts) = (self.submission.why_no_links(), self.submission.why_no_restarts());
+        let (no_proxies, no_restarts) = (self.submission.why_no_proxies(), self.submission.why_no_restarts());
         if no_restarts.is_some() && self.isolation == Isolation::NewProcesses && self.state != State::New {
             return Some(
                 "servers that the grader does not start must support instances or a working reset method".to_owned(),
@@ -346,34 +348,35 @@ impl<'a> Session<'a> {
                 Some("the rubric does not require durability".to_owned())
             }
             Step::Restart(_) => no_restarts.clone(),
-            Step::Down(_) => no_links.as_ref().and_then(|_| no_restarts.clone()),
-            _ => no_links.clone().filter(|_| step.needs_links()),
+            Step::Down(_) => no_proxies.as_ref().and_then(|_| no_restarts.clone()),
+            _ => no_proxies.clone().filter(|_| step.needs_proxies()),
         })
     }
 
-    /// Plays a schedule. A failure that a timer or the remains of an earlier schedule may have caused counts only if new
-    /// processes repeat it.
+    /// Runs a schedule. A failure that a timer or leftover state may have caused counts only if it recurs with new
+    /// processes.
     fn find(&mut self, steps: &[Step], requirement: Option<Requirement>) -> Result<Option<Counterexample>, Stop> {
         let Some(found) = self.play(steps, requirement)? else { return Ok(None) };
         let rule = found.violation.rule;
-        let is_certain = self.isolation != Isolation::Reset && !rules::is_of_progress(rule);
-        let is_ignored = requirement == Some(Requirement::SafetyOnly) && !rules::is_of_safety(rule);
+        let is_certain = self.isolation != Isolation::Reset && !rules::is_liveness_rule(rule);
+        let is_ignored = requirement == Some(Requirement::SafetyOnly) && !rules::is_safety_rule(rule);
         if is_certain || is_ignored || self.explanation(&found).is_some() || self.skip_reason(steps).is_some() {
             return Ok(Some(found));
         }
-        self.state = State::Doubted;
+        self.state = State::NeedsWarmUp;
         self.play(steps, requirement)
     }
 
-    /// Plays a schedule once, from a clean slate.
+    /// Runs a schedule once, from a clean state.
     fn play(&mut self, steps: &[Step], requirement: Option<Requirement>) -> Result<Option<Counterexample>, Stop> {
         let state = std::mem::replace(&mut self.state, State::Suspect);
         let needs_new_processes = match state {
             State::New => false,
             State::Used => self.isolation == Isolation::NewProcesses,
-            State::Suspect | State::Doubted => true,
+            State::Suspect | State::NeedsWarmUp => true,
         };
-        let warm_up = self.pace.warm_up + if state == State::Doubted { self.lab.patience / 10 } else { Duration::ZERO };
+        let warm_up =
+            self.timings.warm_up + if state == State::NeedsWarmUp { self.lab.patience / 10 } else { Duration::ZERO };
         if needs_new_processes && self.submission.why_no_restarts().is_none() {
             self.cluster.recreate()?;
             self.cluster.wait(warm_up, |_| false)?;
@@ -422,14 +425,14 @@ impl<'a> Session<'a> {
         };
         match end {
             Ok(()) => Ok(None),
-            // A challenge is about safety alone.
+            // A challenge checks only safety.
             Err(Abort::TimedOut(_)) if is_challenged => {
                 self.stalled_challenges += 1;
                 Ok(None)
             }
             Err(Abort::Violated(violation) | Abort::TimedOut(violation)) => found(violation),
             Err(Abort::Stopped(Stop::Server(evidence))) => found(Violation::new(&RUNS, evidence)),
-            // This happens once: from now on no call is delivered to a server that proposes.
+            // This happens at most once: afterwards no call is delivered to a proposing server.
             Err(Abort::SingleThreaded) => {
                 self.is_single_threaded = true;
                 self.play(steps, requirement)

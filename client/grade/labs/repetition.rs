@@ -15,17 +15,17 @@ use crate::servers::{Stop, Submission};
 const MAX_RUNS: usize = 12;
 /// After this many failures without a success, the servers do not start up.
 const MAX_FAILED_STARTS: usize = 4;
-/// The share of the time limit after which no run is added to seek a rare failure.
+/// The share of the time limit after which the search for rare failures stops.
 const SEARCH_TIME: f64 = 0.6;
 
 /// The result of one run of a script.
 pub(super) enum Trial {
     Final(Verdict),
-    /// A failure that must recur.
-    Doubtful(Box<Failure>),
+    /// A failure that counts only if it recurs.
+    Tentative(Box<Failure>),
 }
 
-/// The start-ups of all cases so far.
+/// Start-up statistics across all cases.
 #[derive(Default)]
 pub(super) struct StartUps {
     successes: usize,
@@ -54,7 +54,7 @@ impl StartUps {
     }
 }
 
-/// Judges the cases of one submission. `P` plays a script on new servers.
+/// Judges the cases of one submission. `P` runs a script on new servers.
 pub(super) struct Judge<'a, P> {
     submission: &'a Submission,
     start_ups: Rc<RefCell<StartUps>>,
@@ -93,9 +93,9 @@ impl<'a, P> Judge<'a, P> {
     {
         let first = match (self.play)(script)? {
             Trial::Final(verdict) => return Ok(verdict),
-            Trial::Doubtful(failure) => *failure,
+            Trial::Tentative(failure) => *failure,
         };
-        // Servers that the grader does not start keep the state of the failed run.
+        // Externally started servers keep the state of the failed run.
         if self.submission.why_no_restarts().is_some() {
             return Ok(Verdict::Failed(vec![first]));
         }
@@ -105,9 +105,9 @@ impl<'a, P> Judge<'a, P> {
                 Trial::Final(Verdict::Passed(_)) if is_charged => return Ok(Verdict::Passed(None)),
                 Trial::Final(Verdict::Passed(_)) => passes += 1,
                 Trial::Final(verdict) => return Ok(verdict),
-                Trial::Doubtful(_) if is_charged => {}
-                Trial::Doubtful(_) if passes == 0 => break,
-                Trial::Doubtful(_) => {
+                Trial::Tentative(_) if is_charged => {}
+                Trial::Tentative(_) if passes == 0 => break,
+                Trial::Tentative(_) => {
                     self.charged.insert(first.cause.title);
                     return Ok(intermittent(first, 2, runs));
                 }

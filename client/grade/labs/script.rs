@@ -34,7 +34,7 @@ const QUIET: Duration = Duration::from_millis(150);
 const MAX_QUIET_WAIT: Duration = Duration::from_millis(300);
 /// How often a run is repeated because the grader delayed its messages.
 const MAX_LAGGED_RUNS: usize = 3;
-/// Bounds on what servers that never stop talking can fill.
+/// Limits on the recording of servers that send messages without end.
 const MAX_KEPT_BYTES: usize = 32 << 20;
 const MAX_DRAWN_PER_STEP: usize = 24;
 const MAX_ROWS: usize = 80;
@@ -125,8 +125,8 @@ impl<D: Scripts> Lab for Scripted<D> {
             loop {
                 let mut run = new_run()?;
                 let outcome = script(&self.dialect, &mut run);
-                let is_void = matches!(outcome, Err(Abort::Violated(..))) && run.is_void();
-                if !is_void || repeats.next().is_none() {
+                let is_lagged = matches!(outcome, Err(Abort::Violated(..))) && run.is_lagged();
+                if !is_lagged || repeats.next().is_none() {
                     return run.trial(outcome);
                 }
             }
@@ -160,12 +160,12 @@ pub(super) fn require(holds: bool, rule: &'static Rule, evidence: impl Into<Stri
     if holds { Ok(()) } else { Err(Abort::Violated(rule, evidence.into())) }
 }
 
-/// Like [`require`], for what the lab file claims in `key`.
+/// Like [`require`], but a failure is a mismatch of the lab file's `key`.
 pub(super) fn fits(holds: bool, key: &'static str, problem: impl Into<String>) -> Outcome {
     if holds { Ok(()) } else { Err(Abort::Stopped(Mismatch::new(key, problem).into())) }
 }
 
-/// A request of one server to another.
+/// A request from one server to another.
 #[derive(Clone)]
 pub(super) struct Message {
     pub(super) from: usize,
@@ -186,7 +186,7 @@ impl Message {
 
 #[derive(Default)]
 pub(super) struct Progress {
-    /// Whether it has reached the receiver's present process.
+    /// Whether the message has reached the receiver's current process.
     pub(super) is_received: Cell<bool>,
     pub(super) has_response: Cell<bool>,
 }
@@ -201,8 +201,8 @@ pub(super) enum Action {
     Hold,
 }
 
-/// A call on its way; it has a `sent` if the diagram shows it.
-struct Transit {
+/// A call in flight. `sent` is set if the diagram shows it.
+struct InFlight {
     call: Call,
     action: Action,
     sent: Option<Sent>,
@@ -211,7 +211,7 @@ struct Transit {
 
 /// One run of a script.
 pub(super) struct Run {
-    /// How long the servers may take for what must happen.
+    /// The timeout for required progress.
     pub(super) patience: Duration,
     pub(super) endpoint: Endpoint,
     /// Whether connections to a killed server are accepted and then closed, so that the grader sees their messages.
@@ -220,16 +220,16 @@ pub(super) struct Run {
     pub(super) messages: Vec<Message>,
     pub(super) cluster: Cluster<Call>,
     policy: Box<dyn FnMut(&Message) -> Action>,
-    held: Vec<Transit>,
-    delivering: BTreeMap<RequestId, Transit>,
+    held: Vec<InFlight>,
+    delivering: BTreeMap<RequestId, InFlight>,
     kept_bytes: usize,
     start_ups: Rc<RefCell<StartUps>>,
-    /// Whether the start-up has failed as often as it is tried.
+    /// Whether start-up has exhausted its attempts.
     has_given_up: bool,
     last_event: Duration,
     steps: Vec<String>,
     recorder: Recorder,
-    /// The messages drawn since the last step. Heartbeats and retries appear once.
+    /// The messages shown in the diagram since the last step. Heartbeats and retries appear once.
     drawn: BTreeSet<(usize, usize, String, Action)>,
 }
 
@@ -289,12 +289,12 @@ impl Run {
         Ok(match outcome {
             Ok(()) => Trial::Final(Verdict::Passed(None)),
             Err(Abort::Skipped(why)) => Trial::Final(Verdict::Skipped(why)),
-            // A wrong result is proof, but a missing one may be due to the machine.
+            // A safety violation is conclusive, but a liveness failure may be due to machine load.
             Err(Abort::Violated(rule, evidence)) if self.has_given_up || rule.cause.is_safety => {
                 Trial::Final(Verdict::Failed(vec![self.failure(rule, evidence)]))
             }
-            Err(Abort::Violated(rule, evidence)) => Trial::Doubtful(Box::new(self.failure(rule, evidence))),
-            Err(Abort::Stopped(Stop::Server(evidence))) => Trial::Doubtful(Box::new(Failure::new(RUNS, evidence))),
+            Err(Abort::Violated(rule, evidence)) => Trial::Tentative(Box::new(self.failure(rule, evidence))),
+            Err(Abort::Stopped(Stop::Server(evidence))) => Trial::Tentative(Box::new(Failure::new(RUNS, evidence))),
             Err(Abort::Stopped(stop)) => return Err(stop),
         })
     }
@@ -312,7 +312,7 @@ impl Run {
                 Err(Abort::Violated(rule, evidence)) => (rule, evidence),
                 outcome => return outcome.inspect(|()| self.start_ups.borrow_mut().record_success()),
             };
-            let is_worth_retrying = attempt <= MAX_LAGGED_RUNS && self.is_void()
+            let is_worth_retrying = attempt <= MAX_LAGGED_RUNS && self.is_lagged()
                 || self.start_ups.borrow_mut().record_failure(self.failure(rule, evidence.clone()), attempt);
             if !is_worth_retrying || self.submission().why_no_restarts().is_some() {
                 self.has_given_up = true;
@@ -323,8 +323,8 @@ impl Run {
         Ok(())
     }
 
-    /// Whether the grader's own delays may have caused a failure, and new servers can show that.
-    fn is_void(&mut self) -> bool {
+    /// Whether the grader's own lag may have caused a failure, and a rerun on new servers is possible.
+    fn is_lagged(&mut self) -> bool {
         self.cluster.take_lag() && self.submission().why_no_restarts().is_none()
     }
 
@@ -377,7 +377,7 @@ impl Run {
         self.launch(&[node])
     }
 
-    /// Messages move meanwhile, because a server may call the others before it listens.
+    /// Starts servers, and delivers messages while waiting, because a server may call the others before it listens.
     fn launch(&mut self, nodes: &[usize]) -> Outcome {
         for &node in nodes {
             self.cluster.set_refusing(node, false);
@@ -411,13 +411,13 @@ impl Run {
     }
 
     /// Skips the case if the grader does not see the messages.
-    pub(super) fn require_links(&self) -> Outcome {
-        self.submission().why_no_links().map_or(Ok(()), |why| Err(Abort::Skipped(why)))
+    pub(super) fn require_proxies(&self) -> Outcome {
+        self.submission().why_no_proxies().map_or(Ok(()), |why| Err(Abort::Skipped(why)))
     }
 
     /// From now on, `policy` chooses the action for each message.
     pub(super) fn set_policy(&mut self, sentence: &str, policy: impl FnMut(&Message) -> Action + 'static) -> Outcome {
-        self.require_links()?;
+        self.require_proxies()?;
         self.step(sentence);
         self.policy = Box::new(policy);
         Ok(())
@@ -427,7 +427,7 @@ impl Run {
     pub(super) fn heal(&mut self) -> Outcome {
         self.set_policy("Resume delivering all messages.", |_| Action::Deliver)?;
         for transit in mem::take(&mut self.held).into_iter().rev() {
-            if let Some(request_id) = self.apply(Transit { action: Action::Deliver, ..transit })? {
+            if let Some(request_id) = self.apply(InFlight { action: Action::Deliver, ..transit })? {
                 self.wait(PAUSE, |run| !run.delivering.contains_key(&request_id))?;
             }
         }
@@ -472,8 +472,8 @@ impl Run {
         Ok(())
     }
 
-    /// Like [`Self::eventually`], but the result must still be the same after messages have stopped.
-    pub(super) fn steadily<T: PartialEq>(
+    /// Like [`Self::eventually`], but the result must be unchanged after quiescence.
+    pub(super) fn stably<T: PartialEq>(
         &mut self,
         rule: &'static Rule,
         mut attempt: impl FnMut(&mut Self) -> Outcome<T>,
@@ -498,7 +498,7 @@ impl Run {
         let began = self.cluster.now();
         loop {
             match attempt(self) {
-                // The pauses grow, so that the polls do not keep the servers from their work.
+                // Back off, so that polling does not starve the servers.
                 Err(Abort::Violated(..) | Abort::Stopped(Stop::Mismatch(_))) if self.cluster.now() < began + limit => {
                     self.wait(PAUSE + (self.cluster.now() - began) / 8, |_| false)?;
                 }
@@ -518,11 +518,11 @@ impl Run {
         if self.kept_bytes <= MAX_KEPT_BYTES {
             self.messages.push(message);
         }
-        self.apply(Transit { call, action, sent, progress }).map(drop)
+        self.apply(InFlight { call, action, sent, progress }).map(drop)
     }
 
     /// Applies the action. Returns the request if the call is being delivered.
-    fn apply(&mut self, transit: Transit) -> Result<Option<RequestId>, Stop> {
+    fn apply(&mut self, transit: InFlight) -> Result<Option<RequestId>, Stop> {
         if transit.action == Action::Drop || !self.cluster.servers.is_running(transit.call.to) {
             transit.sent.into_iter().for_each(|sent| self.recorder.lose(sent));
         } else if transit.action == Action::Hold {
@@ -538,7 +538,7 @@ impl Run {
         Ok(None)
     }
 
-    fn on_response(&mut self, Transit { call, action, sent, progress }: Transit, response: Response) {
+    fn on_response(&mut self, InFlight { call, action, sent, progress }: InFlight, response: Response) {
         progress.is_received.set(self.cluster.servers.is_running(call.to));
         let label = sent.and_then(|_| response_label(&response));
         let sent = label.map(|label| self.recorder.send(call.to, call.from, &truncate(&label), Facts::default()));
@@ -558,7 +558,7 @@ impl Run {
     }
 }
 
-/// The label of a response that is worth an arrow.
+/// The diagram label of a response; `None` for a nil or invalid one, which is not drawn.
 fn response_label(response: &Response) -> Option<String> {
     let reply = response.reply().filter(|reply| !matches!(reply, Ok(Value::Nil)))?;
     Some(format!("reply {}", show_reply(Some(&reply))))

@@ -21,18 +21,18 @@ use crate::wire::transcript::CLIENT;
 const COORDINATOR: usize = 1;
 const PAYER: usize = 2;
 const PAYEE: usize = 3;
-/// What the payer needs if the grader chooses the amounts.
+/// The payer's minimum initial balance if the grader chooses the amounts.
 const MIN_BALANCE: i64 = 10;
 /// The most transfers of a fixed amount with which a case empties the payer's account.
 const MAX_TRANSFERS: i64 = 200;
 
-/// The dialect.
+/// The keys of the lab file that are specific to two-phase commit.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct TwoPhaseCommit {
-    /// Its `value` is the amount; any other answer than `yes` reports an abort.
+    /// The transfer call, whose `value` is the amount. Any response other than `yes` reports an abort.
     transfer: Query,
-    /// What each transfer moves, if its call has no `value`.
+    /// The fixed amount per transfer, if the call has no `value`.
     amount: Option<i64>,
     balance: Query,
     prepare: MessageFilter,
@@ -49,7 +49,7 @@ impl Scripts for TwoPhaseCommit {
         case("participant-down", 10.0, "A participant is down: abort in time", Self::participant_down),
         case("vote-lost", 10.0, "A vote is lost: abort in time", Self::vote_lost),
         case("decision-lost", 10.0, "A commit is lost and learned later", Self::decision_lost),
-        case("decision-doubled", 5.0, "A commit arrives twice", Self::decision_doubled),
+        case("decision-doubled", 5.0, "A commit arrives twice", Self::decision_duplicated),
         case("in-doubt", 5.0, "An in-doubt participant blocks", Self::in_doubt),
         case("participant-restart", 10.0, "A participant restarts after its vote", Self::participant_restart),
         case("coordinator-early", 5.0, "The coordinator restarts before it decides", Self::coordinator_early),
@@ -115,7 +115,8 @@ impl Scripts for TwoPhaseCommit {
 type Balances = [f64; 2];
 
 impl TwoPhaseCommit {
-    /// Whether a reply reads as a failure, or equals the one to a transfer that must abort. Then no `yes` could be right.
+    /// Whether a reply looks like a failure, or equals the reply to a transfer that must abort. Then no `yes` pattern
+    /// could be right.
     fn reports_abort(&self, run: &mut Run, reply: Option<Reply>) -> Outcome<bool> {
         let Some(reply) = reply else { return Ok(false) };
         if looks_like_failure(&reply) || run.require_restarts().is_err() {
@@ -140,7 +141,7 @@ impl TwoPhaseCommit {
         if self.amount.is_some() {
             self.expect_moved(run, before, 0, &ATOMIC)
         } else {
-            self.expect_no_trace(run, before)
+            self.expect_clean_abort(run, before)
         }
     }
 
@@ -149,7 +150,7 @@ impl TwoPhaseCommit {
         run.kill(PAYEE)?;
         self.expect_abort(run, 2, "server 3 is down")?;
         run.start(PAYEE)?;
-        self.expect_no_trace(run, before)
+        self.expect_clean_abort(run, before)
     }
 
     fn vote_lost(&self, run: &mut Run) -> Outcome {
@@ -162,20 +163,20 @@ impl TwoPhaseCommit {
         })?;
         self.expect_abort(run, 2, "the vote from server 3 was lost")?;
         run.heal()?;
-        self.expect_no_trace(run, before)
+        self.expect_clean_abort(run, before)
     }
 
     fn decision_lost(&self, run: &mut Run) -> Outcome {
         let request_id = self.with_payee_in_doubt(run, &BLOCKS, |_| Ok(()))?;
-        // A fault or a neutral response leaves the outcome open, which is true for the client.
+        // A fault or a neutral response leaves the outcome unknown, which is accurate from the client's view.
         let response = run.cluster.take_response(request_id);
         let is_denial =
             response.as_ref().and_then(Response::reply).is_some_and(|it| it.is_ok() && looks_like_failure(&it));
         require(!is_denial || self.transfer.read(response.as_ref()).is_some(), &REPORTS, misreport(response.as_ref()))
     }
 
-    fn decision_doubled(&self, run: &mut Run) -> Outcome {
-        run.require_links()?;
+    fn decision_duplicated(&self, run: &mut Run) -> Outcome {
+        run.require_proxies()?;
         let before = self.begin(run)?;
         self.transfer_until(run, &self.commit, 1)?;
         self.expect(run, before, 1, &ATOMIC)?;
@@ -207,7 +208,7 @@ impl TwoPhaseCommit {
 
     fn coordinator_early(&self, run: &mut Run) -> Outcome {
         let before = self.restart_coordinator_after(run, &self.prepare)?;
-        self.expect_no_trace(run, before)
+        self.expect_clean_abort(run, before)
     }
 
     fn coordinator_late(&self, run: &mut Run) -> Outcome {
@@ -216,7 +217,7 @@ impl TwoPhaseCommit {
     }
 
     fn overdraft(&self, run: &mut Run) -> Outcome {
-        run.require_links()?;
+        run.require_proxies()?;
         let before = self.begin_with_funds_for(run, 1)?;
         let (amount, commit) = (self.amount(before[0] as i64 / 2 + 1), self.commit.clone());
         run.set_policy("Hold all commit messages.", move |message| {
@@ -232,8 +233,8 @@ impl TwoPhaseCommit {
         self.expect(run, before, amount, &ISOLATED)
     }
 
-    /// Commits a transfer; the payee learns the decision only after `meanwhile`. It violates `rule` if it can
-    /// no longer commit then.
+    /// Commits a transfer, and withholds the decision from the payee until `meanwhile` has run. The payee violates
+    /// `rule` if it can no longer commit then.
     fn with_payee_in_doubt(
         &self,
         run: &mut Run,
@@ -286,7 +287,7 @@ impl TwoPhaseCommit {
     fn begin(&self, run: &mut Run) -> Outcome<Balances> {
         run.start_all()?;
         let before = run.eventually(|run| self.balances(run, &COMMITS))?;
-        // Servers that the grader does not start keep their balances from case to case.
+        // Externally started servers keep their balances from case to case.
         if before[0] < self.amount(2) as f64 {
             return Err(Abort::Skipped("earlier cases have used up the balance of server 2".to_owned()));
         }
@@ -309,7 +310,7 @@ impl TwoPhaseCommit {
         self.balances(run, &COMMITS)
     }
 
-    /// What a transfer really moves.
+    /// The actual amount of a transfer: the fixed one, or else `wanted`.
     fn amount(&self, wanted: i64) -> i64 {
         self.amount.unwrap_or(wanted)
     }
@@ -352,7 +353,7 @@ impl TwoPhaseCommit {
         run.eventually(|run| {
             let request_id = self.transfer(run, amount)?;
             run.wait(run.patience, |run| is_sent(run) || run.cluster.is_completed(request_id))?;
-            // A coordinator may answer its client first.
+            // A coordinator may respond to its client first.
             if !is_sent(run)
                 && run.cluster.is_completed(request_id)
                 && self.transfer.read(run.response(request_id)?.as_ref()).is_some()
@@ -373,7 +374,7 @@ impl TwoPhaseCommit {
     }
 
     /// Shows that an aborted transfer has moved nothing and holds no lock: the next one commits, and only it counts.
-    fn expect_no_trace(&self, run: &mut Run, before: Balances) -> Outcome {
+    fn expect_clean_abort(&self, run: &mut Run, before: Balances) -> Outcome {
         self.transfer_one(run, &TERMINATES)?;
         self.expect(run, before, 1, &ATOMIC)
     }

@@ -137,7 +137,7 @@ impl Report<'_> {
                 ids.push(&case.id);
             }
         }
-        // Writing rows of equal length to memory cannot fail.
+        // Writing rows of equal length to a `Vec` cannot fail.
         let mut table = csv::Writer::from_writer(Vec::new());
         _ = table.write_record(["submission", "score", "possible"].iter().chain(&ids).chain(&["remark", "status"]));
         for graded in self.class {
@@ -160,7 +160,7 @@ fn mismatch_json(stop: &Stop) -> Option<Value> {
     Some(json!({"key": mismatch.key, "line": line, "exchange": mismatch.exchange}))
 }
 
-/// A text that a spreadsheet does not run as a formula.
+/// Escapes a CSV cell, so that a spreadsheet does not run it as a formula.
 fn cell(text: &str) -> String {
     let guard = if text.trim_start().starts_with(['=', '+', '-', '@']) { "'" } else { "" };
     format!("{guard}{}", printable(text))

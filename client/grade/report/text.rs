@@ -48,7 +48,7 @@ impl Report<'_> {
             if let Verdict::Passed(Some(note)) = &case.verdict {
                 lines.extend(paragraph("", note));
             }
-            // Neighbours with the same reason share it.
+            // Consecutive cases with the same skip reason print it once.
             if let Verdict::Skipped(why) = &case.verdict
                 && graded.cases.get(at + 1).is_none_or(|next| next.verdict != case.verdict)
             {
@@ -95,7 +95,7 @@ impl Report<'_> {
         self.class.iter().map(line).chain([String::new(), self.summary()]).collect()
     }
 
-    /// A class in one line.
+    /// A one-line summary of a class.
     pub(super) fn summary(&self) -> String {
         let scores: Vec<f64> = self.class.iter().filter_map(Grade::score).collect();
         let full = self.class.iter().filter(|graded| remark(graded).is_empty()).count();

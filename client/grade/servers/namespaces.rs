@@ -34,7 +34,7 @@ pub(super) fn command(program: &Path) -> Command {
     command
 }
 
-/// Tries whether this machine can give servers these addresses.
+/// Checks whether this machine can give servers these addresses.
 pub(super) fn probe(addresses: &[SocketAddr]) -> Result<(), String> {
     let veth = if needs_veth(addresses) { "ip link add type veth; nsenter --version" } else { "" };
     let script = format!("ip link set lo up; {veth}");
@@ -67,7 +67,8 @@ pub(super) struct Network {
 }
 
 impl Network {
-    /// The grader's half: calls to `address` go in, and calls to server `to` come out at `link(to)`.
+    /// Creates the grader's bridges: calls to `address` enter the namespace, and calls to server `to` are forwarded to
+    /// `link(to)`.
     pub(super) fn bridge_outside(
         &self,
         address: SocketAddr,
@@ -77,7 +78,7 @@ impl Network {
         outgoing.chain([Bridge::to_unix(address, self.socket(self.node))]).collect()
     }
 
-    /// The supervisor's half, which also sets up the addresses.
+    /// Creates the supervisor's bridges, and sets up the addresses.
     pub(super) fn bridge_inside(&self) -> io::Result<Vec<Bridge>> {
         let own = self.addresses[self.node - 1];
         run_checked(Command::new("ip").args(["link", "set", "lo", "up"]))?;
@@ -128,7 +129,7 @@ impl Bridge {
     }
 
     fn to_tcp(from: &Path, to: SocketAddr) -> io::Result<Self> {
-        // The server's previous run has left the file.
+        // The server's previous run may have left the socket file behind.
         _ = fs::remove_file(from);
         let listener = UnixListener::bind(from)?;
         Self::start(listener.try_clone()?.into(), move || {

@@ -5,19 +5,18 @@ use std::net::SocketAddr;
 
 use super::{DATA, Servers, Stop};
 use crate::wire::pattern::Bindings;
-use crate::wire::server_names;
+use crate::wire::server_bindings;
 
 const KNOWN: &str = "{id} {index} {count} {dir} {data} {synod} {listen} {listen.N} {port} {port.N} {peers} {others} \
                      {peerports} {peer.TO} {peer.FROM.TO} {peerport.TO} {peerport.FROM.TO}";
 
 impl Servers {
-    /// Fills in the placeholders of a text as server `node` sees them.
+    /// Expands the placeholders in a string from the perspective of server `node`.
     pub(crate) fn expand(&self, node: usize, text: &str) -> Result<String, Stop> {
         expand(text, |name| self.placeholder(node, name))
     }
 
-    /// The same for a command of the shell, in which a path with spaces needs quotes.
-    /// `own` may define placeholders, or override them.
+    /// Like [`Self::expand`], but quotes the values for the shell. `own` defines or overrides placeholders.
     pub(crate) fn expand_command(&self, node: usize, command: &str, own: &[(String, String)]) -> Result<String, Stop> {
         let own = |name: &str| own.iter().find(|(known, _)| known == name).map(|(_, value)| value.clone());
         let is_plain = |value: &str| value.chars().all(|c| c.is_alphanumeric() || "/.,:-_[]".contains(c));
@@ -26,9 +25,9 @@ impl Servers {
         expand(command, |name| own(name).or_else(|| self.placeholder(node, name)).map(quoted))
     }
 
-    /// The names of a pattern for a call to this server.
+    /// The pattern bindings for a call to this server.
     pub(crate) fn names(&self, node: usize) -> Bindings {
-        server_names(node, &self.nodes().into_iter().map(|to| self.peer(node, to)).collect::<Vec<_>>())
+        server_bindings(node, &self.nodes().into_iter().map(|to| self.peer(node, to)).collect::<Vec<_>>())
     }
 
     /// The address at which one server reaches another.

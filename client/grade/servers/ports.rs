@@ -8,11 +8,11 @@ use socket2::{Domain, Socket, Type};
 
 use super::Stop;
 
-/// Below the ports that the system gives to outgoing connections.
+/// Below the system's ephemeral port range.
 const PORTS: Range<u16> = 10_240..20_000;
 
-/// A TCP port that no other grader takes. The UDP port of the same number is the lock: it works across processes,
-/// does not hinder the server, and ends with its holder.
+/// A TCP port reserved against other graders. The UDP port of the same number is the lock: it works across processes,
+/// does not affect the server, and is released when its holder exits.
 pub(super) struct Reservation {
     port: u16,
     _lock: UdpSocket,

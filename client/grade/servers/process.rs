@@ -19,11 +19,11 @@ use super::{Stop, namespaces, procfs};
 const TAIL_BYTES: usize = 2000;
 const TAIL_LINES: usize = 12;
 
-/// A command that runs. Dropping it kills all its processes and waits for their end.
+/// A running command. Dropping it kills all its processes and waits for them to exit.
 pub(super) struct Process {
     supervisor: Child,
     notifications: Mutex<Receiver<Notification>>,
-    /// The end of the output, once it is complete.
+    /// Receives the tail of the output when the output ends.
     output: Mutex<Receiver<Vec<u8>>>,
 }
 
@@ -36,7 +36,7 @@ impl Process {
         let program = env::current_exe()?;
         let mut command = if job.network.is_some() { namespaces::command(&program) } else { Command::new(program) };
         command.args(["grade", "supervise", &serde_json::to_string(job)?]).current_dir(dir).envs(environment.clone());
-        // These variables hold the options and passwords of the user who grades.
+        // These variables hold the options and passwords of the user running the grader.
         for (name, _) in env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"SYNOD_")) {
             command.env_remove(name);
         }
@@ -72,7 +72,7 @@ impl Process {
         self.supervisor.stdin = None;
     }
 
-    /// Kills the command, and returns the end of its output as a text to append to a sentence.
+    /// Kills the command, and returns the tail of its output, formatted to follow a sentence.
     pub(super) fn last_output(mut self) -> String {
         self.request_kill();
         let bytes = self.output.lock().recv_timeout(Duration::from_secs(10)).unwrap_or_default();

@@ -33,7 +33,7 @@ pub(super) fn is_busy(process: u32) -> bool {
     threads(process).any(|thread| is_active(read(thread.join("stat"))))
 }
 
-/// The bytes of memory that the process occupies.
+/// The resident memory of the process, in bytes.
 pub(super) fn resident(process: u32) -> u64 {
     let statm = read(format!("/proc/{process}/statm").into());
     let pages: u64 = statm.split(' ').nth(1).and_then(|pages| pages.parse().ok()).unwrap_or(0);

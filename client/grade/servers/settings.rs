@@ -17,13 +17,13 @@ const MAX_COUNT: usize = 9;
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Settings {
     count: Option<usize>,
-    /// Without it, the servers run already.
+    /// The start command; `None` if the servers are started externally.
     pub(super) start: Option<Start>,
     /// A command that runs once, before any server starts.
     pub(super) build: Option<String>,
     /// Where the servers listen, if the grader cannot choose it.
     pub(super) addresses: Vec<Address>,
-    /// For running servers: where the server of the row calls the server of the column; empty for itself.
+    /// For externally started servers: the proxy addresses, by caller (row) and callee (column). The diagonal is empty.
     pub(super) proxies: Vec<Vec<String>>,
     memory_mb: u64,
     disk_mb: u64,
@@ -88,7 +88,7 @@ impl Default for Settings {
 }
 
 impl Settings {
-    /// The usual number of servers.
+    /// The default number of servers.
     pub(crate) fn count(&self) -> usize {
         self.count.or_else(|| self.listed()).unwrap_or(3)
     }
@@ -140,7 +140,7 @@ impl Settings {
     }
 
     /// Takes all limits from the teacher's settings.
-    pub(crate) fn limit_as(&mut self, teacher: &Self) {
+    pub(crate) fn copy_limits_from(&mut self, teacher: &Self) {
         (self.memory_mb, self.disk_mb, self.processes) = (teacher.memory_mb, teacher.disk_mb, teacher.processes);
         (self.start_seconds, self.total_seconds) = (teacher.start_seconds, teacher.total_seconds);
     }

@@ -15,10 +15,10 @@ pub(crate) enum Stop {
          Python servers that sleep"
     )]
     TimeLimit,
-    /// A server ends by itself or exceeds a limit. After the handshake, this only fails the current case.
+    /// A server exited or exceeded a limit. After the handshake, this only fails the current case.
     #[error("{0}")]
     Server(String),
-    /// The fault of the lab file or of this machine.
+    /// A problem with the lab file or this machine.
     #[error("{0}")]
     Setup(String),
     #[error("{0}")]
@@ -31,7 +31,7 @@ pub(crate) struct Mismatch {
     /// The key of the lab file that most likely must change.
     pub(crate) key: &'static str,
     pub(crate) problem: String,
-    /// The calls that show it, each with its response.
+    /// The calls that show the mismatch, each with its response.
     pub(crate) exchange: Vec<String>,
     /// The number and content of the line that sets the key.
     pub(crate) line: Option<(usize, String)>,
@@ -56,7 +56,7 @@ impl Stop {
         self
     }
 
-    /// Adds the line to change to a mismatch.
+    /// Adds the offending line of the lab file to a mismatch.
     pub(crate) fn located_in(mut self, lab_file: &str) -> Self {
         if let Self::Mismatch(mismatch) = &mut self {
             let sets_key = |line: &str| {

@@ -145,7 +145,7 @@ impl Submission {
     }
 
     /// Why the grader cannot put proxies between the servers, if it cannot.
-    pub(crate) fn why_no_links(&self) -> Option<String> {
+    pub(crate) fn why_no_proxies(&self) -> Option<String> {
         let settings = self.settings();
         let is_routed = settings.is_given_peers() || settings.mentions(&["{peer", "{others}"]);
         if self.has_namespaces() || !settings.proxies.is_empty() || is_routed {
@@ -165,7 +165,7 @@ impl Submission {
         self.settings().start.is_none().then(|| "the lab file has no start command".to_owned())
     }
 
-    /// Why there cannot be a cluster of `count` servers, if there cannot.
+    /// Why a cluster of `count` servers is impossible, if it is.
     pub(crate) fn why_not_count(&self, count: usize) -> Option<String> {
         let settings = self.settings();
         let takes_list = settings.is_given_peers() || settings.mentions(&["{peers}", "{others}", "{peerports}"]);
@@ -224,7 +224,7 @@ impl Submission {
             } else if about.is_file() {
                 *remaining_bytes =
                     remaining_bytes.checked_sub(about.len()).ok_or_else(|| io::Error::other("it exceeds disk_mb"))?;
-                // Build tools compare these times.
+                // Preserve the modification time, which build tools compare.
                 fs::copy(from, &to)?;
                 File::open(to)?.set_modified(about.modified()?)?;
             }
@@ -233,7 +233,8 @@ impl Submission {
     }
 }
 
-/// Waits until no other submission of this user runs on the machine's own ports. A class mostly uses the same ones.
+/// Waits until no other submission of this user runs on the host's own ports. Most submissions of a class use the same
+/// ports.
 fn lock_fixed_ports(interrupted: &AtomicBool) -> Result<File, Stop> {
     let path = env::temp_dir().join(format!("synod-grade-{}.lock", rustix::process::getuid().as_raw()));
     let file = File::options().create(true).append(true).open(path).map_err(Stop::cannot("create a lock file"))?;

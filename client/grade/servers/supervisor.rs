@@ -25,13 +25,13 @@ use super::namespaces::Network;
 use super::{POLL, procfs};
 
 pub(super) const MB: u64 = 1 << 20;
-/// How often the supervisor measures what the command uses.
+/// The interval between resource measurements.
 const INTERVAL: Duration = Duration::from_millis(200);
 const OPEN_FILES: u64 = 4096;
-/// What a file counts at least, so that the limit also bounds the number of files.
+/// The minimum size charged per file, so that the disk limit also bounds the number of files.
 const BLOCK: u64 = 4096;
 
-/// What to run.
+/// A command to supervise.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Job {
     pub(super) command: String,
@@ -41,7 +41,7 @@ pub(super) struct Job {
     pub(super) network: Option<Network>,
 }
 
-/// What all processes of a command may use together.
+/// Resource limits for all processes of a command together.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct Limits {
     /// Resident memory. A limit on address space would stop Java, Go and Node, which reserve gigabytes.
@@ -85,7 +85,7 @@ pub(crate) fn run(job: &str) {
     supervise(job).unwrap_or_else(|error| Notification::failure(format!("could not be started: {error}"))).send();
 }
 
-/// A flag that Ctrl-C and SIGTERM set, in place of ending this process. SIGHUP is left alone, for `nohup`.
+/// A flag that Ctrl-C and SIGTERM set instead of ending this process. SIGHUP is left alone, for `nohup`.
 pub(crate) fn stop_flag() -> io::Result<Arc<AtomicBool>> {
     let flag = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
@@ -154,7 +154,8 @@ fn watch(job: &Job, shell: Pid, stop: &AtomicBool) -> Notification {
     Notification::failure("was stopped".to_owned())
 }
 
-/// A trial connection is the fallback, because many socket servers crash on a connection without a message.
+/// Whether a server listens. A trial connection is only the fallback, because many socket servers crash on a connection
+/// without a message.
 fn listens(address: SocketAddr) -> bool {
     static LISTS_SOCKETS: LazyLock<bool> = LazyLock::new(procfs::lists_sockets);
     match address {

@@ -23,7 +23,8 @@ pub(crate) struct Request {
     pub(crate) path: String,
     pub(crate) headers: Headers,
     pub(crate) body: Vec<u8>,
-    /// Whether the server may send no response. Over TCP it then gets the end of the stream, so that it closes.
+    /// Whether the server may send no response. Over raw TCP the sender then shuts down its write half, so that the
+    /// server closes the connection.
     pub(crate) may_be_one_way: bool,
 }
 
@@ -63,7 +64,7 @@ impl Endpoint {
         }
     }
 
-    /// A call of the grader, with these values for its names.
+    /// Builds a request from a signature and its bindings.
     pub(crate) fn request(&self, call: &Signature, known: &Bindings) -> Result<Request, String> {
         let payload = call.build(known).ok_or_else(|| {
             let names = known.keys().copied().collect::<Vec<_>>().join(", ");

@@ -40,13 +40,13 @@ pub(crate) const LISTS: [&str; 2] = ["others", "peers"];
 /// One of [`NAMES`].
 type Name = &'static str;
 
-/// What the names of a pattern stand for.
+/// The values bound to a pattern's names.
 pub(crate) type Bindings = BTreeMap<Name, Value>;
 
 /// The result of a call.
 pub(crate) type Reply = Result<Value, Fault>;
 
-/// The form of a value.
+/// A pattern that matches or builds a value.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "String")]
 pub(crate) enum Pattern {
@@ -87,7 +87,7 @@ pub(crate) struct Member {
 pub(crate) struct MethodPattern(pub(crate) Regex);
 
 impl Pattern {
-    /// `known` and the names of this pattern, if the reply has this form.
+    /// Matches a reply, and returns `known` extended with this pattern's bindings.
     pub(crate) fn read(&self, reply: &Reply, known: Bindings) -> Option<Bindings> {
         match (self, reply) {
             (_, Ok(value)) => self.bind(value, known),
@@ -97,7 +97,7 @@ impl Pattern {
         }
     }
 
-    /// `known` and the names of this pattern, if the value has this form.
+    /// Matches a value, and returns `known` extended with this pattern's bindings.
     pub(crate) fn bind(&self, value: &Value, mut known: Bindings) -> Option<Bindings> {
         match (self, value) {
             (Self::Any, _) => Some(known),
@@ -126,7 +126,7 @@ impl Pattern {
         }
     }
 
-    /// The one value of this form; `None` if the pattern leaves a part of it open.
+    /// Builds the value that this pattern describes; `None` if the pattern is ambiguous or has an unbound name.
     pub(crate) fn build(&self, known: &Bindings) -> Option<Value> {
         match self {
             Self::Name(name) => known.get(name).cloned(),
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn patterns_build_values() {
         let addresses = [1, 2, 3].map(|node| ([127, 0, 0, 1], 8000 + node).into());
-        let mut known = crate::wire::server_names(2, &addresses);
+        let mut known = crate::wire::server_bindings(2, &addresses);
         known.insert("value", Value::Int(5));
         for (pattern, expected) in [
             ("[-value, value, -1]", "[-5,5,-1]"),

@@ -56,7 +56,7 @@ pub(crate) struct Proxy {
     accepting: Thread,
 }
 
-/// What the threads of one proxy share.
+/// The state shared by the threads of one proxy.
 struct Link {
     from: usize,
     to: usize,
@@ -67,7 +67,7 @@ struct Link {
 }
 
 impl Proxy {
-    /// Without a `transport`, it detects that of each request.
+    /// Opens a proxy. Without a `transport`, it detects the transport of each request.
     pub(crate) fn open(
         from: usize,
         to: usize,
@@ -110,7 +110,8 @@ impl Drop for Proxy {
     }
 }
 
-/// Binds to a port by its number, also if any port will do: only such a socket keeps its port while it does not listen.
+/// Binds to an explicit port number, even if any port will do: only such a socket keeps its port while it is not
+/// listening.
 fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     let attempt = || {
         let free = TcpListener::bind(address)?.local_addr()?;
@@ -159,7 +160,7 @@ mod tests {
 
     use super::*;
 
-    /// A proxy that answers with the path and the body of a request, and loses the requests for `/lose`.
+    /// A proxy that echoes the path and the body of a request, and drops the requests for `/lose`.
     fn echo() -> Proxy {
         let handle = |call: Call| {
             if call.request.path != "/lose" {
@@ -186,7 +187,7 @@ mod tests {
 
     #[test]
     #[cfg(target_os = "linux")]
-    fn a_lost_call_ends_its_connection_and_a_server_that_is_down_refuses_it() {
+    fn dropped_call_closes_connection_and_down_server_refuses_connections() {
         let proxy = echo();
         let send = |path| Request::http("POST", path, "text/xml", vec![]).send(proxy.address, Duration::from_secs(60));
         assert_eq!(send("/lose").unwrap_err().kind(), io::ErrorKind::UnexpectedEof);

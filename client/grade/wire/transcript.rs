@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use super::message::{Request, Response};
 use super::pattern::Reply;
 
-/// Bounds what servers that never stop calling can fill.
+/// Limits the recording of servers that make calls without end.
 const MAX_BYTES: usize = 16 << 20;
 const MAX_SHOWN: usize = 10;
 

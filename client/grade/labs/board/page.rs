@@ -14,7 +14,7 @@ pub(super) struct Post {
     pub(super) form: Form,
 }
 
-/// What a browser would submit from an untouched form.
+/// The default fields and the buttons of an HTML form.
 #[derive(Default)]
 pub(super) struct Form {
     fields: Fields,
@@ -22,7 +22,7 @@ pub(super) struct Form {
 }
 
 struct Button {
-    /// Its name and value, if it has a name.
+    /// The button's name and value, if it has a name.
     field: Option<(String, String)>,
     deletes: bool,
 }
@@ -36,17 +36,17 @@ impl Form {
 }
 
 pub(super) struct PageParser {
-    /// The action of a post's form, or the text of a post.
+    /// Matches the action of a post's form, or the text of a post.
     post: Regex,
-    /// The action of the form for a new post.
+    /// Matches the action of the new-post form.
     new_post: Regex,
-    /// A control, and any text after its start tag.
+    /// Matches a form control, and any text after its start tag.
     control: Regex,
     attribute: Regex,
 }
 
 impl PageParser {
-    /// For the board at `path`, whose posts are `prefix` and a letter.
+    /// A parser for the board at `path`, whose posts consist of `prefix` and a letter.
     pub(super) fn new(path: &str, prefix: &str) -> Result<Self, regex::Error> {
         let action = format!(r#"action=["']?[^"'\s>]*{}"#, regex::escape(path.trim_matches('/')));
         Ok(Self {
@@ -71,7 +71,7 @@ impl PageParser {
             form.take_if(|id| page[id.end()..found.get_match().start()].contains("</form"));
             let id = json.as_ref().and_then(|json| id_in(json, &found[0])).or_else(|| Some(form?.as_str().to_owned()));
             let post = Post { name, id, form: form.map(|id| self.form(&page[id.end()..])).unwrap_or_default() };
-            // A page may show a post, and have it again in the form that changes it.
+            // A page may show a post twice: as text, and in its edit form.
             match posts.last_mut().filter(|last| json.is_none() && last.name == name) {
                 Some(last) if last.id.is_none() => *last = post,
                 Some(last) if post.id.is_none() || last.id == post.id => {}
@@ -136,7 +136,7 @@ fn unescape(text: &str) -> String {
     quick_xml::escape::unescape(text).map_or_else(|_| text.to_owned(), String::from)
 }
 
-/// The ID of a post in JSON: the member `id` beside it, or else its key.
+/// The ID of a post in JSON: the sibling member `id`, or else the post's key.
 fn id_in(json: &Value, text: &str) -> Option<String> {
     match json {
         Value::Array(items) => items.iter().find_map(|item| id_in(item, text)),

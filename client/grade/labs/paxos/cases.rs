@@ -15,7 +15,7 @@ use crate::results::Rule;
 
 const A: usize = 1;
 
-/// The schedules of a case, or why the lab has none. The case is skipped if the servers cannot play the first.
+/// The schedules of a case, or why the lab has none. The case is skipped if the servers cannot run the first.
 type Schedules = Result<Vec<Vec<Step>>, &'static str>;
 
 #[derive(Clone, Copy)]
@@ -24,16 +24,16 @@ pub(crate) struct Plan {
     /// Whether random schedules follow.
     pub(super) is_random: bool,
     pub(super) requirement: Option<Requirement>,
-    /// Whether three servers are too few for it.
+    /// Whether the case needs five servers.
     pub(super) needs_five: bool,
 }
 
-/// What a case demands beyond the common rules. One such defect would otherwise cost the points of all cases.
+/// A case's requirement beyond the common rules. Checked in every case, one such defect would cost all points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Requirement {
     /// The client's first call succeeds.
     Success,
-    /// A proposer that is refused tries again.
+    /// A rejected proposer retries.
     Retries,
     /// No ballot is used by two servers, or again after a restart.
     UniqueBallots,
@@ -41,9 +41,9 @@ pub(super) enum Requirement {
     Concurrency,
     /// A proposer does not wait indefinitely for one server.
     Timeouts,
-    /// Less than the common rules: a liveness failure only ends its schedule, and the random ones lose no calls.
+    /// Weaker than the common rules: a liveness failure only ends its schedule, and random schedules lose no calls.
     SafetyOnly,
-    /// Still less: the run continues after all violations but that of agreement.
+    /// Weakest: the run continues after every violation except that of agreement.
     AgreementOnly,
 }
 
@@ -83,7 +83,7 @@ pub(crate) const CASES: [Case<Plan>; 26] = [
     case("promise-kept", 2.0, "A promise survives a restart", promise_kept),
     case("acceptance-kept", 2.0, "An acceptance survives a restart", acceptance_kept),
     case("old-messages", 3.0, "Delayed, duplicated and reordered old messages", old_messages),
-    case("answer-lost", 2.0, "A request is executed, but its response is lost", answer_lost),
+    case("answer-lost", 2.0, "A request is executed, but its response is lost", response_lost),
     case("random", 4.0, "Agreement holds under random schedules", |_| Ok(Vec::new())).with_random_schedules(),
     case("commit-missed", 2.0, "A missed commit is learned later", commit_missed),
     case("counts-once", 2.0, "A proposer counts its own vote once", counts_once),
@@ -143,13 +143,13 @@ impl<'a> ScheduleBuilder<'a> {
         self
     }
 
-    /// The proposers finish, the latest first, and the grader reads what they agreed.
+    /// Lets the proposers finish, latest first, and reads the chosen value.
     fn end(self) -> Vec<Step> {
         self.proposers.clone().into_iter().rev().fold(self, Self::finish).then([Read]).steps
     }
 }
 
-/// B, the servers between A and B, and a script in which those have promised A's ballot.
+/// Returns B, the servers between A and B, and a schedule in which those servers have promised A's ballot.
 fn race(lab: &Paxos) -> (usize, Vec<usize>, ScheduleBuilder<'_>) {
     let between = lab.except(&[A, lab.count]);
     let script = ScheduleBuilder::new(lab).propose(A).prepare(A, &between);
@@ -198,8 +198,8 @@ fn b_wins_unseen(lab: &Paxos) -> Schedules {
     Ok(vec![script.then([Late(A, Accept)]).send(b, Accept, of_b, Delivered).end()])
 }
 
-/// One server has accepted an old value and one a new value. A proposer reaches exactly a majority with both, so it has no
-/// choice. Each of them comes first once, and each is the proposer once.
+/// One server has accepted an old value and another a new value. A proposer reaches a bare majority that includes both,
+/// so it must adopt the new value. The schedules cover both response orders, and each of these servers as the proposer.
 fn highest(lab: &Paxos) -> Schedules {
     let mut schedules = Vec::new();
     for (old, new) in [(1, 3), (3, 1)] {
@@ -274,7 +274,7 @@ fn old_messages(lab: &Paxos) -> Schedules {
     ])
 }
 
-fn answer_lost(lab: &Paxos) -> Schedules {
+fn response_lost(lab: &Paxos) -> Schedules {
     let (b, all) = (lab.count, lab.except(&[]));
     let prepared = ScheduleBuilder::new(lab).propose(A).prepare(A, &all);
     Ok(vec![
@@ -306,7 +306,8 @@ fn counts_once(lab: &Paxos) -> Schedules {
 fn unique_ballots(lab: &Paxos) -> Schedules {
     let all = (1..=lab.count).fold(ScheduleBuilder::new(lab), |script, node| script.propose(node).lose(node, Prepare));
     let restarted = ScheduleBuilder::new(lab).propose(A).lose(A, Prepare).then([Restart(A)]).propose(A);
-    // Whichever has the lower ballot must outbid the other, first with and then without a promise to it.
+    // The proposer with the lower ballot must exceed the other's ballot, first with and then without having promised
+    // it.
     let outbid = |to: Vec<usize>| {
         [(A, lab.count), (lab.count, A)].map(|(first, second)| {
             ScheduleBuilder::new(lab).propose(first).send(first, Prepare, &to, Delivered).propose(second).end()
@@ -354,8 +355,8 @@ pub(super) fn undisturbed(lab: &Paxos) -> [Vec<Step>; 2] {
     [A, lab.count].map(|node| ScheduleBuilder::new(lab).propose(node).finish(node).then([Challenge]).steps)
 }
 
-/// The races without any failed call, for servers that cannot handle one. Either proposer may have the higher ballot, so
-/// each goes first once. A crash of the first one lets it respond even if it has a single thread.
+/// Races without failed calls, for servers that cannot handle any. Either proposer may have the higher ballot, so each
+/// goes first once. Restarting the first proposer lets it respond even if it is single-threaded.
 pub(super) fn lossless_races(lab: &Paxos) -> Vec<Vec<Step>> {
     let (all, mut schedules) = (lab.except(&[]), Vec::new());
     for (first, second) in [(A, lab.count), (lab.count, A)] {

@@ -30,21 +30,21 @@ impl Violation {
     }
 }
 
-/// A ballot and its value, as [`crate::wire::show`] writes it.
+/// A ballot and its value, formatted by [`crate::wire::show`].
 pub(super) type Proposal = (Ballot, String);
 
 pub(super) struct Checker {
     majority: usize,
-    /// The rule that a value breaks which no client has proposed in this instance.
+    /// The rule violated by a value that no client proposed in this instance.
     pub(super) validity: &'static Rule,
-    /// Whether ballots must be unique even where that does no harm.
+    /// Whether even harmless duplicate ballots are violations.
     pub(super) requires_unique_ballots: bool,
-    /// Whether the dialect can refuse a Prepare. If not, an answer to a low ballot is no promise.
-    pub(super) has_refusals: bool,
+    /// Whether the dialect can reject a Prepare. If not, a response to a low ballot does not count as a promise.
+    pub(super) has_rejections: bool,
     /// Whether every acceptance that could complete a majority was seen.
-    pub(super) sees_all: bool,
+    pub(super) observes_all_votes: bool,
     pub(super) proposed: BTreeSet<String>,
-    /// The first value that a server took for chosen, and the evidence.
+    /// The first value that a server treated as chosen, and the evidence.
     pub(super) decision: Option<(String, String)>,
     pub(super) violations: Vec<Violation>,
     acceptors: BTreeMap<usize, Acceptor>,
@@ -52,7 +52,7 @@ pub(super) struct Checker {
     attempts: BTreeMap<(usize, Ballot), Attempt>,
 }
 
-/// What a server has answered to other servers.
+/// A server's acceptor state, as inferred from its responses to other servers.
 #[derive(Default)]
 struct Acceptor {
     promised: Option<Ballot>,
@@ -64,12 +64,12 @@ struct Acceptor {
 /// One ballot of one proposer.
 #[derive(Default)]
 struct Attempt {
-    /// The promises that reached the proposer: the acceptor, and what it reported.
+    /// The promises that reached the proposer: each acceptor with its reported proposal.
     promises: BTreeSet<(usize, Option<Proposal>)>,
     value: Option<String>,
     accepted_by: BTreeSet<usize>,
-    /// Whether the proposer had left this ballot behind when it restarted.
-    is_spent: bool,
+    /// Whether the proposer had moved on to a higher ballot before it restarted.
+    is_retired: bool,
     /// Whether the proposer has restarted since it sent `value`.
     value_predates_restart: bool,
 }
@@ -86,8 +86,8 @@ impl Checker {
             majority,
             validity: rules::VALIDITY,
             requires_unique_ballots: false,
-            has_refusals: true,
-            sees_all: true,
+            has_rejections: true,
+            observes_all_votes: true,
             proposed: BTreeSet::new(),
             decision: None,
             violations: Vec::new(),
@@ -100,7 +100,8 @@ impl Checker {
         self.violations.push(Violation::new(rule, evidence));
     }
 
-    /// Reports that a server contradicts an earlier response. `evidence` receives a phrase for when that was.
+    /// Reports that a server contradicts an earlier response. `evidence` receives the phrase " before its restart", or
+    /// an empty string.
     fn report_contradiction(
         &mut self,
         rule: &'static Rule,
@@ -114,11 +115,11 @@ impl Checker {
     // The proposer.
 
     pub(super) fn sends_prepare(&mut self, node: usize, ballot: &Ballot) {
-        let is_spent = self.attempt(node, ballot).is_spent;
+        let is_retired = self.attempt(node, ballot).is_retired;
         if !self.requires_unique_ballots {
             return;
         }
-        if is_spent {
+        if is_retired {
             self.report(
                 rules::BALLOT_AFTER_RESTART,
                 format!("Server {node} used ballot {ballot} both before and after its restart."),
@@ -161,21 +162,22 @@ impl Checker {
                 rules::QUORUM,
                 format!("{sent} with promises from {promisers} of the other servers; it needs {needed}."),
             );
-        } else if let Some((acceptor, overlooked)) = self.overlooked(node, ballot, value) {
-            let accepted = format!("had accepted {} in ballot {}", overlooked.1, overlooked.0);
+        } else if let Some((acceptor, ignored_proposal)) = self.ignored_proposal(node, ballot, value) {
+            let accepted = format!("had accepted {} in ballot {}", ignored_proposal.1, ignored_proposal.0);
             if acceptor != node {
                 return self
                     .report(rules::ADOPTION, format!("{sent}, although it knew that server {acceptor} {accepted}."));
             }
-            let spans_restart = self.acceptors.entry(node).or_default().before_restart.1 >= Some(overlooked);
+            let spans_restart = self.acceptors.entry(node).or_default().before_restart.1 >= Some(ignored_proposal);
             self.report_contradiction(rules::OWN_ADOPTION, spans_restart, |when| {
                 format!("{sent}, although it {accepted}{when}.")
             });
         }
     }
 
-    /// The report that the proposer should have followed, unless some majority of its promises allows `value`.
-    fn overlooked(&self, node: usize, ballot: &Ballot, value: &str) -> Option<(usize, Proposal)> {
+    /// The reported proposal that the proposer should have adopted; `None` if some majority of its promises allows
+    /// `value`.
+    fn ignored_proposal(&self, node: usize, ballot: &Ballot, value: &str) -> Option<(usize, Proposal)> {
         let accepted = || self.acceptors.get(&node).into_iter().flat_map(|own| &own.accepted).cloned();
         // If its own acceptor has promised, it has reported this proposal or a higher one.
         let least = accepted().rfind(|(earlier, _)| earlier < ballot);
@@ -198,7 +200,7 @@ impl Checker {
         Some((acceptor, highest?))
     }
 
-    // The acceptor. It may answer anything that leads to the decided value.
+    // The acceptor. Any response that leads to the decided value is allowed.
 
     /// `bare_value` is the reported value, even if the promise omits its ballot.
     pub(super) fn promises(
@@ -209,7 +211,7 @@ impl Checker {
         bare_value: Option<&str>,
     ) {
         let reports_decision = reported.is_some_and(|(_, value)| self.is_decided(value));
-        if self.has_refusals && !reports_decision {
+        if self.has_rejections && !reports_decision {
             self.check_promise_kept(node, ballot, rules::PROMISE, "promised");
         }
         let acceptor = self.acceptors.entry(node).or_default();
@@ -234,7 +236,7 @@ impl Checker {
     pub(super) fn accepts(&mut self, node: usize, proposer: usize, proposal: &Proposal) {
         let (ballot, value) = proposal;
         self.attempt(proposer, ballot).accepted_by.insert(node);
-        // To repeat an earlier answer changes nothing.
+        // Repeating an earlier response changes nothing.
         if !self.is_decided(value) && self.acceptors.entry(node).or_default().accepted.insert(proposal.clone()) {
             self.check_promise_kept(node, ballot, rules::ACCEPTANCE, &format!("accepted {value} in"));
         }
@@ -255,39 +257,41 @@ impl Checker {
         acceptor.before_restart = (acceptor.promised.clone(), acceptor.accepted.last().cloned());
         let own = self.attempts.iter_mut().filter(|((proposer, _), _)| *proposer == node);
         for (age, (_, attempt)) in own.rev().enumerate() {
-            // The newest ballot may not have reached the server's own acceptor, and so its disk.
-            attempt.is_spent |= age > 0;
+            // The newest ballot may not have reached the server's own acceptor, and so may not be durable.
+            attempt.is_retired |= age > 0;
             attempt.value_predates_restart = attempt.value.is_some();
         }
     }
 
     // The learner.
 
-    /// A server reports that a value is chosen, perhaps without naming it. `did` says how: "committed".
+    /// Records that a server treats a value as chosen, perhaps without naming it. `did` is the verb for the evidence,
+    /// such as "committed".
     pub(super) fn decides(&mut self, node: usize, did: &str, value: Option<&str>) {
-        let said = format!("Server {node} {did} {}", value.unwrap_or("a value"));
+        let claim = format!("Server {node} {did} {}", value.unwrap_or("a value"));
         if value.is_some_and(|value| !self.proposed.contains(value)) {
-            let evidence = format!("{said}, but no client had proposed that value in this instance.");
+            let evidence = format!("{claim}, but no client had proposed that value in this instance.");
             return self.report(self.validity, evidence);
         }
-        if self.sees_all && !self.may_be_chosen(value) {
-            self.report(rules::CHOSEN, format!("{said}, but no majority had accepted it."));
+        if self.observes_all_votes && !self.may_be_chosen(value) {
+            self.report(rules::CHOSEN, format!("{claim}, but no majority had accepted it."));
         }
         if let Some(value) = value {
-            let (first, earlier) = self.decision.get_or_insert_with(|| (value.to_owned(), said.clone())).clone();
+            let (first, earlier) = self.decision.get_or_insert_with(|| (value.to_owned(), claim.clone())).clone();
             if first != value {
-                self.report(rules::AGREEMENT, format!("{earlier}. {said}."));
+                self.report(rules::AGREEMENT, format!("{earlier}. {claim}."));
             }
         }
     }
 
-    /// Whether a majority has accepted this value, or any, if the proposer's own acceptor has.
+    /// Whether a majority may have accepted `value` (any value if `None`), assuming that the proposer's own acceptor
+    /// did.
     pub(super) fn may_be_chosen(&self, value: Option<&str>) -> bool {
         let mut chosen = self.attempts.values().filter(|attempt| attempt.accepted_by.len() + 1 >= self.majority);
         chosen.any(|attempt| value.is_none() || attempt.value.as_deref() == value)
     }
 
-    /// Whether one of the server's two newest ballots was promised by a majority, if it counts itself.
+    /// Whether a majority, counting the server itself, promised one of its two newest ballots.
     pub(super) fn had_majority(&self, node: usize) -> bool {
         let own = self.attempts.iter().filter(|((proposer, _), _)| *proposer == node);
         own.rev().take(2).any(|(_, attempt)| attempt.promisers() + 1 >= self.majority)
@@ -361,14 +365,14 @@ mod tests {
     }
 
     #[test]
-    fn decisions_are_compared_even_where_no_call_is_seen() {
-        let mut checker = Checker { sees_all: false, ..checker() };
+    fn agreement_and_validity_are_checked_without_observed_calls() {
+        let mut checker = Checker { observes_all_votes: false, ..checker() };
         ["a", "a", "b", "z"].into_iter().for_each(|value| checker.decides(1, "showed", Some(value)));
         assert_eq!(checker.violations.iter().map(|one| one.rule.name).collect::<Vec<_>>(), ["agreement", "validity"]);
     }
 
     #[test]
-    fn a_ballot_of_two_servers_fails_only_the_case_that_asks() {
+    fn duplicate_ballot_is_a_violation_only_if_uniqueness_is_required() {
         for requires_unique_ballots in [false, true] {
             let mut checker = Checker { requires_unique_ballots, ..checker() };
             [1, 1, 2].into_iter().for_each(|node| checker.sends_prepare(node, &proposal(1, "").0));

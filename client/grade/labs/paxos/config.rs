@@ -18,7 +18,7 @@ pub(crate) struct Paxos {
     pub(super) schedules: usize,
     /// The seed of the first random schedule.
     pub(super) seed: u64,
-    /// How long a server may do nothing while the grader waits for it.
+    /// How long the grader waits for an idle server.
     pub(super) patience: Duration,
     /// How often each of two proposers pre-empts the other before the grader releases them.
     pub(super) livelock_rounds: usize,

@@ -1,4 +1,5 @@
-//! Turns a failed run into failures for the report: finds its cause, shrinks it, and looks for the harm that it can do.
+//! Turns a failed run into failures for the report: finds the cause, shrinks the schedule, and searches for a resulting
+//! agreement violation.
 //!
 //! A restart, a second client or a failed call is blamed only if a control run without it passes.
 
@@ -18,10 +19,10 @@ use crate::servers::{Mismatch, Stop};
 const MAX_ROWS: usize = 60;
 /// A proposal that takes longer contains deliberate pauses.
 const SLOW_PROPOSAL: Duration = Duration::from_secs(1);
-/// How many such proposals the patience must cover, because a correct proposer retries.
+/// The number of slow proposals that the patience must cover, because a correct proposer retries.
 const ATTEMPTS: u32 = 10;
 
-/// What experiments have shown about a submission.
+/// The results of the experiments on a submission.
 #[derive(Clone, Default)]
 pub(super) struct Findings {
     has_tried_single_faults: bool,
@@ -30,20 +31,21 @@ pub(super) struct Findings {
     /// By rule name: a race without restarts that violates the rule, if there is one.
     restart_controls: BTreeMap<&'static str, Option<Counterexample>>,
     /// The titles of the causes that were reported.
-    named: BTreeSet<&'static str>,
-    /// The rules for which a run with two chosen values was sought.
+    reported: BTreeSet<&'static str>,
+    /// The rules for which the search for two chosen values has run.
     searched: BTreeSet<&'static str>,
 }
 
 impl Findings {
-    /// For a larger cluster, which may need more votes than a majority.
+    /// Makes a larger cluster repeat the single-fault experiments, because it may wrongly need more votes than a
+    /// majority.
     pub(super) fn recheck_faults(&mut self) {
         self.has_tried_single_faults = self.after_failed_call.is_some();
     }
 }
 
 impl Session<'_> {
-    /// The failure itself, and perhaps runs in which two values are chosen.
+    /// Returns the failure itself, and any runs found in which two values are chosen.
     pub(super) fn diagnose(
         &mut self,
         found: Counterexample,
@@ -55,13 +57,13 @@ impl Session<'_> {
         let (rule, unshrunk) = (self.blame(&found, requirement)?, found.steps.clone());
         // These two cases have nothing to shrink, and each attempt would wait for a timeout.
         let can_shrink = !matches!(requirement, Some(Requirement::Concurrency | Requirement::Timeouts));
-        if self.findings.named.insert(rule.cause.title) && can_shrink {
+        if self.findings.reported.insert(rule.cause.title) && can_shrink {
             found = self.minimize(found, requirement)?;
         }
         let violation = found.violation.clone();
         let mut failures = vec![Failure { rule, cause: rule.cause, seed, ..found.into_failure() }];
         let is_first = self.findings.searched.is_empty();
-        if !rules::is_of_safety(violation.rule) || !self.findings.searched.insert(violation.suspected_rule().name) {
+        if !rules::is_safety_rule(violation.rule) || !self.findings.searched.insert(violation.suspected_rule().name) {
             return Ok(failures);
         }
         if is_first {
@@ -74,9 +76,9 @@ impl Session<'_> {
         Ok(failures)
     }
 
-    /// A timeout proves nothing about servers that sleep for much of the patience.
+    /// Reports a lab file mismatch instead of a timeout if the servers sleep for much of the patience.
     fn check_patience(&self, found: &Counterexample) -> Result<(), Stop> {
-        let usual = self.pace.proposal;
+        let usual = self.timings.proposal;
         if !found.is_timeout || usual <= SLOW_PROPOSAL.max(self.lab.patience / ATTEMPTS) {
             return Ok(());
         }
@@ -116,7 +118,7 @@ impl Session<'_> {
         Ok(self.findings.restart_controls[name].clone().unwrap_or(found))
     }
 
-    /// Plays a schedule without some of its steps. Returns the safety violation that remains.
+    /// Runs a control: the schedule without some of its steps. Returns the safety violation that remains.
     fn control(
         &mut self,
         found: &Counterexample,
@@ -134,8 +136,8 @@ impl Session<'_> {
         let caused_by = |defect: &Rule| Rule { cause: defect.cause, hints: defect.hints, ..*rule };
         if found.has_shared_server
             && rule.cause.is_safety
-            && rules::is_of_proposer(rule)
-            && !self.findings.named.contains(rule.cause.title)
+            && rules::is_proposer_rule(rule)
+            && !self.findings.reported.contains(rule.cause.title)
             && self.control(found, |step| matches!(step, Step::Join(..)), requirement)?.is_none()
         {
             return Ok(caused_by(rules::SHARED_STATE));
@@ -143,7 +145,7 @@ impl Session<'_> {
         if found.follows_failed_call() && !self.findings.has_tried_single_faults {
             let defect = self.try_single_faults()?;
             (self.findings.has_tried_single_faults, self.findings.after_failed_call) = (true, defect);
-            // Its broken connections would outlast a reset.
+            // The server's broken connections would survive a reset.
             if defect == Some(rules::RECONNECTION) && self.submission.why_no_restarts().is_none() {
                 self.isolation = Isolation::NewProcesses;
             }
@@ -156,7 +158,7 @@ impl Session<'_> {
         })
     }
 
-    /// The known defect in handling failed calls of which a failure is another symptom.
+    /// The known defect in handling failed calls that explains this failure, if any.
     pub(super) fn explanation(&self, found: &Counterexample) -> Option<&'static Rule> {
         let defect = self.findings.after_failed_call.filter(|_| found.follows_failed_call())?;
         // A silent server needs no new connection.
@@ -167,7 +169,7 @@ impl Session<'_> {
         let (control, faults) = (cases::no_fault(self.lab), cases::single_faults(self.lab));
         let mut stalls = |steps: &[Step]| {
             let found = self.confirmed_experiment(steps, None)?;
-            Ok::<_, Stop>(found.is_some_and(|it| rules::is_of_progress(it.violation.rule)))
+            Ok::<_, Stop>(found.is_some_and(|it| rules::is_liveness_rule(it.violation.rule)))
         };
         for (defect, steps) in faults {
             if stalls(&steps)? {
@@ -207,12 +209,12 @@ impl Session<'_> {
         Ok(None)
     }
 
-    /// Plays a schedule that is not part of a case.
+    /// Runs a schedule that is not part of a case.
     fn experiment(&mut self, steps: &[Step], requirement: Option<Requirement>) -> Result<Option<Counterexample>, Stop> {
         if self.skip_reason(steps).is_some() { Ok(None) } else { ignoring_mismatch(self.play(steps, requirement)) }
     }
 
-    /// Like [`Self::experiment`], for a result that a verdict rests on. See [`Self::find`].
+    /// Like [`Self::experiment`], but confirms the result because a verdict depends on it. See [`Self::find`].
     fn confirmed_experiment(
         &mut self,
         steps: &[Step],
@@ -221,7 +223,7 @@ impl Session<'_> {
         if self.skip_reason(steps).is_some() { Ok(None) } else { ignoring_mismatch(self.find(steps, requirement)) }
     }
 
-    /// A better explanation is not worth the time limit.
+    /// Whether to stop refining the explanation, to stay within the time limit.
     fn must_give_up(&self, timeouts: usize) -> bool {
         timeouts >= MAX_TIMEOUTS || self.is_out_of_time(Some(Requirement::SafetyOnly))
     }
@@ -249,7 +251,7 @@ impl Session<'_> {
     }
 }
 
-/// In an experiment, a defect may provoke messages that no lab file describes.
+/// Maps a mismatch to `None`: in an experiment, a defect may provoke messages that no lab file describes.
 fn ignoring_mismatch(result: Result<Option<Counterexample>, Stop>) -> Result<Option<Counterexample>, Stop> {
     if matches!(result, Err(Stop::Mismatch(_))) { Ok(None) } else { result }
 }
@@ -264,7 +266,7 @@ impl Counterexample {
     }
 
     fn follows_failed_call(&self) -> bool {
-        self.has_failed_calls && rules::is_of_progress(self.violation.rule)
+        self.has_failed_calls && rules::is_liveness_rule(self.violation.rule)
     }
 
     fn into_failure(self) -> Failure {

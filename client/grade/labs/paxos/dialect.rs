@@ -15,7 +15,7 @@ use crate::servers::{Servers, Stop};
 use crate::wire::message::{Endpoint, Request};
 use crate::wire::pattern::{Bindings, Encoding, MethodPattern, Pattern, Reply, Signature};
 use crate::wire::transport::Transport;
-use crate::wire::{sample_names, show};
+use crate::wire::{sample_bindings, show};
 
 const MAX_FILE_BYTES: u64 = 4 << 20;
 
@@ -29,7 +29,7 @@ pub(crate) const SAMPLES: [(&str, &str); 3] = [
 /// The values that the grader's clients propose, if the servers take strings.
 pub(crate) const WORDS: [&str; 5] = ["apple", "banana", "cherry", "damson", "elder"];
 
-/// The values that they propose after a value is chosen.
+/// The values that the clients propose after a value is chosen.
 const LATER_WORDS: [&str; 4] = ["fig", "grape", "hazel", "kiwi"];
 
 #[derive(Clone, Debug, Deserialize)]
@@ -41,9 +41,9 @@ pub(crate) struct Dialect {
     pub(crate) commit: Option<Signature>,
     pub(crate) read: Read,
     pub(crate) reset: Option<Signature>,
-    /// The methods by which servers ask each other for a decision that they missed.
+    /// The methods by which servers query each other for a missed decision.
     pub(crate) learn: Option<MethodPattern>,
-    /// The methods between servers that the proxies answer with a fault.
+    /// The methods between servers that the proxies reject with a fault.
     pub(crate) blocked: Option<MethodPattern>,
     pub(crate) ballots: Order,
     /// The kinds of values that the servers take. All cases but one use the first.
@@ -57,17 +57,17 @@ fn strings() -> Vec<ValueKind> {
     vec![ValueKind::String]
 }
 
-/// A call, and the forms of its answers.
+/// A call and its response patterns.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Method {
     pub(crate) call: Signature,
     pub(crate) yes: Pattern,
-    /// Without it, every other answer is a refusal.
+    /// The rejection pattern. If absent, every response other than `yes` is a rejection.
     pub(crate) no: Option<Pattern>,
 }
 
-/// Where a server shows the agreed value.
+/// Where a server exposes the chosen value.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(try_from = "toml::Table")]
 pub(crate) enum Read {
@@ -84,7 +84,7 @@ pub(crate) struct File {
     line: String,
 }
 
-/// A type of XML-RPC.
+/// An XML-RPC value type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum ValueKind {
@@ -131,7 +131,7 @@ impl Dialect {
             own_calls.push((&read.call, None));
         }
         for (call, value) in own_calls {
-            self.request(call, sample_names(), 1, value)?;
+            self.request(call, sample_bindings(), 1, value)?;
         }
         if !matches!(self.kinds.first(), Some(ValueKind::String | ValueKind::Int)) {
             return Err(
@@ -147,7 +147,7 @@ impl Dialect {
 
     /// Whether a client names the instance that it proposes in.
     pub(crate) fn has_instances(&self) -> bool {
-        instance_names(0).keys().any(|name| self.propose.call.has(name))
+        instance_bindings(0).keys().any(|name| self.propose.call.has(name))
     }
 
     /// The value of one of the grader's clients, which count from 0.
@@ -167,7 +167,7 @@ impl Dialect {
         }
     }
 
-    /// A call of the grader to the server with these names.
+    /// Builds a request from the grader; `known` holds the bindings of the target server.
     pub(crate) fn request(
         &self,
         call: &Signature,
@@ -175,7 +175,7 @@ impl Dialect {
         instance: u32,
         value: Option<Value>,
     ) -> Result<Request, String> {
-        known.extend(instance_names(instance));
+        known.extend(instance_bindings(instance));
         known.extend(value.map(|value| ("value", value)));
         let may_be_one_way = self.reset.as_ref().is_some_and(|reset| std::ptr::eq(reset, call));
         Ok(Request { may_be_one_way, ..self.endpoint.request(call, &known)? })
@@ -189,7 +189,7 @@ impl Method {
         self.yes.read(reply, known.clone()).filter(|_| !is_refusal)
     }
 
-    /// Whether an answer has one of the described forms. A fault always counts as a refusal.
+    /// Whether a response matches one of the patterns. A fault always counts as a rejection.
     pub(crate) fn describes(&self, reply: &Reply, known: &Bindings) -> bool {
         let fits = |pattern: &Pattern| pattern.read(reply, known.clone()).is_some();
         reply.is_err() || fits(&self.yes) || self.no.as_ref().is_none_or(fits)
@@ -197,7 +197,7 @@ impl Method {
 }
 
 impl File {
-    /// The value that a server shows. The inner error describes what it has instead.
+    /// The value in a server's file. The inner error describes what was found instead.
     pub(crate) fn read(&self, servers: &Servers, node: usize, instance: u32) -> Result<Result<Value, String>, Stop> {
         let name = servers.expand(node, &self.file.replace("{instance}", &instance.to_string()))?;
         Ok(match read_file(&servers.dir(node).join(&name)) {
@@ -233,7 +233,7 @@ impl TryFrom<toml::Table> for Read {
 }
 
 impl ValueKind {
-    /// A value of this kind. Zero and false are chosen because careless code takes them for "no value".
+    /// A sample of this kind. Zero and false are used because careless code mistakes them for "no value".
     pub(crate) fn sample(self) -> Value {
         match self {
             Self::String => "<crème&brûlée>".into(),
@@ -248,21 +248,22 @@ impl ValueKind {
     }
 }
 
-/// The start of a regular file. To open a pipe would block.
+/// Reads the start of a regular file. Opening a pipe would block.
 pub(crate) fn read_file(path: &Path) -> Option<String> {
     let (file, mut bytes) = (path.is_file().then(|| fs::File::open(path))?.ok()?, Vec::new());
     file.take(MAX_FILE_BYTES).read_to_end(&mut bytes).ok()?;
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Whether a server reports the value that the grader shows as `known`. Files have it as a string, perhaps in base64.
+/// Whether a reported value equals `known`, which is formatted by [`show`]. Files hold the value as a string, perhaps
+/// in base64.
 pub(crate) fn denotes(reported: &Value, known: &str) -> bool {
     let is_equal = |value: &Value| show(value) == known || matches!(value, Value::String(text) if text == known);
     is_equal(reported) || Encoding::Base64.decode(reported).as_ref().is_some_and(is_equal)
 }
 
-/// An instance as a string and as a number.
-pub(crate) fn instance_names(instance: u32) -> Bindings {
+/// The bindings of an instance, as a string and as a number.
+pub(crate) fn instance_bindings(instance: u32) -> Bindings {
     [("instance", instance.to_string().into()), ("slot", Value::Int(instance.into()))].into()
 }
 
@@ -271,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_key_is_explained() {
+    fn invalid_dialect_key_has_specific_error() {
         for (keys, expected) in [
             ("comit = 'c(value)'", "unknown field `comit`"),
             ("commit = 'c(v)'", "unknown name 'v'"),

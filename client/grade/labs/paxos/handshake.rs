@@ -9,7 +9,7 @@ use std::time::Duration;
 use synod_xmlrpc::Value;
 
 use super::config::Paxos;
-use super::dialect::{Read, denotes, instance_names};
+use super::dialect::{Read, denotes, instance_bindings};
 use super::router::Intercepted;
 use super::schedule::Phase;
 use crate::engine::{Cluster, Driver};
@@ -31,32 +31,32 @@ pub(super) struct Handshake<'a> {
 
 /// The durations that the handshake has measured.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Pace {
-    /// How long servers that listen may still reject proposals.
+pub(super) struct Timings {
+    /// How long servers may still reject proposals after they start listening.
     pub(super) warm_up: Duration,
-    /// An undisturbed proposal.
+    /// The duration of an undisturbed proposal.
     pub(super) proposal: Duration,
 }
 
 impl Handshake<'_> {
-    pub(super) fn run(&mut self) -> Result<Pace, Stop> {
-        // Servers that the grader does not start may have chosen a value already.
+    pub(super) fn run(&mut self) -> Result<Timings, Stop> {
+        // Externally started servers may have chosen a value already.
         if self.cluster.servers.submission().why_no_restarts().is_some() && !self.lab.dialect.has_instances() {
             (1..=self.lab.count).try_for_each(|node| self.check_reset(node))?;
         }
         // The last server has the highest first ballot, which even an acceptor with a wrong initial state promises.
         let node = self.lab.pair.unwrap_or(self.lab.count);
         let propose = self.request(node, &self.lab.dialect.propose.call, Some(self.lab.dialect.value(0)))?;
-        let (response, pace) = self.propose_when_ready(node, &propose)?;
+        let (response, timings) = self.propose_when_ready(node, &propose)?;
         self.check_proposal(node, &propose, response.as_ref())?;
         self.eventually(|this| this.check_phase(Phase::Commit))?;
         self.eventually(Self::check_read).map_err(|stop| stop.blaming("read"))?;
         self.check_reset(node).map_err(|stop| stop.blaming("reset"))?;
-        Ok(pace)
+        Ok(timings)
     }
 
     /// A server may listen before it is ready, so a proposal that fails before phase 2 is repeated for a while.
-    fn propose_when_ready(&mut self, node: usize, request: &Request) -> Result<(Option<Response>, Pace), Stop> {
+    fn propose_when_ready(&mut self, node: usize, request: &Request) -> Result<(Option<Response>, Timings), Stop> {
         let first = self.cluster.now();
         loop {
             let began = self.cluster.now();
@@ -65,7 +65,7 @@ impl Handshake<'_> {
             let has_succeeded = reply.is_some_and(|reply| self.is_success(&reply));
             let waited = self.cluster.now() - first;
             if has_succeeded || self.accepts().next().is_some() || waited >= self.lab.patience / 2 {
-                return Ok((response, Pace { warm_up: 2 * (began - first), proposal: self.cluster.now() - began }));
+                return Ok((response, Timings { warm_up: 2 * (began - first), proposal: self.cluster.now() - began }));
             }
             self.cluster.wait(PAUSE + waited / 4, |_| false)?;
             self.cluster.network.transcript.start();
@@ -108,14 +108,14 @@ impl Handshake<'_> {
         }
         self.eventually(|this| this.check_phase(Phase::Prepare))?;
         self.eventually(|this| this.check_phase(Phase::Accept))?;
-        // With a value in it, an early response is a claim that the cases can judge.
+        // An early response that contains a value is a claim that the cases can check.
         let has_waited = self.accepts().any(|it| it.has_waiting_client);
         if self.cluster.has_proxies() && !has_waited && !self.lab.dialect.propose.yes.has("value") {
             let problem =
                 format!("Server {node} returned {answer} before phase 2. The call must wait for the outcome.");
             return mismatch("propose", problem);
         }
-        // To report a failure for a chosen value is the server's defect, which the cases report.
+        // Reporting failure for a chosen value is a server defect, not a mismatch; the cases report it.
         if reply.is_some_and(|reply| self.is_success(&reply) || looks_like_failure(&reply)) {
             return Ok(());
         }
@@ -127,7 +127,7 @@ impl Handshake<'_> {
         let dialect = &self.lab.dialect;
         let Some(signature) = phase.call(dialect).filter(|_| self.cluster.has_proxies()) else { return Ok(()) };
         let mut problem = format!("No call between the servers matches {signature}.");
-        let mut expected = if dialect.has_instances() { instance_names(self.instance) } else { Bindings::new() };
+        let mut expected = if dialect.has_instances() { instance_bindings(self.instance) } else { Bindings::new() };
         expected.insert("value", dialect.value(0));
         for exchange in self.cluster.network.transcript.exchanges().iter().filter(|exchange| exchange.from != CLIENT) {
             let payload = exchange.request.payload().unwrap_or_default();
@@ -154,7 +154,7 @@ impl Handshake<'_> {
         mismatch(phase.key(), problem)
     }
 
-    /// One server suffices: if others lack the value, that is a defect.
+    /// Checks that one server exposes the value. If others lack it, that is a defect, not a mismatch.
     fn check_read(&mut self) -> Result<(), Stop> {
         let (value, mut problem) = (show(&self.lab.dialect.value(0)), String::new());
         for node in self.lab.pair.map_or(1..=self.lab.count, |node| node..=node) {
@@ -175,7 +175,7 @@ impl Handshake<'_> {
         mismatch("read", format!("{value} was chosen, but no server shows it: {problem}."))
     }
 
-    /// A reset that fails is a defect, unless the server does not know the call.
+    /// Checks that the server knows the reset call. Any other failure is a defect, not a mismatch.
     fn check_reset(&mut self, node: usize) -> Result<(), Stop> {
         const UNKNOWN: [i32; 4] = [404, 405, -32601, -32602];
         let Some(reset) = &self.lab.dialect.reset else { return Ok(()) };

@@ -20,7 +20,7 @@ use crate::wire::transport::Transport;
 
 pub(super) enum Intercepted {
     Message(Box<Message>),
-    /// A call of Paxos that cannot be decoded: the sender and the reason.
+    /// A Paxos call that cannot be decoded: the sender and the reason.
     Malformed(usize, String),
 }
 
@@ -33,7 +33,7 @@ pub(super) struct Message {
 
 pub(super) struct Router {
     dialect: Dialect,
-    /// Whether the calls of Paxos wait for the schedule. Locked while a call is routed, so that none is queued after
+    /// Whether Paxos calls are held for the schedule. Locked while a call is routed, so that none is queued after
     /// holding ends.
     is_holding: Mutex<bool>,
     /// The calls to a silent server, whose connections stay open.
@@ -74,7 +74,7 @@ impl Router {
         self.allows_learning.store(is_allowed, SeqCst);
     }
 
-    /// Whether a `learn` call was dropped since the last time that this was called.
+    /// Whether a `learn` call was dropped. Clears the flag.
     pub(super) fn take_dropped_learning(&self) -> bool {
         self.has_dropped_learning.swap(false, SeqCst)
     }
@@ -106,7 +106,8 @@ impl Router {
         }
     }
 
-    /// A malformed call is forwarded unobserved. If it is one of Paxos, a rule of the paper would be blamed for that.
+    /// Reports a malformed Paxos call. It is forwarded unobserved, so a Paxos rule would otherwise be blamed for its
+    /// effects.
     fn report_malformed(&self, network: &Network<Intercepted>, call: &Call, error: String) {
         let Request { transport, method, path, body, .. } = &call.request;
         let is_named = |known: &Signature| match transport {
@@ -154,13 +155,14 @@ impl Router {
 impl Phase {
     pub(super) const ALL: [Self; 3] = [Self::Prepare, Self::Accept, Self::Commit];
 
-    /// An Accept has the members of both other calls, so it comes first where only the members distinguish them.
+    /// The phase of a call. Accept is tried first, because it has the members of both other calls, and only members may
+    /// distinguish them.
     pub(super) fn of(payload: &Payload, dialect: &Dialect) -> Option<Self> {
         let is_called = |phase: &Self| phase.call(dialect).is_some_and(|call| call.selects(payload));
         [Self::Accept, Self::Prepare, Self::Commit].into_iter().find(is_called)
     }
 
-    /// Its key in the lab file.
+    /// The phase's key in the lab file.
     pub(super) const fn key(self) -> &'static str {
         match self {
             Self::Prepare => "prepare",
@@ -169,7 +171,7 @@ impl Phase {
         }
     }
 
-    /// The names and the ballot of a call. Only a Commit may lack a ballot.
+    /// The bindings and the ballot of a call. Only a Commit may lack a ballot.
     pub(super) fn read(self, payload: &Payload, dialect: &Dialect) -> Result<(Bindings, Option<Ballot>), Mismatch> {
         let names = self.call(dialect).and_then(|call| call.bind(payload));
         let problem = || format!("A server sent {payload}, whose arguments do not match `{}`.", self.key());

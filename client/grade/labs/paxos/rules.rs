@@ -247,7 +247,8 @@ pub(super) const FAILED_CALL: &Rule = &Rule {
 
 const UNREACHABLE: Cause = Cause::liveness("One unreachable server stops a proposal");
 
-/// Likewise, if a single proposer cannot continue after its links have failed once.
+/// The cause of every liveness failure after a failed call, if a single proposer cannot continue after its links have
+/// failed once.
 pub(super) const RECONNECTION: &Rule = &Rule {
     cause: Cause::liveness("A server does not recover from a failed call")
         .or_symptom_of(const { &[CONSTANT_BALLOT.cause] }),
@@ -276,18 +277,18 @@ pub(super) const NO_TIMEOUT: &Rule = &Rule {
     ..*PROGRESS
 };
 
-/// Whether a violation of this rule means that something did not happen, so that timers may have a part in it.
-pub(super) fn is_of_progress(rule: &Rule) -> bool {
+/// Whether this is a liveness rule, so that timers may contribute to a violation.
+pub(super) fn is_liveness_rule(rule: &Rule) -> bool {
     [PREPARE, PROGRESS, MAJORITY, RETRY, RESPONSE, LEARNING, &RUNS].iter().any(|known| known.name == rule.name)
 }
 
 /// Whether a violation may let two values be chosen. A promise for a lower ballot does so only if it is also stored.
-pub(super) fn is_of_safety(rule: &Rule) -> bool {
+pub(super) fn is_safety_rule(rule: &Rule) -> bool {
     rule.cause.is_safety || rule == PROMISE
 }
 
-/// Whether a violation shows in what a proposer sends, given the votes that it has received.
-pub(super) fn is_of_proposer(rule: &Rule) -> bool {
+/// Whether the rule constrains what a proposer sends, given the votes that it has received.
+pub(super) fn is_proposer_rule(rule: &Rule) -> bool {
     [QUORUM, ADOPTION, CHOSEN, BALLOTS].iter().any(|known| known.name == rule.name)
 }
 

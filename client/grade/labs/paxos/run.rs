@@ -15,7 +15,7 @@ use super::cases::Requirement;
 use super::checker::{Checker, Proposal, Violation};
 use super::config::Paxos;
 use super::dialect::ballot::Ballot;
-use super::dialect::{Read, WORDS, denotes, instance_names};
+use super::dialect::{Read, WORDS, denotes, instance_bindings};
 use super::router::{Intercepted, Message, Router};
 use super::rules;
 use super::schedule::{Delivery, Phase, Route, Step};
@@ -27,21 +27,22 @@ use crate::wire::pattern::{Bindings, Reply, Signature};
 use crate::wire::proxy::Call;
 use crate::wire::{mentions, show, show_reply, to_text};
 
-/// A proposing server that leaves a call unanswered for so long is taken for single-threaded.
+/// A proposing server that does not respond within this time is considered single-threaded.
 const BLOCKED_TIMEOUT: Duration = Duration::from_millis(500);
 /// A proposer that is pre-empted twice needs three ballots.
 const MIN_ATTEMPTS: usize = 3;
-/// How long the grader waits for a call that a server may send, but need not.
+/// How long the grader waits for an optional call.
 const GRACE: Duration = Duration::from_millis(50);
 /// How long the proposers of a finished schedule may go on before their processes are replaced.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// How many broadcasts an undisturbed proposer may need, plus two for each ballot so far: it may climb one at a time.
+/// The broadcast budget of an undisturbed proposer. Each ballot so far adds two, because the proposer may raise its
+/// ballot by one per attempt.
 const MAX_BROADCASTS: usize = 12;
-/// A broadcast whose delivery took longer is not held against the proposer, whose timeout may have ended it.
+/// A broadcast whose delivery took longer does not count against the budget, because the proposer may have timed out.
 const SLOW_BROADCAST: Duration = Duration::from_millis(200);
-/// How many repeated calls belong to one broadcast.
+/// The most retried calls in one broadcast.
 const MAX_RETRIES: usize = 24;
-/// How often the clients of competing proposers call before a decision is due.
+/// How often the clients of competing proposers may call before a value must be chosen.
 const MAX_CLIENT_CALLS: usize = 3;
 /// How many calls to a silent server may each take the whole patience: two attempts in each phase.
 const MAX_TIMEOUTS: usize = 6;
@@ -52,9 +53,9 @@ pub(super) const CHALLENGE_ROUNDS: usize = 2;
 /// Why a run ends before its last step.
 pub(super) enum Abort {
     Violated(Violation),
-    /// A server has not done in time what it must.
+    /// A server missed a liveness deadline.
     TimedOut(Violation),
-    /// The servers have turned out to be single-threaded, so the schedule must be played again.
+    /// The servers have turned out to be single-threaded, so the schedule must be rerun.
     SingleThreaded,
     Stopped(Stop),
 }
@@ -71,7 +72,7 @@ pub(super) struct Run<'a> {
     router: &'a Router,
     /// The instance in which the clients propose.
     pub(super) instance: u32,
-    /// Whether a server responds to no call while it proposes.
+    /// Whether a server blocks all calls while it proposes.
     is_single_threaded: bool,
     checker: Checker,
     /// The first message that the lab file does not describe.
@@ -82,7 +83,7 @@ pub(super) struct Run<'a> {
     pub(super) has_shared_server: bool,
     /// Whether [`Step::Challenge`] has begun.
     pub(super) is_challenged: bool,
-    /// How long a server needs after it listens.
+    /// How long a server needs to become ready after it starts listening.
     pub(super) warm_up: Duration,
     pub(super) recorder: Recorder,
     /// The calls that wait for a step, the oldest first.
@@ -91,12 +92,12 @@ pub(super) struct Run<'a> {
     past: Vec<(Observed, Request)>,
     /// The latest client of each server.
     clients: BTreeMap<usize, Client>,
-    /// The further clients that wait, and their servers.
+    /// The additional waiting clients, with their servers.
     joined: BTreeMap<RequestId, usize>,
     /// Lost calls, by sender and receiver. HTTP libraries repeat a call once when its connection closes; that
     /// repetition is lost, too.
     lost: BTreeSet<(usize, usize, Broadcast)>,
-    /// The ballots of the refusals that have reached a proposer, in order.
+    /// The rejected ballots that a proposer has been notified of, in order.
     refused: Vec<Ballot>,
     /// The real time that the delivered calls have taken.
     latency: Duration,
@@ -105,10 +106,10 @@ pub(super) struct Run<'a> {
     decree: usize,
 }
 
-/// What the calls of one broadcast have in common. A Commit may have no ballot.
+/// The phase and ballot that identify a broadcast. A Commit may have no ballot.
 type Broadcast = (Phase, Option<Ballot>);
 
-/// A call, as the dialect reads it.
+/// An intercepted call, decoded by the dialect.
 #[derive(Clone)]
 struct Observed {
     from: usize,
@@ -120,7 +121,7 @@ struct Observed {
 
 struct Client {
     value: Value,
-    /// `None` while the client waits; then its answer, for people.
+    /// The formatted response; `None` while the client waits.
     answer: Option<String>,
     has_succeeded: bool,
     request_id: RequestId,
@@ -233,7 +234,7 @@ impl<'a> Run<'a> {
     }
 
     fn propose(&mut self, node: usize, value: &Value) -> Result<(), Abort> {
-        // Single-threaded servers cannot all propose: each needs a majority that answers.
+        // Single-threaded servers cannot all propose: each needs a responsive majority.
         let is_too_many = self.reachable().len() < self.lab.majority() && self.waiting().is_some();
         if self.is_proposing(node) || self.next(node).is_some() || is_too_many {
             return Ok(());
@@ -242,7 +243,8 @@ impl<'a> Run<'a> {
         if self.router.is_holding() { self.await_quiescence(node) } else { Ok(()) }
     }
 
-    /// The server may begin a second ballot, let the client wait for the first one, or refuse the client.
+    /// Adds a concurrent client. The server may start a second ballot, make the client wait for the first one, or
+    /// reject the client.
     fn join(&mut self, node: usize, value: &Value) -> Result<(), Abort> {
         if !self.is_proposing(node) {
             return self.propose(node, value);
@@ -259,7 +261,7 @@ impl<'a> Run<'a> {
         self.expect(node, "neither called a running server nor responded to its client", is_quiescent)
     }
 
-    /// Routes the calls of the server's oldest broadcast as they come.
+    /// Routes the calls of the server's oldest broadcast as they arrive.
     fn broadcast(&mut self, route: &Route) -> Result<(), Abort> {
         let node = route.from;
         let Some(broadcast) = self.next(node).cloned() else { return Ok(()) };
@@ -268,7 +270,7 @@ impl<'a> Run<'a> {
         let mut repeats = 0;
         loop {
             let due = |run: &Self| {
-                // A proposer may repeat a call that has failed before it goes on. The repetitions fail, too.
+                // A proposer may retry a failed call before it continues. The retries fail, too.
                 let has_failed = |to| route.delivery(to).fails();
                 let is_due =
                     |to| open.contains(&to) || has_failed(to) && run.is_proposing(node) && repeats < MAX_RETRIES;
@@ -279,7 +281,7 @@ impl<'a> Run<'a> {
                     .filter(|(_, (observed, _))| observed.from == node && observed.broadcast == broadcast);
                 calls.map(|(at, (observed, _))| (observed.to, at)).filter(|(to, _)| is_due(*to)).min()
             };
-            // A proposer that has gone on may have stopped at a majority, or its other threads are slow.
+            // A proposer that has moved on may have stopped at a majority, or its other threads are slow.
             self.wait(GRACE, |run| open.is_empty() || due(run).is_some())?;
             let Some((to, at)) = due(self) else { break };
             repeats += usize::from(!open.remove(&to));
@@ -287,19 +289,19 @@ impl<'a> Run<'a> {
             self.await_quiescence(node)?;
         }
         if broadcast.0 == Phase::Accept && self.lab.dialect.commit.is_some() && self.checker.may_be_chosen(None) {
-            // The Commits may leave after the answer to the client.
+            // The Commits may be sent after the response to the client.
             self.wait(GRACE, |run| run.next(node).is_some())?;
         }
         self.check()
     }
 
-    /// Routes a proposer's broadcasts until it has a decision, or sends a phase that `is_goal`. A client that gets no
-    /// decision calls again, because a server may limit its attempts.
+    /// Routes a proposer's broadcasts until a value is chosen, or the proposer reaches a phase for which `is_goal`
+    /// holds. A client that gets no decision retries, because a server may limit its attempts.
     fn drive(&mut self, route: &Route, is_goal: fn(Phase) -> bool) -> Result<(), Abort> {
         let node = route.from;
-        let helpers = self.reachable().into_iter().filter(|&to| route.delivery(to) == Delivery::Delivered).count();
+        let peers = self.reachable().into_iter().filter(|&to| route.delivery(to) == Delivery::Delivered).count();
         let Some(value) = self.clients.get(&node).map(|client| client.value.clone()) else { return Ok(()) };
-        if helpers + 1 < self.lab.majority() {
+        if peers + 1 < self.lab.majority() {
             return Ok(());
         }
         self.refused.clear();
@@ -320,7 +322,7 @@ impl<'a> Run<'a> {
                 None => {
                     self.check()?;
                     if std::mem::replace(&mut calls, self.past.len()) == calls && calls > 0 {
-                        // It has refused without a call: it may take the other servers for dead for a while.
+                        // The server failed without calling a peer: it may consider the others dead for a while.
                         self.wait(self.lab.patience / MAX_BROADCASTS as u32, |_| false)?;
                     }
                     let answer = self.clients.get(&node).and_then(|client| client.answer.as_deref());
@@ -330,11 +332,11 @@ impl<'a> Run<'a> {
             }
         }
         if self.has_decision() && !self.is_proposing(node) {
-            // It repeats a lost Commit in the background.
+            // The server is retrying a lost Commit in the background.
             return Ok(());
         }
         let (rule, what) = match &self.refused[..] {
-            [first, .., last] if first == last && self.refused.len() > 2 * helpers => {
+            [first, .., last] if first == last && self.refused.len() > 2 * peers => {
                 match self.checker.has_one_ballot(node) {
                     true => {
                         (rules::CONSTANT_BALLOT, format!("used the constant ballot {first}, even after rejections"))
@@ -344,7 +346,7 @@ impl<'a> Run<'a> {
             }
             _ if self.checker.had_majority(node) => (
                 rules::MAJORITY,
-                format!("failed to get a value chosen, although {helpers} of the other servers promised"),
+                format!("failed to get a value chosen, although {peers} of the other servers promised"),
             ),
             _ => (rules::PROGRESS, "failed to get a value chosen, although a majority was reachable".to_owned()),
         };
@@ -372,7 +374,7 @@ impl<'a> Run<'a> {
         self.clients.remove(&node);
         self.joined.retain(|_, called| *called != node);
         self.cluster.servers.kill(node);
-        // Its last calls may still be in the proxies.
+        // The server's last calls may still be in the proxies.
         self.wait(GRACE / 5, |_| false)?;
         while let Some(at) = self.held.iter().position(|(observed, _)| observed.from == node) {
             self.dispatch(at, Delivery::Lost)?;
@@ -389,7 +391,7 @@ impl<'a> Run<'a> {
     fn stop_holding(&mut self) {
         self.router.set_holding(false);
         let running = (1..=self.lab.count).filter(|&node| self.cluster.network.is_up(node)).count();
-        self.checker.sees_all = running < self.lab.majority();
+        self.checker.observes_all_votes = running < self.lab.majority();
         self.held.drain(..).for_each(|(_, call)| self.cluster.network.forward(call));
     }
 
@@ -403,8 +405,8 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Lets the proposers run freely to a decision. Refused clients call again, all at once: the held calls may have
-    /// used up their servers' attempts.
+    /// Lets the proposers run freely until a value is chosen. Rejected clients retry, all at once: the held calls may
+    /// have used up their servers' attempts.
     fn compete(&mut self) -> Result<(), Abort> {
         let clients: Vec<_> = self.clients.iter().map(|(&node, client)| (node, client.value.clone())).collect();
         for call in 0..MAX_CLIENT_CALLS {
@@ -443,7 +445,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Checks the server's agreed value. The inner error says what the server has instead.
+    /// Reads and checks the server's chosen value. The inner error describes what was found instead.
     fn read(&mut self, node: usize) -> Result<Result<(), String>, Abort> {
         if !self.cluster.network.is_up(node) || self.is_proposing(node) {
             return Ok(Err("could not be queried".to_owned()));
@@ -484,7 +486,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Ends all faults. Returns whether the servers are quiescent, so that they can play another schedule.
+    /// Ends all faults. Returns whether the servers are quiescent, so that they can run another schedule.
     pub(super) fn drain(&mut self) -> Result<bool, Stop> {
         self.stop_holding();
         self.reconnect_all()?;
@@ -520,19 +522,19 @@ impl<'a> Run<'a> {
 
     // Checks.
 
-    /// Begins to observe a decision from its start. A value that is left from an earlier one breaks `validity`.
+    /// Resets the checker for a new decision. A value left over from an earlier decision violates `validity`.
     fn begin(&mut self, validity: &'static Rule) {
         self.router.set_holding(self.cluster.has_proxies());
         self.checker = Checker::new(self.lab.majority());
         self.checker.validity = validity;
         self.checker.requires_unique_ballots = self.requirement == Some(Requirement::UniqueBallots);
-        self.checker.has_refusals = self.lab.dialect.prepare.no.is_some();
-        self.checker.sees_all = self.cluster.has_proxies();
+        self.checker.has_rejections = self.lab.dialect.prepare.no.is_some();
+        self.checker.observes_all_votes = self.cluster.has_proxies();
         (self.past, self.clients, self.joined, self.lost) = Default::default();
         self.decree += 1;
     }
 
-    /// Like [`Driver::wait`], for what a server must do. `failure` says what it has not done.
+    /// Like [`Driver::wait`], but a timeout is a liveness violation, which `failure` describes.
     fn expect(&mut self, node: usize, failure: &str, is_done: impl Fn(&Self) -> bool) -> Result<(), Abort> {
         if self.wait(self.lab.patience, is_done)? {
             return Ok(());
@@ -554,8 +556,8 @@ impl<'a> Run<'a> {
         self.checker.violations.first()
     }
 
-    /// The lab file does not describe a vote.
-    fn misread(&mut self, Observed { to, broadcast: (phase, _), .. }: &Observed, reply: &Reply, why: &str) {
+    /// Records a mismatch: the lab file does not describe this response.
+    fn record_mismatch(&mut self, Observed { to, broadcast: (phase, _), .. }: &Observed, reply: &Reply, why: &str) {
         let problem = format!("Server {to} responded to {phase:?} with {}, {why}.", show_reply(Some(reply)));
         self.mismatch.get_or_insert_with(|| Mismatch::new(phase.key(), problem));
     }
@@ -571,14 +573,15 @@ impl<'a> Run<'a> {
             _ if self.requirement == Some(Requirement::AgreementOnly) || self.mismatch.is_some() => {
                 Some(rules::AGREEMENT)
             }
-            // A false promise may be harmless, and must not hide what a proposer does. See `conclude`.
+            // A promise for a lower ballot may be harmless, and must not mask a proposer's violation. See `conclude`.
             Some(first) if first == rules::PROMISE => all.iter().map(|one| one.rule).find(|rule| is_independent(rule)),
             first => first,
         };
         rule.and_then(|rule| self.violation_of(rule)).map_or(Ok(()), |violation| Err(Abort::Violated(violation)))
     }
 
-    /// The result of the run: a false promise, if it came first and nothing independent of it has followed.
+    /// The result of the run. A deferred [`rules::PROMISE`] violation is reported if it came first and no independent
+    /// violation followed.
     pub(super) fn conclude(&self, end: Result<(), Abort>) -> Result<(), Abort> {
         let is_deferred = self.first_violation().is_some_and(|first| first.rule == rules::PROMISE)
             && self.requirement != Some(Requirement::AgreementOnly);
@@ -591,7 +594,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// The same violation of a rule in whatever order parallel calls have arrived.
+    /// A violation of this rule, selected independently of the arrival order of parallel calls.
     fn violation_of(&self, rule: &Rule) -> Option<Violation> {
         self.checker.violations.iter().filter(|one| one.rule == rule).min_by_key(|one| &one.evidence).cloned()
     }
@@ -637,8 +640,8 @@ impl<'a> Run<'a> {
         let reply = response.as_ref().and_then(Response::reply);
         let granted = reply.as_ref().and_then(|reply| self.lab.dialect.propose.granted(reply, &Bindings::new()));
         let value = granted.as_ref().and_then(|names| self.recognise(names.get("value")?));
-        // A loose `yes` also matches failures, and then captures something that is no value.
-        let has_failed = value.is_none() && self.checker.sees_all && !self.checker.may_be_chosen(None);
+        // A loose `yes` pattern also matches failures, and then captures something other than a value.
+        let has_failed = value.is_none() && self.checker.observes_all_votes && !self.checker.may_be_chosen(None);
         let granted = granted.filter(|names| !has_failed || !names.contains_key("value"));
         let outcome = if granted.is_some() { "success" } else { "failure" };
         self.record(node, Kind::Tell, "Answered", Some(value.as_deref().unwrap_or(outcome)));
@@ -656,7 +659,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Checks that a server has done its work before it answered its latest client.
+    /// Checks the server's response to its latest client against the case's requirement.
     fn on_client_response(&mut self, node: usize, answer: &str, has_succeeded: bool) {
         let Some(client) = self.clients.get_mut(&node) else { return };
         (client.answer, client.has_succeeded) = (Some(answer.to_owned()), has_succeeded);
@@ -664,10 +667,10 @@ impl<'a> Run<'a> {
             return;
         }
         let attempts = client.prepares.values().copied().max().unwrap_or(0);
-        let gave_up_early = client.was_refused && attempts < MIN_ATTEMPTS && self.checker.sees_all;
+        let gave_up_early = client.was_refused && attempts < MIN_ATTEMPTS && self.checker.observes_all_votes;
         let are_all_up = (1..=self.lab.count).all(|node| self.cluster.network.is_up(node));
         let must_prepare = if has_succeeded { self.requirement == Some(Requirement::Success) } else { are_all_up };
-        if must_prepare && self.is_unprepared() {
+        if must_prepare && self.has_no_prepare() {
             let method = &self.lab.dialect.prepare.call.name;
             let evidence =
                 format!("Server {node} returned {answer} to its client without calling {method} on another server.");
@@ -694,12 +697,12 @@ impl<'a> Run<'a> {
     }
 
     /// Whether it is certain that no server has sent a Prepare.
-    fn is_unprepared(&self) -> bool {
-        self.checker.sees_all && self.checker.ballots() == 0
+    fn has_no_prepare(&self) -> bool {
+        self.checker.observes_all_votes && self.checker.ballots() == 0
     }
 
-    /// The grader's value that this is, also if it was cut out of a text. Anything else stands for "no value": groups
-    /// write that as nil, -1, "" or "None".
+    /// The proposed value that `value` denotes, also if it was extracted from a string. Anything else means "no value",
+    /// which submissions encode as nil, -1, "" or "None".
     fn recognise(&self, value: &Value) -> Option<String> {
         let usual = (0..WORDS.len()).map(|client| show(&self.lab.dialect.value(client)));
         let mut known = self.checker.proposed.iter().cloned().chain(usual);
@@ -718,8 +721,8 @@ impl<'a> Run<'a> {
             }
         };
         let differs = |(name, own): (&str, Value)| names.get(name).is_some_and(|named| to_text(named) != to_text(&own));
-        let is_elsewhere = dialect.has_instances() && instance_names(self.instance).into_iter().any(differs);
-        if is_elsewhere || !self.router.is_holding() {
+        let is_other_instance = dialect.has_instances() && instance_bindings(self.instance).into_iter().any(differs);
+        if is_other_instance || !self.router.is_holding() {
             return self.cluster.network.forward(call);
         }
         if self.lost.remove(&(from, to, (phase, ballot.clone()))) {
@@ -739,11 +742,11 @@ impl<'a> Run<'a> {
         self.held.push((Observed { from, to, broadcast: (phase, ballot), names, sent }, call));
     }
 
-    /// Whether a call to this server can be answered now.
+    /// Whether the server can respond to a call now.
     fn is_reachable(&self, node: usize) -> bool {
-        let is_spared =
+        let is_blocking =
             self.is_single_threaded && (self.is_challenged || self.requirement != Some(Requirement::Concurrency));
-        self.cluster.network.is_up(node) && !(is_spared && self.is_proposing(node))
+        self.cluster.network.is_up(node) && !(is_blocking && self.is_proposing(node))
     }
 
     /// Delivers or drops the held call at this index.
@@ -768,7 +771,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Has the receiver execute a call. Returns the response if the sender is to receive it.
+    /// Delivers a call to its receiver. Returns the response if `is_received`.
     fn deliver(
         &mut self,
         observed: &Observed,
@@ -805,7 +808,7 @@ impl<'a> Run<'a> {
         Ok(response.filter(|_| is_received))
     }
 
-    /// Checks the answer to a Prepare or an Accept, and describes it for the trace.
+    /// Checks the response to a Prepare or an Accept, and describes it for the trace.
     fn on_vote(
         &mut self,
         observed: &Observed,
@@ -817,7 +820,7 @@ impl<'a> Run<'a> {
         let method = if phase == Phase::Prepare { &dialect.prepare } else { &dialect.accept };
         let facts = self.facts(Some(ballot), None);
         if !method.describes(reply, &observed.names) {
-            self.misread(observed, reply, "which matches neither `yes` nor `no`");
+            self.record_mismatch(observed, reply, "which matches neither `yes` nor `no`");
             return ("Answer", facts);
         }
         let Some(names) = method.granted(reply, &observed.names) else {
@@ -841,7 +844,7 @@ impl<'a> Run<'a> {
         self.checker.promises(observed.to, ballot, reported.as_ref(), value.as_deref());
         if reported.is_none() && self.checker.violations.len() > violations && self.contains_report(observed.to, reply)
         {
-            self.misread(observed, reply, "in which `yes` does not find the accepted ballot and value");
+            self.record_mismatch(observed, reply, "in which `yes` does not find the accepted ballot and value");
         }
         if is_received {
             self.checker.receives_promise(observed.from, ballot, observed.to, reported.clone());
@@ -850,7 +853,7 @@ impl<'a> Run<'a> {
         ("Promise", Facts { accepted, value, ..facts })
     }
 
-    /// Whether a promise has a part of the server's accepted proposal that the lab file does not read.
+    /// Whether a promise contains a part of the server's accepted proposal that the lab file's pattern misses.
     fn contains_report(&self, node: usize, reply: &Reply) -> bool {
         let (Ok(reply), Some((ballot, accepted))) = (reply, self.checker.accepted(node)) else { return false };
         let (dialect, yes) = (&self.lab.dialect, &self.lab.dialect.prepare.yes);
@@ -876,5 +879,5 @@ impl<'a> Run<'a> {
 
 /// Whether no acceptor's defect can cause a violation of this rule.
 fn is_independent(rule: &Rule) -> bool {
-    rules::is_of_proposer(rule) && rule != rules::OWN_ADOPTION
+    rules::is_proposer_rule(rule) && rule != rules::OWN_ADOPTION
 }

@@ -15,10 +15,10 @@ use synod_xmlrpc::Value;
 use super::config::Paxos;
 use crate::wire::show;
 
-/// One in so many random schedules restarts a process, which takes as long as several schedules.
+/// One in this many random schedules restarts a process, which takes as long as several schedules.
 const RESTART_EVERY: u64 = 20;
 
-/// The calls that the grader holds.
+/// The kinds of calls that the grader holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Phase {
     Prepare,
@@ -49,7 +49,7 @@ pub(super) enum Step {
     Propose(usize, Value),
     /// A client calls a server that may have a client already.
     Join(usize, Value),
-    /// Routes the server's next broadcast, if that is of this phase; `None` stands for any phase.
+    /// Routes the server's next broadcast if it has this phase; `None` matches any phase.
     Send(Option<Phase>, Route),
     /// Routes the server's Prepares until it sends Accept. The grader cannot know whose first ballot is higher.
     Prepare(Route),
@@ -63,15 +63,15 @@ pub(super) enum Step {
     Down(usize),
     /// The server accepts connections from now on, but never responds.
     Silent(usize),
-    /// Stops holding calls; every client must get an answer, and a majority must decide.
+    /// Stops holding calls; every client must get a response, and a majority must decide.
     Release,
     /// Reads each server's decision, if it has one.
     Read,
-    /// Stops holding calls; every server must come to show the decision.
+    /// Stops holding calls; every server must eventually learn the chosen value.
     Learn,
     /// Calls the reset method of every server.
     Reset,
-    /// Goes on in a new instance.
+    /// Continues in a new instance.
     NextInstance,
     /// Ends all faults; then clients propose other values to each server, one at a time.
     Challenge,
@@ -112,7 +112,7 @@ impl Paxos {
 
 impl Step {
     /// Whether the step needs a proxy on every link.
-    pub(super) const fn needs_links(&self) -> bool {
+    pub(super) const fn needs_proxies(&self) -> bool {
         matches!(self, Self::Send(..) | Self::Prepare(_) | Self::Late(..) | Self::Silent(_))
     }
 
@@ -126,7 +126,7 @@ impl Step {
         }
     }
 
-    /// The same step, in which the calls with these deliveries succeed.
+    /// The same step, with the deliveries that match `is_replaced` changed to [`Delivery::Delivered`].
     pub(super) fn delivering(mut self, is_replaced: fn(Delivery) -> bool) -> Self {
         if let Self::Send(_, route) | Self::Prepare(route) | Self::Finish(route) = &mut self {
             let replaced = route.deliveries.iter_mut().filter(|(_, delivery)| is_replaced(*delivery));

@@ -34,7 +34,7 @@ impl<'a> Parser<'a> {
             Pattern::Literal(text?.into())
         } else {
             let word = self.word()?;
-            if self.eat('(') { self.function(word)? } else { meaning(word)? }
+            if self.eat('(') { self.function(word)? } else { parse_word(word)? }
         };
         Ok(if self.eat('|') { Pattern::Either(Box::new([first, self.pattern()?])) } else { first })
     }
@@ -110,7 +110,7 @@ impl<'a> Parser<'a> {
     }
 }
 
-fn meaning(word: &str) -> Result<Pattern, String> {
+fn parse_word(word: &str) -> Result<Pattern, String> {
     fn literal<T: FromStr + Into<Value>>(word: &str) -> Option<Pattern> {
         word.parse::<T>().ok().map(|value| Pattern::Literal(value.into()))
     }

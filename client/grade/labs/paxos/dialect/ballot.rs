@@ -52,7 +52,7 @@ impl Order {
             }
     }
 
-    /// `None` if the value is no ballot of this form.
+    /// Parses a ballot; `None` if the value does not have this format.
     pub(crate) fn read(self, value: &Value) -> Option<Ballot> {
         if let (Self::Pair, Value::Array(parts)) = (self, value) {
             return pair(&scalar(parts.first()?)?, &scalar(parts.get(1)?)?);
@@ -72,7 +72,7 @@ impl Order {
     }
 }
 
-/// Nodes that have names instead of numbers compare by the text.
+/// A `round.node` ballot. Non-numeric node names compare as text.
 fn pair(round: &str, node: &str) -> Option<Ballot> {
     Some(Ballot { numbers: [round.parse().ok()?, node.parse().unwrap_or(0)], text: format!("{round}.{node}") })
 }
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ballots_compare_by_their_order() {
+    fn ballots_sort_correctly_in_each_format() {
         for (order, rising) in [
             (Order::Int, r#"[-1, 9, "10"]"#),
             (Order::Float, "[-2.5, -1, 0, 1.10, 1.9, 10]"),

@@ -1,4 +1,4 @@
-//! The end of every case: a chosen value must withstand further proposals.
+//! The challenge, which ends every case: a chosen value must survive further proposals.
 //!
 //! A schedule stops at the first chosen value, and a proposer whose ballot was too low may never have reached phase 2.
 //! Here each server proposes alone until its ballot is high enough. Only safety is checked.
@@ -9,7 +9,8 @@ use super::{Abort, CHALLENGE_ROUNDS, MAX_BROADCASTS, Run};
 use crate::labs::paxos::schedule::{Delivery, Step};
 use crate::wire::show;
 
-/// The most calls of one turn. A server may try once per call, and raise its ballot by one each time.
+/// The most client calls in one server's turn. A server may make one attempt per call, and raise its ballot by one each
+/// time.
 const MAX_CALLS: usize = 16;
 
 impl Run<'_> {
@@ -32,7 +33,7 @@ impl Run<'_> {
     /// Whether an Accept belongs to an earlier proposal, whose promises may have passed while no calls were held.
     pub(super) fn predates_challenge(&self, value: &str) -> bool {
         let is_later = || self.lab.dialect.later_values().iter().any(|later| show(later) == value);
-        self.is_challenged && !self.checker.sees_all && !is_later()
+        self.is_challenged && !self.checker.observes_all_votes && !is_later()
     }
 
     /// Proposes again as long as the server is rejected and tries new ballots.
@@ -53,7 +54,7 @@ impl Run<'_> {
         self.check()
     }
 
-    /// Delivers a server's calls until it makes no more, unless it retries without end.
+    /// Delivers a server's calls until it stops, or exceeds its broadcast budget.
     fn run_to_end(&mut self, node: usize) -> Result<(), Abort> {
         let route = self.lab.route(node, &self.lab.except(&[]), Delivery::Delivered);
         for _ in 0..MAX_BROADCASTS + 2 * self.checker.ballots() {
