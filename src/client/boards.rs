@@ -11,9 +11,9 @@ use crate::{Client, Result, Watch};
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Post {
-    /// Its ID, which is never reused.
+    /// The post's ID, which is never reused.
     pub id: u64,
-    /// Its text.
+    /// The post's text.
     pub text: String,
 }
 
@@ -33,9 +33,9 @@ pub struct PostEvent {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct EventualPost {
-    /// Its ID: a logical clock and a node, such as `1.8002`.
+    /// The post's ID: a logical clock and a node, such as `1.8002`.
     pub id: String,
-    /// Its text.
+    /// The post's text.
     pub text: String,
 }
 
@@ -65,7 +65,7 @@ impl Client {
         })
     }
 
-    /// Follows the changes after a revision. To miss none, take [`Client::revision`] before [`Client::posts`].
+    /// Watches the changes after a revision. To miss none, call [`Client::revision`] before [`Client::posts`].
     pub fn watch_posts(&self, revision: u64) -> Watch<PostEvent> {
         Watch::new(self, revision, |caller, position, wait_ms| {
             let watched = caller.call::<strong::Watch, _>(Effect::Read, |_| (position, wait_ms))?;

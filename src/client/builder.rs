@@ -22,7 +22,7 @@ pub struct Builder {
 }
 
 impl Builder {
-    /// Takes the addresses of some nodes, or of a load balancer: each is `HOST:PORT` or `unix:PATH`.
+    /// Creates a builder with the addresses of some nodes, or of a load balancer: each is `HOST:PORT` or `unix:PATH`.
     pub fn new(addresses: impl IntoIterator<Item = impl Into<String>>) -> Self {
         let addresses = addresses.into_iter().map(Into::into).collect();
         Self { addresses, authorization: None, tls_ca: None, client_cert: None, deadline: DEADLINE, fence: None }
@@ -98,7 +98,7 @@ impl Builder {
     }
 }
 
-// Without the secret.
+// Omits the secret.
 impl fmt::Debug for Builder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Builder").field("addresses", &self.addresses).finish_non_exhaustive()

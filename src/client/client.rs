@@ -27,17 +27,17 @@ use crate::{Builder, Error, ErrorKind, Result};
 #[derive(Clone)]
 pub struct Client {
     cluster: Arc<Cluster>,
-    /// Guards the writes of keys and files.
+    /// The fencing token for writes to keys and files.
     pub(crate) fence: Option<Fence>,
 }
 
 struct Cluster {
-    /// The addresses that the user has given. They stay, because the members' own ones may be internal names.
-    given: Vec<String>,
+    /// The user-supplied addresses. They are kept, because the members' own addresses may be internal names.
+    seeds: Vec<String>,
     calling: Calling,
     expected: Arc<ExpectedCluster>,
     clients: Mutex<BTreeMap<String, node::Client>>,
-    /// Request IDs must increase, so each concurrent call has a fork of this one, and returns it to `idle`.
+    /// Request IDs must increase, so each concurrent call uses its own fork of `root`, and returns it to `idle`.
     root: Mutex<Failover>,
     idle: Mutex<Vec<Failover>>,
 }
@@ -65,33 +65,33 @@ impl Client {
         Builder::from_env()?.connect()
     }
 
-    pub(crate) fn open(given: Vec<String>, calling: Calling, deadline: Duration, fence: Option<Fence>) -> Result<Self> {
+    pub(crate) fn open(seeds: Vec<String>, calling: Calling, deadline: Duration, fence: Option<Fence>) -> Result<Self> {
         let mut root = Failover::new("rust").map_err(|why| Error::new(ErrorKind::Unavailable, why))?;
         root.deadline = deadline;
         let (expected, clients, idle) = Default::default();
-        let mut cluster = Cluster { given, calling, expected, clients, root: Mutex::new(root), idle };
-        let first = hedge::first::<Status>(&cluster.given, |address| cluster.client(address), "status", deadline);
+        let mut cluster = Cluster { seeds, calling, expected, clients, root: Mutex::new(root), idle };
+        let first = hedge::first::<Status>(&cluster.seeds, |address| cluster.client(address), "status", deadline);
         let First { address, response, .. } = first.map_err(|failures| {
             let kinds = failures.iter().map(|(_, error)| Error::of_call(error).kind());
             let kind = kinds.into_iter().find(|kind| *kind == ErrorKind::PermissionDenied);
-            let whys: Vec<String> = failures.iter().map(|(address, error)| format!("{address}: {error}")).collect();
+            let reasons: Vec<String> = failures.iter().map(|(address, error)| format!("{address}: {error}")).collect();
             Error::new(
                 kind.unwrap_or(ErrorKind::Unavailable),
-                format_args!("cannot reach a cluster: {}", whys.join("; ")),
+                format_args!("cannot reach a cluster: {}", reasons.join("; ")),
             )
         })?;
         cluster.root.get_mut().prefers_first = address.starts_with(UNIX);
-        cluster.given.sort_by_key(|given| *given != address);
+        cluster.seeds.sort_by_key(|seeds| *seeds != address);
         cluster.set_members(&response.members);
         Ok(Self { cluster: Arc::new(cluster), fence })
     }
 
-    /// Takes a sequence of request IDs for one or more calls.
+    /// Checks out a request ID sequence for one or more calls.
     pub(crate) fn caller(&self) -> Caller {
         Caller { cluster: Arc::clone(&self.cluster), failover: self.cluster.idle.lock().pop(), is_reusable: true }
     }
 
-    /// Takes a sequence that is never used again. The cluster identifies the holder of a lock by it.
+    /// Creates a request ID sequence that is never reused, because the cluster identifies a lock holder by it.
     pub(crate) fn unique_caller(&self) -> Caller {
         Caller { cluster: Arc::clone(&self.cluster), failover: None, is_reusable: false }
     }
@@ -128,7 +128,7 @@ impl Client {
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Client").field("addresses", &self.cluster.given).finish_non_exhaustive()
+        f.debug_struct("Client").field("addresses", &self.cluster.seeds).finish_non_exhaustive()
     }
 }
 
@@ -139,8 +139,8 @@ impl Cluster {
     }
 
     fn set_members(&self, members: &[Member]) {
-        let others = members.iter().map(|member| &member.address).filter(|address| !self.given.contains(address));
-        let addresses: Vec<&String> = self.given.iter().chain(others).collect();
+        let others = members.iter().map(|member| &member.address).filter(|address| !self.seeds.contains(address));
+        let addresses: Vec<&String> = self.seeds.iter().chain(others).collect();
         self.clients.lock().retain(|address, _| addresses.contains(&address));
         let endpoint = |address: &String| Endpoint {
             node: NodeId::GUEST,
@@ -152,10 +152,10 @@ impl Cluster {
     }
 }
 
-/// Makes one call at a time.
+/// A request ID sequence, which makes one call at a time.
 pub(crate) struct Caller {
     cluster: Arc<Cluster>,
-    /// `None` until the first call needs a new one.
+    /// `None` until the first call forks one.
     failover: Option<Failover>,
     is_reusable: bool,
 }
@@ -196,7 +196,7 @@ impl Caller {
         self.run(|failover| failover.find_current_node(&mut |_| true).map(|()| (NodeId::GUEST, ())))
     }
 
-    /// A call without a request ID. `params` gets the time in ms for which one node may try.
+    /// Makes a call without a request ID. `params` receives the per-node deadline in ms.
     pub(crate) fn call<M: Definition, P: Serialize>(
         &mut self,
         effect: Effect,
@@ -214,7 +214,7 @@ impl Drop for Caller {
     }
 }
 
-/// A duration as a parameter, rounded up so that a short one does not become zero.
+/// A duration in milliseconds, rounded up so that a short one does not become zero.
 pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX).min(i64::MAX.cast_unsigned())
 }

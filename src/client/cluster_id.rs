@@ -9,7 +9,7 @@ use synod_base::warn;
 /// The name of the header.
 pub const HEADER: &str = "Synod-Cluster";
 
-/// The cluster that a group of clients calls: the first one that responds with an ID. It never changes.
+/// The cluster that a group of clients is pinned to: the first one that responds with an ID. It never changes.
 #[derive(Debug, Default)]
 pub struct ExpectedCluster {
     id: OnceLock<String>,

@@ -13,7 +13,7 @@ use crate::node::CallError;
 /// The result of a call.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// A failed call. Its text says what is known, and what to do.
+/// A failed call. Its message states the known outcome and the next step.
 #[derive(Debug, Clone)]
 pub struct Error {
     kind: ErrorKind,
@@ -65,7 +65,7 @@ impl Error {
         Self::new(ErrorKind::InvalidInput, format_args!("{why}; nothing was sent"))
     }
 
-    /// Its class.
+    /// The error's class.
     #[must_use]
     pub const fn kind(&self) -> ErrorKind {
         self.kind
@@ -83,7 +83,8 @@ impl Error {
         self.fault_code
     }
 
-    /// The request ID of a write with an unknown outcome, for the shell's `outcome`. The grant of a lock may have none.
+    /// The request ID of a write with an unknown outcome, for the shell's `outcome`. A failed lock acquisition may have
+    /// none.
     #[must_use]
     pub fn request_id(&self) -> Option<&str> {
         self.request_id.as_deref()
@@ -93,7 +94,7 @@ impl Error {
         Self { request_id: (!self.is_definite()).then_some(request_id), ..self }
     }
 
-    /// The error of one attempt that is known not to be in doubt, unless its fault says so.
+    /// Converts the error of one attempt. The result is definite unless the error is an indefinite fault.
     pub(crate) fn of_call(error: &CallError) -> Self {
         let (kind, fault_code) = match error {
             CallError::Fault(fault) => (kind_of(fault.code), Some(fault.code)),
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn another_cluster_does_not_settle_a_write_in_doubt() {
+    fn write_stays_in_doubt_after_other_cluster_fault() {
         let replaced = |in_doubt| Error::of_failure(Failure::Replaced { refusal: attempt(OTHER_CLUSTER), in_doubt });
         assert_eq!(replaced(None).kind(), ErrorKind::OtherCluster);
         assert_eq!(replaced(Some(Box::new(attempt(UNKNOWN)))).kind(), ErrorKind::OutcomeUnknown);

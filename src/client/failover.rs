@@ -1,4 +1,4 @@
-//! The retry loop under the client, the shell and the failover benchmark.
+//! The retry loop shared by the client, the shell and the failover benchmark.
 //!
 //! Any node accepts any call and forwards it to the leader, so a node that is down or has no leader is skipped. A write
 //! carries a request ID: if its response is lost, it is retried with the same ID, and the state machine applies it
@@ -27,22 +27,23 @@ use crate::hedge::{self, Watchdog};
 use crate::monitored::{self, Monitored};
 use crate::node::{CallError, Client, decode};
 
-/// How long one node may try, for instance while there is no leader: a few times what an election takes.
+/// The deadline of one attempt at one node, for instance while there is no leader: several election times.
 pub const ATTEMPT: Duration = Duration::from_secs(2);
-/// The timeout of its response.
+/// The response timeout of one attempt.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_secs(6);
-/// No attempt starts after this by default: time for five nodes that are cut off, and so take all that they may.
+/// The default overall deadline, after which no attempt starts. It allows for five partitioned nodes that each use a
+/// full attempt.
 pub const DEADLINE: Duration = ATTEMPT.saturating_mul(5);
 /// The pause after all nodes have failed.
 pub(crate) const PAUSE: Duration = Duration::from_millis(50);
 
-/// The state machine's own refusals. They settle a write even if an earlier attempt was indefinite.
-const SETTLED: [FaultKind; 9] = [COMPARE, EXISTS, FENCED, FULL, NOT_FOUND, NOT_HOLDER, REUSED, TOO_LARGE, BAD_OPTION];
+/// Rejections by the state machine itself. They determine a write's outcome even if an earlier attempt was indefinite.
+const DEFINITE: [FaultKind; 9] = [COMPARE, EXISTS, FENCED, FULL, NOT_FOUND, NOT_HOLDER, REUSED, TOO_LARGE, BAD_OPTION];
 
 /// An address at which the cluster can be called.
 #[derive(Clone, Debug)]
 pub struct Endpoint {
-    /// The node that is reported for it.
+    /// The node ID reported in this endpoint's responses and failures.
     pub node: NodeId,
     pub client: Client,
     pub monitor: Option<Monitored>,
@@ -57,26 +58,27 @@ pub struct Failover {
     endpoints: Arc<RwLock<Vec<Endpoint>>>,
     /// The index of the endpoint that responded last.
     at: usize,
-    /// Whether each call begins with the first endpoint, which is a Unix socket: the others may not know the caller.
+    /// Whether each call starts at the first endpoint, a Unix socket, because the others may not authenticate the
+    /// caller.
     pub prefers_first: bool,
     pub deadline: Duration,
-    /// The client's part of the request IDs; no other client has it.
+    /// The unique client part of the request IDs.
     name: String,
     sequence: u64,
     forks: u64,
     failed_attempts: u64,
 }
 
-/// What a repetition of a call would do.
+/// The retry semantics of a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// The call changes nothing.
     Read,
-    /// It has a request ID, and is applied once.
+    /// The call has a request ID, and is applied once.
     Write,
-    /// It proposes the same value again.
+    /// A retry proposes the same value again.
     Proposal,
-    /// It would be applied again, so it is repeated only after a definite failure.
+    /// A retry would be applied again, so the call is retried only after a definite failure.
     Unrepeatable,
 }
 
@@ -102,13 +104,13 @@ pub enum Failure {
     Unavailable(Option<Attempt>),
     /// Indefinite: this attempt may have had its effect, and the later ones were inconclusive.
     InDoubt(Attempt),
-    /// Only nodes of another cluster respond. That says nothing about an earlier attempt.
+    /// Only nodes of another cluster respond. An earlier attempt may still be in doubt.
     Replaced { refusal: Attempt, in_doubt: Option<Box<Attempt>> },
     /// The caller has stopped waiting.
     Interrupted { is_in_doubt: bool },
 }
 
-/// What a failed attempt means for the call.
+/// The classification of a failed attempt.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
     Final,
@@ -217,12 +219,12 @@ impl Failover {
     /// is cut off reports no changes.
     pub fn find_current_node(&mut self, keep_waiting: KeepWaiting<'_>) -> Result<(), Failure> {
         self.read::<_, IgnoredAny>(hedge::PROBE, |options| (options,), keep_waiting)?;
-        // The poll must go to that node, even if another one is behind the socket.
+        // The poll must go to that node, even if the Unix socket leads to another one.
         self.prefers_first &= self.at.is_multiple_of(self.count());
         Ok(())
     }
 
-    /// Makes any call.
+    /// Calls any method, with retries.
     pub fn call<P: Serialize, T: DeserializeOwned>(
         &mut self,
         method: &str,
@@ -256,12 +258,12 @@ impl Failover {
             self.at = 0;
         }
         let is_responsive = |endpoint: &Endpoint| !endpoint.monitor.as_ref().is_some_and(Monitored::is_hung);
-        self.at += self.in_turn().iter().position(is_responsive).unwrap_or(0);
+        self.at += self.rotation().iter().position(is_responsive).unwrap_or(0);
         let (mut in_doubt, mut refusal): (Option<Attempt>, Option<Attempt>) = (None, None);
-        // In this round: the refusal of a node of another cluster, and whether a node of this one may be up.
+        // In this round: a rejection by another cluster's node, and whether a node of the expected cluster may be up.
         let (mut foreign, mut is_up): (Option<Attempt>, bool) = (None, false);
         for tried in 1.. {
-            let endpoints = self.in_turn();
+            let endpoints = self.rotation();
             let Some(Endpoint { node, client, .. }) = endpoints.first().cloned() else { break };
             let may_return = endpoints.iter().any(|endpoint| endpoint.may_return);
             let clients = endpoints.into_iter().map(|endpoint| endpoint.client).collect();
@@ -277,11 +279,11 @@ impl Failover {
             };
             debug!("{method} at {}: {error}", client.address());
             is_up |= !error.is_absent();
-            let (verdict, attempt) = (judge(&error, effect, in_doubt.is_some()), Attempt { node, error });
+            let (verdict, attempt) = (classify(&error, effect, in_doubt.is_some()), Attempt { node, error });
             self.failed_attempts += u64::from(verdict != Verdict::Final);
             match verdict {
                 Verdict::OtherCluster => foreign = Some(attempt),
-                // The refusal of the node behind the socket says more than that of one that does not know the caller.
+                // The local node's rejection is more informative than a 401 from a node that does not know the caller.
                 Verdict::Final if self.prefers_first && matches!(attempt.error, CallError::Status(401)) => {
                     return Err(match (refusal, foreign) {
                         (None, Some(foreign)) => Failure::Final(foreign),
@@ -322,16 +324,16 @@ impl Failover {
     }
 
     /// The endpoints, starting with the one that is tried next.
-    fn in_turn(&self) -> Vec<Endpoint> {
+    fn rotation(&self) -> Vec<Endpoint> {
         let endpoints = self.endpoints.read();
         endpoints.iter().cycle().skip(self.at % endpoints.len().max(1)).take(endpoints.len()).cloned().collect()
     }
 }
 
-/// What [`Failover::pin`] has set aside.
+/// The endpoints and the current index, saved by [`Failover::pin`].
 pub struct Pinned(Arc<RwLock<Vec<Endpoint>>>, usize);
 
-/// One attempt, which keeps its result. It hides the call's types, so that the retry loop is compiled once.
+/// One attempt, which stores its own result. It erases the call's types, so that the retry loop is compiled once.
 type SendCall<'a> = dyn FnMut(&Client, &mut dyn FnMut() -> bool) -> Result<(), CallError> + 'a;
 
 /// Whether a node has responded, and declined the call.
@@ -340,7 +342,7 @@ fn is_refusal(error: &CallError) -> bool {
 }
 
 /// Classifies a failed attempt; `was_in_doubt` if an earlier one may have had its effect.
-fn judge(error: &CallError, effect: Effect, was_in_doubt: bool) -> Verdict {
+fn classify(error: &CallError, effect: Effect, was_in_doubt: bool) -> Verdict {
     let if_executed = if effect == Effect::Read { Verdict::NoEffect } else { Verdict::InDoubt };
     let fault = match error {
         CallError::Arguments(_) => return Verdict::Final,
@@ -363,7 +365,7 @@ fn judge(error: &CallError, effect: Effect, was_in_doubt: bool) -> Verdict {
         Some(RESULT_EVICTED) => Verdict::Final,
         // Only a chosen value settles a proposal.
         _ if was_in_doubt && effect == Effect::Proposal => Verdict::InDoubt,
-        kind if was_in_doubt && !kind.is_some_and(|kind| SETTLED.contains(&kind)) => Verdict::InDoubt,
+        kind if was_in_doubt && !kind.is_some_and(|kind| DEFINITE.contains(&kind)) => Verdict::InDoubt,
         _ => Verdict::Final,
     }
 }
@@ -375,7 +377,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_is_definite_only_if_it_settles_the_earlier_attempts() {
+    fn fault_verdict_accounts_for_earlier_indefinite_attempts() {
         for (kind, effect, at_first, after_doubt) in [
             (UNAVAILABLE, Write, NoEffect, NoEffect),
             (UNKNOWN, Write, InDoubt, InDoubt),
@@ -387,7 +389,7 @@ mod tests {
             (FULL, Proposal, Final, InDoubt),
             (PREEMPTED, Proposal, NoEffect, NoEffect),
         ] {
-            let verdicts = [false, true].map(|doubt| judge(&CallError::Fault(kind.fault("why")), effect, doubt));
+            let verdicts = [false, true].map(|doubt| classify(&CallError::Fault(kind.fault("why")), effect, doubt));
             assert_eq!(verdicts, [at_first, after_doubt], "{} {effect:?}", kind.name);
         }
     }

@@ -4,15 +4,15 @@ use synod_protocol::service::files::methods::{Append, Create, Delete, FileRow, L
 
 use crate::{Client, Result};
 
-/// A file in a list.
+/// A file's metadata.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FileInfo {
-    /// Its name.
+    /// The file's name.
     pub name: String,
-    /// The number of its lines.
+    /// The number of lines.
     pub lines: u64,
-    /// Its size.
+    /// The size in bytes.
     pub bytes: u64,
 }
 
@@ -28,7 +28,7 @@ impl Client {
     /// Appends a line to a file.
     ///
     /// # Errors
-    /// [`NotFound`](crate::ErrorKind::NotFound), as for the next two.
+    /// [`NotFound`](crate::ErrorKind::NotFound), as for [`Client::read_file`] and [`Client::delete_file`].
     pub fn append_to_file(&self, name: &str, line: &str) -> Result<()> {
         self.write_fenced::<Append, _>(|options| (name, line, options)).map(drop)
     }

@@ -11,7 +11,7 @@ use synod_base::{debug, info};
 use crate::failover::PAUSE;
 use crate::node::{CallError, Client, UNIX};
 
-/// How long a node may take before the next one is asked too.
+/// How long a node may take before the next one is also called.
 pub(crate) const DELAY: Duration = Duration::from_millis(200);
 
 /// A cheap linearizable read that every user may make. Only a node that reaches a majority can serve it.
@@ -43,7 +43,7 @@ pub fn first<T: DeserializeOwned + Send + 'static>(
         if let Some((index, response)) = found {
             failures.iter().for_each(|(index, error)| info!("skipping {}: {error}", addresses[*index]));
             let (address, client) = (addresses[index].clone(), clients[index].clone());
-            return Ok(First { address, client, response, round_trip: calls.asked[index].elapsed() });
+            return Ok(First { address, client, response, round_trip: calls.sent_at[index].elapsed() });
         }
         if !(may_be_balanced && failures.values().all(CallError::is_refused) && began.elapsed() < patience) {
             return Err(failures.into_iter().map(|(index, error)| (addresses[index].clone(), error)).collect());
@@ -56,14 +56,14 @@ pub fn first<T: DeserializeOwned + Send + 'static>(
 /// The index of a node, and its response.
 type Response<T> = (usize, Result<T, CallError>);
 
-/// The responses of several nodes to a read without parameters, as they arrive. A further node is asked for each
-/// response that is requested, and after each delay without one.
+/// The responses of several nodes to a read without parameters, in arrival order. Another node is called on each
+/// `next`, and after each delay without a response.
 struct Hedged<T> {
     method: &'static str,
     delay: Duration,
-    unasked: VecDeque<(usize, Client)>,
-    /// When each node was asked.
-    asked: Vec<Instant>,
+    uncalled: VecDeque<(usize, Client)>,
+    /// When each node was called.
+    sent_at: Vec<Instant>,
     pending: usize,
     sender: Sender<Response<T>>,
     responses: Receiver<Response<T>>,
@@ -75,8 +75,8 @@ impl<T> Hedged<T> {
         Self {
             method,
             delay,
-            unasked: nodes.into_iter().enumerate().collect(),
-            asked: Vec::new(),
+            uncalled: nodes.into_iter().enumerate().collect(),
+            sent_at: Vec::new(),
             pending: 0,
             sender,
             responses,
@@ -88,9 +88,9 @@ impl<T: DeserializeOwned + Send + 'static> Iterator for Hedged<T> {
     type Item = Response<T>;
 
     fn next(&mut self) -> Option<Response<T>> {
-        while self.pending > 0 || !self.unasked.is_empty() {
-            if let Some((index, client)) = self.unasked.pop_front() {
-                self.asked.push(Instant::now());
+        while self.pending > 0 || !self.uncalled.is_empty() {
+            if let Some((index, client)) = self.uncalled.pop_front() {
+                self.sent_at.push(Instant::now());
                 let (sender, method) = (self.sender.clone(), self.method);
                 match thread::Builder::new().spawn(move || _ = sender.send((index, client.call(method, &())))) {
                     Ok(_) => self.pending += 1,
@@ -111,7 +111,7 @@ impl<T: DeserializeOwned + Send + 'static> Iterator for Hedged<T> {
 /// It hedges a [`PROBE`] instead of the call. So a long poll or a large write at a healthy node is never repeated, and
 /// neither is a call that is slow because the whole cluster is.
 pub(crate) struct Watchdog {
-    /// The node of the call, and then the others.
+    /// The node serving the call, followed by the others.
     nodes: Vec<Client>,
     delay: Duration,
     next_probe: Instant,
@@ -123,7 +123,7 @@ impl Watchdog {
         Self { nodes, delay, next_probe: Instant::now() + delay, verdict: None }
     }
 
-    /// The index of a node that serves reads, once the first one is found not to. Does not block.
+    /// The index of a node that serves reads, once the current node is found unresponsive. Does not block.
     pub(crate) fn better_node(&mut self) -> Option<usize> {
         match self.verdict.as_ref().map(Receiver::try_recv) {
             Some(Ok(index)) => return Some(index),

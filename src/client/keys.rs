@@ -20,7 +20,7 @@ use crate::{Client, Error, ErrorKind, Result, Watch};
 pub struct Entry<T> {
     /// The key.
     pub key: String,
-    /// Its value.
+    /// The value.
     pub value: T,
     /// The version, for [`Client::compare_and_set`].
     pub version: u64,
@@ -42,7 +42,7 @@ pub struct Written {
 pub struct Listing<T> {
     /// The entries, in key order.
     pub entries: Vec<Entry<T>>,
-    /// The revision that they belong to. A watch after it misses no change.
+    /// The revision of the listing. A watch after it misses no change.
     pub revision: u64,
 }
 
@@ -140,7 +140,7 @@ impl Client {
         }
     }
 
-    /// Follows the changes of the keys with a prefix after a revision, such as that of a [`Listing`].
+    /// Watches the keys with a prefix for changes after a revision, such as that of a [`Listing`].
     pub fn watch<T: DeserializeOwned + Send + 'static>(&self, prefix: &str, revision: u64) -> Watch<KeyEvent<T>> {
         let prefix = prefix.to_owned();
         Watch::new(self, revision, move |caller, position, wait_ms| {

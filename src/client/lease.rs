@@ -14,9 +14,9 @@ use synod_base::debug;
 use crate::failover::{ATTEMPT, KeepWaiting};
 use crate::{Error, ErrorKind};
 
-/// A sleep does not count a suspension, so the renewing thread reads the clock this often.
+/// The renewal thread reads the clock at this interval, because a sleep does not count time spent suspended.
 const CLOCK_CHECK: Duration = Duration::from_millis(100);
-/// The least time that a node gets for an attempt.
+/// The minimum deadline of an attempt.
 pub const SHORTEST_ATTEMPT: Duration = Duration::from_millis(100);
 
 // `Instant` stops during a suspension on both Linux and macOS.
@@ -31,7 +31,7 @@ pub fn now() -> Duration {
     Duration::try_from(clock_gettime(CLOCK)).unwrap_or_default()
 }
 
-/// How long one node may try to renew: a third of what is left, so that others can still be tried.
+/// The deadline of one renewal attempt: a third of the remaining time, so that other nodes can still be tried.
 #[must_use]
 pub fn attempt_within(remaining: Duration) -> Duration {
     (remaining / 3).clamp(SHORTEST_ATTEMPT, ATTEMPT)
@@ -42,7 +42,7 @@ pub fn attempt_within(remaining: Duration) -> Duration {
 pub enum NotRenewed {
     /// The cluster has ended the lease.
     Rejected(String),
-    /// No node could tell; it is tried again while the lease is valid.
+    /// The outcome is unknown; the renewal is retried while the lease is valid.
     Unconfirmed(String),
 }
 
@@ -81,7 +81,7 @@ impl Lease {
         Self { ttl, clock: now, state, stopped: Condvar::new() }
     }
 
-    /// For how long it is certainly valid, or why it is lost. A lost lease stays lost.
+    /// How long the lease is certainly valid, or why it was lost. A lost lease stays lost.
     pub fn remaining(&self) -> Result<Duration, String> {
         let mut state = self.state.lock();
         let remaining = state.renewed_at.saturating_add(self.ttl).saturating_sub((self.clock)());
@@ -91,7 +91,7 @@ impl Lease {
         state.why_lost.clone().map_or(Ok(remaining), Err)
     }
 
-    /// Renews it three times per TTL, until it is stopped or lost. `renew` gets the time for one attempt.
+    /// Renews the lease three times per TTL, until it is stopped or lost. `renew` receives the deadline of one attempt.
     pub fn keep(&self, mut renew: impl FnMut(Duration) -> Result<(), NotRenewed>) {
         while let Ok(remaining) = self.remaining() {
             let (mut state, began) = (self.state.lock(), (self.clock)());
@@ -144,7 +144,7 @@ impl Renewer {
         Ok(Self { lease, thread: Some(thread.map_err(failed)?) })
     }
 
-    /// Stops the thread, and returns whether that was still to do.
+    /// Stops the thread, and returns whether it had not been stopped before.
     pub(crate) fn stop(&mut self) -> bool {
         self.lease.stop();
         self.thread.take().map(JoinHandle::join).is_some()
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_counts_from_its_start() {
+    fn lease_ttl_counts_from_start_of_renewal() {
         let lease = lease_at(10);
         lease.keep(|_| {
             NOW.set(Duration::from_secs(15));

@@ -31,7 +31,7 @@ struct Grant {
     ttl: Duration,
 }
 
-/// A grant that is being waited for. Its token is that of the last response.
+/// A pending lock request. Its token is that of the last response.
 struct Pending {
     caller: Caller,
     grant: Grant,
@@ -47,7 +47,7 @@ impl Client {
         }
     }
 
-    /// The same, but returns `None` if the lock is still taken after `wait`.
+    /// Like [`Client::lock`], but returns `None` if the lock is still held by another owner after `wait`.
     pub fn try_lock(&self, name: &str, ttl: Duration, wait: Duration) -> Result<Option<Lock>> {
         let mut caller = self.unique_caller();
         let grant = Grant { name: name.to_owned(), owner: caller.failover().name().to_owned(), token: 0, ttl };

@@ -1,4 +1,4 @@
-//! The loop that waits for a lock, under the client and the shell.
+//! The lock acquisition loop, shared by the client and the shell.
 //!
 //! A waiter's queue entry expires soon after its last request, and it requests only a short lease, which it renews as
 //! soon as it is granted. So a waiter that crashes delays the others by seconds, not by a whole TTL.
@@ -10,16 +10,16 @@ use synod_protocol::service::locks::methods::LockAnswer;
 use crate::failover::ATTEMPT;
 use crate::lease::{self, Lease, SHORTEST_ATTEMPT};
 
-/// How long a position in the queue lasts without a request, and a grant before its first renewal.
+/// The TTL of a queue entry, and of a grant before its first renewal.
 pub const WAITER_TTL: Duration = Duration::from_secs(5);
 /// How long one call waits for the lock.
 const POLL: Duration = Duration::from_secs(1);
 
-/// The calls of one owner for one lock. Each node may try a call for `attempt`.
+/// The calls of one owner for one lock. `attempt` is the per-node deadline.
 pub trait Waiter {
     type Error;
 
-    /// Requests the lock for `ttl`, and otherwise a position in its queue for `queued`.
+    /// Requests the lock for `ttl`. If the lock is held, joins its queue with the TTL `queued`.
     fn request(&mut self, ttl: Duration, queued: Duration, attempt: Duration) -> Result<LockAnswer, Self::Error>;
 
     /// Renews a new grant for its whole TTL; `false` if it has already expired.
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_renewed_grant_counts() {
+    fn acquire_returns_only_confirmed_grants() {
         for (tokens, wait, expected, requests) in [
             (vec![None, Some(1), Some(2)], Duration::MAX, Some(2), vec![(WAITER_TTL, WAITER_TTL); 3]),
             (vec![None], Duration::MAX, None, vec![(WAITER_TTL, WAITER_TTL)]),

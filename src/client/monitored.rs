@@ -18,21 +18,21 @@ use crate::node::{CallError, Client};
 const PING: &str = "synod.version";
 
 /// How long a ping may take, in addition to a few round trips.
-const PATIENCE: Duration = Duration::from_millis(500);
+const PING_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A client of one node. Clones share what is known about it.
+/// A client of one node. Clones share the ping state.
 #[derive(Debug, Clone)]
 pub struct Monitored {
     client: Client,
-    patience: Duration,
+    ping_timeout: Duration,
     /// When the pending ping was first sent.
     pinged: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Monitored {
-    /// `round_trip` is what a first call of a healthy node has taken.
+    /// `round_trip` is the measured duration of a first call to a healthy node.
     pub fn new(client: Client, round_trip: Duration) -> Self {
-        Self { client, patience: PATIENCE + 3 * round_trip, pinged: Arc::default() }
+        Self { client, ping_timeout: PING_TIMEOUT + 3 * round_trip, pinged: Arc::default() }
     }
 
     /// Calls a method. At a hung node it times out early.
@@ -56,21 +56,21 @@ impl Monitored {
 
     /// Whether the node is already known to be hung.
     pub(crate) fn is_hung(&self) -> bool {
-        self.pinged.lock().is_some_and(|since| since.elapsed() >= self.patience)
+        self.pinged.lock().is_some_and(|since| since.elapsed() >= self.ping_timeout)
     }
 
-    /// Gives a node that was resumed or restarted its full time again.
+    /// Restarts the ping timeout, for a node that was resumed or restarted.
     pub fn reset(&self) {
         self.pinged.lock().iter_mut().for_each(|since| *since = Instant::now());
     }
 
-    /// Pings in the background until the node responds or is down, unless that is under way.
+    /// Starts pinging in the background until the node responds or is down, unless a ping is already pending.
     fn ping(&self) {
         let mut pinged = self.pinged.lock();
         if pinged.is_some() {
             return;
         }
-        // The search for one node behind a load balancer may take longer than a ping is given.
+        // Finding a specific node behind a load balancer may take longer than the ping timeout.
         let (client, shared) = (self.client.only(None), Arc::downgrade(&self.pinged));
         let pinging = thread::Builder::new().name("ping".to_owned()).spawn(move || {
             while shared.strong_count() > 0

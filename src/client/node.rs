@@ -39,20 +39,20 @@ use crate::resolver::AddressCache;
 pub use crate::transport::open_socket;
 use crate::transport::{PlainConnector, SocketConnector};
 
-/// How the fault of a stopping node ends.
+/// The suffix of the fault message from a stopping node.
 pub const IS_STOPPING: &str = "is stopping; nothing was done; call another node";
-/// How long a node waits for a peer's answer. Normally a peer answers as soon as its disk has written.
+/// How long a node waits for a peer's response. A peer normally responds as soon as its disk write completes.
 pub const PEER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a TCP connection may take to open.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// ureq includes the handshake, which makes up to three round trips of 500 ms.
+/// ureq's connect timeout includes the TLS handshake, which makes up to three round trips of 500 ms.
 const TLS_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Shorter than the server's idle timeout, so that the server seldom closes a pooled connection that is about to be
 /// used.
 const MAX_IDLE: Duration = Duration::from_secs(30);
-/// Where a node takes calls.
+/// The path of the XML-RPC endpoint.
 const RPC2: &str = "/RPC2";
-/// How the address of a Unix socket begins; its path follows.
+/// The prefix of a Unix socket address; the path follows.
 pub const UNIX: &str = "unix:";
 
 /// A client of one node. Threads may share it; each uses its own connection.
@@ -69,29 +69,29 @@ pub struct Client {
     node: Option<NodeId>,
 }
 
-/// Counters of clients that share them.
+/// Traffic statistics, which several clients may share.
 #[derive(Debug, Default)]
 pub struct Traffic {
-    /// The bytes of the bodies of calls.
+    /// The total size of request bodies, in bytes.
     pub sent: AtomicU64,
-    /// The bytes of the bodies of answers.
+    /// The total size of response bodies, in bytes.
     pub received: AtomicU64,
-    /// The number of calls without an answer.
+    /// The number of calls without a response.
     pub failures: AtomicU64,
-    /// The durations until the answers came.
+    /// The round-trip times.
     pub round_trips: Mutex<Histogram>,
 }
 
 /// The options of a client.
 #[derive(Debug, Clone)]
 pub struct Calling {
-    /// The timeout for an answer.
+    /// The response timeout.
     pub timeout: Duration,
     /// The `Authorization` header, see [`basic`].
     pub authorization: Option<String>,
     /// The certificate authorities that the client trusts; `None` for calls without TLS.
     pub authorities: Option<Authorities>,
-    /// The certificate that the client shows; only with TLS.
+    /// The client certificate; only used with TLS.
     pub identity: Option<Identity>,
 }
 
@@ -172,8 +172,8 @@ impl fmt::Debug for Identity {
 }
 
 impl Identity {
-    /// Reads a certificate, followed by those that vouch for it, from a PEM file. Its private key stands in the same
-    /// file, or beside it in one with the ending `key`.
+    /// Reads a certificate chain, leaf first, from a PEM file. The private key is in the same file, or in the `.key`
+    /// file beside it.
     ///
     /// # Errors
     /// A file cannot be read, the certificate or the key is missing, or they cannot be used together.
@@ -193,7 +193,7 @@ impl Identity {
     }
 }
 
-/// Checks that a client can show a certificate with this private key, which is in PEM form. The HTTP client would panic.
+/// Checks that a certificate is usable with this PEM private key. The HTTP client would panic otherwise.
 fn check_identity(certificate: &[u8], key: &[u8]) -> Result<(), String> {
     let (_, parsed) = parse_x509_certificate(certificate).map_err(|_| "malformed certificate")?;
     if parsed.version() != X509Version::V3 {
@@ -217,19 +217,19 @@ pub fn basic(name: &str, secret: &str) -> String {
 /// Why a call has no result.
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
-    /// The node answered with a fault.
+    /// The node responded with a fault.
     #[error("{0}")]
     Fault(#[from] Fault),
     /// Definite: the node could not be reached, so nothing was sent.
     #[error("cannot connect: {0}")]
     Unreachable(Error),
-    /// Indefinite: the call was sent, and no answer came.
+    /// Indefinite: the call was sent, and no response arrived.
     #[error("no response: {0}")]
     NoAnswer(Error),
-    /// The answer has another HTTP status than 200. A node that answers 401, 403, 429 or 503 has not read the call.
+    /// The HTTP status is not 200. A node that responds with 401, 403, 429 or 503 has not read the call.
     #[error("{}", status_hint(*.0))]
     Status(u16),
-    /// The answer is not XML-RPC over HTTP.
+    /// The response is not XML-RPC over HTTP.
     #[error("not an XML-RPC response: {0}")]
     Garbled(String),
     /// The arguments cannot be expressed in XML-RPC; nothing was sent.
@@ -264,7 +264,7 @@ impl CallError {
         matches!(self, Self::Unreachable(_)) || self.is_other_cluster() || self.is_stopping()
     }
 
-    /// The cause, if only other nodes than that of [`Client::only`] have responded.
+    /// The cause, if the requests never reached the node selected with [`Client::only`].
     #[doc(hidden)]
     #[must_use]
     pub fn misdirected(&self) -> Option<&Misdirected> {
@@ -288,7 +288,7 @@ impl CallError {
 }
 
 impl Client {
-    /// A client of `HOST:PORT` or `unix:PATH` with a timeout for answers.
+    /// A client of `HOST:PORT` or `unix:PATH` with a response timeout.
     #[must_use]
     pub fn new(address: &str, timeout: Duration) -> Self {
         Self::calling(address, &Calling::plain(timeout))
@@ -348,14 +348,15 @@ impl Client {
         Self { expected: Some((address.into(), Arc::clone(cluster))), ..Self::calling(address, calling) }
     }
 
-    /// A client over the same connections whose requests only this node executes; with `None`, any node at the address.
+    /// A client that shares these connections, and whose requests only `node` executes; with `None`, any node at the
+    /// address.
     #[doc(hidden)]
     #[must_use]
     pub fn only(&self, node: Option<NodeId>) -> Self {
         Self { node, ..self.clone() }
     }
 
-    /// The address that it calls.
+    /// The node's address.
     pub(crate) fn address(&self) -> &str {
         self.resolver.name()
     }
@@ -366,7 +367,7 @@ impl Client {
         Self { authorization, ..self.clone() }
     }
 
-    /// The client with these counters instead of its own.
+    /// The same client, recording its statistics in `traffic`.
     #[must_use]
     pub fn counting(self, traffic: Arc<Traffic>) -> Self {
         Self { traffic, ..self }
@@ -376,36 +377,37 @@ impl Client {
     /// would be that of the second call, for example a definite fault of `files.create`.
     ///
     /// # Errors
-    /// See [`CallError`]. Each variant says whether the call may have had its effect.
+    /// See [`CallError`]. Each variant documents whether the call may have taken effect.
     pub fn call<P: Serialize + ?Sized, T: DeserializeOwned>(&self, method: &str, params: &P) -> Result<T, CallError> {
         let mut body = Vec::with_capacity(512);
         to_call(method, params, &mut body)?;
         Ok(decode(&self.post(&body)?)??)
     }
 
-    /// Like [`Client::call`], but asks `goes_on` every 50 ms whether to wait any longer.
+    /// Like [`Client::call`], but polls `keep_waiting` every 50 ms, and gives up if it returns `false`.
     ///
     /// # Errors
-    /// Also one that [is given up](CallError::is_given_up). The node is not told, so the call may still have its effect.
+    /// As for [`Client::call`], or the call [was given up](CallError::is_given_up). The node is not notified, so the
+    /// call may still take effect.
     pub fn call_while<P: Serialize + ?Sized, T: DeserializeOwned>(
         &self,
         method: &str,
         params: &P,
-        mut goes_on: impl FnMut() -> bool,
+        mut keep_waiting: impl FnMut() -> bool,
     ) -> Result<T, CallError> {
         let mut body = Vec::new();
         to_call(method, params, &mut body)?;
-        Ok(decode(&self.post_while(body, &mut goes_on)?)??)
+        Ok(decode(&self.post_while(body, &mut keep_waiting)?)??)
     }
 
-    pub(crate) fn post_while(&self, body: Vec<u8>, goes_on: &mut dyn FnMut() -> bool) -> Result<Vec<u8>, CallError> {
-        let (client, (tell, answer)) = (self.clone(), channel());
-        let sending = thread::Builder::new().spawn(move || _ = tell.send(client.post(&body)));
+    pub(crate) fn post_while(&self, body: Vec<u8>, proceed: &mut dyn FnMut() -> bool) -> Result<Vec<u8>, CallError> {
+        let (client, (sender, answer)) = (self.clone(), channel());
+        let sending = thread::Builder::new().spawn(move || _ = sender.send(client.post(&body)));
         sending.map_err(|error| CallError::Unreachable(Error::Io(error)))?;
         loop {
             match answer.recv_timeout(Duration::from_millis(50)) {
                 Ok(answer) => return answer,
-                Err(RecvTimeoutError::Timeout) if goes_on() => {}
+                Err(RecvTimeoutError::Timeout) if proceed() => {}
                 Err(_) => return Err(CallError::NoAnswer(Error::Io(io::ErrorKind::Interrupted.into()))),
             }
         }
@@ -416,17 +418,17 @@ impl Client {
     /// # Errors
     /// The same as for [`Client::call`], except that a fault is returned as a body.
     fn post(&self, body: &[u8]) -> Result<Vec<u8>, CallError> {
-        self.exchange(body).map_err(without_answer)?.map_err(CallError::Status)
+        self.exchange(body).map_err(transport_error)?.map_err(CallError::Status)
     }
 
-    /// Reads a page for programs, such as `/metrics`.
+    /// Fetches a machine-readable page, such as `/metrics`.
     ///
     /// # Errors
     /// The node cannot be reached or refuses the page, or the page is not UTF-8 text.
     pub fn get(&self, path: &str) -> Result<String, CallError> {
         let url = format!("{}{path}", self.url.trim_end_matches(RPC2));
         let send = |node: Option<&str>| self.with_headers(self.agent.get(&url), node).call();
-        let answer = node_id::send_to(self.node, self.address(), send).and_then(read).map_err(without_answer)?;
+        let answer = node_id::send_to(self.node, self.address(), send).and_then(read).map_err(transport_error)?;
         String::from_utf8(answer.map_err(CallError::Status)?).map_err(|error| CallError::Garbled(error.to_string()))
     }
 
@@ -471,7 +473,8 @@ impl Client {
     }
 }
 
-/// A node's 503 has `Retry-After`. One without is a proxy's, which may have forwarded the call.
+/// Reads the response to a call. A node's 503 has `Retry-After`; a 503 without it comes from a proxy, which may have
+/// forwarded the call.
 fn read_call(response: Response<Body>) -> Result<Result<Vec<u8>, u16>, Error> {
     if response.status() == 503 && !response.headers().contains_key("Retry-After") {
         return Err(io::Error::other("a proxy responded with HTTP status 503").into());
@@ -486,11 +489,11 @@ fn read(mut response: Response<Body>) -> Result<Result<Vec<u8>, u16>, Error> {
     Ok(if status == 200 { Ok(bytes) } else { Err(status) })
 }
 
-/// Says whether a request that failed was ever sent.
-fn without_answer(error: Error) -> CallError {
+/// Classifies a transport error by whether the request may have been sent.
+fn transport_error(error: Error) -> CallError {
     let never_sent = match &error {
         _ if Misdirected::of(&error).is_some() => true,
-        // The last two are about the file of a Unix socket.
+        // The last two kinds concern the file of a Unix socket.
         Error::Io(error) => {
             use io::ErrorKind::{ConnectionRefused, NotFound, PermissionDenied};
             matches!(error.kind(), ConnectionRefused | NotFound | PermissionDenied)

@@ -16,7 +16,7 @@ pub const HEADER: &str = "Synod-Node";
 /// The HTTP status "Misdirected Request".
 pub const MISDIRECTED: u16 = 421;
 
-/// A random choice among nine nodes misses one of them this often in a row once in 130,000 requests.
+/// With nine nodes behind a random balancer, all attempts miss the target once in 130,000 requests.
 const MAX_ATTEMPTS: usize = 100;
 /// No attempt starts after this.
 const DEADLINE: Duration = Duration::from_secs(3);
@@ -36,7 +36,7 @@ impl Misdirected {
     }
 }
 
-/// Repeats a request until it reaches the node, if there is one. `send` gets the value of the header.
+/// Resends a request until it reaches `node`, if one is given. `send` receives the header value.
 pub(crate) fn send_to(
     node: Option<NodeId>,
     address: &str,

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
-/// How long addresses that work are used without a lookup.
+/// How long working addresses are cached.
 const TTL: Duration = Duration::from_secs(30);
-/// The pause between lookups for a node that does not respond doubles from the first of these to the second.
+/// The bounds of the exponential backoff between lookups for an unresponsive node.
 const MIN_BACKOFF: Duration = Duration::from_millis(50);
 const MAX_BACKOFF: Duration = Duration::from_secs(2);
 /// How long a caller waits for a lookup before it uses the last good addresses.
@@ -60,7 +60,7 @@ impl State {
 }
 
 impl AddressCache {
-    /// Looks nothing up yet.
+    /// Creates an empty cache; the first use resolves the name.
     #[must_use]
     pub fn new(name: &str) -> Self {
         Self::with_lookup(name, |name| name.to_socket_addrs().map(Vec::from_iter))
@@ -104,13 +104,13 @@ impl AddressCache {
         Ok(state.addresses.clone())
     }
 
-    /// The node has responded.
+    /// Records that the node has responded at the cached addresses.
     pub fn confirm(&self) {
         let mut state = self.0.state.lock();
         (state.is_confirmed, state.backoff) = (true, Duration::ZERO);
     }
 
-    /// A connection has failed or ended, so the node may have moved.
+    /// Records that a connection has failed or ended, so the node may have moved.
     pub fn invalidate(&self) {
         self.0.state.lock().is_confirmed = false;
     }

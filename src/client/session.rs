@@ -40,7 +40,7 @@ impl Client {
 }
 
 impl Session {
-    /// Its ID.
+    /// The session's ID.
     #[must_use]
     pub const fn id(&self) -> u64 {
         self.id

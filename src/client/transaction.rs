@@ -69,7 +69,7 @@ impl Transaction {
         self
     }
 
-    /// Adds an operation that runs if one does not.
+    /// Adds an operation that runs if any condition fails.
     pub fn otherwise(mut self, operation: Operation) -> Self {
         self.otherwise.push(operation.0);
         self
@@ -152,7 +152,8 @@ impl Operation {
 }
 
 impl Committed {
-    /// The value that the operation at this index has read, or its sum. The index counts in the list that has run.
+    /// The value that the operation at this index has read, or the sum of an increment. The index refers to the branch
+    /// that ran.
     pub fn value<T: DeserializeOwned>(&self, index: usize) -> Result<Option<T>> {
         let value = self.values.get(index).and_then(Option::as_ref);
         value.map(|value| decode(&format!("operation {index}"), value)).transpose()

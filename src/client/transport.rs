@@ -23,7 +23,7 @@ const STEP: Duration = Duration::from_millis(250);
 /// A request is buffered up to this size, in bytes, before it is sent.
 const MAX_PENDING: usize = 256 << 10;
 
-/// The first byte of a TLS alert. With one a server with TLS answers a client without.
+/// The first byte of a TLS alert, which a TLS server sends to a plaintext client.
 const TLS_ALERT: u8 = 21;
 
 /// Opens [`Plain`] connections.
@@ -59,8 +59,7 @@ impl Connector for SocketConnector {
     }
 }
 
-/// Connects to a Unix socket. Whatever follows (read, write, wait with a timeout) is the same as for TCP, so one type
-/// serves for both.
+/// Connects to a Unix socket. Reads, writes and timeouts work as for TCP, so the result is a `TcpStream`.
 ///
 /// # Errors
 /// There is no such socket, this user may not open it, or no process listens there.
@@ -68,7 +67,7 @@ pub fn open_socket(path: &Path) -> io::Result<TcpStream> {
     Ok(OwnedFd::from(UnixStream::connect(path)?).into())
 }
 
-/// Connects. Small messages leave at once, without Nagle's algorithm.
+/// Opens a TCP connection with Nagle's algorithm disabled.
 pub fn open(address: &SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
     let stream = TcpStream::connect_timeout(address, timeout)?;
     stream.set_nodelay(true)?;
@@ -80,10 +79,10 @@ pub fn open(address: &SocketAddr, timeout: Duration) -> io::Result<TcpStream> {
 pub(crate) struct Plain {
     stream: TcpStream,
     buffers: LazyBuffers,
-    /// The bytes that ureq has handed over and that are not sent yet.
+    /// The buffered request bytes.
     pending: Vec<u8>,
-    /// Whether any byte of the current answer has come.
-    answering: bool,
+    /// Whether any byte of the current response has arrived.
+    has_response: bool,
     read_timeout: Option<Duration>,
     write_timeout: Option<Duration>,
 }
@@ -91,7 +90,7 @@ pub(crate) struct Plain {
 impl Plain {
     fn new(stream: TcpStream, details: &ConnectionDetails<'_>) -> Self {
         let buffers = LazyBuffers::new(details.config.input_buffer_size(), details.config.output_buffer_size());
-        Self { stream, buffers, pending: Vec::new(), answering: false, read_timeout: None, write_timeout: None }
+        Self { stream, buffers, pending: Vec::new(), has_response: false, read_timeout: None, write_timeout: None }
     }
 
     fn send(&mut self, timeout: NextTimeout) -> Result<(), Error> {
@@ -102,7 +101,7 @@ impl Plain {
         }
         let sent = self.stream.write_all(&self.pending);
         self.pending.clear();
-        sent.map_err(|error| late_or(error, timeout))
+        sent.map_err(|error| timeout_or(error, timeout))
     }
 }
 
@@ -114,7 +113,7 @@ impl Transport for Plain {
     fn transmit_output(&mut self, amount: usize, timeout: NextTimeout) -> Result<(), Error> {
         let Self { pending, buffers, .. } = self;
         pending.extend_from_slice(&buffers.output()[..amount]);
-        self.answering = false;
+        self.has_response = false;
         if self.pending.len() > MAX_PENDING { self.send(timeout) } else { Ok(()) }
     }
 
@@ -130,22 +129,22 @@ impl Transport for Plain {
         let count = loop {
             match self.stream.read(self.buffers.input_append_buf()) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(error) => return Err(late_or(error, timeout)),
+                Err(error) => return Err(timeout_or(error, timeout)),
                 Ok(count) => break count,
             }
         };
-        if count == 0 && !self.answering {
+        if count == 0 && !self.has_response {
             return Err(io::Error::new(ErrorKind::UnexpectedEof, "the connection was closed without a response").into());
         }
-        if !self.answering && self.buffers.input_append_buf().first() == Some(&TLS_ALERT) {
+        if !self.has_response && self.buffers.input_append_buf().first() == Some(&TLS_ALERT) {
             return Err(Error::Tls("the server requires TLS"));
         }
-        self.answering |= count > 0;
+        self.has_response |= count > 0;
         self.buffers.input_appended(count);
         Ok(count > 0)
     }
 
-    /// Reads without blocking: on an open connection nothing arrives between two calls.
+    /// Peeks without blocking: an open connection has no data between two calls.
     fn is_open(&mut self) -> bool {
         let peeked = recv(&self.stream, &mut [0_u8][..], RecvFlags::PEEK | RecvFlags::DONTWAIT);
         matches!(peeked, Err(Errno::AGAIN))
@@ -159,7 +158,7 @@ fn rounded(timeout: NextTimeout) -> Option<Duration> {
     Some(STEP * steps.max(1))
 }
 
-fn late_or(error: io::Error, timeout: NextTimeout) -> Error {
+fn timeout_or(error: io::Error, timeout: NextTimeout) -> Error {
     match error.kind() {
         ErrorKind::WouldBlock | ErrorKind::TimedOut => Error::Timeout(timeout.reason),
         _ => error.into(),

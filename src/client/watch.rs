@@ -6,7 +6,7 @@ use std::fmt;
 use crate::client::Caller;
 use crate::{Client, ErrorKind, Result};
 
-/// How long a node holds a poll. A node that is cut off reports no changes, so this also bounds the delay that it causes.
+/// The duration of a long poll. A partitioned node reports no changes, so this also bounds the delay that it causes.
 const POLL_MS: u32 = 1000;
 
 /// Returns the events after a position, and the next position.
@@ -20,7 +20,7 @@ type Poll<E> = dyn FnMut(&mut Caller, &str, u32) -> Result<(VecDeque<Result<E>>,
 pub struct Watch<E> {
     caller: Caller,
     poll: Box<Poll<E>>,
-    /// `None` once it has ended.
+    /// `None` once the watch has ended.
     position: Option<String>,
     events: VecDeque<Result<E>>,
 }

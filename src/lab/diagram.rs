@@ -35,7 +35,7 @@ pub enum Scope {
     All,
 }
 
-/// The arrangement of a trace that all formats draw.
+/// The layout of a trace, which all formats render.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Picture {
     /// The nodes, one lane each.
@@ -46,7 +46,7 @@ pub struct Picture {
     pub cut: bool,
     /// How many rows [`Picture::until_answered`] has omitted at the end.
     pub later: usize,
-    /// What the nodes are called.
+    /// The display names of the nodes.
     pub names: Names,
     /// The events of the rows that were omitted at the beginning.
     pub(super) earlier: Vec<usize>,
@@ -55,25 +55,25 @@ pub struct Picture {
 /// One row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Row {
-    /// What is drawn.
+    /// The row's arrows or marks.
     pub shape: Shape,
-    /// The short text beside it.
+    /// The short text beside the row.
     pub label: String,
-    /// Its colour and dash pattern.
+    /// The row's colour and dash pattern.
     pub tone: Tone,
-    /// Whether a reader should see it first: a client's call or answer, a reported value, a new leader.
+    /// Whether the row is emphasised: a client's request or response, a reported value, a new leader.
     pub is_key: bool,
     /// The majority that this row completes, if any.
     pub quorum: Option<Quorum>,
     /// The lanes of nodes that are down.
     pub down: BTreeSet<usize>,
-    /// The index in the trace of the first event that it draws.
+    /// The trace index of the first event drawn.
     pub first: usize,
-    /// The indexes of the events that happen in it: those that it draws, and what the nodes do in response.
+    /// The trace indexes of the row's events: those drawn, and the nodes' reactions to them.
     pub events: Vec<usize>,
 }
 
-/// What a row draws. Lanes are indexes into [`Picture::nodes`].
+/// The content of a row. Lanes are indexes into [`Picture::nodes`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Shape {
     /// Messages from one sender, or to one receiver.
@@ -89,9 +89,9 @@ pub struct Arrow {
     pub from: usize,
     /// The receiver's lane; the sender's own if a proposer's own acceptor accepts.
     pub to: usize,
-    /// What becomes of the message.
+    /// The delivery outcome.
     pub fate: Delivery,
-    /// How often it was sent; repeated attempts that do not arrive share one arrow.
+    /// The number of sends; undelivered retries share one arrow.
     pub times: usize,
     /// The full description.
     pub title: String,
@@ -99,30 +99,30 @@ pub struct Arrow {
     pub(super) ends: (usize, usize),
 }
 
-/// What becomes of a message.
+/// The delivery outcome of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Delivery {
-    /// It arrives.
+    /// The message arrives.
     Arrives,
-    /// It is lost.
+    /// The message is lost.
     Lost,
-    /// A gate holds it.
+    /// A gate holds the message.
     Held,
-    /// Unknown: the trace does not tell.
+    /// Unknown: the trace records no outcome.
     Open,
 }
 
 /// A local event at a lane.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mark {
-    /// A client asks the node to propose a value.
+    /// The node receives a client request, such as a proposal.
     Asked,
     /// The node starts a ballot or an election.
     Begins,
     /// The node learns a decision, or has become the leader.
     Knows,
-    /// The node answers a client.
+    /// The node responds to a client.
     Answers,
     /// The node crashes.
     Crashes,
@@ -138,13 +138,13 @@ pub enum Mark {
 pub enum Tone {
     /// Phase 1, request.
     Prepare,
-    /// Phase 1, answer.
+    /// Phase 1, response.
     Promise,
     /// Phase 2, request.
     Accept,
-    /// Phase 2, answer.
+    /// Phase 2, response.
     Accepted,
-    /// Refusals.
+    /// Rejections.
     Reject,
     /// Decisions and commits.
     Commit,
@@ -159,18 +159,18 @@ pub enum Tone {
 pub struct Quorum {
     /// The lanes of its voters.
     pub lanes: Vec<usize>,
-    /// What they did: `promised`, `accepted`.
+    /// The kind of vote: `promised` or `accepted`.
     pub what: &'static str,
 }
 
 impl Picture {
-    /// Arranges a trace; keeps only the last `max_rows` rows.
+    /// Lays out a trace, keeping only the last `max_rows` rows.
     #[must_use]
     pub fn of(trace: &Trace, scope: Scope, max_rows: usize) -> Self {
         Self::named(trace, scope, max_rows, Names::default())
     }
 
-    /// The same with other names for the nodes, also in ballots.
+    /// Like [`Picture::of`], with custom node names, which also appear in ballots.
     #[must_use]
     pub fn named(trace: &Trace, scope: Scope, max_rows: usize, names: Names) -> Self {
         let mut rows = layout::rows(trace, scope, &names);
@@ -179,7 +179,7 @@ impl Picture {
         Self { nodes: trace.header.nodes.clone(), rows, cut, later: 0, names, earlier }
     }
 
-    /// Ends the picture with the last answer to a client, if only late messages and their effects follow it.
+    /// Ends the picture with the last response to a client, if only late messages and their effects follow it.
     #[must_use]
     pub fn until_answered(mut self) -> Self {
         let is_late = |row: &&Row| matches!(row.shape, Shape::Arrows(_) | Shape::Marks(Mark::Knows, _));
@@ -217,7 +217,7 @@ impl Picture {
 }
 
 impl Row {
-    /// Its messages, which all have the same fate; none if it draws a local event.
+    /// The row's messages, which all have the same delivery outcome; empty for a local event.
     #[must_use]
     pub fn arrows(&self) -> &[Arrow] {
         match &self.shape {
@@ -235,19 +235,19 @@ impl Row {
     }
 
     /// The lane of a proposer whose own acceptor votes: it accepts, or its vote is in the majority.
-    fn own(&self) -> Option<usize> {
+    fn own_vote(&self) -> Option<usize> {
         let to_itself = self.arrows().iter().find(|arrow| arrow.from == arrow.to);
         let counts = |arrow: &&Arrow| self.quorum.as_ref().is_some_and(|quorum| quorum.lanes.contains(&arrow.to));
         to_itself.or_else(|| self.arrows().first().filter(counts)).map(|arrow| arrow.to)
     }
 
     /// Whether an arrow is a vote that arrives after the majority of this row is complete.
-    fn is_spare(&self, arrow: &Arrow) -> bool {
+    fn is_extra_vote(&self, arrow: &Arrow) -> bool {
         self.quorum.as_ref().is_some_and(|quorum| !quorum.lanes.contains(&arrow.from))
     }
 
-    /// What becomes of its messages unless they arrive: `held`, `lost ×10`.
-    fn fate(&self) -> Option<String> {
+    /// The delivery note for messages that do not arrive: `held`, `lost ×10`.
+    fn delivery_note(&self) -> Option<String> {
         let arrow = self.arrows().iter().max_by_key(|arrow| arrow.times)?;
         let word = match arrow.fate {
             Delivery::Arrives => return None,

@@ -44,9 +44,9 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     Some(paragraphs(trace)?.iter().flat_map(|paragraph| wrap(paragraph, WIDTH)).collect())
 }
 
-/// Explains the last decision in a trace; without one, the eventual board; without that, or if the leader was lost
-/// after them, the last change of leader and the last write to the log after it. `None` if the trace shows none of
-/// these. A trace of real nodes that ends with a register request, a transfer or a client's own ballot explains that.
+/// Explains the last decision in a trace, or else the eventual board. If there is neither, or the leader was lost after
+/// them, explains the last leader change and the last log write after it. `None` if the trace shows none of these. If a
+/// trace of real nodes ends with a register request, a transfer or a client's own ballot, explains that instead.
 #[must_use]
 pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
     if let Some(scenario) = crate::topics::explain(trace) {
@@ -64,8 +64,8 @@ pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
     explanation.or_else(|| entry::tell(trace))
 }
 
-/// Explains the last run of a shell, which is the end of the trace that `whole` fetches. The first write after the
-/// loss of a leader is explained with that election, and a run that shows nothing with what came before it.
+/// Explains a shell's last run, which is the end of the trace that `whole` fetches. The first write after a leader loss
+/// is explained together with that election. If the run shows nothing, the earlier events are explained.
 #[must_use]
 pub fn last_run(run: &Trace, whole: impl FnOnce() -> Option<Trace>) -> Option<Vec<String>> {
     if Story::of(run).is_some() || board::tell(run).is_some() {
@@ -73,7 +73,7 @@ pub fn last_run(run: &Trace, whole: impl FnOnce() -> Option<Trace>) -> Option<Ve
     }
     let (explanation, Some(whole)) = (paragraphs(run), whole()) else { return paragraphs(run) };
     let calls: u64 =
-        leader::elections(&whole).into_iter().map(|at| entry::calls_in(&whole, whole.events[at].ballot())).sum();
+        leader::elections(&whole).into_iter().map(|at| entry::writes_in(&whole, whole.events[at].ballot())).sum();
     let is_about_election = leader::is_missing(&whole) || calls <= 1;
     if leader::lost_at(&whole).is_some()
         && is_about_election
@@ -90,13 +90,13 @@ fn decision(trace: &Trace) -> Option<Vec<String>> {
     Story::of(trace).map(|story| single::tell(&story)).or_else(declined)
 }
 
-/// The last change of leader, and the last write of the new one.
+/// Explains the last leader change, and the new leader's last write.
 fn election(trace: &Trace) -> Option<Vec<String>> {
     if let Some(election) = textbook::Election::last(trace) {
-        return Some(election.tell());
+        return Some(election.explain());
     }
     let mut epochs = leader::elections(trace).into_iter().map(|at| trace.events[at].ballot());
-    let written = epochs.rfind(|&epoch| entry::calls_in(trace, epoch) > 0).filter(|_| !leader::is_missing(trace));
+    let written = epochs.rfind(|&epoch| entry::writes_in(trace, epoch) > 0).filter(|_| !leader::is_missing(trace));
     Some(
         [leader::tell(trace)?, written.and_then(|epoch| entry::describe_epoch(trace, epoch)).unwrap_or_default()]
             .concat(),
@@ -119,13 +119,13 @@ pub(super) fn join_wrapped(items: &[&str], separator: &str, width: usize) -> Vec
     wrap_first_fit(&Vec::from_iter(words), &[width as f64]).into_iter().map(join).collect()
 }
 
-/// `8000`, `8000 and 8001`, `8000, 8001 and 8002`; `no node`.
+/// Formats a list of nodes: `8000`, `8000 and 8001`, `8000, 8001 and 8002`; `no node`.
 #[doc(hidden)]
 pub fn list(nodes: &[u32]) -> String {
     Names::default().list(nodes)
 }
 
-/// A value in quotes, without characters that would steer a terminal.
+/// A value in quotes, with terminal control characters replaced.
 pub(super) fn quoted(value: &str) -> String {
     synod_protocol::values::quoted(value).replace(char::is_control, "·")
 }

@@ -35,9 +35,9 @@ struct Gate {
 /// The message that has been held longest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Next {
-    /// Its kind.
+    /// The message kind.
     pub kind: Kind,
-    /// Its receiver.
+    /// The receiver.
     pub to: NodeId,
     /// How long it has been held.
     pub waiting: Duration,
@@ -50,12 +50,12 @@ pub struct GateStatus {
     pub kind: Kind,
     /// The receiver of these messages.
     pub to: NodeId,
-    /// How many it holds.
+    /// The number of held messages.
     pub held: usize,
 }
 
 impl Gates {
-    /// Closes a gate for at most `for_at_most`. For a closed gate, the time starts again.
+    /// Closes a gate for at most `for_at_most`. Closing it again restarts the timeout.
     pub fn hold(&self, kind: Kind, to: NodeId, for_at_most: Duration) {
         let mut gates = self.gates.lock();
         let opens_at = Instant::now() + for_at_most;
@@ -63,20 +63,21 @@ impl Gates {
         self.any.store(true, Ordering::Release);
     }
 
-    /// Returns a message that no gate holds; else keeps it, and calls `keeps` unless the gate is full.
+    /// Returns the message if no gate holds it. Otherwise holds it and calls `on_hold`, or drops it if the gate is
+    /// full.
     #[must_use]
-    pub fn admit(&self, outgoing: Outgoing, keeps: impl FnOnce(&Outgoing)) -> Option<Outgoing> {
+    pub fn admit(&self, outgoing: Outgoing, on_hold: impl FnOnce(&Outgoing)) -> Option<Outgoing> {
         if !self.any.load(Ordering::Acquire) {
             return Some(outgoing);
         }
         let mut gates = self.gates.lock();
         let (kind, to) = (outgoing.kind(), outgoing.to);
-        let standing = [(kind, to), (Kind::All, to)].into_iter().find(|gate| gates.contains_key(gate));
-        let Some(gate) = standing.filter(|_| kind != Kind::Answer).and_then(|gate| gates.get_mut(&gate)) else {
+        let closed = [(kind, to), (Kind::All, to)].into_iter().find(|gate| gates.contains_key(gate));
+        let Some(gate) = closed.filter(|_| kind != Kind::Answer).and_then(|gate| gates.get_mut(&gate)) else {
             return Some(outgoing);
         };
         if gate.held.len() < MAX_HELD {
-            keeps(&outgoing);
+            on_hold(&outgoing);
             gate.held.push_back((Instant::now(), outgoing));
         }
         self.changed.notify_all();

@@ -39,7 +39,7 @@ struct State {
     rng: Pcg64Mcg,
 }
 
-/// The faults of the link to one node, each with its end.
+/// The faults of the link to one node, each with its expiry time.
 #[derive(Debug, Clone, Copy, Default)]
 struct Link {
     cut: Option<Instant>,
@@ -53,18 +53,18 @@ struct Link {
 pub enum Late {
     /// A message that this node sends.
     Leaves(Outgoing),
-    /// An answer to a call of this node.
+    /// A response to a call from this node.
     Arrives(Arrival),
 }
 
-/// What the link does to a message.
+/// The action that a link applies to a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FaultAction {
-    /// Delivers it at once.
+    /// Deliver immediately.
     Passes,
-    /// Delivers it after this delay.
+    /// Deliver after this delay.
     Late(Duration),
-    /// Drops it.
+    /// Drop.
     Lost,
 }
 
@@ -154,7 +154,7 @@ impl Links {
         }
     }
 
-    /// By how much the link to a node delays messages.
+    /// The current delay of the link to a node.
     #[doc(hidden)]
     pub fn delay_to(&self, to: NodeId) -> Duration {
         let delay = || self.state.lock().links.get(&to)?.delay.filter(|(_, until)| *until > Instant::now());
@@ -197,14 +197,14 @@ impl Links {
         let mut state = self.state.lock();
         let now = Instant::now();
         state.expire(now);
-        let standing = |(&to, link): (&NodeId, &Link)| LinkStatus {
+        let status = |(&to, link): (&NodeId, &Link)| LinkStatus {
             to,
             cut: link.cut.is_some(),
             delay: link.delay.map(|(delay, _)| delay),
             loss_percent: link.loss.map(|(percent, _)| percent),
             ends_in: link.ends().map_or(Duration::ZERO, |end| end.saturating_duration_since(now)),
         };
-        state.links.iter().map(standing).collect()
+        state.links.iter().map(status).collect()
     }
 }
 
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cut_is_about_one_direction_and_one_node() {
+    fn cut_affects_only_its_receiver_until_healed() {
         let links = Links::new(1);
         assert_eq!(links.fate(node(1)), FaultAction::Passes);
         links.cut(node(1), LONG);
@@ -279,16 +279,16 @@ mod tests {
     }
 
     #[test]
-    fn faults_end_by_themselves() {
+    fn link_faults_expire() {
         let links = Links::new(1);
         links.cut(node(1), Duration::ZERO);
         links.lose(node(1), 100, Duration::ZERO);
         links.delay(node(2), Duration::from_millis(7), LONG);
         assert_eq!(links.fate(node(1)), FaultAction::Passes);
-        let standing = links.standing();
-        assert_eq!((standing.len(), standing[0].to), (1, node(2)));
-        assert_eq!((standing[0].cut, standing[0].delay), (false, Some(Duration::from_millis(7))));
-        assert!(standing[0].ends_in > LONG / 2 && standing[0].ends_in <= LONG);
+        let status = links.standing();
+        assert_eq!((status.len(), status[0].to), (1, node(2)));
+        assert_eq!((status[0].cut, status[0].delay), (false, Some(Duration::from_millis(7))));
+        assert!(status[0].ends_in > LONG / 2 && status[0].ends_in <= LONG);
     }
 
     #[test]
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn late_messages_keep_their_order_and_are_bounded() {
+    fn delayed_messages_keep_order_and_are_bounded() {
         let links = Links::new(1);
         links.delay(node(1), 2 * MAX_DELAY, LONG);
         assert_eq!(links.fate(node(1)), FaultAction::Late(MAX_DELAY));

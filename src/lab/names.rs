@@ -43,8 +43,8 @@ impl Names {
         format!("{round}.{}", self.node(node))
     }
 
-    /// The same for a ballot as a trace spells it.
-    pub(super) fn spelled(&self, ballot: &str) -> String {
+    /// Like [`Names::ballot`], for a ballot string from a trace.
+    pub(super) fn relabel(&self, ballot: &str) -> String {
         parse_ballot(ballot).map_or_else(|| ballot.to_owned(), |ballot| self.ballot(ballot))
     }
 

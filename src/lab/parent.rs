@@ -12,7 +12,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use synod_protocol::types::NodeId;
 
-/// What a node asks of its parent.
+/// A node's request to its parent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
     /// Any node of the lab.
@@ -21,7 +21,7 @@ pub struct Request {
     pub up: bool,
 }
 
-/// The node's end.
+/// The node's end of the connection.
 #[derive(Debug)]
 pub struct Parent(Mutex<BufReader<UnixStream>>);
 
@@ -32,7 +32,7 @@ impl Parent {
         Self(Mutex::new(BufReader::new(socket)))
     }
 
-    /// Waits until the parent has done it, or says why not. The outer error means that the parent has ended.
+    /// Sends a request, and waits for the parent's result. The outer error means that the parent has exited.
     #[doc(hidden)]
     pub fn ask(&self, request: Request) -> io::Result<Result<(), String>> {
         let mut socket = self.0.lock();
@@ -41,7 +41,7 @@ impl Parent {
     }
 }
 
-/// The parent's end: answers the requests of one node until that node ends.
+/// The parent's end of the connection: serves the requests of one node until that node exits.
 pub fn serve(socket: UnixStream, perform: impl Fn(Request) -> Result<(), String>) {
     let mut socket = BufReader::new(socket);
     while read(&mut socket).and_then(|request| write(socket.get_ref(), &perform(request))).is_ok() {}

@@ -29,7 +29,7 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// All of them.
+    /// All protocols.
     pub const ALL: [Self; 7] =
         [Self::Paxos, Self::Log, Self::Bully, Self::Eventual, Self::Register, Self::Overlay, Self::Tpc];
 
@@ -47,7 +47,7 @@ impl Protocol {
         }
     }
 
-    /// The default length of the storm in protocol steps: enough for clients to get many answers.
+    /// The default length of the fault phase in protocol steps: enough for clients to get many responses.
     #[must_use]
     pub const fn steps(self) -> u64 {
         match self {
@@ -96,14 +96,14 @@ pub struct Options {
     pub protocol: Protocol,
     /// The number of nodes, at most `sim::MAX_NODES`; if absent, the seed selects 3, 4, 5 or 7.
     pub nodes: Option<u32>,
-    /// The length of the storm in protocol steps.
+    /// The length of the fault phase in protocol steps.
     pub steps: u64,
-    /// The enabled faults, of those that the seed has.
+    /// The enabled faults, among those that the seed generates.
     pub faults: Filter,
 }
 
 impl Options {
-    /// The options that, with its seed, give this run again; `None` for a run of real nodes.
+    /// The options that reproduce this run with its seed; `None` for a run of real nodes.
     #[must_use]
     pub fn of(header: &Header) -> Option<Self> {
         let protocol = header.protocol.as_deref().map_or_else(|| Ok(Protocol::default()), str::parse).ok()?;
@@ -119,7 +119,7 @@ impl Default for Options {
     }
 }
 
-/// The kinds of faults. Each description ends with the fault's occasion: every time it may strike.
+/// The kinds of faults. Each description ends with the points at which the fault may be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
     /// A message is lost; each direction of each link has its own rate. Each message.
@@ -140,11 +140,11 @@ pub enum Fault {
     Crash,
     /// A crash leaves an incomplete record, which recovery removes. Each crash.
     Tear,
-    /// A synced record is damaged: the node notices when it starts, and stays down. Each crash of a node, while a
+    /// A synced record is corrupted: the node detects this at startup, and stays down. Each crash of a node, while a
     /// majority is intact.
     Rot,
-    /// Part of the disk, or all of it, returns to an older state. Each crash, if the other nodes can compensate;
-    /// `sim::disk` describes what the store notices.
+    /// All or part of the disk is rolled back. Each crash, if the other nodes can compensate; `sim::disk` describes
+    /// what the store detects.
     Stale,
     /// A sync takes longer, and inputs that arrive meanwhile join the batch. Each batch.
     Sync,
@@ -152,11 +152,11 @@ pub enum Fault {
     Clock,
     /// The lab restarts most of its nodes at once, with a new generation. Each tick.
     Restart,
-    /// The disk is lost, and the node returns with an empty one. Each crash, while enough other nodes remember
-    /// everything that it can ask N - m + 1 of them.
+    /// The disk is lost, and the node restarts with an empty one. Each crash, while enough other nodes have intact
+    /// state for it to query N - m + 1 of them.
     Wipe,
-    /// A disk is full: for a while the node lives on its reserve; or it cannot save a batch, returns to the state on
-    /// its disk, and is unavailable for a while. Each batch with records that must be saved.
+    /// A disk is full: for a while the node runs on its reserved space; or it cannot save a batch, reverts to its
+    /// durable state, and is unavailable for a while. Each batch with records that must be saved.
     Full,
     /// Nodes do not send their incarnation, like those of an earlier version, so no node notices a disk that was rolled
     /// back. The whole run. **Disabled unless requested by name**: Paxos does not survive it.
@@ -183,7 +183,7 @@ impl Fault {
         Self::Full,
         Self::Unsaid,
     ];
-    /// How many there are.
+    /// The number of fault kinds.
     pub const COUNT: usize = 16;
 
     /// The name for `--faults`.
@@ -209,26 +209,26 @@ impl Fault {
         }
     }
 
-    /// The position in [`Self::ALL`].
+    /// The index in [`Self::ALL`].
     #[must_use]
     pub const fn index(self) -> usize {
         self as usize
     }
 }
 
-/// The enabled strikes: for each fault those numbered `from..to`, counted from 0 in each run.
+/// The enabled fault injections: for each fault the occurrences numbered `from..to`, counted from 0 in each run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Filter([(u32, u32); Fault::COUNT]);
 
 impl Filter {
-    /// The range of all strikes.
+    /// The range of all occurrences.
     pub const ANY: (u32, u32) = (0, u32::MAX);
 
     /// No faults.
     pub const NONE: Self = Self([(0, 0); Fault::COUNT]);
 
-    /// The enabled strikes of a fault.
+    /// The enabled occurrences of a fault.
     #[must_use]
     pub const fn window(&self, fault: Fault) -> (u32, u32) {
         self.0[fault.index()]
@@ -241,7 +241,7 @@ impl Filter {
         self
     }
 
-    /// Whether this strike of a fault is enabled.
+    /// Whether this occurrence of a fault is enabled.
     #[must_use]
     pub const fn lets(&self, fault: Fault, number: u32) -> bool {
         let (from, to) = self.0[fault.index()];

@@ -27,7 +27,7 @@ pub const LECTURE: [&str; 7] = [
     "With a majority, the value is chosen",
 ];
 
-/// What one row of a picture shows.
+/// The explanation of one row of a picture.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Step {
     /// What happened, in a sentence or two.
@@ -40,13 +40,13 @@ pub struct Step {
     pub at: Vec<u32>,
     /// Its messages between different nodes.
     pub messages: Vec<Message>,
-    /// The messages that are still held after it.
+    /// The messages that are still held after the step.
     pub held: Vec<Message>,
-    /// The nodes after it, in the order of the lanes. With several instances, the cells are those of the last one used.
+    /// The node states after the step, in lane order. With several instances, they refer to the last one used.
     pub nodes: Vec<Cells>,
     /// The value that a majority has accepted by now, even if no node knows that.
     pub chosen: Option<String>,
-    /// A question that this step answers, to be asked before it is shown.
+    /// A quiz question about this step, to be asked before the step is shown.
     pub question: Option<Question>,
     /// The indexes of its events in the trace; never empty.
     pub events: Vec<usize>,
@@ -61,28 +61,28 @@ pub struct Message {
     pub to: u32,
     /// The label of its row: `Accept 1.8000 red`.
     pub label: String,
-    /// Its kind.
+    /// The message kind.
     pub tone: Tone,
-    /// What becomes of it in its row.
+    /// The delivery outcome in this row.
     pub fate: Delivery,
 }
 
-/// The state of a node, as far as the trace tells it.
+/// The state of a node, as reconstructed from the trace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Cells {
     /// The node.
     pub node: u32,
-    /// The ballot that it has promised.
+    /// The promised ballot.
     pub promised: Option<String>,
-    /// The ballot that it has accepted last.
+    /// The last accepted ballot.
     pub accepted_ballot: Option<String>,
     /// The value of that ballot.
     pub accepted_value: Option<String>,
-    /// The value that it knows to be chosen.
+    /// The learned value.
     pub decided: Option<String>,
-    /// Whether it is down.
+    /// Whether the node is down.
     pub down: bool,
-    /// Whether it is the last leader that the picture shows, and is still up.
+    /// Whether the node is the last leader that the picture shows, and is still up.
     pub leads: bool,
 }
 
@@ -91,11 +91,11 @@ pub struct Cells {
 pub struct Question {
     /// The situation and the question.
     pub text: String,
-    /// The answers to choose from.
+    /// The possible choices.
     pub choices: Vec<String>,
-    /// The index of the right one, from 0.
+    /// The index of the correct choice, from 0.
     pub right: usize,
-    /// Why it is right.
+    /// Why that choice is correct.
     pub explanation: String,
 }
 
@@ -137,7 +137,7 @@ struct StepBuilder<'a> {
     asked: BTreeSet<(quiz::Topic, u32)>,
 }
 
-/// What the sentences and the question of a row are made from.
+/// The inputs for a row's sentences and quiz question.
 struct Context<'a> {
     picture: &'a Picture,
     names: &'a Names,
@@ -197,7 +197,7 @@ impl<'a> StepBuilder<'a> {
         };
         let (what, why, lecture) = context.sentences();
         let question = context.question().filter(|(key, _)| self.asked.insert(*key)).map(|(_, question)| question);
-        // The reasons are those of the textbook.
+        // The explanations apply only to textbook Paxos.
         let is_textbook = !self.has_production_rules || event.about.instance.is_none();
         let (why, lecture, question) = if is_textbook { (why, lecture, question) } else { Default::default() };
         Step {
@@ -219,7 +219,7 @@ impl<'a> StepBuilder<'a> {
         }
     }
 
-    /// Applies a row, whose first event happens at these nodes if it is a local one.
+    /// Applies a row. For a local event, `nodes` are the nodes at which it happens.
     fn advance(&mut self, row: &Row, event: &Event, nodes: &[u32]) {
         row.events.iter().for_each(|&at| self.replay.event(at));
         for arrow in row.arrows() {

@@ -1,4 +1,4 @@
-//! The topics beside Basic Paxos: what a node shows of each, and the trace of a scenario.
+//! The teaching topics other than Basic Paxos: the node state shown for each, and the trace of a scenario.
 //!
 //! A scenario's trace has the messages of its topic, and two further kinds of event: each change of a [`NodeState`], and the
 //! scenario's [`Caption`]s. The page's steps, the shell's output, `diagram` and `explain` all derive from it.
@@ -18,7 +18,7 @@ pub use self::state::{Entry, Line, Lock, NodeState, Post, Progress, Role};
 /// The name of the file, the register and the lock that the nodes show.
 pub const NAME: &str = "stage";
 
-/// A view of the stage.
+/// A teaching topic, which is one view of the stage page.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Topic {
@@ -33,7 +33,7 @@ pub enum Topic {
 impl Topic {
     pub const ALL: [Self; 6] = [Self::Bully, Self::Board, Self::Eventual, Self::Log, Self::Quorum, Self::Mutex];
 
-    /// Its name in addresses and in the names of scenarios.
+    /// The topic's name in URLs and in scenario names.
     #[must_use]
     pub const fn name(self) -> &'static str {
         self.texts().0

@@ -68,7 +68,7 @@ pub enum Kind {
     Start,
     /// A node crashes.
     Crash,
-    /// A node finds its disk damaged, and does not start.
+    /// A node detects disk corruption, and does not start.
     Quarantine,
     /// A node is suspended.
     Pause,
@@ -144,7 +144,7 @@ pub struct Event {
     /// The details.
     #[serde(flatten)]
     pub about: Facts,
-    /// The full description, for people.
+    /// The full human-readable description.
     pub text: String,
 }
 
@@ -155,13 +155,13 @@ pub struct Header {
     pub synod_trace: u32,
     /// The nodes, in the order of the vector clocks.
     pub nodes: Vec<u32>,
-    /// In a simulation with membership changes: how many of the nodes, counted from the first, founded the cluster.
+    /// In a simulation with membership changes: how many of the nodes, counted from the first, are initial members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub founders: Option<u32>,
     /// In a simulation: the seed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
-    /// In a simulation: the number of steps of the faulty phase.
+    /// In a simulation: the number of steps of the fault phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub steps: Option<u64>,
     /// In a simulation: the enabled faults.

@@ -33,10 +33,10 @@ pub enum Protocol {
 }
 
 impl Protocol {
-    /// All of them.
+    /// All protocols.
     pub const ALL: [Self; 3] = [Self::Paxos, Self::Log, Self::Registers];
 
-    /// The name for people.
+    /// The display name.
     #[must_use]
     pub const fn title(self) -> &'static str {
         match self {
@@ -47,23 +47,23 @@ impl Protocol {
     }
 }
 
-/// What an observer sees of a cluster.
+/// An observer's view of a cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Cluster {
-    /// The present acceptors: the voters of Paxos and of the registers.
+    /// The current acceptors: the voters of Paxos and of the registers.
     pub founders: BTreeSet<u32>,
     /// The voters of the log.
     pub members: BTreeSet<u32>,
-    /// The nodes that answer.
+    /// The responding nodes.
     pub up: BTreeMap<u32, Node>,
     /// The links that lose all messages: sender and receiver.
     pub cut: BTreeSet<(u32, u32)>,
 }
 
-/// A node that answers.
+/// A responding node.
 #[derive(Debug, Clone, Default)]
 pub struct Node {
-    /// Its state in the instance that is examined.
+    /// The node's state in the examined instance.
     pub acceptor: Acceptor,
     /// The protocols in which it does not vote, because it may have lost their state.
     pub abstains: BTreeSet<Protocol>,
@@ -71,7 +71,7 @@ pub struct Node {
     pub register_quorum: Option<usize>,
 }
 
-/// What one protocol can do on one side.
+/// The availability of one protocol on one side of a partition.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Finding {
     /// The protocol.
@@ -80,7 +80,7 @@ pub struct Finding {
     pub deciders: Vec<u32>,
     /// The nodes whose crash alone leaves this side without a decider.
     pub critical: Vec<u32>,
-    /// The same in words.
+    /// The finding as a sentence.
     pub text: String,
 }
 
@@ -98,7 +98,7 @@ pub struct Side {
 pub struct Xray {
     /// The sides, by their lowest node; one if nothing is cut off.
     pub sides: Vec<Side>,
-    /// The nodes that do not answer.
+    /// The nodes that do not respond.
     pub down: Vec<u32>,
     /// The state of the instance.
     pub instance: Verdict,
@@ -122,7 +122,7 @@ impl Cluster {
         self.founders.union(&self.members).copied()
     }
 
-    /// Whether a request and its answer can pass between two nodes.
+    /// Whether a request and its response can pass between two nodes.
     #[must_use]
     pub fn is_linked(&self, one: u32, other: u32) -> bool {
         !self.cut.contains(&(one, other)) && !self.cut.contains(&(other, one))
@@ -148,7 +148,7 @@ impl Cluster {
         self.voters(protocol).contains(&node) && self.up.get(&node).is_some_and(|up| !up.abstains.contains(&protocol))
     }
 
-    /// The votes that a node can get and those that it needs; `None` if it takes no part.
+    /// The voters that a node can reach and its quorum size; `None` if the node does not vote.
     fn reach(&self, protocol: Protocol, node: u32) -> Option<Reach> {
         let all = self.voters(protocol);
         let voters = all.iter().copied().filter(|&other| self.votes(protocol, other) && self.is_linked(node, other));

@@ -18,7 +18,7 @@ pub fn draw(trace: &Trace, picture: &Picture, title: &str) -> String {
     page(trace, picture, title, None, &svg::stylesheet())
 }
 
-/// The same, but always dark.
+/// Like [`draw`], but always dark.
 #[must_use]
 pub fn draw_dark(trace: &Trace, picture: &Picture, title: &str) -> String {
     page(trace, picture, title, Some("dark"), &svg::fixed(Theme::Dark))

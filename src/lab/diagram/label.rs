@@ -24,7 +24,7 @@ pub(super) struct Description<'a> {
 pub(super) fn describe<'a>(event: &'a Event, names: &Names) -> Description<'a> {
     let name = event.name.as_deref().unwrap_or_default();
     let facts = &event.about;
-    let ballot = names.spelled(facts.ballot.as_deref().unwrap_or_default());
+    let ballot = names.relabel(facts.ballot.as_deref().unwrap_or_default());
     let value = facts.value.as_deref().map(short).unwrap_or_default();
     let described = |label: String, tone| plain(label, tone, facts.instance.is_some());
     let vote = |what| vote(event, what);
@@ -95,7 +95,7 @@ fn message<'a>(event: &'a Event, names: &Names, ballot: &str, value: &str) -> De
         "Prepare" => bare(Tone::Prepare),
         "Promise" => {
             let label = match &facts.accepted {
-                Some(accepted) => format!("Promise {ballot}: {value} in {}", names.spelled(accepted)),
+                Some(accepted) => format!("Promise {ballot}: {value} in {}", names.relabel(accepted)),
                 None => format!("Promise {ballot}"),
             };
             Description { vote: vote("promised"), is_key: facts.accepted.is_some(), ..described(label, Tone::Promise) }
@@ -103,11 +103,11 @@ fn message<'a>(event: &'a Event, names: &Names, ballot: &str, value: &str) -> De
         "Accept" => described(format!("Accept {ballot} {value}").trim_end().to_owned(), Tone::Accept),
         "Accepted" => Description { vote: vote("accepted"), ..bare(Tone::Accepted) },
         "Reject" => {
-            let promised = names.spelled(facts.promised.as_deref().unwrap_or("a higher one"));
+            let promised = names.relabel(facts.promised.as_deref().unwrap_or("a higher one"));
             described(format!("Reject {ballot}: promised {promised}"), Tone::Reject)
         }
         "Commit" => described(format!("Commit {ballot} {value}").trim_end().to_owned(), Tone::Commit),
-        // No node waits for these answers, and no result depends on them.
+        // No node waits for these responses, and no result depends on them.
         "Committed" | "Learn" | "Learned" => Description { is_noise: true, ..bare(Tone::Plain) },
         _ => other(event, names, ballot, value),
     }
@@ -118,7 +118,7 @@ fn other<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Descr
     let (facts, name) = (&event.about, event.name.as_deref().unwrap_or_default());
     let last = facts.counter.unwrap_or_default();
     let note = facts.note.as_deref().unwrap_or_default();
-    let timestamp = || names.spelled(note.rsplit(' ').next().unwrap_or_default());
+    let timestamp = || names.relabel(note.rsplit(' ').next().unwrap_or_default());
     let (label, tone) = match name {
         "bully.election" | "textbook.election" => ("Election".to_owned(), Tone::Election),
         "textbook.ok" => ("OK".to_owned(), Tone::Election),
@@ -151,7 +151,7 @@ fn other<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Descr
         "log.transfer" => ("requests leadership transfer".to_owned(), Tone::Election),
         "log.lead" => ("transfers leadership".to_owned(), Tone::Election),
         "Elsewhere" => ("stale generation".to_owned(), Tone::Plain),
-        "eventual.spread" => (update(note, &names.spelled(facts.stamp.as_deref().unwrap_or_default())), Tone::Accept),
+        "eventual.spread" => (update(note, &names.relabel(facts.stamp.as_deref().unwrap_or_default())), Tone::Accept),
         "eventual.ask" => ("requests missing updates".to_owned(), Tone::Prepare),
         "eventual.tell" if facts.entries == Some(1) => ("sends 1 missed update".to_owned(), Tone::Promise),
         "eventual.tell" => (format!("sends {} missed updates", facts.entries.unwrap_or_default()), Tone::Promise),

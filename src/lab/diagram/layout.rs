@@ -61,7 +61,7 @@ struct Layout<'a> {
     rows: Vec<Row>,
     /// The index of each message's send event.
     sends: BTreeMap<&'a str, usize>,
-    /// The messages whose fate the trace tells.
+    /// The messages whose delivery outcome the trace records.
     settled: BTreeSet<&'a str>,
     /// See [`Trace::unsynced`].
     unsynced: BTreeSet<usize>,
@@ -71,9 +71,10 @@ struct Layout<'a> {
     current: BTreeMap<usize, usize>,
     /// The index of the last drawn message that each node has received.
     received: BTreeMap<Option<u32>, usize>,
-    /// A proposer saves its own promise just before it reports the ballot; the record waits here for that row.
+    /// A proposer saves its own promise just before it reports the ballot; the record is kept here until that row
+    /// exists.
     own_promises: BTreeMap<usize, usize>,
-    /// For each link: the rows of the messages that it has not delivered since it last delivered one.
+    /// For each link: the rows of the undelivered messages since its last delivery.
     undelivered: BTreeMap<(usize, usize), BTreeMap<(String, Delivery), usize>>,
 }
 
@@ -130,7 +131,7 @@ impl<'a> Layout<'a> {
         Some(row)
     }
 
-    /// Places a record. The proposer's own promise and acceptance need no message, but count as votes.
+    /// Assigns a disk record to a row. The proposer's own promise and acceptance need no message, but count as votes.
     fn record(&mut self, at: usize, description: &Description<'a>) {
         let event = &self.events[at];
         let Some(lane) = self.lane(event.node) else { return };

@@ -7,10 +7,10 @@ use super::{Delivery, Mark, Picture, Row, Tone};
 pub(super) enum Symbol {
     Mark(Mark),
     Message(Delivery),
-    /// See [`Row::own`].
+    /// See [`Row::own_vote`].
     Own,
-    /// See [`Row::is_spare`].
-    Spare,
+    /// See [`Row::is_extra_vote`].
+    ExtraVote,
     Majority,
 }
 
@@ -26,7 +26,7 @@ pub(super) fn of(picture: &Picture) -> Vec<(Symbol, &'static str)> {
         (Symbol::Message(Delivery::Open), "arrival not recorded"),
         (Symbol::Own, "own vote"),
         (Symbol::Majority, "majority"),
-        (Symbol::Spare, "extra vote"),
+        (Symbol::ExtraVote, "extra vote"),
         (Symbol::Mark(Mark::Knows), if elects { "leads or learns" } else { "learns the value" }),
         (Symbol::Mark(Mark::Answers), "client response"),
         (Symbol::Mark(Mark::Crashes), "crash"),
@@ -40,8 +40,8 @@ fn uses(row: &Row, symbol: Symbol) -> bool {
     match symbol {
         Symbol::Mark(mark) => !row.marked(mark).is_empty(),
         Symbol::Message(fate) => row.arrows().iter().any(|arrow| arrow.fate == fate),
-        Symbol::Own => row.own().is_some(),
-        Symbol::Spare => row.arrows().iter().any(|arrow| row.is_spare(arrow)),
+        Symbol::Own => row.own_vote().is_some(),
+        Symbol::ExtraVote => row.arrows().iter().any(|arrow| row.is_extra_vote(arrow)),
         Symbol::Majority => row.quorum.is_some(),
     }
 }

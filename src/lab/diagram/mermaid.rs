@@ -33,7 +33,7 @@ pub fn draw(picture: &Picture) -> String {
                         Delivery::Lost => "-x",
                         Delivery::Held | Delivery::Open => "--)",
                     };
-                    let more = row.fate().map(|fate| format!(" ({fate})")).unwrap_or_default();
+                    let more = row.delivery_note().map(|fate| format!(" ({fate})")).unwrap_or_default();
                     _ = writeln!(out, "    {}{line}{}: {label}{more}", name(arrow.from), name(arrow.to));
                 }
                 if let Some(quorum) = &row.quorum
@@ -49,7 +49,7 @@ pub fn draw(picture: &Picture) -> String {
     out
 }
 
-/// Replaces the characters that end a text or begin an escape sequence with their character codes.
+/// Replaces the characters that end a label or begin an escape sequence with their character codes.
 fn escaped(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {

@@ -8,13 +8,13 @@ mod symbols;
 
 use std::ops::Range;
 
-use column::{Column, NAMES};
+use column::{Column, HEADER};
 pub(super) use style::fixed;
 pub use style::{Theme, stylesheet};
 
 use super::{Picture, legend};
 
-/// The distance between lanes in one long column, and the least one on a slide.
+/// The lane spacing in a single long column, and the minimum spacing on a slide.
 const LANE: f64 = 84.0;
 const SLIDE_LANE: f64 = 56.0;
 /// The height of a line of the legend.
@@ -29,7 +29,7 @@ const COLUMNS: usize = 24;
 pub struct Slide {
     /// The SVG file.
     pub svg: String,
-    /// Whether the rows are so many that the labels are lower than 1/80 of the slide's shorter side.
+    /// Whether the slide has too many rows: the label height is below 1/80 of its shorter side.
     pub is_crowded: bool,
 }
 
@@ -39,7 +39,7 @@ pub fn draw(picture: &Picture) -> String {
     themed(picture, Theme::Light)
 }
 
-/// The same in a theme.
+/// Like [`draw`], with a theme.
 #[must_use]
 pub fn themed(picture: &Picture, theme: Theme) -> String {
     long(picture, Column::new(picture, LANE), Some(theme))
@@ -58,17 +58,17 @@ pub fn embedded(picture: &Picture) -> String {
 #[must_use]
 pub fn narrow(picture: &Picture) -> (String, String) {
     let column = Column::narrow(picture);
-    (strip((column.width(), NAMES), &column.names()), long(picture, column, None))
+    (strip((column.width(), HEADER), &column.names()), long(picture, column, None))
 }
 
 /// Only the top of [`embedded`], with the names of the lanes. A page keeps it in view while the rows scroll.
 #[must_use]
 pub fn lane_names(picture: &Picture) -> String {
     let column = Column::new(picture, LANE);
-    strip((column.width(), NAMES), &column.names())
+    strip((column.width(), HEADER), &column.names())
 }
 
-/// Only the bottom of [`embedded`], with the legend, for the same purpose.
+/// Only the bottom of [`embedded`], with the legend. A page keeps it in view while the rows scroll.
 pub(super) fn legend(picture: &Picture) -> String {
     let width = Column::new(picture, LANE).width();
     let (legend, height) = draw_legend(picture, width);
@@ -87,7 +87,7 @@ fn long(picture: &Picture, column: Column<'_>, theme: Option<Theme>) -> String {
     let (legend, legend_height) = draw_legend(picture, column.width());
     let bottom = column.height(rows.clone());
     let size = (column.width(), bottom + legend_height);
-    element(size, size, theme, &(column.draw(rows) + &moved((0.0, bottom), &legend)))
+    element(size, size, theme, &(column.draw(rows) + &translated((0.0, bottom), &legend)))
 }
 
 /// Renders a picture with this width and height in pixels, in the number of columns that makes its text largest.
@@ -97,7 +97,7 @@ pub fn slide(picture: &Picture, theme: Theme, (width, height): (u32, u32)) -> Sl
     let aspect = size.0 / size.1;
     let mut column = Column::new(picture, SLIDE_LANE);
     let tallest = |column: &Column<'_>, parts: &[Range<usize>]| {
-        parts.iter().map(|rows| column.height(rows.clone())).fold(NAMES, f64::max)
+        parts.iter().map(|rows| column.height(rows.clone())).fold(HEADER, f64::max)
     };
     // The width, in the picture's units, of the smallest slide that holds these columns.
     let needed = |parts: &[Range<usize>]| {
@@ -108,21 +108,21 @@ pub fn slide(picture: &Picture, theme: Theme, (width, height): (u32, u32)) -> Sl
     let parts = splits.min_by(|one, other| needed(one).total_cmp(&needed(other))).unwrap_or_default();
     let view = (needed(&parts), needed(&parts) / aspect);
     let (legend, legend_height) = draw_legend(picture, view.0);
-    let room = ((view.0 - 2.0 * MARGIN) / parts.len() as f64, view.1 - 2.0 * MARGIN - legend_height);
-    column.widen(room.0);
-    column.stretch = ((room.1 - NAMES) / (tallest(&column, &parts) - NAMES).max(1.0)).clamp(1.0, 1.5);
-    let top = MARGIN + (room.1 - tallest(&column, &parts)) / 2.0;
+    let space = ((view.0 - 2.0 * MARGIN) / parts.len() as f64, view.1 - 2.0 * MARGIN - legend_height);
+    column.widen(space.0);
+    column.stretch = ((space.1 - HEADER) / (tallest(&column, &parts) - HEADER).max(1.0)).clamp(1.0, 1.5);
+    let top = MARGIN + (space.1 - tallest(&column, &parts)) / 2.0;
     let mut body = String::new();
     for (at, rows) in parts.into_iter().enumerate() {
-        body += &moved((MARGIN + room.0 * (at as f64 + 0.5) - column.width() / 2.0, top), &column.draw(rows));
+        body += &translated((MARGIN + space.0 * (at as f64 + 0.5) - column.width() / 2.0, top), &column.draw(rows));
     }
-    body += &moved((0.0, MARGIN + room.1), &legend);
+    body += &translated((0.0, MARGIN + space.1), &legend);
     Slide { svg: element(size, view, Some(theme), &body), is_crowded: view.0.min(view.1) > 80.0 * 15.0 }
 }
 
 /// Divides the rows into at most `count` columns of about the same height.
 fn split(picture: &Picture, column: &Column<'_>, count: usize) -> Vec<Range<usize>> {
-    let share = (column.height(0..picture.rows.len()) - NAMES) / count as f64;
+    let share = (column.height(0..picture.rows.len()) - HEADER) / count as f64;
     let (mut parts, mut start, mut top) = (Vec::new(), 0, 0.0);
     for (at, row) in picture.rows.iter().enumerate() {
         if at > start && top + column.height_of(row) / 2.0 > share * (parts.len() + 1) as f64 {
@@ -151,12 +151,12 @@ fn draw_legend(picture: &Picture, width: f64) -> (String, f64) {
     lines.push((line, x));
     let mut out = String::from("<g class=\"plain key\">");
     for (at, (line, length)) in lines.iter().enumerate() {
-        out += &moved(((width - length + SPACE) / 2.0, LEGEND * (at + 1) as f64), line);
+        out += &translated(((width - length + SPACE) / 2.0, LEGEND * (at + 1) as f64), line);
     }
     (out + "</g>", LEGEND * lines.len() as f64 + 16.0)
 }
 
-fn moved((x, y): (f64, f64), content: &str) -> String {
+fn translated((x, y): (f64, f64), content: &str) -> String {
     format!("<g transform=\"translate({x:.1} {y:.1})\">{content}</g>\n")
 }
 
@@ -172,7 +172,7 @@ fn element((width, height): (f64, f64), view: (f64, f64), theme: Option<Theme>, 
     )
 }
 
-/// Estimates the width of a text in DejaVu Sans of this size; the other fonts of the style sheet are no wider.
+/// Estimates the width of a string in DejaVu Sans of this size; the other fonts of the style sheet are no wider.
 fn width_of(text: &str, size: f64) -> f64 {
     let width = |c: char| match c {
         ' ' | '.' | ',' | ':' | 'i' | 'j' | 'l' => 0.33,

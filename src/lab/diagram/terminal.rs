@@ -18,7 +18,7 @@ const LANE: (usize, usize) = (8, 16);
 /// The least number of columns for labels.
 const MIN_LABEL_WIDTH: usize = 22;
 const OWN: char = '◉';
-const SPARE: char = '○';
+const EXTRA_VOTE: char = '○';
 const MAJORITY: char = '✓';
 
 /// Renders a picture with this width in columns; each line ends in a line feed.
@@ -41,7 +41,7 @@ pub fn draw(picture: &Picture, width: usize) -> String {
     out
 }
 
-/// Says what the symbols of a picture mean, in lines of this width.
+/// The legend of a picture, wrapped at this width.
 #[must_use]
 pub fn legend(picture: &Picture, width: usize) -> Vec<String> {
     let mut entries = Vec::new();
@@ -50,7 +50,7 @@ pub fn legend(picture: &Picture, width: usize) -> Vec<String> {
             Symbol::Mark(mark) => sign(mark).to_string(),
             Symbol::Message(fate) => String::from_iter(['●', shaft(fate), head(fate, true)]),
             Symbol::Own => OWN.to_string(),
-            Symbol::Spare => SPARE.to_string(),
+            Symbol::ExtraVote => EXTRA_VOTE.to_string(),
             Symbol::Majority => MAJORITY.to_string(),
         };
         entries.push(format!("{sign} {meaning}"));
@@ -82,7 +82,7 @@ impl Grid {
         if let Some(quorum) = &row.quorum {
             label.push_str(&format!(" {MAJORITY} {} of {}", quorum.lanes.len(), picture.nodes.len()));
         }
-        label.extend(row.fate().map(|fate| format!("  {fate}")));
+        label.extend(row.delivery_note().map(|fate| format!("  {fate}")));
         let lanes = self.lanes(picture, row);
         let mut cells = lanes.clone();
         if let Shape::Marks(mark, lanes) = &row.shape {
@@ -90,14 +90,14 @@ impl Grid {
         }
         let arrows = || row.arrows().iter().filter(|arrow| arrow.from != arrow.to);
         arrows().for_each(|arrow| self.stroke(&mut cells, arrow));
-        // A vote that an earlier row has drawn keeps this sign, so that "3 of 5" stands beside three marks.
+        // A vote drawn in an earlier row keeps this sign, so that "3 of 5" appears beside three marks.
         row.quorum.iter().flat_map(|quorum| &quorum.lanes).for_each(|&lane| cells[self.x(lane)] = MAJORITY);
         for arrow in arrows() {
             let (from, to) = (self.x(arrow.from), self.x(arrow.to));
-            cells[from] = if row.is_spare(arrow) { SPARE } else { '●' };
+            cells[from] = if row.is_extra_vote(arrow) { EXTRA_VOTE } else { '●' };
             cells[if from < to { to - 1 } else { to + 1 }] = head(arrow.fate, from < to);
         }
-        if let Some(lane) = row.own() {
+        if let Some(lane) = row.own_vote() {
             cells[self.x(lane)] = OWN;
         }
         self.lines(out, &cells, &lanes, &label);
@@ -114,8 +114,8 @@ impl Grid {
 
     /// Writes a label beside the `first` cells; a long one continues beside the `further` ones.
     fn lines(&self, out: &mut String, first: &[char], further: &[char], label: &str) {
-        let room = self.width.saturating_sub(first.len() + 1);
-        let parts = if label.chars().count() <= room { vec![label.to_owned()] } else { wrap(label, room) };
+        let space = self.width.saturating_sub(first.len() + 1);
+        let parts = if label.chars().count() <= space { vec![label.to_owned()] } else { wrap(label, space) };
         for (at, part) in parts.iter().enumerate() {
             push(out, format!("{} {part}", String::from_iter(if at == 0 { first } else { further })));
         }

@@ -5,7 +5,7 @@ use synod_protocol::clock::Relation;
 use super::plural;
 use crate::trace::{Event, Kind, Trace, parse_ballot};
 
-/// An operation on the entry, as recorded by the node that took it from a client.
+/// An operation on the entry, as recorded by the node that received it from a client.
 #[derive(Debug, Clone, Copy)]
 struct Operation<'a> {
     /// The clock and the server id of the stamp.
@@ -59,7 +59,7 @@ pub(super) fn is_update(event: &Event) -> bool {
     client_operation(event).is_some()
 }
 
-/// The operation that a node took from a client; the node saves it first.
+/// The client operation in an event, if any. The receiving node saves it first.
 fn client_operation(event: &Event) -> Option<(&str, Operation<'_>)> {
     let (entry, shown) = (event.about.entry.as_deref()?, event.about.stamp.as_deref()?);
     let (stamp, what) = (parse_ballot(shown)?, event.about.note.as_deref()?);

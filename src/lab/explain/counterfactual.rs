@@ -24,17 +24,17 @@ const RETRIES: u32 = 32;
 pub struct Counterfactual {
     /// The value.
     pub value: String,
-    /// The node that was asked for it.
+    /// The node whose client proposed the value.
     pub proposer: u32,
     /// The nodes that promise and accept before any other message reaches them; the proposer is one of them.
     pub majority: Vec<u32>,
-    /// Where this order leaves the recorded one.
+    /// The point at which this order diverges from the recorded one.
     pub branch: Branch,
     /// The index of the first recorded event that does not happen.
     pub at: usize,
 }
 
-/// The moment at which a simulated run leaves the recorded one.
+/// The point at which a simulated run diverges from the recorded one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Branch {
     /// This ballot begins, as recorded.
@@ -43,7 +43,7 @@ pub enum Branch {
     Before(u32, Number),
 }
 
-/// A proved way for another client's value to win; `None` if the trace does not tell enough for a proof.
+/// A verified order in which another client's value wins; `None` if the trace is too incomplete for a proof.
 #[must_use]
 pub fn find(story: &Story) -> Option<Counterfactual> {
     let chosen = story.chosen.as_ref().filter(|_| story.conflict().is_none() && !story.is_mixed)?;
@@ -83,7 +83,7 @@ fn candidate(story: &Story, ballot: &Ballot, at: usize, branch: Branch) -> Optio
 }
 
 impl Counterfactual {
-    /// Runs it, and tells whether all nodes decide its value.
+    /// Simulates this order, and returns whether all nodes decide its value.
     #[must_use]
     pub fn holds(&self, story: &Story) -> bool {
         let (Some(mut nodes), Some(chosen)) = (self.nodes(story), &story.chosen) else { return false };
@@ -109,7 +109,7 @@ impl Counterfactual {
             if let Branch::Begin((round, proposer)) = self.branch
                 && proposer == id.number()
             {
-                // The recorded proposer may have learned its round from a refusal; this gives it the same ballot.
+                // The recorded proposer may have learned its round from a rejection; this gives it the same ballot.
                 promised = promised.max(Some((round.saturating_sub(1), proposer)));
             }
             let accepted = accepted.map(|(number, value)| (ballot(number), Value::new(&value)));

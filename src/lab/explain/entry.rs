@@ -7,33 +7,33 @@ use super::story::Number;
 use crate::trace::{Event, Kind, Trace};
 
 /// How many entries a leader has sent after the no-op entry that begins its epoch.
-pub(super) fn calls_in(trace: &Trace, epoch: Option<Number>) -> u64 {
-    let sent = trace.events.iter().filter(carries).filter(|event| event.ballot() == epoch);
-    let counters = sent.filter_map(|event| event.about.counter);
-    counters.clone().max().unwrap_or(0) - counters.min().unwrap_or(0)
+pub(super) fn writes_in(trace: &Trace, epoch: Option<Number>) -> u64 {
+    let sent = trace.events.iter().filter(has_entries).filter(|event| event.ballot() == epoch);
+    let indexes = sent.filter_map(|event| event.about.counter);
+    indexes.clone().max().unwrap_or(0) - indexes.min().unwrap_or(0)
 }
 
 /// Whether an event sends entries.
-fn carries(event: &&Event) -> bool {
+fn has_entries(event: &&Event) -> bool {
     event.is(Kind::Send, "log.accept") && event.about.entries.is_some_and(|count| count > 0)
 }
 
 /// The paragraphs about the last entry whose replication a trace shows; `None` if there is none.
 #[must_use]
 pub fn tell(trace: &Trace) -> Option<Vec<String>> {
-    describe_epoch(trace, trace.events.iter().rfind(carries)?.ballot())
+    describe_epoch(trace, trace.events.iter().rfind(has_entries)?.ballot())
 }
 
-/// The same for the last entry of an epoch.
+/// Like [`tell`], for the last entry of an epoch.
 pub(super) fn describe_epoch(trace: &Trace, epoch: Option<Number>) -> Option<Vec<String>> {
     let events = &trace.events;
     // The last message may bring old entries to a node that lags.
-    let sent = events.iter().filter(carries).filter(|event| event.ballot() == epoch);
+    let sent = events.iter().filter(has_entries).filter(|event| event.ballot() == epoch);
     let last = sent.max_by_key(|event| event.about.counter)?;
     let (leader, epoch, counter) = (last.node?, last.about.ballot.clone()?, last.about.counter?);
     let of_epoch = |event: &&Event| event.about.ballot.as_ref() == Some(&epoch);
     let covers = |event: &&Event| event.about.counter.is_some_and(|last| last >= counter);
-    let sent = events.iter().filter(carries).filter(of_epoch).filter(covers);
+    let sent = events.iter().filter(has_entries).filter(of_epoch).filter(covers);
     let sent: Vec<u32> = sent.filter_map(|event| event.peer).collect();
     let accepted = events.iter().filter(|event| event.is(Kind::Receive, "log.accepted") && event.node == Some(leader));
     let accepted = accepted.filter(of_epoch).filter(covers).filter_map(|event| event.peer);
@@ -46,7 +46,7 @@ pub(super) fn describe_epoch(trace: &Trace, epoch: Option<Number>) -> Option<Vec
         .any(|event| event.is(Kind::Send, "log.accept") && event.about.committed.is_some_and(|last| last >= counter));
     // Only a call that the leader got since it sent its previous entry can have become this one.
     let first_sent = |counter| {
-        events.iter().position(|event| carries(&event) && of_epoch(&event) && event.about.counter >= Some(counter))
+        events.iter().position(|event| has_entries(&event) && of_epoch(&event) && event.about.counter >= Some(counter))
     };
     let end = first_sent(counter)?;
     let start = first_sent(counter.saturating_sub(1)).filter(|&start| start < end).unwrap_or(0);
@@ -55,7 +55,7 @@ pub(super) fn describe_epoch(trace: &Trace, epoch: Option<Number>) -> Option<Vec
     let forwarded =
         forwarded.and_then(|event| event.peer).map(|node| format!(" {node} had forwarded a request to {leader}."));
     let (count, all) = (voters.len(), trace.header.nodes.len());
-    // The trace also has nodes that are no members, so fewer than half of all may be enough.
+    // The trace also includes non-members, so fewer than half of all nodes may be a majority.
     let verdict = if 2 * count > all && (is_real || is_announced) {
         format!("That is {count} of {all}, a majority: the entry is committed.")
     } else if is_announced {

@@ -6,7 +6,7 @@ use super::story::grouped;
 use super::{entry, list, plural};
 use crate::trace::{Event, Kind, Trace, parse_ballot};
 
-/// A candidate's rank: the epoch and counter of its last entry, and its id.
+/// A candidate's rank: the epoch and log index of its last entry, and its ID.
 type Rank = (Option<(u64, u32)>, u64, u32);
 
 /// The indexes of the elections of the last change of leader. After a crash there can be several: the first winner may
@@ -17,12 +17,12 @@ pub(super) fn elections(trace: &Trace) -> Vec<usize> {
     let crash = events.iter().rposition(|event| event.kind == Kind::Crash);
     let since: Vec<usize> = crash.into_iter().flat_map(won).collect();
     match since.split_last() {
-        Some((_, brief)) if brief.iter().all(|&at| entry::calls_in(trace, events[at].ballot()) <= 1) => since,
+        Some((_, brief)) if brief.iter().all(|&at| entry::writes_in(trace, events[at].ballot()) <= 1) => since,
         _ => won(0).next_back().into_iter().collect(),
     }
 }
 
-/// The index of the event with which the last loss of a leader began: its crash, or the first node that missed it.
+/// The index of the first event of the last leader loss: the leader's crash, or the first node to lose contact with it.
 pub(super) fn lost_at(trace: &Trace) -> Option<usize> {
     let (mut epoch, mut replaced, mut crashed) = (None, None, None);
     let first = elections(trace).first().copied();
@@ -45,7 +45,7 @@ pub(super) fn lost_at(trace: &Trace) -> Option<usize> {
             _ => {}
         }
     }
-    // A minority that misses the leader does not end its epoch.
+    // A minority losing contact with the leader does not end its epoch.
     let missed = missing.values().copied().min().filter(|_| missing.len() > trace.header.nodes.len() / 2);
     crashed.or(missed).or(replaced)
 }
@@ -62,7 +62,7 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     let events = &trace.events;
     if is_missing(trace) {
         let waits = "No new leader has been elected yet. An election requires a majority of the members.".to_owned();
-        return Some(vec![missed(&events[lost_at(trace)?..]), waits]);
+        return Some(vec![describe_loss(&events[lost_at(trace)?..]), waits]);
     }
     let elections = elections(trace);
     let (&end, later) = elections.split_first()?;
@@ -80,10 +80,10 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     let start = start + events[start..end].iter().position(is_lost).unwrap_or(0);
     let before = &events[start..end];
     let mut paragraphs = Vec::new();
-    paragraphs.push(missed(before));
-    paragraphs.push(won(before, leader));
-    paragraphs.push(promised(before, leader, &epoch, trace.header.nodes.len()));
-    paragraphs.extend(repaired(&events[start..], leader, &epoch));
+    paragraphs.push(describe_loss(before));
+    paragraphs.push(describe_win(before, leader));
+    paragraphs.push(describe_promises(before, leader, &epoch, trace.header.nodes.len()));
+    paragraphs.extend(describe_repair(&events[start..], leader, &epoch));
     for &at in later {
         paragraphs.push(format!(
             "Then {} took over, with epoch {}.",
@@ -94,7 +94,7 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     Some(paragraphs)
 }
 
-fn missed(events: &[Event]) -> String {
+fn describe_loss(events: &[Event]) -> String {
     let mut lines: Vec<String> = Vec::new();
     let mut missed: BTreeMap<u32, BTreeSet<u32>> = BTreeMap::new();
     for event in events {
@@ -118,7 +118,7 @@ fn missed(events: &[Event]) -> String {
     format!("Cause of the election: {}.", lines.join("; "))
 }
 
-fn won(events: &[Event], leader: u32) -> String {
+fn describe_win(events: &[Event], leader: u32) -> String {
     let mut ranks: BTreeMap<u32, Rank> = BTreeMap::new();
     for event in events.iter().filter(|event| event.name.as_deref() == Some("bully.election")) {
         // The events of a crashed candidate may be gone, but the others have received its rank.
@@ -131,7 +131,7 @@ fn won(events: &[Event], leader: u32) -> String {
         let rank = (event.about.accepted.as_deref().and_then(parse_ballot), event.about.counter.unwrap_or(0), from);
         ranks.entry(from).and_modify(|known| *known = rank.max(*known)).or_insert(rank);
     }
-    let stood = list(&Vec::from_iter(ranks.keys().copied()));
+    let candidates = list(&Vec::from_iter(ranks.keys().copied()));
     let Some(best) = ranks.remove(&leader) else {
         return format!("{leader} won; its candidacy was not recorded.");
     };
@@ -150,7 +150,7 @@ fn won(events: &[Event], leader: u32) -> String {
     let others = grouped(ranks.values().map(|&rank| (RankComparison::of(rank, best), rank.2)));
     let why: Vec<String> = others.into_iter().map(reason).collect();
     let why = if why.is_empty() { "there was no other candidate".to_owned() } else { why.join("; ") };
-    format!("{stood} stood for election. {leader} won: {why}.")
+    format!("{candidates} stood for election. {leader} won: {why}.")
 }
 
 /// How a candidate's rank compares with the winner's.
@@ -159,7 +159,7 @@ enum RankComparison {
     OlderEpoch,
     Shorter,
     LowerId,
-    /// It crashed, was cut off, or was too slow.
+    /// The candidate outranked the winner, but crashed, was partitioned, or was too slow.
     Higher,
 }
 
@@ -174,14 +174,14 @@ impl RankComparison {
     }
 }
 
-fn promised(events: &[Event], leader: u32, epoch: &str, nodes: usize) -> String {
+fn describe_promises(events: &[Event], leader: u32, epoch: &str, nodes: usize) -> String {
     // The promise of a node that does not vote has a note.
     let counts = |event: &&Event| {
         let is_for_epoch = event.node == Some(leader) && event.about.ballot.as_deref() == Some(epoch);
         event.is(Kind::Receive, "log.promise") && is_for_epoch && event.about.note.is_none()
     };
     let voters: BTreeSet<u32> = events.iter().filter(counts).filter_map(|event| event.peer).chain([leader]).collect();
-    // The trace also has nodes that are no members; "2 of 7" would look like a minority.
+    // The trace also includes non-members; "2 of 7" would look like a minority.
     let share = if 2 * voters.len() > nodes { format!(", {} of {nodes}", voters.len()) } else { String::new() };
     format!(
         "Winning is not enough: {leader} sent Prepare for epoch {epoch}, and {} promised it{share}. From then on they \
@@ -190,7 +190,7 @@ fn promised(events: &[Event], leader: u32, epoch: &str, nodes: usize) -> String 
     )
 }
 
-fn repaired(events: &[Event], leader: u32, epoch: &str) -> Option<String> {
+fn describe_repair(events: &[Event], leader: u32, epoch: &str) -> Option<String> {
     let (mut lines, mut given) = (Vec::new(), Vec::new());
     let of_epoch = |event: &&Event| event.about.ballot.as_deref() == Some(epoch);
     for event in events.iter().filter(of_epoch) {

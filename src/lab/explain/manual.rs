@@ -6,7 +6,7 @@ use super::story::grouped;
 use super::{list, quoted};
 use crate::trace::{Event, Kind, Trace};
 
-/// The peer that a trace names for a caller that is no node.
+/// The peer ID of a client in a trace.
 const CLIENT: Option<u32> = Some(0);
 /// The most kinds of responses that are listed.
 const MAX_RESPONSES: usize = 12;
@@ -39,7 +39,7 @@ pub(super) fn select(events: &[Event]) -> Vec<Event> {
     of_instance(events).into_iter().skip_while(|event| !is_call(event)).map(drawn).collect()
 }
 
-pub(super) fn tell(trace: &Trace) -> Option<Vec<String>> {
+pub(super) fn explain(trace: &Trace) -> Option<Vec<String>> {
     let events = of_instance(&trace.events);
     let mut responses: Vec<(String, Vec<u32>)> = Vec::new();
     for (at, event) in events.iter().enumerate().filter(|(_, event)| event.kind == Kind::Send && event.peer == CLIENT) {

@@ -78,7 +78,7 @@ impl Subject {
     pub fn select(self, run: &Trace, whole: &Trace) -> Trace {
         let events = &run.events;
         let mut entries = events.iter().filter(|event| is_new_entry(event));
-        // A write that waited for an election travels with the no-op that begins the epoch.
+        // A write that waited for an election is sent together with the no-op that begins the epoch.
         let bundled = events.iter().rfind(|event| {
             let uncommitted = event.about.counter.unwrap_or(0).saturating_sub(event.about.committed.unwrap_or(0));
             event.is(Kind::Send, "log.accept") && event.about.entries > Some(1) && uncommitted > 1
@@ -108,15 +108,15 @@ impl Subject {
         match self {
             Self::Paxos => super::decision(selected).or_else(|| known_value(events)),
 
-            Self::Manual => manual::tell(whole),
+            Self::Manual => manual::explain(whole),
             Self::Election if has_election(selected) || is_electing(whole) => super::election(whole),
             Self::Election => Some(vec![unchanged(events)]),
             Self::Write => entry::tell(selected).and_then(|_| super::last_run(selected, || Some(whole.clone()))),
             Self::Lock => Some([vec![LOCKS.to_owned()], entry::tell(selected)?].concat()),
             Self::Read => read(events),
             Self::Board => board::tell(selected),
-            Self::Register => register::tell(events),
-            Self::Transfer => transfer::tell(events),
+            Self::Register => register::explain(events),
+            Self::Transfer => transfer::explain(events),
             Self::Overlay | Self::Untraced => None,
         }
     }
@@ -162,14 +162,14 @@ fn is_new_entry(event: &Event) -> bool {
 fn election(run: &Trace) -> Vec<Event> {
     let crash = run.events.iter().rposition(|event| event.kind == Kind::Crash);
     let is_textbook = Election::last(run).is_some();
-    // In the textbook's election, a node may send before anyone has missed the leader.
+    // In the textbook's election, a node may send before any node has detected the leader's loss.
     let events = &run.events[crash.or_else(|| leader::lost_at(run).filter(|_| !is_textbook)).unwrap_or(0)..];
     let names: &[&str] = if is_textbook {
         &["textbook.", "Coordinates"]
     } else if has_election(run) {
         &["bully.", "log.prepare", "log.promise", "log.reject", "log.lead", "log.transfer", "Coordinates"]
     } else {
-        // A node that returns catches up.
+        // A restarted node catches up.
         &["bully.", "log.", "Looks", "Stands", "Follows"]
     };
     events

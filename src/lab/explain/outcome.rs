@@ -1,4 +1,4 @@
-//! Who won a race between proposers, and which textbook case it was.
+//! Classifies a race between proposers: the winner, and the textbook case.
 
 use super::story::{Ballot, Number, Reason, Story};
 use crate::trace::Trace;
@@ -34,7 +34,7 @@ pub enum Case {
 }
 
 impl Case {
-    /// The command that plays this case.
+    /// The shell command that demonstrates this case.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

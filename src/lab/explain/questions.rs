@@ -22,7 +22,7 @@ pub enum Question {
 }
 
 impl Question {
-    /// All questions, with the word that asks each.
+    /// All questions, each with its keyword.
     pub const ALL: [(&'static str, Self); 5] = [
         ("roles", Self::Roles),
         ("adopt", Self::Adopt),
@@ -31,7 +31,7 @@ impl Question {
         ("livelock", Self::Livelock),
     ];
 
-    /// The word that asks the question.
+    /// The question's keyword.
     #[must_use]
     pub fn word(self) -> &'static str {
         Self::ALL.iter().find(|(_, question)| *question == self).map_or("", |(word, _)| word)
@@ -51,10 +51,10 @@ pub fn answer(question: Question, story: Option<&Story>) -> Vec<String> {
         },
         None => vec!["No value has been proposed since this shell started; run 'B_wins' and try again.".to_owned()],
     };
-    std::iter::once(meaning(question).to_owned()).chain(own).collect()
+    std::iter::once(general_rule(question).to_owned()).chain(own).collect()
 }
 
-const fn meaning(question: Question) -> &'static str {
+const fn general_rule(question: Question) -> &'static str {
     match question {
         Question::Roles => {
             "A proposer runs ballots to get a client's value chosen. An acceptor makes promises and accepts \

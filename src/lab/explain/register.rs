@@ -33,7 +33,7 @@ pub(super) fn select(events: &[Event]) -> Vec<Event> {
 }
 
 /// Explains the events of one request.
-pub(super) fn tell(events: &[Event]) -> Option<Vec<String>> {
+pub(super) fn explain(events: &[Event]) -> Option<Vec<String>> {
     let first = events.iter().find(|event| event.kind == Kind::Send)?;
     let node = first.node?;
     let own = |kind, name| events.iter().filter(move |event| event.node == Some(node) && event.is(kind, name));
@@ -77,7 +77,7 @@ pub(super) fn tell(events: &[Event]) -> Option<Vec<String>> {
     Some(paragraphs)
 }
 
-/// `'red' with timestamp 3.8000`
+/// Describes a replica's copy: `'red' with timestamp 3.8000`.
 fn copy(event: &Event) -> String {
     match (&event.about.value, event.about.note.as_ref().and_then(|note| note.strip_prefix("at "))) {
         (Some(value), Some(timestamp)) => format!("{} with timestamp {timestamp}", quoted(value)),

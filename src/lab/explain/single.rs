@@ -6,7 +6,7 @@ use super::{list, plural, quoted};
 use crate::names::Names;
 
 /// With more ballots than this, only the first two, the last two and those that chose a value are explained.
-const MANY: usize = 6;
+const MAX_BALLOTS: usize = 6;
 
 /// The explanation as paragraphs.
 #[must_use]
@@ -15,7 +15,7 @@ pub fn tell(story: &Story) -> Vec<String> {
     let decisive = [story.chosen.as_ref().map(|chosen| chosen.ballot), story.conflict().map(|ballot| ballot.number)];
     let (mut parts, mut skipped) = (Vec::new(), 0);
     for (at, ballot) in story.ballots.iter().enumerate() {
-        if count > MANY && (2..count - 2).contains(&at) && !decisive.contains(&Some(ballot.number)) {
+        if count > MAX_BALLOTS && (2..count - 2).contains(&at) && !decisive.contains(&Some(ballot.number)) {
             skipped += 1;
             continue;
         }
@@ -116,7 +116,7 @@ fn describe_acceptances(story: &Story, ballot: &Ballot, value: &str) -> String {
             let (nodes, value, count) = (list(first), quoted(value), first.len());
             format!("{nodes} accepted {value}: {count} of {all} are a majority, and it is chosen.{late}")
         }
-        // The ballots are told in the order of their beginning, so the one that chose may not have been told yet.
+        // Ballots are explained in start order, so the ballot that chose the value may not have been explained yet.
         Some(chosen) if count >= story.majority() && chosen.ballot > ballot.number => {
             let is_early = |&node: &u32| {
                 let mut states = story.states(node).iter().take_while(|(at, _)| *at < chosen.at);
@@ -129,8 +129,8 @@ fn describe_acceptances(story: &Story, ballot: &Ballot, value: &str) -> String {
                     .take_while(|state| state.accepted.as_ref().is_none_or(|(number, _)| *number != ballot.number));
                 before.any(|state| state.promised > Some(ballot.number))
             };
-            let is_lawful = chosen.value == value && !late.iter().any(was_bound);
-            let why = if is_lawful {
+            let is_allowed = chosen.value == value && !late.iter().any(was_bound);
+            let why = if is_allowed {
                 ", having not yet promised a higher ballot: a second majority for the same value"
             } else {
                 ""

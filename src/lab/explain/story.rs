@@ -18,14 +18,14 @@ pub struct Story {
     pub ballots: Vec<Ballot>,
     /// The first ballot that a majority accepted, if any.
     pub chosen: Option<Chosen>,
-    /// The nodes that answered with the chosen value although their client had asked for another.
+    /// The nodes that returned the chosen value to a client that had proposed another.
     pub overruled: Vec<u32>,
     /// The nodes that learned the decision, in that order.
     pub knows: Vec<u32>,
-    /// The nodes that lost part of their disk.
+    /// The nodes that detected disk corruption.
     pub damaged: Vec<u32>,
-    /// Whether a simulation restarted the lab. It does so while ballots run, and a trace does not tell to which side of
-    /// the restart a message belongs.
+    /// Whether a simulation restarted the lab. It does so while ballots run, and the trace does not record whether a
+    /// message belongs before or after the restart.
     pub is_mixed: bool,
     /// Each node's states, with the index of the event that led to each.
     states: BTreeMap<u32, Vec<(usize, Acceptor)>>,
@@ -33,18 +33,18 @@ pub struct Story {
     requested: BTreeMap<u32, Vec<String>>,
 }
 
-/// What the trace tells of a node's state in one instance.
+/// A node's state in one instance, as reconstructed from the trace.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Acceptor {
-    /// The ballot that it has promised.
+    /// The promised ballot.
     pub promised: Option<Number>,
-    /// The ballot and value that it has accepted last.
+    /// The last accepted ballot and value.
     pub accepted: Option<(Number, String)>,
-    /// The value that it has learned.
+    /// The learned value.
     pub decided: Option<String>,
-    /// Whether it is down.
+    /// Whether the node is down.
     pub is_down: bool,
-    /// Whether its disk may differ from this: it crashed during a write, or the disk was damaged.
+    /// Whether the durable state may differ from this: the node crashed during a write, or its disk was corrupt.
     pub is_uncertain: bool,
 }
 
@@ -62,15 +62,15 @@ pub enum Reason {
 /// One ballot.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Ballot {
-    /// Its number.
+    /// The ballot number.
     pub number: Number,
-    /// The value that the proposer's client asked for, if the trace tells.
+    /// The value that the proposer's client requested, if the trace records it.
     pub wish: Option<String>,
     /// The index of its first event in the trace.
     pub begun: usize,
     /// The promises that the proposer had when it chose the value, in the order of arrival, its own first.
     pub promises: Vec<Promise>,
-    /// Whether the trace tells what the proposer's own acceptor had accepted when the ballot began.
+    /// Whether the trace records what the proposer's own acceptor had accepted when the ballot began.
     pub is_complete: bool,
     /// The value of its Accept messages.
     pub value: Option<String>,
@@ -78,7 +78,7 @@ pub struct Ballot {
     pub accepted: Vec<u32>,
     /// The nodes that crashed while they wrote their acceptance, which may be lost.
     pub interrupted: Vec<u32>,
-    /// The nodes that refused its Prepare or Accept, and the ballot that each had promised when it first did.
+    /// The nodes that rejected its Prepare or Accept, each with the ballot that it had promised at its first rejection.
     pub refused: BTreeMap<u32, Number>,
 }
 
@@ -104,7 +104,7 @@ pub struct Chosen {
     pub at: usize,
 }
 
-/// `3.8000`.
+/// Formats a ballot number as `3.8000`.
 #[must_use]
 pub fn shown(number: Number) -> String {
     format!("{}.{}", number.0, number.1)
@@ -124,7 +124,7 @@ impl Ballot {
         accepted.max_by_key(|(number, _)| *number).map(|(number, value)| (*number, value.as_str()))
     }
 
-    /// Whether the trace has its beginning. It has not if it begins later, or lacks the proposer's events.
+    /// Whether the trace includes the ballot's start; not if the trace begins later, or lacks the proposer's events.
     #[must_use]
     pub fn is_recorded(&self) -> bool {
         self.promisers().contains(&self.proposer())
@@ -210,21 +210,21 @@ impl Story {
     }
 
     fn ballot_mut(&mut self, at: usize, number: Number) -> &mut Ballot {
-        let place = self.ballots.iter().rposition(|ballot| ballot.number == number).unwrap_or_else(|| {
-            // With different clients at one node, the trace does not tell which of them a ballot serves.
+        let index = self.ballots.iter().rposition(|ballot| ballot.number == number).unwrap_or_else(|| {
+            // With different clients at one node, the trace does not record which of them a ballot serves.
             let requested = self.requested.get(&number.1).map_or(&[][..], Vec::as_slice);
             let wish = requested.first().filter(|first| requested.iter().all(|wish| wish == *first)).cloned();
             self.ballots.push(Ballot { number, wish, begun: at, ..Ballot::default() });
             self.ballots.len() - 1
         });
-        &mut self.ballots[place]
+        &mut self.ballots[index]
     }
 
-    /// Takes an event of this instance.
+    /// Applies an event of this instance.
     fn event(&mut self, at: usize, node: u32, event: &Event, is_unsynced: bool) {
         let (name, value) = (event.name.as_deref().unwrap_or_default(), event.about.value.clone());
         if event.is(Kind::Call, "propose") {
-            // If the first client gives up, a ballot without a value goes on with this one's.
+            // If the first client gives up, a ballot without a value continues with this client's value.
             let running = self.ballots.iter_mut().rfind(|ballot| ballot.proposer() == node);
             if let Some(ballot) = running
                 .filter(|ballot| ballot.value.is_none() && ballot.wish != value && self.requested.contains_key(&node))
@@ -253,11 +253,11 @@ impl Story {
             (Kind::Save, "Inherit") => self.change(at, node, |state| state.accepted = Some(number).zip(value)),
             (Kind::Send, "Prepare") => _ = self.ballot_mut(at, number),
             (Kind::Send | Kind::Receive, "Accept") => self.ballot_mut(at, number).value = value,
-            (Kind::Send, "Promise") => self.revealed(at, node, number, reported),
-            // An answer to another node leaves only when its record is durable.
+            (Kind::Send, "Promise") => self.merge_revealed(at, node, number, reported),
+            // A response to another node is sent only when its record is durable.
             (Kind::Send, "Accepted") if peer != node => {
                 let accepted = Some(number).zip(self.ballot_mut(at, number).value.clone());
-                self.revealed(at, node, number, accepted);
+                self.merge_revealed(at, node, number, accepted);
                 self.accepted(at, node, number);
             }
             (Kind::Receive, "Accepted") if peer != node => self.accepted(at, peer, number),
@@ -272,7 +272,7 @@ impl Story {
                 let Some(promised) = event.about.promised.as_deref().and_then(parse_ballot) else { return };
                 self.ballot_mut(at, number).refused.entry(node).or_insert(promised);
                 if peer != node {
-                    self.revealed(at, node, promised, None);
+                    self.merge_revealed(at, node, promised, None);
                 }
             }
             (Kind::Tell, "Decided") => {
@@ -295,8 +295,8 @@ impl Story {
         }
     }
 
-    /// An answer shows a node's state, also the part from before the trace began.
-    fn revealed(&mut self, at: usize, node: u32, promised: Number, accepted: Option<(Number, String)>) {
+    /// Merges in the state that a response reveals, including state from before the trace began.
+    fn merge_revealed(&mut self, at: usize, node: u32, promised: Number, accepted: Option<(Number, String)>) {
         self.change(at, node, |state| {
             state.promised = state.promised.max(Some(promised));
             state.accepted = state.accepted.take().max(accepted);
@@ -315,7 +315,7 @@ impl Story {
         }
     }
 
-    /// Takes a crash, a start, a damaged disk or a restart of the lab.
+    /// Applies a crash, a start, disk corruption or a lab restart.
     fn lifecycle_event(&mut self, at: usize, node: u32, kind: Kind) {
         self.requested.remove(&node);
         match kind {
@@ -324,7 +324,7 @@ impl Story {
                 self.damaged.push(node);
                 self.change(at, node, |state| state.is_uncertain = true);
             }
-            // A node without votes only follows a restart that the others have behind them.
+            // A node without votes is only catching up with a restart that the others have completed.
             _ if self.acceptor(node).promised.is_none() => {}
             _ => *self = Self { nodes: self.nodes.clone(), instance: self.instance.clone(), ..Self::default() },
         }
@@ -352,8 +352,9 @@ pub(crate) struct Replay<'a> {
     is_simulated: bool,
     unsynced: BTreeSet<usize>,
     stories: BTreeMap<&'a str, Story>,
-    /// The instance of each node's last call or decision. An answer to a client follows one, and names no instance.
-    answering: BTreeMap<u32, &'a str>,
+    /// The instance of each node's last call or decision. A client response follows one of these, and names no
+    /// instance.
+    last_instance: BTreeMap<u32, &'a str>,
 }
 
 impl<'a> Replay<'a> {
@@ -367,7 +368,7 @@ impl<'a> Replay<'a> {
             is_simulated: trace.header.seed.is_some(),
             unsynced: trace.unsynced(),
             stories,
-            answering: BTreeMap::new(),
+            last_instance: BTreeMap::new(),
         }
     }
 
@@ -379,12 +380,12 @@ impl<'a> Replay<'a> {
     /// The instance that the next event concerns.
     pub(crate) fn instance_of(&self, event: &'a Event) -> Option<&'a str> {
         if event.is(Kind::Tell, "Answered") && (event.about.value.is_some() || self.stories.len() == 1) {
-            return self.answering.get(&event.node?).copied();
+            return self.last_instance.get(&event.node?).copied();
         }
         event.about.instance.as_deref()
     }
 
-    /// Takes the event with this index. Each node's events must come in their order.
+    /// Applies the event with this index. Each node's events must be applied in order.
     pub(crate) fn event(&mut self, at: usize) {
         let Some(event @ &Event { node: Some(node), .. }) = self.events.get(at) else { return };
         if matches!(event.kind, Kind::Crash | Kind::Start | Kind::Quarantine) || event.is(Kind::Tell, "Restarted") {
@@ -397,7 +398,7 @@ impl<'a> Replay<'a> {
         let Some(instance) = self.instance_of(event) else { return };
         let Some(story) = self.stories.get_mut(instance) else { return };
         if event.is(Kind::Call, "propose") || event.is(Kind::Tell, "Decided") {
-            self.answering.insert(node, instance);
+            self.last_instance.insert(node, instance);
         }
         if event.is(Kind::Tell, "Answered") {
             story.overruled.extend(is_overruled(event).then_some(node));
@@ -408,7 +409,7 @@ impl<'a> Replay<'a> {
     }
 }
 
-/// Whether an answer has another value than its client asked for.
+/// Whether a response has a different value than its client proposed.
 pub(crate) fn is_overruled(answer: &Event) -> bool {
     answer.about.note.as_ref().is_some_and(|note| note.ends_with(": another's"))
 }

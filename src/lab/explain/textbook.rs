@@ -9,7 +9,7 @@ use crate::trace::{Event, Kind, Trace};
 /// A node's role, as its messages show it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Role {
-    /// It has this coordinator, which may be itself.
+    /// The node has this coordinator, which may be itself.
     Settled(u32),
     Candidate,
     DroppedOut,
@@ -73,12 +73,12 @@ impl<'a> Election<'a> {
             && (own.peek().is_none() || own.any(|sent| (&sent.name, sent.peer) == (&send.name, send.peer)))
     }
 
-    /// Whether a node still waits for the result.
+    /// Whether any node still waits for the result.
     pub(super) fn is_open(&self) -> bool {
         self.roles.values().any(|role| !matches!(role, Role::Settled(_)))
     }
 
-    pub(super) fn tell(&self) -> Vec<String> {
+    pub(super) fn explain(&self) -> Vec<String> {
         let senders = |name| {
             Vec::from_iter(self.sent.iter().filter(|sent| sent.is(Kind::Send, name)).filter_map(|sent| sent.node))
         };

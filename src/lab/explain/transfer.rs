@@ -18,7 +18,7 @@ pub(super) fn select(events: &[Event]) -> Vec<Event> {
 }
 
 /// Explains the messages of one transaction.
-pub(super) fn tell(events: &[Event]) -> Option<Vec<String>> {
+pub(super) fn explain(events: &[Event]) -> Option<Vec<String>> {
     let (node, (id, _)) = (events.first()?.node?, parts(events.first()?)?);
     let own = |kind, name| events.iter().filter(move |event| event.node == Some(node) && event.is(kind, name));
     let peers = |kind, name| Vec::from_iter(own(kind, name).filter_map(|event| event.peer));

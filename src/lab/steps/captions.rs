@@ -3,7 +3,7 @@
 use super::Context;
 
 impl Context<'_> {
-    /// What a row of delivered messages does, and why; `None` if its label says enough.
+    /// The description and the reason for a row of delivered messages; `None` if its label suffices.
     pub(super) fn caption(&self) -> Option<(String, &'static str)> {
         let (facts, to) = (&self.event.about, self.names.list(&self.to));
         let (epoch, value, last) = (self.number(), self.value(), facts.counter.unwrap_or_default());

@@ -51,7 +51,7 @@ impl Context<'_> {
         Some(((topic, ballot.proposer()), Question { text, choices, right, explanation }))
     }
 
-    /// An Accept arrives after a higher ballot has begun.
+    /// The question for an Accept that arrives after a higher ballot has begun.
     fn late_accept(&self) -> Option<Keyed> {
         let ballot = self.ballot?;
         self.story.ballots.iter().find(|other| other.number > ballot.number)?;
@@ -59,12 +59,12 @@ impl Context<'_> {
         let (name, number) = (self.names.node(node), self.number());
         let promised = self.names.ballot(self.before.get(&node)?.promised?);
         let (topic, right, explanation) = match self.reaction(node)? {
-            Reaction::Agrees => (
+            Reaction::Votes => (
                 Topic::LateAcceptance,
                 0,
                 format!("{name} has promised no ballot above {number}. The promises of other nodes do not bind it."),
             ),
-            Reaction::Refuses(higher) => (
+            Reaction::Rejects(higher) => (
                 Topic::Refusal,
                 1,
                 format!(

@@ -7,13 +7,13 @@ use crate::explain::single::describe_value;
 use crate::explain::story::{Acceptor, Number, grouped, is_overruled};
 use crate::trace::Kind;
 
-/// What an acceptor does with a Prepare or an Accept.
+/// An acceptor's reaction to a Prepare or an Accept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reaction {
     /// It promises or accepts.
-    Agrees,
-    /// It does not, because it has promised this higher ballot.
-    Refuses(Number),
+    Votes,
+    /// It rejects, because it has promised this higher ballot.
+    Rejects(Number),
     /// It promises or accepts although it had promised this higher ballot.
     BreaksPromise(Number),
 }
@@ -62,7 +62,7 @@ impl Context<'_> {
     }
 
     pub(super) fn number(&self) -> String {
-        self.names.spelled(self.event.about.ballot.as_deref().unwrap_or_default())
+        self.names.relabel(self.event.about.ballot.as_deref().unwrap_or_default())
     }
 
     pub(super) fn value(&self) -> String {
@@ -91,7 +91,7 @@ impl Context<'_> {
             (_, "lock.request") => (format!("{}.", self.row.label), "Requests wait in the order of the log."),
             (_, "lock.grant") => (format!("{}.", self.row.label), "Each grant has a higher token than the last."),
             (_, "lock.release") => (format!("{}.", self.row.label), "The first client in the queue is next."),
-            (Kind::Call, _) => return (format!("A client calls {nodes} to propose {value}."), self.unaware()),
+            (Kind::Call, _) => return (format!("A client calls {nodes} to propose {value}."), self.unlearned_note()),
             (Kind::Tell, "Proposing") => (
                 format!("{} ballot {number}.", does("start")),
                 "A proposer's own acceptor promises first: that is the first vote.",
@@ -126,8 +126,9 @@ impl Context<'_> {
         (what, why.to_owned())
     }
 
-    /// Says that a value is chosen if the node that a client asks does not know it. To accept is not to know.
-    fn unaware(&self) -> String {
+    /// A sentence noting that the called node has not learned the chosen value; empty otherwise. Accepting a value is
+    /// not learning it.
+    fn unlearned_note(&self) -> String {
         let (Some(chosen), &[node]) = (&self.story.chosen, self.to.as_slice()) else { return String::new() };
         let (state, name, value) = (self.story.acceptor(node), self.names.node(node), quoted(&chosen.value));
         match state.accepted {
@@ -166,13 +167,13 @@ impl Context<'_> {
         let what = match self.name() {
             "Promise" => {
                 let accepted =
-                    facts.accepted.as_ref().map(|ballot| format!("{} in {}", self.value(), self.names.spelled(ballot)));
+                    facts.accepted.as_ref().map(|ballot| format!("{} in {}", self.value(), self.names.relabel(ballot)));
                 let accepted = accepted.unwrap_or_else(|| "nothing".to_owned());
                 format!("{to} receives Promise from {from} for {number}, reporting {accepted}.")
             }
             "Accepted" => format!("{to} receives Accepted from {from} for {number}."),
             "Reject" => {
-                let promised = self.names.spelled(facts.promised.as_deref().unwrap_or("a higher ballot"));
+                let promised = self.names.relabel(facts.promised.as_deref().unwrap_or("a higher ballot"));
                 format!("{to} receives Reject from {from} for {number}, reporting a promise for {promised}.")
             }
             _ if self.from == self.to => format!("{} from {from} reaches its own acceptor.", self.message()),
@@ -206,9 +207,9 @@ impl Context<'_> {
         };
         let groups = grouped(self.to.iter().filter_map(|&node| Some((self.reaction(node)?, node))));
         let sentence = |(reaction, nodes): (Reaction, Vec<u32>)| match reaction {
-            Reaction::Agrees if nodes.len() > 1 && nodes == self.to => format!("Each receiver {verb}s {object}."),
-            Reaction::Agrees => format!("{} {object}.", self.subject(&nodes, verb)),
-            Reaction::Refuses(higher) => {
+            Reaction::Votes if nodes.len() > 1 && nodes == self.to => format!("Each receiver {verb}s {object}."),
+            Reaction::Votes => format!("{} {object}.", self.subject(&nodes, verb)),
+            Reaction::Rejects(higher) => {
                 format!("{} the ballot, having promised {}.", self.subject(&nodes, "reject"), self.names.ballot(higher))
             }
             Reaction::BreaksPromise(higher) => {
@@ -218,7 +219,7 @@ impl Context<'_> {
         groups.into_iter().map(sentence).collect()
     }
 
-    /// What a receiver of the row's Prepare or Accept does; `None` if the trace does not tell.
+    /// The reaction of a receiver of the row's Prepare or Accept; `None` if the trace does not record it.
     pub(super) fn reaction(&self, node: u32) -> Option<Reaction> {
         let (number, before, after) = (self.event.ballot()?, self.before.get(&node)?, self.story.acceptor(node));
         let vote = |state: &Acceptor| match self.row.tone {
@@ -229,9 +230,9 @@ impl Context<'_> {
         if after.is_uncertain {
             None
         } else if vote(&after) == Some(number) && vote(before) != Some(number) {
-            Some(higher(before).map_or(Reaction::Agrees, Reaction::BreaksPromise))
+            Some(higher(before).map_or(Reaction::Votes, Reaction::BreaksPromise))
         } else {
-            higher(&after).map(Reaction::Refuses)
+            higher(&after).map(Reaction::Rejects)
         }
     }
 }

@@ -7,13 +7,13 @@ use crate::trace::{Event, Facts, Kind};
 
 const EVENT_NAME: &str = "Caption";
 
-/// What a scenario does next, or what it has observed.
+/// A scenario's narration of its next action or its last observation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Caption {
     pub topic: Topic,
     pub what: String,
     pub why: String,
-    /// In force from this caption on.
+    /// The setting that applies from this caption on.
     pub setting: Setting,
 }
 

@@ -1,7 +1,7 @@
-//! What a lab node keeps for the topics: the changes of its state, and the last scenarios.
+//! Records a lab node's state changes and last scenarios, for the topics.
 //!
-//! Comparing the state after every input is too slow for normal operation. So a node does that only while a scenario requests
-//! it, and otherwise only when its part in the election changes.
+//! Comparing the state after every input is too slow for normal operation. So a node does that only while a scenario
+//! requests it, and otherwise only when its election role changes.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const MAX_CHANGES: usize = 128;
 
 #[derive(Debug, Default)]
 pub struct Recorder {
-    /// Whether `watched_until` may be in the future. It spares the driver the lock.
+    /// Whether `watched_until` may be in the future. It lets the driver skip the lock.
     is_watched: AtomicBool,
     inner: Mutex<Inner>,
 }
@@ -41,7 +41,7 @@ pub struct Change {
 }
 
 impl Recorder {
-    /// Requests every change during this time.
+    /// Enables the recording of every change for this duration.
     pub fn watch(&self, duration: Duration) {
         let mut inner = self.inner.lock();
         inner.watched_until = Some(Instant::now() + duration);

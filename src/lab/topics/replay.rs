@@ -154,7 +154,7 @@ pub fn narrate(trace: &Trace) -> Vec<String> {
 /// A line for each group of nodes with the same state.
 fn table(nodes: &[u32], states: &BTreeMap<u32, NodeState>, topic: Topic) -> Vec<String> {
     let field = |(name, lines): (&str, Vec<Line>)| {
-        // The last entry tells logs apart, and fits into a line.
+        // The last entry distinguishes logs, and fits on one line.
         let lines = lines.iter().skip(if name == "log" { lines.len().saturating_sub(1) } else { 0 });
         let texts = lines.map(|Line { key, text, status }| match *status {
             "" => format!("{key} {text}").trim_start().to_owned(),
@@ -176,7 +176,7 @@ fn table(nodes: &[u32], states: &BTreeMap<u32, NodeState>, topic: Topic) -> Vec<
     groups.iter().map(|(text, group)| format!("    {}: {text}", name(group))).collect()
 }
 
-/// A trace from a file may contain characters that would steer a terminal.
+/// Replaces terminal control characters, which a trace from a file may contain.
 fn printable(text: &str) -> String {
     text.replace(char::is_control, "·")
 }

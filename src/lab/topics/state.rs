@@ -28,7 +28,7 @@ pub struct NodeState {
     pub textbook: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub coordinator: Option<u32>,
-    /// Absent until a majority has promised one to the coordinator.
+    /// The coordinator's epoch; absent until a majority has promised it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<String>,
     /// The last posts of the strong board.
@@ -46,7 +46,7 @@ pub struct NodeState {
     pub lock: Option<Lock>,
 }
 
-/// A node's part in the election.
+/// A node's role in the election.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Role {
@@ -61,14 +61,14 @@ pub enum Role {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Post {
-    /// The leader's number, or `clock.node`. A board is ordered by it.
+    /// The ID assigned by the leader, or `clock.node`. A board is ordered by it.
     pub id: String,
     pub text: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// `(epoch, counter)`.
+    /// `(epoch, log index)`.
     pub position: String,
     pub command: String,
     pub progress: Progress,
@@ -93,7 +93,7 @@ pub struct Lock {
 /// One item of a field.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Line {
-    /// Its place in the order; may be empty.
+    /// The item's sort key; may be empty.
     pub key: String,
     pub text: String,
     /// May be empty.
@@ -130,7 +130,7 @@ impl NodeState {
                 State::Electing | State::Won => Role::Candidate,
                 State::Yielding => Role::Waiting,
                 State::Following => Role::Follower,
-                // In the textbook's election, a coordinator keeps its epoch while it stands again.
+                // In the textbook's election, a coordinator keeps its epoch while it is a candidate again.
                 State::Coordinating if bully.elected().is_none() => Role::Candidate,
                 State::Coordinating => Role::Coordinator,
             },
@@ -172,7 +172,7 @@ impl NodeState {
         }
     }
 
-    /// What the node shows of a topic, by the name of each field.
+    /// The node's fields for a topic, by name.
     #[must_use]
     pub fn fields(&self, topic: Topic) -> Vec<(&'static str, Vec<Line>)> {
         let posts = |key: fn(&str) -> String| {
@@ -240,7 +240,7 @@ fn lines(texts: impl IntoIterator<Item = impl ToString>) -> Vec<Line> {
     texts.into_iter().map(|text| Line { text: text.to_string(), ..Line::default() }).collect()
 }
 
-/// `7.8000` as `(7, 8000)`.
+/// Formats `7.8000` as `(7, 8000)`.
 fn pair(stamp: &str) -> String {
     format!("({})", stamp.replace('.', ", "))
 }

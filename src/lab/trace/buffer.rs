@@ -35,7 +35,7 @@ pub(super) struct EventBuffer {
     /// The end of each event, as an offset from the first byte ever stored.
     ends: VecDeque<usize>,
     /// How many bytes were removed so far.
-    gone: usize,
+    evicted: usize,
     /// The buffer for encoding an event.
     scratch: Vec<u8>,
 }
@@ -49,26 +49,26 @@ impl EventBuffer {
         *self = Self::default();
     }
 
-    /// Stores an event, and removes the oldest if there are already `most`.
-    pub(super) fn push(&mut self, entry: &Entry<'_>, most: usize) {
-        if self.len() >= most
+    /// Stores an event, and evicts the oldest if the buffer is at `capacity`.
+    pub(super) fn push(&mut self, entry: &Entry<'_>, capacity: usize) {
+        if self.len() >= capacity
             && let Some(end) = self.ends.pop_front()
         {
-            self.bytes.drain(..end - self.gone);
-            self.gone = end;
+            self.bytes.drain(..end - self.evicted);
+            self.evicted = end;
         }
         self.scratch.clear();
         // Appending to a vector cannot fail.
         self.scratch = entry.encode(std::mem::take(&mut self.scratch)).unwrap_or_default();
         self.bytes.extend(&self.scratch);
-        self.ends.push_back(self.gone + self.bytes.len());
+        self.ends.push_back(self.evicted + self.bytes.len());
     }
 
     /// The events from this index on, counted from the oldest that is stored.
     pub(super) fn starting_at(&self, first: usize) -> impl Iterator<Item = Entry<'static>> {
-        let start = first.checked_sub(1).and_then(|before| self.ends.get(before)).map_or(0, |end| end - self.gone);
+        let start = first.checked_sub(1).and_then(|before| self.ends.get(before)).map_or(0, |end| end - self.evicted);
         let mut bytes = self.bytes.range(start..).copied();
-        let mut start = start + self.gone;
+        let mut start = start + self.evicted;
         self.ends.iter().skip(first).map(move |&end| {
             let event: Vec<u8> = bytes.by_ref().take(end - start).collect();
             start = end;
@@ -214,26 +214,26 @@ mod tests {
     }
 
     #[test]
-    fn events_and_back_and_the_oldest_go() {
-        let mut kept = EventBuffer::default();
+    fn events_round_trip_and_oldest_are_evicted() {
+        let mut buffer = EventBuffer::default();
         let entries: Vec<Entry<'_>> = (0..40).map(|number| entry(number, number % 3 == 0)).collect();
         for (at, entry) in entries.iter().enumerate() {
-            kept.push(entry, 7);
+            buffer.push(entry, 7);
             let oldest = (at + 1).saturating_sub(7);
-            assert_eq!(kept.len(), at + 1 - oldest);
-            for first in 0..=kept.len() {
-                assert_eq!(kept.starting_at(first).collect::<Vec<_>>(), entries[oldest + first..=at]);
+            assert_eq!(buffer.len(), at + 1 - oldest);
+            for first in 0..=buffer.len() {
+                assert_eq!(buffer.starting_at(first).collect::<Vec<_>>(), entries[oldest + first..=at]);
             }
         }
-        kept.clear();
-        assert_eq!(kept.starting_at(0).count(), 0);
-        kept.push(&entries[0], 7);
-        assert_eq!(kept.starting_at(0).collect::<Vec<_>>(), entries[..1]);
+        buffer.clear();
+        assert_eq!(buffer.starting_at(0).count(), 0);
+        buffer.push(&entries[0], 7);
+        assert_eq!(buffer.starting_at(0).collect::<Vec<_>>(), entries[..1]);
     }
 
     #[test]
     fn an_event_takes_few_bytes() {
-        let mut kept = EventBuffer::default();
+        let mut buffer = EventBuffer::default();
         let about = Description {
             name: Some(Cow::Borrowed("log.accept")),
             ballot: Some(Ballot { round: 3, node: node(8000) }),
@@ -245,7 +245,7 @@ mod tests {
         let clock = format!("8000:{0},8001:{0},8002:{0}", 1 << 30).parse().unwrap();
         let message = Some(MessageId { from: node(8000), count: 1 << 30 });
         let clock = Cow::Owned(clock);
-        kept.push(&Entry { us: 1 << 40, clock, kind: Kind::Send, message, peer: Some(node(8001)), about }, 9);
-        assert!(kept.bytes.len() < 90, "{}", kept.bytes.len());
+        buffer.push(&Entry { us: 1 << 40, clock, kind: Kind::Send, message, peer: Some(node(8001)), about }, 9);
+        assert!(buffer.bytes.len() < 90, "{}", buffer.bytes.len());
     }
 }

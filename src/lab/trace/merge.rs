@@ -40,7 +40,7 @@ pub fn merge(nodes: Vec<u32>, parts: Vec<Part>) -> Trace {
         let heads = || queues.iter().enumerate().filter_map(|(at, queue)| Some((at, queue.front()?)));
         let time = |(_, event): &(usize, &Event)| event.us;
         let ready = heads().filter(|(_, event)| !waits(event)).min_by_key(time);
-        // Every queue waits only if two messages have the same id, as after a node's crash; then time decides.
+        // All queues are blocked only if two messages have the same ID, as after a node's crash; then time decides.
         let Some((at, _)) = ready.or_else(|| heads().min_by_key(time)) else { break };
         let Some(event) = queues[at].pop_front() else { break };
         if let (Kind::Send, Some(id)) = (event.kind, &event.message) {
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_receipt_stands_behind_its_send_whatever_the_clocks_say() {
+    fn receive_follows_send_despite_clock_skew() {
         let one = Part {
             node: 1,
             offset_us: 0,
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn strange_parts_end_too() {
+    fn merge_terminates_on_causal_cycle() {
         // Two nodes that each received before the other sent: impossible, but the merge must end.
         let odd = |node, own: &str, other: &str| Part {
             node,

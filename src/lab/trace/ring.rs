@@ -24,7 +24,7 @@ use super::buffer::{Entry, EventBuffer};
 use super::{Facts, Kind};
 use crate::topics::Recorder;
 
-/// How many events are kept; then the oldest are removed.
+/// The number of events kept; older ones are evicted.
 pub const CAPACITY: usize = 1 << 16;
 
 /// The newest events of one node.
@@ -42,7 +42,7 @@ struct Inner {
     /// The number of the next event.
     next: u64,
     /// The last log message between this node and each other one, per direction.
-    said: BTreeMap<(bool, NodeId), Repeated>,
+    last_messages: BTreeMap<(bool, NodeId), Repeated>,
 }
 
 flattened! {
@@ -116,7 +116,7 @@ impl Ring {
         self.topics().clear_replays();
         let mut inner = self.inner.lock();
         inner.entries.clear();
-        inner.said.clear();
+        inner.last_messages.clear();
     }
 
     /// Records a local event of this node.
@@ -192,7 +192,7 @@ impl Inner {
     /// Whether a message only repeats the previous one in its direction between the same two nodes.
     fn repeats(&mut self, sent: bool, peer: NodeId, message: &Message) -> bool {
         let Message::Log(message) = message else { return false };
-        message.repeats(self.said.entry((sent, peer)).or_default())
+        message.repeats(self.last_messages.entry((sent, peer)).or_default())
     }
 }
 
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_go_and_readers_go_on_where_they_were() {
+    fn ring_evicts_oldest_events_and_readers_resume() {
         let ring = Ring::new(true);
         let mut clocks = Clocks::new(node(1));
         for _ in 0..CAPACITY + 10 {
@@ -262,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn repetition_is_left_out() {
+    fn repeated_log_messages_are_omitted() {
         let ring = Ring::new(true);
         let stamp = Clocks::new(node(1)).tick();
         let names = |ring: &Ring| ring.since(0, 99).rows.into_iter().map(|row| row.text).collect::<Vec<_>>();
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_row_says_what_was_said() {
+    fn row_describes_message_and_truncates_value() {
         let ring = Ring::new(true);
         let (me, stamp) = (node(1), Clocks::new(node(1)).tick());
         let value = Value::new(&format!("<string>{}</string>", "é".repeat(1 << 19)));

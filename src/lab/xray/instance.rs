@@ -17,13 +17,13 @@ pub struct Acceptor {
     pub decided: Option<Value>,
 }
 
-/// How far an instance has come.
+/// The progress of an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {
     /// A node knows the chosen value.
     Known,
-    /// A majority has accepted one ballot, and no node that answers knows that.
+    /// A majority has accepted one ballot, but no responding node has learned the value.
     Chosen,
     /// No value is seen to be chosen, and a node can decide.
     Open,
@@ -107,7 +107,7 @@ fn undecided(cluster: &Cluster) -> Verdict {
     Verdict { outcome, what: what.to_owned(), why: why.join(" ") }
 }
 
-/// What a new ballot of this node may propose: the value of the highest ballot in any majority that it reaches.
+/// The values that a new ballot of this node may propose: that of the highest ballot in any majority that it reaches.
 fn next_values(cluster: &Cluster, reach: &Reach) -> Vec<String> {
     let voters = reach.voters.iter().filter_map(|node| cluster.up.get(node));
     let mut accepted: Vec<_> = voters.map(|node| node.acceptor.accepted.as_ref()).collect();

@@ -9,8 +9,8 @@ use crate::diagram::{Arrow, Delivery, Mark, Picture, Row, Shape};
 use crate::explain::wrap;
 
 /// The height of the lanes' names.
-pub(super) const NAMES: f64 = 34.0;
-/// The position of the first lane; the rows' numbers stand left of it.
+pub(super) const HEADER: f64 = 34.0;
+/// The x position of the first lane; the row numbers are to its left.
 const LEFT: f64 = 54.0;
 /// The space between the last lane and the labels.
 const GAP: f64 = 26.0;
@@ -19,11 +19,11 @@ const DESCENT: f64 = 16.0;
 /// The width of a narrow column, and the position of its labels.
 const NARROW: f64 = 400.0;
 const NARROW_LABELS: f64 = 36.0;
-/// The height and the length of a line of those labels.
+/// The line height and line length of the labels in a narrow column.
 const LINE: f64 = 19.0;
 const LINE_CHARS: usize = 40;
 
-/// The measures of a column.
+/// The geometry of a column.
 #[derive(Clone, Copy)]
 pub(super) struct Column<'a> {
     picture: &'a Picture,
@@ -33,7 +33,7 @@ pub(super) struct Column<'a> {
     lane: f64,
     /// The width of the labels.
     label_width: f64,
-    /// The factor by which rows are higher than they must be.
+    /// The vertical stretch factor of the rows.
     pub(super) stretch: f64,
     /// Whether labels are above their rows, instead of beside them.
     is_narrow: bool,
@@ -45,7 +45,7 @@ impl<'a> Column<'a> {
         let name = (0..picture.nodes.len()).map(|lane| width_of(&picture.name(lane), 19.0)).fold(0.0, f64::max);
         let label_width = picture.rows.iter().map(|row| {
             let label = width_of(&row.label, if row.is_key { 17.0 } else { 15.0 });
-            label + row.fate().map_or(0.0, |fate| width_of(&fate, 13.0) + 8.0)
+            label + row.delivery_note().map_or(0.0, |fate| width_of(&fate, 13.0) + 8.0)
         });
         let label_width = label_width.fold(200.0, f64::max);
         Self {
@@ -74,7 +74,7 @@ impl<'a> Column<'a> {
     }
 
     pub(super) fn height(&self, rows: Range<usize>) -> f64 {
-        NAMES + self.picture.rows[rows].iter().map(|row| self.height_of(row)).sum::<f64>()
+        HEADER + self.picture.rows[rows].iter().map(|row| self.height_of(row)).sum::<f64>()
     }
 
     pub(super) fn height_of(&self, row: &Row) -> f64 {
@@ -103,19 +103,19 @@ impl<'a> Column<'a> {
     }
 
     pub(super) fn names(&self) -> String {
-        let name = |lane| fitted("name", 19.0, (self.x(lane), NAMES - 10.0), self.lane, &self.picture.name(lane));
+        let name = |lane| fitted("name", 19.0, (self.x(lane), HEADER - 10.0), self.lane, &self.picture.name(lane));
         let names: String = (0..self.picture.nodes.len()).map(name).collect();
-        format!("<g class=\"heads\">{}{names}</g>\n", rect("paper", (0.0, 0.0), (self.width(), NAMES), 0.0))
+        format!("<g class=\"heads\">{}{names}</g>\n", rect("paper", (0.0, 0.0), (self.width(), HEADER), 0.0))
     }
 
     /// The names, the lanes, and a group of class `r` for each row.
     pub(super) fn draw(&self, rows: Range<usize>) -> String {
         let mut out = self.names();
         if self.picture.cut && rows.start == 0 && !self.is_narrow {
-            out += &text("remark", (self.labels() + 8.0, NAMES - 10.0), "earlier rows omitted");
+            out += &text("remark", (self.labels() + 8.0, HEADER - 10.0), "earlier rows omitted");
         }
         (0..self.picture.nodes.len()).for_each(|lane| out += &self.lane(lane, rows.clone()));
-        let mut top = NAMES;
+        let mut top = HEADER;
         for at in rows {
             let row = &self.picture.rows[at];
             let (height, heading) = (self.height_of(row), self.heading_height(row));
@@ -157,7 +157,7 @@ impl<'a> Column<'a> {
             }
         }
         let part = |(is_drawn, length): (bool, f64)| format!("{}{length:.1}", if is_drawn { "v" } else { "m0 " });
-        path("lane", (self.x(lane), NAMES), &parts.into_iter().map(part).collect::<String>())
+        path("lane", (self.x(lane), HEADER), &parts.into_iter().map(part).collect::<String>())
     }
 
     /// The messages of a row share one node, the hub. Those on one side of it lie on one line, which has a dot at each
@@ -177,7 +177,7 @@ impl<'a> Column<'a> {
         for arrow in arrows.iter().filter(|arrow| arrow.from != arrow.to) {
             let points_right = arrow.from < arrow.to;
             let short = match arrow.fate {
-                Delivery::Arrives if row.own() == Some(arrow.to) => symbols::OWN,
+                Delivery::Arrives if row.own_vote() == Some(arrow.to) => symbols::OWN,
                 Delivery::Arrives => 0.0,
                 _ => 16.0,
             };
@@ -187,16 +187,16 @@ impl<'a> Column<'a> {
                 shafts += &symbols::shaft(from, before(short + 3.0), arrow.fate);
             }
             let (dot, head) =
-                (symbols::sender(from, row.is_spare(arrow)), symbols::head(from, before(short), arrow.fate));
+                (symbols::sender(from, row.is_extra_vote(arrow)), symbols::head(from, before(short), arrow.fate));
             ends += &format!("<g><title>{}</title>{dot}{head}</g>", escaped(&arrow.title));
         }
-        ends.extend(row.own().map(|lane| symbols::own(point(self.x(lane)))));
+        ends.extend(row.own_vote().map(|lane| symbols::own(point(self.x(lane)))));
         shafts + &ends
     }
 
     fn label(&self, row: &Row, middle: f64) -> String {
         let mut label = escaped(&row.label);
-        label.extend(row.fate().map(|fate| format!(r#" <tspan class="remark" dx="3">{fate}</tspan>"#)));
+        label.extend(row.delivery_note().map(|fate| format!(r#" <tspan class="remark" dx="3">{fate}</tspan>"#)));
         let class = if row.is_key { "words bold" } else { "words" };
         let Some(remark) = self.majority(row) else { return text(class, (self.labels(), middle + 5.0), &label) };
         text(class, (self.labels(), middle - 2.0), &label) + &text("remark", (self.labels(), middle + 14.0), &remark)
@@ -218,13 +218,13 @@ impl<'a> Column<'a> {
     /// Each line with its class and font size.
     fn heading_lines(&self, row: &Row) -> Vec<(&'static str, f64, String)> {
         let (class, size) = if row.is_key { ("words bold", 17.0) } else { ("words", 15.0) };
-        let label = row.fate().map_or_else(|| row.label.clone(), |fate| format!("{} ({fate})", row.label));
+        let label = row.delivery_note().map_or_else(|| row.label.clone(), |fate| format!("{} ({fate})", row.label));
         let lines = wrap(&label, LINE_CHARS).into_iter().map(|line| (class, size, line));
         lines.chain(self.majority(row).map(|remark| ("remark", 13.0, remark))).collect()
     }
 }
 
-/// A text that shrinks if it would exceed `width`.
+/// An SVG `text` element, scaled down if it would exceed `width`.
 fn fitted(class: &str, size: f64, (x, y): (f64, f64), width: f64, words: &str) -> String {
     let (scale, words) = (width / width_of(words, size), escaped(words));
     if scale >= 1.0 {

@@ -12,7 +12,7 @@ pub enum Theme {
     Dark,
 }
 
-/// Selectors with their rules. Answers are dashed, so that a black-and-white print tells them from requests.
+/// Selectors with their rules. Responses are dashed, so that they differ from requests in a black-and-white print.
 const SHAPES: [(&str, &str); 17] = [
     ("text", "font-family:'DejaVu Sans',Verdana,sans-serif;font-size:15px;fill:currentColor"),
     (".name", "font-size:16px;font-weight:bold;text-anchor:middle"),

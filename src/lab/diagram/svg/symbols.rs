@@ -3,7 +3,7 @@
 use crate::diagram::legend::Symbol;
 use crate::diagram::{Delivery, Mark};
 
-/// The distances from the left and from the top.
+/// The x and y coordinates, from the top left.
 pub(super) type Point = (f64, f64);
 
 /// A path that begins at a point and continues with relative commands.
@@ -39,8 +39,8 @@ pub(super) fn mark(mark: Mark, at: Point) -> String {
 }
 
 /// The dot at a message's sender.
-pub(super) fn sender(at: Point, is_spare: bool) -> String {
-    if is_spare { circle("hollow", at, 3.5) } else { circle("solid", at, 4.5) }
+pub(super) fn sender(at: Point, is_extra_vote: bool) -> String {
+    if is_extra_vote { circle("hollow", at, 3.5) } else { circle("solid", at, 4.5) }
 }
 
 /// The radius of [`own`].
@@ -56,7 +56,7 @@ pub(super) fn shaft(from: Point, (x, y): Point, fate: Delivery) -> String {
     path(class, from, &format!("L{x:.1} {y:.1}"))
 }
 
-/// The end of a message that comes from a point.
+/// The arrowhead at `at` of a message from `from`.
 pub(super) fn head(from: Point, at: Point, fate: Delivery) -> String {
     let class = match fate {
         Delivery::Lost => return path("line cross", at, "m-5 -5l10 10m0 -10l-10 10"),
@@ -69,13 +69,13 @@ pub(super) fn head(from: Point, at: Point, fate: Delivery) -> String {
     path(class, at, &format!("{}{}z", corner(5.5), corner(-5.5)))
 }
 
-/// A symbol for the legend that begins at a point, and its width.
+/// A legend symbol starting at a point, and its width.
 pub(super) fn sample(symbol: Symbol, (x, y): Point) -> (String, f64) {
     let centre = (x + 10.0, y);
     match symbol {
         Symbol::Mark(kind) => (mark(kind, centre), 20.0),
         Symbol::Own => (own(centre), 20.0),
-        Symbol::Spare => (sender(centre, true), 16.0),
+        Symbol::ExtraVote => (sender(centre, true), 16.0),
         Symbol::Majority => (rect("voter", (x + 2.0, y - 10.0), (16.0, 20.0), 8.0), 20.0),
         Symbol::Message(fate) => {
             let (from, to) = ((x + 5.0, y), (x + 32.0, y));
