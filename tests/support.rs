@@ -1,5 +1,6 @@
-//! What the tests share.
+//! Shared test helpers.
 
+pub(crate) mod cluster;
 pub(crate) mod files;
 pub(crate) mod http;
 pub(crate) mod nodes;
@@ -13,11 +14,11 @@ pub(crate) mod tools;
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How long a test waits for what must happen: far longer than it takes, also on a machine that is busy.
+/// The timeout for an expected event: far longer than the event takes, even on a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
 const POLL: Duration = Duration::from_millis(3);
 
-/// Looks until something is there.
+/// Polls until `look` returns a value. Panics after [`PATIENCE`].
 #[track_caller]
 pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
@@ -25,12 +26,12 @@ pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
         if let Some(found) = look() {
             return found;
         }
-        assert!(Instant::now() < deadline, "waited in vain for {what}");
+        assert!(Instant::now() < deadline, "timed out waiting for {what}");
         thread::sleep(POLL);
     }
 }
 
-/// Looks until something is so.
+/// Polls until a condition holds. Panics after [`PATIENCE`].
 #[track_caller]
 pub(crate) fn until_so(what: &str, mut look: impl FnMut() -> bool) {
     until(what, || look().then_some(()));

@@ -1,10 +1,7 @@
-//! Names by which nodes may be called: all that an operator gave, and no others, which pages of other sites could have
-//! bound to a node's address.
+//! A node accepts only the host names that an operator configured, which defeats DNS rebinding by other sites' pages.
 //!
-//! `127.1` stands here for a host name: the system resolves it to 127.0.0.1, without asking anybody, and to a node it is no
+//! `127.1` serves as the host name: the system resolves it to 127.0.0.1 without DNS, and a node does not parse it as an
 //! address.
-
-use std::process::{Command, Stdio};
 
 use rcgen::{CertificateParams, KeyPair};
 use synod::api::{MembersAnswer, Wrote};
@@ -14,7 +11,7 @@ use synod::rpc::http::ServerCertificate;
 use tempfile::TempDir;
 
 use crate::support::http::get;
-use crate::support::nodes::{Nodes, TIMEOUT, address_of};
+use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, is_listening, serve_command, spawn_node};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
 use crate::support::shell::Shell;
@@ -22,35 +19,32 @@ use crate::support::{until, until_so};
 
 const NAME: &str = "127.1";
 
-/// The status that a node answers to a client that calls it by this name.
+/// The HTTP status of a request with this `Host` header.
 fn status(port: u16, host: &str) -> u16 {
     get(port, "/livez", &[&format!("Host: {host}")]).status
 }
 
-/// A node that is told all this, and ends with its process.
+/// Spawns a node with these extra arguments.
 fn serve(dir: &TempDir, id: u16, args: &[&str]) -> Process {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
-    command.env_remove("RUST_LOG").args(["serve", "--id", &id.to_string(), "--until-stdin-closes", "--data"]);
-    command.arg(dir.path().join(id.to_string())).args(args);
-    let process = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-    Process(process)
+    let data = dir.path().join(id.to_string());
+    spawn_node(serve_command(SYNOD, id.into(), &data, []).args(args), &data.with_extension("log"))
 }
 
 #[track_caller]
-fn is_up(port: u16) {
-    until_so("the node to listen", || std::net::TcpStream::connect(("127.0.0.1", port)).is_ok());
+fn wait_until_listening(port: u16) {
+    until_so("the node to listen", || is_listening(port));
 }
 
 #[test]
-fn a_node_joins_under_the_name_that_it_is_added_by() {
-    let nodes = Nodes::service(3);
+fn a_joiner_accepts_the_host_name_from_cluster_add() {
+    let nodes = Nodes::production(3);
     let (port, dir) = (Ports::take(1).first(), TempDir::new().unwrap());
     let known = format!("{0}={1}", nodes.ports.at(0), address_of(nodes.ports.at(0)));
     let _process = serve(&dir, port, &["--listen", &address_of(port), "--join", "--member", &known]);
-    is_up(port);
+    wait_until_listening(port);
     assert_eq!(status(port, NAME), 403, "no operator has given it this name yet");
     let named = format!("{NAME}:{port}");
-    // A leader that has only just been elected refuses, and asks to try again.
+    // A newly elected leader refuses with a retryable fault.
     until("the leader to add it", || {
         match nodes.client(0).call::<_, Wrote>("cluster.add", &(i64::from(port), &named)) {
             Err(CallError::Fault(fault)) if fault.code == CHANGING.code => None,
@@ -61,7 +55,7 @@ fn a_node_joins_under_the_name_that_it_is_added_by() {
     let client = Client::new(&named, TIMEOUT);
     let members = until("it to belong", || client.call::<_, MembersAnswer>("cluster.members", &()).ok());
     assert!(members.members.iter().any(|member| member.address == named), "{members:?}");
-    // The others have heard of it, too; and a name that was never given is none.
+    // The other members learn the name, too. An unconfigured name is still refused.
     until_so("the others to know", || status(nodes.ports.at(1), NAME) == 200);
     for port in [port, nodes.ports.at(1)] {
         assert_eq!(status(port, "evil.example"), 403);
@@ -71,7 +65,7 @@ fn a_node_joins_under_the_name_that_it_is_added_by() {
 }
 
 #[test]
-fn the_name_to_listen_on_and_the_names_of_members_are_known() {
+fn listen_and_member_host_names_are_accepted() {
     let (ports, dir) = (Ports::take(3), TempDir::new().unwrap());
     let members: Vec<String> = ports.all().iter().map(|port| format!("{port}={NAME}:{port}")).collect();
     let members: Vec<&str> = members.iter().flat_map(|member| ["--member", member]).collect();
@@ -82,23 +76,23 @@ fn the_name_to_listen_on_and_the_names_of_members_are_known() {
             serve(&dir, port, &[&["--listen", &listen], &members[..]].concat())
         })
         .collect();
-    ports.all().into_iter().for_each(is_up);
+    ports.all().into_iter().for_each(wait_until_listening);
     for port in ports.all() {
         assert_eq!((status(port, &format!("{NAME}:{port}")), status(port, "evil.example")), (200, 403));
         until_so("it to be ready", || get(port, "/readyz", &[]).status == 200);
     }
-    // A node that listens under one name and stands in no member list under that.
+    // A listen name that appears in no member list.
     let port = Ports::take(1).first();
     let known = format!("{0}={1}", ports.first(), address_of(ports.first()));
     let _process = serve(&dir, port, &["--listen", &format!("{NAME}:{port}"), "--join", "--member", &known]);
-    is_up(port);
+    wait_until_listening(port);
     assert_eq!((status(port, NAME), status(port, "127.2")), (200, 403));
 }
 
 #[test]
-fn a_name_with_several_addresses_is_tried_to_the_end() {
+fn every_address_of_a_host_name_is_tried() {
     let nodes = Nodes::lab(3);
-    // `localhost` may be IPv6 first, where no process listens.
+    // `localhost` may resolve to IPv6 first, where no process listens.
     let ran = Shell::bare().with(["--connect", &format!("localhost:{}", nodes.ports.at(0))]).commands(["put k v"]);
     ran.good();
     assert_eq!(status(nodes.ports.at(0), "[::1]"), 200);

@@ -1,7 +1,6 @@
-//! Clients that meet another cluster at the address of their own.
+//! Clients that find another cluster at their own cluster's address.
 
 use std::fs;
-use std::process::{Command, Stdio};
 
 use serde_json::{Value as Json, json};
 use synod::api::{Got, Status, Wrote};
@@ -10,7 +9,7 @@ use synod::xmlrpc::{self, Limits, Value};
 use tempfile::TempDir;
 
 use crate::support::http::{Response, post};
-use crate::support::nodes::{Nodes, SYNOD, address_of, is_listening};
+use crate::support::nodes::{Nodes, SYNOD, address_of, is_listening, local_contact, serve_command, spawn_node};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
 use crate::support::shell::{Session, Shell};
@@ -24,7 +23,7 @@ fn cluster_id(nodes: &Nodes, node: usize) -> String {
 
 /// A production cluster whose nodes all know its ID.
 fn cluster(count: u16) -> Nodes {
-    let nodes = Nodes::service(count);
+    let nodes = Nodes::production(count);
     nodes.all().for_each(|node| _ = cluster_id(&nodes, node));
     nodes
 }
@@ -33,7 +32,7 @@ fn cluster(count: u16) -> Nodes {
 fn replace(nodes: &mut Nodes) {
     nodes.kill_all();
     nodes.all().for_each(|node| fs::remove_dir_all(nodes.data_of(node)).unwrap());
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     nodes.all().for_each(|node| _ = cluster_id(nodes, node));
 }
 
@@ -41,10 +40,8 @@ fn replace(nodes: &mut Nodes) {
 fn replace_one(nodes: &mut Nodes, node: usize) -> Process {
     nodes.kill(node);
     let port = nodes.ports.at(node);
-    let mut command = Command::new(SYNOD);
-    command.args(["serve", "--new", "--until-stdin-closes", "--id", &port.to_string()]);
-    command.args(["--member", &format!("{port}={}", address_of(port)), "--data"]).arg(nodes.data().join("other"));
-    let process = Process(command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let mut command = serve_command(SYNOD, port.into(), &nodes.data().join("other"), [local_contact(port)]);
+    let process = spawn_node(command.arg("--new"), &nodes.data().join("other.log"));
     cluster_id(nodes, node);
     process
 }
@@ -210,11 +207,9 @@ fn a_member_without_contacts_is_reported_and_a_new_member_proposes() {
     let (nodes, ports, data) = (cluster(1), Ports::take(1), TempDir::new().unwrap());
     let (first, second) = (nodes.ports.at(0), ports.first());
     let _: Wrote = nodes.call(0, "kv.put", &("k", 1));
-    let mut command = Command::new(SYNOD);
-    command.args(["serve", "--join", "--until-stdin-closes", "--id", &second.to_string()]);
-    command.args(["--listen", &address_of(second), "--member", &format!("{first}={}", address_of(first))]);
-    command.arg("--data").arg(data.path()).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
-    let _joiner = Process(command.spawn().unwrap());
+    let mut command = serve_command(SYNOD, second.into(), data.path(), [local_contact(first)]);
+    command.args(["--join", "--listen", &address_of(second)]);
+    let _joiner = spawn_node(&mut command, &nodes.data().join("joiner.log"));
     until_so("the new node to listen", || is_listening(second));
 
     let mut session = json_session(Shell::connect(first));

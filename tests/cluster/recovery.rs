@@ -11,12 +11,11 @@
 //! - [`mistakes`], [`disasters`]: single mistakes of an operator; forced recovery and restores.
 //! - [`careless`]: generated sequences of them.
 //!
-//! [`cluster`] starts nodes with any options, and [`proxy`] stands between them.
+//! [`proxy`] intercepts the calls between nodes.
 
 mod archive;
 mod bootstrap;
 mod careless;
-mod cluster;
 mod contacts;
 mod disasters;
 mod latency;

@@ -1,18 +1,18 @@
-//! Election, log and services on real processes, under the faults that a machine and a network have.
+//! Election, replicated log and services on real processes, under machine and network faults.
 //!
-//! - [`crashes`]: SIGKILL of the leader, again and again, and of all nodes at once, under load.
-//! - [`pauses`]: the leader only sleeps (SIGSTOP), for longer than an election and than a lock's time to live.
+//! - [`crashes`]: repeated SIGKILL of the leader, and of all nodes at once, under load.
+//! - [`pauses`]: the leader is paused (SIGSTOP) for longer than an election and a lock's TTL.
 //! - [`partitions`]: the leader is cut off from the majority.
 //! - [`failover`]: the leader is killed, stopped and cut off, one after the other, under load.
-//! - [`workloads`]: the same with the workloads that Jepsen has for such stores.
-//! - [`corruption`]: a node's memory is wiped, damaged, exchanged, or set back.
-//! - [`state_loss`]: what is forgotten so is not taken for what never was, in any protocol.
-//! - [`fsync`]: killed at a sync, and a sync that fails.
-//! - [`disk_full`]: disks that take no more.
+//! - [`workloads`]: the same faults with Jepsen's workloads.
+//! - [`corruption`]: a node's persistent state is wiped, corrupted, swapped or rolled back.
+//! - [`state_loss`]: no protocol mistakes lost state for state that never existed.
+//! - [`fsync`]: SIGKILL during a sync, and a failing sync.
+//! - [`disk_full`]: full disks.
 //! - [`textbook`]: the textbook election selects the leader.
-//! - [`rolling_upgrade`]: nodes run the next version, one after the other.
+//! - [`rolling_upgrade`]: nodes are upgraded one at a time.
 //!
-//! [`load`] is what clients do meanwhile, and how it is judged.
+//! [`load`] has the clients' workload and its checks.
 
 mod corruption;
 mod crashes;
@@ -39,11 +39,11 @@ use synod::protocol::types::Ballot;
 use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 
-use crate::support::nodes::{Nodes, address_of};
+use crate::support::nodes::{Nodes, address_of, call_any};
 use crate::support::security;
 use crate::support::{until, until_so};
 
-/// How long a client waits for an answer of a node that may be stopped.
+/// The client timeout for a node that may be paused.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The leader of these nodes, once all of them agree on one.
@@ -71,15 +71,15 @@ fn all_but(nodes: &Nodes, one: usize) -> Vec<usize> {
 }
 
 fn try_status(nodes: &Nodes, node: usize) -> Option<StrongStatus> {
-    hurried(nodes, node).call("bully.status", &()).ok()
+    impatient_client(nodes, node).call("bully.status", &()).ok()
 }
 
-/// A client that does not wait long.
-pub(crate) fn hurried(nodes: &Nodes, node: usize) -> Client {
+/// A client with a short timeout.
+pub(crate) fn impatient_client(nodes: &Nodes, node: usize) -> Client {
     security::client(&address_of(nodes.ports.at(node)), CALL_TIMEOUT)
 }
 
-/// Waits until a node may vote and has applied all that any of these has committed by now.
+/// Waits until a node votes and has applied everything that any of `others` has committed by now.
 #[track_caller]
 fn wait_until_caught_up(nodes: &Nodes, node: usize, others: &[usize]) {
     let committed = others.iter().filter_map(|&other| try_status(nodes, other)).map(|status| status.committed).max();
@@ -88,9 +88,9 @@ fn wait_until_caught_up(nodes: &Nodes, node: usize, others: &[usize]) {
     });
 }
 
-/// Waits until all nodes have applied as much as each other: then their states are equal.
+/// Waits until all nodes have the same applied index, and asserts that their state hashes are equal.
 #[track_caller]
-fn states_become_equal(nodes: &Nodes) {
+fn assert_states_converge(nodes: &Nodes) {
     let states = until("all nodes to have applied as much", || {
         let states: Option<Vec<StrongStatus>> = nodes.all().map(|node| try_status(nodes, node)).collect();
         states.filter(|states| states.windows(2).all(|pair| pair[0].applied == pair[1].applied))
@@ -107,26 +107,18 @@ fn is_definite(error: &CallError) -> bool {
     }
 }
 
-/// Puts a key under a request id, at these nodes in turn, until it is acknowledged.
+/// Puts a key with a request ID, at these nodes in turn, until the write is acknowledged.
 #[track_caller]
 fn put(nodes: &Nodes, at: &[usize], key: &str, value: &str, request: &str) -> Wrote {
-    let clients: Vec<Client> = at.iter().map(|&node| hurried(nodes, node)).collect();
-    let mut turn = 0;
-    until("a write to be acknowledged", || {
-        turn += 1;
-        let options = WriteOptions { request: Some(request.to_owned()), ..WriteOptions::default() };
-        clients[turn % clients.len()].call("kv.put", &(key, value, options)).ok()
-    })
+    let clients: Vec<Client> = at.iter().map(|&node| impatient_client(nodes, node)).collect();
+    let options = WriteOptions { request: Some(request.to_owned()), ..WriteOptions::default() };
+    call_any(&clients, "kv.put", &(key, value, options))
 }
 
-/// What a key holds, and its version, read at these nodes in turn until one answers.
+/// A key's value and version, read at these nodes in turn until one responds.
 #[track_caller]
 fn get(nodes: &Nodes, at: &[usize], key: &str) -> Option<(String, u64)> {
-    let clients: Vec<Client> = at.iter().map(|&node| hurried(nodes, node)).collect();
-    let mut turn = 0;
-    let got: Got = until("a read to be answered", || {
-        turn += 1;
-        clients[turn % clients.len()].call("kv.get", &(key,)).ok()
-    });
+    let clients: Vec<Client> = at.iter().map(|&node| impatient_client(nodes, node)).collect();
+    let got: Got = call_any(&clients, "kv.get", &(key,));
     got.value.map(|value| (shown(&value), got.version.unwrap_or(0)))
 }

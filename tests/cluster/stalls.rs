@@ -16,7 +16,7 @@ const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[test]
 fn an_open_read_transaction_blocks_no_write_and_its_backlog_is_reclaimed() {
-    let mut nodes = Nodes::service(1);
+    let mut nodes = Nodes::production(1);
     until_so("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("first", 1)).is_ok());
     let dir = nodes.data_of(0);
     let wal_bytes = || fs::metadata(dir.join("node.db-wal")).unwrap().len();

@@ -41,7 +41,7 @@ fn page(nodes: &Nodes, node: usize, prefix: &str, after: Option<&str>, limit: Op
 
 #[test]
 fn decisions_are_listed_by_prefix_and_page() {
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     let proposed = ["b/2", "c", "b/", "a", "b/1"].map(|instance| decide(&nodes, instance, "x"));
     until_so("all decisions on another node", || page(&nodes, 1, "", None, None).0 == "a b/ b/1 b/2 c");
     for (prefix, after, limit, names, more) in [
@@ -68,7 +68,7 @@ fn decisions_are_listed_by_prefix_and_page() {
 
 #[test]
 fn pages_are_bounded_in_bytes_and_the_shell_joins_them() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let value = "x".repeat(900_000);
     for instance in ["a", "b", "c"] {
         decide(&nodes, instance, &value);

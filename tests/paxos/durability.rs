@@ -1,5 +1,5 @@
-//! SIGKILL, of one or of all, at any moment: nothing that was answered is lost, no promise falls, no ballot is used
-//! twice.
+//! SIGKILL of one or all nodes at any moment: no acknowledged value is lost, no promise regresses, and no ballot is
+//! reused.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -17,25 +17,24 @@ use crate::support::{until, until_so};
 const CLIENTS: usize = 5;
 
 #[test]
-fn sigkill_of_all_under_load_loses_nothing_that_was_answered() {
+fn sigkill_of_all_under_load_loses_no_acknowledged_value() {
     let mut nodes = Nodes::lab(5);
     let mut answered = BTreeMap::new();
-    // How many answers there are when the axe falls: at once, soon, and later.
+    // The number of responses before each kill.
     for (round, enough) in [1, 23, 90, 7, 61].into_iter().enumerate() {
         let new = load_until_killed(&mut nodes, round, enough);
         assert!(new.len() >= enough / 2, "{} answers", new.len());
         answered.extend(new);
-        nodes.start_those_down();
+        nodes.start_stopped_nodes();
     }
     for (instance, value) in &answered {
         nodes.all_learn(instance, value);
     }
     let (last, value) = answered.last_key_value().unwrap();
-    nodes.all_files_say(last, value);
+    nodes.wait_for_decided_files(last, value);
 }
 
-/// Clients propose until all nodes are killed under them. Returns what was answered; two clients that were answered
-/// about the same instance must have heard the same.
+/// Clients propose until all nodes are killed. Returns the acknowledged values, which must agree for each instance.
 fn load_until_killed(nodes: &mut Nodes, round: usize, enough: usize) -> BTreeMap<String, String> {
     let count = AtomicUsize::new(0);
     let clients: Vec<_> = nodes.all().map(|node| nodes.client(node).clone()).collect();
@@ -45,7 +44,7 @@ fn load_until_killed(nodes: &mut Nodes, round: usize, enough: usize) -> BTreeMap
             move || {
                 let mut answered = Vec::new();
                 for step in 0.. {
-                    // Every third instance is fought for by all; the others are a client's own.
+                    // All clients contend for every third instance; the others are private.
                     let whose = if step % 3 == 0 { "all".to_owned() } else { number.to_string() };
                     let instance = format!("r{round}-{whose}-{step}");
                     let value = format!("{instance} by {number}");
@@ -73,14 +72,14 @@ fn load_until_killed(nodes: &mut Nodes, round: usize, enough: usize) -> BTreeMap
 }
 
 #[test]
-fn promises_and_decisions_never_fall_across_a_kill_of_all() {
+fn promises_and_decisions_never_regress_across_a_kill_of_all() {
     let mut nodes = Nodes::lab(5);
     for round in 0..4 {
-        // A node's status names a hundred instances; so each round begins with none.
+        // A status lists at most 100 instances, so each round starts with none.
         nodes.restart_all();
-        // What the nodes say of themselves while they work, up to the kill.
+        // The last status of each node before the kill.
         let seen = watch_until_killed(&mut nodes, round);
-        nodes.start_those_down();
+        nodes.start_stopped_nodes();
         for ((node, instance), before) in seen {
             let row = nodes.row(node, instance.as_str());
             let row = row.unwrap_or_else(|| panic!("node {node} has forgotten {instance}"));
@@ -108,7 +107,7 @@ fn watch_until_killed(nodes: &mut Nodes, round: usize) -> BTreeMap<(usize, Insta
             scope.spawn(move || {
                 for step in (0..90).cycle() {
                     let instance = format!("r{round}-{step}");
-                    // Two at a time on one instance, so that ballots climb; what is answered is another test's matter.
+                    // Two proposers per instance make the ballots climb. Another test checks the results.
                     let client = &clients[(number * 2 + step) % clients.len()];
                     if client.call::<_, Proposed>("propose", &(step as u32, instance)).is_err()
                         || over.load(Ordering::Relaxed)
@@ -149,7 +148,7 @@ fn a_proposer_that_was_killed_never_uses_its_ballot_again() {
     let mut nodes = Nodes::lab(5);
     let mut before = Vec::new();
     for round in 0..3 {
-        // The ballot is running, and has been heard of by everybody.
+        // The ballot is running, and the acceptors have received its Prepare.
         nodes.hold(0, "accept", 0..5);
         let call = nodes.start_proposal(0, &format!("lost {round}"));
         nodes.wait_held(0, "accept", 0..5);
@@ -169,7 +168,7 @@ fn a_proposer_that_was_killed_never_uses_its_ballot_again() {
 }
 
 #[test]
-fn what_a_killed_proposer_got_accepted_is_found_by_the_next() {
+fn the_next_proposer_adopts_a_killed_proposers_accepted_value() {
     let mut nodes = Nodes::lab(5);
     // Only node 3 accepts it.
     nodes.hold(0, "accept", [0, 1, 2, 4]);
@@ -177,39 +176,39 @@ fn what_a_killed_proposer_got_accepted_is_found_by_the_next() {
     until("node 3 to accept", || nodes.row(3, "default")?.accepted_ballot);
     nodes.kill_all();
     call.join().unwrap().unwrap_err();
-    nodes.start_those_down();
-    // A majority that has node 3 in it, and not the old proposer.
+    nodes.start_stopped_nodes();
+    // A majority that includes node 3 but not the old proposer.
     nodes.kill(0);
     nodes.kill(1);
     assert_eq!(shown(&nodes.propose(4, "new", "default").value), "seen by one");
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     nodes.all_learn("default", "seen by one");
 }
 
 #[test]
-fn the_files_follow_what_is_decided_also_when_they_were_tampered_with() {
+fn tampered_decided_files_are_rebuilt() {
     let mut nodes = Nodes::lab(3);
     nodes.propose(0, 5, "default");
     nodes.propose(1, "x", "a/b");
-    nodes.all_files_say("default", "5");
+    nodes.wait_for_decided_files("default", "5");
     nodes.kill_all();
     let decided = nodes.data_of(1).join("decided");
     std::fs::remove_file(decided.join("default.txt")).unwrap();
     std::fs::write(decided.join("a%2Fb.txt"), "nonsense\n").unwrap();
     std::fs::write(decided.join("never.txt"), "2026-01-01 00:00:00 - Set value to: never\n").unwrap();
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     until_so("the rebuild of the files", || nodes.status(1).counters["files_pending"] == 0);
-    nodes.all_files_say("default", "5");
-    nodes.all_files_say("a%2Fb", "x");
+    nodes.wait_for_decided_files("default", "5");
+    nodes.wait_for_decided_files("a%2Fb", "x");
     assert!(!decided.join("never.txt").exists());
-    // The value itself never came from the files.
+    // The node never reads values from the files.
     let known: Decided = nodes.decided(1, "default");
     assert_eq!(known.value.map(|value| shown(&value)).as_deref(), Some("5"));
 }
 
 #[test]
 fn under_load_each_response_finds_its_decided_file() {
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     thread::scope(|scope| {
         for client in 0..CLIENTS {
             let nodes = &nodes;
@@ -222,22 +221,22 @@ fn under_load_each_response_finds_its_decided_file() {
             });
         }
     });
-    (0..CLIENTS).for_each(|client| nodes.all_files_say(&format!("{client}-59"), "59"));
+    (0..CLIENTS).for_each(|client| nodes.wait_for_decided_files(&format!("{client}-59"), "59"));
 }
 
 #[test]
 fn decided_files_can_be_turned_off_and_on() {
-    let mut nodes = Nodes::service(1);
+    let mut nodes = Nodes::production(1);
     nodes.kill(0);
-    nodes.give(0, &["--no-decided-files".into()]);
+    nodes.set_args(0, &["--no-decided-files".into()]);
     nodes.start(0);
     nodes.propose(0, 5, "default");
     assert_eq!(nodes.learned(0, "default"), "5");
     assert_eq!(decided_file(nodes.data(), nodes.ports.at(0), "default"), None);
     nodes.kill(0);
-    nodes.give(0, &[]);
+    nodes.set_args(0, &[]);
     nodes.start(0);
-    nodes.all_files_say("default", "5");
+    nodes.wait_for_decided_files("default", "5");
 }
 
 #[test]
@@ -250,7 +249,7 @@ fn values_of_every_type_survive_a_kill_of_all() {
     }
     let before: Vec<Decided> = (0..values.len()).map(|at| nodes.decided(at % 3, &format!("i{at}"))).collect();
     nodes.kill_all();
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     for (at, before) in before.iter().enumerate() {
         for node in nodes.all() {
             let after =

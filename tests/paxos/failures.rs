@@ -1,5 +1,5 @@
-//! Nodes that are down: with two of five the others decide, with three they say that they cannot; and who comes back
-//! learns what was decided.
+//! Node failures: five nodes decide with two down and report unavailability with three. A returning node learns the
+//! decisions.
 
 use std::thread;
 
@@ -21,10 +21,10 @@ fn any_two_nodes_may_be_killed_and_learn_later_what_was_decided() {
             let up: Vec<usize> = nodes.all().filter(|node| ![first, second].contains(node)).collect();
             let proposed = nodes.propose(up[first % 3], &*instance, &instance);
             assert_eq!(shown(&proposed.value), instance);
-            // The others of the majority agree while the two are away, and a second proposal changes nothing.
+            // The remaining majority agrees, and a second proposal changes nothing.
             let again = nodes.propose(up[second % 3], "another", &instance);
             assert_eq!(again.value, proposed.value);
-            nodes.start_those_down();
+            nodes.start_stopped_nodes();
             nodes.all_learn(&instance, &instance);
         }
     }
@@ -50,11 +50,11 @@ fn a_node_that_was_down_for_many_decisions_learns_them_all() {
     for number in (0..count).filter(|number| number % 5 != 2) {
         assert_eq!(nodes.learned(2, &format!("i{number}")), number.to_string());
     }
-    nodes.all_files_say("i299", "299");
+    nodes.wait_for_decided_files("i299", "299");
 }
 
 #[test]
-fn with_three_of_five_down_it_says_unavailable_and_recovers() {
+fn proposals_are_unavailable_with_three_of_five_down_and_then_recover() {
     let mut nodes = Nodes::lab(5);
     nodes.propose(0, "before", "default");
     for node in [1, 2, 4] {
@@ -68,15 +68,15 @@ fn with_three_of_five_down_it_says_unavailable_and_recovers() {
         }
         assert!(fault.string.contains("'lost' was not written"), "{fault}");
     }
-    // What is decided stays so, and a node that knows it says so alone.
+    // A node that has learned a decision returns it without a quorum.
     assert_eq!(shown(&nodes.propose(3, "other", "default").value), "before");
     let ran = Shell::connect(nodes.ports.at(0)).commands([format!("set value other on {}", nodes.ports.at(1))]);
     ran.ended_with(3);
     ran.complains(&[&format!("node {} is down", nodes.ports.at(1))]);
-    // With a third one back, all goes on; and nothing came of what was not written.
+    // With a majority back, proposals succeed, and the failed proposal has left no value.
     nodes.start(4);
     assert_eq!(shown(&nodes.propose(0, "won", "fresh").value), "won");
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     nodes.all_learn("fresh", "won");
 }
 
@@ -84,12 +84,12 @@ fn with_three_of_five_down_it_says_unavailable_and_recovers() {
 #[ignore = "slow"]
 fn a_value_that_was_sent_out_to_a_minority_has_an_unknown_outcome() {
     let mut nodes = Nodes::lab(5);
-    // Its promises are all there; its Accepts reach only itself.
+    // Node 0 gets all promises, but its Accepts reach only itself.
     nodes.hold(0, "accept", 1..5);
     let fault = fault(nodes.try_propose(0, "perhaps", "default", 4000));
     assert_eq!(fault.code, UNKNOWN.code, "{fault}");
     assert!(fault.string.contains("'perhaps'") && fault.string.contains("propose again until"), "{fault}");
-    // Others that reach a majority without it decide what they like; with it they find the value.
+    // A majority without node 0 may choose any value; one with node 0 would adopt its value.
     nodes.kill(0);
     assert_eq!(shown(&nodes.propose(1, "mine", "default").value), "mine");
     nodes.start(0);
@@ -97,7 +97,7 @@ fn a_value_that_was_sent_out_to_a_minority_has_an_unknown_outcome() {
 }
 
 #[test]
-fn a_stopped_node_costs_nothing_but_itself() {
+fn a_paused_minority_blocks_no_proposal() {
     let mut nodes = Nodes::lab(5);
     nodes.process(2).signal("STOP");
     nodes.process(4).signal("STOP");

@@ -1,4 +1,4 @@
-//! Restarts: a message from before one never acts after it.
+//! A message from before a restart has no effect after it.
 
 use serde::{Deserialize, Serialize};
 use synod::protocol::faults::RESTARTED;
@@ -14,7 +14,7 @@ struct Envelope {
     generation: u64,
 }
 
-/// As much of an acceptor's answer to a peer as is asked for here.
+/// The relevant members of an acceptor's response to a peer.
 #[derive(Deserialize)]
 struct Answer {
     promised: Option<bool>,
@@ -40,7 +40,7 @@ fn restarts_are_counted_and_all_nodes_agree_on_the_count() {
     }
     // The count is durable.
     nodes.kill_all();
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     assert!(nodes.all().all(|node| nodes.status(node).generation == last));
 }
 
@@ -54,7 +54,7 @@ fn accepts_that_were_held_over_a_restart_of_all_change_nothing() {
     let fault = fault(call.join().unwrap());
     assert_eq!(fault.code, RESTARTED.code, "{fault}");
     nodes.release(0, "accept", 0..5);
-    nothing_came_of_the_past(&nodes);
+    assert_old_messages_had_no_effect(&nodes);
 }
 
 #[test]
@@ -63,20 +63,20 @@ fn accepts_of_a_node_that_missed_the_restart_change_nothing() {
     nodes.hold(0, "accept", 0..5);
     let call = nodes.start_proposal(0, "old");
     nodes.wait_held(0, "accept", 0..5);
-    // No node tells node 0, which still is in its ballot, with a majority's promises.
+    // Node 0 is not restarted: it still runs its ballot, with promises from a majority.
     for node in 1..5 {
         nodes.restart(node);
     }
-    // Whether or not it has heard of the restart meanwhile: what it held is of the old generation, and leaves now.
+    // The held messages have the old generation, whether or not node 0 has learned of the restart by now.
     assert!(nodes.release(0, "accept", 0..5) >= 5);
     let fault = fault(call.join().unwrap());
     assert_eq!(fault.code, RESTARTED.code, "{fault}");
-    // They hear of each other's restarts, too, so the highest is not known beforehand.
+    // Nodes also adopt each other's restarts, so the final generation is not known in advance.
     until_so("all to follow", || {
         let now = nodes.status(1).generation;
         nodes.all().all(|node| nodes.status(node).generation == now)
     });
-    nothing_came_of_the_past(&nodes);
+    assert_old_messages_had_no_effect(&nodes);
 }
 
 #[test]
@@ -98,13 +98,13 @@ fn a_message_that_names_an_old_generation_is_ignored() {
         assert!(answer.ignored.is_some());
         assert_eq!(nodes.status(1).instances, []);
     }
-    nothing_came_of_the_past(&nodes);
+    assert_old_messages_had_no_effect(&nodes);
 }
 
-/// No node knows anything of the instance `default`, also not after later messages on the same ways have arrived.
+/// Asserts that no node has state for the instance `default`, even after later messages on the same links have arrived.
 #[track_caller]
-fn nothing_came_of_the_past(nodes: &Nodes) {
-    // A sender keeps the order: what node 0 sends now arrives behind what was released before.
+fn assert_old_messages_had_no_effect(nodes: &Nodes) {
+    // Links are FIFO: node 0's new messages arrive after the released ones.
     for node in nodes.all() {
         let instance = format!("fence {node}");
         nodes.propose(node, "new", &instance);

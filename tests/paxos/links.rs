@@ -1,4 +1,4 @@
-//! Links that fail on demand, on real nodes and through the shell.
+//! Link fault injection, on real nodes and through the shell.
 
 use synod::api::LinkRow;
 use synod::api::ProposeOptions;
@@ -14,9 +14,9 @@ use crate::support::until_so;
 
 const SHORT: ProposeOptions = ProposeOptions { deadline_ms: Some(700), impatient: None, ballot_ms: None, i8: None };
 
-/// A node that hears all but is heard by no node: its calls are cut in one case, its answers in the other.
+/// A cut drops everything in one direction: a proposer's requests in the first case, its responses in the second.
 #[test]
-fn a_cut_takes_calls_and_answers_of_one_direction() {
+fn a_cut_drops_requests_and_responses_in_one_direction() {
     let nodes = Nodes::lab(3);
     let port = |node| i32::from(nodes.ports.at(node));
     for other in [1, 2] {
@@ -27,7 +27,7 @@ fn a_cut_takes_calls_and_answers_of_one_direction() {
     let mute = fault(mute);
     assert_eq!(mute.code, UNAVAILABLE.code, "its Prepare reaches no node");
     assert!(mute.string.contains("'heal' the partition") && !mute.string.contains("; start"), "{mute}");
-    // The answers of nodes 0 and 1 to node 2 are lost: node 2 hears itself only.
+    // The responses of nodes 0 and 1 to node 2 are lost, so node 2 gets only its own promise.
     let _: Vec<LinkRow> = nodes.client(1).call("lab.link.cut", &(port(2),)).unwrap();
     let deaf: Result<Proposed, CallError> = nodes.client(2).call("propose", &(6, "deaf", SHORT));
     let deaf = fault(deaf);
@@ -37,7 +37,7 @@ fn a_cut_takes_calls_and_answers_of_one_direction() {
     assert_eq!(healed, Value::Struct([("healed".to_owned(), Value::Int(1))].into()));
     let proposed: Proposed = nodes.client(2).call("propose", &(7, "healed")).unwrap();
     assert_eq!(proposed.outcome, Whose::Yours);
-    // What others say still reaches the mute node.
+    // Messages from the other nodes still reach the mute node.
     until_so("the mute node to hear the decision", || {
         nodes.client(0).call::<_, Decided>("decided", &("healed",)).unwrap().decided
     });
@@ -54,7 +54,7 @@ fn late_messages_arrive_and_lost_ones_do_not() {
     let began = std::time::Instant::now();
     let proposed: Proposed = nodes.client(0).call("propose", &(5, Instance::default(), options)).unwrap();
     assert_eq!((proposed.outcome, proposed.attempts), (Whose::Yours, 1));
-    // Two rounds, each there and back.
+    // Two round trips.
     assert!(began.elapsed().as_millis() >= 4 * 60, "{:?}", began.elapsed());
     for to in [1, 2] {
         let _: Value = nodes.client(0).call("lab.link.heal", &(port(to),)).unwrap();
@@ -63,7 +63,7 @@ fn late_messages_arrive_and_lost_ones_do_not() {
     }
     let lost: Result<Proposed, CallError> = nodes.client(0).call("propose", &(5, "lost", SHORT));
     assert_eq!(fault(lost).code, UNAVAILABLE.code);
-    // A restart is a new beginning, also for the links.
+    // A restart also clears the link faults.
     for node in 0..3 {
         let _: Value = nodes.client(node).call("restart", &()).unwrap();
     }
@@ -73,7 +73,7 @@ fn late_messages_arrive_and_lost_ones_do_not() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_and_changes_nothing() {
+fn invalid_link_faults_are_refused_and_change_nothing() {
     let nodes = Nodes::lab(1);
     let me = i32::from(nodes.ports.at(0));
     let refused = |method: &str, params: &[i32]| fault(nodes.client(0).call::<_, Value>(method, &params.to_vec())).code;
@@ -89,12 +89,12 @@ fn what_cannot_be_is_refused_and_changes_nothing() {
     assert_eq!(refused("lab.link.drop", &[other, 101]), BAD_OPTION.code);
     assert_eq!(refused("lab.link.cut", &[other, -1]), -32602);
     assert_eq!(nodes.client(0).call::<_, Vec<LinkRow>>("lab.link.list", &()).unwrap(), []);
-    // One whose time is over is gone.
+    // A link fault expires after its TTL.
     let _: Value = nodes.client(0).call("lab.link.cut", &(other, 1)).unwrap();
     until_so("the cut to end", || nodes.client(0).call::<_, Vec<LinkRow>>("lab.link.list", &()).unwrap().is_empty());
 }
 
-/// The log and the election are cut as well: the majority's side elects a leader and writes, the other one cannot.
+/// A partition also affects log and election: the majority elects a leader and writes, and the minority cannot.
 #[test]
 fn a_partition_from_the_shell_and_back() {
     let sandbox = Sandbox::new();

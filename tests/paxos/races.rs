@@ -6,21 +6,21 @@ use crate::support::process::Ran;
 use crate::support::shell::{Sandbox, Session, Shell};
 use crate::support::until_so;
 
-/// How a race must end.
+/// The expected outcome of a race.
 struct Race {
     command: &'static str,
-    /// Whose value is chosen, the first's (0) or the second's (1).
+    /// The index of the proposer whose value is chosen.
     wins: usize,
-    /// Who answers first.
-    answers_first: usize,
+    /// The index of the proposer that responds first.
+    responds_first: usize,
 }
 
-const A_WINS: Race = Race { command: "A_wins", wins: 0, answers_first: 0 };
-const B_WINS: Race = Race { command: "B_wins", wins: 0, answers_first: 1 };
-const BB_WINS: Race = Race { command: "BB_wins", wins: 1, answers_first: 1 };
-const LIVELOCK: Race = Race { command: "livelock", wins: 0, answers_first: 0 };
+const A_WINS: Race = Race { command: "A_wins", wins: 0, responds_first: 0 };
+const B_WINS: Race = Race { command: "B_wins", wins: 0, responds_first: 1 };
+const BB_WINS: Race = Race { command: "BB_wins", wins: 1, responds_first: 1 };
+const LIVELOCK: Race = Race { command: "livelock", wins: 0, responds_first: 0 };
 
-/// Values as typed, and as they are shown then: numbers and texts, 0 and empty text, spaces, quotes, markup.
+/// Values as typed and as displayed: numbers and strings, 0 and the empty string, spaces, quotes, markup.
 const VALUES: [[(&str, &str); 2]; 4] = [
     [("0", "0"), ("\"\"", "")],
     [("\"two words\"", "two words"), ("-7", "-7")],
@@ -30,7 +30,7 @@ const VALUES: [[(&str, &str); 2]; 4] = [
 
 #[test]
 #[ignore = "slow"]
-fn races_end_as_they_must_with_any_proposers_and_values() {
+fn races_have_the_expected_outcome_with_any_proposers_and_values() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
     for race in [&A_WINS, &B_WINS, &BB_WINS, &LIVELOCK] {
@@ -53,7 +53,7 @@ fn run(race: &Race, sandbox: &Sandbox, session: &mut Session, nodes: [usize; 2],
     let said = |who: usize, value: usize| {
         format!("Final response from Node {}: Value '{}' has been updated and committed.", ports[who], values[value].1)
     };
-    let order = [race.answers_first, 1 - race.answers_first];
+    let order = [race.responds_first, 1 - race.responds_first];
     let won = race.wins;
     assert_eq!(finals, order.map(|who| said(who, won)).iter().collect::<Vec<_>>(), "{command}\n{}", lines.join("\n"));
     assert_eq!(
@@ -65,15 +65,15 @@ fn run(race: &Race, sandbox: &Sandbox, session: &mut Session, nodes: [usize; 2],
         assert_eq!(file.as_deref(), Some(values[won].1), "the file of {port} after {command}");
     }
 
-    // The table has a row for each node, and all have the value in the column of what is decided.
+    // Each node's row has the value in the decided column.
     let status = session.tell("status", "5 of 5 nodes are up");
     let decided = format!("'{}' in ", values[won].1);
     let rows = ports_in(&status, &decided);
     assert_eq!(rows, sandbox.ports.all(), "{}", status.join("\n"));
 }
 
-/// The ports of those rows of the table whose column before the last begins so. (A column to the left of it, what is
-/// accepted, may lag behind: a decision needs a majority only.)
+/// The ports of the rows whose second-to-last column starts with `decided`. The accepted column to its left may lag,
+/// because a decision needs only a majority.
 fn ports_in(status: &[String], decided: &str) -> Vec<u16> {
     let rows = status.iter().filter_map(|line| line.strip_prefix("│ ")?.strip_suffix(" │"));
     let rows = rows.filter(|row| {
@@ -120,10 +120,10 @@ fn no_race_leaves_a_gate_behind() {
             // These files may be on another machine, so the shell does not claim to have read them.
             assert!(lines.last().unwrap().starts_with("Checked: all 5 nodes have learned '"), "{lines:?}");
             assert!(!lines.last().unwrap().contains("files"), "{lines:?}");
-            nodes.no_gate_is_left();
+            nodes.assert_no_gates();
             let value = ["5", "hello"][race.wins];
             nodes.all_learn("default", value);
-            nodes.all_files_say("default", value);
+            nodes.wait_for_decided_files("default", value);
         }
     }
 }
@@ -147,17 +147,17 @@ fn a_race_that_fails_leaves_no_gate_behind() {
         3,
         "a race needs a majority (3 of 5 nodes)",
     );
-    nodes.start_those_down();
-    // A gate that is not the race's, and stays.
+    nodes.start_stopped_nodes();
+    // A gate that the race did not create must stay.
     nodes.hold(2, "accept", [0]);
     refused(&Shell::connect(p1).commands([format!("B_wins {p1} {p2} 1 2")]), 1, "is holding messages");
     assert_eq!(nodes.gates(2).len(), 1);
     nodes.release(2, "accept", [0]);
-    nodes.no_gate_is_left();
+    nodes.assert_no_gates();
 }
 
 #[test]
-fn a_race_does_not_wait_for_a_node_that_stands_still() {
+fn a_race_does_not_wait_for_a_paused_node() {
     let sandbox = Sandbox::new();
     let [p1, p2, paused] = [0, 1, 2].map(|node| sandbox.port(node));
     let ran = sandbox.shell().commands([format!("pause {paused}"), format!("A_wins {p1} {p2} 1 2")]);
@@ -171,22 +171,22 @@ fn an_interrupted_race_leaves_no_gate_behind() {
     let [p1, p2] = [0, 1].map(|node| nodes.ports.at(node));
     let race = Shell::connect(p1).start(&format!("livelock {p1} {p2} 1 2 50"));
     nodes.running_ballot(0, "default");
-    // A node that is stopped cannot even be told to open its gates until it wakes.
+    // A paused node cannot open its gates until it resumes.
     nodes.process(3).signal("STOP");
     race.process.signal("INT");
     nodes.process(3).signal("CONT");
     let ran = race.finish();
     assert_eq!(ran.code, None, "it ends by SIGINT");
     ran.complains(&["interrupted", "the gates are open again"]);
-    nodes.no_gate_is_left();
-    // And the lab goes on as if nothing had been.
+    nodes.assert_no_gates();
+    // The lab is still usable.
     let ran = Shell::connect(p1).commands([format!("BB_wins {p1} {p2} 1 2")]);
     ran.good();
-    nodes.no_gate_is_left();
+    nodes.assert_no_gates();
 }
 
 #[test]
-fn a_livelock_goes_on_until_ctrl_c_and_then_decides() {
+fn a_livelock_continues_until_ctrl_c_and_then_decides() {
     let nodes = Nodes::lab(3);
     let [p1, p2] = [0, 1].map(|node| nodes.ports.at(node));
     let race = Shell::connect(p1).start(&format!("Licelock {p1} {p2} 1 2 --rounds forever --pace 0s"));
@@ -195,5 +195,5 @@ fn a_livelock_goes_on_until_ctrl_c_and_then_decides() {
     race.process.signal("INT");
     let ran = race.finish();
     assert!(ran.good().last().unwrap().starts_with("Checked: all 3 nodes have learned"), "{}", ran.stdout);
-    nodes.no_gate_is_left();
+    nodes.assert_no_gates();
 }

@@ -1,4 +1,4 @@
-//! `restart` forgets the agreement and keeps the rest; `crash` and `start` go through the nodes' parent.
+//! `restart` resets the Paxos instances and keeps other data; `crash` and `start` go through the nodes' parent process.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::{Sandbox, Shell};
 use crate::support::until_so;
 
-/// Commands that store something, each with one that shows it, and a word of what that shows.
+/// For each service: a write command, a read command, and a word that the read must print.
 const STORED: [(&str, &str, &str); 5] = [
     ("put colour green", "get colour", "green"),
     ("create notes", "ls", "notes"),
@@ -27,7 +27,7 @@ const STORED: [(&str, &str, &str); 5] = [
 ];
 
 #[test]
-fn a_restart_keeps_what_is_stored_also_on_a_node_that_was_down() {
+fn a_restart_keeps_stored_data_even_on_a_node_that_was_down() {
     let sandbox = Sandbox::new();
     let [p0, p1, p2, p3, p4] = [0, 1, 2, 3, 4].map(|node| sandbox.port(node));
     let mut owner = sandbox.shell().session();
@@ -51,13 +51,13 @@ fn a_restart_keeps_what_is_stored_also_on_a_node_that_was_down() {
 }
 
 #[test]
-fn a_restart_elects_anew() {
+fn a_restart_triggers_an_election() {
     let nodes = Nodes::lab(3);
     let first = nodes.ports.at(0);
     let ran = Shell::connect(first).with(["--output", "json"]).run(&format!("put a 1\nleader {first}\n"));
     let before: Json = serde_json::from_str(ran.good()[1]).unwrap();
     let log = |node| nodes.status(node).log.unwrap();
-    // A node that knows less does not win.
+    // A node with a shorter log cannot win.
     until_so("equal logs", || {
         nodes.all().all(|node| log(node).committed == log(0).length && log(node).hears.len() >= 2)
     });
@@ -71,16 +71,16 @@ fn accepts_from_before_a_restart_change_nothing_and_its_count_is_durable() {
     nodes.hold(0, "accept", 0..3);
     let call = nodes.start_proposal(0, "old");
     nodes.wait_held(0, "accept", 0..3);
-    // Node 0 is not told, so its gates keep the messages.
+    // Node 0 does not get the `restart` call, so its gates keep the messages.
     let _: Restarted = nodes.call(1, "restart", &());
     assert_eq!(fault(call.join().unwrap()).code, RESTARTED.code);
     until_so("all to follow", || nodes.all().all(|node| nodes.status(node).restarts == 1));
     assert!(nodes.release(0, "accept", 0..3) >= 3);
-    // These messages arrive behind the released ones.
+    // These messages arrive after the released ones.
     nodes.propose(0, "new", "later");
     nodes.all_learn("later", "new");
     nodes.kill_all();
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     for node in nodes.all() {
         let status = nodes.status(node);
         assert_eq!((status.generation, status.restarts, status.memory.incarnation), (1, 1, 0));
@@ -114,7 +114,7 @@ fn only_a_lab_follows_restarts_and_only_plausible_ones() {
 }
 
 #[test]
-fn the_parent_refuses_what_cannot_be_done_or_undone() {
+fn the_parent_refuses_impossible_or_irreversible_crashes_and_starts() {
     let sandbox = Sandbox::new();
     let mut owner = sandbox.shell().session();
     owner.restart();
@@ -138,7 +138,8 @@ fn the_parent_refuses_what_cannot_be_done_or_undone() {
     );
 }
 
-/// The shell ends what a program under a lock leaves behind. A node that it starts meanwhile is its child, too.
+/// The shell kills the leftover processes of a program under a lock. A node started meanwhile is also its child, but
+/// must survive.
 #[test]
 fn a_node_that_is_started_while_a_program_holds_a_lock_stays_up() {
     let sandbox = Sandbox::new();

@@ -1,4 +1,4 @@
-//! The shell's commands about the replicated log's services, on real nodes: files, board, keys, locks, and who leads.
+//! Shell commands for the replicated services on real nodes: files, board, keys, locks and leadership.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use crate::support::process::Ran;
 use crate::support::shell::{Sandbox, Session, Shell};
 use crate::support::{until, until_so};
 
-/// What `--output json` says to each command.
+/// Parses the `--output json` result of each command.
 #[track_caller]
 fn json_of(ran: &Ran) -> Vec<Json> {
     ran.stdout.lines().map(|line| serde_json::from_str(line).expect("each line is JSON")).collect()
@@ -23,7 +23,7 @@ fn leader(session: &mut Session) -> u16 {
     port.parse().unwrap()
 }
 
-/// The epoch that such a sentence tells.
+/// Parses the epoch from a sentence about the leader.
 #[track_caller]
 fn epoch_in(sentence: &str) -> u64 {
     let (_, rest) = sentence.split_once(" in epoch ").unwrap_or_else(|| panic!("{sentence}"));
@@ -46,7 +46,7 @@ fn the_usual_script_of_a_file_store_runs_unchanged() {
         "DELETED FILE 'file.txt'",
     ];
     assert_eq!(ran.good(), expected);
-    // What is there, and what is not, is refused, by name; and it all stays for the next shell.
+    // Errors name the existing or missing file. The files persist for the next shell.
     let ran =
         sandbox.shell().with(["--keep-going"]).run("create f\ncreate f\nread g\nappend g x\ndelete g\nfiles history\n");
     let lines = ran.ended_with(1);
@@ -68,7 +68,7 @@ fn the_leader_is_killed_between_two_commands_and_nothing_is_lost() {
         session.tell("board post one more", &format!("Post {round} was posted ("));
         let leader = leader(&mut session);
         session.tell(&format!("crash {leader}"), &format!("Node {leader} was killed."));
-        // The next command finds its way to the node that leads by then, and is done once.
+        // The next command is routed to the new leader, and applied once.
         session.tell(&format!("append log line {round}"), &format!("WROTE 'line {round}' TO FILE 'log'"));
         session.tell("get k1", "1");
         session.tell(&format!("start {leader}"), &format!("Node {leader} is up again"));
@@ -115,7 +115,7 @@ fn a_script_watches_for_a_time() {
     let mut session = sandbox.shell().session();
     session.tell("put color red", "Key 'color'");
     let watch = Shell::connect(sandbox.port(1)).with(["--output", "json"]).start("watch col 3");
-    // The shell that watches says nothing before it ends, so this one goes on changing what it watches.
+    // The watching shell prints nothing until it exits, so keep changing the watched key.
     let mut watch = Some(watch);
     let ran = until("the watch to end", || {
         session.tell("put color blue", "Key 'color' is 'blue'");
@@ -163,8 +163,8 @@ fn a_program_runs_only_while_the_lock_is_held() {
     let connect = || Shell::connect(sandbox.port(0));
     let file = sandbox.data.path().join("seen");
     let path = file.display();
-    // Its code and its output are the shell's, and it knows its token. The lock outlasts its time to live,
-    // which is long enough for a renewal that a busy machine holds up.
+    // The shell passes on the program's exit code and output, and gives it the token. The lock is renewed beyond its
+    // TTL, which is long enough for a delayed renewal on a busy machine.
     let command = format!("lock job 2 -- sh -c 'sleep 3; echo $SYNOD_LOCK $SYNOD_LOCK_TOKEN > {path}; exit 7'");
     let ran = connect().commands([command]);
     ran.ended_with(7);
@@ -172,12 +172,12 @@ fn a_program_runs_only_while_the_lock_is_held() {
     assert_eq!(fs::read_to_string(&file).unwrap(), "job 1\n");
     let locks = connect().commands(["locks"]);
     assert_eq!(locks.good(), ["No lock is held."]);
-    // A script goes on behind a program that ends with 0; a program that is not there ends with 127.
+    // A script continues after a program that exits with 0. A missing program gives 127.
     let ran = connect().run("lock job -- cat\nlock job -- no-such-program\n");
     ran.ended_with(127);
     ran.complains(&["cannot run 'no-such-program'"]);
     assert_eq!(connect().commands(["locks"]).good(), ["No lock is held."]);
-    // Two wait for each other, in the order in which they came.
+    // A second client waits until the first releases the lock.
     session.tell("lock job me 60", "Lock 'job' is held");
     let waiting = connect().start("lock job -- echo mine");
     until_so("a second one to wait", || {
@@ -186,7 +186,7 @@ fn a_program_runs_only_while_the_lock_is_held() {
     });
     session.tell("unlock job me", "Lock 'job' was released");
     let ran = waiting.finish();
-    // It says that it waits only if it does so for some time.
+    // The shell prints a notice about waiting only after some time.
     assert_eq!(ran.good().last(), Some(&"mine"));
     session.leave();
 }
@@ -199,13 +199,13 @@ fn a_program_whose_lock_is_lost_gets_sigterm_and_its_writes_are_refused() {
     session.tell("leader", "");
     let connect = || Shell::connect(sandbox.port(0));
     let file = sandbox.data.path().join("token");
-    // It ends with its file, and so with this test, however that ends.
+    // The program exits when its file is deleted, so it cannot outlive the test.
     let program = "echo $SYNOD_LOCK_TOKEN > $0; while [ -e $0 ]; do sleep 0.05; done";
     let command = format!("lock job me 5 -- sh -c '{program}' {}", file.display());
     let running = connect().start(&command);
     let token = until("the program to run", || fs::read_to_string(&file).ok().filter(|text| text.ends_with('\n')));
     let token = token.trim();
-    // While the lock is held, writes with its token are done.
+    // Writes with the token succeed while the lock is held.
     connect().env("SYNOD_LOCK_TOKEN", token).commands(["put guarded 1"]).good();
     session.tell("unlock job me", "Lock 'job' was released");
     let ran = running.finish();
@@ -234,14 +234,14 @@ fn without_a_majority_a_write_is_unavailable_or_unknown_and_never_done_twice() {
     assert_eq!(read["exit_code"], 3, "{read}");
     let said = append["error"].as_str().unwrap();
     assert!(said.contains("unavailable") || said.contains("'outcome shell-"), "{said}");
-    // A new shell starts all nodes: it is there once or not at all, and if the outcome was certain, as it was said.
+    // A new shell starts all nodes. The line was appended at most once, and not at all if the failure was definite.
     let ran = sandbox.shell().with(["--output", "json"]).commands(["read f"]);
     let lines = json_of(&ran)[0]["line_count"].as_u64().unwrap();
     assert!(lines <= u64::from(append["exit_code"] == 4), "{lines}: {append}");
 }
 
 #[test]
-fn leader_and_elect_say_who_leads() {
+fn leader_and_elect_report_the_leader() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
     let first = leader(&mut session);
@@ -253,7 +253,7 @@ fn leader_and_elect_say_who_leads() {
     let lowest = sandbox.ports.all().into_iter().find(|port| ![first, second].contains(port)).unwrap();
     session.tell(&format!("elect {lowest}"), &format!("Node {lowest} started an election."));
     let ended = &session.read_on("elect", "")[0];
-    // On a busy machine the leader may not have the highest id, or the others may have missed it for a moment. Then it takes
+    // On a busy machine the leader may not have the highest ID, or may have missed heartbeats. Then the election starts
     // a new epoch.
     let was_won = ended.contains(" won and is the leader in epoch ");
     assert!(was_won || ended.starts_with(&format!("{second} remains the leader in epoch ")), "{ended}");

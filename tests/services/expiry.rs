@@ -1,4 +1,4 @@
-//! What ends by itself: keys with a time, and sessions with all that lives by them, also when their leader dies.
+//! Expiry of keys with a TTL, and of sessions with their keys and locks, also across a leader failure.
 
 use synod::api::{Got, ListedSessions, LockAnswer, LockRow, Renewed, RenewedAll, WriteOptions, Wrote};
 use synod::protocol::faults::{BAD_OPTION, NO_SESSION};
@@ -6,7 +6,7 @@ use synod::protocol::faults::{BAD_OPTION, NO_SESSION};
 use crate::support::nodes::{Nodes, fault};
 use crate::support::{until, until_so};
 
-fn by(session: u64) -> WriteOptions {
+fn in_session(session: u64) -> WriteOptions {
     WriteOptions { session: Some(session), ..WriteOptions::default() }
 }
 
@@ -15,16 +15,16 @@ fn open(nodes: &Nodes, ttl_ms: u64) -> u64 {
 }
 
 #[test]
-fn what_a_silent_client_leaves_ends_on_all_nodes() {
-    let nodes = Nodes::service(3);
+fn a_silent_clients_session_keys_and_locks_expire_on_all_nodes() {
+    let nodes = Nodes::production(3);
     let bind = |key: &str, ttl_ms| {
         let id = open(&nodes, ttl_ms);
-        let put = nodes.client(1).call::<_, Wrote>("kv.put", &(key, 1, by(id)));
-        let lock = nodes.client(2).call::<_, LockAnswer>("lock.acquire", &(key, "me", 0, 0, by(id)));
+        let put = nodes.client(1).call::<_, Wrote>("kv.put", &(key, 1, in_session(id)));
+        let lock = nodes.client(2).call::<_, LockAnswer>("lock.acquire", &(key, "me", 0, 0, in_session(id)));
         (put.is_ok() && lock.is_ok_and(|lock| lock.granted)).then_some(id)
     };
     let heard = bind("heard", 300_000).unwrap();
-    // On a busy machine it may end before everything is bound to it.
+    // On a busy machine the session may expire before everything is bound to it.
     let silent = until("a session that lasts so long", || bind("silent", 300));
     let timed = WriteOptions { ttl_ms: Some(300), ..WriteOptions::default() };
     nodes.call::<Wrote>(0, "kv.put", &("timed", 1, timed));
@@ -48,9 +48,9 @@ fn what_a_silent_client_leaves_ends_on_all_nodes() {
 
 #[test]
 fn a_session_outlives_its_leader() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     let id = open(&nodes, 300_000);
-    nodes.call::<Wrote>(0, "kv.put", &("k", 1, by(id)));
+    nodes.call::<Wrote>(0, "kv.put", &("k", 1, in_session(id)));
     let leads =
         |nodes: &Nodes, node| nodes.status(node).log.is_some_and(|log| log.leader == Some(nodes.status(node).node));
     let leader = nodes.all().find(|node| leads(&nodes, *node)).unwrap();
@@ -63,9 +63,9 @@ fn a_session_outlives_its_leader() {
 }
 
 #[test]
-fn times_that_are_shown_go_on_while_nothing_is_written() {
+fn reported_ttls_advance_without_writes() {
     const TTL_MS: u64 = 600_000;
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     nodes.call::<Wrote>(0, "kv.put", &("k", 1, WriteOptions { ttl_ms: Some(TTL_MS), ..WriteOptions::default() }));
     nodes.call::<LockAnswer>(0, "lock.acquire", &("l", "me", TTL_MS));
     for node in nodes.all() {

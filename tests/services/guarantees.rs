@@ -31,18 +31,18 @@ fn fault_of(nodes: &Nodes, method: &str, params: Value) -> i32 {
 
 /// Repeats a call that a change of leader may interrupt.
 #[track_caller]
-fn insist(nodes: &Nodes, method: &str, params: Value) -> Value {
+fn retry(nodes: &Nodes, method: &str, params: Value) -> Value {
     once_available(|| try_call(nodes, 0, method, &params)).unwrap_or_else(|error| panic!("{method}: {error}"))
 }
 
 fn cluster(count: u16) -> Nodes {
-    let nodes = Nodes::service(count);
-    insist(&nodes, "kv.put", json!(["ready", 1]));
+    let nodes = Nodes::production(count);
+    retry(&nodes, "kv.put", json!(["ready", 1]));
     nodes
 }
 
 /// Makes the calls in multicalls of 500.
-fn many(nodes: &Nodes, method: &str, params: impl Iterator<Item = Value>) {
+fn call_many(nodes: &Nodes, method: &str, params: impl Iterator<Item = Value>) {
     let calls: Vec<Value> = params.map(|params| json!({"methodName": method, "params": params})).collect();
     for calls in calls.chunks(500) {
         let results = call(nodes, "system.multicall", json!([calls]));
@@ -51,25 +51,25 @@ fn many(nodes: &Nodes, method: &str, params: impl Iterator<Item = Value>) {
 }
 
 fn transfer(nodes: &Nodes, node: usize) {
-    insist(nodes, "cluster.transfer", json!([nodes.ports.at(node)]));
+    retry(nodes, "cluster.transfer", json!([nodes.ports.at(node)]));
 }
 
-/// A lock, a delivery, a key and a session with this TTL. Returns when the first was asked for.
+/// Creates a lock, a delivery, a key and a session with this TTL. Returns the time of the first request.
 fn lease_everything(nodes: &Nodes, ttl_ms: u64) -> Instant {
-    insist(nodes, "queue.put", json!(["queue", "item", {"request": "setup/1"}]));
+    retry(nodes, "queue.put", json!(["queue", "item", {"request": "setup/1"}]));
     let sent = Instant::now();
-    insist(nodes, "lock.acquire", json!(["lock", "holder", ttl_ms, 0, {"request": "locker/1"}]));
-    insist(nodes, "queue.take", json!(["queue", "taker", ttl_ms, 0, {"request": "taker/1"}]));
-    insist(nodes, "kv.put", json!(["key", 1, {"ttl_ms": ttl_ms}]));
-    insist(nodes, "session.open", json!([ttl_ms, "session", {"request": "opener/1"}]));
+    retry(nodes, "lock.acquire", json!(["lock", "holder", ttl_ms, 0, {"request": "locker/1"}]));
+    retry(nodes, "queue.take", json!(["queue", "taker", ttl_ms, 0, {"request": "taker/1"}]));
+    retry(nodes, "kv.put", json!(["key", 1, {"ttl_ms": ttl_ms}]));
+    retry(nodes, "session.open", json!([ttl_ms, "session", {"request": "opener/1"}]));
     sent
 }
 
-/// How many of these four are left.
+/// The number of these four leases that have not expired.
 fn leases(nodes: &Nodes) -> usize {
-    let grants = insist(nodes, "lock.list", json!([])).as_array().unwrap().len();
-    let sessions = insist(nodes, "session.list", json!([]))["entries"].as_array().unwrap().len();
-    grants + sessions + usize::from(insist(nodes, "kv.get", json!(["key"]))["found"] == true)
+    let grants = retry(nodes, "lock.list", json!([])).as_array().unwrap().len();
+    let sessions = retry(nodes, "session.list", json!([]))["entries"].as_array().unwrap().len();
+    grants + sessions + usize::from(retry(nodes, "kv.get", json!(["key"]))["found"] == true)
 }
 
 /// A slow machine only makes expiry later, so this lower bound holds on any.
@@ -113,7 +113,7 @@ fn a_request_outlives_its_cached_result() {
 }
 
 #[test]
-fn an_outcome_is_true_or_unknown() {
+fn a_reported_outcome_is_correct_or_unknown() {
     let nodes = cluster(1);
     for sequence in [1, 3, 4, 5] {
         call(&nodes, "kv.incr", json!(["n", 1, {"request": format!("me/{sequence}")}]));
@@ -134,7 +134,7 @@ fn an_evicted_client_is_not_applied_again_and_a_holder_stays_known() {
     call(&nodes, "kv.incr", incr(1));
     let grant = acquire(1);
     let others = 0..Limits::default().clients + 1;
-    many(&nodes, "kv.put", others.map(|client| json!(["other", 1, {"request": format!("{client}/1")}])));
+    call_many(&nodes, "kv.put", others.map(|client| json!(["other", 1, {"request": format!("{client}/1")}])));
     assert_eq!(fault_of(&nodes, "kv.incr", incr(1)), UNKNOWN.code);
     assert_eq!(fault_of(&nodes, "synod.outcome", json!(["me/1"])), UNKNOWN.code);
     assert_eq!(call(&nodes, "kv.incr", incr(2))["value"], 2);
@@ -142,26 +142,26 @@ fn an_evicted_client_is_not_applied_again_and_a_holder_stays_known() {
     assert_eq!(acquire(2), grant);
 }
 
-/// One of everything that a cluster numbers.
-fn hand_out(nodes: &Nodes) -> Value {
+/// Obtains one of each kind of ID that a cluster issues.
+fn issue_ids(nodes: &Nodes) -> Value {
     json!({
-        "token": insist(nodes, "lock.acquire", json!(["lock", "owner", 600_000, 0, {"request": "l/1"}]))["token"],
-        "session": insist(nodes, "session.open", json!([600_000]))["id"],
-        "post": insist(nodes, "board.strong.post", json!(["text"]))["id"],
-        "put": insist(nodes, "kv.put", json!(["ready", 2])),
+        "token": retry(nodes, "lock.acquire", json!(["lock", "owner", 600_000, 0, {"request": "l/1"}]))["token"],
+        "session": retry(nodes, "session.open", json!([600_000]))["id"],
+        "post": retry(nodes, "board.strong.post", json!(["text"]))["id"],
+        "put": retry(nodes, "kv.put", json!(["ready", 2])),
     })
 }
 
 #[test]
-fn nothing_that_was_handed_out_is_valid_after_a_restore() {
+fn ids_issued_after_a_backup_are_invalid_after_its_restore() {
     let (old, dir) = (cluster(3), TempDir::new().unwrap());
-    let (file, kept) = (dir.path().join("backup"), insist(&old, "session.open", json!([600_000]))["id"].clone());
+    let (file, kept) = (dir.path().join("backup"), retry(&old, "session.open", json!([600_000]))["id"].clone());
     back_up(&old, &file);
-    let mut earlier = vec![hand_out(&old)];
+    let mut earlier = vec![issue_ids(&old)];
     drop(old);
     for _ in 0..2 {
         let new = restored(&file);
-        let own = hand_out(&new);
+        let own = issue_ids(&new);
         for old in &earlier {
             assert_eq!(fault_of(&new, "kv.put", json!(["k", 1, {"token": old["token"]}])), FENCED.code);
             assert_eq!(fault_of(&new, "session.close", json!([old["session"]])), NO_SESSION.code);
@@ -189,7 +189,7 @@ fn a_connected_watch_survives_any_number_of_other_changes() {
     let results = thread::scope(|scope| {
         let watch = scope.spawn(|| call(&nodes, "system.multicall", json!([calls])));
         until_so("the watch to start", || call(&nodes, "kv.get", json!(["watching"]))["found"] == true);
-        many(&nodes, "kv.put", (0..5000).map(|number| json!(["busy", number])));
+        call_many(&nodes, "kv.put", (0..5000).map(|number| json!(["busy", number])));
         call(&nodes, "kv.put", json!(["quiet/key", 1]));
         watch.join().unwrap()
     });
@@ -198,11 +198,11 @@ fn a_connected_watch_survives_any_number_of_other_changes() {
 }
 
 #[test]
-fn history_is_there_from_the_start_on_every_node() {
+fn key_history_is_enabled_from_the_start_on_every_node() {
     let nodes = cluster(3);
-    insist(&nodes, "kv.put", json!(["colour", "red"]));
+    retry(&nodes, "kv.put", json!(["colour", "red"]));
     for node in nodes.all() {
-        let green = insist(&nodes, "kv.put", json!(["colour", "green"]))["counter"].as_u64().unwrap();
+        let green = retry(&nodes, "kv.put", json!(["colour", "green"]))["counter"].as_u64().unwrap();
         let watch = json!(["colour", green - 1, 30_000, {"prev": true}]);
         until_so("the node to apply the write", || nodes.status(node).log.is_some_and(|log| log.applied >= green));
         let watched = try_call(&nodes, node, "kv.watch", &watch).unwrap();
@@ -211,11 +211,11 @@ fn history_is_there_from_the_start_on_every_node() {
 }
 
 #[test]
-fn reading_the_past_needs_no_preparation_and_writes_nothing() {
+fn historical_reads_need_no_preparation_and_write_nothing() {
     let nodes = cluster(1);
     let red = call(&nodes, "kv.put", json!(["colour", "red"]))["counter"].clone();
     call(&nodes, "kv.put", json!(["colour", "green"]));
-    many(&nodes, "kv.put", (0..5000).map(|number| json!(["other", number])));
+    call_many(&nodes, "kv.put", (0..5000).map(|number| json!(["other", number])));
     let applied = || call(&nodes, "bully.status", json!([]))["applied"].clone();
     let before = applied();
     assert_eq!(call(&nodes, "kv.get", json!(["colour", {"at": red}]))["value"], "red");
@@ -228,21 +228,21 @@ fn reading_the_past_needs_no_preparation_and_writes_nothing() {
 #[test]
 fn history_is_accounted_for_and_can_be_disabled() {
     let (nodes, dir) = (cluster(3), TempDir::new().unwrap());
-    let limits = || insist(&nodes, "kv.limits", json!([]));
+    let limits = || retry(&nodes, "kv.limits", json!([]));
     let backup_bytes = || back_up(&nodes, &dir.path().join("backup")).bytes();
-    (0..8).for_each(|key| _ = insist(&nodes, "kv.put", json!([key.to_string(), "x".repeat(500_000)])));
+    (0..8).for_each(|key| _ = retry(&nodes, "kv.put", json!([key.to_string(), "x".repeat(500_000)])));
     let (keys, history) = (limits()["used"]["bytes"].as_u64().unwrap(), limits()["history"]["used"].as_u64().unwrap());
     assert!(backup_bytes() < keys + history + 10_000, "{keys} + {history}");
 
-    let since = insist(&nodes, "kv.set_limits", json!([{"history_bytes": 0}]))["counter"].clone();
+    let since = retry(&nodes, "kv.set_limits", json!([{"history_bytes": 0}]))["counter"].clone();
     assert!(limits().get("history").is_none() && backup_bytes() < keys + 10_000);
-    insist(&nodes, "kv.put", json!(["0", "new"]));
-    assert_eq!(insist(&nodes, "kv.watch", json!(["", since, 30_000]))["events"][0]["value"], "new");
+    retry(&nodes, "kv.put", json!(["0", "new"]));
+    assert_eq!(retry(&nodes, "kv.watch", json!(["", since, 30_000]))["events"][0]["value"], "new");
     assert_eq!(fault_of(&nodes, "kv.watch", json!(["", since, 1, {"prev": true}])), FORGOTTEN.code);
     assert_eq!(fault_of(&nodes, "kv.get", json!(["0", {"at": since}])), FORGOTTEN.code);
     assert_eq!(fault_of(&nodes, "kv.history", json!(["0"])), FORGOTTEN.code);
 
-    let since = insist(&nodes, "kv.set_limits", json!([{"history_bytes": 10_000}]))["counter"].clone();
-    insist(&nodes, "kv.put", json!(["0", "newer"]));
-    assert_eq!(insist(&nodes, "kv.get", json!(["0", {"at": since}]))["value"], "new");
+    let since = retry(&nodes, "kv.set_limits", json!([{"history_bytes": 10_000}]))["counter"].clone();
+    retry(&nodes, "kv.put", json!(["0", "newer"]));
+    assert_eq!(retry(&nodes, "kv.get", json!(["0", {"at": since}]))["value"], "new");
 }

@@ -1,5 +1,5 @@
-//! What is kept without a leader, on processes: the eventual board on both sides of a cut, registers by quorums, logical
-//! clocks, and the shell's commands about them.
+//! The leaderless services on processes: the eventual board across a partition, quorum registers, logical clocks, and
+//! their shell commands.
 
 use serde::de::IgnoredAny;
 use synod::api::RegisterOptions;
@@ -35,24 +35,12 @@ fn digests_are_equal(nodes: &Nodes) -> bool {
     nodes.all().all(|node| status(nodes, node).digest == first)
 }
 
-/// Cuts every link between the two sides, in both directions: what is said meanwhile is lost.
-fn cut(nodes: &Nodes, one: &[usize], other: &[usize]) {
-    for (from, to) in one.iter().flat_map(|one| other.iter().map(move |other| (*one, *other))) {
-        let _: IgnoredAny = nodes.call(from, "lab.link.cut", &(nodes.ports.at(to),));
-        let _: IgnoredAny = nodes.call(to, "lab.link.cut", &(nodes.ports.at(from),));
-    }
-}
-
-fn heal(nodes: &Nodes) {
-    nodes.all().for_each(|node| _ = nodes.call::<IgnoredAny>(node, "lab.link.heal", &()));
-}
-
 #[test]
-fn both_halves_serve_and_converge_when_they_meet() {
+fn both_sides_of_a_partition_serve_and_converge_after_healing() {
     let nodes = Nodes::lab(5);
     let (kept, doomed) = (post(&nodes, 0, "kept"), post(&nodes, 1, "doomed"));
     until_so("both posts everywhere", || nodes.all().all(|node| texts(&nodes, node).len() == 2));
-    cut(&nodes, &[0, 1], &[2, 3, 4]);
+    nodes.partition(&[0, 1], &[2, 3, 4]);
     // Both sides post, modify the same entry, and one deletes what the other modifies.
     post(&nodes, 0, "left");
     post(&nodes, 4, "right");
@@ -61,7 +49,7 @@ fn both_halves_serve_and_converge_when_they_meet() {
     let right = modify(&nodes, 3, &kept, "kept, right again");
     assert!((right.clock, right.server) > (left.clock, left.server).max((once.clock, once.server)));
     let gone: EntryRow = nodes.call(4, "board.eventual.delete", &(doomed.id,));
-    // The modification has the higher stamp, and loses all the same.
+    // The modification has the higher timestamp, but the deletion still wins.
     until_so("a higher stamp", || modify(&nodes, 0, &doomed, "not doomed here").clock > gone.clock);
     until_so("the left side to agree", || status(&nodes, 0).digest == status(&nodes, 1).digest);
     until_so("the right side to agree", || {
@@ -70,7 +58,7 @@ fn both_halves_serve_and_converge_when_they_meet() {
     assert_eq!(texts(&nodes, 0), ["kept, left", "not doomed here", "left"]);
     assert_eq!(texts(&nodes, 4), ["kept, right again", "right"]);
     assert!(status(&nodes, 0).pending > 0 && status(&nodes, 4).pending > 0);
-    // Meanwhile what asks a majority is not served by the minority.
+    // Meanwhile the minority serves no call that needs a majority.
     let options = WriteOptions { deadline_ms: Some(300), ..WriteOptions::default() };
     let strong = fault(nodes.client(0).call::<_, IgnoredAny>("kv.put", &("x", 1, options)));
     assert!([UNAVAILABLE.code, 102].contains(&strong.code), "{strong}");
@@ -78,7 +66,7 @@ fn both_halves_serve_and_converge_when_they_meet() {
     let register = fault(nodes.client(0).call::<_, Written>("register.write", &("x", 1, options)));
     assert_eq!(register.code, UNAVAILABLE.code, "{register}");
 
-    heal(&nodes);
+    nodes.heal();
     until_so("equal digests", || digests_are_equal(&nodes));
     for node in nodes.all() {
         let mut texts = texts(&nodes, node);
@@ -92,30 +80,30 @@ fn both_halves_serve_and_converge_when_they_meet() {
 }
 
 #[test]
-fn what_was_answered_survives_sigkill() {
+fn acknowledged_posts_and_registers_survive_sigkill() {
     let mut nodes = Nodes::lab(3);
-    cut(&nodes, &[0], &[1, 2]);
-    // Only node 0 has heard of these when it dies.
+    nodes.partition(&[0], &[1, 2]);
+    // Only node 0 has these entries when it is killed.
     let first = post(&nodes, 0, "first");
     let second = post(&nodes, 0, "second");
     let _: EntryRow = nodes.call(0, "board.eventual.delete", &(first.id,));
     nodes.kill(0);
     nodes.start(0);
     assert_eq!(texts(&nodes, 0), ["second"]);
-    heal(&nodes);
+    nodes.heal();
     until_so("the others to be told", || nodes.all().all(|node| texts(&nodes, node) == ["second"]));
-    // Stamps are not used again.
+    // Timestamps are not reused.
     assert!(post(&nodes, 0, "third").clock > second.clock + 1);
     let written: Written = nodes.call(1, "register.write", &("x", 5));
     nodes.kill_all();
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     let read: ReadAnswer = nodes.call(2, "register.read", &("x",));
     assert_eq!((read.timestamp, read.value.as_ref().map(shown)), (Some(written.timestamp), Some("5".to_owned())));
     until_so("the same board as before", || nodes.all().all(|node| texts(&nodes, node) == ["second", "third"]));
 }
 
 #[test]
-fn a_watch_tells_what_other_nodes_did() {
+fn a_watch_reports_changes_from_other_nodes() {
     let nodes = Nodes::lab(3);
     let since = status(&nodes, 2).changes;
     let client = nodes.client(2).clone();
@@ -127,11 +115,11 @@ fn a_watch_tells_what_other_nodes_did() {
 }
 
 #[test]
-fn a_write_that_too_few_hold_is_not_known_to_be_written() {
+fn a_register_write_without_a_quorum_is_indefinite() {
     let nodes = Nodes::lab(3);
     let _: Written = nodes.call(0, "register.write", &("x", "old"));
     nodes.hold(0, "register.store", 1..3);
-    // On a busy machine the time may be over before a quorum has told what it holds: then nothing was written.
+    // On a busy machine the deadline may pass during the query phase, before anything is written.
     let unknown = until("the write to be sent out", || {
         let options = RegisterOptions { deadline_ms: Some(300), i8: None };
         let failed = fault(nodes.client(0).call::<_, Written>("register.write", &("x", "new", options)));
@@ -140,7 +128,7 @@ fn a_write_that_too_few_hold_is_not_known_to_be_written() {
     assert_eq!(unknown.code, HALF_WRITTEN.code, "{unknown}");
     assert!(unknown.string.contains("outcome unknown") && unknown.string.contains("the quorum is 2"), "{unknown}");
     let _: IgnoredAny = nodes.call(0, "lab.gate.clear", &());
-    // A read that meets it writes it back; from then on all reads find it.
+    // A read that finds the partial write writes it back, so all later reads return it.
     let read: ReadAnswer = nodes.call(0, "register.read", &("x",));
     assert_eq!(read.value.as_ref().map(shown).as_deref(), Some("new"));
     for node in nodes.all() {
@@ -150,8 +138,8 @@ fn a_write_that_too_few_hold_is_not_known_to_be_written() {
 }
 
 #[test]
-fn in_service_no_quorum_is_below_a_majority() {
-    let nodes = Nodes::service(3);
+fn production_quorums_cannot_be_below_a_majority() {
+    let nodes = Nodes::production(3);
     let quorum: Quorum = nodes.call(0, "register.quorum", &());
     assert_eq!((quorum.read, quorum.write, quorum.nodes, quorum.intersect), (2, 2, 3, true));
     for sizes in [(1, 1), (1, 3), (3, 1)] {
@@ -164,12 +152,12 @@ fn in_service_no_quorum_is_below_a_majority() {
 }
 
 #[test]
-fn clocks_go_on_from_what_is_heard() {
+fn logical_clocks_advance_on_received_messages() {
     let nodes = Nodes::lab(3);
     let clock = |node: usize| nodes.call::<Status>(node, "status", &()).clock;
     let id = |node: usize| nodes.ports.at(node).to_string();
     let own = |node: usize| clock(node).vector.get(&id(node)).copied().unwrap_or(0);
-    // Heartbeats alone make every node hear of every other's events.
+    // Heartbeats alone propagate every node's vector clock entry.
     until_so("all to hear of all", || nodes.all().all(|node| clock(node).vector.len() == 3));
     let before = own(0);
     post(&nodes, 0, "an event");
@@ -177,7 +165,7 @@ fn clocks_go_on_from_what_is_heard() {
         let clock = clock(1);
         (clock.vector[&id(0)] > before).then_some(clock)
     });
-    // What could have caused something has a lower Lamport clock; no node knows more of another than that one itself.
+    // A cause has a lower Lamport clock than its effect, and no node's entry for a peer exceeds the peer's own.
     assert!(heard.lamport > before && heard.vector[&id(0)] <= own(0));
     let (first, second) = (own(2), own(2));
     assert!(first <= second);
@@ -202,7 +190,7 @@ fn the_shell_shows_both_boards_while_links_are_cut() {
             "The eventual board: all nodes show the same 1 posts.",
         ]
     );
-    cut(&nodes, &[0], &[1, 2]);
+    nodes.partition(&[0], &[1, 2]);
     let ran = shell(&[
         format!("board eventual modify {id} 'cut off' on {}", ports[0]),
         format!("board eventual modify {id} \"on the other side\" on {}", ports[2]),
@@ -214,7 +202,7 @@ fn the_shell_shows_both_boards_while_links_are_cut() {
     let lines = shell(&["board diff".to_owned()]).good().join("\n");
     assert!(lines.contains("The eventual board: 0 posts match on all nodes, 1 differ"), "{lines}");
     assert!(lines.contains("cut off") && lines.contains("on the other side"), "{lines}");
-    heal(&nodes);
+    nodes.heal();
     until_so("equal digests", || digests_are_equal(&nodes));
     let ran = shell(&[format!("board eventual delete {id}"), "board eventual status".to_owned()]);
     let lines = ran.good().join("\n");
@@ -236,7 +224,7 @@ fn the_shell_shows_a_stale_read_and_lost_updates() {
     assert_eq!(lines[1], "5");
     assert!(text.contains("That is a stale read"), "{text}");
     assert!(text.contains("and returns 'old'") && text.contains("it misses no acknowledged write"), "{text}");
-    // Nothing is left behind: the sizes are what they were.
+    // The demo restores the quorum sizes.
     let sizes = lines.iter().filter(|line| line.contains("read quorum 3 of 5, write quorum 3.")).count();
     assert_eq!(sizes, 10, "{text}");
     assert!(text.contains("Lamport"), "{text}");

@@ -1,4 +1,4 @@
-//! The limits of keys, values and Paxos instances, which the cluster sets: on real nodes, by calls and from the shell.
+//! The cluster-wide limits of keys, values and Paxos instances, on real nodes, by calls and from the shell.
 
 use synod::api::{KvLimitsChange, LimitsAnswer, LimitsChange, Proposed, Wrote};
 use synod::protocol::faults::FULL;
@@ -8,7 +8,7 @@ use crate::support::nodes::{Nodes, fault, once_available};
 use crate::support::shell::Shell;
 use crate::support::{until, until_so};
 
-/// Allows so many keys, once there is a leader.
+/// Sets the key limit, once there is a leader.
 #[track_caller]
 fn allow(nodes: &Nodes, keys: u64) {
     let change = KvLimitsChange { keys: Some(keys), ..KvLimitsChange::default() };
@@ -22,19 +22,19 @@ fn put(nodes: &Nodes, node: usize, key: u64) {
 
 #[test]
 fn all_nodes_refuse_the_same_writes_also_after_a_restart() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     allow(&nodes, 10);
     (0..10).for_each(|key| put(&nodes, key as usize % 3, key));
     for node in nodes.all() {
         let full = fault(nodes.client(node).call::<_, Wrote>("kv.put", &("one more", 5)));
         assert!(full.code == FULL.code && full.string.contains("limit of 10 keys"), "{full}");
         assert!(full.string.contains("kv.set_limits({keys: ...})"), "{full}");
-        // What needs no more room is written.
+        // An overwrite needs no new key, and succeeds.
         put(&nodes, node, 9);
     }
 
     nodes.kill_all();
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     let refusal = fault(once_available(|| nodes.client(1).call::<_, Wrote>("kv.put", &("one more", 5))));
     assert_eq!(refusal.code, FULL.code, "{refusal}");
     let LimitsAnswer { limits, used, .. } = nodes.call(2, "kv.limits", &());
@@ -66,8 +66,8 @@ fn all_nodes_refuse_the_same_writes_also_after_a_restart() {
 }
 
 #[test]
-fn a_node_warns_once_until_there_is_room_again() {
-    let nodes = Nodes::service(1);
+fn a_node_warns_once_until_usage_drops_again() {
+    let nodes = Nodes::production(1);
     allow(&nodes, 10);
     let warnings = || nodes.logged(0).lines().filter(|line| line.contains("keys and values use")).count();
     (0..7).for_each(|key| put(&nodes, 0, key));
@@ -84,7 +84,7 @@ fn a_node_warns_once_until_there_is_room_again() {
 
 #[test]
 fn instance_limit_applies_on_all_nodes_and_survives_a_restart() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     let change = LimitsChange { instances: Some(2), keys: Some(9), history_ms: Some(1234), ..LimitsChange::default() };
     until("a leader", || nodes.client(0).call::<_, Wrote>("kv.set_limits", &(&change,)).ok());
     let LimitsAnswer { limits, history, instance_limit, .. } = nodes.call(1, "kv.limits", &());
@@ -110,7 +110,7 @@ fn instance_limit_applies_on_all_nodes_and_survives_a_restart() {
     }
     assert_full(&nodes);
     nodes.kill_all();
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     assert_full(&nodes);
 
     let port = nodes.ports.at(0);

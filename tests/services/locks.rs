@@ -1,5 +1,4 @@
-//! Who holds a lock, and for how long: equal names on two machines, signals, processes behind processes, and those who
-//! die while they wait.
+//! Lock ownership and duration: equal owner names on two machines, signals, descendant processes, and waiters that die.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -26,16 +25,16 @@ use crate::support::process::{Process, Running};
 use crate::support::shell::Shell;
 use crate::support::{PATIENCE, until, until_so};
 
-/// Three nodes, and files by which programs say what they do.
-struct Site {
+/// Three nodes, and a directory for the files through which test programs report their state.
+struct Fixture {
     nodes: Nodes,
     files: TempDir,
 }
 
-impl Site {
+impl Fixture {
     fn new() -> Self {
-        hear_signals();
-        Self { nodes: Nodes::service(3), files: TempDir::new().unwrap() }
+        reset_ignored_signals();
+        Self { nodes: Nodes::production(3), files: TempDir::new().unwrap() }
     }
 
     fn path(&self, name: &str) -> PathBuf {
@@ -55,15 +54,15 @@ impl Site {
         self.row(lock).map(|row| row.queue).unwrap_or_default()
     }
 
-    /// Takes a lock for long.
+    /// Acquires a free lock for ten minutes, and returns the token.
     fn take(&self, lock: &str, owner: &str) -> u64 {
         let answer: LockAnswer = self.nodes.call(0, "lock.acquire", &(lock, owner, 600_000));
         answer.token.unwrap_or_else(|| panic!("'{lock}' was not free: {answer:?}"))
     }
 
-    /// Asks for a place in a lock's queue. Within a short deadline there may be no leader, or it may not answer: then
-    /// the call is repeated with the same request id.
-    fn ask(&self, node: usize, lock: &str, owner: &str, request: String, deadline_ms: u32) -> LockAnswer {
+    /// Joins a lock's wait queue. A short deadline may pass without a leader or a response; then the call is retried
+    /// with the same request ID.
+    fn enqueue(&self, node: usize, lock: &str, owner: &str, request: String, deadline_ms: u32) -> LockAnswer {
         let options = WriteOptions { request: Some(request), deadline_ms: Some(deadline_ms), ..Default::default() };
         let arguments = (lock, owner, 600_000, 60_000, options);
         until("an answer of the leader", || match self.nodes.client(node).call("lock.acquire", &arguments) {
@@ -72,93 +71,93 @@ impl Site {
         })
     }
 
-    fn give_back(&self, lock: &str, owner: &str, token: u64) {
+    fn release(&self, lock: &str, owner: &str, token: u64) {
         let _: Wrote = self.nodes.call(0, "lock.release", &(lock, owner, token));
     }
 }
 
-/// Signals that are ignored here are ignored by all that this process starts, so that they would end no shell: so it is
-/// with SIGINT and SIGQUIT if another program runs the tests in the background, and with SIGHUP under `nohup`. With a
-/// handler, even one that does what is usual, the programs begin as usual.
-fn hear_signals() {
+/// Child processes inherit ignored signals, which then could not end a shell. That affects SIGINT and SIGQUIT if the
+/// tests run in the background, and SIGHUP under `nohup`. A handler, even one that emulates the default, gives children
+/// the default disposition.
+fn reset_ignored_signals() {
     for signal in [SIGHUP, SIGINT, SIGQUIT] {
         flag::register_conditional_default(signal, Arc::new(AtomicBool::new(true))).unwrap();
     }
 }
 
-impl Drop for Site {
-    /// Programs under locks end with their files; what a failed test leaves does so too.
+impl Drop for Fixture {
+    /// The test programs exit when their files are deleted, also after a failed test.
     fn drop(&mut self) {
         _ = fs::remove_dir_all(self.files.path());
     }
 }
 
-/// A program that says its process id in a file, and runs until that is gone. A signal in `deaf` does nothing to it.
-fn program(file: &Path, deaf: &str) -> String {
-    let trap = if deaf.is_empty() { String::new() } else { format!("trap \"\" {deaf}; ") };
+/// A script that writes its PID to a file and runs until the file is deleted. It ignores the signals in `ignored`.
+fn program(file: &Path, ignored: &str) -> String {
+    let trap = if ignored.is_empty() { String::new() } else { format!("trap \"\" {ignored}; ") };
     format!("{trap}echo $$ > {0}; while [ -e {0} ]; do sleep 0.05; done", file.display())
 }
 
-/// The process id that a program said.
-fn id_in(file: &Path) -> u32 {
+/// Waits until a program has written its PID to this file.
+fn read_pid(file: &Path) -> u32 {
     until("a program to run", || fs::read_to_string(file).ok()?.strip_suffix('\n')?.parse().ok())
 }
 
-fn lives(id: u32) -> bool {
+fn is_alive(id: u32) -> bool {
     Command::new("kill").args(["-0", &id.to_string()]).output().unwrap().status.success()
 }
 
-fn waits(site: &Site, lock: &str, count: usize) {
-    until_so("a client to wait", || site.queue(lock).len() == count);
+fn wait_for_waiters(fixture: &Fixture, lock: &str, count: usize) {
+    until_so("a client to wait", || fixture.queue(lock).len() == count);
 }
 
 #[test]
 fn two_shells_with_one_owner_name_run_one_after_the_other() {
-    let site = Site::new();
-    let (one, two) = (site.path("one"), site.path("two"));
+    let fixture = Fixture::new();
+    let (one, two) = (fixture.path("one"), fixture.path("two"));
     let under = |file: &Path| format!("lock named web1 10 -- sh -c '{}'", program(file, ""));
-    let first = site.shell(0).start(&under(&one));
-    id_in(&one);
-    let second = site.shell(1).start(&under(&two));
-    until_so("the second to wait", || site.queue("named") == ["web1"]);
+    let first = fixture.shell(0).start(&under(&one));
+    read_pid(&one);
+    let second = fixture.shell(1).start(&under(&two));
+    until_so("the second to wait", || fixture.queue("named") == ["web1"]);
     assert!(!two.exists());
     fs::remove_file(&one).unwrap();
-    id_in(&two);
+    read_pid(&two);
     first.finish().good();
-    assert_eq!(site.queue("named"), Vec::<String>::new());
+    assert_eq!(fixture.queue("named"), Vec::<String>::new());
     fs::remove_file(&two).unwrap();
     second.finish().ended_with(0);
-    assert_eq!(site.row("named"), None);
+    assert_eq!(fixture.row("named"), None);
 }
 
 #[test]
-fn who_holds_is_known_by_the_token_and_not_by_its_name() {
-    let site = Site::new();
-    let token = site.take("named", "web1");
+fn a_holder_is_identified_by_token_not_by_name() {
+    let fixture = Fixture::new();
+    let token = fixture.take("named", "web1");
     let again = |options: WriteOptions| {
-        site.nodes.client(1).call::<_, LockAnswer>("lock.acquire", &("named", "web1", 600_000, 0, options))
+        fixture.nodes.client(1).call::<_, LockAnswer>("lock.acquire", &("named", "web1", 600_000, 0, options))
     };
     assert!(!again(WriteOptions::default()).unwrap().granted, "anybody may have this name");
     let known = again(WriteOptions { token: Some(token), ..WriteOptions::default() }).unwrap();
     assert_eq!((known.granted, known.token), (true, Some(token)));
     let wrong = fault(again(WriteOptions { token: Some(token + 1), ..WriteOptions::default() }));
     assert_eq!(wrong.code, NOT_HOLDER.code);
-    // The commands of the shell, too: who has taken it there renews it there, and no other shell does.
-    site.give_back("named", "web1", token);
-    let ran = site.shell(0).commands(["lock named web1 600", "put k v", "lock named web1 600"]);
+    // The same in the shell: only the shell that acquired a lock renews it.
+    fixture.release("named", "web1", token);
+    let ran = fixture.shell(0).commands(["lock named web1 600", "put k v", "lock named web1 600"]);
     assert_eq!(ran.good().iter().filter(|line| line.starts_with("Lock 'named' is held by 'web1'")).count(), 2);
-    let ran = site.shell(1).commands(["lock named web1 600"]);
+    let ran = fixture.shell(1).commands(["lock named web1 600"]);
     ran.ended_with(1);
     ran.complains(&["lock 'named' was not granted: 'web1' holds it"]);
 }
 
 #[test]
 fn a_lock_is_renewed_with_its_token_or_by_its_only_owner() {
-    let site = Site::new();
-    let token = site.take("named", "web1");
+    let fixture = Fixture::new();
+    let token = fixture.take("named", "web1");
     let renew = |more: Vec<Value>| {
         let params = [vec!["named".into(), "web1".into()], more].concat();
-        site.nodes.client(1).call::<_, LockAnswer>("lock.renew", &params)
+        fixture.nodes.client(1).call::<_, LockAnswer>("lock.renew", &params)
     };
     assert_eq!(renew(vec![]).unwrap().token, Some(token));
     let token = i64::try_from(token).unwrap();
@@ -170,15 +169,15 @@ fn a_lock_is_renewed_with_its_token_or_by_its_only_owner() {
 
 #[test]
 fn renewing_without_a_token_is_refused_if_the_owner_has_several_grants() {
-    let site = Site::new();
+    let fixture = Fixture::new();
     let share = |owner: &str| {
         let options = LockOptions { shared: Some(true), ..LockOptions::default() };
-        site.nodes.call::<LockAnswer>(0, "lock.acquire", &("named", owner, 600_000, 0, options)).token.unwrap()
+        fixture.nodes.call::<LockAnswer>(0, "lock.acquire", &("named", owner, 600_000, 0, options)).token.unwrap()
     };
     // With JSON, because the Rust client cannot omit the token and still pass options.
     let renew = |owner: &str, request: &str| -> serde_json::Value {
         let call = serde_json::json!({"name": "named", "owner": owner, "options": {"request": request}}).to_string();
-        let response = post(site.nodes.ports.at(1), "/v1/lock.renew", &call, &["Content-Type: application/json"]);
+        let response = post(fixture.nodes.ports.at(1), "/v1/lock.renew", &call, &["Content-Type: application/json"]);
         serde_json::from_str(&response.body).unwrap()
     };
     let (first, second) = (share("web1"), share("web2"));
@@ -192,119 +191,119 @@ fn renewing_without_a_token_is_refused_if_the_owner_has_several_grants() {
 }
 
 #[test]
-fn equal_names_in_a_queue_have_a_place_each() {
-    let site = Site::new();
-    let token = site.take("named", "web1");
+fn waiters_with_equal_names_have_separate_queue_positions() {
+    let fixture = Fixture::new();
+    let token = fixture.take("named", "web1");
     let (tell, told) = channel();
     for node in 0..2 {
-        let (client, tell) = (site.nodes.client(node).clone(), tell.clone());
+        let (client, tell) = (fixture.nodes.client(node).clone(), tell.clone());
         thread::spawn(move || {
             let answer = client.call::<_, LockAnswer>("lock.acquire", &("named", "web1", 600_000, 60_000));
             tell.send(answer).ok()
         });
     }
     let granted = || told.recv_timeout(PATIENCE).unwrap().unwrap().token;
-    waits(&site, "named", 2);
-    // Who has a request id of its own keeps its place by that.
-    let asks = |sequence: u64| site.ask(2, "named", "web1", format!("third/{sequence}"), 500);
-    assert_eq!((asks(1).position, asks(2).position), (Some(3), Some(3)));
-    site.give_back("named", "web1", token);
+    wait_for_waiters(&fixture, "named", 2);
+    // A client with its own request IDs keeps its queue position across calls.
+    let enqueue = |sequence: u64| fixture.enqueue(2, "named", "web1", format!("third/{sequence}"), 500);
+    assert_eq!((enqueue(1).position, enqueue(2).position), (Some(3), Some(3)));
+    fixture.release("named", "web1", token);
     let next = granted().unwrap();
     assert!(next > token);
-    assert_eq!(site.queue("named").len(), 2, "only one of them has it");
-    site.give_back("named", "web1", next);
+    assert_eq!(fixture.queue("named").len(), 2, "only one of them has it");
+    fixture.release("named", "web1", next);
     assert_eq!(granted(), Some(next + 1), "no client has another's grant");
-    site.give_back("named", "web1", next + 1);
-    assert_eq!(asks(3).token, Some(next + 2));
+    fixture.release("named", "web1", next + 1);
+    assert_eq!(enqueue(3).token, Some(next + 2));
 }
 
 #[test]
 fn every_signal_that_ends_the_shell_ends_the_program_first() {
-    let site = Site::new();
+    let fixture = Fixture::new();
     for signal in ["HUP", "QUIT", "ABRT", "USR1", "USR2", "ALRM", "TERM", "XCPU", "XFSZ", "VTALRM", "PROF"] {
-        let file = site.path(signal);
-        // A program that does not hear the shell's signal; this is SIGTERM once, and then it takes SIGKILL.
-        let running = site.shell(0).start(&format!("lock job 600 -- sh -c '{}'", program(&file, signal)));
-        let id = id_in(&file);
+        let file = fixture.path(signal);
+        // The program ignores this signal. The shell sends it SIGTERM, and SIGKILL if it ignores that.
+        let running = fixture.shell(0).start(&format!("lock job 600 -- sh -c '{}'", program(&file, signal)));
+        let id = read_pid(&file);
         running.process.signal(signal);
         running.finish().ended_with(128 + if signal == "TERM" { 9 } else { 15 });
-        assert!(!lives(id), "{signal}");
-        assert_eq!(site.row("job"), None, "{signal}: the lock is given back at once");
+        assert!(!is_alive(id), "{signal}");
+        assert_eq!(fixture.row("job"), None, "{signal}: the lock is given back at once");
     }
 }
 
-/// Also those that only Linux has: SIGSTKFLT, SIGIO, SIGPWR, and the first, one and the last for real time.
+/// Includes Linux-only signals: SIGSTKFLT, SIGIO, SIGPWR, and the first, a middle and the last real-time signal.
 #[test]
-fn a_program_that_ends_well_when_it_is_told_to_leaves_the_code_to_the_signal() {
-    let site = Site::new();
+fn the_exit_code_reflects_the_signal_if_the_program_exits_cleanly() {
+    let fixture = Fixture::new();
     for signal in [1, 6, 15, 24, 26, 27, 16, 29, 30, 35, 50, 64] {
-        let file = site.path(&signal.to_string());
+        let file = fixture.path(&signal.to_string());
         let lock = format!("lock job 600 -- sh -c 'trap \"exit 0\" TERM; {}'", program(&file, ""));
-        let running = site.shell(0).start(&lock);
-        let id = id_in(&file);
+        let running = fixture.shell(0).start(&lock);
+        let id = read_pid(&file);
         running.process.signal(&signal.to_string());
         running.finish().ended_with(128 + signal);
-        assert!(!lives(id), "{signal}");
-        assert_eq!(site.row("job"), None, "{signal}: the lock is given back at once");
+        assert!(!is_alive(id), "{signal}");
+        assert_eq!(fixture.row("job"), None, "{signal}: the lock is given back at once");
     }
 }
 
-/// Ctrl-C at a terminal is for all in the foreground. What a program has started with `&` does not hear it.
+/// Ctrl-C signals the whole foreground process group, but processes started with `&` ignore SIGINT.
 #[test]
-fn ctrl_c_ends_also_what_the_program_leaves_behind() {
-    let site = Site::new();
-    let (main, child, script) = (site.path("main"), site.path("child"), site.path("script"));
+fn ctrl_c_also_ends_background_children() {
+    let fixture = Fixture::new();
+    let (main, child, script) = (fixture.path("main"), fixture.path("child"), fixture.path("script"));
     fs::write(&script, format!("sh -c '{}' &\n{}\n", program(&child, "INT"), program(&main, ""))).unwrap();
-    let connect = address_of(site.nodes.ports.at(0));
+    let connect = address_of(fixture.nodes.ports.at(0));
     let lock = format!("lock job 600 -- sh {}", script.display());
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
     command.args(["--connect", &connect, "-c", &lock]).process_group(0);
-    let running = gathered(&mut command);
-    let ids = [&main, &child].map(|file| id_in(file));
+    let running = spawn_collecting(&mut command);
+    let ids = [&main, &child].map(|file| read_pid(file));
     signal_group(&running, "INT");
     let ran = running.finish();
-    assert_eq!(ids.map(lives), [false; 2], "{}", ran.stderr);
+    assert_eq!(ids.map(is_alive), [false; 2], "{}", ran.stderr);
     assert_eq!(ran.code, None, "it ends by SIGINT, like its program: {}", ran.stderr);
-    assert_eq!(site.row("job"), None);
+    assert_eq!(fixture.row("job"), None);
 }
 
-/// Sends a signal to all processes of a group that its first one leads.
+/// Signals the process group that this process leads.
 fn signal_group(running: &Running, signal: &str) {
     let group = format!("-{}", running.process.0.id());
     assert!(Command::new("kill").args([&format!("-{signal}"), "--", &group]).status().unwrap().success());
 }
 
-/// Starts a command that no [`Shell`] is, and gathers what it says.
-fn gathered(command: &mut Command) -> Running {
+/// Spawns a command other than a [`Shell`], and collects its output.
+fn spawn_collecting(command: &mut Command) -> Running {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     Running::gather(Process(command.spawn().unwrap()))
 }
 
 #[test]
-fn a_signal_that_the_shell_was_told_to_ignore_is_ignored() {
-    let site = Site::new();
-    let file = site.path("file");
-    let connect = address_of(site.nodes.ports.at(0));
+fn the_shell_keeps_ignoring_an_inherited_ignored_signal() {
+    let fixture = Fixture::new();
+    let file = fixture.path("file");
+    let connect = address_of(fixture.nodes.ports.at(0));
     let lock = format!("lock job 600 -- sh -c '{}'", program(&file, ""));
     let mut command = Command::new("sh");
     command.args(["-c", "trap '' HUP; exec \"$0\" --connect \"$1\" -c \"$2\""]);
     command.args([env!("CARGO_BIN_EXE_synod"), &connect, &lock]);
-    let running = gathered(&mut command);
-    id_in(&file);
+    let running = spawn_collecting(&mut command);
+    read_pid(&file);
     running.process.signal("HUP");
-    site.shell(1).commands(["put k v"]).good();
-    assert!(site.row("job").is_some());
+    fixture.shell(1).commands(["put k v"]).good();
+    assert!(fixture.row("job").is_some());
     fs::remove_file(&file).unwrap();
     running.finish().good();
 }
 
 #[test]
 #[cfg(target_os = "linux")] // needs a subreaper and the `setsid` program
-fn the_lock_is_given_back_when_all_that_the_program_started_is_gone() {
-    let site = Site::new();
-    let (main, child, daemon) = (site.path("main"), site.path("child"), site.path("daemon"));
-    // A child that does not hear SIGTERM, and one that left for a session of its own, with a parent that is gone.
-    let script = site.path("script");
+fn the_lock_is_released_after_all_descendants_exit() {
+    let fixture = Fixture::new();
+    let (main, child, daemon) = (fixture.path("main"), fixture.path("child"), fixture.path("daemon"));
+    // A child that ignores SIGTERM, and an orphan in its own session.
+    let script = fixture.path("script");
     let behind = format!(
         "(setsid sh -c '{}' &)\nsh -c '{}' &\n{}\n",
         program(&daemon, ""),
@@ -312,93 +311,93 @@ fn the_lock_is_given_back_when_all_that_the_program_started_is_gone() {
         program(&main, "")
     );
     fs::write(&script, behind).unwrap();
-    let running = site.shell(0).start(&format!("lock job 600 -- sh {}", script.display()));
-    let ids = [&main, &child, &daemon].map(|file| id_in(file));
+    let running = fixture.shell(0).start(&format!("lock job 600 -- sh {}", script.display()));
+    let ids = [&main, &child, &daemon].map(|file| read_pid(file));
     running.process.signal("TERM");
     let ran = running.finish();
-    assert_eq!(ids.map(lives), [false; 3], "{}", ran.stderr);
+    assert_eq!(ids.map(is_alive), [false; 3], "{}", ran.stderr);
     assert_eq!(ran.code, Some(128 + 15));
     ran.complains(&["did not exit within", "sending SIGKILL"]);
-    assert_eq!(site.row("job"), None);
+    assert_eq!(fixture.row("job"), None);
 }
 
 #[test]
 #[cfg(target_os = "linux")] // needs a subreaper and the `setsid` program
-fn what_a_program_leaves_behind_holds_the_lock_unless_it_is_a_daemon() {
-    let site = Site::new();
-    let (left, daemon) = (site.path("left"), site.path("daemon"));
-    let script = site.path("script");
+fn a_leftover_child_holds_the_lock_unless_it_is_a_daemon() {
+    let fixture = Fixture::new();
+    let (left, daemon) = (fixture.path("left"), fixture.path("daemon"));
+    let script = fixture.path("script");
     fs::write(&script, format!("sh -c '{}' &\nexit 0\n", program(&left, ""))).unwrap();
-    let running = site.shell(0).start(&format!("lock job 3 -- sh {}", script.display()));
-    id_in(&left);
-    // Longer than the lock would live without being renewed: the log's time goes on with what is written.
-    let token = site.row("job").unwrap().token;
+    let running = fixture.shell(0).start(&format!("lock job 3 -- sh {}", script.display()));
+    read_pid(&left);
+    // Outlast the lock's TTL. Writes advance the log's clock.
+    let token = fixture.row("job").unwrap().token;
     let mut writes = 0;
     let begun = std::time::Instant::now();
     until_so("the time to live to pass", || {
         writes += 1;
-        site.shell(1).commands([format!("put k {writes}")]).good();
+        fixture.shell(1).commands([format!("put k {writes}")]).good();
         begun.elapsed().as_secs() > 3
     });
-    assert_eq!(site.row("job").map(|row| row.token), Some(token), "it is renewed while what was left runs");
+    assert_eq!(fixture.row("job").map(|row| row.token), Some(token), "it is renewed while what was left runs");
     fs::remove_file(&left).unwrap();
     running.finish().ended_with(0);
-    assert_eq!(site.row("job"), None);
+    assert_eq!(fixture.row("job"), None);
 
     fs::write(&script, format!("(setsid sh -c '{}' >/dev/null 2>&1 &)\nexit 0\n", program(&daemon, ""))).unwrap();
-    site.shell(0).commands([format!("lock job 600 -- sh {}", script.display())]).good();
-    assert_eq!(site.row("job"), None);
-    assert!(lives(id_in(&daemon)));
+    fixture.shell(0).commands([format!("lock job 600 -- sh {}", script.display())]).good();
+    assert_eq!(fixture.row("job"), None);
+    assert!(is_alive(read_pid(&daemon)));
     fs::remove_file(&daemon).unwrap();
 }
 
 #[test]
 fn a_shell_that_waits_leaves_the_queue_when_a_signal_ends_it() {
-    let site = Site::new();
-    let token = site.take("job", "holder");
+    let fixture = Fixture::new();
+    let token = fixture.take("job", "holder");
     for (signal, number) in [("TERM", 15), ("HUP", 1), ("USR1", 10)] {
-        let waiting = site.shell(1).start("lock job -- echo never");
-        waits(&site, "job", 1);
+        let waiting = fixture.shell(1).start("lock job -- echo never");
+        wait_for_waiters(&fixture, "job", 1);
         waiting.process.signal(signal);
         let ran = waiting.finish();
         assert_eq!(ran.ended_with(128 + number).iter().filter(|line| **line == "never").count(), 0);
         ran.complains(&["interrupted while waiting for lock 'job'", "nothing was run"]);
-        assert_eq!(site.queue("job"), Vec::<String>::new(), "{signal}");
+        assert_eq!(fixture.queue("job"), Vec::<String>::new(), "{signal}");
     }
-    site.give_back("job", "holder", token);
-    assert_eq!(site.row("job"), None);
+    fixture.release("job", "holder", token);
+    assert_eq!(fixture.row("job"), None);
 }
 
 #[test]
-fn a_shell_that_is_killed_while_it_waits_holds_nobody_up_for_long() {
-    let site = Site::new();
-    let token = site.take("job", "holder");
+fn a_killed_waiter_blocks_the_queue_only_briefly() {
+    let fixture = Fixture::new();
+    let token = fixture.take("job", "holder");
     // It would hold the lock for ten minutes.
-    let mut waiting = site.shell(1).start("lock job me 600 -- echo never");
-    waits(&site, "job", 1);
+    let mut waiting = fixture.shell(1).start("lock job me 600 -- echo never");
+    wait_for_waiters(&fixture, "job", 1);
     waiting.process.kill();
-    site.give_back("job", "holder", token);
-    // The dead one may get it first, but only for a moment.
+    fixture.release("job", "holder", token);
+    // The dead waiter may be granted the lock first, but only briefly.
     let next = until("the lock to be free", || {
-        let answer: LockAnswer = site.nodes.call(0, "lock.acquire", &("job", "next", 600_000));
+        let answer: LockAnswer = fixture.nodes.call(0, "lock.acquire", &("job", "next", 600_000));
         answer.token
     });
-    // And a place in the queue is forgotten by itself.
-    let mut waiting = site.shell(1).start("lock job me 600 -- echo never");
-    waits(&site, "job", 1);
+    // A dead waiter's queue entry expires by itself.
+    let mut waiting = fixture.shell(1).start("lock job me 600 -- echo never");
+    wait_for_waiters(&fixture, "job", 1);
     waiting.process.kill();
-    waits(&site, "job", 0);
-    assert_eq!(site.row("job").unwrap().token, next);
+    wait_for_waiters(&fixture, "job", 0);
+    assert_eq!(fixture.row("job").unwrap().token, next);
 }
 
 #[test]
 fn a_call_whose_connection_ends_leaves_the_queue() {
-    let site = Site::new();
-    let token = site.take("job", "holder");
+    let fixture = Fixture::new();
+    let token = fixture.take("job", "holder");
     let param = |value: &str| format!("<param><value>{value}</value></param>");
     let params = [param("job"), param("gone"), param("<int>600000</int>"), param("<int>60000</int>")].concat();
     let body = format!("<methodCall><methodName>lock.acquire</methodName><params>{params}</params></methodCall>");
-    let port = site.nodes.ports.at(1);
+    let port = fixture.nodes.ports.at(1);
     let mut connection = TcpStream::connect(address_of(port)).unwrap();
     let host = address_of(port);
     let head = format!(
@@ -406,77 +405,77 @@ fn a_call_whose_connection_ends_leaves_the_queue() {
         body.len()
     );
     connection.write_all(format!("{head}{body}").as_bytes()).unwrap();
-    until_so("the call to wait", || site.queue("job") == ["gone"]);
+    until_so("the call to wait", || fixture.queue("job") == ["gone"]);
     drop(connection);
-    waits(&site, "job", 0);
-    assert_eq!(site.row("job").unwrap().token, token);
-    // One that stays is answered with the lock.
+    wait_for_waiters(&fixture, "job", 0);
+    assert_eq!(fixture.row("job").unwrap().token, token);
+    // A call whose connection stays open is granted the lock.
     let mut connection = TcpStream::connect(address_of(port)).unwrap();
     connection.write_all(format!("{head}{body}").as_bytes()).unwrap();
-    until_so("the call to wait", || site.queue("job") == ["gone"]);
-    site.give_back("job", "holder", token);
+    until_so("the call to wait", || fixture.queue("job") == ["gone"]);
+    fixture.release("job", "holder", token);
     let mut answer = [0; 1024];
     let count = connection.read(&mut answer).unwrap();
     assert!(String::from_utf8_lossy(&answer[..count]).contains("token"));
-    assert_eq!(site.row("job").map(|row| row.owner), Some("gone".to_owned()));
+    assert_eq!(fixture.row("job").map(|row| row.owner), Some("gone".to_owned()));
 }
 
 #[test]
-fn a_shell_waits_no_longer_than_it_is_told_to() {
-    let site = Site::new();
-    let token = site.take("job", "holder");
-    let ran = site.shell(1).commands(["lock job --wait 0 --exit-code 75 -- echo never"]);
+fn a_shell_respects_its_lock_wait_timeout() {
+    let fixture = Fixture::new();
+    let token = fixture.take("job", "holder");
+    let ran = fixture.shell(1).commands(["lock job --wait 0 --exit-code 75 -- echo never"]);
     assert_eq!(ran.ended_with(75), [""; 0]);
     ran.complains(&["timed out after 0 s waiting for lock 'job'; nothing was run"]);
-    let ran = site.shell(1).commands(["lock job --wait 0.3s -- echo never"]);
+    let ran = fixture.shell(1).commands(["lock job --wait 0.3s -- echo never"]);
     assert_eq!(ran.ended_with(1).iter().filter(|line| **line == "never").count(), 0);
-    assert_eq!(site.queue("job"), Vec::<String>::new());
-    site.give_back("job", "holder", token);
-    let ran = site.shell(1).commands(["lock job --wait 0 -- echo now"]);
+    assert_eq!(fixture.queue("job"), Vec::<String>::new());
+    fixture.release("job", "holder", token);
+    let ran = fixture.shell(1).commands(["lock job --wait 0 -- echo now"]);
     assert!(ran.good().contains(&"now"));
 }
 
 #[test]
-fn a_lock_that_is_stolen_ends_its_program_as_the_shell_was_told() {
-    let site = Site::new();
-    let file = site.path("file");
+fn a_stolen_lock_ends_its_program_with_the_configured_signal() {
+    let fixture = Fixture::new();
+    let file = fixture.path("file");
     let script = format!("trap \"exit 3\" INT; {}", program(&file, "TERM"));
-    // The shell hears of the theft when it renews; a busy machine must not cost it the lock before that.
-    let running = site.shell(0).start(&format!("lock job 3 --signal INT --grace 600 -- sh -c '{script}'"));
-    id_in(&file);
-    let before = site.row("job").unwrap().token;
-    let stolen: LockAnswer = site.nodes.call(1, "lock.steal", &("job", "thief", 600_000));
+    // The shell notices the steal when it renews. The TTL must not expire before that on a busy machine.
+    let running = fixture.shell(0).start(&format!("lock job 3 --signal INT --grace 600 -- sh -c '{script}'"));
+    read_pid(&file);
+    let before = fixture.row("job").unwrap().token;
+    let stolen: LockAnswer = fixture.nodes.call(1, "lock.steal", &("job", "thief", 600_000));
     assert!(stolen.granted && stolen.token > Some(before), "{stolen:?}");
     let ran = running.finish();
     ran.ended_with(3);
     ran.complains(&["lock 'job' was lost", "sending SIGINT to the program"]);
-    assert_eq!(site.row("job").map(|row| row.owner), Some("thief".to_owned()));
+    assert_eq!(fixture.row("job").map(|row| row.owner), Some("thief".to_owned()));
 }
 
 #[test]
-fn who_waits_is_told_the_holder_and_a_deadlock() {
-    let site = Site::new();
-    let tokens = [site.take("a", "ann"), site.take("b", "bob")];
-    let asks = |name: &str, owner: &str| site.ask(0, name, owner, format!("{owner}/1"), 300);
-    let first = asks("b", "ann");
+fn a_waiter_learns_the_holder_and_any_deadlock() {
+    let fixture = Fixture::new();
+    let tokens = [fixture.take("a", "ann"), fixture.take("b", "bob")];
+    let enqueue = |name: &str, owner: &str| fixture.enqueue(0, name, owner, format!("{owner}/1"), 300);
+    let first = enqueue("b", "ann");
     assert_eq!((first.position, first.holder.as_deref(), &first.deadlock), (Some(1), Some("bob"), &None));
     assert!(first.held_for_ms.is_some());
-    let second = asks("a", "bob");
+    let second = enqueue("a", "bob");
     assert_eq!(second.deadlock, Some(vec!["bob".to_owned(), "ann".to_owned()]), "{second:?}");
-    // Also who does not wait.
-    let refused: LockAnswer = site.nodes.call(1, "lock.acquire", &("b", "cid", 600_000));
+    // A caller that does not wait also learns the holder.
+    let refused: LockAnswer = fixture.nodes.call(1, "lock.acquire", &("b", "cid", 600_000));
     assert_eq!((refused.granted, refused.holder.as_deref()), (false, Some("bob")));
     assert!(refused.held_for_ms.is_some() && refused.position.is_none(), "{refused:?}");
-    site.give_back("a", "ann", tokens[0]);
-    assert_eq!(site.row("a").map(|row| row.owner), Some("bob".to_owned()));
+    fixture.release("a", "ann", tokens[0]);
+    assert_eq!(fixture.row("a").map(|row| row.owner), Some("bob".to_owned()));
 }
 
-/// In the manner of Jepsen's tests of locks: what the lock guards is a file that the cluster does not know. Each
-/// write has the token of its lock, and one with a lower token than the last is refused.
+/// As in Jepsen's lock tests, the lock guards a file outside the cluster. Each write carries its fencing token, and one
+/// with a lower token than the last is refused.
 #[test]
-fn a_holder_that_was_stopped_for_too_long_writes_no_more() {
-    let site = Site::new();
-    let (register, go, script) = (site.path("register"), site.path("go"), site.path("script"));
+fn a_holder_paused_beyond_its_ttl_is_fenced() {
+    let fixture = Fixture::new();
+    let (register, go, script) = (fixture.path("register"), fixture.path("go"), fixture.path("script"));
     fs::write(&register, "0\n").unwrap();
     let lines = [
         "trap '' TERM".to_owned(),
@@ -489,14 +488,14 @@ fn a_holder_that_was_stopped_for_too_long_writes_no_more() {
         "write || exit 3".to_owned(),
     ];
     fs::write(&script, lines.join("\n")).unwrap();
-    let connect = address_of(site.nodes.ports.at(0));
-    // Each writes once, and is stopped, with the shell that keeps its lock. So the next one gets the lock.
+    let connect = address_of(fixture.nodes.ports.at(0));
+    // Each holder writes once, and is paused together with its shell, so the next one gets the lock.
     let holders: Vec<(Running, u32)> = ["first", "second", "third"]
         .map(|name| {
-            let lock = format!("lock job 3 --grace 600 -- sh {} {}", script.display(), site.path(name).display());
+            let lock = format!("lock job 3 --grace 600 -- sh {} {}", script.display(), fixture.path(name).display());
             let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
-            let running = gathered(command.args(["--connect", &connect, "-c", &lock]).process_group(0));
-            let token = id_in(&site.path(name));
+            let running = spawn_collecting(command.args(["--connect", &connect, "-c", &lock]).process_group(0));
+            let token = read_pid(&fixture.path(name));
             if name != "third" {
                 signal_group(&running, "STOP");
             }

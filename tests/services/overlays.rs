@@ -1,4 +1,4 @@
-//! The overlays on real nodes: a hash table that nodes leave and join and die in, flooding, and an index.
+//! The overlays on real nodes: a DHT whose nodes leave, join and crash, flooding, and a central index.
 
 use std::collections::BTreeSet;
 
@@ -8,9 +8,8 @@ use synod::protocol::faults::{KEY_TOO_LONG, NO_KEY, NOT_REACHED, TOO_LARGE};
 use synod::protocol::types::{NodeId, Value};
 use synod::protocol::values::shown;
 use synod::rpc::client::CallError;
-use synod::xmlrpc::Fault;
 
-use crate::support::nodes::Nodes;
+use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::Sandbox;
 use crate::support::{until, until_so};
 
@@ -24,14 +23,6 @@ fn get(nodes: &Nodes, on: usize, overlay: &str, key: &str) -> Called {
     nodes.client(on).call(&format!("{overlay}.get"), &(key,))
 }
 
-#[track_caller]
-fn fault(called: Called) -> Fault {
-    match called {
-        Err(CallError::Fault(fault)) => fault,
-        other => panic!("no fault: {other:?}"),
-    }
-}
-
 fn id(nodes: &Nodes, node: usize) -> NodeId {
     NodeId::new(nodes.ports.at(node).into()).unwrap()
 }
@@ -40,7 +31,7 @@ fn ring(nodes: &Nodes, on: usize) -> RingAnswer {
     nodes.client(on).call("dht.ring", &()).unwrap()
 }
 
-/// Until all these nodes, and no others, are in the ring that each of them knows.
+/// Waits until each of these nodes sees a ring of exactly these nodes.
 #[track_caller]
 fn until_one_ring(nodes: &Nodes, members: &[usize]) {
     let all: BTreeSet<NodeId> = members.iter().map(|&node| id(nodes, node)).collect();
@@ -57,12 +48,12 @@ fn until_one_ring(nodes: &Nodes, members: &[usize]) {
     });
 }
 
-/// The key's value, from every one of these nodes; the routes begin there, and end at the same node.
+/// Asserts that each of these nodes finds the value, by a loop-free route that starts at that node.
 #[track_caller]
-fn everyone_finds(nodes: &Nodes, from: &[usize], overlay: &str, key: &str, value: &str) {
+fn assert_all_find(nodes: &Nodes, from: &[usize], overlay: &str, key: &str, value: &str) {
     for &node in from {
         let mut got = None;
-        // An owner that has just died is noticed in time.
+        // It takes time to detect an owner that has just died.
         until_so(&format!("{key} from {node}"), || {
             let answer = get(nodes, node, overlay, key);
             got = answer.ok().filter(|answer| answer.found == Some(true));
@@ -77,59 +68,59 @@ fn everyone_finds(nodes: &Nodes, from: &[usize], overlay: &str, key: &str, value
 }
 
 #[test]
-fn a_hash_table_survives_who_leaves_dies_and_comes_back() {
-    let mut nodes = Nodes::service(5);
+fn the_dht_survives_leaves_crashes_and_rejoins() {
+    let mut nodes = Nodes::production(5);
     let all: Vec<usize> = nodes.all().collect();
     until_one_ring(&nodes, &all);
     for number in 0..20 {
         let key = format!("key {number}");
         let answer = set(&nodes, number % 5, "dht", &key, &format!("value {number}")).unwrap();
         assert_eq!((answer.copies, answer.hops[0]), (3, id(&nodes, number % 5)));
-        everyone_finds(&nodes, &all, "dht", &key, &format!("value {number}"));
+        assert_all_find(&nodes, &all, "dht", &key, &format!("value {number}"));
     }
     let owner = |on: usize| get(&nodes, on, "dht", "key 7").unwrap().hops.last().copied();
     until_so("every route to end at the key's owner", || all.iter().all(|&on| owner(on) == owner(0)));
-    // Twenty keys on three nodes each; what was given to others by mistake is handed over in time.
+    // Twenty keys with three copies each; misplaced copies are eventually handed off.
     until_so("three copies of each key", || all.iter().map(|&node| ring(&nodes, node).keys).sum::<u64>() == 60);
 
-    // One leaves in order, and is asked all the same.
+    // One node leaves gracefully, and still serves lookups.
     let left: KeyAnswer = nodes.client(2).call("dht.leave", &()).unwrap();
     assert!(left.copies <= 20);
     assert_eq!((ring(&nodes, 2).state.as_str(), ring(&nodes, 2).keys), ("left", 0));
     until_one_ring(&nodes, &[0, 1, 3, 4]);
     for number in 0..20 {
-        everyone_finds(&nodes, &all, "dht", &format!("key {number}"), &format!("value {number}"));
+        assert_all_find(&nodes, &all, "dht", &format!("key {number}"), &format!("value {number}"));
     }
 
-    // Two of the four are killed: one copy of each key is left at least.
+    // Two of the four are killed, which leaves at least one copy of each key.
     nodes.kill(3);
     nodes.kill(4);
     for number in 0..20 {
-        everyone_finds(&nodes, &[0, 1, 2], "dht", &format!("key {number}"), &format!("value {number}"));
+        assert_all_find(&nodes, &[0, 1, 2], "dht", &format!("key {number}"), &format!("value {number}"));
     }
     set(&nodes, 0, "dht", "key 3", "set with two of them dead").unwrap();
     nodes.client(1).call::<_, KeyAnswer>("dht.remove", &("key 4",)).unwrap();
 
-    // They start again on their disks, and the one that left joins; nothing old comes back.
-    nodes.start_those_down();
+    // The killed nodes restart, and the one that left rejoins. No stale value returns.
+    nodes.start_stopped_nodes();
     let joined: KeyAnswer = nodes.client(2).call("dht.join", &()).unwrap();
     assert_eq!(joined.hops, [id(&nodes, 2)]);
     until_one_ring(&nodes, &all);
-    everyone_finds(&nodes, &all, "dht", "key 3", "set with two of them dead");
-    // Those that came back may be all of its owners, and have to compare what they hold first.
+    assert_all_find(&nodes, &all, "dht", "key 3", "set with two of them dead");
+    // The returning nodes may be all of the key's owners, and must first reconcile their copies.
     until_so("key 4 is gone", || {
         all.iter().all(|&node| get(&nodes, node, "dht", "key 4").unwrap().found == Some(false))
     });
     for &node in &all {
-        everyone_finds(&nodes, &[node], "dht", "key 5", "value 5");
+        assert_all_find(&nodes, &[node], "dht", "key 5", "value 5");
     }
 
-    // All at once: what was acknowledged is on disks.
+    // Acknowledged writes survive a crash of all nodes.
     all.iter().for_each(|&node| nodes.kill(node));
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     until_one_ring(&nodes, &all);
     for number in (0..20).filter(|number| ![3, 4].contains(number)) {
-        everyone_finds(&nodes, &all, "dht", &format!("key {number}"), &format!("value {number}"));
+        assert_all_find(&nodes, &all, "dht", &format!("key {number}"), &format!("value {number}"));
     }
     assert_eq!(get(&nodes, 1, "dht", "key 4").unwrap().found, Some(false));
     let fingers: Vec<FingerRow> = nodes.client(0).call("dht.fingers", &()).unwrap();
@@ -137,37 +128,37 @@ fn a_hash_table_survives_who_leaves_dies_and_comes_back() {
 }
 
 #[test]
-fn flooding_finds_what_is_up_and_the_index_what_it_knows() {
-    let mut nodes = Nodes::service(5);
+fn flooding_needs_the_holder_and_index_lookups_also_need_the_index_node() {
+    let mut nodes = Nodes::production(5);
     let all: Vec<usize> = nodes.all().collect();
     for overlay in ["flood", "index"] {
         set(&nodes, 2, overlay, "song", "tune").unwrap();
-        everyone_finds(&nodes, &all, overlay, "song", "tune");
-        // A flood waits only so long for answers.
+        assert_all_find(&nodes, &all, overlay, "song", "tune");
+        // A flood waits only briefly for responses.
         let route =
             until("a route", || get(&nodes, 4, overlay, "song").ok().filter(|got| got.found == Some(true))).hops;
         assert_eq!(*route.last().unwrap(), id(&nodes, 2), "{overlay}: the holder ends the route");
     }
     assert_eq!(get(&nodes, 4, "index", "song").unwrap().hops, [4, 0, 2].map(|node| id(&nodes, node)));
 
-    // The holder is down: flooding does not find it, the index knows who has it and that does not help.
+    // With the holder down, flooding finds nothing, and the index points to an unreachable node.
     nodes.kill(2);
     assert_eq!(get(&nodes, 1, "flood", "song").unwrap().found, Some(false));
     let soon = OverlayOptions { deadline_ms: Some(1200), i8: None };
-    let called = nodes.client(1).call("index.get", &("song", soon));
+    let called: Called = nodes.client(1).call("index.get", &("song", soon));
     assert_eq!(fault(called).code, NOT_REACHED.code);
     nodes.start(2);
     for overlay in ["flood", "index"] {
-        everyone_finds(&nodes, &all, overlay, "song", "tune");
+        assert_all_find(&nodes, &all, overlay, "song", "tune");
     }
 
-    // The index is down: the value is there, and is not found.
+    // With the index node down, the value exists but cannot be located.
     nodes.kill(0);
-    let called = nodes.client(2).call("index.get", &("song", soon));
+    let called: Called = nodes.client(2).call("index.get", &("song", soon));
     assert_eq!(fault(called).code, NOT_REACHED.code);
-    everyone_finds(&nodes, &[1, 2, 3, 4], "flood", "song", "tune");
+    assert_all_find(&nodes, &[1, 2, 3, 4], "flood", "song", "tune");
     nodes.start(0);
-    everyone_finds(&nodes, &all, "index", "song", "tune");
+    assert_all_find(&nodes, &all, "index", "song", "tune");
     for overlay in ["flood", "index"] {
         until_so("the removal", || {
             let called = nodes.client(3).call::<_, KeyAnswer>(&format!("{overlay}.remove"), &("song",));
@@ -178,8 +169,8 @@ fn flooding_finds_what_is_up_and_the_index_what_it_knows() {
 }
 
 #[test]
-fn bad_calls_change_nothing_and_say_so() {
-    let nodes = Nodes::service(1);
+fn invalid_overlay_calls_fail_and_change_nothing() {
+    let nodes = Nodes::production(1);
     let client = nodes.client(0);
     for overlay in ["dht", "flood", "index"] {
         let call = |verb: &str, params: &(&str, &str)| -> Called { client.call(&format!("{overlay}.{verb}"), params) };
@@ -192,7 +183,7 @@ fn bad_calls_change_nothing_and_say_so() {
         }
         assert_eq!(fault(call("set", &("k", &"x".repeat(1 << 20)))).code, TOO_LARGE.code);
         assert_eq!(one("get", "k").unwrap().found, Some(false));
-        // What is just not too long is kept, whatever it is.
+        // Any key within the length limit is stored.
         for key in ["", "\n\u{1f600}\"'<&>", &"é".repeat(256)] {
             call("set", &(key, "5")).unwrap();
             assert_eq!(one("get", key).unwrap().value, Some(Value::new("<string>5</string>")), "{overlay} {key:?}");
@@ -217,7 +208,7 @@ fn the_shell_shows_routes_and_the_ring() {
     session.tell(&format!("dht join {}", port(2)), &format!("Node {} has joined the ring.", port(2)));
     let lines = session.tell("dht ring", "└");
     assert!(lines[0].contains(": joined, with "), "{lines:?}");
-    // They are looked up one after the other.
+    // The fingers are looked up one at a time.
     until_so("fingers", || sandbox.shell().commands(["dht fingers"]).stdout.contains('└'));
     session.tell(&format!("flood set song tune {}", port(4)), "Key 'song' is 'tune' (1 copy).");
     assert_eq!(session.tell("flood get song", "Route: ")[0], "tune");
@@ -226,7 +217,7 @@ fn the_shell_shows_routes_and_the_ring() {
     assert_eq!(lines, ["two words".to_owned(), format!("Route: {} → {} → {}.", port(1), port(0), port(4))]);
     session.tell("index remove song", "Key 'song' was removed (1 copy).");
     session.leave();
-    // For programs; and what is not there is refused.
+    // JSON output, and the error for a missing key.
     let json = |line: &str| sandbox.shell().with(["--output", "json"]).commands([line]);
     // This shell restarts the nodes once, and keeps them running while they form their ring.
     let mut session = sandbox.shell().session();

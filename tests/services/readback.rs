@@ -1,4 +1,4 @@
-//! Whatever a cluster accepts can be read through every interface, and writing it back stores an equal value.
+//! Every value that a cluster accepts can be read through every interface, and writing it back stores an equal value.
 //!
 //! The Python client has the same table in `client/python/tests/test_values.py`.
 
@@ -64,7 +64,7 @@ fn awkward_values() -> Vec<Stored> {
 }
 
 fn cluster(count: u16) -> Nodes {
-    let nodes = Nodes::service(count);
+    let nodes = Nodes::production(count);
     for node in nodes.all() {
         until_so("a leader", || nodes.client(node).call::<_, Got>("kv.get", &("none",)).is_ok());
     }

@@ -1,5 +1,5 @@
-//! Locks that several hold, queues and elections on real nodes: who is there with whom, who is too late, and what becomes of
-//! items while nodes are killed.
+//! Shared locks, barriers, queues and elections on real nodes: concurrent holders, expired holders, and queue items
+//! while nodes are killed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -30,10 +30,10 @@ fn shared() -> LockOptions {
     LockOptions { shared: Some(true), ..LockOptions::default() }
 }
 
-/// An owner is only a name. Without request ids a node tells its callers apart, also when one comes after the other.
+/// An owner is only a name. Without request IDs a node still distinguishes its callers, even consecutive ones.
 #[test]
-fn a_call_that_would_wait_is_not_taken_for_the_holder_before_it() {
-    let nodes = Nodes::service(1);
+fn a_waiter_is_not_mistaken_for_a_holder_of_the_same_name() {
+    let nodes = Nodes::production(1);
     let acquire = |wait_ms: u64| nodes.call::<LockAnswer>(0, "lock.acquire", &("l", "web1", 600_000, wait_ms));
     let first = acquire(60_000).token.unwrap();
     for _ in 0..3 {
@@ -45,12 +45,12 @@ fn a_call_that_would_wait_is_not_taken_for_the_holder_before_it() {
 }
 
 #[test]
-fn a_call_that_has_waited_in_vain_is_told_of_a_deadlock() {
-    let nodes = Nodes::service(1);
+fn a_timed_out_wait_reports_a_deadlock() {
+    let nodes = Nodes::production(1);
     let acquire = |name, owner, wait_ms| nodes.call::<LockAnswer>(0, "lock.acquire", &(name, owner, 600_000, wait_ms));
     assert!(acquire("a", "ann", 0).granted && acquire("b", "bob", 0).granted);
     assert_eq!(acquire("a", "bob", 20).deadlock, None);
-    // The place of a client with a request id outlasts its call.
+    // The queue entry of a client with a request ID outlasts its call.
     let keeps = WriteOptions { request: Some("ann/1".to_owned()), deadline_ms: Some(100), ..WriteOptions::default() };
     until_so("ann to wait", || {
         nodes.client(0).call::<_, LockAnswer>("lock.acquire", &("b", "ann", 600_000, 600_000, &keeps)).is_ok()
@@ -61,7 +61,7 @@ fn a_call_that_has_waited_in_vain_is_told_of_a_deadlock() {
 #[test]
 fn all_parties_of_a_barrier_begin_and_leave_together() {
     const PARTIES: usize = 4;
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     let (inside, left) = (AtomicUsize::new(0), AtomicUsize::new(0));
     thread::scope(|scope| {
         for number in 0..PARTIES {
@@ -83,18 +83,18 @@ fn all_parties_of_a_barrier_begin_and_leave_together() {
     });
 }
 
-/// Whatever a client held: when its time is over, its token writes nothing, and the next one has it.
+/// For every kind of grant: after the TTL its token is fenced, and the next client gets the grant.
 #[test]
-fn who_was_stopped_for_too_long_writes_no_more() {
+fn every_kind_of_expired_grant_is_fenced() {
     const SHORT_MS: u64 = 100;
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     let _: Wrote = nodes.call(0, "queue.put", &("queue", "work"));
     let takes = |name: &str, ttl_ms: u64| -> Option<u64> {
         let client = nodes.client(1);
         let answer = match name {
             "queue" => client.call("queue.take", &(name, "one", ttl_ms)),
             "election" => client.call("election.campaign", &(name, "one", ttl_ms)),
-            // A reader does not keep out others, but it must be gone before a writer comes.
+            // A reader does not exclude other readers, but its grant must expire before a writer gets the lock.
             "readers" if ttl_ms == SHORT_MS => client.call("lock.acquire", &(name, "one", ttl_ms, 0, shared())),
             "readers" => client.call("lock.acquire", &(name, "one", ttl_ms)),
             "semaphore" => {
@@ -110,7 +110,7 @@ fn who_was_stopped_for_too_long_writes_no_more() {
             let options = WriteOptions { token: Some(token), lock: Some(name.to_owned()), ..WriteOptions::default() };
             nodes.client(2).call::<_, Wrote>("kv.put", &("guarded", value, options))
         };
-        // On a busy machine so short a grant may be over before its node tells of it.
+        // On a busy machine such a short grant may expire before the node responds.
         let old = until("a short grant", || takes(name, SHORT_MS));
         let new = until("the next grant", || takes(name, 600_000).filter(|token| *token != old));
         assert!(new > old, "{name}: token {new} after {old}");
@@ -121,16 +121,16 @@ fn who_was_stopped_for_too_long_writes_no_more() {
     assert_eq!(late.code, NOT_HOLDER.code, "{late}");
 }
 
-/// What `holder.py` can take, and how many hold it at the same time.
+/// The recipes of `holder.py`, each with its number of concurrent holders.
 const RECIPES: [(&str, usize); 7] =
     [("queue", 1), ("election", 1), ("semaphore", 2), ("barrier", 2), ("reader", 1), ("writer", 1), ("service", 1)];
 
-/// What is guarded here is a file that the cluster does not know, as with Jepsen's tests of locks: `locks` has the same for a
-/// lock. Clients write it, and are stopped until others have what they had. When they go on, they still believe to have it.
-/// The cluster refuses their writes, too.
+/// As in Jepsen's lock tests, the grants guard a file outside the cluster; `locks` has the same test for a plain lock.
+/// Clients write the file, and are paused until others have taken over their grants. When they resume, they still
+/// believe that they hold them. The cluster refuses their writes, too.
 #[test]
-fn who_was_stopped_for_too_long_does_not_write_a_file_elsewhere() {
-    let nodes = Nodes::service(3);
+fn paused_holders_are_fenced_from_an_external_file() {
+    let nodes = Nodes::production(3);
     let _: Wrote = nodes.call(0, "queue.put", &("queue", "work"));
     thread::scope(|scope| {
         for (recipe, holders) in RECIPES {
@@ -140,7 +140,7 @@ fn who_was_stopped_for_too_long_does_not_write_a_file_elsewhere() {
     });
 }
 
-/// As many as may hold it at the same time are stopped, and as many others come after them.
+/// Pauses a full set of holders, and starts as many successors.
 fn stop_holders(nodes: &Nodes, recipe: &str, holders: usize) {
     let files = TempDir::new().unwrap();
     let path = |name: &str| files.path().join(name);
@@ -159,7 +159,7 @@ fn stop_holders(nodes: &Nodes, recipe: &str, holders: usize) {
     for round in [0..holders, holders..2 * holders] {
         running.extend(round.clone().map(start));
         tokens.extend(round.clone().map(has_written));
-        // Those of one round come in any order.
+        // The holders of one round write in any order.
         tokens[round.clone()].sort_unstable();
         if round.start == 0 {
             running.iter().for_each(|holder| holder.process.signal("STOP"));
@@ -179,8 +179,8 @@ fn stop_holders(nodes: &Nodes, recipe: &str, holders: usize) {
 }
 
 #[test]
-fn observers_hear_of_each_leader() {
-    let nodes = Nodes::service(3);
+fn observers_are_notified_of_each_leader() {
+    let nodes = Nodes::production(3);
     let observe = |token: u64| {
         let client = nodes.client(2).clone();
         thread::spawn(move || client.call::<_, LeaderAnswer>("election.observe", &("chief", token, 60_000)).unwrap())
@@ -202,7 +202,7 @@ const ITEMS: usize = 60;
 /// Clients put, take and acknowledge items and read under a shared lock, while two nodes are killed one after the other.
 #[test]
 fn no_item_is_lost_or_done_twice_while_nodes_are_killed() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     let clients: Vec<Client> = nodes.all().map(|node| nodes.client(node).clone()).collect();
     let (recorder, over, done) = (Recorder::new(), AtomicBool::new(false), AtomicUsize::new(0));
     let finished = thread::scope(|scope| {
@@ -244,21 +244,21 @@ fn no_item_is_lost_or_done_twice_while_nodes_are_killed() {
     is_valid(&recorder);
 }
 
-/// Puts an item, at whichever node takes it.
+/// Enqueues an item, trying the nodes in turn.
 fn put(clients: &[Client], item: usize, process: &mut Process<'_>) {
     let value = format!("item {item}");
     for client in clients.iter().cycle().skip(item) {
         let pending = process.invoke(Op::Enqueue { name: "q".to_owned(), value: value.clone() });
         match client.call::<_, Wrote>("queue.put", &("q", &value)) {
             Ok(wrote) => return pending.returned(Answer::Posted { id: wrote.id.unwrap().to_string() }),
-            // What may have been written is not written again.
+            // An indefinite write is not retried.
             Err(error) if did_not_return(&error, pending) => {}
             Err(_) => return,
         }
     }
 }
 
-/// Takes an item and acknowledges it; its value, if it is certain that this was done.
+/// Takes an item and acknowledges it. Returns its value if the acknowledgement definitely succeeded.
 fn work(client: &Client, process: &mut Process<'_>) -> Option<String> {
     const TTL_MS: u64 = 1000;
     let pending = process.invoke(Op::Take { name: "q".to_owned(), ttl_ms: TTL_MS });
@@ -287,7 +287,7 @@ fn work(client: &Client, process: &mut Process<'_>) -> Option<String> {
     None
 }
 
-/// Takes a shared lock and releases it; now and then a writer takes it alone.
+/// Acquires and releases a lock: exclusively for client 0, and shared for the others.
 fn read(client: &Client, number: usize, process: &mut Process<'_>) {
     const TTL_MS: u64 = 500;
     let (name, owner, is_shared) = ("l".to_owned(), format!("reader {number}"), number > 0);
@@ -340,7 +340,7 @@ fn the_shell_elects_and_registers() {
 
 #[test]
 fn shells_meet_at_a_barrier() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let start = || Shell::connect(nodes.ports.at(0)).start("lock start --together 2 -- echo go");
     let first = start();
     until_so("a party that waits", || {
@@ -352,8 +352,8 @@ fn shells_meet_at_a_barrier() {
 }
 
 #[test]
-fn the_shell_and_the_page_count_and_look_back() {
-    let nodes = Nodes::service(1);
+fn the_shell_and_the_page_show_increments_and_key_history() {
+    let nodes = Nodes::production(1);
     let shell = || Shell::connect(nodes.ports.at(0));
     let first = nodes.call::<Wrote>(0, "kv.put", &("n", 1)).counter;
     assert_eq!(

@@ -1,4 +1,4 @@
-//! Transactions and the past of keys, on processes: money that is moved between accounts while leaders are lost.
+//! Transactions and key history on processes: bank transfers while leaders are lost.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -14,10 +14,10 @@ use synod::protocol::values::shown;
 use synod::rpc::client::Client;
 
 use crate::cluster::replicated_log::failover::lose_leaders;
-use crate::cluster::replicated_log::hurried;
-use crate::cluster::replicated_log::load::Over;
-use crate::support::nodes::{Nodes, fault};
-use crate::support::{until, until_so};
+use crate::cluster::replicated_log::impatient_client;
+use crate::cluster::replicated_log::load::StopOnDrop;
+use crate::support::nodes::{Nodes, call_any, fault};
+use crate::support::until_so;
 
 const ACCOUNTS: usize = 4;
 const START: i64 = 100;
@@ -35,20 +35,10 @@ fn put(key: &str, number: i64) -> OperationRow {
     OperationRow { put: Some(key.to_owned()), value: Some(value), ..OperationRow::default() }
 }
 
-/// Calls one node after the other until one answers.
-#[track_caller]
-fn call<T: serde::de::DeserializeOwned>(clients: &[Client], method: &str, params: &impl serde::Serialize) -> T {
-    let mut turn = 0;
-    until(method, || {
-        turn += 1;
-        clients[turn % clients.len()].call(method, params).ok()
-    })
-}
-
-/// Moves money between two accounts if no other client has changed them meanwhile. Says whether it was moved.
+/// Moves money between two accounts unless another client has changed them meanwhile. Returns whether it did.
 fn transfer(clients: &[Client], name: usize, sequence: usize) -> bool {
     let keys = [account(name + sequence), account(name + sequence + 1 + sequence % (ACCOUNTS - 1))];
-    let had = keys.each_ref().map(|key| call::<Got>(clients, "kv.get", &(key,)));
+    let had = keys.each_ref().map(|key| call_any::<Got>(clients, "kv.get", &(key,)));
     let compare: Vec<CompareRow> = keys
         .iter()
         .zip(&had)
@@ -59,15 +49,15 @@ fn transfer(clients: &[Client], name: usize, sequence: usize) -> bool {
     let none: Vec<OperationRow> = Vec::new();
     let request = Some(format!("bank-{name}/{sequence}"));
     let options = WriteOptions { request, deadline_ms: Some(3000), ..WriteOptions::default() };
-    call::<TxnAnswer>(clients, "kv.txn", &(compare, then, none, options)).succeeded
+    call_any::<TxnAnswer>(clients, "kv.txn", &(compare, then, none, options)).succeeded
 }
 
-/// The changes after a position, asked of all nodes in turn.
-fn watch(clients: &[Client], since: u64, until_counter: u64) -> Vec<EventRow> {
+/// The changes after revision `since`, fetched from all nodes in turn.
+fn watch(clients: &[Client], since: u64, last: u64) -> Vec<EventRow> {
     let (mut seen, mut since) = (Vec::new(), since);
     let options = WatchOptions { prev: Some(true), ..WatchOptions::default() };
-    while since < until_counter {
-        let watched: Watched = call(clients, "kv.watch", &("account/", since, 100, &options));
+    while since < last {
+        let watched: Watched = call_any(clients, "kv.watch", &("account/", since, 100, &options));
         assert!(watched.next >= since);
         seen.extend(watched.events);
         since = watched.next;
@@ -75,20 +65,20 @@ fn watch(clients: &[Client], since: u64, until_counter: u64) -> Vec<EventRow> {
     seen
 }
 
-/// A cluster that never had an earlier program has no reason to ask a member what it knows.
+/// A cluster that never ran an earlier release need not query its members' features.
 #[test]
 fn the_first_transaction_of_a_new_cluster_needs_only_a_majority() {
     for has_keys in [false, true] {
         let mut nodes = Nodes::lab(3);
-        let clients: Vec<Client> = nodes.all().map(|node| hurried(&nodes, node)).collect();
-        // All have a vote before one goes.
-        clients.chunks(1).for_each(|one| _ = call::<Got>(one, "kv.get", &("a",)));
+        let clients: Vec<Client> = nodes.all().map(|node| impatient_client(&nodes, node)).collect();
+        // All nodes must be voting before one is killed.
+        clients.chunks(1).for_each(|one| _ = call_any::<Got>(one, "kv.get", &("a",)));
         if has_keys {
-            let _: Wrote = call(&clients, "kv.put", &("a", 1));
+            let _: Wrote = call_any(&clients, "kv.put", &("a", 1));
         }
         let last = nodes.all().last().unwrap();
         nodes.kill(last);
-        let done: TxnAnswer = call(&clients[..2], "kv.txn", &(Vec::<CompareRow>::new(), [put("a", 2)]));
+        let done: TxnAnswer = call_any(&clients[..2], "kv.txn", &(Vec::<CompareRow>::new(), [put("a", 2)]));
         assert!(done.succeeded);
     }
 }
@@ -96,12 +86,12 @@ fn the_first_transaction_of_a_new_cluster_needs_only_a_majority() {
 #[test]
 fn no_client_sees_a_part_of_a_transaction_while_leaders_are_lost() {
     let mut nodes = Nodes::lab(3);
-    let clients: Vec<Client> = nodes.all().map(|node| hurried(&nodes, node)).collect();
+    let clients: Vec<Client> = nodes.all().map(|node| impatient_client(&nodes, node)).collect();
     let then: Vec<OperationRow> = (0..ACCOUNTS).map(|number| put(&account(number), START)).collect();
     let none: Vec<CompareRow> = Vec::new();
-    let opened: TxnAnswer = call(&clients, "kv.txn", &(none, then));
-    // The history begins with the first call that asks for it.
-    let _: KeyHistory = call(&clients, "kv.history", &(account(0),));
+    let opened: TxnAnswer = call_any(&clients, "kv.txn", &(none, then));
+    // The key history starts with the first call that requests it.
+    let _: KeyHistory = call_any(&clients, "kv.history", &(account(0),));
     let (over, moved) = (AtomicBool::new(false), AtomicUsize::new(0));
     thread::scope(|scope| {
         for name in 0..3 {
@@ -115,19 +105,19 @@ fn no_client_sees_a_part_of_a_transaction_while_leaders_are_lost() {
                 }
             });
         }
-        let _over = Over(&over);
+        let _over = StopOnDrop(&over);
         lose_leaders(&mut nodes, |_| {
             let enough = moved.load(Ordering::Relaxed) + 10;
             until_so("transfers", || moved.load(Ordering::Relaxed) >= enough);
             let options = KeyOptions { at: Some(Revision::Now), ..KeyOptions::default() };
-            let listed: Listed = call(&clients, "kv.list", &("account/", options));
+            let listed: Listed = call_any(&clients, "kv.list", &("account/", options));
             let sum: i64 = listed.entries.iter().map(|row| number_of(&row.value)).sum();
             assert_eq!(sum, START * ACCOUNTS as i64, "{listed:?}");
         });
     });
 
-    // All changes from the beginning on lead to what is there, each from what was there before, and none is missing.
-    let last: Wrote = call(&clients, "kv.put", &("account/end", 0));
+    // Replaying all changes gives the final state; each continues from the previous value, and none is missing.
+    let last: Wrote = call_any(&clients, "kv.put", &("account/end", 0));
     let mut state: BTreeMap<String, i64> = (0..ACCOUNTS).map(|number| (account(number), START)).collect();
     let (mut counter, mut changes) = (0, 0);
     for event in watch(&clients, opened.counter, last.counter) {
@@ -143,25 +133,26 @@ fn no_client_sees_a_part_of_a_transaction_while_leaders_are_lost() {
     assert_eq!(changes, 2 * moved.load(Ordering::Relaxed) + 1);
     for (key, value) in state {
         let options = KeyOptions { at: Some(Revision::At(last.counter)), ..KeyOptions::default() };
-        let got: Got = call(&clients, "kv.get", &(key, options));
+        let got: Got = call_any(&clients, "kv.get", &(key, options));
         assert_eq!(got.value.map(|value| number_of(&value)), Some(value));
     }
 }
 
 #[test]
-fn what_the_cluster_has_forgotten_is_refused_by_all_nodes() {
-    let nodes = Nodes::service(3);
+fn all_nodes_refuse_reads_at_a_compacted_revision() {
+    let nodes = Nodes::production(3);
     let clients: Vec<Client> = nodes.all().map(|node| nodes.client(node).clone()).collect();
-    let places: Vec<u64> = (0..3).map(|value| call::<Wrote>(&clients, "kv.put", &("k", value)).counter).collect();
-    let at = |place: u64| KeyOptions { at: Some(Revision::At(place)), ..KeyOptions::default() };
-    for (value, place) in (0..).zip(&places) {
-        let got: Got = nodes.call(0, "kv.get", &("k", at(*place)));
+    let revisions: Vec<u64> =
+        (0..3).map(|value| call_any::<Wrote>(&clients, "kv.put", &("k", value)).counter).collect();
+    let at = |revision: u64| KeyOptions { at: Some(Revision::At(revision)), ..KeyOptions::default() };
+    for (value, revision) in (0..).zip(&revisions) {
+        let got: Got = nodes.call(0, "kv.get", &("k", at(*revision)));
         assert_eq!(got.value.map(|value| number_of(&value)), Some(value));
     }
-    let _: Wrote = nodes.call(1, "kv.compact", &(places[1],));
+    let _: Wrote = nodes.call(1, "kv.compact", &(revisions[1],));
     for client in &clients {
-        let refused = fault(client.call::<_, Got>("kv.get", &("k", at(places[0]))));
-        assert!(refused.code == FORGOTTEN.code && refused.string.contains(&places[1].to_string()), "{refused}");
-        assert!(client.call::<_, Got>("kv.get", &("k", at(places[1]))).is_ok());
+        let refused = fault(client.call::<_, Got>("kv.get", &("k", at(revisions[0]))));
+        assert!(refused.code == FORGOTTEN.code && refused.string.contains(&revisions[1].to_string()), "{refused}");
+        assert!(client.call::<_, Got>("kv.get", &("k", at(revisions[1]))).is_ok());
     }
 }

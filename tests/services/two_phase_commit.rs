@@ -1,13 +1,12 @@
-//! Two-phase commit on processes that are killed: scripts of what is typed in the shell, and what it says then.
+//! Two-phase commit on processes that are killed: golden scripts of shell commands and their output.
 //!
-//! The scripts stand in `tests/data/scripts/tpc`. A line behind `>` goes to the shell; the others are commands of [`Script`].
-//! `UPDATE_GOLDENFILES=1 cargo test --test slow two_phase_commit` rewrites the outputs; review the diff.
+//! The scripts are in `tests/data/scripts/tpc`. A line after `>` goes to the shell; the others are commands of
+//! [`Script`]. `UPDATE_GOLDENFILES=1 cargo test --test slow two_phase_commit` rewrites the outputs; review the diff.
 
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fs;
 use std::path::Path;
-use std::process::Stdio;
 use std::thread::{self, JoinHandle};
 
 use goldenscript::{Command, Context};
@@ -17,9 +16,10 @@ use synod::protocol::tpc::methods::Lost;
 use synod::protocol::tpc::{Done, Pending};
 use synod::rpc::client::{CallError, Client};
 
-use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, fault, wait_until_settled};
+use crate::support::nodes::{
+    Nodes, SYNOD, TIMEOUT, address_of, fault, local_contact, serve_command, spawn_node, wait_until_settled,
+};
 use crate::support::ports::Ports;
-use crate::support::process::Process;
 use crate::support::shell::Shell;
 use crate::support::{until, until_so};
 
@@ -42,7 +42,7 @@ impl Script {
         self.nodes.all().filter(|&node| self.is_up[node])
     }
 
-    /// What the shell says to a line. Tables come without frames and alignment, which hang on the length of the ports.
+    /// The shell's output for a line. Tables lose their frames and alignment, which depend on the ports' lengths.
     fn shell(&self, line: &str) -> String {
         let node = self.up().next().expect("a node is up");
         let ran = Shell::connect(self.nodes.ports.at(node)).commands([renamed(line, &PORTS, &self.nodes.ports.all())]);
@@ -62,7 +62,7 @@ impl Script {
                 self.nodes.start(node(port)?);
                 self.is_up[node(port)?] = true;
             }
-            // A client asks 8000, and has a minute.
+            // A client calls 8000, with a deadline of one minute.
             ("transfer", [amount, "from", from, "on", payer, "to", to, "on", payee]) => {
                 let [payer, payee] = [node(payer)?, node(payee)?].map(|node| self.nodes.ports.at(node));
                 let (client, amount) = (self.nodes.client(0).clone(), amount.parse::<u32>()?);
@@ -72,7 +72,7 @@ impl Script {
                     client.call("tpc.transfer", &(amount, from, payer, to, payee, options))
                 }));
             }
-            // What that client hears.
+            // That client's result.
             ("answer", []) => {
                 let answer = self.client.take().ok_or("no client waits")?.join().expect("a client");
                 return Ok(match answer {
@@ -82,7 +82,8 @@ impl Script {
                     Err(_) => "nothing: its connection has ended\n".to_owned(),
                 });
             }
-            // Waits until a node waits for that other one alone: a participant that has voted for the coordinator, say.
+            // Waits until a node is blocked only on `other`, such as a participant that has voted and awaits the
+            // coordinator.
             ("waits", [port, "for", other]) => {
                 let (node, other) = (node(port)?, self.nodes.ports.at(node(other)?));
                 let is_other = |pending: &Pending| pending.waits_for.number() == u32::from(other);
@@ -91,7 +92,7 @@ impl Script {
                     !pending.is_empty() && pending.iter().all(is_other)
                 });
             }
-            // Waits until an account holds so much.
+            // Waits until an account has this balance.
             ("holds", [account, "on", port, balance]) => {
                 let (node, balance) = (node(port)?, balance.parse::<i64>()?);
                 let accounts = || self.nodes.call::<BTreeMap<String, i64>>(node, "tpc.accounts", &());
@@ -104,7 +105,7 @@ impl Script {
         Ok(String::new())
     }
 
-    /// The text with the ports of the script.
+    /// Replaces the real ports by the script's.
     fn in_script(&self, text: &str) -> String {
         renamed(text, &self.nodes.ports.all(), &PORTS)
     }
@@ -114,22 +115,22 @@ impl Script {
     }
 }
 
-/// The text with other ports. A port is a whole number: it may be part of a longer one by chance.
+/// Replaces ports in a string. Only whole numbers match, because a longer number may contain a port by chance.
 fn renamed(text: &str, from: &[u16], to: &[u16]) -> String {
     let is_other = |c: char| !c.is_ascii_digit();
-    let pieces = text.split_inclusive(is_other).map(|piece| {
-        let number = piece.trim_end_matches(is_other);
+    let chunks = text.split_inclusive(is_other).map(|chunk| {
+        let number = chunk.trim_end_matches(is_other);
         let known = from.iter().position(|port| port.to_string() == number);
-        known.map_or_else(|| piece.to_owned(), |node| piece.replace(number, &to[node].to_string()))
+        known.map_or_else(|| chunk.to_owned(), |node| chunk.replace(number, &to[node].to_string()))
     });
-    pieces.collect()
+    chunks.collect()
 }
 
 impl goldenscript::Runner for Script {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _: &Context) -> Result<String, Box<dyn Error>> {
-        // What stands behind `>` is a name with spaces.
+        // The text after `>` is parsed as a command name with spaces.
         if command.args.is_empty() && command.name.contains(' ') || command.name == "accounts" {
             return Ok(self.shell(&command.name));
         }
@@ -198,7 +199,7 @@ fn transfers_work_after_a_wipe() {
 
 #[test]
 fn a_rollback_closes_and_reports_stale_accounts() {
-    let mut nodes = funded(Nodes::service(3));
+    let mut nodes = funded(Nodes::production(3));
     let (payer, payee, copy) = (nodes.ports.at(0), nodes.ports.at(1), nodes.data().join("copy"));
     nodes.kill(0);
     assert!(std::process::Command::new("cp").arg("-R").arg(nodes.data_of(0)).arg(&copy).status().unwrap().success());
@@ -222,12 +223,10 @@ fn a_rollback_closes_and_reports_stale_accounts() {
 
 #[test]
 fn transfers_follow_a_replacement() {
-    let (nodes, spare) = (funded(Nodes::service(3)), Ports::take(1));
+    let (nodes, spare) = (funded(Nodes::production(3)), Ports::take(1));
     let (kept, removed, added) = (nodes.ports.at(0), nodes.ports.at(2), spare.at(0));
-    let mut serve = std::process::Command::new(SYNOD);
-    serve.args(["serve", "--join", "--until-stdin-closes", "--id", &added.to_string(), "--listen", &address_of(added)]);
-    serve.args(["--member", &format!("{kept}={}", address_of(kept)), "--data"]).arg(nodes.data().join("added"));
-    let _added = Process(serve.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    let mut serve = serve_command(SYNOD, added.into(), &nodes.data().join("added"), [local_contact(kept)]);
+    let _added = spawn_node(serve.args(["--join", "--listen", &address_of(added)]), &nodes.data().join("added.log"));
     let size = || nodes.client(0).call::<_, MembersAnswer>("cluster.members", &()).ok().map(|it| it.members.len());
     until_so("the addition", || {
         _ = nodes.client(0).call::<_, Wrote>("cluster.add", &(added, address_of(added)));

@@ -1,5 +1,5 @@
-//! Positions of another history: from before a restart, from another cluster, or from after what a backup holds. Whoever
-//! goes on from one is told, and not left to miss events in silence.
+//! Watch cursors from another history: from before a restart, from another cluster, or newer than a restored backup. A
+//! client that resumes from one gets a fault instead of silently missing events.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -15,7 +15,7 @@ use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::{Sandbox, Shell};
 use crate::support::{until, until_so};
 
-/// With request ids, so that a write goes on to the next leader, should a busy machine elect one.
+/// Uses request IDs, so that a write is retried at the next leader, should a busy machine elect one.
 fn put(nodes: &Nodes, times: usize) -> u64 {
     static SEQUENCE: AtomicU64 = AtomicU64::new(1);
     let once = |_| {
@@ -25,12 +25,12 @@ fn put(nodes: &Nodes, times: usize) -> u64 {
     (0..times).map(once).max().unwrap()
 }
 
-fn keys(nodes: &Nodes, node: usize, since: impl Serialize, ms: u32) -> Result<Watched, CallError> {
+fn watch_keys(nodes: &Nodes, node: usize, since: impl Serialize, ms: u32) -> Result<Watched, CallError> {
     nodes.client(node).call("kv.watch", &("", since, ms))
 }
 
 #[track_caller]
-fn is_of_another<T: std::fmt::Debug>(answer: Result<T, CallError>) -> Fault {
+fn assert_other_history<T: std::fmt::Debug>(answer: Result<T, CallError>) -> Fault {
     let fault = fault(answer);
     assert_eq!(fault.code, OTHER_HISTORY.code, "{fault}");
     assert!(fault.string.contains("list again"), "{fault}");
@@ -38,29 +38,29 @@ fn is_of_another<T: std::fmt::Debug>(answer: Result<T, CallError>) -> Fault {
 }
 
 #[test]
-fn a_counter_from_before_a_restart_is_refused() {
+fn a_revision_from_before_a_restart_is_refused() {
     let nodes = Nodes::lab(3);
     let old = put(&nodes, 30);
-    let place = keys(&nodes, 0, "", 0).unwrap().position.unwrap();
+    let cursor = watch_keys(&nodes, 0, "", 0).unwrap().position.unwrap();
     nodes.restart_all();
     let new = put(&nodes, 3);
     assert!(new < old);
-    // Any node says so: also one that may be behind asks before it does.
+    // Every node refuses the cursor. A node that may be lagging checks with the leader first.
     for node in nodes.all() {
-        is_of_another(keys(&nodes, node, old, 60_000));
-        is_of_another(nodes.client(node).call::<_, Watched>("board.strong.watch", &(old, 60_000)));
-        is_of_another(nodes.client(node).call::<_, History>("files.history", &(old,)));
-        is_of_another(keys(&nodes, node, &place, 60_000));
+        assert_other_history(watch_keys(&nodes, node, old, 60_000));
+        assert_other_history(nodes.client(node).call::<_, Watched>("board.strong.watch", &(old, 60_000)));
+        assert_other_history(nodes.client(node).call::<_, History>("files.history", &(old,)));
+        assert_other_history(watch_keys(&nodes, node, &cursor, 60_000));
     }
-    // The new life passes the counter: as a number it is as good as any, but the text is known to be none of its own.
+    // Once the new history passes the old revision, the bare number is valid again, but the cursor string is not.
     let passed = put(&nodes, 40);
     assert!(passed > old);
-    assert!(!keys(&nodes, 0, old, 0).unwrap().events.is_empty());
-    is_of_another(keys(&nodes, 1, &place, 0));
+    assert!(!watch_keys(&nodes, 0, old, 0).unwrap().events.is_empty());
+    assert_other_history(watch_keys(&nodes, 1, &cursor, 0));
 }
 
 #[test]
-fn who_waits_while_the_nodes_begin_anew_is_told() {
+fn a_pending_watch_fails_when_the_cluster_is_reset() {
     let nodes = Nodes::lab(3);
     let last = put(&nodes, 20);
     let waits = {
@@ -70,20 +70,20 @@ fn who_waits_while_the_nodes_begin_anew_is_told() {
     until_so("the watch to begin", || nodes.status(1).generation == 1);
     nodes.restart_all();
     put(&nodes, 1);
-    // It had begun before, or begins after it.
+    // The watch may have started before or after the restart.
     let answer = waits.join().unwrap();
     assert!(answer.is_err(), "{answer:?}");
 }
 
-/// Each node numbers the changes of its eventual board by itself, and goes on with that when the lab begins anew.
+/// Each node numbers its eventual board's changes itself, and continues the numbering across a lab restart.
 #[test]
-fn a_watch_of_the_eventual_board_from_before_a_restart_is_told() {
+fn an_eventual_board_watch_from_before_a_restart_fails() {
     let mut nodes = Nodes::lab(3);
     let changes = |nodes: &Nodes| nodes.call::<BoardStatus>(0, "board.eventual.status", &()).changes;
     let post = |nodes: &Nodes, times: u64| {
         (0..times).for_each(|_| _ = nodes.call::<EntryRow>(0, "board.eventual.post", &("news",)));
     };
-    let is_told = |answer: Result<Seen, CallError>| {
+    let assert_compacted = |answer: Result<Seen, CallError>| {
         let fault = fault(answer);
         assert!(fault.code == FORGOTTEN.code && fault.string.contains("list again, and resume from there"), "{fault}");
     };
@@ -95,23 +95,23 @@ fn a_watch_of_the_eventual_board_from_before_a_restart_is_told() {
         thread::spawn(move || client.call::<_, Seen>("board.eventual.watch", &(old, 60_000)))
     };
     nodes.restart_all();
-    // It had begun before, or begins after it.
-    is_told(waits.join().unwrap());
-    // That is on the disk before anything is posted; and as many posts as before are other ones.
+    // The watch may have started before or after the restart.
+    assert_compacted(waits.join().unwrap());
+    // The restart is durable before anything is posted, and new posts do not make the old numbers valid again.
     for posts in [0, old, 1] {
         post(&nodes, posts);
         nodes.kill(0);
         nodes.start(0);
-        (0..=old).for_each(|since| is_told(watch(&nodes, since)));
+        (0..=old).for_each(|since| assert_compacted(watch(&nodes, since)));
     }
     let now = changes(&nodes);
     post(&nodes, 1);
     assert_eq!(watch(&nodes, now).unwrap().events.len(), 1);
 }
 
-/// As after a backup was put back on all nodes: the numbers are the same, and what they stand for is not.
+/// After a restore on all nodes, for example, the same numbers would denote other changes.
 #[test]
-fn a_position_of_the_eventual_board_is_good_for_the_process_that_told_it() {
+fn an_eventual_board_cursor_is_valid_only_in_the_issuing_process() {
     let mut nodes = Nodes::lab(3);
     let watch = |nodes: &Nodes, node: usize, since: &str| {
         nodes.client(node).call::<_, Seen>("board.eventual.watch", &(since, 0))
@@ -123,49 +123,50 @@ fn a_position_of_the_eventual_board_is_good_for_the_process_that_told_it() {
     post(&nodes);
     let seen = watch(&nodes, 0, &position).unwrap();
     assert_eq!((seen.events.len(), seen.next), (1, last + 1));
-    is_of_another(watch(&nodes, 1, &position));
+    assert_other_history(watch(&nodes, 1, &position));
     nodes.kill(0);
     nodes.start(0);
     post(&nodes);
-    is_of_another(watch(&nodes, 0, &position));
-    is_of_another(watch(&nodes, 0, &seen.position.unwrap()));
+    assert_other_history(watch(&nodes, 0, &position));
+    assert_other_history(watch(&nodes, 0, &seen.position.unwrap()));
 }
 
 #[test]
-fn a_position_of_another_cluster_is_refused_also_where_the_counter_is_passed() {
-    let (ours, theirs) = (Nodes::service(3), Nodes::service(3));
+fn a_cursor_of_another_cluster_is_refused_even_below_the_current_revision() {
+    let (ours, theirs) = (Nodes::production(3), Nodes::production(3));
     let last = put(&theirs, 5);
     let text = |answer: Watched| answer.position.unwrap();
-    // Both histories begin with the same empty entry: up to there a place of one is one of the other.
-    let far = until("the node to have come so far", || keys(&theirs, 0, "0", 0).ok().filter(|seen| seen.next >= last));
+    // Both histories start with the same empty entry, so a cursor up to there is valid in both.
+    let far =
+        until("the node to have come so far", || watch_keys(&theirs, 0, "0", 0).ok().filter(|seen| seen.next >= last));
     let foreign = text(far);
-    is_of_another(keys(&ours, 0, &foreign, 0));
+    assert_other_history(watch_keys(&ours, 0, &foreign, 0));
     put(&ours, 20);
-    is_of_another(keys(&ours, 0, &foreign, 0));
-    is_of_another(ours.client(0).call::<_, Watched>("board.strong.watch", &(&foreign, 0)));
-    is_of_another(ours.client(0).call::<_, History>("files.history", &(&foreign,)));
-    // One's own is known at every node, also after its events; and it is not there for who gives numbers.
-    let own = text(keys(&ours, 0, "", 0).unwrap());
+    assert_other_history(watch_keys(&ours, 0, &foreign, 0));
+    assert_other_history(ours.client(0).call::<_, Watched>("board.strong.watch", &(&foreign, 0)));
+    assert_other_history(ours.client(0).call::<_, History>("files.history", &(&foreign,)));
+    // Every node accepts the cluster's own cursor, also after later events. A numeric `since` gets no cursor string.
+    let own = text(watch_keys(&ours, 0, "", 0).unwrap());
     let event = put(&ours, 1);
     for node in ours.all() {
         let seen = until("the event", || {
-            let seen = keys(&ours, node, &own, 1000).unwrap();
+            let seen = watch_keys(&ours, node, &own, 1000).unwrap();
             (!seen.events.is_empty()).then_some(seen)
         });
         assert_eq!(seen.events[0].counter, event);
-        assert_eq!(keys(&ours, node, event, 0).unwrap().position, None);
+        assert_eq!(watch_keys(&ours, node, event, 0).unwrap().position, None);
     }
     let files: History = ours.call(0, "files.history", &("",));
     assert!(files.position.is_some());
     for wrong in ["x", "1.2.3", "-1", "1.2.zz", "1..", "1.2.0000000000000000.1"] {
-        assert_eq!(fault(keys(&ours, 0, wrong, 0)).code, -32602, "{wrong}");
+        assert_eq!(fault(watch_keys(&ours, 0, wrong, 0)).code, -32602, "{wrong}");
     }
 }
 
 #[test]
 fn a_position_of_another_cluster_is_refused_after_a_snapshot() {
-    let (mut ours, theirs) = (Nodes::service(1), Nodes::service(1));
-    let [own, foreign] = [&ours, &theirs].map(|nodes| keys(nodes, 0, put(nodes, 1).to_string(), 0).unwrap());
+    let (mut ours, theirs) = (Nodes::production(1), Nodes::production(1));
+    let [own, foreign] = [&ours, &theirs].map(|nodes| watch_keys(nodes, 0, put(nodes, 1).to_string(), 0).unwrap());
     let last = own.next.max(foreign.next);
     let (own, foreign) = (own.position.unwrap(), foreign.position.unwrap());
     let large = "x".repeat(60_000);
@@ -176,9 +177,9 @@ fn a_position_of_another_cluster_is_refused_after_a_snapshot() {
     ours.kill(0);
     ours.start(0);
     let board = |since: &str| ours.client(0).call::<_, Watched>("board.strong.watch", &(since, 0));
-    is_of_another(board(&foreign));
-    is_of_another(keys(&ours, 0, &foreign, 0));
-    is_of_another(ours.client(0).call::<_, History>("files.history", &(&foreign,)));
+    assert_other_history(board(&foreign));
+    assert_other_history(watch_keys(&ours, 0, &foreign, 0));
+    assert_other_history(ours.client(0).call::<_, History>("files.history", &(&foreign,)));
     board(&own).unwrap();
     // A watch that began on release 0.2.0 continues, and gets the ID.
     let legacy = own.rsplit_once('.').unwrap().0;
@@ -186,7 +187,7 @@ fn a_position_of_another_cluster_is_refused_after_a_snapshot() {
 }
 
 #[test]
-fn the_shell_says_that_the_nodes_have_begun_anew() {
+fn the_shell_reports_a_cluster_reset_during_a_watch() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
     for number in 0..20 {

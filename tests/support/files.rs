@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-/// The value in a node's decided file, if there is one. The file must be the one line that it should be.
+/// The value in a node's decided file, if the file exists. Asserts that it is one well-formed line.
 #[track_caller]
 pub(crate) fn decided_file(data: &Path, port: u16, instance: &str) -> Option<String> {
     let path = data.join(port.to_string()).join("decided").join(format!("{instance}.txt"));

@@ -1,4 +1,4 @@
-//! Plain HTTP, as a browser or curl would speak it: one request a connection.
+//! A plain HTTP client like a browser or curl: one request per connection.
 
 use std::io::Read;
 use std::net::TcpStream;
@@ -7,7 +7,6 @@ use synod::rpc::raw_connection::{RawConnection, RawReply, request_head};
 
 use super::PATIENCE;
 
-/// What came back.
 #[derive(Debug)]
 pub(crate) struct Response {
     pub(crate) status: u16,
@@ -16,7 +15,7 @@ pub(crate) struct Response {
 }
 
 impl Response {
-    /// The value of a header, in the case in which the node writes it.
+    /// The value of a header. The name is case-sensitive.
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.head.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(": "))
     }
@@ -63,14 +62,14 @@ fn send(port: u16, request: &str) -> RawConnection {
     connection
 }
 
-/// A stream of events that is open.
+/// An open stream of server-sent events.
 #[derive(Debug)]
 pub(crate) struct Events {
     stream: TcpStream,
     pub(crate) read: String,
 }
 
-/// One event: its id, and what it says.
+/// A server-sent event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Event {
     pub(crate) id: String,
@@ -93,7 +92,7 @@ impl Events {
         self.read.split(' ').nth(1).unwrap().parse().unwrap()
     }
 
-    /// Waits for the first event, of those that were not asked for yet, that is as wanted.
+    /// Consumes events until one matches, and returns that event.
     #[track_caller]
     pub(crate) fn until(&mut self, wanted: impl Fn(&Event) -> bool) -> Event {
         loop {
@@ -116,7 +115,7 @@ impl Events {
         let mut piece = [0; 4096];
         let count = self.stream.read(&mut piece).unwrap();
         assert!(count > 0, "the stream ended: {:?}", self.read);
-        // What is cut in the middle of a character is not looked for by any test.
+        // A chunk may end inside a character; no test searches for such text.
         self.read.push_str(&String::from_utf8_lossy(&piece[..count]));
     }
 }

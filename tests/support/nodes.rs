@@ -1,4 +1,4 @@
-//! Nodes as processes: `synod serve`, one a node.
+//! A cluster of `synod serve` processes with a fixed member list, and the code that spawns a node.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
@@ -9,6 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use serde::Serialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use synod::api::ProposeOptions;
 use synod::api::{Decided, GateRow, InstanceRow, Proposed, RestartOptions, Restarted, Status, StrongStatus, Version};
 use synod::protocol::faults::{UNAVAILABLE, UNKNOWN};
@@ -22,13 +23,13 @@ use super::ports::Ports;
 use super::process::Process;
 use super::{files, security, until, until_so};
 
-/// Longer than any deadline that a test asks a node for.
+/// The client timeout: longer than any deadline that a test passes to a node.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(80);
 
 /// The program under test.
 pub(crate) const SYNOD: &str = env!("CARGO_BIN_EXE_synod");
 
-/// A cluster of processes, by index from 0. Their ids are their ports.
+/// Node processes, indexed from 0. Their IDs are their ports.
 #[derive(Debug)]
 pub(crate) struct Nodes {
     pub(crate) ports: Ports,
@@ -44,31 +45,31 @@ struct Node {
     program: PathBuf,
     /// Further arguments of `serve`.
     args: Vec<OsString>,
-    /// The program that runs the node, with its arguments; none if it runs by itself.
-    under: Vec<OsString>,
+    /// The wrapper program and its arguments; empty if the node runs directly.
+    wrapper: Vec<OsString>,
     process: Option<Process>,
 }
 
 impl Nodes {
-    /// A lab of so many nodes.
+    /// A cluster of `count` lab nodes.
     pub(crate) fn lab(count: u16) -> Self {
-        Self::guarded(count, true, &[], security::calling(TIMEOUT))
+        Self::with_args(count, true, &[], security::calling(TIMEOUT))
     }
 
-    /// A cluster for service: without `--lab`.
-    pub(crate) fn service(count: u16) -> Self {
-        Self::guarded(count, false, &[], security::calling(TIMEOUT))
+    /// A production cluster: without `--lab`.
+    pub(crate) fn production(count: u16) -> Self {
+        Self::with_args(count, false, &[], security::calling(TIMEOUT))
     }
 
-    /// A cluster for service whose nodes run another version of the program, until [`Self::update`].
+    /// A production cluster whose nodes run another release, until [`Self::update`].
     pub(crate) fn of_version(program: &Path, count: u16) -> Self {
         Self::new(program, count, false, &[], security::calling(TIMEOUT))
     }
 
-    /// A cluster whose nodes get further arguments, and are called like this.
-    pub(crate) fn guarded(count: u16, lab: bool, args: &[OsString], calling: Calling) -> Self {
+    /// A cluster with extra `serve` arguments and custom client settings.
+    pub(crate) fn with_args(count: u16, lab: bool, args: &[OsString], calling: Calling) -> Self {
         let nodes = Self::new(Path::new(SYNOD), count, lab, args, calling);
-        // Until all have said that they have no memory, none takes part in anything.
+        // No node votes until all have reported that their state is empty.
         until_so("the nodes to know that their cluster is new", || {
             nodes.all().all(|node| nodes.status(node).memory.whole)
         });
@@ -76,13 +77,13 @@ impl Nodes {
     }
 
     fn new(program: &Path, count: u16, lab: bool, args: &[OsString], calling: Calling) -> Self {
-        // Another program may have come between the check of a port and the start of its node.
+        // Another program may bind a port between its check and the start of its node.
         const TRIES: usize = 5;
         for _ in 0..TRIES {
             let ports = Ports::take(count);
             let node = |port| {
                 let client = Client::calling(&address_of(port), &calling);
-                Node { client, program: program.to_owned(), args: args.to_vec(), under: Vec::new(), process: None }
+                Node { client, program: program.to_owned(), args: args.to_vec(), wrapper: Vec::new(), process: None }
             };
             let nodes = ports.all().into_iter().map(node).collect();
             let calling = calling.clone();
@@ -97,7 +98,7 @@ impl Nodes {
         panic!("found no free ports in {TRIES} tries");
     }
 
-    /// Starts a node on what it has on disk, and waits until it answers.
+    /// Starts a node on its data directory, and waits until it responds.
     #[track_caller]
     pub(crate) fn start(&mut self, node: usize) {
         self.spawn(node);
@@ -106,9 +107,9 @@ impl Nodes {
         }
     }
 
-    /// Starts all nodes that are down at once, and waits until all answer.
+    /// Starts all nodes that are down at once, and waits until all respond.
     #[track_caller]
-    pub(crate) fn start_those_down(&mut self) {
+    pub(crate) fn start_stopped_nodes(&mut self) {
         let down: Vec<usize> = self.all().filter(|&node| self.nodes[node].process.is_none()).collect();
         down.iter().for_each(|&node| self.spawn(node));
         for node in down {
@@ -118,35 +119,21 @@ impl Nodes {
         }
     }
 
-    /// Starts a node on what it has on disk, and does not wait.
+    /// Starts a node on its data directory, without waiting.
     pub(crate) fn spawn(&mut self, node: usize) {
-        let port = self.ports.at(node);
-        let log = File::options().create(true).append(true).open(self.log(node)).unwrap();
-        let command = self.command(node, port, &self.data_of(node));
-        let mut command = run_by(&self.nodes[node].under, command);
-        command.envs(security::variables());
-        // The pipe ends with the test, however that ends, and the node with the pipe.
-        command.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
-        self.nodes[node].process = Some(Process(command.spawn().unwrap()));
+        let command = self.command(node, self.ports.at(node), &self.data_of(node));
+        self.nodes[node].process = Some(spawn_node(&mut wrapped(&self.nodes[node].wrapper, command), &self.log(node)));
     }
 
-    /// The command that runs a node, were it on another port or another directory.
+    /// The `serve` command of a node, with any listen port and data directory.
     pub(crate) fn command(&self, node: usize, listen: u16, data: &Path) -> Command {
-        let mut command = Command::new(&self.nodes[node].program);
-        command.env_remove("RUST_LOG").arg("serve");
-        if self.lab {
-            command.arg("--lab");
-        }
-        command.args(["--id", &self.ports.at(node).to_string(), "--listen", &address_of(listen)]);
-        command.arg("--data").arg(data);
-        for port in self.ports.all() {
-            command.arg("--member").arg(format!("{port}={}", address_of(port)));
-        }
-        command.args(&self.nodes[node].args);
+        let members = self.ports.all().into_iter().map(local_contact);
+        let mut command = serve_command(&self.nodes[node].program, self.ports.at(node).into(), data, members);
+        command.args(self.lab.then_some("--lab")).args(["--listen", &address_of(listen)]).args(&self.nodes[node].args);
         command
     }
 
-    /// Waits until a node answers, or gives its log if it has ended.
+    /// Waits until a node responds. Returns its diagnostic log as the error if it exits.
     #[track_caller]
     fn wait_until_up(&mut self, node: usize) -> Result<(), String> {
         let log = self.log(node);
@@ -160,35 +147,35 @@ impl Nodes {
         })
     }
 
-    /// Has a node run the version under test from its next start on.
+    /// Switches a node to the binary under test from its next start.
     pub(crate) fn update(&mut self, node: usize) {
         self.nodes[node].program = SYNOD.into();
     }
 
-    /// Gives a node other arguments, for its next start.
-    pub(crate) fn give(&mut self, node: usize, args: &[OsString]) {
+    /// Replaces a node's extra arguments from its next start.
+    pub(crate) fn set_args(&mut self, node: usize, args: &[OsString]) {
         self.nodes[node].args = args.to_vec();
     }
 
-    /// Has a node run by a program with these arguments, such as `strace`, from its next start on.
+    /// Runs a node under a wrapper command, such as `strace`, from its next start.
     pub(crate) fn run_under<S: AsRef<OsStr>>(&mut self, node: usize, words: impl IntoIterator<Item = S>) {
-        self.nodes[node].under = words.into_iter().map(|word| word.as_ref().to_owned()).collect();
+        self.nodes[node].wrapper = words.into_iter().map(|word| word.as_ref().to_owned()).collect();
     }
 
-    /// Waits until a node has ended by itself.
+    /// Waits until a node exits by itself.
     #[track_caller]
     pub(crate) fn ended(&mut self, node: usize) {
         self.process(node).ended();
         self.nodes[node].process = None;
     }
 
-    /// A client that calls a node in the way of the others, but for its credentials.
+    /// A client with the cluster's settings but other credentials.
     pub(crate) fn client_as(&self, node: usize, authorization: Option<String>) -> Client {
         let calling = Calling { authorization, ..self.calling.clone() };
         Client::calling(&address_of(self.ports.at(node)), &calling)
     }
 
-    /// What a node has logged.
+    /// A node's diagnostic log.
     pub(crate) fn logged(&self, node: usize) -> String {
         fs::read_to_string(self.log(node)).unwrap()
     }
@@ -199,7 +186,7 @@ impl Nodes {
         self.nodes[node].process.take().expect("the node is up").kill();
     }
 
-    /// SIGKILL of all, before any of them is waited for.
+    /// Sends SIGKILL to all nodes before waiting for any of them.
     pub(crate) fn kill_all(&mut self) {
         let mut processes: Vec<Process> = self.nodes.iter_mut().filter_map(|node| node.process.take()).collect();
         processes.iter_mut().for_each(|process| process.0.kill().unwrap());
@@ -231,12 +218,7 @@ impl Nodes {
 
     /// Calls a method that must succeed.
     #[track_caller]
-    pub(crate) fn call<T: serde::de::DeserializeOwned>(
-        &self,
-        node: usize,
-        method: &str,
-        params: &(impl Serialize + ?Sized),
-    ) -> T {
+    pub(crate) fn call<T: DeserializeOwned>(&self, node: usize, method: &str, params: &(impl Serialize + ?Sized)) -> T {
         self.client(node).call(method, params).unwrap_or_else(|error| panic!("{method} on node {node}: {error}"))
     }
 
@@ -257,7 +239,8 @@ impl Nodes {
         self.client(node).call("propose", &(value, instance, options))
     }
 
-    /// Proposes in a thread, for as long as a node tries at most: for what a gate holds up. In the instance `default`.
+    /// Proposes in the instance `default` from a thread, with the longest deadline, so that a gate can hold the
+    /// messages.
     pub(crate) fn start_proposal(&self, node: usize, value: &str) -> JoinHandle<Result<Proposed, CallError>> {
         let (client, value) = (self.client(node).clone(), value.to_owned());
         let options = ProposeOptions { deadline_ms: Some(60_000), ..ProposeOptions::default() };
@@ -270,13 +253,13 @@ impl Nodes {
         once_available(|| self.client(node).call("decided", &(instance,))).unwrap()
     }
 
-    /// What a node knows to be decided, as people write it, once it knows.
+    /// Waits until a node has learned the decision, and returns the value in display form.
     #[track_caller]
     pub(crate) fn learned(&self, node: usize, instance: &str) -> String {
         until("a node to learn a decision", || self.decided(node, instance).value.map(|value| shown(&value)))
     }
 
-    /// Waits until all nodes that are up know that this was decided.
+    /// Waits until every running node has learned a decision, which must be `value`.
     #[track_caller]
     pub(crate) fn all_learn(&self, instance: &str, value: &str) {
         for node in self.all().filter(|&node| self.nodes[node].process.is_some()) {
@@ -284,9 +267,9 @@ impl Nodes {
         }
     }
 
-    /// Waits until the decided files of all nodes say so.
+    /// Waits until every node has a decided file, which must contain `value`.
     #[track_caller]
-    pub(crate) fn all_files_say(&self, instance: &str, value: &str) {
+    pub(crate) fn wait_for_decided_files(&self, instance: &str, value: &str) {
         for port in self.ports.all() {
             let found = until("a decided file", || files::decided_file(self.data(), port, instance));
             assert_eq!(found, value, "node {port}, instance {instance}");
@@ -298,7 +281,7 @@ impl Nodes {
         self.call(node, "status", &())
     }
 
-    /// What a node knows of an instance.
+    /// A node's state of an instance.
     #[track_caller]
     pub(crate) fn row(&self, node: usize, instance: &str) -> Option<InstanceRow> {
         let wanted: Instance = instance.parse().unwrap();
@@ -306,7 +289,7 @@ impl Nodes {
         status.instances.into_iter().find(|row| row.instance == wanted)
     }
 
-    /// The ballot that a node's proposer runs, once it runs one.
+    /// Waits until a node's proposer runs a ballot, and returns the ballot.
     #[track_caller]
     pub(crate) fn running_ballot(&self, node: usize, instance: &str) -> Ballot {
         until("a node to run a ballot", || self.row(node, instance)?.proposing_ballot)
@@ -317,7 +300,7 @@ impl Nodes {
         self.call(node, "restart", &(RestartOptions { all: true },))
     }
 
-    /// Wipes all nodes, and waits until all are of one generation.
+    /// Wipes all nodes, and waits until they have the same generation.
     #[track_caller]
     pub(crate) fn restart_all(&self) -> u64 {
         self.all().for_each(|node| _ = self.restart(node));
@@ -327,16 +310,30 @@ impl Nodes {
         })
     }
 
-    /// Closes gates of a node, for longer than any test takes.
+    /// Cuts every link between two groups of nodes, in both directions.
+    #[track_caller]
+    pub(crate) fn partition(&self, left: &[usize], right: &[usize]) {
+        for (from, to) in left.iter().flat_map(|&a| right.iter().flat_map(move |&b| [(a, b), (b, a)])) {
+            self.call::<IgnoredAny>(from, "lab.link.cut", &(self.ports.at(to),));
+        }
+    }
+
+    /// Heals the links of all nodes.
+    #[track_caller]
+    pub(crate) fn heal(&self) {
+        self.all().for_each(|node| _ = self.call::<IgnoredAny>(node, "lab.link.heal", &()));
+    }
+
+    /// Holds a node's `method` messages to these peers, for longer than any test takes.
     #[track_caller]
     pub(crate) fn hold(&self, from: usize, method: &str, to: impl IntoIterator<Item = usize>) {
         for to in to {
-            let _: serde::de::IgnoredAny =
+            let _: IgnoredAny =
                 self.call(from, "lab.gate.hold", &(method, self.ports.at(to), TIMEOUT.as_millis() as u32));
         }
     }
 
-    /// Waits until the gates of a node each hold a message.
+    /// Waits until each of these gates holds a message.
     #[track_caller]
     pub(crate) fn wait_held(&self, from: usize, method: &str, to: impl IntoIterator<Item = usize>) {
         for to in to {
@@ -351,7 +348,7 @@ impl Nodes {
         }
     }
 
-    /// Opens gates of a node, and says how many messages they let go.
+    /// Opens these gates, and returns the number of released messages.
     #[track_caller]
     pub(crate) fn release(&self, from: usize, method: &str, to: impl IntoIterator<Item = usize>) -> u64 {
         #[derive(serde::Deserialize)]
@@ -362,24 +359,48 @@ impl Nodes {
         to.into_iter().map(release).sum()
     }
 
-    /// The gates that stand on a node.
     #[track_caller]
     pub(crate) fn gates(&self, node: usize) -> Vec<GateRow> {
         self.call(node, "lab.gate.list", &())
     }
 
-    /// No node may have a gate.
     #[track_caller]
-    pub(crate) fn no_gate_is_left(&self) {
+    pub(crate) fn assert_no_gates(&self) {
         for node in self.all() {
             assert_eq!(self.gates(node), [], "node {node}");
         }
     }
 }
 
-/// The command, run by another program.
-fn run_by(under: &[OsString], command: Command) -> Command {
-    let Some((program, words)) = under.split_first() else { return command };
+/// The command `synod serve` for a node with these contacts, each an ID and an address.
+pub(crate) fn serve_command(
+    program: impl AsRef<OsStr>,
+    id: u32,
+    data: &Path,
+    contacts: impl IntoIterator<Item = (u32, String)>,
+) -> Command {
+    let mut command = Command::new(program);
+    command.env_remove("RUST_LOG").args(["serve", "--id", &id.to_string(), "--data"]).arg(data);
+    command.args(contacts.into_iter().flat_map(|(id, address)| ["--member".to_owned(), format!("{id}={address}")]));
+    command
+}
+
+/// The contact of a node whose ID is its port.
+pub(crate) fn local_contact(port: u16) -> (u32, String) {
+    (port.into(), address_of(port))
+}
+
+/// Spawns a `serve` command with the tests' TLS settings, and appends its stderr to `log`.
+pub(crate) fn spawn_node(command: &mut Command, log: &Path) -> Process {
+    let log = File::options().create(true).append(true).open(log).unwrap();
+    // The pipe closes however the test ends, which stops the node.
+    command.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
+    Process(command.envs(security::variables()).spawn().unwrap())
+}
+
+/// Prefixes a command with a wrapper program and its arguments, if any.
+pub(crate) fn wrapped(wrapper: &[impl AsRef<OsStr>], command: Command) -> Command {
+    let Some((program, words)) = wrapper.split_first() else { return command };
     let mut outer = Command::new(program);
     outer.args(words).arg(command.get_program()).args(command.get_args()).env_remove("RUST_LOG");
     outer
@@ -415,7 +436,17 @@ pub(crate) fn once_available<T>(mut call: impl FnMut() -> Result<T, CallError>) 
     })
 }
 
-/// The fault that a call must end with.
+/// Calls the nodes in turn until one call succeeds.
+#[track_caller]
+pub(crate) fn call_any<T: DeserializeOwned>(clients: &[Client], method: &str, params: &impl Serialize) -> T {
+    let mut turn = 0;
+    until(method, || {
+        turn += 1;
+        clients[turn % clients.len()].call(method, params).ok()
+    })
+}
+
+/// Unwraps the fault of a call that must fail.
 #[track_caller]
 pub(crate) fn fault<T: std::fmt::Debug>(answer: Result<T, CallError>) -> Fault {
     match answer {
@@ -428,7 +459,7 @@ pub(crate) fn address_of(port: u16) -> String {
     format!("127.0.0.1:{port}")
 }
 
-/// Whether anybody takes connections there.
+/// Whether a process accepts connections on this port.
 pub(crate) fn is_listening(port: u16) -> bool {
     TcpStream::connect(address_of(port)).is_ok()
 }

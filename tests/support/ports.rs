@@ -1,9 +1,9 @@
-//! Runs of free ports for clusters: `--base-port P --nodes N` takes consecutive ones.
+//! Ranges of free ports for clusters: `--base-port P --nodes N` needs consecutive ones.
 //!
-//! A run is leased by a UDP socket on each of its numbers: TCP does not mind, and no other test, in this process or
-//! another, gets the same lease; the system takes it back however the process ends. That the TCP ports are free is
-//! checked by binding them. All are below the range from which the system gives ports to outgoing connections, so none
-//! of those takes one between the check and the start of a node.
+//! A range is leased by binding a UDP socket to each port. That does not affect TCP, excludes other tests in any
+//! process, and is undone by the OS however the process ends. Binding the TCP ports checks that they are free. All
+//! ports lie outside the ephemeral range, so no outgoing connection takes one between the check and the start of a
+//! node.
 
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::ops::Range;
@@ -19,13 +19,13 @@ pub(crate) struct Ports {
 }
 
 impl Ports {
-    /// A run of so many ports.
+    /// Leases `count` consecutive ports.
     pub(crate) fn take(count: u16) -> Self {
         static TURN: AtomicUsize = AtomicUsize::new(0);
         let range = range();
         let runs = usize::from((range.end - range.start) / count);
         for _ in 0..runs {
-            // Several test processes start at different places; and in one, no run is tried twice in a row.
+            // Each test process starts at a different offset, and never tries a range twice in a row.
             let turn = TURN.fetch_add(1, Ordering::Relaxed).wrapping_add(process::id() as usize * 37) % runs;
             let first = range.start + count * u16::try_from(turn).unwrap();
             if let Some(ports) = Self::lease(first, count) {
@@ -35,7 +35,7 @@ impl Ports {
         panic!("no {count} consecutive free ports in {range:?}");
     }
 
-    /// These very ports, once no other test has them: for stored data that names its addresses.
+    /// Leases these specific ports once no other test has them, for stored data that contains addresses.
     pub(crate) fn wait_for(first: u16, count: u16) -> Self {
         // Several tests take turns, so this may take longer than any single wait.
         let deadline = Instant::now() + 10 * super::PATIENCE;
@@ -50,7 +50,7 @@ impl Ports {
 
     fn lease(first: u16, count: u16) -> Option<Self> {
         let lease = |port| UdpSocket::bind((Ipv4Addr::LOCALHOST, port)).ok();
-        // Before any TCP port is tried: for that moment the test that has the lease could not use it.
+        // Lease first: probing a TCP port would briefly take it from the test that holds the lease.
         let leases = (first..first + count).map(lease).collect::<Option<_>>()?;
         let free = (first..first + count).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok());
         free.then_some(Self { first, leases })
@@ -74,7 +74,7 @@ impl Ports {
     }
 }
 
-/// Where to look: below the ports of outgoing connections, or above them if they begin early.
+/// The candidate ports: below the ephemeral range, or above it if it starts low.
 fn range() -> Range<u16> {
     let text = fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").unwrap_or_default();
     let outgoing: Vec<u16> = text.split_whitespace().filter_map(|word| word.parse().ok()).collect();

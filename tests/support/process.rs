@@ -14,14 +14,14 @@ pub(crate) struct Process(pub(crate) Child);
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // It may have ended already.
+        // The process may have exited already.
         _ = self.0.kill();
         _ = self.0.wait();
     }
 }
 
 impl Process {
-    /// SIGKILL: the process does nothing any more, not even close what it has open.
+    /// Sends SIGKILL, so the process cannot clean up.
     pub(crate) fn kill(&mut self) {
         self.0.kill().unwrap();
         self.0.wait().unwrap();
@@ -40,14 +40,14 @@ impl Process {
         }
     }
 
-    /// Waits until it ends by itself.
+    /// Waits until the process exits by itself.
     #[track_caller]
     pub(crate) fn ended(&mut self) -> ExitStatus {
         until("a process to end", || self.0.try_wait().unwrap())
     }
 }
 
-/// What a process said, and how it ended.
+/// The output and exit code of a finished process.
 #[derive(Debug)]
 pub(crate) struct Ran {
     pub(crate) stdout: String,
@@ -56,14 +56,14 @@ pub(crate) struct Ran {
 }
 
 impl Ran {
-    /// Runs a command to its end, with this text on stdin.
+    /// Runs a command to completion, with this string on stdin.
     #[track_caller]
     pub(crate) fn of(command: &mut Command, stdin: &str) -> Self {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = Process(command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}")));
         let mut pipe = process.0.stdin.take().unwrap();
         let text = stdin.to_owned();
-        // It may end before it has read all, which breaks the pipe.
+        // The process may exit before it has read everything, which breaks the pipe.
         let writer = thread::spawn(move || _ = pipe.write_all(text.as_bytes()));
         let running = Running::gather(process);
         let ran = running.finish();
@@ -71,14 +71,14 @@ impl Ran {
         ran
     }
 
-    /// The lines of stdout of a process that must have ended with this code.
+    /// Asserts the exit code, and returns the lines of stdout.
     #[track_caller]
     pub(crate) fn ended_with(&self, code: i32) -> Vec<&str> {
         assert_eq!(self.code, Some(code), "stdout:\n{}\nstderr:\n{}", self.stdout, self.stderr);
         self.stdout.lines().collect()
     }
 
-    /// The lines of stdout of a process that must have done all it was asked to, and complained about nothing.
+    /// Asserts exit code 0 and an empty stderr, and returns the lines of stdout.
     #[track_caller]
     pub(crate) fn good(&self) -> Vec<&str> {
         let lines = self.ended_with(0);
@@ -86,7 +86,7 @@ impl Ran {
         lines
     }
 
-    /// Whether all these texts stand in stderr.
+    /// Asserts that stderr contains each of these strings.
     #[track_caller]
     pub(crate) fn complains(&self, texts: &[&str]) {
         for text in texts {
@@ -95,7 +95,7 @@ impl Ran {
     }
 }
 
-/// A process whose output is being gathered.
+/// A process whose output is being collected.
 pub(crate) struct Running {
     pub(crate) process: Process,
     stdout: thread::JoinHandle<String>,
@@ -103,14 +103,14 @@ pub(crate) struct Running {
 }
 
 impl Running {
-    /// Gathers the output of a process that was started with pipes.
+    /// Collects the output of a process that was started with pipes.
     pub(crate) fn gather(mut process: Process) -> Self {
         let stdout = read_all(process.0.stdout.take().unwrap());
         let stderr = read_all(process.0.stderr.take().unwrap());
         Self { process, stdout, stderr }
     }
 
-    /// Waits until it ends.
+    /// Waits until the process exits.
     #[track_caller]
     pub(crate) fn finish(mut self) -> Ran {
         let code = self.process.ended().code();

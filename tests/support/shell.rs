@@ -16,35 +16,35 @@ use super::ports::Ports;
 use super::process::{Process, Ran, Running};
 use super::{PATIENCE, until};
 
-/// How the shell is to be started.
+/// A builder for a shell process.
 pub(crate) struct Shell {
     command: Command,
 }
 
 impl Shell {
-    /// `synod` with nothing.
+    /// `synod` without arguments.
     pub(crate) fn bare() -> Self {
         Self::of(env!("CARGO_BIN_EXE_synod").as_ref())
     }
 
     fn of(program: &Path) -> Self {
         let mut command = Command::new(program);
-        // What the tester's terminal is like makes no difference.
+        // Isolate the test from the user's terminal settings.
         command.env_remove("RUST_LOG").env_remove("NO_COLOR").env("TERM", "xterm-256color");
-        // Nor which cluster the tester uses otherwise.
+        // Isolate it from the user's cluster configuration, too.
         let own = env::vars_os().map(|(name, _)| name);
         own.filter(|name| name.as_encoded_bytes().starts_with(b"SYNOD_")).for_each(|name| _ = command.env_remove(name));
         command.env("XDG_CONFIG_HOME", "/nowhere").envs(super::security::variables());
         Self { command }
     }
 
-    /// With nodes of its own, or those that run on these ports.
+    /// Makes the shell start its own nodes on these ports, or use the ones running there.
     fn on(self, ports: &Ports, data: &Path) -> Self {
         let (count, first) = (ports.count().to_string(), ports.first().to_string());
         self.with(["--nodes", &count, "--base-port", &first, "--data"]).with([data])
     }
 
-    /// A shell for nodes that run already.
+    /// A shell connected to running nodes.
     pub(crate) fn connect(port: u16) -> Self {
         Self::bare().with(["--connect", &address_of(port)])
     }
@@ -59,7 +59,7 @@ impl Shell {
         self
     }
 
-    /// The same with what need not be text.
+    /// Like [`Self::env`], for a value that need not be UTF-8.
     pub(crate) fn env_of(mut self, name: &str, value: &OsStr) -> Self {
         self.command.env(name, value);
         self
@@ -78,13 +78,13 @@ impl Shell {
         Ran::of(&mut self.command, "")
     }
 
-    /// Starts it with `-c`, and does not wait.
+    /// Starts the shell with `-c`, without waiting.
     pub(crate) fn start(mut self, command: &str) -> Running {
         self.command.args(["-c", command]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         Running::gather(Process(self.command.spawn().unwrap()))
     }
 
-    /// Starts it with a pipe for stdin, to give it one line at a time.
+    /// Starts the shell with a pipe for stdin, to send it one line at a time.
     pub(crate) fn session(mut self) -> Session {
         let mut process = self.command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map(Process).unwrap();
         let stdin = process.0.stdin.take();
@@ -103,14 +103,14 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Gives it a line, and reads what it prints up to the line that begins so.
+    /// Sends a command, and reads the output up to the line that starts with `last`.
     #[track_caller]
     pub(crate) fn tell(&mut self, command: &str, last: &str) -> Vec<String> {
         writeln!(self.stdin.as_mut().unwrap(), "{command}").unwrap();
         self.read_on(command, last)
     }
 
-    /// Reads more of what a command prints, up to the line that begins so.
+    /// Reads more output of a command, up to the line that starts with `last`.
     #[track_caller]
     pub(crate) fn read_on(&mut self, command: &str, last: &str) -> Vec<String> {
         let mut lines = Vec::new();
@@ -126,13 +126,13 @@ impl Session {
         }
     }
 
-    /// Lets the agreement begin anew.
+    /// Runs `restart`, which resets the Paxos instances.
     #[track_caller]
     pub(crate) fn restart(&mut self) {
         self.tell("restart", "All nodes are restarted and their states reset.");
     }
 
-    /// Closes its stdin, which must end it well, having said no more.
+    /// Closes stdin, and asserts that the shell exits with 0 and prints nothing more.
     #[track_caller]
     pub(crate) fn leave(mut self) {
         drop(self.stdin.take());
@@ -157,25 +157,25 @@ impl Sandbox {
         Shell::bare().on(&self.ports, self.data.path())
     }
 
-    /// A shell that is a copy of the program.
+    /// A shell that runs `program`, a copy of the binary.
     pub(crate) fn shell_of(&self, program: &Path) -> Shell {
         Shell::of(program).on(&self.ports, self.data.path())
     }
 
-    /// Waits until the decided files of all nodes, which must be running, say this.
+    /// Waits until every node has a decided file, which must contain `value`. The nodes must be running.
     #[track_caller]
-    pub(crate) fn until_files_say(&self, value: &str) {
+    pub(crate) fn wait_for_default_files(&self, value: &str) {
         for port in self.ports.all() {
             let found = until("a decided file", || decided_file(self.data.path(), port, "default"));
             assert_eq!(found, value, "the file of {port}");
         }
     }
 
-    /// The same, with a shell that runs the nodes meanwhile.
+    /// The same, but starts a shell that runs the nodes during the wait.
     #[track_caller]
-    pub(crate) fn files_come_to_say(&self, value: &str) {
+    pub(crate) fn run_until_default_files(&self, value: &str) {
         let session = self.shell().session();
-        self.until_files_say(value);
+        self.wait_for_default_files(value);
         session.leave();
     }
 

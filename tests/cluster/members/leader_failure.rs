@@ -1,4 +1,4 @@
-//! The leader dies just after the members changed, before all whom that concerns need know of it: is there a leader again?
+//! The leader dies just after a membership change, before all affected nodes know of it. A new leader must emerge.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -7,101 +7,102 @@ use serde_json::Value;
 
 use super::*;
 
-/// What changes. Node 0 to `n - 1` found the cluster, and the next one joins it.
+/// The membership change. Machines 1 to `n` are the initial members, and the next one joins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Add,
-    /// A follower goes.
+    /// Remove a follower.
     Remove,
-    /// The leader goes.
     RemoveLeader,
-    /// A follower goes, and the joiner comes.
+    /// Remove a follower, then add the joiner.
     Replace,
 }
 
-/// What becomes of the node that is added, or else of the one that is removed, before the leader dies.
+/// The fault of the added node, or else of the removed one, before the leader dies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Concerned {
+enum NodeFault {
     Runs,
-    /// SIGSTOP, as soon as the leader goes by the change.
+    /// SIGSTOP, as soon as the leader uses the new membership.
     Stops,
-    /// All its links carry nothing any more, in both directions.
+    /// All its links are cut in both directions.
     CutOff,
 }
 
-use Concerned::{CutOff, Runs, Stops};
 use Kind::{Add, Remove, RemoveLeader, Replace};
+use NodeFault::{CutOff, Runs, Stops};
 
-/// After how many milliseconds the leader dies.
+/// The delays before the leader is killed, in milliseconds.
 const DELAYS: [u64; 6] = [0, 1, 5, 20, 100, 300];
 
-/// One try. Returns for how long no node took writes.
-fn lose_leader(founders: usize, kind: Kind, concerned: Concerned, delay_ms: u64) -> Duration {
-    let what = format!("{kind:?}, {founders} founders, the node {concerned:?}, {delay_ms} ms");
+/// Runs one scenario. Returns how long no node accepted writes.
+fn lose_leader(size: u32, kind: Kind, node_fault: NodeFault, delay_ms: u64) -> Duration {
+    let what = format!("{kind:?}, {size} initial members, the node {node_fault:?}, {delay_ms} ms");
     let joins = matches!(kind, Add | Replace);
-    let all = founders + usize::from(joins);
-    let mut cluster = Cluster::of(founders, u16::try_from(all).unwrap(), true);
-    let founding: Vec<usize> = (0..founders).collect();
-    let leader = cluster.leader(&founding);
-    let follower = (leader + 1) % founders;
+    let all = size + u32::from(joins);
+    let (initial, joiner) = (Vec::from_iter(1..=size), size + 1);
+    let mut cluster = bootstrap(u16::try_from(all).unwrap(), &initial, &["--lab"]);
+    let leader = cluster.leader_among(&initial);
+    let follower = leader % size + 1;
     let load = Load::start(&cluster, 2);
-    let goes = match kind {
+    let removed = match kind {
         Add => None,
         Remove | Replace => Some(follower),
         RemoveLeader => Some(leader),
     };
-    let mut members: Vec<usize> = (0..all).filter(|at| Some(*at) != goes).collect();
+    let mut members: Vec<u32> = (1..=all).filter(|at| Some(*at) != removed).collect();
     if joins {
-        cluster.start(founders);
+        cluster.start(&[joiner], &initial, &["--join", "--lab"]);
     }
     if kind == Replace {
-        cluster.remove(leader, follower);
+        cluster.remove_member(leader, follower);
     }
-    // The last change is asked for, and as soon as the leader goes by it, or when it has answered, things go wrong.
-    let subject = if joins { founders } else { follower };
+    // Request the last change. The faults begin once the leader uses the new membership or has responded.
+    let subject = if joins { joiner } else { follower };
     let method = if joins { "cluster.add" } else { "cluster.remove" };
-    let (node, address) = (goes.filter(|_| !joins).unwrap_or(founders), address_of(cluster.ports.at(all - 1)));
-    let port = u32::from(cluster.ports.at(node));
+    let (node, address) = (removed.filter(|_| !joins).unwrap_or(joiner), cluster.address(all));
+    let port = cluster.id_of(node);
     let client = cluster.client(leader);
     let asked = thread::spawn(move || match method {
         "cluster.add" => client.call::<_, Wrote>(method, &(port, address)),
         _ => client.call::<_, Wrote>(method, &(port,)),
     });
-    let goes_by_it = || {
+    let uses_new_members = || {
         let found: Result<MembersAnswer, _> = cluster.call(leader, "cluster.members", &());
         found.is_ok_and(|found| found.members.iter().any(|member| member.node.number() == port) == joins)
     };
-    until_so(&what, || goes_by_it() || asked.is_finished());
-    match concerned {
+    until_so(&what, || uses_new_members() || asked.is_finished());
+    match node_fault {
         Runs => {}
-        Stops => cluster.nodes[subject].as_ref().unwrap().signal("STOP"),
+        Stops => cluster.signal(&[subject], "STOP"),
         CutOff => {
-            for other in (0..all).filter(|&other| other != subject) {
+            for other in (1..=all).filter(|&other| other != subject) {
                 for (from, to) in [(subject, other), (other, subject)] {
-                    let to = u32::from(cluster.ports.at(to));
-                    // Who has not heard of the other yet has no link to it; and what the other says is lost.
+                    let to = cluster.id_of(to);
+                    // The cut fails on a node that does not know its peer yet, and so has no link to it.
                     let _: Result<Value, _> = cluster.call(from, "lab.link.cut", &(to,));
                 }
             }
         }
     }
     thread::sleep(Duration::from_millis(delay_ms));
-    cluster.kill(leader);
+    cluster.kill(&[leader]);
     let answer = asked.join().unwrap();
     members.retain(|&member| member != leader);
-    let needed = (founders + usize::from(kind == Add) - usize::from(matches!(kind, Remove | RemoveLeader))) / 2 + 1;
-    let without = members.iter().filter(|&&member| concerned == Runs || member != subject).count();
+    let needed =
+        (initial.len() + usize::from(kind == Add) - usize::from(matches!(kind, Remove | RemoveLeader))) / 2 + 1;
+    let reachable = members.iter().filter(|&&member| node_fault == Runs || member != subject).count();
     let since = Instant::now();
-    // Whether the change was made is known only if it was answered; and who is needed depends on that.
+    // Only an acknowledged change is known to be committed, and the quorum depends on that.
     let known = answer.is_ok();
-    if concerned != Runs && (without < needed || !known) {
-        mend(&cluster, subject, concerned, all, leader);
+    if node_fault != Runs && (reachable < needed || !known) {
+        heal(&cluster, subject, node_fault, all, leader);
     }
-    if members.len() < needed || !known {
-        cluster.start(leader);
+    let needs_old_leader = members.len() < needed || !known;
+    if needs_old_leader {
+        cluster.start(&[leader], &initial, &["--lab"]);
     }
     let mut coordinators = BTreeMap::new();
-    let mut look = |cluster: &Cluster, at: usize| {
+    let mut check_one_leader = |cluster: &Cluster, at: u32| {
         let status: Result<StrongStatus, _> = cluster.call(at, "bully.status", &());
         if let Ok(StrongStatus { epoch: Some(epoch), state, .. }) = status
             && state == "coordinating"
@@ -110,27 +111,27 @@ fn lose_leader(founders: usize, kind: Kind, concerned: Concerned, delay_ms: u64)
             assert_eq!(first, at, "{what}: two lead epoch {epoch}");
         }
     };
-    let mut writers: Vec<usize> = members
+    let mut writers: Vec<u32> = members
         .iter()
         .copied()
-        .filter(|&at| concerned != Stops || at != subject || without < needed || !known)
+        .filter(|&at| node_fault != Stops || at != subject || reachable < needed || !known)
         .collect();
-    if cluster.nodes[leader].is_some() {
+    if needs_old_leader {
         writers.push(leader);
     }
     let options = || WriteOptions { deadline_ms: Some(500), ..WriteOptions::default() };
     until_so(&what, || {
         writers.iter().any(|&at| {
-            look(&cluster, at);
-            cluster.call::<_, Wrote>(at, "kv.put", &("after", 1, options())).is_ok()
+            check_one_leader(&cluster, at);
+            cluster.call::<Wrote>(at, "kv.put", &("after", 1, options())).is_ok()
         })
     });
     let took = since.elapsed();
-    // All are whole again: nothing that was answered is lost, and a change that was answered is made.
-    mend(&cluster, subject, concerned, all, leader);
+    // After healing, no acknowledged write is lost, and an acknowledged change is in effect.
+    heal(&cluster, subject, node_fault, all, leader);
     let written = load.end();
-    if cluster.nodes[leader].is_none() {
-        cluster.start(leader);
+    if !needs_old_leader {
+        cluster.start(&[leader], &initial, &["--lab"]);
     }
     let at = members.first().copied().unwrap_or(leader);
     check_written(&cluster, at, &written);
@@ -139,22 +140,18 @@ fn lose_leader(founders: usize, kind: Kind, concerned: Concerned, delay_ms: u64)
         let is_in = found.members.iter().any(|member| member.node.number() == port);
         assert_eq!(is_in, joins, "{what}: {found:?}");
         if joins {
-            until_so("the newcomer to know", || cluster.status(founders).member);
+            until_so("the newcomer to know", || cluster.log_status_once(joiner).member);
         }
     }
     took
 }
 
-fn mend(cluster: &Cluster, subject: usize, concerned: Concerned, all: usize, leader: usize) {
-    match concerned {
+fn heal(cluster: &Cluster, subject: u32, node_fault: NodeFault, all: u32, leader: u32) {
+    match node_fault {
         Runs => {}
-        Stops => {
-            if let Some(process) = &cluster.nodes[subject] {
-                process.signal("CONT");
-            }
-        }
+        Stops => cluster.signal(&[subject], "CONT"),
         CutOff => {
-            for at in (0..all).filter(|&at| at != leader) {
+            for at in (1..=all).filter(|&at| at != leader) {
                 let _: Result<Value, _> = cluster.call(at, "lab.link.heal", &());
             }
         }
@@ -162,18 +159,18 @@ fn mend(cluster: &Cluster, subject: usize, concerned: Concerned, all: usize, lea
 }
 
 #[test]
-fn a_leader_dies_when_it_has_added_a_node() {
-    for (founders, concerned, delay) in
+fn writes_resume_if_the_leader_dies_after_an_addition() {
+    for (size, node_fault, delay) in
         [(2, Runs, 0), (2, Stops, 0), (2, CutOff, 5), (3, Runs, 1), (3, Stops, 20), (4, Stops, 0)]
     {
-        lose_leader(founders, Add, concerned, delay);
+        lose_leader(size, Add, node_fault, delay);
     }
 }
 
 #[test]
-fn a_leader_dies_when_it_has_removed_a_node() {
-    for (founders, concerned, delay) in [(4, Runs, 0), (4, Stops, 1), (4, CutOff, 5), (3, Runs, 20), (5, Stops, 100)] {
-        lose_leader(founders, Remove, concerned, delay);
+fn writes_resume_if_the_leader_dies_after_a_removal() {
+    for (size, node_fault, delay) in [(4, Runs, 0), (4, Stops, 1), (4, CutOff, 5), (3, Runs, 20), (5, Stops, 100)] {
+        lose_leader(size, Remove, node_fault, delay);
     }
     for delay in [0, 5] {
         lose_leader(3, RemoveLeader, Runs, delay);
@@ -181,26 +178,27 @@ fn a_leader_dies_when_it_has_removed_a_node() {
 }
 
 #[test]
-fn a_leader_dies_when_it_has_replaced_a_node() {
-    for (founders, concerned, delay) in [(3, Runs, 0), (3, Stops, 1), (3, CutOff, 20), (5, CutOff, 300)] {
-        lose_leader(founders, Replace, concerned, delay);
+fn writes_resume_if_the_leader_dies_after_a_replacement() {
+    for (size, node_fault, delay) in [(3, Runs, 0), (3, Stops, 1), (3, CutOff, 20), (5, CutOff, 300)] {
+        lose_leader(size, Replace, node_fault, delay);
     }
 }
 
-/// All of it, a while long: `cargo test --test slow every_loss -- --ignored --nocapture` tells how long each took.
+/// All combinations. `cargo test --test slow every_loss -- --ignored --nocapture` prints each outage's duration.
 #[test]
 #[ignore = "takes ten minutes"]
 fn every_loss_of_a_leader_after_a_change() {
-    for founders in 2..=5 {
+    for size in 2..=5 {
         for kind in [Add, Remove, RemoveLeader, Replace] {
-            for concerned in [Runs, Stops, CutOff] {
-                // Of two members neither can go and leave a majority, but the leader itself; and that one is dead then.
-                if kind == RemoveLeader && concerned != Runs || kind == Replace && founders == 2 {
+            for node_fault in [Runs, Stops, CutOff] {
+                // A removed leader is killed anyway, so it gets no other fault. Two members cannot replace one and keep
+                // a majority.
+                if kind == RemoveLeader && node_fault != Runs || kind == Replace && size == 2 {
                     continue;
                 }
                 for delay in DELAYS {
-                    let took = lose_leader(founders, kind, concerned, delay);
-                    eprintln!("{founders} {kind:?} {concerned:?} {delay}: {} ms", took.as_millis());
+                    let took = lose_leader(size, kind, node_fault, delay);
+                    eprintln!("{size} {kind:?} {node_fault:?} {delay}: {} ms", took.as_millis());
                 }
             }
         }

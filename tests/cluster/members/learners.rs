@@ -1,4 +1,4 @@
-//! Learners, and the leader's place that is handed over.
+//! Learners, leadership transfer and bounded-staleness reads.
 
 use std::io::Write;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,127 +8,124 @@ use synod::api::{AddOptions, Listed};
 
 use super::*;
 
-/// A read of this node's own state, which may be behind by so much.
+/// Options for a local read that is at most `ms` stale.
 fn within(ms: u32) -> ReadOptions {
     ReadOptions { read: Some(Consistency::Local), max_behind_ms: Some(ms), ..ReadOptions::default() }
 }
 
 impl Cluster {
     #[track_caller]
-    fn learn(&self, asked: usize, node: usize) {
-        let port = self.ports.at(node);
+    fn add_learner(&self, at: u32, node: u32) {
         let options = AddOptions { learner: Some(true), ..AddOptions::default() };
-        self.change(asked, "cluster.add", &(u32::from(port), address_of(port), options));
+        self.change_members(at, "cluster.add", &(self.id_of(node), self.address(node), options));
     }
 
-    /// Has a node lead, asked of another one.
+    /// Transfers leadership to `node` by a call to `at`.
     #[track_caller]
-    fn transfer(&self, asked: usize, node: usize) {
-        let port = u32::from(self.ports.at(node));
-        let status: StrongStatus = self.call(asked, "cluster.transfer", &(port,)).unwrap();
+    fn transfer(&self, at: u32, node: u32) {
+        let port = self.id_of(node);
+        let status: StrongStatus = self.call(at, "cluster.transfer", &(port,)).unwrap();
         assert_eq!(status.leader.map(|leader| leader.number()), Some(port));
     }
 }
 
 #[test]
 fn a_learner_reads_and_writes_but_no_write_waits_for_it() {
-    let mut cluster = Cluster::found(3, 4);
+    let mut cluster = bootstrap(4, &THREE, &[]);
     let load = Load::start(&cluster, 2);
-    cluster.start(3);
-    cluster.learn(1, 3);
-    let found: MembersAnswer = cluster.call(0, "cluster.members", &()).unwrap();
+    cluster.start(&[4], &THREE, &["--join"]);
+    cluster.add_learner(2, 4);
+    let found: MembersAnswer = cluster.call(1, "cluster.members", &()).unwrap();
     assert_eq!((found.members.len(), found.learners.len()), (3, 1), "{found:?}");
-    until_so("the learner to know", || cluster.status(3).learner);
-    let status = cluster.status(3);
+    until_so("the learner to know", || cluster.log_status_once(4).learner);
+    let status = cluster.log_status_once(4);
     assert!(!status.member && !status.votes && status.leader.is_some(), "{status:?}");
-    // What was written anywhere is read here at once, and the other way round.
+    // The learner immediately reads a member's write, and vice versa.
     for round in 0..20 {
-        let (writes, reads) = if round % 2 == 0 { (0, 3) } else { (3, 0) };
-        // With a request id a write goes on to the next leader, should a busy machine elect one.
+        let (writes, reads) = if round % 2 == 0 { (1, 4) } else { (4, 1) };
+        // With a request ID a write is retried at the next leader, should a busy machine elect one.
         let options = WriteOptions { request: Some(format!("rounds/{}", round + 1)), ..WriteOptions::default() };
         let _: Wrote = cluster.call(writes, "kv.put", &("round", round, options)).unwrap();
         let got: Got = cluster.call(reads, "kv.get", &("round",)).unwrap();
         assert_eq!(got.value.map(|value| shown(&value)), Some(round.to_string()));
     }
     let written = load.end();
-    check_written(&cluster, 3, &written);
+    check_written(&cluster, 4, &written);
     // With one of three members down, the learner's vote would be missed if it counted.
-    cluster.kill(3);
-    cluster.kill(2);
-    until_so("a write without the learner", || cluster.call::<_, Wrote>(0, "kv.put", &("two", 1)).is_ok());
-    // And it is no third node in place of the one that is missing.
-    cluster.start(3);
-    cluster.kill(1);
+    cluster.kill(&[4]);
+    cluster.kill(&[3]);
+    until_so("a write without the learner", || cluster.call::<Wrote>(1, "kv.put", &("two", 1)).is_ok());
+    // Nor does the learner complete a quorum.
+    cluster.start(&[4], &THREE, &["--join"]);
+    cluster.kill(&[2]);
     let options = WriteOptions { deadline_ms: Some(500), ..WriteOptions::default() };
-    assert!(cluster.call::<_, Wrote>(0, "kv.put", &("one", 1, options)).is_err());
+    assert!(cluster.call::<Wrote>(1, "kv.put", &("one", 1, options)).is_err());
 }
 
 #[test]
 fn a_learner_is_promoted_or_removed() {
-    let mut cluster = Cluster::found(3, 4);
-    let port = u32::from(cluster.ports.at(3));
-    let refused = fault(cluster.call::<_, Wrote>(0, "cluster.promote", &(port,)));
+    let mut cluster = bootstrap(4, &THREE, &[]);
+    let port = cluster.id_of(4);
+    let refused = fault(cluster.call::<Wrote>(1, "cluster.promote", &(port,)));
     assert!(refused.code == NO_MEMBER.code && refused.string.contains("is not a learner"), "{refused}");
-    cluster.start(3);
-    cluster.learn(0, 3);
-    cluster.remove(1, 3);
-    let found: MembersAnswer = cluster.call(0, "cluster.members", &()).unwrap();
+    cluster.start(&[4], &THREE, &["--join"]);
+    cluster.add_learner(1, 4);
+    cluster.remove_member(2, 4);
+    let found: MembersAnswer = cluster.call(1, "cluster.members", &()).unwrap();
     assert_eq!((found.members.len(), found.learners.len()), (3, 0), "{found:?}");
-    cluster.learn(2, 3);
-    cluster.change(1, "cluster.promote", &(port,));
-    cluster.all_say(&[0, 1, 2, 3]);
-    let found: MembersAnswer = cluster.call(3, "cluster.members", &()).unwrap();
-    assert!(found.learners.is_empty() && !cluster.status(3).learner, "{found:?}");
-    // Removed, it is neither.
-    cluster.remove(0, 3);
-    cluster.all_say(&[0, 1, 2]);
-    let found: MembersAnswer = cluster.call(0, "cluster.members", &()).unwrap();
+    cluster.add_learner(3, 4);
+    cluster.change_members(2, "cluster.promote", &(port,));
+    cluster.wait_for_members(&[1, 2, 3, 4]);
+    let found: MembersAnswer = cluster.call(4, "cluster.members", &()).unwrap();
+    assert!(found.learners.is_empty() && !cluster.log_status_once(4).learner, "{found:?}");
+    // A removed node is neither a member nor a learner.
+    cluster.remove_member(1, 4);
+    cluster.wait_for_members(&[1, 2, 3]);
+    let found: MembersAnswer = cluster.call(1, "cluster.members", &()).unwrap();
     assert!(found.learners.is_empty(), "{found:?}");
 }
 
 #[test]
-fn the_leaders_place_is_handed_over_under_load() {
-    let mut cluster = Cluster::found(3, 3);
+fn leadership_is_transferred_under_load() {
+    let mut cluster = bootstrap(3, &THREE, &[]);
     let load = Load::start(&cluster, 3);
     for round in 0..6 {
-        cluster.transfer((round + 1) % 3, round % 3);
+        cluster.transfer((round + 1) % 3 + 1, round % 3 + 1);
     }
-    // By SIGTERM, too: the others have a leader before the node is gone.
-    let leader = cluster.leader(&[0, 1, 2]);
-    let other = (leader + 1) % 3;
-    let before = cluster.status(other).epoch;
-    let mut process = cluster.nodes[leader].take().unwrap();
-    process.signal("TERM");
-    process.ended();
-    let port = u32::from(cluster.ports.at(leader));
+    // SIGTERM also transfers leadership, before the node exits.
+    let leader = cluster.leader_among(&[1, 2, 3]);
+    let other = leader % 3 + 1;
+    let before = cluster.log_status_once(other).epoch;
+    cluster.terminate(leader);
+    let port = cluster.id_of(leader);
     until_so("the next leader", || {
-        let status = cluster.status(other);
+        let status = cluster.log_status_once(other);
         status.epoch > before && status.leader.is_some_and(|leader| leader.number() != port)
     });
     let written = load.end();
     check_written(&cluster, other, &written);
-    let refused = fault(cluster.call::<_, StrongStatus>(other, "cluster.transfer", &(7,)));
+    let refused = fault(cluster.call::<StrongStatus>(other, "cluster.transfer", &(7,)));
     assert_eq!(refused.code, NO_MEMBER.code, "{refused}");
 }
 
-/// In calm, and with one client. The figures go to the terminal itself, because `cargo test` would swallow them.
+/// One client and no faults. The timings go directly to stdout, because `cargo test` captures `println!`.
 #[test]
-fn no_write_fails_while_the_place_is_handed_over() {
-    let cluster = Cluster::found(3, 3);
-    cluster.transfer(2, 0);
+fn no_write_fails_during_a_leadership_transfer() {
+    let cluster = bootstrap(3, &THREE, &[]);
+    cluster.transfer(3, 1);
     let written = AtomicUsize::new(0);
     let (writes, transfers) = thread::scope(|scope| {
         let transfers = scope.spawn(|| {
-            let transfer = |round: usize| {
+            let transfer = |round: u32| {
                 let before = written.load(Ordering::Relaxed);
-                until_so("writes in calm", || written.load(Ordering::Relaxed) >= before + 20);
+                until_so("writes between transfers", || written.load(Ordering::Relaxed) >= before + 20);
                 let begun = Instant::now();
-                cluster.transfer(round % 2, round % 2);
+                cluster.transfer(round % 2 + 1, round % 2 + 1);
                 (begun, Instant::now())
             };
             (1..=20).map(transfer).collect::<Vec<_>>()
         });
-        let (client, mut writes) = (cluster.client(2), Vec::new());
+        let (client, mut writes) = (cluster.client(3), Vec::new());
         while !transfers.is_finished() {
             let begun = Instant::now();
             let request = Some(format!("writer/{}", writes.len() + 1));
@@ -139,40 +136,40 @@ fn no_write_fails_while_the_place_is_handed_over() {
         }
         (writes, transfers.join().unwrap())
     });
-    let meets = |one: &(Instant, Instant), other: &(Instant, Instant)| one.0 < other.1 && other.0 < one.1;
+    let overlaps = |one: &(Instant, Instant), other: &(Instant, Instant)| one.0 < other.1 && other.0 < one.1;
     let took = |write: &(Instant, Instant)| write.1 - write.0;
-    let longest = |transfer| writes.iter().filter(|write| meets(write, transfer)).map(took).max().unwrap_or_default();
+    let longest =
+        |transfer| writes.iter().filter(|write| overlaps(write, transfer)).map(took).max().unwrap_or_default();
     let mut waits: Vec<Duration> = transfers.iter().map(longest).collect();
-    let is_calm = |write: &&(Instant, Instant)| !transfers.iter().any(|transfer| meets(write, transfer));
-    let mut others: Vec<Duration> = writes.iter().filter(is_calm).map(took).collect();
+    let is_undisturbed = |write: &&(Instant, Instant)| !transfers.iter().any(|transfer| overlaps(write, transfer));
+    let mut others: Vec<Duration> = writes.iter().filter(is_undisturbed).map(took).collect();
     waits.sort_unstable();
     others.sort_unstable();
-    let (median, most, calm) = (waits[waits.len() / 2], waits[waits.len() - 1], others[others.len() / 2]);
+    let (median, most, usual) = (waits[waits.len() / 2], waits[waits.len() - 1], others[others.len() / 2]);
     let text =
-        format!("a write during a transfer took {median:.1?} (median) to {most:.1?}, and others {calm:.1?} (median)");
+        format!("a write during a transfer took {median:.1?} (median) to {most:.1?}, and others {usual:.1?} (median)");
     writeln!(std::io::stdout().lock(), "\n{text}").unwrap();
 }
 
 #[test]
-fn a_bounded_read_is_no_older_than_it_may_be() {
-    let mut cluster = Cluster::found(3, 3);
-    let leader = cluster.leader(&[0, 1, 2]);
-    let reader = (leader + 1) % 3;
-    let get = |options| cluster.call::<_, Got>(reader, "kv.get", &("first", options));
+fn a_local_read_respects_its_staleness_bound() {
+    let mut cluster = bootstrap(3, &THREE, &[]);
+    let leader = cluster.leader_among(&[1, 2, 3]);
+    let reader = leader % 3 + 1;
+    let get = |options| cluster.call::<Got>(reader, "kv.get", &("first", options));
     let fresh = get(within(0)).unwrap().freshness;
     assert!(fresh.behind_ms.is_some() && fresh.applied.is_some(), "{fresh:?}");
     assert!(get(within(60_000)).unwrap().freshness.behind_ms <= Some(60_000));
     let bad = fault(get(ReadOptions { max_behind_ms: Some(5), ..ReadOptions::default() }));
     assert!(bad.code == BAD_OPTION.code && bad.string.contains("local"), "{bad}");
-    // It cannot ask any more. What it knows serves for as long as the reader allows.
-    let others = [leader, (leader + 2) % 3];
-    others.iter().for_each(|&at| cluster.kill(at));
+    // Without peers the reader cannot refresh its state, which it serves only within the staleness bound.
+    cluster.kill(&[leader, reader % 3 + 1]);
     let options = |ms| ReadOptions { deadline_ms: Some(100), ..within(ms) };
-    let get = |ms| cluster.call::<_, Got>(reader, "kv.get", &("first", options(ms)));
-    // These read a copy of the state, in another thread.
+    let get = |ms| cluster.call::<Got>(reader, "kv.get", &("first", options(ms)));
+    // These calls read a copy of the state, in another thread.
     let newest = |ms| {
         let options = ReadOptions { newest: Some(true), ..options(ms) };
-        cluster.call::<_, Listed>(reader, "kv.list", &("", options))
+        cluster.call::<Listed>(reader, "kv.list", &("", options))
     };
     assert!(get(60_000).unwrap().found);
     until_so("the state to be too old", || get(50).is_err());

@@ -7,7 +7,7 @@ use rusqlite::Connection;
 use synod::api::{Decided, DecisionOptions, ListedDecisions, Proposed, Status};
 use synod::protocol::values::shown;
 
-use super::cluster::{Cluster, THREE};
+use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::{Nodes, once_available};
 use crate::support::releases::earlier_binary;
 use crate::support::{until, until_so};

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use super::cluster::{Cluster, THREE};
+use crate::support::cluster::{Cluster, THREE};
 use crate::support::until_so;
 
 #[test]
@@ -52,7 +52,7 @@ fn nodes_of_two_clusters_with_the_same_ids_do_not_mix() {
     assert_ne!(our_id, their_id);
     ours.wait_until_equal(&THREE);
 
-    // Their node 3 takes the place of ours.
+    // Their node 3 replaces ours.
     theirs.kill(&THREE);
     ours.wipe(&[3]);
     fs::rename(theirs.data(3), ours.data(3)).unwrap();
@@ -63,7 +63,7 @@ fn nodes_of_two_clusters_with_the_same_ids_do_not_mix() {
     assert_eq!(ours.get(1, "k").as_deref(), Some("ours"));
     assert_eq!(ours.propose(1, "i", "ours"), "ours");
 
-    // It completes no quorum.
+    // The foreign node completes no quorum.
     ours.kill(&[2]);
     for node in [1, 3] {
         ours.assert_no_read(node, "k", Duration::from_millis(600));

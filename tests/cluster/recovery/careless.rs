@@ -18,9 +18,9 @@ use synod::history::{Op, Recorder};
 use synod::rpc::client::{Calling, Client};
 use synod::rpc::cluster_id::ExpectedCluster;
 
-use super::cluster::{Cluster, THREE, within};
 use super::replacement::perform;
-use crate::cluster::replicated_log::load::Over;
+use crate::cluster::replicated_log::load::StopOnDrop;
+use crate::support::cluster::{Cluster, THREE, within};
 use crate::support::nodes::TIMEOUT;
 use crate::support::until;
 use crate::teaching::histories::{did_not_return, is_valid};
@@ -144,7 +144,7 @@ fn start_with(cluster: &mut Cluster, machine: u32, has_seals: bool, contacts: &[
     cluster.has_started(machine);
 }
 
-/// What the service manager does.
+/// Starts a machine with its regular options, as the service manager would.
 fn start(cluster: &mut Cluster, machine: u32, has_seals: bool) {
     start_with(cluster, machine, has_seals, &THREE, if machine == JOINER { &["--join"] } else { &[] });
 }
@@ -174,13 +174,13 @@ impl Operator<'_> {
 
     fn change(&self, machine: u32, method: &str, mut params: Vec<Json>) {
         params.push(json!({ "deadline_ms": 2000 }));
-        println!("{:?}", self.cluster.call::<Json>(machine, method, &params));
+        eprintln!("{:?}", self.cluster.call::<Json>(machine, method, &params));
     }
 
     /// Runs a command that announces a loss.
     fn confirm(&self, line: &str) {
         self.load.is_loss_confirmed.store(true, SeqCst);
-        println!("{line}: {:?}", self.cluster.sh(line));
+        eprintln!("{line}: {:?}", self.cluster.sh(line));
     }
 
     /// Returns `false` if the mistake is impossible now, or among those that the guarantees exclude: the loss of every copy,
@@ -284,7 +284,7 @@ impl Operator<'_> {
             let report = self.cluster.doctor(&MACHINES.into_iter().filter(is_known).collect::<Vec<_>>());
             let findings = report["findings"].as_array().into_iter().flatten();
             let serious: Vec<_> = findings.filter(|it| !HARMLESS.contains(&it["name"].as_str().unwrap())).collect();
-            println!("findings: {:#?}", serious.iter().map(|it| it["what"].as_str().unwrap()).collect::<Vec<_>>());
+            eprintln!("findings: {:#?}", serious.iter().map(|it| it["what"].as_str().unwrap()).collect::<Vec<_>>());
             if let Some(nodes) = report["nodes"].as_array().filter(|_| serious.is_empty()) {
                 let is_member =
                     |machine: &u32| nodes.iter().any(|node| node["address"] == self.cluster.address(*machine));
@@ -312,7 +312,7 @@ fn play(seed: u64) {
     THREE.into_iter().for_each(|node| cluster.snapshot(node));
     let mut operator = Operator { cluster, rng: Pcg64Mcg::seed_from_u64(seed), load: &load, has_seals };
     thread::scope(|scope| {
-        let (_over, load) = (Over(&load.is_over), &load);
+        let (_over, load) = (StopOnDrop(&load.is_over), &load);
         for address in MACHINES.map(|machine| operator.cluster.address(machine)) {
             scope.spawn(move || load.run(&address));
         }
@@ -322,7 +322,7 @@ fn play(seed: u64) {
             loop {
                 let (mistake, nodes) = (operator.pick(&CATALOGUE), operator.pick(&[[1, 2, 3], [2, 3, 1], [3, 1, 2]]));
                 if operator.make(mistake, nodes, step == 0) {
-                    break println!("seed {seed}: {mistake:?} {nodes:?}");
+                    break eprintln!("seed {seed}: {mistake:?} {nodes:?}");
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::cluster::{Cluster, THREE};
+use crate::support::cluster::{Cluster, THREE};
 use crate::support::until_so;
 
 const PRESENT: [u32; 3] = [2, 3, 4];

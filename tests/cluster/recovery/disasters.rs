@@ -6,8 +6,8 @@ use serde_json::Value as Json;
 use synod::api::LockAnswer;
 use synod::protocol::faults::UNAVAILABLE;
 
-use super::cluster::{Cluster, THREE};
 use super::mistakes::wait_for_problem;
+use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::fault;
 use crate::support::until_so;
 
@@ -57,7 +57,7 @@ fn the_survivor_becomes_a_new_cluster_that_the_others_join() {
 }
 
 #[test]
-fn a_recovering_survivor_still_gives_all_its_data() {
+fn a_recovering_survivor_still_supplies_all_its_data() {
     let mut cluster = Cluster::filled(3, &[]);
     cluster.snapshot(1);
     cluster.wipe(&[3]);

@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value as Json, json};
 use synod::protocol::faults::{MEMBER_COUNT, UNAVAILABLE};
 
-use super::cluster::{Cluster, THREE};
+use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::fault;
 use crate::support::security;
 use crate::support::{until, until_so};
@@ -221,7 +221,7 @@ fn a_lab_node_that_missed_a_reset_does_not_serve_in_production() {
 }
 
 #[test]
-fn a_second_value_is_noticed_and_named() {
+fn a_second_chosen_value_is_detected_and_its_instance_logged() {
     let mut cluster = Cluster::filled(3, &["--lab"]);
     cluster.kill(&THREE);
     for (node, value) in THREE.into_iter().zip(["first", "first", "second"]) {
@@ -240,7 +240,7 @@ fn a_second_value_is_noticed_and_named() {
 }
 
 #[test]
-fn a_state_that_differs_is_noticed() {
+fn diverged_state_is_detected() {
     // Two restores with the same generation and revision, from backups that differ in one key.
     let mut cluster = Cluster::filled(3, &[]);
     for name in ["a", "b"] {

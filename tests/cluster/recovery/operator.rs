@@ -1,4 +1,4 @@
-//! What an operator does to a [`Cluster`], and the check that every service works.
+//! Operator actions on a [`Cluster`], and the check that every service works.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use serde::de::IgnoredAny;
 use serde_json::{Value as Json, json};
 
-use super::cluster::{Cluster, THREE};
+use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::SYNOD;
 use crate::support::process::Ran;
 use crate::support::security;
@@ -81,9 +81,9 @@ impl Cluster {
     pub(super) fn follow(&mut self, steps: &Json, start: &dyn Fn(&mut Self, u32)) {
         for step in steps.as_array().unwrap() {
             let command = step["command"].as_str().unwrap();
-            println!("advice: {step}");
+            eprintln!("advice: {step}");
             let Some(verb) = command.strip_prefix("systemctl ") else {
-                println!("{:?}", self.sh(command));
+                eprintln!("{:?}", self.sh(command));
                 continue;
             };
             let machine = (1..).find(|machine| step["address"] == self.address(*machine)).unwrap();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use synod::api::Wrote;
 
-use super::cluster::{Cluster, THREE, within};
+use crate::support::cluster::{Cluster, THREE, within};
 use crate::support::until_so;
 
 /// Longer than a readmission and an election on loopback.

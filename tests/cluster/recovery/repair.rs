@@ -4,7 +4,7 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 use synod::api::Wrote;
 
-use super::cluster::{Cluster, THREE};
+use crate::support::cluster::{Cluster, THREE};
 use crate::support::until_so;
 
 #[test]

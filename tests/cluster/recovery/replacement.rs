@@ -14,8 +14,8 @@ use synod::protocol::types::Value;
 use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 
-use super::cluster::{Cluster, THREE};
-use crate::cluster::replicated_log::load::Over;
+use crate::cluster::replicated_log::load::StopOnDrop;
+use crate::support::cluster::{Cluster, THREE};
 use crate::support::{until, until_so};
 use crate::teaching::histories::{did_not_return, is_valid};
 
@@ -113,7 +113,7 @@ fn every_member_is_replaced_under_load() {
     let names = thread::scope(|scope| {
         let machines = &machines;
         let clients: Vec<_> = (0..CLIENTS).map(|number| scope.spawn(move || load.run(number, machines))).collect();
-        let over = Over(&load.is_over);
+        let over = StopOnDrop(&load.is_over);
         load.wait_for_progress();
         for old in THREE {
             let (stays, new) = (old + 1, old + 3);

@@ -6,8 +6,8 @@ use parking_lot::Mutex;
 use serde_json::json;
 use synod::api::Proposed;
 
-use super::cluster::{Cluster, THREE};
 use super::proxy::{Forward, Proxy};
+use crate::support::cluster::{Cluster, THREE};
 use crate::support::until_so;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

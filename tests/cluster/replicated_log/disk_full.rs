@@ -1,4 +1,4 @@
-//! Disks that take no more: what is written is refused for certain, reads go on, and all goes on when there is room.
+//! Full disks: writes fail definitely, reads continue, and writes resume once space is freed.
 
 use std::fs::File;
 use std::io::{ErrorKind, Write};
@@ -12,26 +12,27 @@ use synod::protocol::faults::DISK_FULL;
 use synod::rpc::client::CallError;
 use synod::xmlrpc::Fault;
 
-use super::{all_but, get, hurried, leader, put, states_become_equal, wait_until_caught_up};
-use crate::support::nodes::Nodes;
+use super::{all_but, assert_states_converge, get, impatient_client, leader, put, wait_until_caught_up};
+use crate::support::nodes::{Nodes, fault};
 use crate::support::tools::{may_mount, runs};
 use crate::support::{until, until_so};
 
-/// Room on a disk of its own, and how much of that is taken when the test begins.
+/// The size of each node's private disk, and of the filler file on it.
 const DISK_MIB: u32 = 56;
 const FILLER_MIB: u32 = 40;
 
-/// A limit on the size of its files: no reserve helps, a save fails, and the node is out until the limit is gone.
+/// Under a file size limit the reserve does not help: a save fails, and the node is unavailable until the limit is
+/// lifted.
 #[test]
-fn a_node_that_can_save_nothing_is_out_and_comes_back_by_itself() {
+fn a_node_that_cannot_save_is_unavailable_and_recovers_by_itself() {
     if !runs("prlimit", &["--version"]) {
         return;
     }
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     let (full, _) = leader(&nodes);
     let others = all_but(&nodes, full);
     nodes.kill(full);
-    // Files of 4 MiB at most, in blocks of 512 bytes; the signal that would come before the error is ignored.
+    // Limit files to 4 MiB, in blocks of 512 bytes. Ignore SIGXFSZ, so that the write returns an error.
     nodes.run_under(full, ["sh", "-c", "trap '' XFSZ; ulimit -S -f 8192; exec \"$@\"", "sh"]);
     nodes.start(full);
     let value = "x".repeat(1 << 16);
@@ -46,11 +47,11 @@ fn a_node_that_can_save_nothing_is_out_and_comes_back_by_itself() {
         disk(&nodes, full).as_deref() == Some("full")
     });
 
-    // It is certain that nothing came of a write there; the others go on.
+    // Calls to the full node fail definitely, while the other nodes continue.
     let refusals = [
         write(&nodes, full, "k", "refused").unwrap_err(),
-        refusal(nodes.client(full).call::<_, Proposed>("propose", &("refused",))),
-        refusal(nodes.client(full).call::<_, Got>("kv.get", &("k",))),
+        fault(nodes.client(full).call::<_, Proposed>("propose", &("refused",))),
+        fault(nodes.client(full).call::<_, Got>("kv.get", &("k",))),
     ];
     for fault in refusals {
         assert_eq!(fault.code, DISK_FULL.code, "{fault}");
@@ -60,7 +61,7 @@ fn a_node_that_can_save_nothing_is_out_and_comes_back_by_itself() {
     let last = format!("{number} {value}");
     put(&nodes, &others, "k", &last, &format!("client/{number}"));
     assert_eq!(get(&nodes, &others, "k"), Some((last.clone(), number)));
-    // What is there can be read there.
+    // The full node still serves local reads.
     let local = ReadOptions { read: Some(Consistency::Local), ..ReadOptions::default() };
     let got: Got = nodes.client(full).call("kv.get", &("k", local)).unwrap();
     assert!(got.version.is_some_and(|version| version < number), "{got:?}");
@@ -68,16 +69,16 @@ fn a_node_that_can_save_nothing_is_out_and_comes_back_by_itself() {
     let process = nodes.process(full).0.id().to_string();
     let lifted = Command::new("prlimit").args(["--pid", &process, "--fsize=unlimited:unlimited"]).status().unwrap();
     assert!(lifted.success());
-    until_so("the node to find room", || disk(&nodes, full).is_none());
+    until_so("the node to find free space", || disk(&nodes, full).is_none());
     wait_until_caught_up(&nodes, full, &others);
     assert_eq!(get(&nodes, &[full], "k"), Some((last, number)));
-    states_become_equal(&nodes);
+    assert_states_converge(&nodes);
     assert!(nodes.logged(full).contains("disk space is available again"), "{}", nodes.logged(full));
 }
 
-/// A single node: it leads on, on its reserve, so that also reads of the newest state go on.
+/// A single node keeps leading on its disk reserve, so linearizable reads continue, too.
 #[test]
-fn a_node_on_a_full_disk_refuses_writes_for_certain_and_reads_go_on() {
+fn a_full_disk_fails_writes_definitely_and_still_serves_reads() {
     if !may_mount() {
         return;
     }
@@ -92,15 +93,15 @@ fn a_node_on_a_full_disk_refuses_writes_for_certain_and_reads_go_on() {
     }
     let logged = nodes.logged(0);
     assert!(logged.contains("disk space is low; this node rejects client writes"), "{logged}");
-    make_room(&mut nodes, 0);
+    remove_filler(&mut nodes, 0);
     until_so("a write to be taken again", || write(&nodes, 0, "k", "there is room").is_ok());
     assert_eq!(get(&nodes, &[0], "k"), Some(("there is room".to_owned(), acknowledged + 1)));
     assert_eq!(disk(&nodes, 0), None);
 }
 
-/// All disks are full: a node leads all the same. One has room: it leads, and writes go on.
+/// With all disks full, a node still leads. Once nodes have free space, one of them leads and writes resume.
 #[test]
-fn who_has_room_leads_and_if_nobody_has_reads_go_on() {
+fn reads_continue_on_full_disks_and_a_node_with_free_space_takes_over() {
     if !may_mount() {
         return;
     }
@@ -109,15 +110,15 @@ fn who_has_room_leads_and_if_nobody_has_reads_go_on() {
     let acknowledged = write_until_full(&nodes, &all);
     assert_eq!(get(&nodes, &all, "k").map(|(_, version)| version), Some(acknowledged));
     let (first, _) = leader(&nodes);
-    let roomy = all_but(&nodes, first);
-    roomy.iter().for_each(|&node| make_room(&mut nodes, node));
-    until_so("two nodes to find room", || roomy.iter().all(|&node| disk(&nodes, node).is_none()));
-    // The leader's own disk is full still: it refuses, until it leaves it to another to lead.
-    until_so("a write to be taken again", || write(&nodes, roomy[0], "k", "there is room").is_ok());
-    make_room(&mut nodes, first);
-    until_so("the last to find room", || disk(&nodes, first).is_none());
+    let freed = all_but(&nodes, first);
+    freed.iter().for_each(|&node| remove_filler(&mut nodes, node));
+    until_so("two nodes to find free space", || freed.iter().all(|&node| disk(&nodes, node).is_none()));
+    // The leader's disk is still full, so it refuses writes until it transfers leadership.
+    until_so("a write to be taken again", || write(&nodes, freed[0], "k", "there is room").is_ok());
+    remove_filler(&mut nodes, first);
+    until_so("the last node to find free space", || disk(&nodes, first).is_none());
     assert_eq!(get(&nodes, &all, "k").map(|(value, _)| value).as_deref(), Some("there is room"));
-    states_become_equal(&nodes);
+    assert_states_converge(&nodes);
 }
 
 #[test]
@@ -125,12 +126,13 @@ fn a_node_starts_on_a_full_disk() {
     if !may_mount() {
         return;
     }
-    // The shell outlives the first node, and its disk with it.
+    // The wrapper shell outlives the first node process, and keeps the mount alive.
     let mut nodes = on_small_disks(1, "\"$@\"; exec \"$@\"");
     assert_eq!(write(&nodes, 0, "k", "before").unwrap().version, Some(1));
-    let process = |nodes: &Nodes| hurried(nodes, 0).call::<_, Version>("synod.version", &()).ok().map(|it| it.process);
+    let process =
+        |nodes: &Nodes| impatient_client(nodes, 0).call::<_, Version>("synod.version", &()).ok().map(|it| it.process);
     let first = process(&nodes).unwrap();
-    let full = within(&mut nodes, 0, "more");
+    let full = path_on_disk(&mut nodes, 0, "more");
     let mut file = File::create(&full).unwrap();
     let error = loop {
         if let Err(error) = file.write_all(&[1; 1 << 12]) {
@@ -149,9 +151,9 @@ fn a_node_starts_on_a_full_disk() {
     assert_eq!(get(&nodes, &[0], "k"), Some(("after".to_owned(), 2)));
 }
 
-/// Nodes with nothing on their disks, which are small, of their own, and more than half full; run by a shell like this.
+/// Empty nodes, each on a small private disk that is more than half full. `run` is the `sh` command that runs a node.
 fn on_small_disks(count: u16, run: &str) -> Nodes {
-    let mut nodes = Nodes::service(count);
+    let mut nodes = Nodes::production(count);
     nodes.kill_all();
     for node in nodes.all() {
         let data = nodes.data_of(node);
@@ -163,13 +165,13 @@ fn on_small_disks(count: u16, run: &str) -> Nodes {
         );
         nodes.run_under(node, ["unshare", "-rm", "sh", "-c", &words, data.to_str().unwrap()]);
     }
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     leader(&nodes);
     nodes
 }
 
-/// Puts a key until that is refused for want of room: how often it was put. A node alone refuses it for certain, and never
-/// for anything else; where leaders change, no node may know of a call that was under way.
+/// Puts a key until the disk is full, and returns the number of acknowledged puts. A single node may fail only with
+/// `DISK_FULL`; with several nodes, a leader change may cause other errors.
 #[track_caller]
 fn write_until_full(nodes: &Nodes, at: &[usize]) -> u64 {
     let value = "x".repeat(1 << 16);
@@ -200,26 +202,17 @@ fn write(nodes: &Nodes, node: usize, key: &str, value: &str) -> Result<Wrote, Fa
     }
 }
 
-#[track_caller]
-fn refusal<T: std::fmt::Debug>(answer: Result<T, CallError>) -> Fault {
-    match answer {
-        Err(CallError::Fault(fault)) => fault,
-        answer => panic!("no fault: {answer:?}"),
-    }
-}
-
-/// What a node says of the room on its disk.
+/// The disk state in a node's status; `None` if the disk has enough free space.
 fn disk(nodes: &Nodes, node: usize) -> Option<String> {
-    until("a node to say how it is", || hurried(nodes, node).call::<_, Status>("status", &()).ok()).disk
+    until("a status", || impatient_client(nodes, node).call::<_, Status>("status", &()).ok()).disk
 }
 
-/// Removes what was put on a node's disk beside its state.
-fn make_room(nodes: &mut Nodes, node: usize) {
-    std::fs::remove_file(within(nodes, node, "filler")).unwrap();
+fn remove_filler(nodes: &mut Nodes, node: usize) {
+    std::fs::remove_file(path_on_disk(nodes, node, "filler")).unwrap();
 }
 
-/// A file on a node's disk, which is to be seen from its process only.
-fn within(nodes: &mut Nodes, node: usize, name: &str) -> PathBuf {
+/// The path of a file on a node's disk, through the mount namespace of the node's process.
+fn path_on_disk(nodes: &mut Nodes, node: usize, name: &str) -> PathBuf {
     let data = nodes.data_of(node);
     let process = nodes.process(node).0.id();
     PathBuf::from(format!("/proc/{process}/root")).join(data.strip_prefix("/").unwrap()).join(name)

@@ -1,4 +1,4 @@
-//! The leader is lost in each way in which a machine or a network can take it away, while clients are at work.
+//! The leader is killed, paused and partitioned away, under load.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
@@ -7,57 +7,48 @@ use std::time::Duration;
 use synod::history::{History, Process, Recorder};
 use synod::rpc::client::Client;
 
-use super::load::{Load, Over};
-use super::{all_but, leader, leader_among, states_become_equal, wait_until_caught_up};
+use super::load::{Load, StopOnDrop};
+use super::{all_but, assert_states_converge, leader, leader_among, wait_until_caught_up};
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::security;
 use crate::support::until_so;
 use crate::teaching::histories::is_valid;
 
 const CLIENTS: usize = 3;
-/// How long a client waits for an answer: each time that it comes to a node that is stopped.
+/// The client timeout, which every call to a paused node uses up.
 const CALL_TIMEOUT: Duration = Duration::from_millis(400);
-/// Between two steps of a client: this is about faults, not about speed.
+/// The pause between a client's steps: these tests are about faults, not throughput.
 const PACE: Duration = Duration::from_millis(3);
 
-/// Kills the leader, stops the next one, and cuts the third one off from the others, each until these have a leader of their
-/// own and `goes_on` has returned. The nodes must be a lab.
+/// Kills the leader, pauses the next one, and partitions the third. Each fault lasts until the other nodes have elected
+/// a leader and `wait_for_progress` has returned. Needs lab nodes.
 #[track_caller]
-pub(crate) fn lose_leaders(nodes: &mut Nodes, goes_on: impl Fn(&Nodes)) {
+pub(crate) fn lose_leaders(nodes: &mut Nodes, wait_for_progress: impl Fn(&Nodes)) {
     for way in ["kill", "stop", "cut"] {
-        goes_on(nodes);
+        wait_for_progress(nodes);
         let (lost, epoch) = leader(nodes);
         let others = all_but(nodes, lost);
         match way {
             "kill" => nodes.kill(lost),
             "stop" => nodes.process(lost).signal("STOP"),
-            _ => cut_off(nodes, lost, &others),
+            _ => nodes.partition(&[lost], &others),
         }
         let (_, next) = leader_among(nodes, &others);
         assert!(next > epoch, "{way}: {next} after {epoch}");
-        goes_on(nodes);
+        wait_for_progress(nodes);
         match way {
             "kill" => nodes.start(lost),
             "stop" => nodes.process(lost).signal("CONT"),
-            _ => nodes.all().for_each(|node| _ = nodes.call::<serde::de::IgnoredAny>(node, "lab.link.heal", &())),
+            _ => nodes.heal(),
         }
         wait_until_caught_up(nodes, lost, &others);
     }
 }
 
-/// Cuts all links between a node and these, in both directions.
-fn cut_off(nodes: &Nodes, one: usize, others: &[usize]) {
-    for &other in others {
-        for (from, to) in [(one, other), (other, one)] {
-            let _: serde::de::IgnoredAny = nodes.call(from, "lab.link.cut", &(nodes.ports.at(to),));
-        }
-    }
-}
-
-/// A client of all nodes, one after the other.
+/// A client that calls all nodes in turn.
 pub(super) struct Worker<'a> {
     pub(super) number: usize,
-    /// How many steps it has done.
+    /// The number of completed steps.
     pub(super) step: usize,
     pub(super) process: Process<'a>,
     clients: Vec<Client>,
@@ -65,15 +56,15 @@ pub(super) struct Worker<'a> {
 }
 
 impl Worker<'_> {
-    /// The node that is called next.
+    /// The client for the next node in turn.
     pub(super) fn next_node(&mut self) -> Client {
         self.turn += 1;
         self.clients[self.turn % self.clients.len()].clone()
     }
 }
 
-/// Has clients at work while leaders are lost, and checks and returns what they have recorded. Each step is given what its
-/// client remembers, and says whether it has brought anything.
+/// Runs clients while leaders are lost, then checks and returns their history. `step` gets the client's own state, and
+/// returns whether it made progress.
 #[track_caller]
 pub(super) fn work<S: Default>(nodes: &mut Nodes, step: impl Fn(&mut Worker<'_>, &mut S) -> bool + Sync) -> History {
     let recorder = Recorder::new();
@@ -92,16 +83,16 @@ pub(super) fn work<S: Default>(nodes: &mut Nodes, step: impl Fn(&mut Worker<'_>,
         for mut worker in workers {
             let (done, over, step) = (&done, &over, &step);
             scope.spawn(move || {
-                let mut memory = S::default();
+                let mut state = S::default();
                 while !over.load(Ordering::Relaxed) {
-                    done.fetch_add(step(&mut worker, &mut memory).into(), Ordering::Relaxed);
+                    done.fetch_add(step(&mut worker, &mut state).into(), Ordering::Relaxed);
                     worker.step += 1;
                     thread::sleep(PACE);
                 }
             });
         }
-        // Also if the losses panic, or the test would not end.
-        let _over = Over(&over);
+        // Stop the clients on a panic too, or the test would hang.
+        let _over = StopOnDrop(&over);
         lose_leaders(nodes, |_| {
             let enough = done.load(Ordering::Relaxed) + 4 * CLIENTS;
             until_so("the clients to go on", || done.load(Ordering::Relaxed) >= enough);
@@ -111,10 +102,11 @@ pub(super) fn work<S: Default>(nodes: &mut Nodes, step: impl Fn(&mut Worker<'_>,
     recorder.history().unwrap()
 }
 
-/// Keys, files, transactions, lists and watches, as [`Load`] has them.
+/// The workload of [`Load`]: keys, files, transactions, listings and watches.
 #[test]
-fn leaders_are_killed_stopped_and_cut_off_under_load_and_nothing_is_lost_or_doubled() {
+fn leader_kills_pauses_and_partitions_under_load_lose_and_duplicate_nothing() {
     let mut nodes = Nodes::lab(3);
-    Load::default().during(&mut nodes, CLIENTS, |nodes, load| lose_leaders(nodes, |_| load.goes_on(2 * CLIENTS)));
-    states_become_equal(&nodes);
+    Load::default()
+        .during(&mut nodes, CLIENTS, |nodes, load| lose_leaders(nodes, |_| load.wait_for_writes(2 * CLIENTS)));
+    assert_states_converge(&nodes);
 }

@@ -1,4 +1,4 @@
-//! Killed at a sync, and a sync that fails: strace does both, from outside.
+//! SIGKILL during a sync, and a failing sync, both injected by strace.
 
 use std::fs;
 use std::path::PathBuf;
@@ -13,13 +13,13 @@ use crate::support::nodes::{Nodes, address_of};
 use crate::support::tools::has_strace;
 use crate::support::until;
 
-/// How many operations a run has in which the node is killed, unless that happens before.
+/// The number of writes in a run, unless the node is killed earlier.
 const OPERATIONS: u64 = 200;
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
-fn killed_at_a_sync_it_recovers_to_all_that_was_acknowledged() {
-    // Counted by thread: the first few meet the one that opens the store, and the others one of those that write.
+fn a_kill_during_a_sync_loses_no_acknowledged_write() {
+    // strace counts per thread: the first few syncs belong to the thread that opens the store, the others to a writer.
     kill_at((1..=12).chain((13..OPERATIONS).step_by(14)));
 }
 
@@ -35,15 +35,15 @@ fn kill_at(syncs: impl IntoIterator<Item = u64>) {
     }
     let mut killed = 0;
     for sync in syncs {
-        let mut nodes = Nodes::service(1);
+        let mut nodes = Nodes::production(1);
         nodes.kill(0);
         wipe(&nodes);
         let words = strace(&nodes, &format!("signal=SIGKILL:when={sync}"));
         nodes.run_under(0, words);
         nodes.spawn(0);
-        let acknowledged = write_until_it_ends(&mut nodes, OPERATIONS);
+        let acknowledged = write_until_exit(&mut nodes, OPERATIONS);
         killed += usize::from(acknowledged < OPERATIONS);
-        recovers(&mut nodes, acknowledged, &format!("killed at sync {sync}"));
+        assert_recovers(&mut nodes, acknowledged, &format!("killed at sync {sync}"));
     }
     assert!(killed > 5, "killed in {killed} runs");
 }
@@ -53,16 +53,17 @@ fn a_sync_that_fails_stops_the_node_and_nothing_is_acknowledged_after_it() {
     if !has_strace() {
         return;
     }
-    // Beyond those of the thread that opens the store. Only the one sync fails: a node that tried again would succeed, and acknowledge what is not there.
+    // These syncs come after those of the thread that opens the store. Only one sync fails, so a node that retried
+    // would succeed, and acknowledge data that is not on disk.
     for sync in [30, 60, 133] {
-        let mut nodes = Nodes::service(1);
+        let mut nodes = Nodes::production(1);
         nodes.kill(0);
         wipe(&nodes);
         let words = strace(&nodes, &format!("error=EIO:when={sync}"));
         nodes.run_under(0, words);
         nodes.spawn(0);
-        // Several threads may share the writes, and one of them must get that far.
-        let acknowledged = write_until_it_ends(&mut nodes, 10 * OPERATIONS);
+        // Several threads may share the writes, and one of them must reach this sync.
+        let acknowledged = write_until_exit(&mut nodes, 10 * OPERATIONS);
         assert!(acknowledged < 10 * OPERATIONS, "sync {sync} did not fail");
         let logged = nodes.logged(0);
         assert!(logged.contains("stopping after a storage failure"), "{logged}");
@@ -70,13 +71,13 @@ fn a_sync_that_fails_stops_the_node_and_nothing_is_acknowledged_after_it() {
         // A thread that strace leaves while the process ends has a line without a call.
         let last = syncs.lines().rfind(|line| line.contains("sync("));
         assert!(last.is_some_and(|last| last.ends_with("(INJECTED)")), "it synced again:\n{syncs}");
-        recovers(&mut nodes, acknowledged, &format!("sync {sync} failed"));
+        assert_recovers(&mut nodes, acknowledged, &format!("sync {sync} failed"));
     }
 }
 
-/// Puts a key again and again, each time under the next number, until the node ends or all is done: how many of the puts
-/// were acknowledged. The node is down then.
-fn write_until_it_ends(nodes: &mut Nodes, operations: u64) -> u64 {
+/// Puts increasing numbers until the node exits or `operations` are done. Returns the number of acknowledged puts, with
+/// the node down.
+fn write_until_exit(nodes: &mut Nodes, operations: u64) -> u64 {
     let client = Client::new(&address_of(nodes.ports.at(0)), TIMEOUT);
     let mut acknowledged = 0;
     while acknowledged < operations {
@@ -85,7 +86,7 @@ fn write_until_it_ends(nodes: &mut Nodes, operations: u64) -> u64 {
             let options = WriteOptions { request: Some(format!("client/{number}")), ..WriteOptions::default() };
             match client.call::<_, Wrote>("kv.put", &("k", number.to_string(), options)) {
                 Ok(_) => Some(true),
-                // While it starts, no process listens there, or no node leads.
+                // During startup, the node is not listening yet or has no leader.
                 Err(CallError::Fault(_) | CallError::Unreachable(_) | CallError::NoAnswer(_)) => {
                     nodes.process(0).0.try_wait().unwrap().map(|_| false)
                 }
@@ -98,15 +99,15 @@ fn write_until_it_ends(nodes: &mut Nodes, operations: u64) -> u64 {
         }
         acknowledged = number;
     }
-    // SIGKILL would be strace's, and the node would outlive it.
+    // SIGKILL would hit strace, and the node would outlive it.
     drop(nodes.process(0).0.stdin.take());
     nodes.ended(0);
     acknowledged
 }
 
-/// Started again, without strace, it has all that was acknowledged, and at most the one that was under way.
+/// Restarts the node without strace. It must have every acknowledged put, and at most the in-flight one besides.
 #[track_caller]
-fn recovers(nodes: &mut Nodes, acknowledged: u64, case: &str) {
+fn assert_recovers(nodes: &mut Nodes, acknowledged: u64, case: &str) {
     nodes.run_under(0, [""; 0]);
     nodes.start(0);
     let found = get(nodes, &[0], "k").map_or(0, |(value, version)| {
@@ -114,7 +115,7 @@ fn recovers(nodes: &mut Nodes, acknowledged: u64, case: &str) {
         version
     });
     assert!(found == acknowledged || found == acknowledged + 1, "{case}: {found} of {acknowledged} acknowledged");
-    // The one under way is told whether it was done, and is not done twice.
+    // A retry of the in-flight put is applied exactly once.
     let next = acknowledged + 1;
     let wrote = put(nodes, &[0], "k", &next.to_string(), &format!("client/{next}"));
     assert_eq!(wrote.version, Some(next), "{case}");
@@ -125,7 +126,7 @@ fn wipe(nodes: &Nodes) {
     fs::remove_dir_all(nodes.data_of(0)).unwrap();
 }
 
-/// strace, which writes down the syncs, and does this to one of them.
+/// The strace command that records the syncs and injects this fault into one of them.
 fn strace(nodes: &Nodes, inject: &str) -> Vec<String> {
     let (trace, inject) = (trace(nodes).display().to_string(), format!("inject=fdatasync:{inject}"));
     ["strace", "-f", "-qq", "-o", &trace, "-e", "trace=fdatasync,fsync", "-e", &inject].map(str::to_owned).into()

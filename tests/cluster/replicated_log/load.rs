@@ -1,10 +1,9 @@
-//! Clients that write and read while nodes fail, and what must be so of what they were told.
+//! Clients that write and read while nodes fail, and the checks of their results.
 //!
-//! Each client writes to a key and to files of its own under request ids, and repeats a write, at one node after the
-//! other, until it is acknowledged: so the key's version must be the number of those writes, and the files hold just
-//! their lines. To keys that all share it writes once, and leaves the outcome open if it hears none; some of these writes
-//! are transactions. It also lists keys, and watches them from the beginning to the end. All of it is recorded, and some
-//! order must explain it.
+//! Each client writes its own key and files with request IDs, and retries at each node in turn until a write is
+//! acknowledged. So the key's version must equal the number of those writes, and the files must hold exactly their
+//! lines. Writes to shared keys, some of them transactions, are sent once; without a response their outcome is
+//! indefinite. Each client also lists keys, and watches them throughout. The recorded history must be linearizable.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;
@@ -22,22 +21,22 @@ use synod::protocol::types::Value;
 use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 
-use super::{get, hurried, is_definite};
+use super::{get, impatient_client, is_definite};
 use crate::support::nodes::Nodes;
 use crate::support::{PATIENCE, until, until_so};
 use crate::teaching::histories::is_valid;
 
-/// How many appends go to one file, and how many calls of a client in a row to one shared key.
+/// The appends per file, and a client's consecutive steps per shared key.
 const LINES: usize = 40;
 const CALLS_EACH: usize = 12;
-/// Between two calls of a client: this is about faults, not about speed.
+/// The pause between a client's calls: these tests are about faults, not throughput.
 const PACE: Duration = Duration::from_millis(3);
-/// How all watched keys begin.
+/// The prefixes of the watched keys.
 const WATCHED: [&str; 2] = ["own-", "shared-"];
-/// After how many steps a client has the cluster forget what it has watched.
-const FORGETS: usize = 150;
+/// The number of steps between a client's compactions of the history that it has watched.
+const COMPACT_EVERY: usize = 150;
 
-/// A run of the load, and all that was recorded of it.
+/// One run of the workload, with its history.
 #[derive(Default)]
 pub(super) struct Load {
     recorder: Recorder,
@@ -45,49 +44,49 @@ pub(super) struct Load {
     over: AtomicBool,
 }
 
-/// What one client was acknowledged.
-struct Kept {
+/// One client's acknowledged writes.
+struct Acknowledged {
     key: String,
     puts: u64,
     files: Vec<(String, Vec<String>)>,
 }
 
 impl Load {
-    /// Has so many clients at work while `act` does its harm, then compares what they were told with what is there.
+    /// Runs `clients` clients while `act` injects faults, then checks their results against the final state.
     #[track_caller]
     pub(super) fn during(self, nodes: &mut Nodes, clients: usize, act: impl FnOnce(&mut Nodes, &Self)) {
         let all: Vec<Vec<Client>> =
-            (0..clients).map(|_| nodes.all().map(|node| hurried(nodes, node)).collect()).collect();
+            (0..clients).map(|_| nodes.all().map(|node| impatient_client(nodes, node)).collect()).collect();
         let load = &self;
-        let kept: Vec<Kept> = thread::scope(|scope| {
+        let kept: Vec<Acknowledged> = thread::scope(|scope| {
             let run = |(number, clients)| scope.spawn(move || Writer::new(load, number, clients).run());
             let threads: Vec<_> = all.into_iter().enumerate().map(run).collect();
             {
-                // Also if `act` panics, or the test would not notice it.
-                let _over = Over(&load.over);
+                // Stop the clients on a panic too, or the test would hang.
+                let _over = StopOnDrop(&load.over);
                 act(nodes, load);
             }
             threads.into_iter().map(|thread| thread.join().unwrap()).collect()
         });
-        self.judge(nodes, &kept);
+        self.verify(nodes, &kept);
     }
 
-    /// Waits until so many more writes have been acknowledged.
+    /// Waits until `more` further writes have been acknowledged.
     #[track_caller]
-    pub(super) fn goes_on(&self, more: usize) {
+    pub(super) fn wait_for_writes(&self, more: usize) {
         let enough = self.acknowledged.load(Ordering::Relaxed) + more;
         until_so("more acknowledged writes", || self.acknowledged.load(Ordering::Relaxed) >= enough);
     }
 
     #[track_caller]
-    fn judge(&self, nodes: &Nodes, kept: &[Kept]) {
+    fn verify(&self, nodes: &Nodes, kept: &[Acknowledged]) {
         let all: Vec<usize> = nodes.all().collect();
-        for Kept { key, puts, files } in kept {
+        for Acknowledged { key, puts, files } in kept {
             let expected = (*puts > 0).then(|| (puts.to_string(), *puts));
             assert_eq!(get(nodes, &all, key), expected, "the value of {key}, and how often it was put");
             for (name, lines) in files {
                 let read: FileAnswer =
-                    until("a file to be read", || hurried(nodes, 0).call("files.read", &(name,)).ok());
+                    until("a file to be read", || impatient_client(nodes, 0).call("files.read", &(name,)).ok());
                 assert_eq!(read.text, lines.join("\n"), "{name}");
             }
         }
@@ -96,10 +95,10 @@ impl Load {
     }
 }
 
-/// Ends the load when it is dropped.
-pub(crate) struct Over<'a>(pub(crate) &'a AtomicBool);
+/// Sets the load's stop flag when dropped.
+pub(crate) struct StopOnDrop<'a>(pub(crate) &'a AtomicBool);
 
-impl Drop for Over<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Relaxed);
     }
@@ -112,22 +111,22 @@ struct Writer<'a> {
     turn: usize,
     sequence: u64,
     process: Process<'a>,
-    kept: Kept,
-    /// What it knows of the last key of a transaction.
+    kept: Acknowledged,
+    /// The first key of the last transaction, and its last known value.
     known: (String, Option<String>),
-    /// Up to where it has watched, and the last revision that it was told.
+    /// The watch cursor, and the revision of the last acknowledged put to the client's own key.
     watched: u64,
     last: u64,
 }
 
 impl<'a> Writer<'a> {
     fn new(load: &'a Load, number: usize, clients: Vec<Client>) -> Self {
-        let kept = Kept { key: format!("own-{number}"), puts: 0, files: Vec::new() };
+        let kept = Acknowledged { key: format!("own-{number}"), puts: 0, files: Vec::new() };
         let (process, known) = (load.recorder.process(), Default::default());
         Self { load, number, clients, turn: number, sequence: 0, process, kept, known, watched: 0, last: 0 }
     }
 
-    fn run(mut self) -> Kept {
+    fn run(mut self) -> Acknowledged {
         for step in (0..).take_while(|_| !self.load.over.load(Ordering::Relaxed)) {
             let shared = format!("shared-{}", step / CALLS_EACH);
             match step % 7 {
@@ -139,8 +138,8 @@ impl<'a> Writer<'a> {
                 5 => self.watch(),
                 _ => self.list(&shared),
             }
-            if step % FORGETS == self.number {
-                // Others may not have watched that yet.
+            if step % COMPACT_EVERY == self.number {
+                // Other clients' watches may still be behind this revision.
                 _ = self.next_client().call::<_, Wrote>("kv.compact", &(self.watched,));
             }
             thread::sleep(PACE);
@@ -165,7 +164,7 @@ impl<'a> Writer<'a> {
         let (key, value) = (self.kept.key.clone(), (self.kept.puts + 1).to_string());
         let options = self.request();
         let pending = self.process.invoke(Op::Put { key: key.clone(), value: value.clone() });
-        let wrote: Wrote = persist(&self.clients, &mut self.turn, "kv.put", &(key, value, options));
+        let wrote: Wrote = retry(&self.clients, &mut self.turn, "kv.put", &(key, value, options));
         let version = wrote.version.expect("a put answers the version");
         pending.returned_at(Answer::Written { version }, Some(wrote.counter));
         self.last = wrote.counter;
@@ -205,7 +204,7 @@ impl<'a> Writer<'a> {
         self.clients[self.turn % self.clients.len()].clone()
     }
 
-    /// Writes two keys at one moment if the first one has what this client knows of it, and reads both otherwise.
+    /// Writes two keys atomically if the first still has its last known value, and reads both otherwise.
     fn transact(&mut self, shared: &str, step: usize) {
         let keys = ["a", "b"].map(|end| format!("{shared}-{end}"));
         let value = format!("{}-{step}", self.number);
@@ -242,7 +241,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Asks the next node for what has changed since the last time.
+    /// Polls the next node for changes after the watch cursor.
     fn watch(&mut self) {
         let (since, client) = (self.watched, self.next_client());
         let options = WatchOptions { also: Some(vec![WATCHED[1].to_owned()]), ..WatchOptions::default() };
@@ -253,7 +252,7 @@ impl<'a> Writer<'a> {
                 self.watched = next;
             }
             Err(CallError::Fault(fault)) if fault.code == FORGOTTEN.code => {
-                let limits: LimitsAnswer = persist(&self.clients, &mut self.turn, "kv.limits", &());
+                let limits: LimitsAnswer = retry(&self.clients, &mut self.turn, "kv.limits", &());
                 let oldest = limits.history.expect("only a compaction has it forget something").oldest;
                 pending.returned(Answer::Forgotten { oldest });
                 self.watched = oldest;
@@ -285,7 +284,7 @@ impl<'a> Writer<'a> {
             let name = format!("file-{}-{}", self.number, self.kept.files.len());
             let options = self.request();
             let pending = self.process.invoke(Op::Create { name: name.clone() });
-            let _: Wrote = persist(&self.clients, &mut self.turn, "files.create", &(&name, options));
+            let _: Wrote = retry(&self.clients, &mut self.turn, "files.create", &(&name, options));
             pending.returned(Answer::Done);
             self.kept.files.push((name, Vec::new()));
         }
@@ -293,19 +292,19 @@ impl<'a> Writer<'a> {
         let (name, lines) = self.kept.files.last_mut().expect("there is a file now");
         let line = format!("line {} of {}", lines.len(), self.number);
         let pending = self.process.invoke(Op::Append { name: name.clone(), text: format!("{line}\n") });
-        let _: Wrote = persist(&self.clients, &mut self.turn, "files.append", &(&*name, &line, options));
+        let _: Wrote = retry(&self.clients, &mut self.turn, "files.append", &(&*name, &line, options));
         pending.returned(Answer::Done);
         lines.push(line);
         self.load.acknowledged.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// What a watcher was told, for a history.
+/// Converts a watch event for the history.
 pub(crate) fn change_of(EventRow { counter, key, value, version, .. }: EventRow) -> Change {
     Change { revision: counter, row: Row { key, value: value.as_ref().map(shown), version } }
 }
 
-/// The answer to an operation of a transaction: a put or a get.
+/// Converts the result of a transaction's put or get for the history.
 fn answer_of(result: TxnResult) -> Answer {
     match result {
         TxnResult { value: Some(value), version, .. } => Answer::Found { value: shown(&value), version },
@@ -314,8 +313,8 @@ fn answer_of(result: TxnResult) -> Answer {
     }
 }
 
-/// Repeats a call, at one node after the other, until it is acknowledged.
-fn persist<T: DeserializeOwned>(
+/// Retries a call at each node in turn until it succeeds. Panics on a fault that is not transient.
+fn retry<T: DeserializeOwned>(
     clients: &[Client],
     turn: &mut usize,
     method: &str,

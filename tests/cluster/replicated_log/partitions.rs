@@ -1,5 +1,4 @@
-//! The leader is cut off, together with less than half of the others: gates hold all that would cross, in both directions,
-//! and let it go late.
+//! The leader is partitioned into a minority. Gates hold all messages across the partition, and deliver them late.
 
 use serde::de::IgnoredAny;
 use synod::api::WriteOptions;
@@ -7,7 +6,7 @@ use synod::api::{Got, Wrote};
 use synod::protocol::faults::UNAVAILABLE;
 use synod::rpc::client::CallError;
 
-use super::{all_but, get, leader, leader_among, put, states_become_equal, try_status};
+use super::{all_but, assert_states_converge, get, leader, leader_among, put, try_status};
 use crate::support::nodes::Nodes;
 use crate::support::until_so;
 
@@ -31,12 +30,12 @@ fn a_leader_that_is_cut_off_steps_down_and_the_majority_serves() {
         let options = WriteOptions { deadline_ms: Some(500), ..WriteOptions::default() };
         let write = nodes.client(node).call::<_, Wrote>("kv.put", &("k", "nowhere", options));
         assert!(is_unavailable(&write), "{write:?}");
-        let read = nodes.client(node).call::<_, Got>("kv.get", &("k", Hurry { deadline_ms: 500 }));
+        let read = nodes.client(node).call::<_, Got>("kv.get", &("k", Deadline { deadline_ms: 500 }));
         assert!(is_unavailable(&read), "{read:?}");
     }
     assert_eq!(get(&nodes, majority, "k"), Some(("while it was cut off".to_owned(), 2)));
 
-    // What was held arrives now, late.
+    // The held messages arrive now, late.
     for node in nodes.all() {
         let _: IgnoredAny = nodes.call(node, "lab.gate.clear", &());
     }
@@ -45,11 +44,11 @@ fn a_leader_that_is_cut_off_steps_down_and_the_majority_serves() {
     for node in nodes.all() {
         assert_eq!(get(&nodes, &[node], "k"), Some(("while it was cut off".to_owned(), 2)), "read from node {node}");
     }
-    states_become_equal(&nodes);
+    assert_states_converge(&nodes);
 }
 
 #[derive(serde::Serialize)]
-struct Hurry {
+struct Deadline {
     deadline_ms: u32,
 }
 
@@ -57,7 +56,7 @@ fn is_unavailable<T>(answer: &Result<T, CallError>) -> bool {
     matches!(answer, Err(CallError::Fault(fault)) if fault.code == UNAVAILABLE.code)
 }
 
-/// Closes all gates for messages of election and log between these nodes.
+/// Holds all election and log messages between two groups of nodes.
 fn hold_between(nodes: &Nodes, one: &[usize], other: &[usize]) {
     let methods: Vec<String> = nodes.call(0, "system.listMethods", &());
     let is_message = |method: &&String| {

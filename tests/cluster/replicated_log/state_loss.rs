@@ -1,4 +1,4 @@
-//! What a node has forgotten is never taken for what never was: single values, registers, entries, whole directories.
+//! Lost state is never mistaken for state that never existed: decisions, registers, log entries, whole directories.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -12,16 +12,16 @@ use synod::protocol::faults::UNAVAILABLE;
 use synod::rpc::client::CallError;
 use tempfile::TempDir;
 
-use super::{get, leader, put, states_become_equal, wait_until_caught_up};
+use super::{assert_states_converge, get, leader, put, wait_until_caught_up};
 use crate::support::nodes::{Nodes, fault};
 use crate::support::process::Ran;
 use crate::support::security;
 use crate::support::until_so;
 
-/// Waits until a node remembers all it should.
+/// Waits until a node has recovered all its state.
 #[track_caller]
-fn becomes_whole(nodes: &Nodes, node: usize) {
-    until_so("a node to remember all it should", || nodes.status(node).memory.whole);
+fn wait_until_recovered(nodes: &Nodes, node: usize) {
+    until_so("a node to recover", || nodes.status(node).memory.whole);
 }
 
 /// Flips a bit in the entries of the row that has this slot, or the last one.
@@ -48,10 +48,10 @@ fn synod(args: &[&str]) -> Ran {
     Ran::of(Command::new(env!("CARGO_BIN_EXE_synod")).env_remove("RUST_LOG").args(args), "")
 }
 
-/// The first report: a single node with one damaged entry went on with an empty log, and erased the good entries.
+/// A single node with one corrupt entry must not continue with an empty log, which would erase the intact entries.
 #[test]
-fn a_node_alone_with_a_damaged_entry_serves_nothing_until_a_person_gives_the_entry_up() {
-    let mut nodes = Nodes::service(1);
+fn a_single_node_with_a_corrupt_entry_serves_nothing_until_forced_recovery() {
+    let mut nodes = Nodes::production(1);
     for number in 1..=20 {
         put(&nodes, &[0], &format!("k{number}"), "v", &format!("client/{number}"));
     }
@@ -73,7 +73,7 @@ fn a_node_alone_with_a_damaged_entry_serves_nothing_until_a_person_gives_the_ent
     }
     nodes.kill_all();
 
-    // It says what would be lost, and changes nothing before it is told to.
+    // Without `--yes`, the command reports what would be lost and changes nothing.
     let first = memory.gaps[0].first;
     let asked = synod(&["recover", dir]);
     assert_eq!(asked.code, Some(1), "{}", asked.stderr);
@@ -92,7 +92,7 @@ fn a_node_alone_with_a_damaged_entry_serves_nothing_until_a_person_gives_the_ent
     assert!(memory.whole && memory.damage.iter().any(|row| row.table == "recover"), "{memory:?}");
 }
 
-/// All files below a directory, and what is in them.
+/// The contents of all files below a directory.
 fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
     for entry in fs::read_dir(dir).unwrap() {
@@ -107,11 +107,11 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[test]
-fn to_ask_what_would_be_given_up_changes_nothing() {
+fn a_dry_run_of_forced_recovery_changes_nothing() {
     let seals = TempDir::new().unwrap();
     let args = ["--seal".into(), seals.path().as_os_str().to_owned()];
     let calling = security::calling(crate::support::nodes::TIMEOUT);
-    let mut nodes = Nodes::guarded(1, false, &args, calling);
+    let mut nodes = Nodes::with_args(1, false, &args, calling);
     for number in 1..=20 {
         put(&nodes, &[0], &format!("k{number}"), "v", &format!("client/{number}"));
     }
@@ -129,7 +129,7 @@ fn to_ask_what_would_be_given_up_changes_nothing() {
 }
 
 #[test]
-fn a_directory_that_cannot_be_looked_into_is_told_why() {
+fn an_unreadable_directory_is_reported_with_the_os_error() {
     let dir = TempDir::new().unwrap();
     let [file, closed] = ["file", "closed"].map(|name| dir.path().join(name));
     fs::write(&file, "").unwrap();
@@ -140,7 +140,7 @@ fn a_directory_that_cannot_be_looked_into_is_told_why() {
         (file.clone(), "Not a directory"),
         (file.join("below"), "Not a directory"),
     ];
-    // Nothing is closed to root.
+    // Root can read any directory.
     if fs::read_dir(&closed).is_err() {
         cases.push((closed.clone(), "Permission denied"));
     }
@@ -152,14 +152,14 @@ fn a_directory_that_cannot_be_looked_into_is_told_why() {
             assert!(said.contains(why) && !said.contains("not a data directory"), "{command}: {said}");
         }
     }
-    // So that it can be removed.
+    // Let the cleanup remove the directory.
     fs::set_permissions(&closed, fs::Permissions::from_mode(0o700)).unwrap();
 }
 
-/// The same with three nodes, each with another damaged entry, of which the others have good copies.
+/// Each of three nodes has a different corrupt entry, of which the others have intact copies.
 #[test]
-fn nodes_with_different_damaged_entries_repair_each_other() {
-    let mut nodes = Nodes::service(3);
+fn nodes_with_different_corrupt_entries_repair_each_other() {
+    let mut nodes = Nodes::production(3);
     let all: Vec<usize> = nodes.all().collect();
     for number in 1..=20 {
         put(&nodes, &all, &format!("k{number}"), "v", &format!("client/{number}"));
@@ -169,20 +169,20 @@ fn nodes_with_different_damaged_entries_repair_each_other() {
     for node in nodes.all() {
         flip_row(&nodes.data_of(node), 4 + 7 * i64::try_from(node).unwrap());
     }
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     leader(&nodes);
     for number in 1..=20 {
         assert_eq!(get(&nodes, &all, &format!("k{number}")), Some(("v".to_owned(), 1)), "k{number}");
     }
     put(&nodes, &all, "k21", "v", "client/21");
-    all.iter().for_each(|&node| becomes_whole(&nodes, node));
-    states_become_equal(&nodes);
+    all.iter().for_each(|&node| wait_until_recovered(&nodes, node));
+    assert_states_converge(&nodes);
 }
 
-/// The second report: an older row of the epochs, with a checksum that fits, let a shorter log win.
+/// A stale `log_epoch` row with a valid checksum could let a shorter log win an election.
 #[test]
-fn an_older_row_of_the_epochs_is_noticed() {
-    let mut nodes = Nodes::service(3);
+fn a_stale_epoch_row_is_detected() {
+    let mut nodes = Nodes::production(3);
     let all: Vec<usize> = nodes.all().collect();
     let (first, _) = leader(&nodes);
     put(&nodes, &all, "k", "1", "client/1");
@@ -213,15 +213,15 @@ fn an_older_row_of_the_epochs_is_noticed() {
     drop(connection);
     nodes.start(first);
     assert!(nodes.logged(first).contains("corruption in log_epoch"), "{}", nodes.logged(first));
-    becomes_whole(&nodes, first);
+    wait_until_recovered(&nodes, first);
     assert_eq!(get(&nodes, &all, "k"), Some(("2".to_owned(), 2)));
     assert!(nodes.status(first).memory.incarnation > 0);
 }
 
-/// The third report: a wiped node voted for single values, so that two were chosen.
+/// If a wiped node voted in a Paxos instance, two values could be chosen.
 #[test]
-fn a_wiped_node_votes_for_no_single_value_before_the_others_have_told_it() {
-    let mut nodes = Nodes::service(3);
+fn a_wiped_node_votes_in_no_instance_until_it_has_recovered() {
+    let mut nodes = Nodes::production(3);
     leader(&nodes);
     nodes.kill(2);
     assert!(!nodes.propose(0, "red", "colour").message.is_empty());
@@ -233,7 +233,7 @@ fn a_wiped_node_votes_for_no_single_value_before_the_others_have_told_it() {
     nodes.start(2);
     match nodes.try_propose(2, "blue", "colour", 1500) {
         Err(CallError::Fault(fault)) if fault.code == UNAVAILABLE.code => {}
-        answer => panic!("a majority that has forgotten: {answer:?}"),
+        answer => panic!("a majority with a recovering node served a call: {answer:?}"),
     }
     until_so("the wiped node to know that it is one, and for whom it waits", || {
         let memory = nodes.status(1).memory;
@@ -243,18 +243,18 @@ fn a_wiped_node_votes_for_no_single_value_before_the_others_have_told_it() {
         !memory.whole && memory.forgotten.iter().any(|row| row.part == "single" && waits(row))
     });
     nodes.start(0);
-    becomes_whole(&nodes, 1);
+    wait_until_recovered(&nodes, 1);
     assert_eq!(nodes.propose(2, "blue", "colour").value, synod::protocol::types::Value::new("<string>red</string>"));
-    // The wiped node and the one that was away hold the register now, without the one that had it.
+    // The wiped node and the one that was down now serve the register, without the node that kept it.
     nodes.kill(0);
     let read: synod::api::ReadAnswer = nodes.call(2, "register.read", &("r",));
     assert_eq!(read.value.map(|value| synod::protocol::values::shown(&value)), Some("red".to_owned()));
 }
 
-/// The fourth report: a directory that was set back as a whole voted as if nothing had happened.
+/// A node whose whole directory was rolled back must not vote as if its state were current.
 #[test]
-fn a_directory_that_was_set_back_as_a_whole_is_told_so_by_the_others() {
-    let mut nodes = Nodes::service(3);
+fn peers_detect_a_rolled_back_directory() {
+    let mut nodes = Nodes::production(3);
     let all: Vec<usize> = nodes.all().collect();
     let aside = TempDir::new().unwrap();
     put(&nodes, &all, "k", "1", "client/1");
@@ -270,21 +270,21 @@ fn a_directory_that_was_set_back_as_a_whole_is_told_so_by_the_others() {
     fs::remove_dir_all(nodes.data_of(2)).unwrap();
     copy_all(aside.path(), &nodes.data_of(2));
     nodes.start(2);
-    until_so("the node to hear that its disk was set back", || nodes.status(2).memory.incarnation > 0);
-    becomes_whole(&nodes, 2);
+    until_so("the node to detect the rollback", || nodes.status(2).memory.incarnation > 0);
+    wait_until_recovered(&nodes, 2);
     wait_until_caught_up(&nodes, 2, &all);
     assert!(nodes.logged(2).contains("this node's disk was rolled back or wiped"), "{}", nodes.logged(2));
     assert_eq!(get(&nodes, &all, "k"), Some(("2".to_owned(), 2)));
     nodes.all_learn("colour", "red");
 }
 
-/// The same with the seal on another disk: noticed at the start, before anybody is heard.
+/// With the seal on another disk, the node detects the rollback at startup, without any peer.
 #[test]
-fn a_seal_on_another_disk_notices_a_directory_that_was_set_back() {
+fn a_seal_on_another_disk_detects_a_rolled_back_directory() {
     let seals = TempDir::new().unwrap();
     let args = ["--seal".into(), seals.path().as_os_str().to_owned()];
     let calling = security::calling(crate::support::nodes::TIMEOUT);
-    let mut nodes = Nodes::guarded(1, false, &args, calling);
+    let mut nodes = Nodes::with_args(1, false, &args, calling);
     let aside = TempDir::new().unwrap();
     put(&nodes, &[0], "k", "1", "client/1");
     nodes.kill_all();

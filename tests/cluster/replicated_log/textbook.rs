@@ -41,7 +41,7 @@ fn the_highest_running_node_leads_and_only_a_majority_can_post() {
     assert_eq!(fault(post(2, "minority")).code, UNAVAILABLE.code);
     until_so("a post on the majority's side", || post(0, "majority").is_ok());
 
-    nodes.all().for_each(|node| _ = nodes.call::<Json>(node, "lab.link.heal", &()));
+    nodes.heal();
     until_reports(&nodes, "leader", &json!({ "leader": high, "coordinators": [high] }));
     until_so("the post to survive the takeover", || {
         let board = nodes.client(2).call::<_, Json>("board.strong.list", &()).unwrap_or_default().to_string();
@@ -54,7 +54,7 @@ fn the_highest_running_node_leads_and_only_a_majority_can_post() {
 
 #[test]
 fn a_production_node_refuses_the_mode() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let refusal = fault(nodes.client(0).call::<_, StrongStatus>("bully.mode", &("textbook",)));
     assert!(refusal.string.contains("lab"), "{refusal}");
     assert_eq!(nodes.call::<StrongStatus>(0, "bully.status", &()).textbook, None);

@@ -1,7 +1,7 @@
-//! Workloads that Jepsen has for stores like this one, while leaders are lost: a set, lists and sessions.
+//! Jepsen's workloads while leaders are lost: a set, list appends and sessions.
 //!
-//! Registers and watches are in [`load`](super::load), money that is moved in `transactions`, queues in `recipes`, and a file
-//! that a lock guards in `locks` and `recipes`.
+//! Registers and watches are in [`load`](super::load), bank transfers in `transactions`, queues in `recipes`, and a
+//! lock-guarded file in `locks` and `recipes`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -19,7 +19,7 @@ use crate::support::nodes::{Nodes, once_available};
 use crate::support::until_so;
 use crate::teaching::histories::did_not_return;
 
-/// Each element is sent once. Whatever the client was told of it must be true in the end.
+/// Each element is sent once. The final set must agree with every definite result.
 #[test]
 fn a_set_has_each_element_that_was_added_once_and_none_that_was_refused() {
     let mut nodes = Nodes::lab(3);
@@ -38,26 +38,26 @@ fn a_set_has_each_element_that_was_added_once_and_none_that_was_refused() {
     assert_eq!(there.len(), read.text.lines().count(), "an element is there twice");
     assert_eq!(added.difference(&there).collect::<Vec<_>>(), [""; 0], "lost");
     assert_eq!(refused.intersection(&there).collect::<Vec<_>>(), [""; 0], "refused, and there");
-    let strangers = there.iter().filter(|element| !added.contains(*element) && !unknown.contains(*element));
-    assert_eq!(strangers.collect::<Vec<_>>(), [""; 0], "never added");
+    let unexpected = there.iter().filter(|element| !added.contains(*element) && !unknown.contains(*element));
+    assert_eq!(unexpected.collect::<Vec<_>>(), [""; 0], "never added");
     assert!(!refused.is_empty() || !unknown.is_empty(), "no client met a node that was lost");
 }
 
-/// How many steps of each client are about the same lists, or the same keys of sessions.
+/// The number of consecutive steps in which a client uses the same lists or session keys.
 const STEPS_EACH: usize = 30;
 
-/// What a client knows of the lists that it has seen last, each kept in a key as a text.
+/// A client's last known value of each list. A list is stored in a key as a space-separated string.
 type Known = BTreeMap<String, Option<String>>;
 
 fn elements(text: Option<&String>) -> Vec<String> {
     text.into_iter().flat_map(|text| text.split(' ')).map(str::to_owned).collect()
 }
 
-fn longer(text: Option<&String>, element: &str) -> String {
+fn with_element(text: Option<&String>, element: &str) -> String {
     text.map_or_else(|| element.to_owned(), |text| format!("{text} {element}"))
 }
 
-/// Appends to one or two of three lists and reads all, if the client knows what they are; if not, it only reads them.
+/// Appends to one or two of three lists and reads all three. If the client's cached values are stale, it only reads.
 fn append(worker: &mut Worker<'_>, known: &mut Known) -> bool {
     let (number, step) = (worker.number, worker.step);
     let (round, element) = (step / STEPS_EACH, format!("{number}-{step}"));
@@ -72,7 +72,7 @@ fn append(worker: &mut Worker<'_>, known: &mut Known) -> bool {
         }
         let was = known.get(list).cloned().flatten();
         let value = |text: &str| Some(Value::new(&format!("<string>{text}</string>")));
-        let new = longer(was.as_ref(), &element);
+        let new = with_element(was.as_ref(), &element);
         then.push(OperationRow { put: key.clone(), value: value(&new), ..OperationRow::default() });
         let (exists, value) = (Some(was.is_some()), was.as_deref().and_then(value));
         compare.push(CompareRow { key, value, exists, ..CompareRow::default() });
@@ -94,7 +94,7 @@ fn append(worker: &mut Worker<'_>, known: &mut Known) -> bool {
         let appended = succeeded && is_written(at);
         let before = if appended { known.get(list).cloned().flatten() } else { result.value.as_ref().map(shown) };
         read.insert(list.clone(), elements(before.as_ref()));
-        let after = if appended { Some(longer(before.as_ref(), &element)) } else { before };
+        let after = if appended { Some(with_element(before.as_ref(), &element)) } else { before };
         known.insert(list.clone(), after);
     }
     pending.returned(Answer::Lists { lists: read, refused: !succeeded });
@@ -102,7 +102,7 @@ fn append(worker: &mut Worker<'_>, known: &mut Known) -> bool {
 }
 
 #[test]
-fn transactions_that_append_to_lists_are_in_one_order() {
+fn list_append_transactions_are_serializable() {
     let mut nodes = Nodes::lab(3);
     let history = work(&mut nodes, append);
     let refused = |answer: &Answer| matches!(answer, Answer::Lists { refused: true, .. });
@@ -113,33 +113,33 @@ fn transactions_that_append_to_lists_are_in_one_order() {
     );
 }
 
-/// A client's session, and the key that it is to end with.
+/// A client's current session, and the round that it belongs to.
 #[derive(Default)]
-struct Mine {
+struct SessionState {
     round: usize,
     session: Option<String>,
 }
 
-/// A session lives for so long without a call: shorter than an election takes.
+/// The session TTL: shorter than an election.
 const TTL_MS: u64 = 200;
 
-/// Opens a session, binds a key to it, and lets it live for a while. Then closes it, or goes silent until the key is gone.
-fn live(worker: &mut Worker<'_>, mine: &mut Mine) -> bool {
+/// Opens a session, binds a key to it, and renews it for a while. Then closes it, or lets it expire.
+fn session_step(worker: &mut Worker<'_>, state: &mut SessionState) -> bool {
     let round = worker.step / STEPS_EACH;
     let key = |number: usize| format!("live-{round}-{number}");
     let (own, client) = (key(worker.number), worker.next_node());
-    // What the checker sees as one object would have no end if a session had keys of two rounds.
-    if round > mine.round {
-        *mine = Mine { round, session: None };
+    // A session with keys of two rounds would chain all rounds into one object for the checker.
+    if round > state.round {
+        *state = SessionState { round, session: None };
     }
-    let Some(session) = mine.session.clone() else {
+    let Some(session) = state.session.clone() else {
         let pending = worker.process.invoke(Op::OpenSession { ttl_ms: TTL_MS, session: None });
         let opened = client.call::<_, Wrote>("session.open", &(TTL_MS,));
-        mine.session = answered(opened, pending, |opened| {
+        state.session = record(opened, pending, |opened| {
             let id = opened.id.unwrap().to_string();
             (Answer::Posted { id: id.clone() }, id)
         });
-        return mine.session.is_some();
+        return state.session.is_some();
     };
     let id: u64 = session.parse().unwrap();
     match worker.step % 10 {
@@ -149,19 +149,19 @@ fn live(worker: &mut Worker<'_>, mine: &mut Mine) -> bool {
             let put = Op::PutFor { session, key: own.clone(), value: value.clone() };
             let pending = worker.process.invoke(put);
             let put = client.call::<_, Wrote>("kv.put", &(own, value, options));
-            answered(put, pending, |put| (Answer::Written { version: put.version.unwrap() }, ())).is_some()
+            record(put, pending, |put| (Answer::Written { version: put.version.unwrap() }, ())).is_some()
         }
         1 | 6 => {
             let pending = worker.process.invoke(Op::RenewSession { session });
-            answered(client.call::<_, Renewed>("session.renew", &(id,)), pending, |_| (Answer::Done, ())).is_some()
+            record(client.call::<_, Renewed>("session.renew", &(id,)), pending, |_| (Answer::Done, ())).is_some()
         }
         4 if round.is_multiple_of(2) => {
-            mine.session = None;
+            state.session = None;
             let pending = worker.process.invoke(Op::CloseSession { session });
-            answered(client.call::<_, Wrote>("session.close", &(id,)), pending, |_| (Answer::Done, ())).is_some()
+            record(client.call::<_, Wrote>("session.close", &(id,)), pending, |_| (Answer::Done, ())).is_some()
         }
         9 => {
-            mine.session = None;
+            state.session = None;
             until_so("the end of a silent session", || get(worker, &own).is_some_and(|got| !got.found));
             true
         }
@@ -172,14 +172,14 @@ fn live(worker: &mut Worker<'_>, mine: &mut Mine) -> bool {
 fn get(worker: &mut Worker<'_>, key: &str) -> Option<Got> {
     let client = worker.next_node();
     let pending = worker.process.invoke(Op::Get { key: key.to_owned() });
-    answered(client.call::<_, Got>("kv.get", &(key,)), pending, |got| {
+    record(client.call::<_, Got>("kv.get", &(key,)), pending, |got| {
         let found = got.value.as_ref().map(|value| Answer::Found { value: shown(value), version: got.version });
         (found.unwrap_or(Answer::Absent), got)
     })
 }
 
-/// Records what came of a call. That a session has ended is an answer, too.
-fn answered<A, T>(
+/// Records the outcome of a call. An expired session is a definite result, too.
+fn record<A, T>(
     result: Result<A, CallError>,
     pending: Pending<'_, '_>,
     of: impl FnOnce(A) -> (Answer, T),
@@ -202,9 +202,9 @@ fn answered<A, T>(
 }
 
 #[test]
-fn sessions_end_with_their_keys_and_not_before_their_time() {
+fn sessions_expire_with_their_keys_and_never_early() {
     let mut nodes = Nodes::lab(3);
-    let history = work(&mut nodes, live);
+    let history = work(&mut nodes, session_step);
     let gone = |answer: &Answer| *answer == Answer::NotHeld || *answer == Answer::Absent;
     let all = history.objects().values().flatten();
     assert!(all.filter_map(|operation| operation.answer()).any(gone), "no session has ended");

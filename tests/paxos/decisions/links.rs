@@ -25,12 +25,12 @@ struct Proxied {
     bytes: Arc<AtomicUsize>,
 }
 
-/// How long a node's proxy takes for so many bytes.
+/// The delay of a proxy, given the index of its node and a number of bytes.
 type Delay = fn(usize, usize) -> Duration;
 
 impl Proxied {
     fn start(delay: Delay) -> Self {
-        let (mut nodes, hidden, bytes) = (Nodes::service(3), Ports::take(3), Arc::<AtomicUsize>::default());
+        let (mut nodes, hidden, bytes) = (Nodes::production(3), Ports::take(3), Arc::<AtomicUsize>::default());
         nodes.kill_all();
         let processes = [0, 1, 2].map(|node| {
             let (proxy, port, bytes) =
@@ -95,7 +95,7 @@ fn proposals_bypass_a_slow_node() {
 #[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
 fn peers_read_little_more_than_a_returning_node_has_missed() {
     const MEGABYTES: u64 = 60;
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     nodes.kill(2);
     (0..MEGABYTES).for_each(|at| _ = decide(&nodes, &format!("i{at}"), &"x".repeat(1_000_000)));
     let files = [0, 1].map(|node| format!("/proc/{}/io", nodes.process(node).0.id()));

@@ -1,4 +1,4 @@
-//! What `decided` and the faults of `propose` may claim.
+//! The guarantees of `decided` and of the faults of `propose`.
 
 use std::thread;
 
@@ -11,7 +11,7 @@ use crate::support::until_so;
 
 #[test]
 fn a_linearizable_read_waits_for_the_value_and_needs_a_majority() {
-    for mut nodes in [Nodes::service(3), Nodes::lab(3)] {
+    for mut nodes in [Nodes::production(3), Nodes::lab(3)] {
         let client = nodes.client(1).clone();
         let read = |instance: &str, options: Json| client.call::<_, Json>("decided", &(instance, options));
         thread::scope(|scope| {
@@ -44,7 +44,7 @@ fn a_retry_of_a_value_that_may_be_chosen_stays_indefinite() {
 
 #[test]
 fn a_wiped_node_reports_no_value_as_missing() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     decide(&nodes, "a", "x");
     nodes.kill_all();
     std::fs::remove_dir_all(nodes.data_of(0)).unwrap();

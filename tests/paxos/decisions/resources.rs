@@ -14,12 +14,12 @@ use crate::support::until_so;
 
 #[test]
 fn failed_proposals_do_not_count_towards_the_limit() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     write(&nodes, "kv.set_limits", &(json!({ "instances": 3 }),));
     nodes.kill_all();
     nodes.start(0);
     (0..5).for_each(|at| assert_eq!(fault(nodes.try_propose(0, 1, &format!("i{at}"), 20)).code, UNAVAILABLE.code));
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     write(&nodes, "kv.put", &("k", 1));
     assert_eq!(nodes.status(0).counters["instances"], 0);
     ["a", "b", "c"].into_iter().for_each(|instance| _ = decide(&nodes, instance, "x"));
@@ -28,7 +28,7 @@ fn failed_proposals_do_not_count_towards_the_limit() {
 
 #[test]
 fn the_byte_limit_survives_a_restart_and_a_retirement_frees_bytes() {
-    let (mut nodes, value) = (Nodes::service(1), "x".repeat(880));
+    let (mut nodes, value) = (Nodes::production(1), "x".repeat(880));
     write(&nodes, "kv.set_limits", &(json!({ "instance_bytes": 1000 }),));
     assert_eq!(
         fault(nodes.client(0).call::<_, ()>("kv.set_limits", &(json!({ "instance_bytes": 0 }),))).code,
@@ -51,7 +51,7 @@ fn decided_files_leave_inodes_to_the_database() {
     if !may_mount() {
         return;
     }
-    let mut nodes = Nodes::service(1);
+    let mut nodes = Nodes::production(1);
     nodes.kill(0);
     let script = r#"mount -t tmpfs -o size=200m,nr_inodes=500 tmpfs "$0" && mkdir "$0/decided" && touch "$0/lock" "$0/node.log" &&
         { (cd "$0/decided" && touch $(seq -f %g.txt 500) 2>/dev/null); exec "$@"; }"#;
@@ -74,11 +74,11 @@ fn decided_files_leave_inodes_to_the_database() {
 
 #[test]
 fn the_journal_has_each_value_once_across_restarts() {
-    let mut nodes = Nodes::service(1);
+    let mut nodes = Nodes::production(1);
     let dir = nodes.data_of(0).join("decided");
     let mut run = |options: &[&str], instances: &[&str]| {
         nodes.kill(0);
-        nodes.give(0, &options.iter().map(Into::into).collect::<Vec<_>>());
+        nodes.set_args(0, &options.iter().map(Into::into).collect::<Vec<_>>());
         nodes.start(0);
         for instance in instances {
             decide(&nodes, instance, "x\ny");

@@ -31,7 +31,7 @@ fn assert_retired(nodes: &Nodes, node: usize) {
 
 #[test]
 fn a_retired_name_stays_closed_after_downtime_recovery_and_restore() {
-    for mut nodes in [Nodes::service(3), Nodes::lab(3)] {
+    for mut nodes in [Nodes::production(3), Nodes::lab(3)] {
         write(&nodes, "kv.put", &("k", 1));
         decide(&nodes, "jobs", "kept");
         decide_many(&nodes, "job/", 300);
@@ -47,7 +47,7 @@ fn a_retired_name_stays_closed_after_downtime_recovery_and_restore() {
         nodes.start(0);
         assert_retired(&nodes, 0);
         fs::remove_dir_all(nodes.data_of(2)).unwrap();
-        nodes.start_those_down();
+        nodes.start_stopped_nodes();
         assert_retired(&nodes, 2);
 
         // The backup must not be of the same second as the decision.
@@ -64,7 +64,7 @@ fn a_retired_name_stays_closed_after_downtime_recovery_and_restore() {
 
 #[test]
 fn an_invalid_prefix_retires_nothing() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     for prefix in ["", "d", "default", "a\nb", &"x".repeat(81)] {
         assert_eq!(fault(nodes.client(0).call::<_, Json>("retire", &(prefix,))).code, BAD_OPTION.code, "{prefix}");
     }

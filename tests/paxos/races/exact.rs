@@ -18,7 +18,7 @@ use crate::support::nodes::Nodes;
 use crate::support::shell::{Sandbox, Shell};
 use crate::teaching::trace_commands;
 
-/// The four races as `tests/traces` has them.
+/// The four races that are recorded in `tests/traces`.
 pub(super) const RECORDED: [Case; 4] = [Case::AWins, Case::BWins, Case::BBWins, Case::Livelock(Rounds::Count(3))];
 
 struct Clients(BTreeMap<NodeId, Client>);
@@ -43,14 +43,14 @@ fn play(nodes: &Nodes, case: Case) -> Played {
     Race { case, proposers: [0, 1].map(id), values }.play(&clients, &mut ()).unwrap()
 }
 
-/// The text with 8000, 8001, … for the ports.
+/// Renumbers the ports in a string to 8000, 8001, ….
 pub(super) fn with_usual_ports(text: &str, first: u16) -> String {
     let usual = |port: &Captures<'_>| (port[0].parse::<u16>().unwrap() - first + 8000).to_string();
     Regex::new("[0-9]{4,5}").unwrap().replace_all(text, usual).into_owned()
 }
 
-/// The trace as a file has it, without times and with the usual ports.
-fn written(trace: &Trace) -> String {
+/// Serializes a trace without times and with renumbered ports.
+fn serialized(trace: &Trace) -> String {
     let (mut trace, mut bytes) = (trace.clone(), Vec::new());
     trace.events.iter_mut().for_each(|event| event.us = None);
     trace.write(&mut bytes).unwrap();
@@ -87,13 +87,13 @@ fn fifty_times(case: Case) {
     let nodes = Nodes::lab(5);
     let first = play(&nodes, case);
     if env::var_os("UPDATE_GOLDENFILES").is_some() {
-        fs::write(file_of(case), written(&first.trace)).unwrap();
+        fs::write(file_of(case), serialized(&first.trace)).unwrap();
     }
     let recorded = fs::read_to_string(file_of(case)).unwrap();
-    assert_eq!(written(&first.trace), recorded);
+    assert_eq!(serialized(&first.trace), recorded);
     for run in 2..=env::var("RACE_RUNS").map_or(50, |runs| runs.parse().unwrap()) {
         let played = play(&nodes, case);
-        assert_eq!(written(&played.trace), recorded, "run {run}");
+        assert_eq!(serialized(&played.trace), recorded, "run {run}");
         assert_eq!((&played.narration, &played.answers), (&first.narration, &first.answers), "run {run}");
     }
 }
@@ -105,11 +105,11 @@ fn a_race_is_found_in_the_traces_of_the_nodes_whatever_their_times() {
     let found = |skew_us: i64| {
         let part = |node: usize| Part { offset_us: skew_us * node as i64, ..trace_commands::all(&nodes, node) };
         let ids = nodes.ports.all().into_iter().map(u32::from).collect();
-        trace_in(&merge(ids, nodes.all().map(part).collect())).as_ref().map(written)
+        trace_in(&merge(ids, nodes.all().map(part).collect())).as_ref().map(serialized)
     };
     for (case, skew_us) in RECORDED.into_iter().zip([-100_000, 100_000, -100_000, 100_000]) {
         let played = play(&nodes, case);
-        assert_eq!(found(skew_us), Some(written(&played.trace)));
+        assert_eq!(found(skew_us), Some(serialized(&played.trace)));
     }
     nodes.propose(1, 5, "default");
     assert_eq!(found(0), None);
@@ -124,7 +124,7 @@ fn the_shell_draws_and_explains_each_run_in_the_same_bytes() {
     let sandbox = Sandbox::new();
     let (owner, [p1, p2]) = (sandbox.shell(), [3, 1].map(|node| sandbox.port(node)));
     let mut owner = owner.session();
-    // A race keeps its trace all the same.
+    // A race is traced even so.
     owner.tell("trace off", "Tracing is off.");
     let picture = sandbox.data.path().join("race.svg");
     for case in RECORDED {
@@ -144,14 +144,14 @@ fn the_shell_saves_and_names_the_events_of_the_race_alone() {
     let saved = || Trace::read(&fs::read_to_string(&file).unwrap()).unwrap();
     let ran = sandbox.shell().run(&format!("{race}\n{save}\nhappened-before {p1}:1 {p2}:1\n"));
     assert!(ran.good().iter().any(|line| line.contains("propose('red')")), "{}", ran.stdout);
-    assert_eq!(written(&saved()), fs::read_to_string(file_of(Case::BWins)).unwrap());
-    // What comes after a race is not hidden by it.
+    assert_eq!(serialized(&saved()), fs::read_to_string(file_of(Case::BWins)).unwrap());
+    // The trace also includes the events after a race.
     sandbox.shell().run(&format!("restart\n{race}\nput a 2\n{save}\n")).good();
     assert!(saved().events.iter().any(|event| event.is(Kind::Send, "log.accept")));
 }
 
 #[test]
-fn any_majority_plays_every_race_and_says_what_differs() {
+fn any_majority_plays_every_race_and_reports_down_nodes() {
     for size in [3_usize, 4, 5] {
         let mut nodes = Nodes::lab(u16::try_from(size).unwrap());
         for up in (size / 2 + 1..=size).rev() {
@@ -161,7 +161,7 @@ fn any_majority_plays_every_race_and_says_what_differs() {
                 assert_eq!((&*played.value, played.down.len()), (winner, size - up), "{about}");
                 assert_eq!(played.answers.len(), if case == Case::Single { 1 } else { 2 }, "{about}");
                 assert_eq!(played.narration[0].text.contains(" down: "), up < size, "{about}");
-                assert_eq!(written(&play(&nodes, case).trace), written(&played.trace), "{about}");
+                assert_eq!(serialized(&play(&nodes, case).trace), serialized(&played.trace), "{about}");
                 check_causality(&played.trace);
                 check_narration(&played);
                 if case == Case::BBWins {
@@ -180,7 +180,7 @@ fn check_causality(trace: &Trace) {
     let mut under_way = BTreeMap::new();
     for event in &trace.events {
         match event.kind {
-            // A proposer does not read this answer.
+            // A proposer does not read this response.
             _ if event.is(Kind::Send, "Committed") => {}
             Kind::Send => assert!(under_way.insert(&event.message, event).is_none()),
             Kind::Lose => assert!(under_way.remove(&event.message).is_some()),
@@ -197,7 +197,7 @@ fn check_causality(trace: &Trace) {
     assert_eq!(under_way, BTreeMap::new());
 }
 
-/// What a line says of refusals and choices holds in the trace up to that line.
+/// Checks each narrated rejection and choice against the trace up to that line.
 fn check_narration(played: &Played) {
     let refused = Regex::new(r"Accept\((\S+)\).* is rejected: (\S+) was already promised").unwrap();
     let chosen = Regex::new(r"chosen in ([0-9]+\.[0-9]+)").unwrap();

@@ -63,13 +63,13 @@ fn other_instances_keys_and_files_survive_a_reset_and_a_crash() {
     for _ in 0..2 {
         for (instance, value) in [("before", "b"), ("default", "new"), ("later", "l")] {
             nodes.all_learn(instance, value);
-            nodes.all_files_say(instance, value);
+            nodes.wait_for_decided_files(instance, value);
         }
         assert_eq!(nodes.row(2, "open").as_ref(), Some(&open));
         until_so("the key", || nodes.client(0).call::<_, Got>("kv.get", &("color",)).is_ok_and(|got| got.found));
         assert!(run(&nodes, "ls").concat().contains("notes"));
         nodes.kill_all();
-        nodes.start_those_down();
+        nodes.start_stopped_nodes();
     }
     for status in nodes.all().map(|node| nodes.status(node)) {
         assert_eq!((status.restarts, status.resets, status.memory.incarnation), (0, Some(1), 0));
@@ -90,7 +90,7 @@ fn a_node_that_missed_a_reset_does_not_bring_the_old_decision_back() {
     let mut nodes = Nodes::lab(5);
     for instance in ["default", "other"] {
         nodes.propose(0, "old", instance);
-        nodes.all_files_say(instance, "old");
+        nodes.wait_for_decided_files(instance, "old");
     }
     nodes.kill(4);
     run(&nodes, "A_wins P1 P2 new blue");
@@ -112,7 +112,7 @@ fn a_node_that_missed_a_reset_does_not_bring_the_old_decision_back() {
     });
     nodes.propose(4, "newest", "default");
     nodes.all_learn("default", "newest");
-    nodes.all_files_say("other", "old");
+    nodes.wait_for_decided_files("other", "old");
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn accepts_from_before_a_reset_are_ignored() {
 
 #[test]
 fn production_nodes_refuse_a_reset() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     nodes.propose(0, "kept", "default");
     assert!(fault(nodes.client(0).call::<_, u64>("lab.reset", &())).string.contains("needs a lab node"));
     assert_eq!(nodes.learned(0, "default"), "kept");
@@ -202,6 +202,6 @@ fn the_page_resets_only_the_default_instance() {
     let _: IgnoredAny = nodes.call(0, "lab.link.cut", &(p2,));
     nodes.hold(1, "accept", [0]);
     assert_eq!(race("new")["notice"], reset_line("'old' was chosen"));
-    nodes.all_files_say("default", "new");
-    nodes.all_files_say("other", "kept");
+    nodes.wait_for_decided_files("default", "new");
+    nodes.wait_for_decided_files("other", "kept");
 }

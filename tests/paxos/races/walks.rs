@@ -58,7 +58,7 @@ fn walk(case: Case) -> String {
 }
 
 #[test]
-fn the_readme_and_the_guide_print_what_the_shell_says() {
+fn the_readme_and_the_guide_match_shell_output() {
     let sandbox = Sandbox::new();
     let [p1, p2] = [0, 1].map(|node| sandbox.port(node));
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -107,9 +107,9 @@ fn the_shell_shows_the_steps_at_a_pace_by_enter_and_as_a_quiz() {
         said.contains(&format!("the correct answer is {}. {}", questions[0].right + 1, questions[0].explanation)),
         "{said}"
     );
-    // A question comes before the step that answers it.
+    // A question comes before the step that resolves it.
     assert_eq!(Some(shown(&run("--quiz", "q\n"))), steps.iter().position(|step| step.question.is_some()));
 
-    // The lines of a script are no answers.
+    // A quiz cannot read its input from a script.
     Shell::connect(p1).run(&race("--quiz")).ended_with(2);
 }

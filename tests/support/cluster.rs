@@ -1,9 +1,8 @@
-//! Node processes with ids from 1, whose contacts and flags are chosen at each start.
+//! Node processes on machines numbered from 1, whose contacts and flags are chosen at each start.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -18,33 +17,34 @@ use synod::protocol::values::shown;
 use synod::rpc::client::{CallError, Client};
 use tempfile::TempDir;
 
-use crate::support::nodes::{SYNOD, TIMEOUT, address_of};
-use crate::support::ports::Ports;
-use crate::support::process::Process;
-use crate::support::security;
-use crate::support::{until, until_so};
+use super::nodes::{SYNOD, TIMEOUT, address_of, serve_command, spawn_node, wrapped};
+use super::ports::Ports;
+use super::process::Process;
+use super::{security, until, until_so};
 
-pub(super) const THREE: [u32; 3] = [1, 2, 3];
+pub(crate) const THREE: [u32; 3] = [1, 2, 3];
 
 /// How many lines of each node's log a failed test prints.
 const LOG_TAIL: usize = 30;
 
-pub(super) struct Cluster {
+pub(crate) struct Cluster {
     // Before the directory, so that the nodes have stopped when it is removed.
     processes: BTreeMap<u32, Process>,
     ports: Ports,
     dir: TempDir,
     /// The addresses at which nodes are listed as contacts, where these are not their own.
-    pub(super) proxies: BTreeMap<u32, String>,
+    pub(crate) proxies: BTreeMap<u32, String>,
     /// The command that runs each node from its next start, such as `strace`.
-    pub(super) wrapper: Vec<String>,
+    pub(crate) wrapper: Vec<String>,
+    /// The host that each node listens on from its next start.
+    pub(crate) host: &'static str,
     /// The node IDs of the machines whose ID is not their number.
-    pub(super) ids: BTreeMap<u32, u32>,
+    pub(crate) ids: BTreeMap<u32, u32>,
 }
 
 impl Cluster {
     /// Ports and directories for this many nodes; none is started.
-    pub(super) fn new(count: u16) -> Self {
+    pub(crate) fn new(count: u16) -> Self {
         let (ports, dir) = (Ports::take(count), TempDir::new().unwrap());
         Self {
             processes: BTreeMap::new(),
@@ -52,13 +52,14 @@ impl Cluster {
             dir,
             proxies: BTreeMap::new(),
             wrapper: Vec::new(),
+            host: "127.0.0.1",
             ids: BTreeMap::new(),
         }
     }
 
     /// The same with these initial members running.
     #[track_caller]
-    pub(super) fn bootstrap(count: u16, members: &[u32]) -> Self {
+    pub(crate) fn bootstrap(count: u16, members: &[u32]) -> Self {
         let mut cluster = Self::new(count);
         cluster.start(members, members, &["--new"]);
         cluster
@@ -66,95 +67,81 @@ impl Cluster {
 
     /// Starts nodes with these contacts and flags, and waits until they respond.
     #[track_caller]
-    pub(super) fn start(&mut self, nodes: &[u32], contacts: &[u32], flags: &[&str]) {
+    pub(crate) fn start(&mut self, nodes: &[u32], contacts: &[u32], flags: &[&str]) {
         nodes.iter().for_each(|&node| self.spawn(node, contacts, flags));
         for &node in nodes {
             assert!(self.has_started(node), "node {node} with contacts {contacts:?} and {flags:?}");
         }
     }
 
-    pub(super) fn spawn(&mut self, node: u32, contacts: &[u32], flags: &[&str]) {
-        let mut words = self.wrapper.iter().map(String::as_str).chain([SYNOD]);
-        let mut command = Command::new(words.next().unwrap());
-        command
-            .args(words)
-            .args(["serve", "--until-stdin-closes", "--id", &self.id_of(node).to_string()])
-            .args(flags)
-            .current_dir(self.root());
-        command.args(["--listen", &self.address(node), "--data"]).arg(self.data(node));
-        for &contact in contacts {
-            let address = self.proxies.get(&contact).cloned().unwrap_or_else(|| self.address(contact));
-            command.arg(format!("--member={}={address}", self.id_of(contact)));
-        }
-        let log = File::options().create(true).append(true).open(self.log_file(node)).unwrap();
-        command
-            .env_remove("RUST_LOG")
-            .envs(security::variables())
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(log);
-        assert!(self.processes.insert(node, Process(command.spawn().unwrap())).is_none(), "{node} is running");
+    pub(crate) fn spawn(&mut self, node: u32, contacts: &[u32], flags: &[&str]) {
+        let address = |contact| self.proxies.get(&contact).cloned().unwrap_or_else(|| self.address(contact));
+        let contacts = contacts.iter().map(|&contact| (self.id_of(contact), address(contact)));
+        let mut command = wrapped(&self.wrapper, serve_command(SYNOD, self.id_of(node), &self.data(node), contacts));
+        command.args(flags).args(["--listen", &format!("{}:{}", self.host, self.port(node))]).current_dir(self.root());
+        let process = spawn_node(&mut command, &self.log_file(node));
+        assert!(self.processes.insert(node, process).is_none(), "{node} is running");
     }
 
     /// Waits until a node responds or has exited.
-    pub(super) fn has_started(&mut self, node: u32) -> bool {
+    pub(crate) fn has_started(&mut self, node: u32) -> bool {
         until_so("a node to start", || {
             !self.is_running(node) || self.call::<Version>(node, "synod.version", &()).is_ok()
         });
         self.is_running(node)
     }
 
-    pub(super) fn is_running(&mut self, node: u32) -> bool {
+    pub(crate) fn is_running(&mut self, node: u32) -> bool {
         self.processes.get_mut(&node).is_some_and(|process| process.0.try_wait().unwrap().is_none())
     }
 
     /// Waits until a node exits by itself.
-    pub(super) fn exit_code(&mut self, node: u32) -> Option<i32> {
+    pub(crate) fn exit_code(&mut self, node: u32) -> Option<i32> {
         until_so("a node to exit", || !self.is_running(node));
         self.processes.remove(&node).unwrap().ended().code()
     }
 
     /// Kills a node if it is running.
-    pub(super) fn stop(&mut self, node: u32) {
+    pub(crate) fn stop(&mut self, node: u32) {
         self.processes.remove(&node);
     }
 
-    pub(super) fn id_of(&self, machine: u32) -> u32 {
+    pub(crate) fn id_of(&self, machine: u32) -> u32 {
         self.ids.get(&machine).copied().unwrap_or(machine)
     }
 
-    pub(super) fn root(&self) -> &Path {
+    pub(crate) fn root(&self) -> &Path {
         self.dir.path()
     }
 
-    pub(super) fn port(&self, node: u32) -> u16 {
+    pub(crate) fn port(&self, node: u32) -> u16 {
         self.ports.at(node as usize - 1)
     }
 
     /// SIGKILL.
-    pub(super) fn kill(&mut self, nodes: &[u32]) {
+    pub(crate) fn kill(&mut self, nodes: &[u32]) {
         let mut processes: Vec<Process> = nodes.iter().map(|node| self.processes.remove(node).unwrap()).collect();
         processes.iter_mut().for_each(|process| process.0.kill().unwrap());
     }
 
     /// SIGTERM; waits until the node has ended.
-    pub(super) fn terminate(&mut self, node: u32) {
+    pub(crate) fn terminate(&mut self, node: u32) {
         self.signal(&[node], "TERM");
         self.processes.remove(&node).unwrap().ended();
     }
 
-    pub(super) fn signal(&self, nodes: &[u32], name: &str) {
+    pub(crate) fn signal(&self, nodes: &[u32], name: &str) {
         nodes.iter().for_each(|node| self.processes[node].signal(name));
     }
 
     /// Kills nodes and deletes their directories.
-    pub(super) fn wipe(&mut self, nodes: &[u32]) {
+    pub(crate) fn wipe(&mut self, nodes: &[u32]) {
         self.kill(nodes);
         nodes.iter().for_each(|&node| fs::remove_dir_all(self.data(node)).unwrap());
     }
 
     /// Flips a bit in the last byte of a log entry of a stopped node.
-    pub(super) fn corrupt(&self, node: u32, slot: u64) {
+    pub(crate) fn corrupt(&self, node: u32, slot: u64) {
         let (first, mut bytes) = self.row(node, slot);
         let entries = decode(&bytes).unwrap();
         let end = encode(&entries[..=usize::try_from(slot.cast_signed() - first).unwrap()]).len();
@@ -163,7 +150,7 @@ impl Cluster {
     }
 
     /// The first slot and the entries of the row that holds a slot on a stopped node.
-    pub(super) fn row(&self, node: u32, slot: u64) -> (i64, Vec<u8>) {
+    pub(crate) fn row(&self, node: u32, slot: u64) -> (i64, Vec<u8>) {
         let query = "SELECT first, entries FROM log WHERE first <= ?1 AND last >= ?1";
         self.database(node).query_row(query, [slot.cast_signed()], |row| Ok((row.get(0)?, row.get(1)?))).unwrap()
     }
@@ -172,11 +159,11 @@ impl Cluster {
         Connection::open(self.data(node).join("node.db")).unwrap()
     }
 
-    pub(super) fn address(&self, node: u32) -> String {
+    pub(crate) fn address(&self, node: u32) -> String {
         address_of(self.port(node))
     }
 
-    pub(super) fn data(&self, node: u32) -> PathBuf {
+    pub(crate) fn data(&self, node: u32) -> PathBuf {
         self.dir.path().join(node.to_string())
     }
 
@@ -184,15 +171,15 @@ impl Cluster {
         self.data(node).with_extension("log")
     }
 
-    pub(super) fn logged(&self, node: u32) -> String {
+    pub(crate) fn logged(&self, node: u32) -> String {
         fs::read_to_string(self.log_file(node)).unwrap_or_default()
     }
 
-    pub(super) fn client(&self, node: u32) -> Client {
+    pub(crate) fn client(&self, node: u32) -> Client {
         security::client(&self.address(node), TIMEOUT)
     }
 
-    pub(super) fn call<T: DeserializeOwned>(
+    pub(crate) fn call<T: DeserializeOwned>(
         &self,
         node: u32,
         method: &str,
@@ -203,13 +190,13 @@ impl Cluster {
 
     /// Repeats a call until it succeeds.
     #[track_caller]
-    pub(super) fn retry<T: DeserializeOwned>(&self, node: u32, method: &str, params: &impl Serialize) -> T {
+    pub(crate) fn retry<T: DeserializeOwned>(&self, node: u32, method: &str, params: &impl Serialize) -> T {
         let client = self.client(node);
         let mut last = String::new();
         until(&format!("{method} on node {node}"), || {
             let note = |error: CallError| {
                 if std::mem::replace(&mut last, error.to_string()) != last {
-                    println!("{method} on node {node}: {error}");
+                    eprintln!("{method} on node {node}: {error}");
                 }
             };
             client.call(method, params).map_err(note).ok()
@@ -217,35 +204,35 @@ impl Cluster {
     }
 
     #[track_caller]
-    pub(super) fn put(&self, node: u32, key: &str, value: &str) -> Wrote {
+    pub(crate) fn put(&self, node: u32, key: &str, value: &str) -> Wrote {
         self.retry(node, "kv.put", &(key, value))
     }
 
     /// A linearizable read.
     #[track_caller]
-    pub(super) fn get(&self, node: u32, key: &str) -> Option<String> {
+    pub(crate) fn get(&self, node: u32, key: &str) -> Option<String> {
         self.retry::<Got>(node, "kv.get", &(key,)).value.map(|value| shown(&value))
     }
 
     /// Returns the chosen value.
     #[track_caller]
-    pub(super) fn propose(&self, node: u32, instance: &str, value: &str) -> String {
+    pub(crate) fn propose(&self, node: u32, instance: &str, value: &str) -> String {
         shown(&self.retry::<Proposed>(node, "propose", &(value, instance)).value)
     }
 
     #[track_caller]
-    pub(super) fn write_register(&self, node: u32, name: &str, value: &str) {
+    pub(crate) fn write_register(&self, node: u32, name: &str, value: &str) {
         self.retry::<IgnoredAny>(node, "register.write", &(name, value));
     }
 
     #[track_caller]
-    pub(super) fn read_register(&self, node: u32, name: &str) -> Option<String> {
+    pub(crate) fn read_register(&self, node: u32, name: &str) -> Option<String> {
         self.retry::<ReadAnswer>(node, "register.read", &(name,)).value.map(|value| shown(&value))
     }
 
     /// Asserts that a node serves no linearizable read for this long.
     #[track_caller]
-    pub(super) fn assert_no_read(&self, node: u32, key: &str, duration: Duration) {
+    pub(crate) fn assert_no_read(&self, node: u32, key: &str, duration: Duration) {
         let mut read = None;
         within(duration, || {
             read = self.call::<Got>(node, "kv.get", &(key, json!({ "deadline_ms": 200 }))).ok();
@@ -256,12 +243,12 @@ impl Cluster {
 
     /// Adds a running node. Returns the result, which is null if only an earlier attempt's indefinite fault was seen.
     #[track_caller]
-    pub(super) fn add(&self, at: u32, node: u32) -> Json {
+    pub(crate) fn add(&self, at: u32, node: u32) -> Json {
         self.change(at, "cluster.add", &(self.id_of(node), self.address(node)), MEMBER.code)
     }
 
     #[track_caller]
-    pub(super) fn remove(&self, at: u32, node: u32) {
+    pub(crate) fn remove(&self, at: u32, node: u32) {
         self.change(at, "cluster.remove", &(node,), NO_MEMBER.code);
     }
 
@@ -278,28 +265,28 @@ impl Cluster {
 
     /// Delays the messages of a lab node to another.
     #[track_caller]
-    pub(super) fn delay(&self, from: u32, to: u32, delay_ms: u32) {
+    pub(crate) fn delay(&self, from: u32, to: u32, delay_ms: u32) {
         self.retry::<IgnoredAny>(from, "lab.link.delay", &(to, delay_ms));
     }
 
     #[track_caller]
-    pub(super) fn status(&self, node: u32) -> Json {
+    pub(crate) fn status(&self, node: u32) -> Json {
         self.retry(node, "status", &())
     }
 
     #[track_caller]
-    pub(super) fn log_status(&self, node: u32) -> StrongStatus {
+    pub(crate) fn log_status(&self, node: u32) -> StrongStatus {
         self.retry(node, "bully.status", &())
     }
 
     #[track_caller]
-    pub(super) fn leader(&self, at: u32) -> u32 {
+    pub(crate) fn leader(&self, at: u32) -> u32 {
         until("a leader", || self.log_status(at).leader).number()
     }
 
     /// The cluster ID that all these nodes report.
     #[track_caller]
-    pub(super) fn id(&self, nodes: &[u32]) -> String {
+    pub(crate) fn id(&self, nodes: &[u32]) -> String {
         let id = |node| until("a cluster ID", || self.status(node)["cluster_id"].as_str().map(str::to_owned));
         let first = id(nodes[0]);
         nodes.iter().for_each(|&node| assert_eq!(id(node), first, "node {node}"));
@@ -308,7 +295,7 @@ impl Cluster {
 
     /// Waits until these nodes vote in every protocol.
     #[track_caller]
-    pub(super) fn wait_until_voting(&self, nodes: &[u32]) {
+    pub(crate) fn wait_until_voting(&self, nodes: &[u32]) {
         for &node in nodes {
             until_so(&format!("node {node} to vote"), || self.status(node)["memory"]["whole"] == true);
         }
@@ -316,7 +303,7 @@ impl Cluster {
 
     /// Waits until these nodes have applied the same entries, and have no others.
     #[track_caller]
-    pub(super) fn wait_until_equal(&self, nodes: &[u32]) {
+    pub(crate) fn wait_until_equal(&self, nodes: &[u32]) {
         until_so("equal logs", || {
             let length = self.log_status(nodes[0]).length;
             let is_equal = |status: StrongStatus| (status.length, status.applied) == (length, length);
@@ -326,7 +313,7 @@ impl Cluster {
 
     /// Waits until these nodes know that they are the acceptors, and that no handoff is running.
     #[track_caller]
-    pub(super) fn wait_for_handoff(&self, members: &[u32]) {
+    pub(crate) fn wait_for_handoff(&self, members: &[u32]) {
         for &node in members {
             until_so("the handoff to end", || {
                 let status = self.status(node);
@@ -349,7 +336,7 @@ impl Drop for Cluster {
 }
 
 /// Gives something that should not happen the time to happen; returns early if it does.
-pub(super) fn within(duration: Duration, mut has_happened: impl FnMut() -> bool) {
+pub(crate) fn within(duration: Duration, mut has_happened: impl FnMut() -> bool) {
     let deadline = Instant::now() + duration;
     until_so("a bounded wait", || has_happened() || Instant::now() >= deadline);
 }
