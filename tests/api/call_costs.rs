@@ -58,7 +58,7 @@ fn capped(count: u16) -> Nodes {
     if runs("prlimit", &["--version"]) {
         nodes.kill_all();
         nodes.all().for_each(|node| nodes.run_under(node, ["prlimit", MEMORY_CAP]));
-        nodes.start_those_down();
+        nodes.start_stopped_nodes();
     }
     call(&nodes, "kv.put", &json!(["ready", 1]));
     nodes

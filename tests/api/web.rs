@@ -308,7 +308,7 @@ fn readyz_reports_readiness_with_the_reason() {
     assert!(page.body.contains("</span> down</td>"), "{}", page.body);
     let refused = post(nodes.ports.at(0), "/board", "entry=x", &[]);
     assert!(refused.status == 503 && json(&refused)["ok"] == false, "{refused:?}");
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     until_so("the node to be ready again", || ready(&nodes, 0).status == 200);
 }
 

@@ -292,7 +292,7 @@ fn a_guest_commit_is_trusted_but_never_changes_a_decision() {
         assert_eq!(committed["committed"], true.into(), "node {node}");
         assert_eq!(shown(&nodes.decided(node, "told").value.unwrap()), "told");
     }
-    nodes.all_files_say("told", "told");
+    nodes.wait_for_decided_files("told", "told");
     // A different value for a decided instance is either rejected with a reason or acknowledged without effect.
     let second = nodes.client(0).call::<_, Struct>("commit", &(10, "changed", "told"));
     if let Err(error) = second {
@@ -558,9 +558,9 @@ fn instance_names_stay_distinct_and_cannot_escape_the_directory() {
     for name in names {
         nodes.all_learn(name, name);
     }
-    nodes.all_files_say("%2E.%2F..%2Fescape", "../../escape");
-    nodes.all_files_say("%2E.", "..");
-    nodes.all_files_say("%2Fetc%2Fpasswd", "/etc/passwd");
+    nodes.wait_for_decided_files("%2E.%2F..%2Fescape", "../../escape");
+    nodes.wait_for_decided_files("%2E.", "..");
+    nodes.wait_for_decided_files("%2Fetc%2Fpasswd", "/etc/passwd");
     // The parent directory contains only the nodes' directories and diagnostic logs.
     let entries = std::fs::read_dir(nodes.data()).unwrap().count();
     assert_eq!(entries, 2 * nodes.all().len());

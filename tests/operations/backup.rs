@@ -49,7 +49,7 @@ pub(crate) fn restored(file: &Path) -> Nodes {
     let mut paths = vec![file, Path::new("--data")];
     paths.extend(dirs.iter().map(|dir| &**dir));
     let said = good(synod(&["restore"], &paths));
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     for port in nodes.ports.all() {
         let command = format!("synod serve --id {port} --cluster cluster.toml --data ");
         assert!(said.contains(&command), "{said}");
@@ -214,7 +214,7 @@ fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
         }
         new.kill(2);
         new.give(2, &option(generation));
-        new.start_those_down();
+        new.start_stopped_nodes();
         until_so("the memory of the node", || new.status(2).memory.whole);
         for node in new.all() {
             let status = new.status(node);

@@ -70,7 +70,7 @@ fn a_node_logs_leader_changes_unreachable_peers_and_slow_calls() {
     assert!(nodes.all().all(|node| !nodes.logged(node).contains("kv.watch")));
 
     let before = nodes.logged(last).len();
-    nodes.start_those_down();
+    nodes.start_stopped_nodes();
     for back in [leader, other] {
         wait_for_log_after(&nodes, last, before, &[&named(&nodes, back), "is reachable again"]);
     }

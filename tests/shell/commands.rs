@@ -90,7 +90,7 @@ fn set_prints_the_response_and_reports_an_already_chosen_value() {
         assert!(lines[1].contains("restart"), "{lines:?}");
         assert_eq!(lines.len(), 2);
     }
-    sandbox.files_come_to_say("5");
+    sandbox.run_until_default_files("5");
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn values_are_kept_as_typed() {
         let last = ran.good().pop().unwrap();
         assert_eq!(last, format!("Node {port} responded: Value '{shown}' has been updated and committed."));
         assert_eq!(nodes.decided(1, "default").value.unwrap().as_str(), fragment, "{typed}");
-        nodes.all_files_say("default", shown);
+        nodes.wait_for_decided_files("default", shown);
     }
 }
 
@@ -142,7 +142,7 @@ fn status_prints_a_table_of_each_nodes_state() {
     let mut lines = session.tell("status --log", "5 of 5 nodes are up; 2 more may fail.");
     session.tell(&format!("set value \"two words\" on {p0}"), &format!("Node {p0} responded: "));
     // The files show when all nodes have learned the decision.
-    sandbox.until_files_say("two words");
+    sandbox.wait_for_default_files("two words");
     session.tell(&format!("crash {p3}"), &format!("Node {p3} was killed."));
     lines.extend(session.tell("show --log", "4 of 5 nodes are up; 1 more may fail."));
     session.tell(&format!("start {p3}"), &format!("Node {p3} is up again."));
@@ -328,7 +328,7 @@ fn state_persists_across_shells() {
     sandbox.shell().commands([format!("set value stays on {}", sandbox.port(2))]).good();
     let ran = sandbox.shell().commands([format!("set value other on {}", sandbox.port(3))]);
     assert!(ran.ended_with(1)[1].contains("'stays' was already chosen"), "{}", ran.stdout);
-    sandbox.files_come_to_say("stays");
+    sandbox.run_until_default_files("stays");
     // The effect of `restart` persists too.
     sandbox.shell().commands(["restart"]).good();
     let ran = sandbox.shell().commands([format!("set value other on {}", sandbox.port(3))]);
