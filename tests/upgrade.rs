@@ -182,7 +182,7 @@ fn a_backup_of_format_3_restores_intact() {
 
 /// `leaderless` has the methods that read the state outside the log, if the backup includes that.
 fn backup_restores_intact(release: &str, leaderless: &[&str]) {
-    let mut nodes = Nodes::service(1);
+    let mut nodes = Nodes::production(1);
     nodes.kill(0);
     fs::remove_dir_all(nodes.data_of(0)).unwrap();
     let mut restore = Command::new(SYNOD);
@@ -215,7 +215,7 @@ fn an_export_of_format_2_imports_intact() {
 }
 
 fn export_imports_intact(release: &str) {
-    let (nodes, export) = (Nodes::service(1), file(release, "snapshot.export"));
+    let (nodes, export) = (Nodes::production(1), file(release, "snapshot.export"));
     let synod = |action: &str| {
         let mut command = Command::new(SYNOD);
         command.args([action, "--connect", &address_of(nodes.ports.at(0))]);
@@ -232,7 +232,7 @@ fn the_binary_reports_its_formats() {
     let version = Shell::bare().with(["--version"]).run("");
     let [line] = version.good()[..] else { panic!("not one line: {}", version.stdout) };
     assert_eq!(line.split(' ').nth(1), Some(env!("CARGO_PKG_VERSION")));
-    let status: Status = Nodes::service(1).status(0);
+    let status: Status = Nodes::production(1).status(0);
     assert_eq!(status.formats["database"].reads_from, 2);
     for (name, versions) in status.formats {
         assert!(line.contains(&format!("{name} {}", versions.writes)), "{name} in {line}");

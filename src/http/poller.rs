@@ -100,7 +100,7 @@ impl Poller {
         let id = connection.id();
         let has_own_thread = connection.resume(&self.dedicated_threads);
         if has_own_thread && self.state.lock().watched.remove(&id).is_some() {
-            self.watcher.forget(connection.descriptor());
+            self.watcher.deregister(connection.descriptor());
         }
         let poller = Arc::clone(self);
         let serve = Box::new(move || match connection.serve() {

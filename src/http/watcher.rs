@@ -58,7 +58,7 @@ impl Watcher {
     }
 
     /// Deregisters an open socket.
-    pub(super) fn forget(&self, descriptor: RawFd) {
+    pub(super) fn deregister(&self, descriptor: RawFd) {
         if let Err(error) = self.registry.deregister(&mut SourceFd(&descriptor)) {
             synod_base::debug!("http: cannot deregister a socket: {error}");
         }

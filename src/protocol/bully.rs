@@ -498,7 +498,7 @@ impl Bully {
     // Reachable nodes.
 
     /// Whether a peer has sent a message recently.
-    pub(crate) fn is_heard(&self, node: NodeId) -> bool {
+    pub(crate) fn is_responsive(&self, node: NodeId) -> bool {
         self.peers.get(&node).is_some_and(|peer| peer.is_alive(self.now, self.options.silence_ticks))
     }
 
@@ -875,7 +875,7 @@ impl Bully {
     }
 
     /// Whether a peer has reported an older command version than this node's.
-    pub(crate) fn has_heard_older(&self) -> bool {
+    pub(crate) fn has_older_peer(&self) -> bool {
         self.peers.values().any(|peer| peer.rank.is_some() && peer.version < self.version)
     }
 

@@ -316,7 +316,7 @@ impl Strong {
     }
 
     /// Stops voting and leading, because the running node has detected a state loss.
-    pub(super) fn forget_log(&mut self, out: &mut Out) {
+    pub(super) fn lose_log(&mut self, out: &mut Out) {
         self.log.begin_recovery();
         self.settle(out);
     }

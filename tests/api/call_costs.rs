@@ -143,7 +143,7 @@ fn a_multicall_fetches_few_values_from_other_nodes_at_once() {
 
 #[test]
 fn a_long_lock_option_does_not_block_the_log() {
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     call(&nodes, "kv.put", &json!(["key", "old"]));
     let params = json!(["key", "new", {"token": 1, "lock": "x".repeat(3_300_000)}]);
     for node in nodes.all() {

@@ -154,7 +154,7 @@ fn each_method_returns_the_same_over_json_and_xml() {
 
 #[test]
 fn values_keep_their_types_and_a_watch_waits() {
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     let port = nodes.ports.at(1);
     until("a leader", || (call(port, "kv.put", r#"["a", 1]"#).status == 200).then_some(()));
     let value =
@@ -185,7 +185,7 @@ fn values_keep_their_types_and_a_watch_waits() {
 
 #[test]
 fn invalid_requests_get_problem_details_with_the_cause() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let port = nodes.ports.at(0);
     let deep = "[".repeat(1 << 20);
     for (method, body, status, code, why) in [
@@ -254,7 +254,7 @@ fn check_references(part: &Json, whole: &Json) {
 
 #[test]
 fn openapi_document_describes_every_method() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let response = get(nodes.ports.at(0), "/v1/openapi.json", &[]);
     assert_eq!((response.status, response.header("Content-Type")), (200, Some("application/json")));
     let document: Json = serde_json::from_str(&response.body).unwrap();

@@ -47,7 +47,7 @@ fn leader(nodes: &Nodes) -> usize {
 
 #[test]
 fn keys_and_instances_keep_typed_values() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let client = connect(nodes.ports.at(0));
     let config = Config { name: "a <b>".into(), size: 1 << 60, tags: vec!["x".into()], parent: None };
     let written = client.put("app/config", &config).unwrap();
@@ -72,7 +72,7 @@ fn keys_and_instances_keep_typed_values() {
 
 #[test]
 fn a_watch_continues_a_listing_of_many_pages() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let client = connect(nodes.ports.at(0));
     for first in (0..1100).step_by(100) {
         let puts = (first..first + 100).map(|number| Operation::put(&format!("n/{number:04}"), &number));
@@ -99,7 +99,7 @@ fn a_watch_continues_a_listing_of_many_pages() {
 
 #[test]
 fn files_and_both_boards_are_written_and_read() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let client = connect(nodes.ports.at(0));
     client.create_file("notes").unwrap();
     assert_eq!(client.create_file("notes").unwrap_err().kind(), ErrorKind::AlreadyExists);
@@ -126,7 +126,7 @@ fn files_and_both_boards_are_written_and_read() {
 
 #[test]
 fn lock_and_session_guards_auto_renew_and_release_on_drop() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let client = connect(nodes.ports.at(0));
     let ttl = Duration::from_secs(6);
     let (lock, session) = (client.lock("job", ttl).unwrap(), client.session("worker", ttl).unwrap());
@@ -150,7 +150,7 @@ fn lock_and_session_guards_auto_renew_and_release_on_drop() {
 
 #[test]
 fn no_two_grants_share_an_owner() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let client = connect(nodes.ports.at(0));
     let owners = [(); 3].map(|()| {
         let _lock = client.lock("job", MINUTE).unwrap();
@@ -161,7 +161,7 @@ fn no_two_grants_share_an_owner() {
 
 #[test]
 fn increments_apply_once_through_leader_crashes_and_a_hung_leader() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     let client = connect(nodes.ports.at(leader(&nodes)));
     let (lock, is_over) = (client.lock("counter", 10 * MINUTE).unwrap(), Arc::new(AtomicBool::new(false)));
     let writer = |_| {
@@ -199,7 +199,7 @@ fn increments_apply_once_through_leader_crashes_and_a_hung_leader() {
 
 #[test]
 fn a_write_is_indefinite_only_if_a_node_may_have_received_it() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     let client = Builder::new([address_of(nodes.ports.at(0))]).deadline(Duration::from_secs(3)).connect().unwrap();
     leader(&nodes);
     nodes.all().for_each(|node| nodes.process(node).signal("STOP"));
@@ -385,7 +385,7 @@ fn tls_and_credentials_come_from_the_builder_or_the_environment() {
     let options: Vec<OsString> =
         options.into_iter().flat_map(|(option, file)| [option.into(), path(file).into()]).collect();
     let (authorization, authorities) = (Some(basic("ann", &secret)), Authorities::read(&ca).ok());
-    let nodes = Nodes::guarded(1, false, &options, Calling { authorization, authorities, ..Calling::plain(TIMEOUT) });
+    let nodes = Nodes::with_args(1, false, &options, Calling { authorization, authorities, ..Calling::plain(TIMEOUT) });
     let address = address_of(nodes.ports.first());
 
     let plain = || Builder::new([&address]).deadline(MINUTE);

@@ -374,7 +374,7 @@ fn guarded(dir: &TempDir) -> (Nodes, String, String) {
     let (alice, node) = (basic("alice", &secret), Secret::read(&cluster).unwrap().header());
     let args = ["--credentials".into(), file.into(), "--cluster-secret".into(), cluster.into_os_string()];
     let calling = Calling { authorization: Some(alice.clone()), ..Calling::plain(TIMEOUT) };
-    let nodes = Nodes::guarded(3, true, &args, calling);
+    let nodes = Nodes::with_args(3, true, &args, calling);
     (nodes, format!("Authorization: {alice}"), format!("Authorization: {node}"))
 }
 
@@ -421,7 +421,7 @@ fn pages_enforce_the_same_roles_as_rpc() {
 
 #[test]
 fn diagnostic_log_is_json_lines_when_redirected_to_a_file() {
-    let nodes = Nodes::guarded(1, true, &["-vv".into()], Calling::plain(TIMEOUT));
+    let nodes = Nodes::with_args(1, true, &["-vv".into()], Calling::plain(TIMEOUT));
     let port = nodes.ports.at(0);
     get(port, "/", &[HTML, "Host: evil.example"]);
     let line = until("a line that tells of it", || {
@@ -496,7 +496,7 @@ fn fault_injection_forms_work_only_in_a_lab() {
     until_so("no fault", || get(one, "/panel/faults", &[]).body.contains("All links are healthy"));
     assert_eq!(post(one, "/lab", "do=elect", &[]).status, 200);
 
-    let service = Nodes::service(1);
+    let service = Nodes::production(1);
     let port = service.ports.at(0);
     assert_eq!(post(port, "/lab", "do=elect", &[]).status, 403, "of no lab");
     assert!(!get(port, "/stage", &[HTML]).body.contains("action=\"/lab\""));

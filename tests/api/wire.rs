@@ -366,7 +366,7 @@ fn a_guest_commit_with_the_maximum_ballot_does_not_block_proposals() {
 
 #[test]
 fn production_nodes_refuse_lab_only_calls() {
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     let refused = |method: &str, answer: Result<Value, CallError>| {
         let fault = fault(answer);
         assert_eq!(fault.code, NOT_A_LAB.code, "{method}: {fault}");

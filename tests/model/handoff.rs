@@ -7,7 +7,7 @@
 //! |---|---|---|
 //! | `Prepare`, `Accept` | the two phases of a ballot, with the quorums of its view | `paxos` |
 //! | `NextView` | the leader commits a joint view, or retires the old acceptors | `strong/membership.rs` |
-//! | `Ask` | a new acceptor copies from an old one, or a wiped one recovers | `host/recovering.rs` |
+//! | `Ask` | a new acceptor copies from an old one, or a wiped one recovers | `host/readmission.rs` |
 //! | `DelayAnswer`, `DeliverAnswer`, `Wipe` | faults | |
 //!
 //! # Abstractions

@@ -6,7 +6,7 @@
 //! | action | section of `docs/concepts/membership.md` | code, in `src/protocol` |
 //! |---|---|---|
 //! | `New`, `Bootstrap`, `Send` by an empty node | States of a node | `recovery.rs` |
-//! | `Send` by a recovering node, `Readmit` | Readmission | `host/recovering.rs`, `log/repair.rs` |
+//! | `Send` by a recovering node, `Readmit` | Readmission | `host/readmission.rs`, `log/repair.rs` |
 //! | `Repair` | States of a node | `log/repair.rs` |
 //! | `Campaign`, `Send` by a candidate, `Lead` | Quorums | `log/campaign.rs` |
 //! | `Write`, `Send` by a leader | Quorums | `log/leader.rs`, `log/follower.rs` |

@@ -75,7 +75,7 @@ impl Keys {
     }
 
     fn cluster(&self, count: u16, lab: bool) -> Nodes {
-        Nodes::guarded(count, lab, &self.args(), self.as_root())
+        Nodes::with_args(count, lab, &self.args(), self.as_root())
     }
 
     /// The `Authorization` header of a node.
@@ -108,7 +108,7 @@ fn an_authenticated_cluster_decides_and_logs_no_secret() {
     let keys = Keys::make();
     let mut args = keys.args();
     args.push("-vvv".into());
-    let nodes = Nodes::guarded(3, false, &args, keys.as_root());
+    let nodes = Nodes::with_args(3, false, &args, keys.as_root());
     for node in nodes.all() {
         let alice = nodes.client_as(node, Some(basic("alice", &keys.alice)));
         let instance = format!("from {node}");
@@ -224,7 +224,7 @@ fn a_node_with_another_cluster_secret_is_isolated() {
     credentials(&["cluster"], &keys.path("other.secret")).good();
     let mut nodes = keys.cluster(3, false);
     nodes.kill(2);
-    nodes.give(2, &keys.args_with("other.secret"));
+    nodes.set_args(2, &keys.args_with("other.secret"));
     nodes.start(2);
     // Authentication fails in both directions: the others continue without this node, and it decides nothing alone.
     let alone = fault(nodes.try_propose(2, "alone", "alone", 300));
@@ -234,7 +234,7 @@ fn a_node_with_another_cluster_secret_is_isolated() {
     assert!(!nodes.decided(2, "default").decided);
     assert!(!nodes.decided(0, "alone").decided);
     nodes.kill(2);
-    nodes.give(2, &keys.args());
+    nodes.set_args(2, &keys.args());
     nodes.start(2);
     assert_eq!(nodes.learned(2, "default"), "together");
 }
@@ -356,7 +356,7 @@ fn a_cluster_decides_over_tls() {
         let authorities = Authorities::read(&keys.path(&format!("{name}-ca.pem"))).unwrap();
         Calling { authorities: Some(authorities), ..keys.as_root() }
     };
-    let mut nodes = Nodes::guarded(3, true, &ours, trusting("ours"));
+    let mut nodes = Nodes::with_args(3, true, &ours, trusting("ours"));
     for node in nodes.all() {
         let instance = format!("from {node}");
         assert_eq!(nodes.propose(node, node as i64, &instance).outcome, Whose::Yours);
@@ -391,7 +391,7 @@ fn a_cluster_decides_over_tls() {
 
     // A node with a certificate from another CA is rejected, although it has the cluster secret.
     nodes.kill(2);
-    nodes.give(2, &theirs);
+    nodes.set_args(2, &theirs);
     let mut command = nodes.command(2, nodes.ports.at(2), &nodes.data_of(2));
     let impostor = Process(command.stderr(fs::File::create(keys.path("impostor.log")).unwrap()).spawn().unwrap());
     let client = Client::calling(&address_of(nodes.ports.at(2)), &trusting("theirs"));
@@ -401,7 +401,7 @@ fn a_cluster_decides_over_tls() {
     assert_eq!(alone.code, UNAVAILABLE.code, "{alone}");
     drop(impostor);
     assert_eq!(nodes.propose(0, "two of three", "more").outcome, Whose::Yours);
-    nodes.give(2, &ours);
+    nodes.set_args(2, &ours);
     nodes.start(2);
     let learned = until("the third to learn", || nodes.decided(2, "more").value);
     assert_eq!(shown(&learned), "two of three");

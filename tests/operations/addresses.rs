@@ -22,7 +22,7 @@ fn addresses(nodes: &Nodes) -> String {
 
 #[test]
 fn one_reachable_address_suffices_and_clients_fail_over() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     let all = addresses(&nodes);
     nodes.kill(0);
     let mut session = Shell::bare().with(["--connect", &all]).session();
@@ -60,7 +60,7 @@ fn with_file(home: &Path, text: &str) -> Shell {
 
 #[test]
 fn a_context_names_a_cluster() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let port = nodes.ports.first();
     let home = TempDir::new().unwrap();
     let file = |default: &str| format!("{default}\n[contexts.one]\nconnect = ['{}']\n", addresses(&nodes));

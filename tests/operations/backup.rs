@@ -41,7 +41,7 @@ pub(crate) fn back_up(nodes: &Nodes, file: &Path) -> Head {
 
 /// A three-node cluster restored from a backup. The previous directory of its first node is kept as `old`.
 pub(crate) fn restored(file: &Path) -> Nodes {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     nodes.kill_all();
     let dirs: Vec<_> = nodes.all().map(|node| nodes.data_of(node)).collect();
     fs::rename(&dirs[0], nodes.data().join("old")).unwrap();
@@ -88,7 +88,7 @@ fn under_load<T>(nodes: &Nodes, meanwhile: impl FnOnce(&AtomicU64) -> T) -> (T, 
 
 #[test]
 fn a_backup_under_load_restores_a_consistent_snapshot() {
-    let (old, dir) = (Nodes::service(3), TempDir::new().unwrap());
+    let (old, dir) = (Nodes::production(3), TempDir::new().unwrap());
     let file = dir.path().join("backup");
     let once = || WriteOptions { request: Some("client/1".to_owned()), ..WriteOptions::default() };
     let first: Wrote = until("a leader", || old.client(0).call("kv.incr", &("number", 5, once())).ok());
@@ -142,7 +142,7 @@ fn a_backup_under_load_restores_a_consistent_snapshot() {
 /// Like a nightly restore drill: each cluster is restored from the backup of the previous one.
 #[test]
 fn backups_and_restored_nodes_have_equal_state_hashes() {
-    let (mut nodes, dir) = (Nodes::service(1), TempDir::new().unwrap());
+    let (mut nodes, dir) = (Nodes::production(1), TempDir::new().unwrap());
     let file = dir.path().join("backup");
     let export = |nodes: &Nodes| good(synod(&["export", "--connect", &address_of(nodes.ports.at(0))], &[]));
     for night in ["monday", "tuesday", "wednesday"] {
@@ -179,7 +179,7 @@ fn a_backup_to_a_missing_directory_fails_with_one_line() {
 
 #[test]
 fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
-    let (old, dir) = (Nodes::service(1), TempDir::new().unwrap());
+    let (old, dir) = (Nodes::production(1), TempDir::new().unwrap());
     let file = dir.path().join("backup");
     until_so("a leader", || old.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
     good(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
@@ -205,7 +205,7 @@ fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
     // for a node first started alone with `--new`.
     for first in [&[][..], &["--new".into()]] {
         fs::remove_dir_all(new.data_of(2)).unwrap();
-        new.give(2, first);
+        new.set_args(2, first);
         new.start(2);
         if old_node.is_some() {
             until_so("word of the old node", || knows_of(&new.data_of(2), new.ports.at(0)));
@@ -213,7 +213,7 @@ fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
             until_so("word of the generation", || new.logged(2).contains(&format!("--generation {generation}")));
         }
         new.kill(2);
-        new.give(2, &option(generation));
+        new.set_args(2, &option(generation));
         new.start_stopped_nodes();
         until_so("the memory of the node", || new.status(2).memory.whole);
         for node in new.all() {
@@ -238,7 +238,7 @@ fn knows_of(dir: &Path, port: u16) -> bool {
 /// because its watcher may have seen writes that the new cluster lacks.
 #[test]
 fn a_backup_includes_key_history() {
-    let (old, dir) = (Nodes::service(1), TempDir::new().unwrap());
+    let (old, dir) = (Nodes::production(1), TempDir::new().unwrap());
     let file = dir.path().join("backup");
     let first: Wrote = until("a leader", || old.client(0).call("kv.put", &("k", "old")).ok());
     let changes = |nodes: &Nodes| nodes.call::<KeyHistory>(0, "kv.history", &("k",)).changes;
@@ -258,7 +258,7 @@ fn a_backup_includes_key_history() {
 /// A watcher whose revision is not beyond the backup resumes from it and misses nothing.
 #[test]
 fn a_watch_resumes_after_a_restore() {
-    let (old, dir, recorder) = (Nodes::service(1), TempDir::new().unwrap(), Recorder::new());
+    let (old, dir, recorder) = (Nodes::production(1), TempDir::new().unwrap(), Recorder::new());
     let (file, mut writer, mut watcher) = (dir.path().join("backup"), recorder.process(), recorder.process());
     let mut put = |nodes: &Nodes, value: &str| {
         let pending = writer.invoke(Op::Put { key: "k".to_owned(), value: value.to_owned() });
@@ -287,7 +287,7 @@ fn a_watch_resumes_after_a_restore() {
 
 #[test]
 fn truncated_backups_are_rejected_and_failed_backups_overwrite_nothing() {
-    let (nodes, dir) = (Nodes::service(1), TempDir::new().unwrap());
+    let (nodes, dir) = (Nodes::production(1), TempDir::new().unwrap());
     let (file, torn) = (dir.path().join("backup"), dir.path().join("torn"));
     until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
     good(synod(&["backup", "--connect", &address_of(nodes.ports.at(0))], &[&file]));
@@ -309,7 +309,7 @@ fn truncated_backups_are_rejected_and_failed_backups_overwrite_nothing() {
 
 #[test]
 fn import_reproduces_keys_files_and_posts_idempotently() {
-    let (from, to, dir) = (Nodes::service(1), Nodes::service(3), TempDir::new().unwrap());
+    let (from, to, dir) = (Nodes::production(1), Nodes::production(3), TempDir::new().unwrap());
     let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
     for nodes in [&from, &to] {
         until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("k", 1)).is_ok());

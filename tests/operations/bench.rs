@@ -72,7 +72,7 @@ fn lines(nodes: &Nodes) -> u64 {
 
 #[test]
 fn every_counted_operation_is_applied() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     for words in ["--workload put", "--workload multicall --batch 7"] {
         let (printed, put) = load(&nodes, &format!("{words} --keys 100"), puts);
         assert_eq!(put, acknowledged(&printed), "{words}: {printed}");
@@ -104,7 +104,7 @@ fn every_counted_operation_is_applied() {
 
 #[test]
 fn writes_to_three_nodes_are_counted_and_fail_only_in_an_election() {
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     let epoch = || nodes.status(0).log.and_then(|log| log.epoch);
     for at in ["leader", "any"] {
         let (before, first_epoch) = (puts(&nodes), epoch());
@@ -118,7 +118,7 @@ fn writes_to_three_nodes_are_counted_and_fail_only_in_an_election() {
 
 #[test]
 fn contenders_share_their_instances_and_use_different_nodes() {
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     let (printed, _) = load(&nodes, "--workload propose --contenders 2", puts);
     assert_eq!((&printed["contenders"], &printed["at"]), (&2.into(), &"any".into()));
     let prefix = format!("bench-{}-", printed["run"].as_str().unwrap());
@@ -141,7 +141,7 @@ fn contenders_share_their_instances_and_use_different_nodes() {
 
 #[test]
 fn bench_respects_the_clusters_key_limit() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let limits = KvLimitsChange { keys: Some(50), ..KvLimitsChange::default() };
     once_available(|| client(&nodes).call::<_, Wrote>("kv.set_limits", &(&limits,))).unwrap();
     let address = format!("127.0.0.1:{}", nodes.ports.first());
@@ -220,7 +220,7 @@ fn failover_reports_the_gap_at_each_round_trip() {
 
 #[test]
 fn trace_cost_is_measured_in_alternating_intervals() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let address = format!("127.0.0.1:{}", nodes.ports.first());
     client(&nodes).call::<_, Json>("lab.trace.switch", &(false,)).unwrap();
     // Each slice of 0.4 s needs a response. Reads on a single node wait for neither an election nor the disk.

@@ -78,7 +78,7 @@ fn two_commands_set_up_tls_for_a_cluster() {
         assert_eq!((mode(&key), mode(&key.with_extension("pem"))), (0o600, 0o644));
     }
     assert_eq!(fs::read_dir(dir.path("certs")).unwrap().count(), 4, "nothing is left beside them");
-    let nodes = Nodes::guarded(3, false, &options, dir.calling(None));
+    let nodes = Nodes::with_args(3, false, &options, dir.calling(None));
     assert_eq!(nodes.propose(1, "secret", "default").outcome, Whose::Yours);
     nodes.all_learn("default", "secret");
 }
@@ -154,7 +154,7 @@ fn certificates_and_credentials_reload_without_dropping_connections() {
     dir.run("certs init --replace").good();
     let second = fs::read(dir.path("certs/ca.pem")).unwrap();
     fs::write(dir.path("certs/ca.pem"), [&first[..], &second].concat()).unwrap();
-    let mut nodes = Nodes::guarded(1, false, &options, old.clone());
+    let mut nodes = Nodes::with_args(1, false, &options, old.clone());
     fs::write(dir.path("certs/ca.pem"), second).unwrap();
     let address = address_of(nodes.ports.at(0));
     let is_served =
@@ -252,7 +252,7 @@ fn a_client_certificate_authenticates_without_a_secret() {
         assert!(ran.stdout.contains(&format!("synod credentials add {name}")), "{}", ran.stdout);
     }
     // Nodes present no client certificate to each other; they authenticate with the cluster secret.
-    let mut nodes = Nodes::guarded(3, false, &options, dir.calling(Some(basic("root", &root))));
+    let mut nodes = Nodes::with_args(3, false, &options, dir.calling(Some(basic("root", &root))));
     until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("x", 5)).is_ok());
     let address = address_of(nodes.ports.at(0));
     let as_caller = |name: &str| {

@@ -35,7 +35,7 @@ fn secure(dir: &OperatorDir) -> Nodes {
     }
     join(dir, &["certs/ca.pem", "next/ca.pem"], "both.pem");
     let authorities = Some(Authorities::read(&dir.path("both.pem")).unwrap());
-    Nodes::guarded(3, false, &options, Calling { authorities, ..dir.calling(Some(basic("admin", &secret))) })
+    Nodes::with_args(3, false, &options, Calling { authorities, ..dir.calling(Some(basic("admin", &secret))) })
 }
 
 fn join(dir: &OperatorDir, sources: &[&str], target: &str) {
@@ -44,7 +44,7 @@ fn join(dir: &OperatorDir, sources: &[&str], target: &str) {
 }
 
 fn in_both_modes(test: fn(Nodes)) {
-    test(Nodes::service(3));
+    test(Nodes::production(3));
     test(secure(&OperatorDir::new()));
 }
 
@@ -269,7 +269,7 @@ fn commands_run_as_root_preserve_file_ownership() {
     if !runs("sh", &["-c", "test $(id -u) = 0"]) {
         return;
     }
-    let (dir, nodes) = (OperatorDir::new(), Nodes::service(1));
+    let (dir, nodes) = (OperatorDir::new(), Nodes::production(1));
     wait_until_ready(&nodes);
     dir.run(&format!("backup --connect {} backup", address_of(nodes.ports.first()))).good();
     dir.run("certs init").good();
@@ -294,7 +294,7 @@ fn the_benchmark_runs_with_tls_and_credentials() {
     assert!(report["tls"] == true && report["errors"] == 0 && report["operations"].as_u64().unwrap() > 0, "{report}");
 
     dir.run("certs init").good();
-    let nodes = Nodes::guarded(1, false, &dir.options("certs node n --address 127.0.0.1"), dir.calling(None));
+    let nodes = Nodes::with_args(1, false, &dir.options("certs node n --address 127.0.0.1"), dir.calling(None));
     let line = format!("bench --connect {} --seconds 1 --clients 2 --keys 1", address_of(nodes.ports.first()));
     dir.run(&format!("{line} --tls")).ended_with(2);
     dir.run(&format!("{line} --tls-ca certs/ca.pem")).good();

@@ -37,7 +37,7 @@ fn wait_for_log_after(nodes: &Nodes, node: usize, before: usize, texts: &[&str])
 
 #[test]
 fn a_node_logs_leader_changes_unreachable_peers_and_slow_calls() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     let named = |nodes: &Nodes, node: usize| {
         let port = nodes.ports.at(node);
         format!("node {port} at {}", address_of(port))
@@ -106,7 +106,7 @@ fn the_nodes_of_a_shell_are_quiet() {
 fn a_log_in_a_file_can_be_rotated() {
     let dir = TempDir::new().unwrap();
     let [file, old] = ["node.log", "node.log.1"].map(|name| dir.path().join(name));
-    let mut nodes = Nodes::guarded(1, false, &["--log".into(), file.clone().into()], Calling::plain(TIMEOUT));
+    let mut nodes = Nodes::with_args(1, false, &["--log".into(), file.clone().into()], Calling::plain(TIMEOUT));
     let has = |file: &Path, text: &str| fs::read_to_string(file).is_ok_and(|log| log.contains(text));
     until_so("the first line", || has(&file, "listens on"));
     fs::rename(&file, &old).unwrap();
@@ -118,7 +118,7 @@ fn a_log_in_a_file_can_be_rotated() {
     assert!(has(&file, "has stopped") && !has(&old, "is stopping"), "{}", fs::read_to_string(&old).unwrap());
     assert_eq!(nodes.logged(0), "");
 
-    nodes.give(0, &[]);
+    nodes.set_args(0, &[]);
     // A log file that cannot be opened is a startup error.
     let mut command = nodes.command(0, nodes.ports.at(0), &nodes.data_of(0));
     let ran = Ran::of(command.env("SYNOD_LOG", "/nowhere/node.log"), "");

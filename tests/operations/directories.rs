@@ -209,7 +209,7 @@ fn an_unusable_directory_error_names_the_option_to_change() {
 /// The directory holds the membership, so a node whose options name only itself cannot lead alone.
 #[test]
 fn the_directory_and_not_the_options_determines_the_members() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("color", "blue")).is_ok());
     nodes.kill_all();
     let (port, dir) = (nodes.ports.at(0), nodes.data_of(0));

@@ -40,7 +40,7 @@ fn examine(nodes: &Nodes, node: usize) -> (Vec<String>, Json) {
 
 #[test]
 fn doctor_reports_unreachable_nodes_and_a_missing_leader() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     wait_until_settled(&nodes.ports.all());
     let (found, said) = examine(&nodes, 0);
     assert!(found.is_empty(), "{said}");

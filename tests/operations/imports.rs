@@ -37,7 +37,7 @@ fn lines(records: impl IntoIterator<Item = Json>) -> String {
 
 #[test]
 fn the_format_is_reported_and_ambiguous_input_changes_nothing() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let blue = "{\"key\":\"a\",\"value\":\"blue\"}\n";
     for (options, input, format) in [
         (&[][..], blue, "Synod"),
@@ -70,7 +70,7 @@ fn the_format_is_reported_and_ambiguous_input_changes_nothing() {
 
 #[test]
 fn lines_with_line_feeds_survive_a_round_trip() {
-    let (from, to) = (Nodes::service(1), Nodes::service(1));
+    let (from, to) = (Nodes::production(1), Nodes::production(1));
     let appended = ["a", "b\nc", "\n", "", "d\r\n"];
     let _: Wrote = from.call(0, "files.create", &("f",));
     for line in appended {
@@ -92,7 +92,7 @@ fn lines_with_line_feeds_survive_a_round_trip() {
 
 #[test]
 fn every_limit_and_conflict_is_found_before_the_first_write() {
-    let (nodes, limits) = (Nodes::service(1), Limits::default());
+    let (nodes, limits) = (Nodes::production(1), Limits::default());
     let existing = lines([
         json!({"key": "old", "value": 1}),
         json!({"file": "old", "lines": ["x"]}),
@@ -131,7 +131,7 @@ fn every_limit_and_conflict_is_found_before_the_first_write() {
 
 #[test]
 fn an_import_at_the_limit_is_accepted_and_the_suggested_fix_works() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let keys = |a: usize, z: usize| {
         lines([json!({"key": "a", "value": "x".repeat(a)}), json!({"key": "z", "value": "x".repeat(z)})])
     };
@@ -174,7 +174,7 @@ fn a_huge_input_is_refused_under_a_memory_cap() {
 
 #[test]
 fn an_interrupted_import_writes_nothing_and_ends_by_the_signal() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let mut process = Process(synod(&nodes, &["import", "-"]).stdin(Stdio::piped()).spawn().unwrap());
     let mut stdin = process.0.stdin.take().unwrap();
     // This is more than a pipe holds, so the import has read complete lines when the write returns.

@@ -38,7 +38,7 @@ fn ended_by_sigint(mut running: Running) -> Ran {
 #[test]
 #[cfg(target_os = "linux")] // Elsewhere, the write end of a pipe does not report the unread bytes.
 fn ctrl_c_discards_partial_input_and_ends_by_sigint() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     for (arguments, input) in [
         (&["put", "cfg"][..], "half"),
         (&["put", "cfg", "-"], "half"),
@@ -66,7 +66,7 @@ fn ctrl_c_discards_partial_input_and_ends_by_sigint() {
 
 #[test]
 fn a_program_that_handles_ctrl_c_decides_the_exit_code() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let dir = TempDir::new().unwrap();
     for code in [0, 7] {
         let started = dir.path().join(code.to_string());
@@ -107,7 +107,7 @@ fn every_path_may_start_with_a_tilde() {
 
 #[test]
 fn a_warning_names_its_line_and_changes_nothing() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let dir = TempDir::new().unwrap();
     let (script, shell) = (dir.path().join("script"), || Shell::connect(nodes.ports.first()));
     fs::write(&script, "put m '5 # note'\nput n 5 # note\nget n\n").unwrap();
@@ -159,7 +159,7 @@ fn different_values_never_print_alike() {
 
 #[test]
 fn one_long_value_does_not_pad_a_list() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let long = "x".repeat(60_000);
     for number in 0..50 {
         nodes.call::<Wrote>(0, "kv.put", &(format!("k{number}"), if number == 0 { &long } else { "v" }));

@@ -27,7 +27,7 @@ fn on_terminal(arguments: &[&str]) -> String {
 
 #[test]
 fn control_characters_are_escaped_on_a_terminal_only() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     until_so("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("key", TEXT)).is_ok());
     nodes.call::<Wrote>(0, "kv.put", &(NAME, 1));
     nodes.call::<Wrote>(0, "files.create", &("file",));

@@ -43,6 +43,9 @@ const STANDARD: &str = concat!(
     "|in place|strong (?:eventual|consistency|(?:black)?board)|(?:atomic|prometheus|lamport) counters?",
 );
 
+/// Items of public traits, which cannot be renamed, and Prometheus' name of a metric type.
+const FIXED: &str = "COUNTER IS_FOUNDERS find_room forget hear hears lose_room set_back set_forgetful told without_room write_forgetting";
+
 /// Code spans, placeholders, quoted names, link targets, signatures, paths and options.
 const NAMES: &str = r"`[^`]*`|\{[^{}]*\}|\B'[^' ]+'\B|\]\([^)]*\)|[\w.]+\([^()]*\)|[\w.]*\w[_./]\w[\w./]*|--[\w-]+";
 
@@ -90,7 +93,8 @@ fn comments_and_names(source: &str) -> Vec<String> {
     static MARKER: LazyLock<Regex> = LazyLock::new(|| ascii(r"(?m)^\s*//[/!]?"));
     static BOUNDARY: LazyLock<Regex> = LazyLock::new(|| ascii("([a-z])([A-Z])|_"));
     let prose = |token: regex::Captures<'_>| match token.get(2) {
-        Some(name) => token.get(1).is_none().then(|| BOUNDARY.replace_all(name.as_str(), "$1 $2").into_owned()),
+        Some(name) if token.get(1).is_some() || FIXED.split(' ').any(|fixed| fixed == name.as_str()) => None,
+        Some(name) => Some(BOUNDARY.replace_all(name.as_str(), "$1 $2").into_owned()),
         None => token[0].starts_with("//").then(|| MARKER.replace_all(&token[0], "").into_owned()),
     };
     tokens(source).filter_map(prose).collect()
@@ -131,7 +135,7 @@ fn comments_and_private_names_use_no_retired_term() {
 fn retired_terms_are_found_in_prose_and_private_names_only() {
     let source = concat!(
         "//! It is set\n//! back.\nf('\"', \"damaged\", \"chosen for \\\n good\", \"`counter` in memory\");",
-        "/// `room`, anew\npub fn forget() {} fn a_stranger() {} pub(crate) struct FrontDoor;",
+        "/// `room`, anew\npub fn remember() {} fn a_stranger() {} pub(crate) struct FrontDoor;",
     );
     let terms = |texts: Vec<String>| -> Vec<String> {
         let found = texts.iter().flat_map(|text| retired_terms(text));

@@ -96,7 +96,7 @@ fn the_tutorial_plays_a_chapter_and_names_where_to_resume() {
 
 #[test]
 fn only_a_lab_serves_the_lessons() {
-    let (lab, production) = (Nodes::lab(1), Nodes::service(1));
+    let (lab, production) = (Nodes::lab(1), Nodes::production(1));
     for path in ["/tour", "/tour?scene=2&answer=3", "/explore", "/museum"] {
         assert!(lab.client(0).get(path).is_ok() && production.client(0).get(path).is_err(), "{path}");
     }

@@ -114,6 +114,6 @@ fn xray_shows_partitions_and_a_chosen_value_that_no_reachable_node_learned() {
 
 #[test]
 fn production_xray_derives_links_from_heartbeats() {
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     until_xray_prints(nodes.ports.at(0), &["Each node can lead: 3 of 3 voters reachable"]);
 }

@@ -84,7 +84,7 @@ impl Host {
         match self.state() {
             State::Empty | State::Recovering if self.log().is_some_and(|log| log.has_lost_sources()) => {
                 self.recovery.withdraw_recovery(Part::Log, out);
-                self.strong.iter_mut().for_each(|strong| strong.forget_log(out));
+                self.strong.iter_mut().for_each(|strong| strong.lose_log(out));
             }
             State::Voting => {
                 if self.contacts.clear_referrals() {
@@ -161,7 +161,7 @@ impl Host {
         self.update_recovering();
         let losses = self.losses();
         self.registered.each_mut().for_each(|protocol| protocol.on_state_loss(losses, out));
-        self.strong.iter_mut().for_each(|strong| strong.forget_log(out));
+        self.strong.iter_mut().for_each(|strong| strong.lose_log(out));
     }
 
     /// Notifies each protocol whether it must abstain from voting.
@@ -259,7 +259,7 @@ impl Host {
         self.recovery.take_page(from, response, out);
         if self.is_repair_stuck() && self.is_covered(Part::Log) {
             self.recovery.give_up_log(out);
-            self.strong.iter_mut().for_each(|strong| strong.forget_log(out));
+            self.strong.iter_mut().for_each(|strong| strong.lose_log(out));
         }
         self.recover(out);
     }

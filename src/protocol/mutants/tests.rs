@@ -66,10 +66,7 @@ const TABLES: &[(&str, fn())] = &[
     ("log_adopts", log::the_log_of_the_highest_epoch_is_adopted),
     ("log_counts", log::votes_of_another_epoch_are_not_counted),
     ("log_reads", log::read_waits_for_confirmation_round_started_after_it),
-    (
-        "an_earlier_leader",
-        calls::call_stays_indefinite_if_earlier_leader_may_have_it,
-    ),
+    ("an_earlier_leader", calls::call_stays_indefinite_if_earlier_leader_may_have_it),
     ("a_leader_ends", calls::deposed_leader_returns_only_unsent_calls),
     ("handed_over_twice", forwarded::a_call_that_arrives_twice_becomes_one_entry),
     ("another_snapshot", log::compaction_rejects_foreign_uncommitted_or_old_snapshot),

@@ -447,7 +447,7 @@ impl Strong {
                 CallStage::With(_) if call.may_forward_again() => again.push(request),
                 CallStage::With(epoch) => {
                     let waited = self.now_ticks - *call.orphaned_ticks.get_or_insert(self.now_ticks);
-                    if waited >= FORMER_LEADER_TICKS || !self.bully.is_heard(epoch.node) {
+                    if waited >= FORMER_LEADER_TICKS || !self.bully.is_responsive(epoch.node) {
                         unknown.push(request);
                     }
                 }

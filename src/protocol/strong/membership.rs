@@ -11,7 +11,7 @@
 //!
 //! 1. When the members differ from the acceptors, the leader appends a joint assignment. Its quorums need a majority of the
 //!    previous acceptors too, so these stay authoritative, and a further change may simply replace the new set.
-//! 2. Each new acceptor copies their state (`host::identity`), and reports [`Message::Copied`].
+//! 2. Each new acceptor copies their state (`host::handoff`), and reports [`Message::Copied`].
 //! 3. When a majority has, the leader appends the assignment that retires the previous acceptors.
 //!
 //! The next membership change waits for that; otherwise an operator could remove the last nodes that hold a chosen
@@ -167,7 +167,7 @@ impl Strong {
 
     /// Campaigns. A new cluster gets its ID with the first entry, unless a member runs an earlier release.
     pub(super) fn campaign(&mut self, out: &mut Out) {
-        let id = self.master.candidate.filter(|_| !self.bully.has_heard_older());
+        let id = self.master.candidate.filter(|_| !self.bully.has_older_peer());
         self.log.set_first_entry(id.map_or(Command::Noop, Command::Identify));
         self.log.campaign(out);
     }

@@ -69,7 +69,7 @@ impl Versions<'_> {
     fn first_version(&self) -> u8 {
         match self.first_command() {
             FirstCommand::Is(command) => version(command),
-            FirstCommand::Pending if !self.bully.has_heard_older() => VERSION,
+            FirstCommand::Pending if !self.bully.has_older_peer() => VERSION,
             FirstCommand::Pending | FirstCommand::Unknown => 0,
         }
     }

@@ -39,7 +39,7 @@ fn unix_socket_clients_are_administrators() {
         "--unix-mode".into(),
         "660".into(),
     ]);
-    let mut nodes = Nodes::guarded(1, false, &args, keys.as_root());
+    let mut nodes = Nodes::with_args(1, false, &args, keys.as_root());
     assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o660);
     let members = |answer: &str| answer.starts_with("HTTP/1.1 200 ") && answer.contains("\"members\"");
     assert!(members(&call(&path, "cluster.members", "")), "{}", call(&path, "cluster.members", ""));
@@ -86,7 +86,7 @@ fn each_command_takes_the_socket_as_an_address() {
     let mut args = keys.args();
     args.extend(["--listen".into(), address.clone().into()]);
     nodes.kill(1);
-    nodes.give(1, &args);
+    nodes.set_args(1, &args);
     nodes.start(1);
     let run = |words: &[&str]| {
         let mut command = Command::new(SYNOD);

@@ -79,7 +79,7 @@ fn metrics_are_public_only_with_open_metrics() {
     let keys = Keys::make();
     let open = [keys.args(), vec!["--open-metrics".into()]].concat();
     for (args, status) in [(keys.args(), 401), (open, 200)] {
-        let nodes = Nodes::guarded(1, false, &args, keys.as_root());
+        let nodes = Nodes::with_args(1, false, &args, keys.as_root());
         let port = nodes.ports.at(0);
         let metrics = get(port, "/metrics", &[]);
         assert_eq!(metrics.status, status);

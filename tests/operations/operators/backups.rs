@@ -12,7 +12,7 @@ use crate::support::until_so;
 
 #[test]
 fn a_backup_has_the_leaderless_state_that_its_node_has_missed() {
-    let mut old = Nodes::service(3);
+    let mut old = Nodes::production(3);
     let work = Workdir::of(&old);
     work.run("synod put k v; synod register write r old").good();
     old.kill(0);
@@ -46,7 +46,7 @@ fn a_backup_has_the_leaderless_state_that_its_node_has_missed() {
 
 #[test]
 fn backups_go_through_pipes_links_gzip_and_volumes() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let work = Workdir::of(&nodes);
     work.run("synod put k v").good();
     for script in [
@@ -74,7 +74,7 @@ fn backups_go_through_pipes_links_gzip_and_volumes() {
 #[test]
 fn the_last_survivor_is_backed_up_from_its_directory() {
     // With two members, each has every acknowledged write.
-    let mut old = Nodes::service(2);
+    let mut old = Nodes::production(2);
     let work = Workdir::of(&old);
     old.propose(1, "chosen", "default");
     work.run("synod register write r 1; synod put k last").good();
@@ -94,7 +94,7 @@ fn the_last_survivor_is_backed_up_from_its_directory() {
 
 #[test]
 fn a_removed_member_is_neither_needed_for_a_backup_nor_monitored() {
-    let mut nodes = Nodes::service(3);
+    let mut nodes = Nodes::production(3);
     let (work, gone) = (Workdir::of(&nodes), nodes.ports.at(1));
     work.run(&format!("synod put k v; synod register write r 1; synod members remove {gone}")).ended_with(0);
     nodes.kill(1);

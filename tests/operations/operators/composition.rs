@@ -13,7 +13,7 @@ use crate::support::nodes::{Nodes, TIMEOUT, fault};
 
 #[test]
 fn values_come_back_byte_for_byte() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let work = Workdir::of(&nodes);
     assert_eq!(work.last_line("synod put color 'dark \"blue\"'; synod get color"), "dark \"blue\"");
     assert!(work.run("synod put --help").stdout.contains("--keep-ttl"));
@@ -65,7 +65,7 @@ fn json_output_has_typed_values() {
 
 #[test]
 fn a_watch_streams_events_and_runs_a_program() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let work = Workdir::of(&nodes);
     work.run("synod put 'a/$(x)' one").good();
     let _stream = work.start("exec synod watch a/ since 0 --output json > events");
@@ -79,7 +79,7 @@ fn a_watch_streams_events_and_runs_a_program() {
 
 #[test]
 fn keys_are_deleted_by_prefix() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let work = Workdir::of(&nodes);
     let keys =
         (0..1200).map(|number| format!("{}\n", json!({ "key": format!("a/{}/{number}", number % 2), "value": 1 })));
@@ -95,7 +95,7 @@ fn keys_are_deleted_by_prefix() {
 
 #[test]
 fn one_level_is_listed_page_by_page() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let keys = ["a", "a/", "a//x", "a/b", "a/b/c", "a/b/d/e", "a/b0", "a/c::d", "a/é/1", "a\u{10ffff}x", "b/1"];
     keys.iter().for_each(|key| _ = nodes.call::<Wrote>(0, "kv.put", &(key, 1)));
     for (prefix, delimiter) in [("", "/"), ("a/", "/"), ("a/b", "/"), ("a", "::"), ("", "\u{10ffff}")] {
@@ -118,7 +118,7 @@ fn one_level_is_listed_page_by_page() {
 
 #[test]
 fn an_update_keeps_the_ttl() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let work = Workdir::of(&nodes);
     work.run("synod put --ttl 600 k 0").good();
     let txn = r#"txn '[]' '[{"put": "k", "value": 3, "keep_ttl": true}]'"#;
@@ -133,7 +133,7 @@ fn an_update_keeps_the_ttl() {
 
 #[test]
 fn sigint_for_the_lock_command_alone_ends_its_program() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let work = Workdir::of(&nodes);
     for (setup, code) in [("true", 130), ("trap \"\" INT", 143)] {
         let holder = work
@@ -148,7 +148,7 @@ fn sigint_for_the_lock_command_alone_ends_its_program() {
 
 #[test]
 fn the_page_works_behind_a_proxy() {
-    let nodes = Nodes::guarded(1, false, &["--host".into(), "synod.example".into()], Calling::plain(TIMEOUT));
+    let nodes = Nodes::with_args(1, false, &["--host".into(), "synod.example".into()], Calling::plain(TIMEOUT));
     let port = nodes.ports.first();
     assert!(Events::open(port, "/live", &[]).read.contains("X-Accel-Buffering: no"));
     for host in ["localhost.", "synod.localhost"] {

@@ -40,7 +40,7 @@ fn export_then_import_reproduces_any_state() {
     let config =
         ProptestConfig { cases: 12, max_shrink_iters: 30, failure_persistence: None, ..ProptestConfig::default() };
     let check = TestRunner::new(config).run(&(keys, files, queues, vec(TEXT, 0..8)), |(keys, files, queues, posts)| {
-        let (from, to) = (Nodes::service(1), Nodes::service(1));
+        let (from, to) = (Nodes::production(1), Nodes::production(1));
         for (key, (value, ttl_ms)) in &keys {
             let _: Wrote =
                 from.call(0, "kv.put", &(key, value, WriteOptions { ttl_ms: *ttl_ms, ..Default::default() }));
@@ -97,7 +97,7 @@ fn a_user_with_one_prefix_exports_and_imports_it() {
         keys.path("cluster.secret").into(),
     ];
     let calling = Calling { authorization: Some(basic("app", &secret)), ..Calling::plain(TIMEOUT) };
-    let nodes = Nodes::guarded(1, false, &args, calling);
+    let nodes = Nodes::with_args(1, false, &args, calling);
     let session = nodes.call::<Wrote>(0, "session.open", &(600_000,)).id.unwrap();
     let ran = Workdir::of(&nodes).run(&format!(
         "export SYNOD_USER=app SYNOD_SECRET='{secret}\n'; synod put app/a 1; synod session put {session} app/b 2
@@ -109,7 +109,7 @@ fn a_user_with_one_prefix_exports_and_imports_it() {
 
 #[test]
 fn a_bad_import_changes_nothing_and_the_later_line_wins_with_replace() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let work = Workdir::of(&nodes);
     for (last, code, message) in [
         ("{", 2, "line 3: invalid"),
@@ -126,7 +126,7 @@ fn a_bad_import_changes_nothing_and_the_later_line_wins_with_replace() {
 
 #[test]
 fn exports_of_etcd_and_consul_are_imported() {
-    let nodes = Nodes::service(1);
+    let nodes = Nodes::production(1);
     let work = Workdir::of(&nodes);
     let kvs = json!([{"key": "YQ==", "version": 1, "value": "AP8="}, {"key": "Yg=="}, {"key": "Yw==", "lease": 7}]);
     work.write("etcd", json!({"header": {"cluster_id": u64::MAX}, "kvs": kvs, "count": 3}).to_string());

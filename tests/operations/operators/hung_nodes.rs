@@ -54,7 +54,7 @@ fn a_watch_leaves_an_isolated_node_and_fails_without_a_majority() {
 
 #[test]
 fn leadership_transfers_fail_no_write() {
-    let nodes = &Nodes::service(3);
+    let nodes = &Nodes::production(3);
     Workdir::of(nodes).run("synod put n 0").good();
     let count = &AtomicU64::new(0);
     thread::scope(|scope| {

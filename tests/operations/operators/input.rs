@@ -10,7 +10,7 @@ use crate::support::tools::has_strace;
 
 #[test]
 fn options_and_node_selectors_are_not_stored_as_data() {
-    let nodes = Nodes::service(3);
+    let nodes = Nodes::production(3);
     let (work, last) = (Workdir::of(&nodes), nodes.ports.at(2));
     work.run("synod -c 'put --ttl=31536000 k v'").good();
     assert!(nodes.call::<Got>(0, "kv.get", &("k",)).expires_in_ms.unwrap() > 86_400_000);

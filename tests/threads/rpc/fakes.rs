@@ -155,7 +155,7 @@ pub(super) mod watcher {
             Ok(())
         }
 
-        pub(in crate::rpc) fn forget(&self, stream: Arc<TcpStream>) {
+        pub(in crate::rpc) fn deregister(&self, stream: Arc<TcpStream>) {
             let watched = stream.calls.lock().unwrap().watched.take();
             drop(watched);
         }

@@ -26,7 +26,7 @@ impl Network {
         self.0.len()
     }
 
-    /// Calls all servers at once, this one too, and yields their answers as they arrive.
+    /// Calls all servers at once, this one too, and yields their responses as they arrive.
     ///
     /// A failed call yields `{ok: false}`. You may stop reading at any time; the other calls go on.
     pub fn broadcast(&self, method: &str, arguments: &[&Value]) -> mpsc::IntoIter<Value> {
@@ -88,7 +88,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let network = Network(addresses.split(',').map(String::from).collect());
     let paxos = &Paxos { me: me.parse()?, network, disk: Mutex::new(Disk(directory.into())) };
     let listener = TcpListener::bind(("127.0.0.1", port.parse()?))?;
-    // Each call has its own thread, so a server answers while it proposes.
+    // Each call has its own thread, so a server responds while it proposes.
     thread::scope(|scope| {
         for stream in listener.incoming().flatten() {
             scope.spawn(move || answer(paxos, &stream));

@@ -17,7 +17,7 @@ pub struct Paxos {
 }
 
 impl Paxos {
-    /// Returns `{ok: true, value: the chosen value}`, or `{ok: false}` if no majority answers.
+    /// Returns `{ok: true, value: the chosen value}`, or `{ok: false}` if no majority responds.
     pub fn propose(&self, value: &Value, instance: &Value) -> Value {
         // TODO: run both phases, then commit.
         Value::ok(false)
@@ -37,7 +37,7 @@ impl Paxos {
         Value::ok(false)
     }
 
-    /// Tells a client the chosen value, in the same form as `learn`.
+    /// Returns to a client the chosen value, in the same form as `learn`.
     pub fn decided(&self, instance: &Value) -> Value {
         // TODO: this server may have missed the commit.
         self.learn(instance)
@@ -53,13 +53,13 @@ impl Paxos {
         Value::ok(true)
     }
 
-    /// Tells what this server knows: `{ok: true, value: the chosen value}`, or `{ok: false}`.
+    /// Returns the learned value: `{ok: true, value: the chosen value}`, or `{ok: false}`.
     pub fn learn(&self, instance: &Value) -> Value {
         let known = self.disk.lock().unwrap().load(&format!("decided {instance}"));
         if known.is_ok() { known } else { Value::ok(false) }
     }
 
-    /// Forgets everything. If you keep state outside the disk, clear it here.
+    /// Discards all state. If you keep state outside the disk, clear it here.
     pub fn reset(&self) -> Value {
         self.disk.lock().unwrap().clear();
         Value::ok(true)

@@ -8,7 +8,7 @@ pub enum Value {
     Int(i32),
     Array(Vec<Value>),
     Struct(Vec<(String, Value)>),
-    /// A string or any other kind, as it stands in the XML. Paxos never looks inside.
+    /// A string or any other kind, as it appears in the XML. Paxos never looks inside.
     Opaque {
         tag: String,
         text: String,

@@ -97,8 +97,8 @@ impl Method for Read {
 }
 
 method! {
-    /// Reads a whole file atomically as an array of strings, one per append. Unlike the text of files.read, this tells
-    /// a line that contains a newline from two lines.
+    /// Reads a whole file atomically as an array of strings, one per append. Unlike the text of files.read, this
+    /// distinguishes a line that contains a newline from two lines.
     reads(Files name) "files.lines" as ReadLines(name: String; options: ReadOptions) -> [String]
 }
 
