@@ -7,7 +7,7 @@ use crate::admin::doctor::rules::RULES;
 use crate::args::Args;
 use crate::repl::command::Definition;
 use crate::repl::command::shell::help::{details, everything, groups, overview};
-use crate::repl::command::table::{COMMANDS, find};
+use crate::repl::command::table::COMMANDS;
 use crate::status::Status;
 
 /// A fixed width, so that the help does not depend on the terminal that runs the test.
@@ -39,29 +39,13 @@ fn help_matches_golden_file() {
 
 #[test]
 fn doc_tables_match_definitions() {
-    synod_testkit::golden_tables("client/", |path, wanted| match path {
-        "client/repl/command/table.rs" if wanted.is_empty() => command_groups(),
-        "client/repl/command/table.rs" => commands(wanted),
+    synod_testkit::golden_tables("client/", |path, _| match path {
+        "client/repl/command/table.rs" => command_groups(),
         "client/repl/command/races/" => races(),
         "client/admin/doctor/rules.rs" => findings(),
         "client/status.rs" => exit_codes(),
         _ => panic!("there are no definitions for a table in {path}"),
     });
-}
-
-/// A row for each form that begins with one of the comma-separated words.
-fn commands(wanted: &str) -> String {
-    let rows = wanted.split(", ").flat_map(|wanted| {
-        let name = wanted.split(' ').next().unwrap_or_default();
-        let command = find(name).unwrap_or_else(|| panic!("there is no command {name}"));
-        let whole = [(command.usage, command.summary)];
-        let forms = if command.forms.is_empty() { &whole[..] } else { command.forms };
-        let forms = forms.iter().filter(|(form, _)| form.starts_with(wanted));
-        let rows: Vec<String> = forms.map(|(form, what)| format!("| {} | {what} |\n", code(form))).collect();
-        assert!(!rows.is_empty(), "there is no {wanted}");
-        rows
-    });
-    format!("| command | what it does |\n|---|---|\n{}", rows.collect::<String>())
 }
 
 fn command_groups() -> String {
