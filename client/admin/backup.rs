@@ -97,7 +97,7 @@ pub(crate) struct RestoreArgs {
     pub(crate) highest: Option<u64>,
 }
 
-/// Why there is no backup, or no new cluster.
+/// An error of `backup` or `restore`.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error(transparent)]
@@ -114,10 +114,10 @@ enum Failure {
 
 pub(crate) fn run(args: &BackupArgs) -> Status {
     conclude(match (&args.action, &args.file) {
-        (Some(BackupAction::Info { file }), _) => backup::look(file).map(|head| about(file, &head)).map_err(Into::into),
+        (Some(BackupAction::Info { file }), _) => backup::look(file).map(|it| summary(file, &it)).map_err(Into::into),
         (Some(BackupAction::Verify { file }), _) => verify(file).map_err(Into::into),
         (None, Some(file)) => save(args, file),
-        // The arguments need one of them.
+        // Unreachable: clap requires an action or a file.
         (None, None) => Ok(String::new()),
     })
 }
@@ -149,14 +149,14 @@ pub(crate) fn restore(args: &RestoreArgs) -> Status {
              machines'.\n{}",
             caveats(&head),
             nodes.iter().map(command).collect::<String>(),
-            numbers(revision)
+            revision_notice(revision)
         ))
     };
     conclude(restore())
 }
 
-/// Where the numbers of a new cluster begin, with a warning if few or none of them fit into 32 bits.
-pub(super) fn numbers(revision: u64) -> String {
+/// Describes where a new cluster's revisions begin, with a warning if they are near or beyond 32 bits.
+pub(super) fn revision_notice(revision: u64) -> String {
     let text = format!("Revisions, fencing tokens and IDs continue after {revision}.\n");
     if revision < 2_000_000_000 {
         return text;
@@ -205,10 +205,10 @@ fn save(args: &BackupArgs, file: &Path) -> Result<String, Failure> {
         None => fetch(args, file)?,
     };
     if is_stdout {
-        _ = write!(output::stderr(), "{}", about(Path::new("stdout"), &head));
+        _ = write!(output::stderr(), "{}", summary(Path::new("stdout"), &head));
         return Ok(String::new());
     }
-    Ok(about(file, &head))
+    Ok(summary(file, &head))
 }
 
 /// Writes the chunks of a cluster's state as they arrive. The node that returns the first one holds the others.
@@ -284,11 +284,11 @@ fn verify(file: &Path) -> Result<String, BackupError> {
     Ok(format!(
         "{}Backup intact: {keys} keys and {files} files; state hash {hash:016x}; {instances} Paxos instances, \
          {registers} registers and {posts} eventual posts\n",
-        about(file, &head)
+        summary(file, &head)
     ))
 }
 
-fn about(file: &Path, head: &Head) -> String {
+fn summary(file: &Path, head: &Head) -> String {
     let Position { epoch, counter } = head.at;
     let time = head.time.to_zoned(TimeZone::system()).strftime("%Y-%m-%d %H:%M:%S");
     format!(

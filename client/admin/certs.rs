@@ -98,7 +98,7 @@ pub(crate) struct WriteArgs {
     pub(crate) replace: bool,
 }
 
-/// A name that is good for files beside those of the authority.
+/// Parses a file name that does not collide with the CA's files.
 fn to_file_name(text: &str) -> Result<String, String> {
     let is_good = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
     match text {
@@ -118,10 +118,9 @@ fn to_host(text: &str) -> Result<String, String> {
     Err("expected a host name or IP address, without port or brackets".to_owned())
 }
 
-/// The name of the authority's files.
+/// The base name of the CA's files.
 const AUTHORITY: &str = "ca";
 
-/// Why no certificate was made.
 #[derive(Debug, thiserror::Error)]
 enum CertsError {
     #[error("{}: {source}", path.display())]
@@ -133,7 +132,7 @@ enum CertsError {
     #[error("{}: {what}; nothing was changed", path.display())]
     Authority { path: PathBuf, what: String },
     #[error("cannot create the certificate: {0}")]
-    Unmade(#[from] rcgen::Error),
+    Generate(#[from] rcgen::Error),
 }
 
 pub(crate) fn run(action: &CertsAction) -> Status {
@@ -151,7 +150,7 @@ pub(crate) fn run(action: &CertsAction) -> Status {
     }
 }
 
-/// Makes an authority, and returns what to tell the operator.
+/// Creates a CA, and returns instructions for the operator.
 fn make_authority(args: &AuthorityArgs) -> Result<String, CertsError> {
     let files = Files::new(&args.write, AUTHORITY)?;
     let until = days_from_now(args.days);
@@ -170,7 +169,7 @@ fn make_authority(args: &AuthorityArgs) -> Result<String, CertsError> {
     ))
 }
 
-/// Makes a certificate for a node, and returns what to tell the operator.
+/// Issues a node certificate, and returns instructions for the operator.
 fn certify_node(args: &NodeCertArgs) -> Result<String, CertsError> {
     let usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     let (files, authority, until) = certify(&args.signed, &args.name, args.addresses.clone(), usages)?;
@@ -186,7 +185,7 @@ fn certify_node(args: &NodeCertArgs) -> Result<String, CertsError> {
     ))
 }
 
-/// Makes a certificate for a caller, and returns what to tell the operator.
+/// Issues a client certificate, and returns instructions for the operator.
 fn certify_client(args: &ClientCertArgs) -> Result<String, CertsError> {
     let ClientCertArgs { name, signed } = args;
     let (files, authority, until) = certify(signed, name, Vec::new(), vec![ExtendedKeyUsagePurpose::ClientAuth])?;
@@ -200,7 +199,7 @@ fn certify_client(args: &ClientCertArgs) -> Result<String, CertsError> {
     ))
 }
 
-/// Makes a certificate that the authority signs. Returns its files, the authority and the last day.
+/// Issues a certificate signed by the CA. Returns its files, the CA and the expiry date.
 fn certify(
     SignedArgs { days, write }: &SignedArgs,
     name: &str,
@@ -219,7 +218,7 @@ fn certify(
     Ok((files, authority, until))
 }
 
-/// What all certificates have in common. They begin a day ago, because the clocks of other machines may be late.
+/// The parameters common to all certificates. Validity starts yesterday, to tolerate clock skew.
 fn params(addresses: Vec<String>, name: &str, until: Date) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(addresses)?;
     params.distinguished_name.push(DnType::CommonName, name);
@@ -234,12 +233,12 @@ fn today() -> Date {
     Timestamp::now().to_zoned(TimeZone::UTC).date()
 }
 
-/// The day on which a certificate expires that is valid for this many days.
+/// The expiry date of a certificate that is valid for `days` days.
 fn days_from_now(days: u32) -> Date {
     today().saturating_add(Span::new().days(i64::from(days) + 1))
 }
 
-/// An authority that signs certificates.
+/// A CA, loaded for signing.
 struct Authority {
     path: PathBuf,
     issuer: Issuer<'static, KeyPair>,
@@ -261,9 +260,9 @@ impl Authority {
         let invalid_key =
             |_| unusable(&key_path, "invalid key: expected a PKCS#8 private key in PEM format".to_owned());
         let key = KeyPair::from_pem(&key).map_err(invalid_key)?;
-        let damaged = |what: String| unusable(&path, format!("invalid certificate: {what}"));
-        let (_, pem) = parse_x509_pem(certificate.as_bytes()).map_err(|error| damaged(error.to_string()))?;
-        let parsed = pem.parse_x509().map_err(|error| damaged(error.to_string()))?;
+        let invalid = |what: String| unusable(&path, format!("invalid certificate: {what}"));
+        let (_, pem) = parse_x509_pem(certificate.as_bytes()).map_err(|error| invalid(error.to_string()))?;
+        let parsed = pem.parse_x509().map_err(|error| invalid(error.to_string()))?;
         if !parsed.is_ca() {
             return Err(unusable(&path, "not a CA certificate".to_owned()));
         }
@@ -277,12 +276,12 @@ impl Authority {
                 format!("this CA is only valid until {until}; create a new one with 'synod certs init --replace'");
             return Err(unusable(&path, what));
         }
-        let issuer = Issuer::from_ca_cert_pem(&certificate, key).map_err(|error| damaged(error.to_string()))?;
+        let issuer = Issuer::from_ca_cert_pem(&certificate, key).map_err(|error| invalid(error.to_string()))?;
         Ok(Self { path, issuer, until })
     }
 }
 
-/// A certificate and its key, which are written whole or not at all.
+/// The files of a certificate and its key. Each is written atomically.
 struct Files {
     certificate: PathBuf,
     key: PathBuf,
@@ -290,7 +289,7 @@ struct Files {
 }
 
 impl Files {
-    /// The files of this name; fails if they exist and must not be replaced. Makes their directory.
+    /// Creates the directory. Fails if the files exist and must not be replaced.
     fn new(WriteArgs { dir, replace }: &WriteArgs, name: &str) -> Result<Self, CertsError> {
         let [certificate, key] = ["pem", "key"].map(|ending| dir.join(format!("{name}.{ending}")));
         if !replace && let Some(found) = [&certificate, &key].into_iter().find(|path| path.exists()) {
@@ -301,11 +300,11 @@ impl Files {
     }
 
     fn write(&self, certificate: &Certificate, key: &KeyPair) -> Result<(), CertsError> {
-        // Both are complete before the first gets its name.
+        // Both temporary files are complete before either is renamed.
         let key = Self::prepare(&self.key, &key.serialize_pem(), 0o600)?;
         let certificate = Self::prepare(&self.certificate, &certificate.pem(), 0o644)?;
-        self.keep(key, &self.key)?;
-        self.keep(certificate, &self.certificate)
+        self.persist(key, &self.key)?;
+        self.persist(certificate, &self.certificate)
     }
 
     /// Writes and syncs a temporary file in the target's directory.
@@ -327,7 +326,7 @@ impl Files {
         write().map_err(|source| CertsError::Io { path: path.to_owned(), source })
     }
 
-    fn keep(&self, file: NamedTempFile, path: &Path) -> Result<(), CertsError> {
+    fn persist(&self, file: NamedTempFile, path: &Path) -> Result<(), CertsError> {
         let kept = if self.replaces { file.persist(path) } else { file.persist_noclobber(path) };
         kept.map(drop).map_err(|failed| match failed.error.kind() {
             io::ErrorKind::AlreadyExists => CertsError::Exists(path.to_owned()),

@@ -22,7 +22,7 @@ pub(crate) struct CheckArgs {
     pub(crate) budget: u64,
 }
 
-/// What came of it; the number is the exit code, which has a meaning of its own here.
+/// The result. Its discriminant is the exit code, which differs from those of other commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
     Valid = 0,
@@ -39,7 +39,7 @@ pub(crate) fn run(args: &CheckArgs) -> ExitCode {
     });
     let outcome = match checked {
         Ok((history, report)) => {
-            let (text, outcome) = tell(&history, &report, args.budget);
+            let (text, outcome) = summarize(&history, &report, args.budget);
             if let Err(error) = output::write(&text) {
                 return output::failed(&error, "").into();
             }
@@ -61,8 +61,8 @@ fn read(path: &Path) -> Result<History, ReadError> {
     History::read(lines)
 }
 
-/// The witnesses first, then a summary line.
-fn tell(history: &History, report: &Report, budget: u64) -> (String, Outcome) {
+/// Formats the counterexamples, then a summary line.
+fn summarize(history: &History, report: &Report, budget: u64) -> (String, Outcome) {
     let mut text = String::new();
     for witness in report.witnesses() {
         // Writing to a String cannot fail.
@@ -163,6 +163,6 @@ mod tests {
         let report = history::check(&history, Options { budget: 100_001, ..Options::default() }).unwrap();
         let witness = report.witnesses().next().unwrap();
         assert_eq!(witness.culprit.answer(), Some(&found(99_998, None)));
-        assert_eq!(tell(&history, &report, 100_001).1, Outcome::Invalid);
+        assert_eq!(summarize(&history, &report, 100_001).1, Outcome::Invalid);
     }
 }

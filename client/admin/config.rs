@@ -50,12 +50,12 @@ pub(crate) enum ConfigAction {
     Serve(Box<NodeConfigArgs>),
 }
 
-/// The options of `synod serve`, none of which must be there.
+/// The options of `synod serve`, all made optional.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct NodeConfigArgs {
     /// The node's arguments, if they are enough to start it.
     pub(crate) node: Option<ServeArgs>,
-    /// All of its options.
+    /// All options of the node.
     pub(crate) settings: Vec<Setting>,
     pub(crate) output: Output,
 }
@@ -68,12 +68,12 @@ struct Written {
     output: Output,
 }
 
-/// An option, and who gave its value.
+/// An option, with its value and the value's origin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
-    /// The option's name, as keys of files are written: `base_port`.
+    /// The option's name in snake case: `base_port`.
     pub(crate) name: String,
-    /// The variable that stands for it.
+    /// The corresponding environment variable.
     pub(crate) variable: Option<String>,
     pub(crate) given: Option<Given<String>>,
 }
@@ -112,15 +112,15 @@ impl ConfigArgs {
         }
         self.connection.unless_local(matches)?;
         self.local.record_given(matches);
-        self.settings = settings(options("config").filter(|arg| OF_SHELL.contains(&arg.get_id().as_str())), matches);
+        self.settings = settings(options("config").filter(|arg| SHELL_IDS.contains(&arg.get_id().as_str())), matches);
         Ok(())
     }
 }
 
-/// The ids of the options that say how a shell works without a running cluster.
-const OF_SHELL: [&str; 4] = ["nodes", "base_port", "data", "output"];
+/// The IDs of the options for a shell that starts its own cluster.
+const SHELL_IDS: [&str; 4] = ["nodes", "base_port", "data", "output"];
 
-/// What clap has read of these options.
+/// The parsed values of these options.
 fn settings<'a>(options: impl Iterator<Item = &'a Arg>, matches: &ArgMatches) -> Vec<Setting> {
     let setting = |arg: &Arg| {
         let (name, id) = (arg.get_long()?.replace('-', "_"), arg.get_id().as_str());
@@ -141,7 +141,7 @@ fn settings<'a>(options: impl Iterator<Item = &'a Arg>, matches: &ArgMatches) ->
     options.filter(|arg| !arg.is_hide_set()).filter_map(setting).collect()
 }
 
-/// Prints the settings. A secret is never among them, only whether there is one.
+/// Prints the settings. For a secret, it prints only whether one is set.
 pub(crate) fn run(args: &ConfigArgs) -> Status {
     let output = args.action.as_ref().map_or(args.output, |ConfigAction::Serve(node)| node.output);
     let mut console = Console::new(output);
@@ -214,7 +214,7 @@ fn show(args: &ConfigArgs, console: &mut Console) -> Result<(), ClusterError> {
     Ok(())
 }
 
-/// Prints the settings of a node. Of secrets it prints the names of their files.
+/// Prints the settings of a node. For secrets, it prints only the file names.
 ///
 /// # Errors
 /// The cluster file cannot be read, or `--listen` has too many values.
@@ -225,9 +225,9 @@ fn show_node(args: &NodeConfigArgs, console: &mut Console) -> Result<(), String>
     }
     print(&settings, console);
     let lacks = |name: &str| settings.iter().any(|setting| setting.name == name && setting.given.is_none());
-    // Without an id it is not known what the cluster file says of this node.
-    let is_open = |name: &&str| lacks(name) && (*name == "id" || args.node.is_some() || lacks("cluster"));
-    let missing: Vec<&str> = ["id", "listen", "member"].into_iter().filter(is_open).collect();
+    // Without an ID, this node's entry in the cluster file is unknown.
+    let is_missing = |name: &&str| lacks(name) && (*name == "id" || args.node.is_some() || lacks("cluster"));
+    let missing: Vec<&str> = ["id", "listen", "member"].into_iter().filter(is_missing).collect();
     if !missing.is_empty() {
         console.tell(format!(
             "'synod serve' also needs --{}; the addresses can also come from a --cluster file.",
@@ -241,7 +241,7 @@ fn show_node(args: &NodeConfigArgs, console: &mut Console) -> Result<(), String>
 fn complete(node: &ServeArgs, settings: &mut Vec<Setting>) -> Result<(), String> {
     node.check_listen()?;
     let mut listed = node.listed_members()?;
-    // An option beats the file.
+    // An option overrides the file.
     let as_member = node.members.iter().rfind(|member| member.id == node.node_id());
     let own = match as_member {
         Some(member) => Some(Given { value: member.address.clone(), origin: Origin::Default }),
@@ -278,7 +278,6 @@ fn add(name: &str, given: Option<Given<String>>, settings: &mut Vec<Setting>) {
     }
 }
 
-/// A path as it is from every directory.
 fn absolute(path: &Path) -> String {
     path::absolute(path).unwrap_or_else(|_| path.to_owned()).display().to_string()
 }

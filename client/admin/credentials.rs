@@ -107,7 +107,7 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
                 RoleArg::Client => Role::Client,
                 RoleArg::Admin => Role::Admin,
             });
-            let tell = |secret: &str| {
+            let print = |secret: &str| {
                 let file = file.display();
                 // A pipe without a reader will not do here: the secret stands nowhere else.
                 output::write_strictly(&format!(
@@ -116,22 +116,22 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
                 ))
             };
             let rules = Some(allow.clone()).filter(|rules| !rules.is_empty());
-            access::add(file, name, role, rules, *replace, tell)?;
+            access::add(file, name, role, rules, *replace, print)?;
             Ok(Status::Done)
         }
         CredentialsAction::Allow { name, rules, file } => {
-            let tell = || {
+            let print = || {
                 let file = file.display();
                 output::write(&format!(
                     "Added the access rules for {name} to {file}. Nodes read the file at startup and on SIGHUP.\n"
                 ))
             };
-            access::allow(file, name, rules.clone(), tell)?;
+            access::allow(file, name, rules.clone(), print)?;
             Ok(Status::Done)
         }
         CredentialsAction::Remove { name, file } => {
-            let tell = || output::write(&format!("Removed {name} from {}.\n", file.display()));
-            if access::remove(file, name, tell)? {
+            let print = || output::write(&format!("Removed {name} from {}.\n", file.display()));
+            if access::remove(file, name, print)? {
                 return Ok(Status::Done);
             }
             let text = format!("User {name} not found in {}.\n", file.display());
@@ -142,10 +142,10 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
             output::write(&text).map_err(AccessError::Untold).map(|()| Status::Done)
         }
         CredentialsAction::Cluster { file } => {
-            let tell = || {
+            let print = || {
                 output::write(&format!("Wrote a new cluster secret to {}; copy it to every node.\n", file.display()))
             };
-            access::make_cluster_secret(file, tell)?;
+            access::make_cluster_secret(file, print)?;
             Ok(Status::Done)
         }
     }

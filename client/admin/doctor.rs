@@ -46,7 +46,7 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
     });
     if let Err(ClusterError::NoNode(_)) = cluster {
         let now = given.iter().map(|address| Step::service("start", None, address)).collect();
-        advise(&mut console, &Repair { now, ..Repair::default() });
+        print_repair(&mut console, &Repair { now, ..Repair::default() });
     }
     let mut lab = match Lab::open(cluster, console, Arc::new(AtomicBool::new(false)), false) {
         Ok(lab) => lab,
@@ -54,20 +54,20 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
     };
     let mut observation = probe::probe(&lab);
     let repair = connected.map_or_else(Repair::default, |(calling, options)| {
-        // The node behind such an address has not moved there.
+        // An address that only routes to a node, such as a tunnel, does not mean that the node has moved.
         given.retain(|address| !lab.cluster.is_route(address));
-        probe::widen(&mut observation, &given, &calling);
+        probe::add_other_processes(&mut observation, &given, &calling);
         repair::plan(&observation, &options)
     });
     let findings = rules::findings(&observation);
-    tell(&mut lab.console, &observation, &findings, &repair);
+    print_findings(&mut lab.console, &observation, &findings, &repair);
     let worst = findings.first().map(|finding| finding.severity);
     let (word, code) = match worst {
         None => ("healthy", 0),
         Some(Severity::Warning) => ("warnings", 1),
         Some(Severity::Error) => ("errors", 2),
     };
-    // In place of how a command of the shell ends.
+    // These override the status fields of a shell command.
     lab.console.put("status", json!(word));
     lab.console.put("exit_code", json!(code));
     match lab.console.end("doctor", Status::Done) {
@@ -84,7 +84,7 @@ fn options_of(connection: &Connection) -> String {
     user.into_iter().chain(files.into_iter().flatten()).collect()
 }
 
-fn advise(console: &mut Console, Repair { now, otherwise }: &Repair) {
+fn print_repair(console: &mut Console, Repair { now, otherwise }: &Repair) {
     let sections = [
         ("repair", "Run this, and then 'synod doctor' again:", now),
         (
@@ -107,7 +107,7 @@ fn advise(console: &mut Console, Repair { now, otherwise }: &Repair) {
     }
 }
 
-fn tell(console: &mut Console, observation: &Observation, findings: &[Finding], repair: &Repair) {
+fn print_findings(console: &mut Console, observation: &Observation, findings: &[Finding], repair: &Repair) {
     for finding in findings {
         console.say_bad(one_line(&finding.to_string()));
     }
@@ -120,7 +120,7 @@ fn tell(console: &mut Console, observation: &Observation, findings: &[Finding], 
             console.tell(one_line(&format!("node {} at {address}: cluster {id}, revision {revision}", status.node)));
         }
     }
-    advise(console, repair);
+    print_repair(console, repair);
     let answer: Vec<String> =
         observation.nodes.iter().filter(|node| node.report.is_ok()).map(|node| node.id.to_string()).collect();
     let summary = format!("{} of {} members reachable: {}", answer.len(), observation.nodes.len(), answer.join(", "));

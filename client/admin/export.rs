@@ -49,8 +49,8 @@ pub(super) fn conclude(done: Result<(), Failed>) -> Status {
     status
 }
 
-/// A reader that closed the pipe has had enough, and that is no failure.
-pub(super) fn unwritten(error: &io::Error) -> Failed {
+/// Converts a write error on stdout. A closed pipe is not a failure.
+pub(super) fn stdout_error(error: &io::Error) -> Failed {
     let status = if error.kind() == ErrorKind::BrokenPipe { Status::Done } else { Status::Unwritten };
     Failed::new(status, format!("cannot write to stdout: {error}"))
 }
@@ -69,7 +69,7 @@ type Sink<'a> = dyn FnMut(Line) -> Result<(), Failed> + 'a;
 fn export(caller: &mut Caller, prefix: Option<&str>) -> Result<(), Failed> {
     let mut out = BufWriter::new(output::stdout());
     let write: &mut Sink<'_> = &mut |line| {
-        out.write_all(&line.to_json()).and_then(|()| out.write_all(b"\n")).map_err(|error| unwritten(&error))
+        out.write_all(&line.to_json()).and_then(|()| out.write_all(b"\n")).map_err(|error| stdout_error(&error))
     };
     // A user with access rules may have a prefix of the keys, and nothing else.
     let if_allowed = |what: &str, exported: Result<(), Failed>| match exported {
@@ -86,7 +86,7 @@ fn export(caller: &mut Caller, prefix: Option<&str>) -> Result<(), Failed> {
     if prefix.is_none() {
         if_allowed("posts", posts(caller, |post| write(Line::Post { post })))?;
     }
-    out.flush().map_err(|error| unwritten(&error))?;
+    out.flush().map_err(|error| stdout_error(&error))?;
     if prefix.is_none() {
         report_left_out(NEVER_EXPORTED);
     }
@@ -109,7 +109,7 @@ fn export_keys(caller: &mut Caller, prefix: &str, write: &mut Sink<'_>) -> Resul
             break;
         }
     }
-    // Listings have had lifetimes for as long as this method exists.
+    // Listings include TTLs since the release that added this method.
     let methods: Vec<String> = caller.ask("system.listMethods", &())?.answer;
     if !methods.iter().any(|method| method == "kv.delete_prefix") {
         report_left_out("the TTLs and sessions of keys, because the node runs an earlier version");

@@ -24,7 +24,7 @@ use synod::api::{OperationRow, TxnAnswer, WriteOptions, Wrote};
 use synod::protocol::service::txn;
 use synod_base::text;
 
-use super::export::{conclude, connect, unwritten};
+use super::export::{conclude, connect, stdout_error};
 use crate::cluster::caller::Caller;
 use crate::cluster::failed::{Failed, NO_METHOD};
 use crate::connection::ConnectArgs;
@@ -81,7 +81,7 @@ fn import(ImportArgs { connection, replace, format, max_mib, max_entries, file }
         warn!("{}: the input has nothing to import", file.display());
     }
     let summary = format!("Format: {} export.\nImported {} {unit}s.\n", input.format, input.count);
-    output::write(&summary).map_err(|error| unwritten(&error))
+    output::write(&summary).map_err(|error| stdout_error(&error))
 }
 
 /// Carries out a [`Plan`].
@@ -89,7 +89,7 @@ struct Writer {
     caller: Caller,
     /// Whether different content is replaced.
     replaces: bool,
-    /// What the numbers in messages count.
+    /// The unit of input positions in messages: line or record.
     unit: &'static str,
 }
 
@@ -177,7 +177,7 @@ impl Writer {
     }
 }
 
-/// The cluster became unavailable after writes were sent to it.
+/// Makes the outcome indefinite if the cluster became unavailable after writes were sent.
 fn in_doubt(failed: Failed) -> Failed {
     match failed.status {
         Status::Unavailable => Failed::new(Status::Unknown, "outcome unknown: no node responds; repeat the import"),

@@ -46,7 +46,7 @@ fn write_all_pages(program: Command, dir: &Path) -> io::Result<()> {
     clap_mangen::generate_to(program, dir)
 }
 
-/// Writes to stdout what a shell reads to complete the arguments of this program.
+/// Writes the shell completion script to stdout.
 pub(crate) fn write_completions(mut program: Command, shell: Shell) -> Status {
     let mut text = Vec::new();
     clap_complete::generate(shell, &mut program, "synod", &mut text);

@@ -10,7 +10,7 @@ use std::{env, fs, io};
 use log::LevelFilter;
 use synod::store::recover::{self, NewCluster, Plan, Preview, RecoverError, look};
 
-use super::backup::numbers;
+use super::backup::revision_notice;
 use crate::data_dir;
 use crate::output::{self, quoted};
 use crate::process::this_program;
@@ -40,30 +40,30 @@ pub(crate) struct RecoverArgs {
     pub(crate) yes: bool,
 }
 
-/// What came of it; the number is the exit code, which has a meaning of its own here.
+/// The result. Its discriminant is the exit code, which differs from those of other commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Outcome {
-    /// It was done, or there is nothing to do.
+    /// Recovery is done or unnecessary.
     Done = 0,
-    /// There is something to give up, and the user has not confirmed that yet.
-    Asked = 1,
-    /// It cannot be done.
+    /// State would be lost, and the user has not confirmed that yet.
+    DryRun = 1,
+    /// Recovery is impossible.
     Refused = 2,
 }
 
 pub(crate) fn run(args: &RecoverArgs) -> ExitCode {
     data_dir::keep_private();
-    let said = match become_owner(&args.dir) {
+    let result = match become_owner(&args.dir) {
         Some(error) => {
             Err(RecoverError::Refused(format!("cannot run as the owner of {}: {error}", args.dir.display())))
         }
         None if args.new_cluster => new_cluster(args),
         None if args.discard => discard(args),
         None if args.yes => recover(args),
-        None => ask(args),
+        None => dry_run(args),
     };
-    let (text, outcome) = match said {
-        Ok(said) => said,
+    let (text, outcome) = match result {
+        Ok(result) => result,
         Err(error) => (format!("error: not recovered: {error}\n"), Outcome::Refused),
     };
     match output::write(&text) {
@@ -90,14 +90,14 @@ fn new_cluster(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
             last.counter,
             last.epoch,
             listed(losses),
-            numbers(*revision)
+            revision_notice(*revision)
         )
     };
     if !args.yes {
         let text = describe(&quietly(|| recover::preview_new_cluster(&args.dir, seal, args.highest))?);
         return Ok((
             format!("{text}Nothing was changed. Stop the other nodes, and on this one only, run: {}\n", command(args)),
-            Outcome::Asked,
+            Outcome::DryRun,
         ));
     }
     let (new, aside) =
@@ -124,7 +124,7 @@ fn discard(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
              accounts.\nNothing was changed. To discard its state: {}\n",
             command(args)
         );
-        return Ok((text, Outcome::Asked));
+        return Ok((text, Outcome::DryRun));
     }
     let aside = quietly(|| recover::discard(&args.dir, seal))?;
     Ok((
@@ -137,8 +137,8 @@ fn discard(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     ))
 }
 
-/// Names the way back for a node that has nothing more to give up.
-fn if_members_are_gone(args: &RecoverArgs) -> String {
+/// Suggests `--new-cluster`, the remaining option if a majority is lost.
+fn new_cluster_hint(args: &RecoverArgs) -> String {
     let command = command(&RecoverArgs { new_cluster: true, ..args.clone() });
     format!(
         "If a majority is lost permanently, and this is the best survivor, see: {}\n",
@@ -147,12 +147,12 @@ fn if_members_are_gone(args: &RecoverArgs) -> String {
 }
 
 /// The dry run: describes what would be lost.
-fn ask(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
+fn dry_run(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     let Preview { id, losses } = quietly(|| look(&args.dir, args.seal.as_deref()))?;
     let dir = args.dir.display();
     if losses.is_empty() {
         return Ok((
-            format!("{dir}: node {id} has no lost state to give up.\n{}", if_members_are_gone(args)),
+            format!("{dir}: node {id} has no lost state to give up.\n{}", new_cluster_hint(args)),
             Outcome::Done,
         ));
     }
@@ -162,10 +162,10 @@ fn ask(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
          they still have, under a new cluster ID. Revisions and fencing tokens may be issued again. Unless another member \
          has it, this would be lost or incorrect:\n{}{}Nothing was changed. To force recovery: {}\n",
         listed(&losses),
-        if_members_are_gone(args),
+        new_cluster_hint(args),
         command(args)
     );
-    Ok((text, Outcome::Asked))
+    Ok((text, Outcome::DryRun))
 }
 
 /// Suppresses the store's warnings about corrupt or recreated files: they concern a temporary copy.
@@ -179,13 +179,13 @@ fn quietly<T>(examine: impl FnOnce() -> T) -> T {
     found
 }
 
-/// Gives it up.
+/// Forces the recovery, which abandons the lost state.
 fn recover(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     let plan = Plan::of(&args.dir, args.seal.as_deref())?;
     let (dir, id, losses) = (args.dir.display(), plan.id(), listed(plan.losses()));
     if losses.is_empty() {
         return Ok((
-            format!("{dir}: node {id} has no lost state to give up.\n{}", if_members_are_gone(args)),
+            format!("{dir}: node {id} has no lost state to give up.\n{}", new_cluster_hint(args)),
             Outcome::Done,
         ));
     }
@@ -194,7 +194,7 @@ fn recover(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
         "{dir}: node {id} will continue with the best state that any member has, once all members are running. Unless \
          one of them has it, this is abandoned:\n{losses}The forced recovery is recorded in its data directory and shown in \
          its status.\n{}",
-        if_members_are_gone(args)
+        new_cluster_hint(args)
     );
     Ok((text, Outcome::Done))
 }
@@ -203,9 +203,9 @@ fn listed(losses: &[String]) -> String {
     losses.iter().map(|loss| format!("  - {loss}\n")).collect()
 }
 
-/// What to type to do it, with all that was given now.
+/// The same command line, with `--yes`.
 fn command(args: &RecoverArgs) -> String {
-    // Named in full, so that another one is not forgotten here.
+    // Destructured exhaustively, so that a new option cannot be missed here.
     let RecoverArgs { dir, seal, new_cluster, highest, discard, yes: _ } = args;
     let mode = if *new_cluster {
         " --new-cluster"
@@ -236,7 +236,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_that_does_it_has_all_that_was_given() {
+    fn suggested_command_repeats_and_quotes_all_arguments() {
         let of = |dir: &str, seal: Option<&str>| {
             command(&RecoverArgs { dir: PathBuf::from(dir), seal: seal.map(PathBuf::from), ..RecoverArgs::default() })
         };

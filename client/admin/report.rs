@@ -46,14 +46,14 @@ pub(crate) struct ReportArgs {
     pub(crate) logs: Vec<PathBuf>,
 }
 
-/// The directory that the archive makes.
+/// The top-level directory in the archive.
 const DIRECTORY: &str = "synod-report";
 
 /// A file of the archive.
 type Part = (String, Vec<u8>);
 
 pub(crate) fn run(args: &ReportArgs) -> Status {
-    // Read before any node is asked: a file that cannot be understood is a mistake in the arguments.
+    // Read before any node is queried, because an invalid file is a usage error.
     let given = match given(args) {
         Ok(given) => given,
         Err(why) => {
@@ -67,7 +67,7 @@ pub(crate) fn run(args: &ReportArgs) -> Status {
         Err(status) => return status,
     };
     let observation = probe(&lab);
-    let parts = [about(&observation, &findings(&observation)), given].concat();
+    let parts = [cluster_parts(&observation, &findings(&observation)), given].concat();
     if let Err(error) = write(&args.file, &parts) {
         error!("{}: {error}; no support bundle was written", args.file.display());
         return Status::Refused;
@@ -76,8 +76,8 @@ pub(crate) fn run(args: &ReportArgs) -> Status {
     output::print(&format!("Wrote {} (values, key names and secrets are redacted):\n{list}", args.file.display()), "")
 }
 
-/// What is known of the cluster.
-fn about(observation: &Observation, findings: &[Finding]) -> Vec<Part> {
+/// The findings, the member list, and each node's status and metrics.
+fn cluster_parts(observation: &Observation, findings: &[Finding]) -> Vec<Part> {
     let lines: String = findings.iter().map(|finding| format!("{finding}\n")).collect();
     let members = observation.nodes.iter().map(|node| {
         let report = node.report.as_ref();
@@ -104,14 +104,14 @@ fn about(observation: &Observation, findings: &[Finding]) -> Vec<Part> {
     parts
 }
 
-/// The traces and logs that were given.
+/// The redacted traces and diagnostic logs from the command line.
 fn given(args: &ReportArgs) -> Result<Vec<Part>, String> {
     let read = |files: &[PathBuf], kind: &str, redact: fn(&str) -> Result<String, String>| {
         let files = files.iter().enumerate().map(|(at, file)| {
             let text =
                 synod_base::text::read_up_to(file, synod_base::text::MAX_DATA_BYTES).map_err(|error| error.to_string());
             let text = text.and_then(|text| redact(&text)).map_err(|why| format!("{}: {why}", file.display()))?;
-            // Not under its own name, which may tell more than its owner thinks of.
+            // The original file name may be sensitive.
             Ok(part(&format!("{kind}-{}.jsonl", at + 1), text))
         });
         files.collect::<Result<Vec<_>, String>>()
@@ -123,7 +123,7 @@ fn part(name: &str, text: String) -> Part {
     (name.to_owned(), text.into_bytes())
 }
 
-/// Writes the archive; a file that is there is replaced once the new one is complete. Only its owner can read it.
+/// Writes the archive, readable only by its owner. An existing file is replaced atomically.
 fn write(file: &Path, parts: &[Part]) -> io::Result<()> {
     let directory = file.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or_else(|| Path::new("."));
     let mut new = NamedTempFile::with_prefix_in(".synod-report", directory)?;

@@ -22,7 +22,7 @@ pub(crate) struct StatusArgs {
     pub(crate) connection: ConnectArgs,
 
     /// Refresh at this interval until Ctrl-C.
-    #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "1", value_parser = to_pause)]
+    #[arg(long, value_name = "SECONDS", num_args = 0..=1, default_missing_value = "1", value_parser = to_interval)]
     pub(crate) watch: Option<f64>,
 
     /// Show the replicated log even in a lab whose store is empty.
@@ -34,8 +34,8 @@ pub(crate) struct StatusArgs {
     pub(crate) output: Output,
 }
 
-/// Seconds between two looks.
-fn to_pause(text: &str) -> Result<f64, String> {
+/// Parses the refresh interval, in seconds.
+fn to_interval(text: &str) -> Result<f64, String> {
     match text.parse().ok().or_else(|| Some(crate::duration::with_units(text)?.as_secs_f64())) {
         Some(seconds) if (0.1..=3600.0).contains(&seconds) => Ok(seconds),
         _ => Err("expected a number of seconds from 0.1 to 3600, or a duration such as 500ms".to_owned()),
@@ -59,8 +59,8 @@ pub(crate) fn run(args: &StatusArgs) -> Status {
             lab.console.raw(CLEAR);
         }
         let status = lab.run(&command::lab::status::command(args.log));
-        let Some(pause) = args.watch.filter(|_| status != Status::Unwritten) else { return status };
-        let until = Instant::now() + Duration::from_secs_f64(pause);
+        let Some(interval) = args.watch.filter(|_| status != Status::Unwritten) else { return status };
+        let until = Instant::now() + Duration::from_secs_f64(interval);
         while Instant::now() < until {
             if interrupted.load(Ordering::Relaxed) || lab.is_reader_gone() {
                 return status;

@@ -25,7 +25,7 @@ pub(crate) struct BenchArgs {
 }
 
 impl BenchArgs {
-    /// The cluster that is started, if one is.
+    /// The options of the temporary cluster.
     pub(crate) fn own(&self) -> &TestbedArgs {
         match &self.action {
             Some(BenchAction::Failover(failover)) => &failover.own,

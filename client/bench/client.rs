@@ -12,21 +12,21 @@ use super::template::Template;
 use super::testbed::{Caller, Nodes};
 use super::workload::{Expected, Plan, Verdict, Work, decision, disagreement};
 
-/// Longer than a node lets a call wait.
+/// Longer than a node's own timeout for a call.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(10);
-/// A client that can reach no node must not take the cores from those who are about to answer.
+/// The back-off after an error, so that retries do not take CPU time from the nodes.
 const PAUSE: Duration = Duration::from_millis(5);
 
-/// A client that makes one call after the other.
+/// A closed-loop client.
 pub(super) struct Client<'a> {
     pub(super) number: usize,
     nodes: &'a Nodes,
     caller: Caller<'a>,
     work: Work,
     pub(super) measured: Measurements,
-    /// The call that is under way: what its reply should be, and since when it is due.
-    asked: Option<(Expected, Instant)>,
-    /// Of every kind of reply, the first is read as a whole.
+    /// The outstanding call: its expected reply and its start time.
+    pending: Option<(Expected, Instant)>,
+    /// Whether a reply to a write and to a read has been seen. The first of each is fully decoded.
     seen: [bool; 2],
     /// Whether other clients propose in the same instances.
     contends: bool,
@@ -40,52 +40,52 @@ impl<'a> Client<'a> {
             caller: Caller::new(nodes, plan.args.at, number, TIMEOUT),
             work: plan.work(number)?,
             measured: Measurements::new()?,
-            asked: None,
+            pending: None,
             seen: [false; 2],
             contends: plan.args.contenders.is_some(),
         })
     }
 
-    /// Whether it has nothing to ask for any more.
+    /// Whether the workload is exhausted and no call is outstanding.
     pub(super) fn is_done(&self) -> bool {
-        self.asked.is_none() && self.work.is_exhausted()
+        self.pending.is_none() && self.work.is_exhausted()
     }
 
-    /// Sees to it that there is a connection. If there can be none, that counts as an error, and it is `false`.
+    /// Connects if necessary. A failure counts as an error, and returns `false`.
     pub(super) fn connect(&mut self) -> bool {
         match self.caller.connect(self.work.requests()) {
             Ok(()) => true,
             Err(error) => {
-                self.no_answer(&error);
+                self.record_failure(&error);
                 false
             }
         }
     }
 
-    /// Calls, unless it has nothing to ask for. What has to be done before its next call is done first.
+    /// Sends the next request, or first makes a pending maintenance call. Does nothing if the workload is exhausted.
     pub(super) fn send(&mut self) -> Result<(), Failure> {
         if self.work.is_exhausted() {
             return Ok(());
         }
-        // Here, as the next call begins when the last one has ended.
+        // Latency is measured from here, because a call begins when the previous one has ended.
         let now = Instant::now();
-        if let Some(chore) = self.work.chore()? {
-            match call(&mut self.caller, &mut [chore], Expected::Wrote) {
+        if let Some(maintenance) = self.work.maintenance()? {
+            match call(&mut self.caller, &mut [maintenance], Expected::Wrote) {
                 Ok(verdict) => {
                     self.measured.count(Verdict { done: 0, ..verdict }, None);
-                    self.work.chore_done()?;
-                    // The requests are new ones.
+                    self.work.maintenance_done()?;
+                    // Maintenance may have replaced the requests.
                     self.caller.readdress(self.work.requests());
                 }
-                Err(error) => self.no_answer(&error),
+                Err(error) => self.record_failure(&error),
             }
             return Ok(());
         }
         if self.connect() {
             let (request, expected) = self.work.next();
             match self.caller.send(request) {
-                Ok(()) => self.asked = Some((expected, now)),
-                Err(error) => self.no_answer(&error),
+                Ok(()) => self.pending = Some((expected, now)),
+                Err(error) => self.record_failure(&error),
             }
         } else if self.contends {
             self.work.skip();
@@ -101,15 +101,15 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// Waits for the reply to its call, if one is under way, and counts it. A contender returns the decision.
+    /// Receives and counts the reply to the outstanding call, if any. A contender returns the decision.
     fn receive(&mut self, window: Window) -> Option<Proposed> {
-        let (expected, since) = self.asked.take()?;
+        let (expected, since) = self.pending.take()?;
         let seen = &mut self.seen[usize::from(expected == Expected::Got)];
         let mut decided = None;
         let answer = self.caller.receive().map(|body| {
             decided = self.contends.then(|| decision(body)).flatten();
             // A response that cannot be compared must count as an error.
-            expected.judge(body, !*seen || self.contends && decided.is_none())
+            expected.check(body, !*seen || self.contends && decided.is_none())
         });
         let now = Instant::now();
         match answer {
@@ -117,16 +117,16 @@ impl<'a> Client<'a> {
                 *seen = true;
                 self.measured.count(verdict, window.holds(now).then(|| now - since));
             }
-            Err(error) => self.no_answer(&error),
+            Err(error) => self.record_failure(&error),
         }
         decided
     }
 
-    /// A call came to nothing, or nobody knows to what: it counts as an error, and the next goes elsewhere.
-    fn no_answer(&mut self, error: &io::Error) {
+    /// Counts a call without a response as an error, and switches to the next node.
+    fn record_failure(&mut self, error: &io::Error) {
         let node = self.nodes.port(self.caller.node());
         self.measured.count(Verdict::failed(1, format!("node {node}: {error}")), None);
-        self.caller.turn_away();
+        self.caller.skip_node();
         thread::sleep(PAUSE);
     }
 }
@@ -134,7 +134,7 @@ impl<'a> Client<'a> {
 /// Makes one call outside the measurement.
 pub(super) fn call(caller: &mut Caller<'_>, requests: &mut [Template; 1], expected: Expected) -> io::Result<Verdict> {
     caller.connect(requests)?;
-    // There may have been a connection already, to which this request is new.
+    // An existing connection has not addressed this request yet.
     caller.readdress(requests);
-    caller.exchange(&requests[0]).map(|body| expected.judge(body, true))
+    caller.exchange(&requests[0]).map(|body| expected.check(body, true))
 }

@@ -26,27 +26,27 @@ use super::workload::letters;
 use crate::port::Port;
 use crate::status::Status;
 
-/// How long the load runs before the leader is lost, and after there is a new one.
-const SETTLED: Duration = Duration::from_secs(1);
-/// How long a write may be repeated, and a node may take to catch up.
-const PATIENCE: Duration = Duration::from_secs(30);
+/// How long the load runs before the leader fails, and after a new one is elected.
+const SETTLE_TIME: Duration = Duration::from_secs(1);
+/// The timeout for retrying a write, and for a node to catch up.
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The most round trips that a write takes: forwarding, waiting for the previous batch, and replication.
 const WRITE_ROUND_TRIPS: u32 = 3;
 
-/// What one loss of the leader led to.
+/// The result of one failover.
 #[derive(Debug)]
 pub(super) struct Round {
     pub(super) leader: Port,
     pub(super) successor: Port,
     /// The longest time without an acknowledged write.
     pub(super) gap_ms: f64,
-    /// From the start of the node to when it had caught up.
-    pub(super) back_ms: f64,
-    /// The longest time without an acknowledged write meanwhile.
-    pub(super) back_gap_ms: f64,
+    /// The time from the old leader's restart until it had caught up.
+    pub(super) rejoin_ms: f64,
+    /// The longest time without an acknowledged write during that catch-up.
+    pub(super) rejoin_gap_ms: f64,
 }
 
-/// What all rounds at one round trip led to.
+/// The result of all rounds at one round-trip time.
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
     pub(super) round_trip_ms: u32,
@@ -56,7 +56,7 @@ pub(super) struct Outcome {
     pub(super) duplicated: u64,
     /// Keys whose last value is not the last that was written.
     pub(super) wrong: u64,
-    /// Calls that had no answer, or a fault, and were repeated.
+    /// Calls that were retried after a timeout or a fault.
     pub(super) errors: u64,
     pub(super) states_equal: bool,
 }
@@ -71,7 +71,7 @@ impl Outcome {
     }
 }
 
-/// Loses the leader as often as it was asked to.
+/// Runs the failovers for each round-trip time, and prints the results.
 pub(super) fn run(args: &FailoverArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     if args.own.nodes < 3 {
         return Err(Failure::Usage("fewer than 3 nodes tolerate no failure; use --nodes 3 or more".to_owned()));
@@ -102,7 +102,7 @@ fn measure(args: &FailoverArgs, round_trip_ms: u32, interrupted: &AtomicBool) ->
         outcome.rounds.push(round);
         check(&testbed.nodes, &writers, &mut outcome, interrupted)?;
         if !outcome.has_kept_writes() {
-            // What is kept is the proof: nothing is to be gained by going on.
+            // Stop, to preserve the state that shows the violation.
             break;
         }
     }
@@ -110,27 +110,27 @@ fn measure(args: &FailoverArgs, round_trip_ms: u32, interrupted: &AtomicBool) ->
     Ok(outcome)
 }
 
-/// Loses the leader once, under load, and has it come back, still under load.
+/// Fails the leader once and lets it rejoin, all under load.
 fn one_round(
     args: &FailoverArgs,
     testbed: &mut Testbed,
     writers: &mut [Writer],
     interrupted: &AtomicBool,
 ) -> Result<Round, Failure> {
-    let (meter, over) = (Meter::new(), AtomicBool::new(false));
-    // The clients look at addresses only; what kills and starts nodes is the main thread's.
+    let (meter, stop) = (GapMeter::new(), AtomicBool::new(false));
+    // The clients share only the addresses; the main thread kills and starts nodes.
     let nodes = Arc::clone(&testbed.nodes);
     let timeout = Duration::from_millis(args.timeout_ms.into()) + WRITE_ROUND_TRIPS * testbed.round_trip;
     thread::scope(|scope| {
         let mut threads = Vec::new();
         for writer in writers {
-            let (nodes, meter, over) = (&*nodes, &meter, &over);
-            threads.push(scope.spawn(move || writer.write(nodes, args.at, timeout, meter, over)));
+            let (nodes, meter, stop) = (&*nodes, &meter, &stop);
+            threads.push(scope.spawn(move || writer.write(nodes, args.at, timeout, meter, stop)));
         }
-        let ended = lose_leader(args, testbed, &meter, interrupted);
-        over.store(true, Ordering::Relaxed);
+        let ended = fail_leader(args, testbed, &meter, interrupted);
+        stop.store(true, Ordering::Relaxed);
         let joined: Vec<_> = threads.into_iter().map(ScopedJoinHandle::join).collect();
-        // What a client met says more than that no write was acknowledged.
+        // A client's error is more specific than the missing acknowledgements, so it takes precedence.
         for writer in joined {
             writer.map_err(|_| Failure::Refused("a client thread panicked".to_owned()))??;
         }
@@ -138,13 +138,13 @@ fn one_round(
     })
 }
 
-fn lose_leader(
+fn fail_leader(
     args: &FailoverArgs,
     testbed: &mut Testbed,
-    meter: &Meter,
+    meter: &GapMeter,
     interrupted: &AtomicBool,
 ) -> Result<Round, Failure> {
-    meter.run_for(SETTLED + WRITE_ROUND_TRIPS * testbed.round_trip, interrupted)?;
+    meter.run_for(SETTLE_TIME + WRITE_ROUND_TRIPS * testbed.round_trip, interrupted)?;
     let leader = testbed.nodes.wait_for_leader(None, None, interrupted)?;
     let epoch = testbed.nodes.epoch();
     meter.restart();
@@ -155,7 +155,7 @@ fn lose_leader(
         Disruption::Term => testbed.signal(leader, Signal::TERM)?,
     }
     let gone = gap_after_loss(testbed, leader, epoch, meter, interrupted);
-    // In any case, or it could not be told to end.
+    // Also after an error, because a stopped process cannot shut down.
     if args.how == Disruption::Stop {
         testbed.signal(leader, Signal::CONT)?;
     }
@@ -163,7 +163,7 @@ fn lose_leader(
     meter.restart();
     let started = Instant::now();
     if args.how == Disruption::Term {
-        // It has ended by now, and its process is still to be collected.
+        // The process has exited by now, but must still be reaped.
         testbed.kill(leader)?;
     }
     if matches!(args.how, Disruption::Kill | Disruption::Term) {
@@ -175,17 +175,17 @@ fn lose_leader(
         leader: testbed.nodes.port(leader),
         successor: testbed.nodes.port(successor),
         gap_ms: ms(gap),
-        back_ms: ms(back),
-        back_gap_ms: ms(meter.longest()),
+        rejoin_ms: ms(back),
+        rejoin_gap_ms: ms(meter.longest()),
     })
 }
 
-/// Has the node after the leader lead.
+/// Transfers leadership to the next node.
 fn transfer(nodes: &Nodes, leader: usize) -> Result<(), Failure> {
     let next = (leader + 1) % nodes.count();
     let port = nodes.port(next);
     match nodes.client(next).call::<_, StrongStatus>("cluster.transfer", &(port.number(),)) {
-        // These clients wait only briefly. Whether the node leads is seen next.
+        // This client has a short timeout. The caller checks that the leader has changed.
         Ok(_) | Err(CallError::NoAnswer(_)) => Ok(()),
         Err(error) => Err(Failure::Unavailable(format!("cannot transfer leadership to node {port}: {error}"))),
     }
@@ -196,11 +196,11 @@ fn gap_after_loss(
     testbed: &Testbed,
     lost: usize,
     epoch: Option<Ballot>,
-    meter: &Meter,
+    meter: &GapMeter,
     interrupted: &AtomicBool,
 ) -> Result<(usize, Duration), Failure> {
     let successor = testbed.nodes.wait_for_leader(epoch, Some(lost), interrupted)?;
-    meter.run_for(SETTLED + WRITE_ROUND_TRIPS * testbed.round_trip, interrupted)?;
+    meter.run_for(SETTLE_TIME + WRITE_ROUND_TRIPS * testbed.round_trip, interrupted)?;
     Ok((successor, meter.longest()))
 }
 
@@ -208,7 +208,7 @@ fn gap_after_loss(
 fn wait_until_caught_up(nodes: &Nodes, late: usize, interrupted: &AtomicBool) -> Result<(), Failure> {
     let others = (0..nodes.count()).filter(|&node| node != late);
     let goal = others.filter_map(|node| nodes.status(node)).map(|status| status.committed).max().unwrap_or(0);
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match nodes.status(late) {
             Some(status) if status.votes && status.applied >= goal => return Ok(()),
@@ -248,12 +248,12 @@ fn check(nodes: &Nodes, writers: &[Writer], outcome: &mut Outcome, interrupted: 
     Ok(())
 }
 
-/// Reads a key, at one node after the other until one answers.
+/// Reads a key, trying the nodes in turn until one responds.
 fn read_key(nodes: &Nodes, first: usize, key: &str, interrupted: &AtomicBool) -> Result<Got, Failure> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     let mut turn = first;
     loop {
-        match nodes.patient_client(turn % nodes.count()).call("kv.get", &(key,)) {
+        match nodes.setup_client(turn % nodes.count()).call("kv.get", &(key,)) {
             Ok(got) => return Ok(got),
             Err(error) if Instant::now() > deadline => {
                 return Err(Failure::Unavailable(format!("cannot read '{key}': {error}")));
@@ -265,9 +265,9 @@ fn read_key(nodes: &Nodes, first: usize, key: &str, interrupted: &AtomicBool) ->
     }
 }
 
-/// Waits until all nodes have applied as much, and compares their states.
+/// Waits until all nodes have the same applied index, and compares their state hashes.
 fn states_become_equal(nodes: &Nodes, interrupted: &AtomicBool) -> Result<bool, Failure> {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let states: Option<Vec<_>> = (0..nodes.count()).map(|node| nodes.status(node)).collect();
         if let Some(states) = states
@@ -284,7 +284,7 @@ fn states_become_equal(nodes: &Nodes, interrupted: &AtomicBool) -> Result<bool, 
     }
 }
 
-/// One client: its key, and how far it is.
+/// One client, with its key and its number of acknowledged writes.
 struct Writer {
     client: usize,
     key: String,
@@ -298,7 +298,7 @@ impl Writer {
         let (key, filler) =
             (format!("bench/failover/{client}"), letters((args.value_bytes as usize).saturating_sub(8)));
         let mut failover = Failover::new("bench").map_err(Failure::Unavailable)?;
-        failover.deadline = PATIENCE;
+        failover.deadline = TIMEOUT;
         Ok(Self { client: client as usize, key, filler, failover, acknowledged: 0 })
     }
 
@@ -307,19 +307,19 @@ impl Writer {
         format!("{number:08}{}", self.filler)
     }
 
-    /// Writes until it is over; the last write, too, is repeated until it is acknowledged.
+    /// Writes until `stop` is set. The last write, too, is retried until it is acknowledged.
     fn write(
         &mut self,
         nodes: &Nodes,
         at: Target,
         timeout: Duration,
-        meter: &Meter,
-        over: &AtomicBool,
+        meter: &GapMeter,
+        stop: &AtomicBool,
     ) -> Result<(), Failure> {
         self.failover.set_endpoints(nodes.endpoints(timeout));
         self.failover.start_at(self.client);
         let mut leader = None;
-        while !over.load(Ordering::Relaxed) {
+        while !stop.load(Ordering::Relaxed) {
             if at == Target::Leader
                 && let Some(new) = nodes.leader().filter(|new| leader.replace(*new) != Some(*new))
             {
@@ -333,7 +333,7 @@ impl Writer {
                 CallFailure::Final(attempt) => {
                     Failure::Refused(format!("write {number} of '{key}': {}", attempt.error))
                 }
-                _ => Failure::Unavailable(format!("write {number} of '{key}': no acknowledgement in {PATIENCE:?}")),
+                _ => Failure::Unavailable(format!("write {number} of '{key}': no acknowledgement in {TIMEOUT:?}")),
             })?;
             meter.acknowledged();
             self.acknowledged = number;
@@ -343,7 +343,7 @@ impl Writer {
 }
 
 /// The longest time without an acknowledged write of any client.
-struct Meter {
+struct GapMeter {
     base: Instant,
     /// When the last write was acknowledged, in nanoseconds after the base.
     last: AtomicU64,
@@ -351,7 +351,7 @@ struct Meter {
     count: AtomicU64,
 }
 
-impl Meter {
+impl GapMeter {
     fn new() -> Self {
         let zero = || AtomicU64::new(0);
         Self { base: Instant::now(), last: zero(), longest: zero(), count: zero() }
@@ -363,34 +363,34 @@ impl Meter {
 
     fn acknowledged(&self) {
         let now = self.now();
-        // Two clients may come in the wrong order, nanoseconds apart: then there is no gap.
+        // Two clients may race here, nanoseconds apart; the gap then saturates to 0.
         let last = self.last.swap(now, Ordering::Relaxed);
         self.longest.fetch_max(now.saturating_sub(last), Ordering::Relaxed);
         self.count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Forgets the longest gap; what is under way since the last acknowledged write counts from there.
+    /// Resets the longest gap. The current gap still counts from the last acknowledged write.
     fn restart(&self) {
         self.longest.store(0, Ordering::Relaxed);
     }
 
-    /// The longest gap, be it the one that is under way.
+    /// The longest gap, including the current one.
     fn longest(&self) -> Duration {
-        let under_way = self.now().saturating_sub(self.last.load(Ordering::Relaxed));
-        Duration::from_nanos(self.longest.load(Ordering::Relaxed).max(under_way))
+        let current = self.now().saturating_sub(self.last.load(Ordering::Relaxed));
+        Duration::from_nanos(self.longest.load(Ordering::Relaxed).max(current))
     }
 
-    /// Waits until writes are acknowledged, and then for so long.
+    /// Waits for an acknowledged write, and then for `time`.
     fn run_for(&self, time: Duration, interrupted: &AtomicBool) -> Result<(), Failure> {
         let before = self.count.load(Ordering::Relaxed);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         let mut began = None;
         while began.is_none_or(|began: Instant| began.elapsed() < time) {
             if began.is_none() && self.count.load(Ordering::Relaxed) > before {
                 began = Some(Instant::now());
             }
             if began.is_none() && Instant::now() > deadline {
-                return Err(Failure::Unavailable(format!("no write was acknowledged within {PATIENCE:?}")));
+                return Err(Failure::Unavailable(format!("no write was acknowledged within {TIMEOUT:?}")));
             }
             interrupted.check()?;
             thread::sleep(POLL);
@@ -408,8 +408,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_gap_that_is_under_way_counts() {
-        let meter = Meter::new();
+    fn longest_gap_includes_the_current_gap() {
+        let meter = GapMeter::new();
         meter.acknowledged();
         meter.restart();
         let first = meter.longest();

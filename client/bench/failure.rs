@@ -6,18 +6,17 @@ use synod::xmlrpc::EncodeError;
 
 use crate::cluster::ClusterError;
 
-/// Why there is no result.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
-    /// The arguments do not fit each other.
+    /// The arguments conflict.
     #[error("{0}")]
     Usage(String),
-    /// The cluster is not there, or not any more.
+    /// The cluster is unreachable.
     #[error("{0}")]
     Unavailable(String),
     #[error("{0}")]
     Cluster(#[from] ClusterError),
-    /// What was asked for was not done.
+    /// An operation was refused or failed.
     #[error("{0}")]
     Refused(String),
     #[error("cannot encode a request: {0}")]
@@ -26,7 +25,7 @@ pub(super) enum Failure {
     Interrupted,
 }
 
-/// Whether somebody asked the benchmark to end.
+/// Turns an interrupt request into an error.
 pub(super) trait Interrupted {
     fn check(&self) -> Result<(), Failure>;
 }

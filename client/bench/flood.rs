@@ -39,14 +39,14 @@ use crate::status::Status;
 /// Descriptors that this process needs besides those of the connections.
 const OTHER_DESCRIPTORS: u64 = 64;
 
-/// How often the leader's memory is looked at.
+/// The sampling interval of the leader's memory use.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The `Authorization` headers of the honest clients.
 struct Credentials {
-    /// Whose secret the leader knows before it is measured.
+    /// For the user whose secret the leader caches before the measurement.
     known: String,
-    /// Who calls once.
+    /// For the users that call once each.
     new: Vec<String>,
 }
 
@@ -56,7 +56,7 @@ pub(super) fn run(args: &FloodArgs, interrupted: &AtomicBool) -> Result<Status, 
         (Kind::Idle, args.idle),
         (Kind::Slow, args.slow),
         (Kind::Guessing, args.guessing),
-        // The last, since a node may keep what it has for a poll until that ends.
+        // Last, because a node may hold the resources of a long poll until that ends.
         (Kind::Polling, args.polling),
     ];
     let most = kinds.iter().map(|&(_, count)| count).max().unwrap_or_default();
@@ -69,24 +69,24 @@ pub(super) fn run(args: &FloodArgs, interrupted: &AtomicBool) -> Result<Status, 
     let (mut credentials, security) =
         Credentials::make(data.path(), calls).map_err(|error| Failure::Unavailable(error.to_string()))?;
     let testbed = Testbed::start_in(data, &args.own, Mode::Production, security)?;
-    // After the nodes were started: they are measured with the limit that they would have had.
+    // Raised only now, so that the nodes do not inherit the higher limit.
     setrlimit(Resource::Nofile, limit).map_err(|error| {
         Failure::Unavailable(format!("cannot raise the file descriptor limit to {needed}: {error}"))
     })?;
 
     let baseline = measure(&testbed, args, None, &mut credentials, interrupted)?;
-    rows::first(args, &baseline);
+    rows::print_baseline(args, &baseline);
     let mut flooded = Vec::new();
     for kind in kinds {
         let row = measure(&testbed, args, Some(kind), &mut credentials, interrupted)?;
-        rows::further(args, &baseline, &row);
+        rows::print_flood(args, &baseline, &row);
         flooded.push(row);
     }
-    rows::all(args, &baseline, &flooded);
+    rows::print_json(args, &baseline, &flooded);
     Ok(if baseline.known.operations == 0 { Status::Unavailable } else { Status::Done })
 }
 
-/// The limit with which so many descriptors can be open, if the system allows it.
+/// The limit that allows `needed` open file descriptors, unless the hard limit is lower.
 fn raised_limit(needed: u64, limit: Rlimit) -> Result<Rlimit, String> {
     match limit.maximum {
         Some(maximum) if maximum < needed => Err(format!(
@@ -98,7 +98,7 @@ fn raised_limit(needed: u64, limit: Rlimit) -> Result<Rlimit, String> {
 }
 
 impl Credentials {
-    /// Writes the files by which the nodes know them.
+    /// Creates the users, and writes the nodes' credential files.
     fn make(data: &Path, new: usize) -> Result<(Self, Security), AccessError> {
         let known = add_user(data, KNOWN, Role::Admin)?;
         let new =
@@ -120,18 +120,18 @@ fn measure(
     let address = testbed.nodes.address(leader);
     let version: Version = testbed
         .nodes
-        .patient_client(leader)
+        .setup_client(leader)
         .call("synod.version", &())
         .map_err(|error| Failure::Unavailable(format!("{}: {error}", testbed.nodes.port(leader))))?;
-    let honest = Honest::introduced(address, &credentials.known)?;
+    let honest = Honest::prepare(address, &credentials.known)?;
     let new = credentials.new.split_off(credentials.new.len() - args.newcomers as usize);
     let before = Source::NATIVE.resident_kib(version.process);
-    let flood = kind.map(|(kind, count)| Flood::gather(kind, count as usize, address, &credentials.known, interrupted));
+    let flood = kind.map(|(kind, count)| Flood::open(kind, count as usize, address, &credentials.known, interrupted));
     let flood = flood.transpose()?;
-    let over = AtomicBool::new(false);
+    let stop = AtomicBool::new(false);
     thread::scope(|scope| {
-        let (honest, over) = (&honest, &over);
-        let flood = flood.map(|flood| scope.spawn(move || flood.stay(over)));
+        let (honest, stop) = (&honest, &stop);
+        let flood = flood.map(|flood| scope.spawn(move || flood.run_until(stop)));
         let (begin, length) = (Instant::now(), Duration::from_secs_f64(args.seconds));
         let end = begin + length;
         let known: Vec<_> =
@@ -149,8 +149,8 @@ fn measure(
             most = most.max(Source::NATIVE.resident_kib(version.process));
             thread::sleep(POLL_INTERVAL);
         }
-        let got = together(known).and_then(|known| Ok((known, together(new)?)));
-        over.store(true, Ordering::Relaxed);
+        let got = join_all(known).and_then(|known| Ok((known, join_all(new)?)));
+        stop.store(true, Ordering::Relaxed);
         let held = flood.map(ScopedJoinHandle::join).transpose();
         let held = held.map_err(|_| Failure::Refused("the flood thread panicked".to_owned()))?;
         interrupted.check()?;
@@ -160,8 +160,8 @@ fn measure(
     })
 }
 
-/// What some clients measured.
-fn together(clients: Vec<ScopedJoinHandle<'_, Result<Measurements, Failure>>>) -> Result<Measurements, Failure> {
+/// Joins the client threads, and merges their measurements.
+fn join_all(clients: Vec<ScopedJoinHandle<'_, Result<Measurements, Failure>>>) -> Result<Measurements, Failure> {
     let mut all = Measurements::new()?;
     for client in clients {
         all.add(client.join().map_err(|_| Failure::Refused("a client thread panicked".to_owned()))??)?;
@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_limit_is_raised_as_far_as_it_is_needed_and_allowed() {
+    fn descriptor_limit_is_raised_only_within_the_hard_limit() {
         let limit = |current, maximum| Rlimit { current, maximum };
         let current = |needed, limit| raised_limit(needed, limit).map(|limit| limit.current);
         assert_eq!(current(5000, limit(Some(1024), Some(20_000))), Ok(Some(5000)));

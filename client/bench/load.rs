@@ -16,22 +16,22 @@ use super::template::Template;
 use super::testbed::{Caller, Nodes, POLL};
 use super::workload::{Expected, Plan, Verdict};
 
-/// What the clients spend is taken from the nodes: of more threads than these, each is several clients.
+/// Client threads compete with the nodes for CPU, so beyond this number each thread drives several clients.
 const MAX_THREADS: usize = 16;
 const REDRAW: Duration = Duration::from_millis(100);
-/// How often the nodes are asked who leads.
+/// The interval at which the current leader is polled.
 const LEADER_EVERY: Duration = Duration::from_millis(250);
-/// How often the same keys are written before the load, in case the leader changes meanwhile; and the time in between.
+/// The attempts to write a batch of keys before the load, in case the leader changes; and the pause between them.
 const FILL_TRIES: u32 = 5;
 const FILL_PAUSE: Duration = Duration::from_millis(500);
-/// A client's thread needs little, except to report a reply that is not as it should be.
+/// A client thread needs little stack, except to decode an unexpected reply.
 const STACK: usize = 512 << 10;
 
-/// What the threads of a run share.
+/// The state that the threads of a run share.
 struct Run<'a> {
     nodes: &'a Nodes,
     plan: &'a Plan<'a>,
-    /// When it is measured; set once all clients are connected.
+    /// The measurement window; set once all clients are connected.
     window: OnceLock<Window>,
     ready: AtomicUsize,
     done: Vec<Count>,
@@ -54,7 +54,7 @@ pub(super) fn fill(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> 
     for first in (0..keys).step_by(count) {
         (0..count).for_each(|at| requests[0].set(at, ((first + at) % keys) as u64));
         let mut tries = 1..FILL_TRIES;
-        // The same keys get the same values, however often they are written.
+        // The writes are idempotent, so they can be retried.
         while let Err(failure) = fill_some(&mut caller, &mut requests, count) {
             tries.next().ok_or(failure)?;
             interrupted.check()?;
@@ -72,13 +72,13 @@ fn fill_some(caller: &mut Caller<'_>, requests: &mut [Template; 1], count: usize
         Ok(Verdict { why: None, .. }) => Ok(()),
         Ok(Verdict { why: Some(why), .. }) => Err(Failure::Refused(format!("cannot write the keys: {why}"))),
         Err(error) => {
-            caller.turn_away();
+            caller.skip_node();
             Err(Failure::Unavailable(format!("cannot write the keys: {error}")))
         }
     }
 }
 
-/// Runs the load and gives what all clients measured together.
+/// Runs the load, and returns the merged measurements of all clients.
 pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> Result<Measurements, Failure> {
     let clients = plan.args.clients as usize;
     let run = Run {
@@ -102,7 +102,7 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
             thread.spawn_scoped(scope, move || run.serve(clients))
         });
         let threads = start.collect::<io::Result<Vec<_>>>().map_err(|error| {
-            // Those that were started wait for the others.
+            // Release the started threads, which wait for the others.
             interrupted.store(true, Ordering::Relaxed);
             Failure::Unavailable(format!("cannot start the client threads: {error}"))
         })?;
@@ -118,8 +118,8 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
 }
 
 impl Run<'_> {
-    /// Some clients, from their connections to the end of their last calls: one after the other each takes its reply and
-    /// calls again, so that all their calls are under way at once.
+    /// Drives several clients on one thread. Each in turn receives its reply and sends again, so that all have a
+    /// request outstanding.
     fn serve(&self, mut clients: Vec<Client<'_>>) -> Result<Vec<Measurements>, Failure> {
         for client in &mut clients {
             client.connect();
@@ -146,14 +146,14 @@ impl Run<'_> {
                 }
             }
         }
-        // What is still under way is waited for, so that it is known what was acknowledged.
+        // Drain the outstanding calls, so that the count of acknowledged operations is exact.
         if let Some(window) = window {
             clients.chunks_mut(group_size).for_each(|group| Client::receive_all(group, window));
         }
         Ok(clients.into_iter().map(|client| client.measured).collect())
     }
 
-    /// Starts the clock when all clients are there; then shows how far it is, and keeps an eye on the leader.
+    /// Opens the measurement window once all clients are ready, then shows progress and tracks the leader.
     fn watch(&self, threads: &[ScopedJoinHandle<'_, Result<Vec<Measurements>, Failure>>]) {
         while self.ready.load(Ordering::Relaxed) < self.done.len()
             && !self.interrupted.load(Ordering::Relaxed)
@@ -163,16 +163,16 @@ impl Run<'_> {
         }
         let window = *self.window.get_or_init(|| Window::from_now(self.plan.args));
         let bar = progress_bar(whole_ms(window.end.saturating_duration_since(Instant::now())));
-        let mut next_look = Instant::now() + LEADER_EVERY;
+        let mut next_poll = Instant::now() + LEADER_EVERY;
         let mut turn = 0;
         loop {
             let now = Instant::now();
             if now >= window.end || self.interrupted.load(Ordering::Relaxed) {
                 break;
             }
-            if self.plan.args.at == Target::Leader && now >= next_look {
-                self.nodes.ask_for_leader(turn % self.nodes.count());
-                (turn, next_look) = (turn + 1, now + LEADER_EVERY);
+            if self.plan.args.at == Target::Leader && now >= next_poll {
+                self.nodes.poll_leader(turn % self.nodes.count());
+                (turn, next_poll) = (turn + 1, now + LEADER_EVERY);
             }
             if !bar.is_hidden() {
                 self.show(&bar, window, now);

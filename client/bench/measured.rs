@@ -8,26 +8,26 @@ use super::args::LoadArgs;
 use super::failure::Failure;
 use super::workload::Verdict;
 
-/// Latencies in microseconds, up to a minute, in steps of a thousandth.
+/// The histogram's range and precision: up to a minute in microseconds, with three significant digits.
 const HIGHEST_US: u64 = 60_000_000;
 const DIGITS: u8 = 3;
 
-/// What one client, or all, measured.
+/// The measurements of one client, or of several merged.
 #[derive(Debug)]
 pub(super) struct Measurements {
-    /// Operations that were answered while it was measured.
+    /// Operations acknowledged within the measurement window.
     pub(super) operations: u64,
-    /// Those that were answered before and after that, too.
+    /// Operations acknowledged at any time.
     pub(super) acknowledged: u64,
-    /// Operations that failed at any time, and calls without an answer.
+    /// Operations that failed at any time, and calls without a response.
     pub(super) errors: u64,
-    /// What the first of them said.
+    /// The message of the first error.
     pub(super) why: Option<String>,
-    /// Of the calls that were answered while it was measured.
+    /// The latencies of the calls acknowledged within the measurement window.
     pub(super) latencies_us: Histogram<u32>,
 }
 
-/// The time in which it is measured.
+/// The measurement window, which follows the warm-up.
 #[derive(Clone, Copy)]
 pub(super) struct Window {
     pub(super) begin: Instant,

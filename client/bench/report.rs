@@ -14,7 +14,7 @@ use super::trace::Cost;
 use crate::output;
 use crate::status::Status;
 
-/// What a load measured.
+/// Prints the result of a load run.
 pub(super) fn load(args: &LoadArgs, run: &str, nodes: &Nodes, measured: &Measurements) {
     let (nodes, has_tls) = (nodes.count(), nodes.has_tls());
     #[allow(clippy::cast_precision_loss, reason = "operation counts stay far below 2^53")]
@@ -48,7 +48,7 @@ pub(super) fn load(args: &LoadArgs, run: &str, nodes: &Nodes, measured: &Measure
     }
     line(format_args!(
         "{} from {} clients, {} bytes each, {nodes} nodes{}, {}, {} s",
-        described(args),
+        describe(args),
         args.clients,
         args.value_bytes,
         if has_tls { " with TLS" } else { "" },
@@ -62,7 +62,7 @@ pub(super) fn load(args: &LoadArgs, run: &str, nodes: &Nodes, measured: &Measure
     line(format_args!("latency in ms: p50 {p50:.2}  p90 {p90:.2}  p99 {p99:.2}  p99.9 {p999:.2}  max {max:.1}"));
 }
 
-fn described(args: &LoadArgs) -> String {
+fn describe(args: &LoadArgs) -> String {
     match args.workload {
         Workload::Multicall => format!("multicalls of {} puts", args.batch),
         Workload::Propose if args.contenders.is_some() => format!("'propose' with {} contenders", args.group_size()),
@@ -70,10 +70,10 @@ fn described(args: &LoadArgs) -> String {
     }
 }
 
-/// What the nodes' traces cost.
+/// Prints the tracing overhead.
 pub(super) fn trace(args: &LoadArgs, slice: &LoadArgs, cost: &Cost) {
     let (with, without) = (median(&cost.with), median(&cost.without));
-    let (ratio, spread) = (median(&cost.ratios), middle_half(&cost.ratios));
+    let (ratio, spread) = (median(&cost.ratios), quartiles(&cost.ratios));
     if args.json {
         return line(json!({
             "ops_per_second_with": with,
@@ -85,7 +85,7 @@ pub(super) fn trace(args: &LoadArgs, slice: &LoadArgs, cost: &Cost) {
                 "us_per_op_with": cpu.with_us,
                 "us_per_op_without": cpu.without_us,
                 "ratio": cpu.with_us / cpu.without_us,
-                "ratio_quartiles": middle_half(&cpu.ratios),
+                "ratio_quartiles": quartiles(&cpu.ratios),
                 "ratios": cpu.ratios,
             })),
             "with": cost.with,
@@ -97,7 +97,7 @@ pub(super) fn trace(args: &LoadArgs, slice: &LoadArgs, cost: &Cost) {
     }
     line(format_args!(
         "{} from {} clients, {} slices of {} s with tracing and {} without, alternating",
-        described(args),
+        describe(args),
         args.clients,
         cost.with.len(),
         slice.seconds,
@@ -105,32 +105,31 @@ pub(super) fn trace(args: &LoadArgs, slice: &LoadArgs, cost: &Cost) {
     ));
     line(format_args!(
         "operations per second: {with:.0} with tracing, {without:.0} without (medians); ratio {}",
-        spread_out(ratio, spread)
+        format_ratio(ratio, spread)
     ));
     match &cost.cpu {
         Some(cpu) => line(format_args!(
             "node CPU time per operation: {:.1} µs with tracing, {:.1} without; ratio {}",
             cpu.with_us,
             cpu.without_us,
-            spread_out(cpu.with_us / cpu.without_us, middle_half(&cpu.ratios))
+            format_ratio(cpu.with_us / cpu.without_us, quartiles(&cpu.ratios))
         )),
         None => line("node CPU time per operation: unknown, the nodes are not on this machine"),
     }
 }
 
-/// A ratio, and between what half of those are that it is the middle of.
-fn spread_out(ratio: f64, [low, high]: [f64; 2]) -> String {
+fn format_ratio(ratio: f64, [low, high]: [f64; 2]) -> String {
     format!("{ratio:.3} (interquartile range {low:.3} to {high:.3})")
 }
 
-/// The heading of the rounds at one round trip.
+/// Prints the heading of the rounds at one round-trip time.
 pub(super) fn round_trip(args: &FailoverArgs, round_trip_ms: u32) {
     if !args.json && has_delays(args) {
         line(format_args!("round trip of {round_trip_ms} ms:"));
     }
 }
 
-/// How a round of losing the leader went.
+/// Prints the result of one failover.
 pub(super) fn round(args: &FailoverArgs, number: usize, round: &Round) {
     if args.json {
         return;
@@ -149,11 +148,11 @@ pub(super) fn round(args: &FailoverArgs, number: usize, round: &Round) {
     line(format_args!(
         "round {number}: {} was {how}, new leader {}; longest gap {:.0} ms; rejoined and caught up in {:.0} ms \
          (longest gap {:.0} ms)",
-        round.leader, round.successor, round.gap_ms, round.back_ms, round.back_gap_ms
+        round.leader, round.successor, round.gap_ms, round.rejoin_ms, round.rejoin_gap_ms
     ));
 }
 
-/// How all rounds went.
+/// Prints the summary of all failovers.
 pub(super) fn failover(args: &FailoverArgs, outcomes: &[Outcome]) {
     let rounds = || outcomes.iter().flat_map(|outcome| &outcome.rounds);
     let total = |count: fn(&Outcome) -> u64| outcomes.iter().map(count).sum::<u64>();
@@ -179,8 +178,8 @@ pub(super) fn failover(args: &FailoverArgs, outcomes: &[Outcome]) {
             "worst_gap_ms": worst,
             "gaps_ms": all,
             "round_trips": outcomes.iter().map(row).collect::<Vec<_>>(),
-            "back_ms": of(|round| round.back_ms),
-            "back_gaps_ms": of(|round| round.back_gap_ms),
+            "back_ms": of(|round| round.rejoin_ms),
+            "back_gaps_ms": of(|round| round.rejoin_gap_ms),
             "acknowledged": acknowledged,
             "lost": lost,
             "doubled": duplicated,
@@ -230,8 +229,8 @@ impl Gaps {
     }
 }
 
-/// Between which two of them the middle half is; 0 if there are none.
-fn middle_half(values: &[f64]) -> [f64; 2] {
+/// The lower and upper quartile; 0 if there are no values.
+fn quartiles(values: &[f64]) -> [f64; 2] {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
     let quarter = sorted.len() / 4;
@@ -239,7 +238,7 @@ fn middle_half(values: &[f64]) -> [f64; 2] {
     [at(quarter), at((sorted.len() - quarter).saturating_sub(1))]
 }
 
-/// The middle one, or between the two in the middle; 0 if there are none.
+/// The median; 0 if there are no values.
 fn median(values: &[f64]) -> f64 {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -265,10 +264,10 @@ pub(super) fn line(text: impl Display) {
     }
 }
 
-/// Whether something could not be written.
+/// Whether a write to stdout has failed.
 static UNWRITTEN: AtomicBool = AtomicBool::new(false);
 
-/// How a benchmark ends that has come to this.
+/// The exit status: success becomes [`Status::Unwritten`] if output was lost.
 pub(super) fn ended(status: Status) -> Status {
     if status == Status::Done && UNWRITTEN.load(Ordering::Relaxed) { Status::Unwritten } else { status }
 }
@@ -278,14 +277,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_median_is_in_the_middle() {
+    fn median_handles_empty_odd_and_even_samples() {
         for (values, expected) in [(&[][..], 0.0), (&[3.0], 3.0), (&[9.0, 1.0, 2.0], 2.0), (&[4.0, 1.0, 2.0, 9.0], 3.0)]
         {
             assert!((median(values) - expected).abs() < 1e-9, "{values:?}");
         }
     }
     #[test]
-    fn the_middle_half_is_around_it() {
+    fn quartiles_bound_the_middle_half_of_a_sample() {
         let cases: [(&[f64], [f64; 2]); 4] = [
             (&[], [0.0; 2]),
             (&[3.0], [3.0; 2]),
@@ -293,7 +292,7 @@ mod tests {
             (&[5.0, 1.0, 2.0, 3.0, 4.0], [2.0, 4.0]),
         ];
         for (values, [low, high]) in cases {
-            let found = middle_half(values);
+            let found = quartiles(values);
             assert!((found[0] - low).abs() < 1e-9 && (found[1] - high).abs() < 1e-9, "{values:?}: {found:?}");
         }
     }

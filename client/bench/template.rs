@@ -9,22 +9,22 @@ use serde::Serialize;
 use synod::rpc::raw_connection::request_head;
 use synod::xmlrpc::{EncodeError, to_call};
 
-/// What is replaced by a number. Nothing else in the arguments may contain it.
+/// The placeholder for a number. Nothing else in the arguments may contain it.
 pub(super) const BLANK: &str = "~~~~~~~~";
-/// The numbers that there is room for.
+/// The count of numbers that fit into a placeholder.
 pub(super) const NUMBERS: u64 = 100_000_000;
 
-/// A request, head and body in one run of bytes.
+/// An encoded HTTP request, with head and body in one buffer.
 pub(super) struct Template {
     bytes: Vec<u8>,
-    /// Where the body begins.
+    /// The offset of the body.
     body: usize,
-    /// Where the numbers stand, from the beginning of the body.
+    /// The offsets of the placeholders within the body.
     blanks: Vec<usize>,
 }
 
 impl Template {
-    /// A call; to nobody, until [`Self::address`].
+    /// Encodes a call. It has no head until [`Self::address`].
     pub(super) fn new<P: Serialize + ?Sized>(method: &str, params: &P) -> Result<Self, EncodeError> {
         let mut bytes = Vec::new();
         to_call(method, params, &mut bytes)?;
@@ -42,12 +42,12 @@ impl Template {
         self.body = head.len();
     }
 
-    /// How many numbers there are.
+    /// The number of placeholders.
     pub(super) fn blanks(&self) -> usize {
         self.blanks.len()
     }
 
-    /// Writes a number, by the order in which they stand in the text.
+    /// Fills the placeholder with the index `blank`.
     pub(super) fn set(&mut self, blank: usize, number: u64) {
         let mut rest = number % NUMBERS;
         let start = self.body + self.blanks[blank];
@@ -57,12 +57,11 @@ impl Template {
         }
     }
 
-    /// Writes the same number everywhere.
+    /// Fills all placeholders with the same number.
     pub(super) fn set_all(&mut self, number: u64) {
         (0..self.blanks()).for_each(|blank| self.set(blank, number));
     }
 
-    /// What is sent.
     pub(super) fn bytes(&self) -> &[u8] {
         &self.bytes
     }
@@ -81,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_take_the_place_of_the_blanks() {
+    fn placeholders_are_filled_with_padded_numbers() {
         let mut template = Template::new("kv.put", &(format!("a/{BLANK}"), format!("x{BLANK}<y>"))).unwrap();
         template.address(SocketAddr::from(([127, 0, 0, 1], 8000)), None);
         assert_eq!(template.blanks(), 2);
@@ -93,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_request_can_be_directed_elsewhere() {
+    fn readdressing_replaces_the_request_head() {
         let mut template = Template::new("kv.put", &(BLANK, "x")).unwrap();
         template.address(SocketAddr::from(([127, 0, 0, 1], 8000)), Some("Basic Zm9v"));
         template.set(0, 1);

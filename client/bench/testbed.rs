@@ -27,35 +27,35 @@ use super::template::Template;
 use crate::cluster::{Cluster, Mode};
 use crate::port::Port;
 
-/// How often it is looked whether something has happened that takes milliseconds.
+/// The polling interval for events that take milliseconds.
 pub(super) const POLL: Duration = Duration::from_millis(2);
 
-/// How long a node may take to say who leads; one that hangs must not hold up the others' word for long.
+/// The timeout of a status call. It is short, so that a hung node does not delay polling the others.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(300);
 /// The timeout of calls that set up a run, or may take several round trips between the nodes.
-const PATIENT_TIMEOUT: Duration = Duration::from_secs(6);
-/// How long the cluster may take to have a leader.
+const SETUP_TIMEOUT: Duration = Duration::from_secs(6);
+/// The timeout for electing a leader.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
-const NOBODY: usize = usize::MAX;
+const NO_LEADER: usize = usize::MAX;
 
-/// The cluster, and what is to be removed after it.
+/// The cluster under test, and its temporary directory.
 pub(super) struct Testbed {
     pub(super) nodes: Arc<Nodes>,
     /// The simulated round trip between any two nodes.
     pub(super) round_trip: Duration,
-    // Before the directory, so that the nodes have stopped when that is removed.
+    // Declared before the directory, so that the nodes stop before it is removed.
     cluster: Cluster,
     _data: Option<TempDir>,
 }
 
-/// What the client threads share: addresses, by index, and the index of the leader.
+/// The state that the client threads share: the nodes by index, and the index of the leader.
 pub(super) struct Nodes {
     nodes: Vec<Node>,
     calling: Calling,
-    /// The Unix socket of the only node that is called: the others may not know the caller.
+    /// The Unix socket of the only node that is called, because the others may reject this client.
     socket: Option<PathBuf>,
     leader: AtomicUsize,
-    /// The newest epoch heard of: what an old leader still thinks does not count.
+    /// The highest epoch seen, so that a deposed leader's status is ignored.
     epoch: Mutex<Option<Ballot>>,
 }
 
@@ -65,10 +65,10 @@ struct Node {
     name: String,
     address: SocketAddr,
     client: Client,
-    patient_client: Client,
+    setup_client: Client,
 }
 
-/// Makes a directory for nodes.
+/// Creates the temporary data directory.
 pub(super) fn directory(own: &TestbedArgs) -> Result<TempDir, Failure> {
     let mut directory = tempfile::Builder::new();
     directory.prefix("synod-bench-");
@@ -101,10 +101,10 @@ impl Testbed {
         Ok(Self { nodes, round_trip: Duration::ZERO, cluster, _data: Some(data) })
     }
 
-    /// Finds the nodes of a cluster that runs already.
+    /// Discovers the nodes of a running cluster.
     pub(super) fn connect(addresses: &[String], calling: &Calling) -> Result<Self, Failure> {
         let calling = Calling { timeout: STATUS_TIMEOUT, ..calling.clone() };
-        let cluster = Cluster::connect(addresses, &Calling { timeout: PATIENT_TIMEOUT, ..calling.clone() })?;
+        let cluster = Cluster::connect(addresses, &Calling { timeout: SETUP_TIMEOUT, ..calling.clone() })?;
         let nodes = Arc::new(Nodes::of(&cluster, &calling)?);
         Ok(Self { nodes, round_trip: Duration::ZERO, cluster, _data: None })
     }
@@ -116,7 +116,7 @@ impl Testbed {
         }
         // A node releases delayed messages at its next tick, which adds half a tick on average.
         let delay_ms = u32::try_from(self.round_trip.saturating_sub(TICK).as_millis() / 2).unwrap_or(u32::MAX);
-        let (client, port) = (self.nodes.patient_client(node), self.nodes.port(node));
+        let (client, port) = (self.nodes.setup_client(node), self.nodes.port(node));
         for peer in (0..self.nodes.count()).filter(|&peer| peer != node) {
             let delayed = client.call::<_, IgnoredAny>("lab.link.delay", &(self.nodes.port(peer).number(), delay_ms));
             delayed.map_err(|error| Failure::Unavailable(format!("cannot delay the links of node {port}: {error}")))?;
@@ -124,7 +124,7 @@ impl Testbed {
         Ok(())
     }
 
-    /// SIGKILL.
+    /// Sends SIGKILL to a node.
     pub(super) fn kill(&mut self, node: usize) -> Result<(), Failure> {
         Ok(self.cluster.crash(self.nodes.port(node))?)
     }
@@ -135,7 +135,7 @@ impl Testbed {
         self.delay_links(node)
     }
 
-    /// SIGSTOP or SIGCONT.
+    /// Sends a signal to a node.
     pub(super) fn signal(&mut self, node: usize, signal: Signal) -> Result<(), Failure> {
         Ok(self.cluster.signal(self.nodes.port(node), signal)?)
     }
@@ -149,15 +149,15 @@ impl Nodes {
             let none = || (name.to_owned(), io::Error::other("the name resolves to no address"));
             let called = cluster.socket().unwrap_or(name);
             let client = Client::calling(called, calling);
-            let patient_client = Client::calling(called, &Calling { timeout: PATIENT_TIMEOUT, ..calling.clone() });
-            Ok(Node { port, name: name.to_owned(), address: found.next().ok_or_else(none)?, client, patient_client })
+            let setup_client = Client::calling(called, &Calling { timeout: SETUP_TIMEOUT, ..calling.clone() });
+            Ok(Node { port, name: name.to_owned(), address: found.next().ok_or_else(none)?, client, setup_client })
         };
         let count = if cluster.socket().is_some() { 1 } else { usize::MAX };
         let nodes: Result<_, (String, io::Error)> = cluster.members().take(count).map(node).collect();
         let nodes = nodes.map_err(|(name, error)| Failure::Unavailable(format!("{name}: {error}")))?;
         let calling = calling.clone();
         let socket = cluster.socket().and_then(|socket| socket.strip_prefix(UNIX)).map(PathBuf::from);
-        Ok(Self { nodes, calling, socket, leader: AtomicUsize::new(NOBODY), epoch: Mutex::new(None) })
+        Ok(Self { nodes, calling, socket, leader: AtomicUsize::new(NO_LEADER), epoch: Mutex::new(None) })
     }
 
     pub(super) const fn has_tls(&self) -> bool {
@@ -176,10 +176,10 @@ impl Nodes {
         self.nodes[node].address
     }
 
-    /// Who led when a node was last asked.
+    /// The last known leader.
     pub(super) fn leader(&self) -> Option<usize> {
         let leader = self.leader.load(Ordering::Relaxed);
-        (leader != NOBODY).then_some(leader)
+        (leader != NO_LEADER).then_some(leader)
     }
 
     pub(super) fn epoch(&self) -> Option<Ballot> {
@@ -198,35 +198,35 @@ impl Nodes {
         self.nodes.iter().map(endpoint).collect()
     }
 
-    /// A client of a node for questions outside the measurement.
+    /// A client with a short timeout, for status calls outside the measurement.
     pub(super) fn client(&self, node: usize) -> &Client {
         &self.nodes[node].client
     }
 
     /// A client for calls that set up a run, or may take several round trips between the nodes.
-    pub(super) fn patient_client(&self, node: usize) -> &Client {
-        &self.nodes[node].patient_client
+    pub(super) fn setup_client(&self, node: usize) -> &Client {
+        &self.nodes[node].setup_client
     }
 
-    /// How a node sees election and log, if it answers.
+    /// A node's election and log status, if it responds.
     pub(super) fn status(&self, node: usize) -> Option<StrongStatus> {
         let answer = self.nodes[node].client.call("bully.status", &());
         answer.inspect_err(|error| debug!("{}: {error}", self.port(node))).ok()
     }
 
-    /// The cluster's limits of keys and values, from the first node that answers.
+    /// The cluster's limits on keys and values, from the first node that responds.
     pub(super) fn limits(&self) -> Result<KvLimits, Failure> {
         // The short timeout skips a hung node; the long one is for a cluster in which all are slow.
         let status = (0..self.count())
             .find_map(|node| self.status(node))
-            .or_else(|| self.nodes.iter().find_map(|node| node.patient_client.call("bully.status", &()).ok()));
+            .or_else(|| self.nodes.iter().find_map(|node| node.setup_client.call("bully.status", &()).ok()));
         let status =
             status.ok_or_else(|| Failure::Unavailable("cannot fetch the storage limits from any node".to_owned()))?;
         Ok(status.kv.limits)
     }
 
-    /// Asks a node who leads, and believes it unless it speaks of an older epoch than another did.
-    pub(super) fn ask_for_leader(&self, node: usize) {
+    /// Updates the known leader from a node's status, unless its epoch is stale.
+    pub(super) fn poll_leader(&self, node: usize) {
         let Some(status) = self.status(node) else { return };
         let (Some(leader), Some(epoch)) = (status.leader, status.epoch) else { return };
         let index = self.nodes.iter().position(|node| node.port.number() == leader.number());
@@ -239,7 +239,7 @@ impl Nodes {
         }
     }
 
-    /// Waits until a node, other than `without`, knows a leader of an epoch after this one; gives its index.
+    /// Waits until a node other than `without` reports a leader of an epoch above `after`. Returns the leader's index.
     pub(super) fn wait_for_leader(
         &self,
         after: Option<Ballot>,
@@ -249,7 +249,7 @@ impl Nodes {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
             for node in (0..self.count()).filter(|&node| Some(node) != without) {
-                self.ask_for_leader(node);
+                self.poll_leader(node);
                 if let Some(leader) = self.leader()
                     && self.epoch() > after
                 {
@@ -265,18 +265,18 @@ impl Nodes {
     }
 }
 
-/// One client's way to the nodes: a connection, and where to turn when it breaks.
+/// One client's connection, which moves to another node after an error or a change of leader.
 pub(super) struct Caller<'a> {
     nodes: &'a Nodes,
     timeout: Duration,
     node: usize,
-    /// The leader that it went to, if it is to follow the leader.
+    /// The last leader that it switched to; `None` if it does not follow the leader.
     follows: Option<Option<usize>>,
     connection: Option<RawConnection>,
 }
 
 impl<'a> Caller<'a> {
-    /// The way of the client of this number.
+    /// With [`Target::Any`], the client's number selects its first node.
     pub(super) fn new(nodes: &'a Nodes, at: Target, client: usize, timeout: Duration) -> Self {
         let (node, follows) = match at {
             Target::Leader => (nodes.leader().unwrap_or(0), Some(nodes.leader())),
@@ -285,7 +285,7 @@ impl<'a> Caller<'a> {
         Self { nodes, timeout, node, follows, connection: None }
     }
 
-    /// Sees to it that there is a connection, and that the requests are addressed to whoever is at its other end.
+    /// Connects if necessary, and then addresses the requests to the connected node.
     pub(super) fn connect(&mut self, requests: &mut [Template]) -> io::Result<()> {
         if let Some(before) = self.follows
             && let leader @ Some(node) = self.nodes.leader()
@@ -316,12 +316,12 @@ impl<'a> Caller<'a> {
         requests.iter_mut().for_each(|request| request.address(address, self.nodes.calling.authorization.as_deref()));
     }
 
-    /// The node that it calls.
+    /// The index of the current node.
     pub(super) const fn node(&self) -> usize {
         self.node
     }
 
-    /// Sends a request, and gives the body of the reply. After an error, call [`Self::turn_away`].
+    /// Sends a request, and returns the body of the reply. After an error, call [`Self::skip_node`].
     pub(super) fn exchange(&mut self, request: &Template) -> io::Result<&[u8]> {
         self.send(request)?;
         self.receive()
@@ -337,8 +337,8 @@ impl<'a> Caller<'a> {
         self.connection.as_mut().ok_or(io::ErrorKind::NotConnected)?.receive()
     }
 
-    /// Gives this node up for now: the next call goes to the next one.
-    pub(super) fn turn_away(&mut self) {
+    /// Drops the connection, and moves on to the next node.
+    pub(super) fn skip_node(&mut self) {
         self.connection = None;
         self.node = (self.node + 1) % self.nodes.count();
     }

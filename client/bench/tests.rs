@@ -1,4 +1,4 @@
-//! What the clients make of replies, and which calls they make.
+//! The requests that benchmark clients send, and how they check replies.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -44,33 +44,33 @@ fn done(operations: u64) -> Verdict {
 }
 
 #[test]
-fn a_fault_is_noticed_whether_or_not_the_reply_is_read_as_a_whole() {
+fn fault_is_detected_with_and_without_full_decoding() {
     for whole in [true, false] {
         for expected in [Expected::Wrote, Expected::Got, Expected::Proposed, Expected::Many(3)] {
             let failed = if expected == Expected::Many(3) { 3 } else { 1 };
             assert_eq!(
-                expected.judge(&fault_reply(), whole),
+                expected.check(&fault_reply(), whole),
                 Verdict::failed(failed, fault().to_string()),
                 "{expected:?}"
             );
         }
         let wrote = response(&Wrote { epoch: 1, counter: 7, ..Wrote::default() });
-        assert_eq!(Expected::Wrote.judge(&wrote, whole), done(1));
+        assert_eq!(Expected::Wrote.check(&wrote, whole), done(1));
     }
 }
 
 #[test]
-fn the_first_reply_must_be_what_was_asked_for() {
+fn fully_decoded_reply_must_have_the_expected_result() {
     let freshness = Freshness::default();
     let (found, value, version, epoch, counter) = (false, None, None, None, None);
     let none = Got { found, value, version, epoch, counter, session: None, expires_in_ms: None, freshness };
-    assert_eq!(Expected::Got.judge(&response(&none), true).failed, 1);
-    assert_eq!(Expected::Got.judge(&response(&Got { found: true, ..none }), true), done(1));
-    assert_eq!(Expected::Wrote.judge(b"<html>", true).failed, 1);
+    assert_eq!(Expected::Got.check(&response(&none), true).failed, 1);
+    assert_eq!(Expected::Got.check(&response(&Got { found: true, ..none }), true), done(1));
+    assert_eq!(Expected::Wrote.check(b"<html>", true).failed, 1);
 }
 
 #[test]
-fn the_results_of_a_multicall_count_one_by_one() {
+fn multicall_results_are_counted_individually() {
     let good = response(&[[1], [2], [3]]);
     #[derive(Serialize)]
     struct Failed {
@@ -82,15 +82,15 @@ fn the_results_of_a_multicall_count_one_by_one() {
     let Fault { code, string } = fault();
     let mixed = response(&([1], Failed { code, string }, [3]));
     for whole in [true, false] {
-        assert_eq!(Expected::Many(3).judge(&good, whole), done(3));
+        assert_eq!(Expected::Many(3).check(&good, whole), done(3));
         let verdict = Verdict { done: 2, failed: 1, why: Some(fault().to_string()) };
-        assert_eq!(Expected::Many(3).judge(&mixed, whole), verdict);
+        assert_eq!(Expected::Many(3).check(&mixed, whole), verdict);
     }
-    assert_eq!(Expected::Many(4).judge(&good, true).failed, 1);
+    assert_eq!(Expected::Many(4).check(&good, true).failed, 1);
 }
 
-/// The method and the texts of a request's arguments.
-fn said(request: &Template) -> (String, Vec<String>) {
+/// The method and the string arguments of a request.
+fn decode(request: &Template) -> (String, Vec<String>) {
     let text = std::str::from_utf8(request.bytes()).unwrap();
     let (_, body) = text.split_once("\r\n\r\n").unwrap();
     let call = Call::parse(body, &Limits::default()).unwrap();
@@ -103,7 +103,7 @@ fn addressed(work: &mut Work) -> &mut Work {
 }
 
 #[test]
-fn keys_are_within_their_space_and_all_come_up() {
+fn generated_keys_cover_exactly_the_key_space() {
     let args = args("--keys 5 --value-bytes 10");
     let plan = Plan { args: &args, run: "r".to_owned() };
     let mut work = plan.work(0).unwrap();
@@ -112,7 +112,7 @@ fn keys_are_within_their_space_and_all_come_up() {
     for _ in 0..200 {
         let (request, expected) = work.next();
         assert_eq!(expected, Expected::Wrote);
-        let (method, params) = said(request);
+        let (method, params) = decode(request);
         assert_eq!((method.as_str(), params.len(), params[1].as_str()), ("kv.put", 2, "abcdefghij"));
         keys.insert(params[0].clone());
     }
@@ -120,7 +120,7 @@ fn keys_are_within_their_space_and_all_come_up() {
 }
 
 #[test]
-fn a_mixed_load_is_half_of_each() {
+fn mixed_workload_is_half_reads_and_half_writes() {
     let args = args("--workload mixed");
     let plan = Plan { args: &args, run: "r".to_owned() };
     let mut work = plan.work(3).unwrap();
@@ -137,35 +137,35 @@ fn instances_are_never_used_twice() {
         let mut work = plan.work(client).unwrap();
         addressed(&mut work);
         for _ in 0..10 {
-            instances.insert(said(work.next().0).1[1].clone());
+            instances.insert(decode(work.next().0).1[1].clone());
         }
     }
     assert_eq!(instances.len(), 20, "{instances:?}");
 }
 
 #[test]
-fn an_appending_client_makes_room_before_it_makes_files() {
-    // So many clients and so long lines that a file holds few.
+fn append_workload_deletes_old_files_before_creating_new_ones() {
+    // With many clients and long lines, each file holds only a few lines.
     let args = args("--workload append --value-bytes 1000 --clients 1000");
     let plan = Plan { args: &args, run: "r".to_owned() };
     let mut work = plan.work(7).unwrap();
     let (mut files, mut most, mut lines) = (BTreeSet::new(), 0, 0);
     for _ in 0..500 {
-        if let Some(mut chore) = work.chore().unwrap() {
-            chore.address(SocketAddr::from(([127, 0, 0, 1], 1)), None);
-            let (method, params) = said(&chore);
+        if let Some(mut maintenance) = work.maintenance().unwrap() {
+            maintenance.address(SocketAddr::from(([127, 0, 0, 1], 1)), None);
+            let (method, params) = decode(&maintenance);
             match method.as_str() {
                 "files.create" => assert!(files.insert(params[0].clone())),
                 "files.delete" => assert!(files.remove(&params[0])),
                 other => panic!("{other}"),
             }
             most = most.max(files.len());
-            work.chore_done().unwrap();
+            work.maintenance_done().unwrap();
             addressed(&mut work);
             continue;
         }
         lines += 1;
-        let (method, params) = said(work.next().0);
+        let (method, params) = decode(work.next().0);
         assert_eq!((method.as_str(), params[1].len()), ("files.append", 1000));
         assert!(files.contains(&params[0]));
         assert!(params[1].starts_with(&format!("{lines:08}")), "{}", params[1]);
@@ -174,7 +174,7 @@ fn an_appending_client_makes_room_before_it_makes_files() {
 }
 
 #[test]
-fn keys_are_written_in_messages_of_one_size_however_many_there_are() {
+fn fill_batch_size_is_bounded_for_any_key_count() {
     for (line, most) in [("--keys 10000000 --value-bytes 10", 500), ("--keys 99 --value-bytes 65000", 16)] {
         let args = args(&format!("--workload get {line}"));
         let plan = Plan { args: &args, run: "r".to_owned() };
@@ -185,7 +185,7 @@ fn keys_are_written_in_messages_of_one_size_however_many_there_are() {
 }
 
 #[test]
-fn what_the_cluster_has_no_room_for_is_refused_before_it_is_written() {
+fn load_beyond_cluster_limits_is_refused_in_advance() {
     let check = |line: &str, limits| {
         let args = args(line);
         Plan { args: &args, run: "r".to_owned() }.check(limits).map_err(|failure| failure.to_string())
@@ -206,7 +206,7 @@ fn what_the_cluster_has_no_room_for_is_refused_before_it_is_written() {
 }
 
 #[test]
-fn letters_are_as_many_as_wanted() {
+fn filler_has_the_requested_length() {
     assert_eq!((letters(0).as_str(), letters(28).as_str()), ("", "abcdefghijklmnopqrstuvwxyzab"));
 }
 
@@ -214,7 +214,7 @@ fn letters_are_as_many_as_wanted() {
 fn contenders_propose_different_values_in_the_same_instance() {
     let args = args("--workload propose --contenders 2 --value-bytes 2");
     let plan = Plan { args: &args, run: "r".to_owned() };
-    let first = |client| said(addressed(&mut plan.work(client).unwrap()).next().0).1.join(" ");
+    let first = |client| decode(addressed(&mut plan.work(client).unwrap()).next().0).1.join(" ");
     assert_eq!([0, 1, 2].map(first), ["ab bench-r-0-00000001", "bc bench-r-0-00000001", "ab bench-r-1-00000001"]);
 }
 

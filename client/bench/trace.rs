@@ -17,41 +17,40 @@ use super::{load, report};
 use crate::process::Source;
 use crate::status::Status;
 
-/// Of four neighbours the first and the last are alike, so that what only gets slower with time favours neither.
+/// Whether tracing is on in each slice of a round. The symmetric order cancels linear drift.
 const TURNS: [bool; 4] = [true, false, false, true];
 
-/// How often four neighbours are measured.
 const ROUNDS: usize = 12;
 
-/// How many slices of one kind last `--seconds` together, at the least.
+/// A slice lasts `--seconds` divided by this.
 const SLICES: f64 = 10.0;
 
-/// What was measured.
+/// The measured tracing overhead.
 #[derive(Debug, Default)]
 pub(super) struct Cost {
-    /// Operations a second of every slice.
+    /// The operations per second of each slice, with and without tracing.
     pub(super) with: Vec<f64>,
     pub(super) without: Vec<f64>,
-    /// The ratio of operations a second, with traces to without, of every four neighbours.
+    /// The throughput with tracing relative to that without, per round.
     pub(super) ratios: Vec<f64>,
-    /// What all nodes together took of the CPU for an operation; `None` if they are not on this machine.
+    /// The CPU time of all nodes per operation; `None` if they are not on this machine.
     pub(super) cpu: Option<Cpu>,
 }
 
-/// Microseconds of CPU an operation.
+/// CPU time per operation, in microseconds.
 #[derive(Debug, Default)]
 pub(super) struct Cpu {
     pub(super) with_us: f64,
     pub(super) without_us: f64,
-    /// The ratio of every four neighbours.
+    /// The CPU time with tracing relative to that without, per round.
     pub(super) ratios: Vec<f64>,
 }
 
-/// Several slices of one kind.
+/// The totals of several slices with the same tracing setting.
 #[derive(Debug, Default, Clone, Copy)]
 struct Sum {
     per_second: f64,
-    /// Operations, those outside the measured time included, and the CPU that they took.
+    /// All operations, including the warm-up, and their CPU time.
     operations: f64,
     cpu_us: f64,
 }
@@ -68,12 +67,12 @@ impl Sum {
     }
 }
 
-/// Measures, and prints.
+/// Measures and prints the tracing overhead.
 pub(super) fn run(testbed: &Testbed, args: &LoadArgs, interrupted: &AtomicBool) -> Result<Status, Failure> {
     let slice = LoadArgs { seconds: args.seconds / SLICES, warm_up: args.warm_up / SLICES, ..args.clone() };
     let processes = processes(testbed);
     load::fill(&testbed.nodes, &Plan { args, run: run_name() }, interrupted)?;
-    // Not measured: the first one finds everything cold.
+    // The first slice is an unmeasured warm-up.
     let cold = LoadArgs { seconds: args.warm_up.max(slice.seconds), ..slice.clone() };
     measure(testbed, &cold, &processes, interrupted)?;
     let (mut cost, mut all) = (Cost::default(), [Sum::default(); 2]);
@@ -103,7 +102,7 @@ pub(super) fn run(testbed: &Testbed, args: &LoadArgs, interrupted: &AtomicBool) 
 
 fn switch(testbed: &Testbed, on: bool) -> Result<(), Failure> {
     for node in 0..testbed.nodes.count() {
-        let answer: Result<Value, _> = testbed.nodes.patient_client(node).call("lab.trace.switch", &(on,));
+        let answer: Result<Value, _> = testbed.nodes.setup_client(node).call("lab.trace.switch", &(on,));
         answer.map_err(|error| Failure::Refused(format!("{}: {error}", testbed.nodes.port(node))))?;
     }
     Ok(())
@@ -117,18 +116,17 @@ fn measure(testbed: &Testbed, args: &LoadArgs, processes: &[u32], interrupted: &
     Ok(Sum { per_second, operations: measured.acknowledged as f64, cpu_us: cpu_us(processes) - before })
 }
 
-/// The nodes' processes, as far as they are on this machine.
+/// The process IDs of the nodes on this machine.
 fn processes(testbed: &Testbed) -> Vec<u32> {
     let process = |node| -> Option<u32> {
         let is_here = testbed.nodes.address(node).ip().is_loopback();
-        let version: Version =
-            testbed.nodes.patient_client(node).call("synod.version", &()).ok().filter(|_| is_here)?;
+        let version: Version = testbed.nodes.setup_client(node).call("synod.version", &()).ok().filter(|_| is_here)?;
         Some(version.process)
     };
     (0..testbed.nodes.count()).filter_map(process).collect()
 }
 
-/// What these processes have taken of the CPU so far, all threads together; 0 where the system does not tell.
+/// The total CPU time of these processes, over all threads; 0 if the system does not report it.
 fn cpu_us(processes: &[u32]) -> f64 {
     processes.iter().filter_map(|&id| Source::NATIVE.cpu_time(id)).sum::<Duration>().as_secs_f64() * 1e6
 }
@@ -138,7 +136,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_process_that_works_is_seen_to() {
+    fn cpu_time_of_a_busy_process_increases() {
         let me = [std::process::id()];
         let before = cpu_us(&me);
         while cpu_us(&me) <= before {

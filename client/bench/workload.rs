@@ -17,26 +17,26 @@ use super::args::{LoadArgs, Target, Workload};
 use super::failure::Failure;
 use super::template::{BLANK, NUMBERS, Template};
 
-/// How much of the files' room the benchmark takes, so that a cluster in use keeps some.
+/// The benchmark uses the files' size limit divided by this, so that a cluster in use keeps some space.
 const SHARE_OF_FILES: u64 = 2;
-/// Into how many files a client's share is divided: the oldest goes when there would be more.
+/// The files per client. The oldest is deleted before another is created.
 const FILES_EACH: u64 = 4;
-/// How much is written at once before reads are measured.
+/// The size limits of a multicall that creates the keys before the load.
 const FILL_BYTES: usize = 1 << 20;
 const FILL_CALLS: usize = 500;
-/// What an entry of a multicall takes besides its value.
+/// The overhead of one call in a multicall, besides its value.
 const CALL_BYTES: usize = 250;
-/// A fault stands at the very beginning of a reply.
+/// The `<fault>` tag appears within this many bytes of the start of a reply.
 const FAULT_WITHIN: usize = 128;
 
-/// A load, as all clients see it.
+/// The description of a load, shared by all clients.
 pub(super) struct Plan<'a> {
     pub(super) args: &'a LoadArgs,
-    /// Names that no earlier benchmark has used begin with it.
+    /// A unique prefix for the names that this run creates.
     pub(super) run: String,
 }
 
-/// One client's calls.
+/// One client's request generator.
 pub(super) struct Work {
     workload: Workload,
     requests: Vec<Template>,
@@ -46,38 +46,38 @@ pub(super) struct Work {
     files: Option<Files>,
 }
 
-/// The files that one client appends to. What is kept is bounded, for a file and for all, so old ones make room.
+/// The files that one client appends to. They rotate, because both a file's size and the total are limited.
 struct Files {
     name: String,
     line: String,
     lines_each: u64,
-    /// Lines in the newest.
+    /// The number of lines in the newest file.
     lines: u64,
     newest: u64,
     kept: VecDeque<u64>,
 }
 
-/// What a reply should be.
+/// The expected type of a reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Expected {
-    /// That something was written.
+    /// The acknowledgement of a write.
     Wrote,
     /// A value.
     Got,
     /// A decision.
     Proposed,
-    /// So many results.
+    /// The results of a multicall with this many calls.
     Many(usize),
 }
 
-/// What came of a call.
+/// The outcome of a call.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Verdict {
-    /// Operations that were done.
+    /// Operations that succeeded.
     pub(super) done: u64,
-    /// Operations that were not, or gave something else than they should.
+    /// Operations that failed or returned an unexpected result.
     pub(super) failed: u64,
-    /// What the first of these said.
+    /// The message of the first failure.
     pub(super) why: Option<String>,
 }
 
@@ -89,7 +89,7 @@ struct OneCall<'a> {
     params: (&'a str, &'a str),
 }
 
-/// So many letters.
+/// A filler string of `bytes` letters.
 pub(super) fn letters(bytes: usize) -> String {
     ('a'..='z').cycle().take(bytes).collect()
 }
@@ -104,7 +104,7 @@ fn puts(count: usize, value: &str) -> Result<Template, EncodeError> {
     Template::new("system.multicall", &(calls,))
 }
 
-/// Two comparisons that hold, as all keys are there, and two puts.
+/// A transaction of two comparisons and two puts. The comparisons hold, because all keys exist.
 fn transaction(value: &str) -> Result<Template, EncodeError> {
     let fragment = to_fragment(&Value::String(value.to_owned()))?;
     let compare = CompareRow { key: Some(key()), exists: Some(true), ..CompareRow::default() };
@@ -118,7 +118,7 @@ impl Plan<'_> {
         letters(self.args.value_bytes as usize)
     }
 
-    /// Refuses more keys, or longer values, than the cluster takes.
+    /// Refuses a load that exceeds the cluster's limits on keys and values.
     pub(super) fn check(&self, limits: KvLimits) -> Result<(), Failure> {
         if matches!(self.args.workload, Workload::Propose | Workload::Append) {
             return Ok(());
@@ -159,7 +159,7 @@ impl Plan<'_> {
         Err(Failure::Usage(format!("--contenders {contenders} needs {needed}")))
     }
 
-    /// Multicalls that put all keys, each with the number of its first key, if there must be keys before the load.
+    /// The multicall that creates keys before the load, and its number of puts; `None` if the workload needs no keys.
     pub(super) fn fill(&self) -> Result<Option<(Template, usize)>, EncodeError> {
         if !matches!(self.args.workload, Workload::Get | Workload::Mixed | Workload::Txn) {
             return Ok(None);
@@ -169,7 +169,7 @@ impl Plan<'_> {
         Ok(Some((puts(count, &value)?, count)))
     }
 
-    /// The calls of the client of this number.
+    /// The request generator of one client.
     pub(super) fn work(&self, client: usize) -> Result<Work, EncodeError> {
         let (value, key) = (self.value(), key());
         let put = || Template::new("kv.put", &(&key, &value));
@@ -189,7 +189,7 @@ impl Plan<'_> {
             Workload::Txn => (vec![transaction(&value)?], None),
         };
         let (workload, keys) = (self.args.workload, self.args.keys.into());
-        // The same keys in the same order every time: runs differ only by what they measure.
+        // A fixed seed gives every run the same key sequence.
         let random = Pcg64Mcg::seed_from_u64(client as u64);
         Ok(Work { workload, requests, keys, random, sequence: 0, files })
     }
@@ -216,13 +216,13 @@ impl Files {
 }
 
 impl Work {
-    /// All requests, to be addressed.
+    /// All requests, so that the caller can address them.
     pub(super) fn requests(&mut self) -> &mut [Template] {
         &mut self.requests
     }
 
-    /// What has to be called before the next operation, and counts for nothing; until [`Self::chore_done`].
-    pub(super) fn chore(&mut self) -> Result<Option<Template>, EncodeError> {
+    /// The unmeasured call that rotates the files, if one is due. It stays due until [`Self::maintenance_done`].
+    pub(super) fn maintenance(&mut self) -> Result<Option<Template>, EncodeError> {
         let Some(files) = &self.files else { return Ok(None) };
         if !files.kept.is_empty() && files.lines < files.lines_each {
             return Ok(None);
@@ -235,8 +235,8 @@ impl Work {
         }
     }
 
-    /// The chore has been done. Whether the requests have changed, and must be addressed.
-    pub(super) fn chore_done(&mut self) -> Result<(), EncodeError> {
+    /// Records that the maintenance call was made. The requests may have changed, and must be addressed again.
+    pub(super) fn maintenance_done(&mut self) -> Result<(), EncodeError> {
         let Some(files) = &mut self.files else { return Ok(()) };
         if files.kept.len() as u64 >= FILES_EACH {
             files.kept.pop_front();
@@ -249,7 +249,7 @@ impl Work {
         Ok(())
     }
 
-    /// Makes the next request ready.
+    /// Fills in the next request.
     pub(super) fn next(&mut self) -> (&Template, Expected) {
         self.sequence += 1;
         let at = match self.workload {
@@ -281,15 +281,15 @@ impl Work {
         self.sequence += 1;
     }
 
-    /// Whether this client has no number left for another name.
+    /// Whether the sequence number has reached the largest that fits a placeholder.
     pub(super) const fn is_exhausted(&self) -> bool {
         self.sequence >= NUMBERS - 1
     }
 }
 
 impl Expected {
-    /// What a reply says. Read as a whole if it says that something failed, or if `whole` is wanted.
-    pub(super) fn judge(self, body: &[u8], whole: bool) -> Verdict {
+    /// Checks a reply. It is fully decoded only if it may contain a fault, or if `whole` is set.
+    pub(super) fn check(self, body: &[u8], whole: bool) -> Verdict {
         let suspicious = match self {
             Self::Many(_) => memmem::find(body, b"fault").is_some(),
             _ => memmem::find(&body[..body.len().min(FAULT_WITHIN)], b"<fault>").is_some(),

@@ -31,7 +31,7 @@ pub(super) enum Action {
     Find {
         goal: Goal,
     },
-    /// Makes the way that is on offer the present branch, and goes to its beginning.
+    /// Makes the suggested path the current branch, and goes to its start.
     Follow,
     Open {
         text: String,
@@ -39,7 +39,7 @@ pub(super) enum Action {
     Exhibit {
         name: String,
     },
-    /// Repeats the branch with nodes that make no mistake.
+    /// Replays the branch with correct nodes.
     Correct,
 }
 
@@ -47,15 +47,15 @@ pub(super) enum Action {
 pub(crate) struct Explorer {
     session: Session,
     notes: Vec<String>,
-    /// A way that the notes introduce.
-    way: Option<Found>,
+    /// The search result that the notes describe.
+    path: Option<Found>,
     /// The view of the last response, for marking changes.
     shown: Option<View>,
 }
 
 impl Explorer {
     pub(crate) const fn new(session: Session) -> Self {
-        Self { session, notes: Vec::new(), way: None, shown: None }
+        Self { session, notes: Vec::new(), path: None, shown: None }
     }
 
     pub(crate) fn of_exhibit(exhibit: &Exhibit) -> Result<Self, String> {
@@ -64,14 +64,14 @@ impl Explorer {
         Ok(Self::new(session))
     }
 
-    /// If the file has a race that the first value won, this also offers a way in which the second one does.
+    /// If the file has a race that the first value won, this also suggests a path on which the second wins.
     pub(crate) fn of_file(text: &str) -> Result<Self, String> {
         let (session, notes) = Session::open(text)?;
         let end = session.choices().len();
         let is_race = session.choices().iter().filter(|choice| matches!(choice, Choice::Call(..))).count() == 2;
-        let way = is_race.then(|| session.find_nearby(Goal::SecondWins)).flatten().filter(|way| way.from < end);
+        let path = is_race.then(|| session.find_nearby(Goal::SecondWins)).flatten().filter(|path| path.from < end);
         let mut explorer = Self { notes, ..Self::new(session) };
-        way.into_iter().for_each(|way| explorer.offer(Goal::SecondWins, way));
+        path.into_iter().for_each(|path| explorer.offer(Goal::SecondWins, path));
         Ok(explorer)
     }
 
@@ -79,9 +79,9 @@ impl Explorer {
         self.session.save()
     }
 
-    fn offer(&mut self, goal: Goal, way: Found) {
-        self.notes.push(format!("To {}, choose this after step {}:", goal.words(), way.from));
-        self.way = Some(way);
+    fn offer(&mut self, goal: Goal, path: Found) {
+        self.notes.push(format!("To {}, choose this after step {}:", goal.words(), path.from));
+        self.path = Some(path);
     }
 
     pub(super) fn act(&mut self, action: Action) -> Result<(), String> {
@@ -93,19 +93,19 @@ impl Explorer {
             }
             Action::Choose { choice } => {
                 self.session.choose(choice.parse()?)?;
-                // The way stays on the page while the reader takes it by hand.
+                // The path stays on the page while the user follows it manually.
                 let made = self.session.choices();
-                let is_taken = |way: &Found| made.len() > way.from && way.choices.starts_with(&made[way.from..]);
-                if !self.way.as_ref().is_some_and(is_taken) {
-                    (self.notes, self.way) = (Vec::new(), None);
+                let is_taken = |path: &Found| made.len() > path.from && path.choices.starts_with(&made[path.from..]);
+                if !self.path.as_ref().is_some_and(is_taken) {
+                    (self.notes, self.path) = (Vec::new(), None);
                 }
             }
             Action::Go { position } => self.session.go_to(position)?,
             Action::Find { goal } => self.find(goal),
             Action::Follow => {
-                let way = self.way.as_ref().ok_or("no search result to follow; run a search first")?;
-                self.session.follow(way)?;
-                self.session.go_to(way.from)?;
+                let path = self.path.as_ref().ok_or("no search result to follow; run a search first")?;
+                self.session.follow(path)?;
+                self.session.go_to(path.from)?;
             }
             Action::Open { text } => *self = Self::of_file(&text)?,
             Action::Exhibit { name } => *self = Self::of_exhibit(museum::find(&name)?)?,
@@ -121,12 +121,12 @@ impl Explorer {
     }
 
     fn find(&mut self, goal: Goal) {
-        (self.notes, self.way) = (Vec::new(), None);
+        (self.notes, self.path) = (Vec::new(), None);
         match self.session.find(goal) {
-            Some(way) if way.choices.is_empty() => {
+            Some(path) if path.choices.is_empty() => {
                 self.notes.push("This run has already reached that goal.".to_owned())
             }
-            Some(way) => self.offer(goal, way),
+            Some(path) => self.offer(goal, path),
             None => {
                 let advice = match (goal, self.session.view().mistake) {
                     (Goal::Violation | Goal::TwoValues, None) => "Correct nodes should have none: pick a mistake.",
@@ -142,7 +142,7 @@ impl Explorer {
         divide_ballots(&mut picture);
         let markup = |text: &str| prose(text, &picture.nodes).into_string();
         let now = view.steps.iter().find(|step| step.position == view.position);
-        let way = self.way.iter().flat_map(|way| &way.choices);
+        let path = self.path.iter().flat_map(|path| &path.choices);
         let answer = json!({
             "view": view,
             "scene": picture::interactive(&view, self.shown.as_ref().unwrap_or(&view)).into_string(),
@@ -151,7 +151,7 @@ impl Explorer {
             "picture": svg::embedded(&picture),
             "lanes": svg::lane_names(&picture),
             "notes": self.notes,
-            "way": way.map(ToString::to_string).collect::<Vec<_>>(),
+            "way": path.map(ToString::to_string).collect::<Vec<_>>(),
         });
         self.shown = Some(view);
         answer.to_string()

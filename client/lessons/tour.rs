@@ -22,7 +22,7 @@ pub(crate) struct Chapter {
     pub(crate) scenes: &'static [Scene],
     /// A sentence that introduces the rules.
     summary: &'static str,
-    /// Each with its name.
+    /// The protocol's rules, each with its name.
     rules: &'static [(&'static str, &'static str)],
     remark: &'static str,
     pub(crate) next: &'static [Suggestion],
@@ -40,7 +40,7 @@ pub(crate) struct Scene {
     pub(crate) choices: &'static [&'static str],
     /// The index of the right choice.
     pub(crate) right: usize,
-    /// The first leads to the question; the others answer it.
+    /// The first step leads to the question; the others show the answer.
     steps: &'static [Step],
     pub(crate) lesson: &'static str,
 }
@@ -62,11 +62,11 @@ pub(crate) enum Subject {
 #[derive(Debug)]
 struct Step {
     caption: &'static str,
-    /// Whether it first repeats the scene so far on correct nodes.
+    /// Whether the step first replays the scene so far on correct nodes.
     corrects: bool,
-    /// Choices whose messages would distract.
-    undrawn: &'static [&'static str],
-    drawn: &'static str,
+    /// Choices that are made first and not drawn, because their messages would distract.
+    hidden: &'static [&'static str],
+    shown: &'static str,
 }
 
 /// Something to try after a chapter.
@@ -85,8 +85,8 @@ pub(crate) struct Frame {
     pub(crate) arrows: Vec<(Wire, String)>,
 }
 
-const fn step(caption: &'static str, undrawn: &'static [&'static str], drawn: &'static str) -> Step {
-    Step { caption, corrects: false, undrawn, drawn }
+const fn step(caption: &'static str, hidden: &'static [&'static str], shown: &'static str) -> Step {
+    Step { caption, corrects: false, hidden, shown }
 }
 
 impl Chapter {
@@ -145,8 +145,8 @@ impl Step {
         if self.corrects {
             *session = session.with_mistake(None)?.0;
         }
-        choose(session, &self.undrawn.join("; "))?;
-        let delivered = choose(session, self.drawn)?;
+        choose(session, &self.hidden.join("; "))?;
+        let delivered = choose(session, self.shown)?;
         let view = subject.view(session);
         let is_down = |id| view.nodes.iter().any(|node| node.id == id && node.acceptor.down);
         let held = view.flights.iter().filter(|flight| flight.delayed).map(|flight| (flight, "held"));
@@ -223,7 +223,7 @@ fn label(flight: &FlightView) -> String {
 mod tests {
     use super::*;
 
-    /// What each node has learned, or shows, at the end of a scene.
+    /// The value that each node has learned or displays at the end of a scene.
     fn ending(scene: &Scene) -> String {
         let (question, frames) = scene.play().unwrap();
         assert!(question.view.conflict.is_none() && scene.right < scene.choices.len(), "{}", scene.title);

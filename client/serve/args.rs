@@ -190,7 +190,7 @@ impl ServeArgs {
         }
     }
 
-    /// Refuses what would be ignored.
+    /// Refuses listen options that would be ignored.
     pub(crate) fn check_listen(&self) -> Result<(), String> {
         if self.listen.len() > usize::from(self.address().is_some()) + usize::from(self.socket().is_some()) {
             return Err(

@@ -25,7 +25,7 @@ struct ClusterFile {
 /// A member as written: its line, ID and address.
 type Entry = (usize, String, String);
 
-/// A line, and what is wrong with it.
+/// A line number and an error message.
 type LineError = (usize, String);
 
 /// The members that a cluster file lists, and their addresses.

@@ -18,7 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the node's main loop waits for a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// For each file, what was loaded or why not.
+/// A success or error message for each file.
 pub(super) type Outcome = Vec<Result<String, String>>;
 
 /// The node to reload.
@@ -56,7 +56,7 @@ pub(crate) fn run(args: &ReloadArgs) -> Status {
     }
 }
 
-/// The node's end. The umask restricts it to the node's user.
+/// The node's end of the socket. The umask restricts it to the node's user.
 pub(super) struct ReloadSocket {
     listener: UnixListener,
     path: PathBuf,

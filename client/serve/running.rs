@@ -19,7 +19,7 @@ use crate::tls::{DAY_SECONDS, expiry};
 
 const DAY: Duration = Duration::from_secs(DAY_SECONDS.unsigned_abs());
 
-/// A node's certificate, and what its peers check it against.
+/// A node's certificate, and the CAs and host name that its peers verify it against.
 pub(super) struct Tls {
     pub(super) certificate: ServerCertificate,
     pub(super) authorities: Authorities,
@@ -27,23 +27,23 @@ pub(super) struct Tls {
     pub(super) host: Option<String>,
 }
 
-/// Says that the disk is nearly full: when it becomes so, and then once a day.
+/// Warns when the disk becomes nearly full, and then once a day.
 struct DiskWatch {
-    looks: RateLimiter,
+    checks: RateLimiter,
     warnings: RateLimiter,
 }
 
 impl DiskWatch {
     const fn new() -> Self {
-        Self { looks: RateLimiter::new(Duration::from_secs(60)), warnings: RateLimiter::new(DAY) }
+        Self { checks: RateLimiter::new(Duration::from_secs(60)), warnings: RateLimiter::new(DAY) }
     }
 
-    /// What to log now. `room` is asked once a minute.
-    fn look(&mut self, now: Instant, room: impl FnOnce() -> Option<FreeSpace>) -> Option<String> {
-        if !self.looks.allows(now) {
+    /// The warning to log now, if any. Calls `space` at most once a minute.
+    fn check(&mut self, now: Instant, space: impl FnOnce() -> Option<FreeSpace>) -> Option<String> {
+        if !self.checks.allows(now) {
             return None;
         }
-        let Some(alarm) = room()?.alarm() else {
+        let Some(alarm) = space()?.alarm() else {
             self.warnings = RateLimiter::new(DAY);
             return None;
         };
@@ -52,7 +52,7 @@ impl DiskWatch {
     }
 }
 
-/// Runs a node that was started until it is asked to stop, or ends by itself.
+/// Runs a started node until it is stopped or fails.
 ///
 /// # Errors
 /// The error that ended the node.
@@ -67,12 +67,12 @@ pub(super) fn run(
     if id != args.id {
         info!("number {} of the cluster list runs as node {id}, because node IDs start at 1", args.id);
     }
-    info!("{}", greeting(args, node));
-    // Of one that has expired, the loop below speaks.
+    info!("{}", startup_message(args, node));
+    // The loop below reports an expired certificate.
     if let Some(Err(early @ TlsError::TooEarly { .. })) = certified.map(ServerCertificate::check) {
         error!("{early}");
     }
-    // It does not wait for a leader: for that the other nodes must start, too.
+    // Readiness does not wait for a leader, which would depend on other nodes starting.
     notify::tell("READY=1");
     let (data, mut disk, mut expiries) = (super::data_of(args), DiskWatch::new(), RateLimiter::new(DAY));
     while !node.has_ended() {
@@ -82,7 +82,7 @@ pub(super) fn run(
         {
             warn_of_expiry(&when, seconds < 0);
         }
-        if let Some(text) = disk.look(Instant::now(), || FreeSpace::on_disk_of(&data).ok()) {
+        if let Some(text) = disk.check(Instant::now(), || FreeSpace::on_disk_of(&data).ok()) {
             warn!("{text}");
         }
         if let Some(socket) = reloads {
@@ -111,8 +111,7 @@ pub(super) fn run(
     Ok(())
 }
 
-/// Who listens where, and what for.
-fn greeting(args: &ServeArgs, node: &Node) -> String {
+fn startup_message(args: &ServeArgs, node: &Node) -> String {
     let data = super::data_of(args);
     let local = args.socket().map(|path| format!(" and on {}", path.display())).unwrap_or_default();
     format!(
@@ -126,7 +125,6 @@ fn greeting(args: &ServeArgs, node: &Node) -> String {
     )
 }
 
-/// Says that the certificate expires soon, or has expired.
 fn warn_of_expiry(when: &str, has_expired: bool) {
     const ADVICE: &str = "replace it and send this process SIGHUP; if its CA is the cause, see 'synod help tls'";
     if has_expired {
@@ -136,7 +134,7 @@ fn warn_of_expiry(when: &str, has_expired: bool) {
     }
 }
 
-/// Reads the credentials and the certificate again. What cannot be used changes nothing.
+/// Reloads the credentials and the certificate. If a file is invalid, its old content stays in use.
 fn reload(args: &ServeArgs, node: &Node, tls: Option<&Tls>) -> Outcome {
     let mut outcome = Outcome::new();
     if let Some(file) = &args.credentials {
@@ -172,16 +170,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_that_is_nearly_full_is_told_when_it_becomes_so_and_once_a_day() {
+    fn low_disk_warning_is_logged_at_onset_and_then_daily() {
         let (mut disk, start) = (DiskWatch::new(), Instant::now());
-        let room = |gigabytes: u64| Some(FreeSpace { free: gigabytes * 1_000_000_000, size: 100_000_000_000 });
-        let mut look = |minute: u64, room| disk.look(start + Duration::from_secs(60 * minute), || room);
-        assert_eq!(look(0, room(50)), None);
-        let text = look(1, room(9)).unwrap();
+        let space = |gigabytes: u64| Some(FreeSpace { free: gigabytes * 1_000_000_000, size: 100_000_000_000 });
+        let mut check = |minute: u64, space| disk.check(start + Duration::from_secs(60 * minute), || space);
+        assert_eq!(check(0, space(50)), None);
+        let text = check(1, space(9)).unwrap();
         assert!(text.contains("9.0 GB of 100.0 GB free on its disk: free disk space"), "{text}");
-        assert_eq!([look(2, room(8)), look(3, None), look(1440, room(8))], [None, None, None]);
-        assert!(look(1441, room(8)).is_some(), "a day later");
-        assert_eq!(look(1442, room(50)), None);
-        assert!(look(1443, room(9)).is_some(), "the disk had recovered in between");
+        assert_eq!([check(2, space(8)), check(3, None), check(1440, space(8))], [None, None, None]);
+        assert!(check(1441, space(8)).is_some(), "a day later");
+        assert_eq!(check(1442, space(50)), None);
+        assert!(check(1443, space(9)).is_some(), "the disk had recovered in between");
     }
 }

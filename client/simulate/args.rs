@@ -68,7 +68,7 @@ impl SimArgs {
         start(index)..start(index + 1)
     }
 
-    /// The first seed of all shards, and how many they are.
+    /// The first seed and the number of seeds, over all shards.
     fn all_seeds(&self) -> (u64, u64) {
         let count = self.seeds.unwrap_or_else(|| if self.seed.is_some() { 1 } else { DEFAULT_SEEDS });
         (self.seed.unwrap_or(0), count)
@@ -78,9 +78,9 @@ impl SimArgs {
 /// One of several equal parts of the seeds, written `0/4`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Shard {
-    /// Which part, from 0.
+    /// The shard's index, from 0.
     index: u64,
-    /// How many there are.
+    /// The number of shards.
     of: u64,
 }
 
@@ -110,7 +110,7 @@ pub(crate) fn check(sim: &SimArgs) -> Result<(), String> {
         Some(nodes) if nodes > MAX_NODES && sim.protocol != Protocol::Overlay => Err(format!(
             "a simulated cluster has at most {MAX_NODES} nodes, not {nodes}; only --protocol overlay allows more"
         )),
-        Some(nodes) if nodes > MAX_NODES && is_for_faults(sim) => Err(
+        Some(nodes) if nodes > MAX_NODES && has_fault_options(sim) => Err(
             "large overlays are measured with one --seed; --seeds, --shard, --steps and --trace apply only to fault \
              simulations"
                 .to_owned(),
@@ -119,12 +119,12 @@ pub(crate) fn check(sim: &SimArgs) -> Result<(), String> {
     }
 }
 
-/// Whether an argument is given that only clusters have in which everything fails.
-fn is_for_faults(sim: &SimArgs) -> bool {
+/// Whether an option is given that applies only to fault simulations.
+fn has_fault_options(sim: &SimArgs) -> bool {
     sim.seeds.or(sim.steps).is_some() || sim.shard.is_some() || sim.trace.is_some()
 }
 
-/// A branch whose time may have a unit.
+/// Parses a branch, whose time may have a unit.
 fn to_branch(text: &str) -> Result<Branch, &'static str> {
     let in_ms = |(time, seed)| Some(format!("{}:{seed}", duration::whole(time, Duration::from_millis(1))?));
     text.split_once(':').and_then(in_ms).as_deref().unwrap_or(text).parse()
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn shards_have_each_seed_once_and_are_equal() {
+    fn shards_partition_the_seeds_evenly() {
         for (first, count, of) in
             [(0, 1000, 1), (0, 1000, 16), (7, 7, 7), (5, 100, 99), (3, 12_345, 64), (1, u64::MAX - 2, 9)]
         {
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_shard_all_seeds_are_own() {
+    fn unsharded_run_covers_all_seeds() {
         for (line, seeds) in [("", 0..1000), ("--seed 5", 5..6), ("--seeds 3", 0..3), ("--seed 5 --seeds 3", 5..8)] {
             assert_eq!(own_seeds(line), seeds, "{line}");
         }

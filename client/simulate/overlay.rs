@@ -12,7 +12,7 @@ use synod::sim::overlay::{churn, sizes};
 use crate::process::Source;
 use crate::status::Status;
 
-/// Measures overlays of ten times more nodes each, up to as many as were asked for, and says whether the goals are met.
+/// Measures overlays whose sizes grow tenfold up to `nodes`, and prints whether the goals are met.
 pub(super) fn run(nodes: u32, seed: u64, out: &mut impl Write) -> io::Result<Status> {
     let sizes = sizes(nodes);
     let bar = ProgressBar::new(sizes.iter().map(|&size| work(size)).sum());
@@ -39,7 +39,7 @@ pub(super) fn run(nodes: u32, seed: u64, out: &mut impl Write) -> io::Result<Sta
         churn::PERCENT,
         churn::ROUNDS,
         churn::TRIES,
-        coming_and_going(&figures)
+        churn_table(&figures)
     )?;
     writeln!(
         out,
@@ -47,7 +47,7 @@ pub(super) fn run(nodes: u32, seed: u64, out: &mut impl Write) -> io::Result<Sta
          replicas):\n{}",
         churn::PERCENT,
         churn::MEND_ROUNDS,
-        at_once(&figures)
+        mass_failure_table(&figures)
     )?;
     let delivered: u64 = figures.iter().map(|figures| figures.delivered).sum();
     let memory =
@@ -143,7 +143,7 @@ fn costs(figures: &[Figures]) -> Table {
     )
 }
 
-fn coming_and_going(figures: &[Figures]) -> Table {
+fn churn_table(figures: &[Figures]) -> Table {
     let header = ["nodes", "replaced", "lookups", "retried", "lost", "keys without a replica"];
     table(
         &header,
@@ -156,7 +156,7 @@ fn coming_and_going(figures: &[Figures]) -> Table {
     )
 }
 
-fn at_once(figures: &[Figures]) -> Table {
+fn mass_failure_table(figures: &[Figures]) -> Table {
     let header = ["nodes", "failed", "keys", "with a replica left", "found at once", "found later"];
     table(
         &header,

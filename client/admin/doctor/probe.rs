@@ -16,13 +16,13 @@ use crate::cluster::{Member, QUICK_TIMEOUT};
 use crate::port::Port;
 use crate::repl::lab::Lab;
 
-/// The time between the two looks.
+/// The interval between the two samples.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What was found out about a cluster.
+/// The collected state of a cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Observation {
-    /// The members according to the log, in the order of their ids.
+    /// The members according to the replicated log, ordered by ID.
     pub(crate) nodes: Vec<Node>,
     /// The ID of the cluster that is examined, if it has one.
     pub(crate) cluster_id: Option<String>,
@@ -72,14 +72,14 @@ impl Observation {
         self.nodes.iter().any(|node| Some(node.id) == Port::new(process.status.node.number()))
     }
 
-    /// Those of them that are neither members nor learners.
-    pub(super) fn outsiders(&self) -> impl Iterator<Item = &Process> {
+    /// The processes of this cluster that are neither members nor learners.
+    pub(super) fn non_members(&self) -> impl Iterator<Item = &Process> {
         self.own()
             .filter(|process| !self.is_member(process) && process.status.log.as_ref().is_some_and(|log| !log.learner))
     }
 
     /// Whether a node of another cluster is meant to be in this one. The user may also have given an unrelated address.
-    pub(super) fn is_entangled_with(&self, process: &Process) -> bool {
+    pub(super) fn overlaps_with(&self, process: &Process) -> bool {
         let is_listed = |address: &str| self.nodes.iter().any(|node| node.address == address);
         let is_rival =
             |problem: &Problem| problem.name == Problem::RIVAL_CLUSTER && problem.peers.contains(&process.status.node);
@@ -90,17 +90,17 @@ impl Observation {
     }
 }
 
-/// Asks these addresses at once, whichever cluster they belong to.
+/// Queries these addresses concurrently, whichever cluster they belong to.
 pub(super) fn survey(addresses: &[String], calling: &Calling) -> Vec<Process> {
     let calling = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
-    let ask = |address: &String| {
+    let query = |address: &String| {
         let status = Client::calling(address, &calling).call("status", &(Instance::default(),)).ok()?;
         Some(Process { address: address.clone(), status })
     };
     thread::scope(|scope| {
         let calls: Vec<_> = addresses
             .iter()
-            .filter_map(|address| thread::Builder::new().spawn_scoped(scope, || ask(address)).ok())
+            .filter_map(|address| thread::Builder::new().spawn_scoped(scope, || query(address)).ok())
             .collect();
         calls.into_iter().filter_map(|call| call.join().ok()?).collect()
     })
@@ -141,33 +141,33 @@ pub(super) fn entry_points(processes: &[Process]) -> Option<Vec<String>> {
 pub(crate) struct Node {
     pub(crate) id: Port,
     pub(crate) address: String,
-    /// What it said, or why it did not answer.
+    /// The node's report, or why it did not respond.
     pub(crate) report: Result<NodeReport, String>,
-    /// Whether it said nothing only because it does not serve this caller.
+    /// Whether the node is running, but rejects this client.
     pub(crate) is_closed: bool,
-    /// Whether a node of another cluster answers at its address.
+    /// Whether a node of another cluster responds at its address.
     pub(crate) is_foreign: bool,
 }
 
-/// What a node says of itself.
+/// A node's status and metrics.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeReport {
     pub(crate) status: NodeStatus,
-    /// The version of its program.
+    /// The node's Synod version.
     pub(crate) version: String,
     pub(crate) metrics: Metrics,
-    /// Its metrics at the first look; empty if it did not answer then.
+    /// The first sample of the metrics; empty if the node did not respond then.
     pub(crate) before: Metrics,
     pub(crate) clock: Option<Clock>,
 }
 
-/// How a node's clock compares with that of this program.
+/// The offset of a node's clock from the local clock.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Clock {
-    /// How many seconds it is ahead.
+    /// The offset in seconds; positive if the node is ahead.
     pub(crate) ahead: f64,
-    /// How wrong that may be: half of the time that the answer took.
-    pub(crate) within: f64,
+    /// The error bound in seconds: half of the round trip.
+    pub(crate) margin: f64,
 }
 
 /// Metrics in the text format of Prometheus.
@@ -181,14 +181,14 @@ impl Metrics {
     }
 }
 
-/// Looks at all members, twice.
+/// Samples all members twice.
 pub(crate) fn probe(lab: &Lab) -> Observation {
     let before = lab.ask_all(metrics);
     thread::sleep(PAUSE);
-    let now = lab.ask_all(ask);
+    let now = lab.ask_all(query);
     let node = |((id, before), (_, report)): ((Port, Metrics), (Port, Result<NodeReport, CallError>))| {
         let member = lab.cluster.member(id)?;
-        // What to do about it is for the doctor to say.
+        // Keep only the cause; the doctor adds its own advice.
         let is_closed = report.as_ref().is_err_and(is_closed);
         let is_foreign = report.as_ref().is_err_and(CallError::is_other_cluster);
         let why = |error| lab.cluster.why(member, &error).split(": ").next().unwrap_or_default().to_owned();
@@ -209,7 +209,7 @@ pub(crate) fn probe(lab: &Lab) -> Observation {
 }
 
 /// Adds the nodes at the given addresses, and those of other clusters at the members' addresses.
-pub(super) fn widen(observation: &mut Observation, given: &[String], calling: &Calling) {
+pub(super) fn add_other_processes(observation: &mut Observation, given: &[String], calling: &Calling) {
     let is_other = |address: &&String| observation.nodes.iter().all(|node| node.address != **address);
     let foreign = observation.nodes.iter().filter(|node| node.is_foreign).map(|node| &node.address);
     observation.silent = given.iter().filter(is_other).chain(foreign).cloned().collect();
@@ -230,10 +230,10 @@ fn metrics(member: &Member) -> Metrics {
     }))
 }
 
-fn ask(member: &Member) -> Result<NodeReport, CallError> {
+fn query(member: &Member) -> Result<NodeReport, CallError> {
     let version: Version = member.quick.call("synod.version", &())?;
     let (asked, wall) = (Instant::now(), SystemTime::now());
-    // The status has values of instances; of one that is named only that one's.
+    // Naming one instance keeps the values of all others out of the status.
     let status: NodeStatus = member.quick.call("status", &(Instance::default(),))?;
     let took = asked.elapsed();
     let metrics = metrics(member);
@@ -241,11 +241,11 @@ fn ask(member: &Member) -> Result<NodeReport, CallError> {
     Ok(NodeReport { status, version: version.synod, metrics, before: Metrics::default(), clock })
 }
 
-/// Compares the clocks: a node tells when it started, by its clock, and how long ago that was. `wall` is when it was
-/// asked, and `took` how long its answer took.
+/// Estimates the clock offset from the node's start time and uptime. `wall` is the local time of the request, and
+/// `took` its round trip.
 fn clock(status: &NodeStatus, metrics: &Metrics, wall: SystemTime, took: Duration) -> Option<Clock> {
     let theirs = metrics.of("process_start_time_seconds")? + status.uptime_ms as f64 / 1000.0;
-    let within = took.as_secs_f64() / 2.0;
-    let ours = wall.duration_since(UNIX_EPOCH).ok()?.as_secs_f64() + within;
-    Some(Clock { ahead: theirs - ours, within })
+    let margin = took.as_secs_f64() / 2.0;
+    let ours = wall.duration_since(UNIX_EPOCH).ok()?.as_secs_f64() + margin;
+    Some(Clock { ahead: theirs - ours, margin })
 }

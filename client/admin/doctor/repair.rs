@@ -35,9 +35,9 @@ impl Step {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Repair {
-    /// What to run first.
+    /// The commands to run first.
     pub(crate) now: Vec<Step>,
-    /// What to run instead if that does not help, because a machine is lost for good.
+    /// The fallback, if those do not help because a machine is permanently lost.
     pub(crate) otherwise: Vec<Step>,
 }
 
@@ -52,8 +52,8 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     };
 
     // Only the operator knows which of two clusters with data is the right one.
-    let entangled = observation.foreign().filter(|process| observation.is_entangled_with(process));
-    let (rivals, empty): (Vec<_>, Vec<_>) = entangled.partition(|process| process.has_data());
+    let overlapping = observation.foreign().filter(|process| observation.overlaps_with(process));
+    let (rivals, empty): (Vec<_>, Vec<_>) = overlapping.partition(|process| process.has_data());
     now.extend(empty.iter().flat_map(|process| recover(process, " --discard", process.status.cluster_id.is_some())));
     let diverged = diverged(observation, &members);
     now.extend(diverged.iter().flat_map(|process| recover(process, " --discard", true)));
@@ -74,7 +74,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
         now.extend(moved.filter_map(|member| shell(format!("members update {} {}", member.node, member.address))));
     }
     if now.is_empty() {
-        for Process { address, status } in observation.outsiders() {
+        for Process { address, status } in observation.non_members() {
             let add = shell(format!("members add {} {address}", status.node));
             if status.initial_members.contains(&status.node) {
                 // It was removed, and is needed only for the handoff.
@@ -89,17 +89,17 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     }
 
     // Readmission takes enough intact members to intersect every majority.
-    let damaged: Vec<_> =
+    let corrupt: Vec<_> =
         members.iter().filter(|it| it.status.memory.is_reported() && !it.status.memory.whole).collect();
     let is_with_leader = |it: &Process| leader.is_none_or(|leader| leader.status.generation == it.status.generation);
     let intact =
-        members.iter().filter(|it| is_with_leader(it) && damaged.iter().all(|other| other.address != it.address));
+        members.iter().filter(|it| is_with_leader(it) && corrupt.iter().all(|other| other.address != it.address));
     let can_readmit =
         intact.map(|it| it.status.node).collect::<BTreeSet<_>>().len() >= observation.nodes.len().div_ceil(2);
     if can_readmit {
-        otherwise.extend(damaged.iter().flat_map(|process| recover(process, " --discard", false)));
+        otherwise.extend(corrupt.iter().flat_map(|process| recover(process, " --discard", false)));
     } else if now.is_empty() && members.len() == observation.nodes.len() {
-        now.extend(damaged.iter().flat_map(|process| recover(process, "", true)));
+        now.extend(corrupt.iter().flat_map(|process| recover(process, "", true)));
     }
     let is_stuck = leader.is_none_or(|leader| leader.status.handoff)
         || !can_readmit
@@ -140,7 +140,7 @@ fn diverged<'a>(observation: &'a Observation, members: &[&Process]) -> Vec<&'a P
     outvoted.into_iter().skip(spared).collect()
 }
 
-/// Makes a cluster from the node with the most data. The next round adds the others to it.
+/// Creates a new cluster from the node with the most data. The next round adds the others to it.
 fn new_cluster(observation: &Observation, diverged: &[&Process]) -> Vec<Step> {
     let rank = |process: &&Process| {
         let log = process.status.log.as_ref().map_or((0, 0), |log| (log.committed, log.length));

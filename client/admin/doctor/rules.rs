@@ -11,30 +11,30 @@ use synod::protocol::recovery::state::Part;
 use super::probe::{Clock, Metrics, Node, NodeReport, Observation, Process};
 use crate::tls::expiry;
 
-/// How bad a finding is, the worst first.
+/// The severity of a finding, ordered from the worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Severity {
     /// Calls are refused, or data may be lost.
     Error,
-    /// The cluster works, and may soon do so no more.
+    /// The cluster works, but is at risk.
     Warning,
 }
 
-/// What can be wrong.
+/// A check for one kind of problem.
 pub(crate) struct Rule {
     pub(crate) name: &'static str,
     pub(crate) severity: Severity,
-    /// When it is so, for the guide.
+    /// The triggering condition, for the guide's table.
     #[cfg_attr(not(test), expect(dead_code, reason = "a test writes the guide's table with it"))]
     pub(crate) meaning: &'static str,
-    /// A sentence for each case.
+    /// Returns one description per occurrence.
     check: fn(&Observation) -> Vec<String>,
-    /// What to do.
+    /// The suggested fix.
     advice: &'static str,
 }
 
-/// What is wrong.
+/// A detected problem.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Finding {
     pub(crate) severity: Severity,
@@ -59,7 +59,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// All that is wrong, the worst first.
+/// Runs all rules, and returns the findings with errors first.
 pub(crate) fn findings(observation: &Observation) -> Vec<Finding> {
     let found = |rule: &Rule| {
         let &Rule { name, severity, check, advice, .. } = rule;
@@ -70,15 +70,13 @@ pub(crate) fn findings(observation: &Observation) -> Vec<Finding> {
     all
 }
 
-/// Clocks may differ by so many seconds.
-const CLOCK_SECONDS: f64 = 1.0;
-/// A sync that takes longer than this bound of the histogram is slow, and more than this part of them may not be.
+const MAX_CLOCK_SKEW_SECONDS: f64 = 1.0;
+/// The histogram bucket above which an fsync is slow, in seconds.
 const SLOW_SYNC: &str = "0.256";
-const SLOW_PART: f64 = 0.01;
-/// More refused calls a second than this, since the start of a node, are too many.
-const REFUSED_A_SECOND: f64 = 0.1;
+const MAX_SLOW_FRACTION: f64 = 0.01;
+/// The tolerated rate of refused calls, averaged over a node's uptime.
+const MAX_REFUSED_PER_SECOND: f64 = 0.1;
 
-/// All that can be wrong.
 pub(crate) const RULES: [Rule; 30] = [
     Rule {
         name: "none_reachable",
@@ -156,7 +154,7 @@ pub(crate) const RULES: [Rule; 30] = [
         name: "memory_damaged",
         severity: Severity::Error,
         meaning: "a node has lost persistent state and has not recovered it",
-        check: |observation| each(observation, memory_damaged),
+        check: |observation| each(observation, lost_state),
         advice: "start the members that are down, and wait for recovery; separate restores need the same backup on \
                  all members; if too few members have intact state, see \
                  'synod recover --help'",
@@ -182,7 +180,7 @@ pub(crate) const RULES: [Rule; 30] = [
         meaning: "a node at a given address is neither a member nor a learner",
         check: |observation| {
             observation
-                .outsiders()
+                .non_members()
                 .map(|it| format!("node {} at {} is not a member", it.status.node, it.address))
                 .collect()
         },
@@ -325,22 +323,21 @@ pub(crate) const RULES: [Rule; 30] = [
     },
 ];
 
-/// The members that answer.
-fn answering(observation: &Observation) -> impl Iterator<Item = (&Node, &NodeReport)> {
+fn reachable(observation: &Observation) -> impl Iterator<Item = (&Node, &NodeReport)> {
     observation.nodes.iter().filter_map(|node| Some((node, node.report.as_ref().ok()?)))
 }
 
-/// What is so of single nodes.
+/// Runs a check on each responding member.
 fn each(observation: &Observation, check: impl Fn(&NodeReport) -> Option<String>) -> Vec<String> {
-    answering(observation).filter_map(|(node, report)| Some(format!("node {} {}", node.id, check(report)?))).collect()
+    reachable(observation).filter_map(|(node, report)| Some(format!("node {} {}", node.id, check(report)?))).collect()
 }
 
-/// The logs of the members that answer.
+/// The status of the replicated log on each responding member.
 fn logs(observation: &Observation) -> impl Iterator<Item = (&Node, &StrongStatus)> {
-    answering(observation).filter_map(|(node, report)| Some((node, report.status.log.as_ref()?)))
+    reachable(observation).filter_map(|(node, report)| Some((node, report.status.log.as_ref()?)))
 }
 
-fn hears(log: &StrongStatus, members: usize) -> String {
+fn links(log: &StrongStatus, members: usize) -> String {
     format!("is connected to {} of {members} members, including itself", log.hears.len() + 1)
 }
 
@@ -348,7 +345,7 @@ fn no_leader(observation: &Observation) -> Vec<String> {
     if logs(observation).any(|(_, log)| log.leader.is_some()) {
         return Vec::new();
     }
-    let each = logs(observation).map(|(node, log)| format!("{} {}", node.id, hears(log, observation.nodes.len())));
+    let each = logs(observation).map(|(node, log)| format!("{} {}", node.id, links(log, observation.nodes.len())));
     let each: Vec<String> = each.collect();
     if each.is_empty() { each } else { vec![format!("no node has a leader ({})", each.join("; "))] }
 }
@@ -358,13 +355,13 @@ fn cut_off(observation: &Observation) -> Vec<String> {
         return Vec::new();
     }
     let lost = logs(observation).filter(|(_, log)| log.leader.is_none());
-    let tell = |(node, log): (&Node, &StrongStatus)| {
-        format!("node {} has no leader while others have one; it {}", node.id, hears(log, observation.nodes.len()))
+    let describe = |(node, log): (&Node, &StrongStatus)| {
+        format!("node {} has no leader while others have one; it {}", node.id, links(log, observation.nodes.len()))
     };
-    lost.map(tell).collect()
+    lost.map(describe).collect()
 }
 
-/// The members that say nothing, and why. Those that are closed run.
+/// The members without a report, with the reason. `is_closed` selects those that are running but reject this client.
 fn silent(observation: &Observation, is_closed: bool) -> impl Iterator<Item = (&Node, &String)> {
     let silent = observation.nodes.iter().filter(move |node| node.is_closed == is_closed && !node.is_foreign);
     silent.filter_map(|node| Some((node, node.report.as_ref().err()?)))
@@ -392,7 +389,7 @@ fn other_cluster(observation: &Observation) -> Vec<String> {
     if found.is_empty() { problems(observation, &[Problem::RIVAL_CLUSTER]) } else { found }
 }
 
-/// What the nodes themselves report under these names.
+/// The problems with these names that the nodes report themselves.
 fn problems(observation: &Observation, names: &[&str]) -> Vec<String> {
     let all = observation.own().flat_map(|process| &process.status.problems);
     all.filter(|problem| names.contains(&&*problem.name)).map(|problem| problem.what.clone()).collect()
@@ -406,13 +403,13 @@ pub(super) fn lab_nodes(observation: &Observation) -> impl Iterator<Item = &Proc
 
 fn no_contacts(observation: &Observation) -> Vec<String> {
     let nodes: BTreeSet<_> =
-        answering(observation).flat_map(|(_, report)| &report.status.members_without_contacts).collect();
+        reachable(observation).flat_map(|(_, report)| &report.status.members_without_contacts).collect();
     let risk = "so it could start a second cluster after a disk loss";
     nodes.into_iter().map(|node| format!("the start options of member {node} name only itself, {risk}")).collect()
 }
 
 fn handoff(observation: &Observation) -> Vec<String> {
-    let waiting = answering(observation).find(|(_, report)| report.status.handoff);
+    let waiting = reachable(observation).find(|(_, report)| report.status.handoff);
     let finding = |(node, _): (&Node, _)| {
         format!("node {} is waiting for the handoff of Paxos instances and registers from former members", node.id)
     };
@@ -431,7 +428,7 @@ fn even_members(observation: &Observation) -> Vec<String> {
 /// Nodes that have applied the same entries must have the same state.
 fn states_differ(observation: &Observation) -> Vec<String> {
     let mut states: BTreeMap<(u64, u64), BTreeMap<&str, Vec<String>>> = BTreeMap::new();
-    for (node, report) in answering(observation) {
+    for (node, report) in reachable(observation) {
         let Some(log) = &report.status.log else { continue };
         let same = states.entry((report.status.generation, log.applied)).or_default();
         same.entry(&log.state_hash).or_default().push(node.id.to_string());
@@ -446,18 +443,18 @@ fn states_differ(observation: &Observation) -> Vec<String> {
 }
 
 fn left_behind(observation: &Observation) -> Vec<String> {
-    let newest = answering(observation).map(|(_, report)| report.status.generation).max().unwrap_or_default();
+    let newest = reachable(observation).map(|(_, report)| report.status.generation).max().unwrap_or_default();
     each(observation, |report| {
         let generation = report.status.generation;
         let memory = &report.status.memory;
-        // The nodes of the old cluster, which may run, can have told it that it has forgotten everything.
+        // Nodes of the old cluster may still run, and may have made it mark all of its state as lost.
         let is_empty = !memory.blank_until.is_empty() || memory.forgotten.len() == Part::ALL.len();
         let is_behind = generation < newest && is_empty;
         is_behind.then(|| format!("has no state and is in generation {generation}, while others are in {newest}"))
     })
 }
 
-fn memory_damaged(report: &NodeReport) -> Option<String> {
+fn lost_state(report: &NodeReport) -> Option<String> {
     let memory = &report.status.memory;
     if !memory.is_reported() {
         let abstains = report.status.log.as_ref().is_some_and(|log| !log.votes);
@@ -484,10 +481,10 @@ fn memory_damaged(report: &NodeReport) -> Option<String> {
     ))
 }
 
-/// A node lags if it has not applied what another one knew to be chosen at the first look.
+/// A node lags if it has not applied what another node had committed at the first sample.
 fn lag(observation: &Observation) -> Vec<String> {
     let committed = |report: &NodeReport| report.before.of("synod_server_proposals_committed_total");
-    let intact = answering(observation).filter(|(_, report)| report.status.log.as_ref().is_some_and(|log| log.votes));
+    let intact = reachable(observation).filter(|(_, report)| report.status.log.as_ref().is_some_and(|log| log.votes));
     let newest = intact.filter_map(|(_, report)| committed(report)).fold(0.0, f64::max) as u64;
     let behind = logs(observation).filter(|(_, log)| log.applied < newest && (log.votes || log.learner));
     behind
@@ -499,18 +496,18 @@ fn lag(observation: &Observation) -> Vec<String> {
 
 fn disk_low(metrics: &Metrics) -> Option<String> {
     let (free, size) = (metrics.of("synod_disk_free_bytes")?, metrics.of("synod_disk_size_bytes")?);
-    let room = FreeSpace { free: free as u64, size: size as u64 };
+    let space = FreeSpace { free: free as u64, size: size as u64 };
     let inodes = metrics.of("synod_disk_free_inodes").zip(metrics.of("synod_disk_inodes"));
     let inodes =
         inodes.filter(|(free, all)| *free < all / 10.0).map(|(free, all)| format!("{free} of {all} inodes free"));
-    room.alarm().or(inodes).map(|alarm| format!("has {alarm}"))
+    space.alarm().or(inodes).map(|alarm| format!("has {alarm}"))
 }
 
 fn slow_syncs(metrics: &Metrics) -> Option<String> {
     let name = "synod_disk_wal_fsync_duration_seconds";
     let all = metrics.of(&format!("{name}_count"))?;
     let slow = all - metrics.of(&format!("{name}_bucket{{le=\"{SLOW_SYNC}\"}}"))?;
-    (slow > all * SLOW_PART).then(|| format!("took more than {SLOW_SYNC} s for {slow} of {all} fsyncs"))
+    (slow > all * MAX_SLOW_FRACTION).then(|| format!("took more than {SLOW_SYNC} s for {slow} of {all} fsyncs"))
 }
 
 /// All nodes keep the same keys, so the one that has applied most is enough.
@@ -551,29 +548,29 @@ fn refused_calls(report: &NodeReport) -> Option<String> {
     };
     let refused = total(&report.metrics);
     let lately = if report.before.0.is_empty() { 0.0 } else { refused - total(&report.before) };
-    let is_often = refused > REFUSED_A_SECOND * (report.status.uptime_ms as f64 / 1000.0);
+    let is_often = refused > MAX_REFUSED_PER_SECOND * (report.status.uptime_ms as f64 / 1000.0);
     (lately > 0.0 || is_often && refused > 1.0)
         .then(|| format!("has rejected {refused} requests during authentication, {lately} of them in the last second"))
 }
 
 fn clocks_differ(observation: &Observation) -> Vec<String> {
     let clocks: Vec<(&Node, Clock)> =
-        answering(observation).filter_map(|(node, report)| Some((node, report.clock?))).collect();
+        reachable(observation).filter_map(|(node, report)| Some((node, report.clock?))).collect();
     let order = |one: &&(&Node, Clock), other: &&(&Node, Clock)| one.1.ahead.total_cmp(&other.1.ahead);
     let (Some((last, behind)), Some((first, ahead))) = (clocks.iter().min_by(order), clocks.iter().max_by(order))
     else {
         return Vec::new();
     };
-    let (differ, within) = (ahead.ahead - behind.ahead, ahead.within + behind.within);
-    if differ - within <= CLOCK_SECONDS {
+    let (differ, margin) = (ahead.ahead - behind.ahead, ahead.margin + behind.margin);
+    if differ - margin <= MAX_CLOCK_SKEW_SECONDS {
         return Vec::new();
     }
-    vec![format!("the clock of node {} is {differ:.1} s ahead of node {} (± {within:.1} s)", first.id, last.id)]
+    vec![format!("the clock of node {} is {differ:.1} s ahead of node {} (± {margin:.1} s)", first.id, last.id)]
 }
 
 fn versions_differ(observation: &Observation) -> Vec<String> {
     let mut versions: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for (node, report) in answering(observation) {
+    for (node, report) in reachable(observation) {
         versions.entry(&report.version).or_default().push(node.id.to_string());
     }
     if versions.len() < 2 {

@@ -1,4 +1,4 @@
-//! What the doctor finds in a cluster that was collected by hand.
+//! The doctor's findings for synthetic observations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ fn id(number: u32) -> NodeId {
     NodeId::new(number).unwrap()
 }
 
-/// The metrics of a node that is well.
+/// The metrics of a healthy node.
 const METRICS: &str = "\
 synod_server_proposals_committed_total 10
 synod_disk_free_bytes 50000000000
@@ -33,7 +33,7 @@ synod_access_put_off_total 0
 synod_access_wrong_secrets_total 5
 ";
 
-/// Three members that are well.
+/// Three healthy members.
 fn healthy() -> Observation {
     let cluster_id = Some("00c0ffee00c0ffee".to_owned());
     Observation {
@@ -121,12 +121,11 @@ fn node(number: u32) -> Node {
         clock: Default::default(),
     };
     let (address, metrics) = (status.address.clone(), Metrics(METRICS.to_owned()));
-    let clock = Some(Clock { ahead: 7.0 + f64::from(number) / 10.0, within: 0.001 });
+    let clock = Some(Clock { ahead: 7.0 + f64::from(number) / 10.0, margin: 0.001 });
     let report = NodeReport { status, version: "1.0.0".to_owned(), before: metrics.clone(), metrics, clock };
     Node { id: Port::new(number).unwrap(), address, report: Ok(report), is_closed: false, is_foreign: false }
 }
 
-/// Changes what a node said.
 fn report(observation: &mut Observation, node: usize) -> &mut NodeReport {
     observation.nodes[node].report.as_mut().unwrap()
 }
@@ -140,7 +139,7 @@ fn with(metrics: &mut Metrics, sample: &str, value: u64) {
     metrics.0 = metrics.0.replace(&old, &format!("{sample} {value}"));
 }
 
-/// What is changed in a healthy cluster, and what is found then: the names of the findings, and a part of the first.
+/// A change to a healthy cluster, the names of the expected findings, and a substring of the first.
 type Case = (fn(&mut Observation), &'static [&'static str], &'static str);
 
 const CASES: &[Case] = &[
@@ -295,12 +294,12 @@ const CASES: &[Case] = &[
         "fault tolerance is 1 with 4 members, the same as with 3",
     ),
     (
-        |observation| report(observation, 1).clock = Some(Clock { ahead: -2.0, within: 0.2 }),
+        |observation| report(observation, 1).clock = Some(Clock { ahead: -2.0, margin: 0.2 }),
         &["clocks_differ"],
         "the clock of node 3 is 9.3 s ahead of node 2 (± 0.2 s)",
     ),
-    // Too uncertain to be said.
-    (|observation| report(observation, 1).clock = Some(Clock { ahead: 5.0, within: 1.5 }), &[], ""),
+    // The offset is within the error bound.
+    (|observation| report(observation, 1).clock = Some(Clock { ahead: 5.0, margin: 1.5 }), &[], ""),
     (
         |observation| report(observation, 1).version = "0.9.0".to_owned(),
         &["versions_differ"],
@@ -329,7 +328,7 @@ const CASES: &[Case] = &[
         &["memory_damaged", "versions_differ", "older_release"],
         "node 2 does not vote",
     ),
-    // The worst first; and a node that shows no metrics is judged by the rest.
+    // Errors come first, and a node without metrics is still checked by its status.
     (
         |observation| {
             report(observation, 0).version = "0.9.0".to_owned();
@@ -342,7 +341,7 @@ const CASES: &[Case] = &[
 ];
 
 #[test]
-fn each_rule_finds_what_it_is_for_and_nothing_else() {
+fn each_rule_detects_only_its_own_problem() {
     assert_eq!(findings(&healthy()), []);
     let mut found = BTreeSet::new();
     for (change, names, text) in CASES {

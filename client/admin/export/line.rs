@@ -10,7 +10,7 @@ use synod::protocol::types;
 use synod::protocol::values::check_size;
 use synod::xmlrpc::{Limits, Value, from_fragment, from_json, to_fragment, to_json};
 
-/// The kinds of lines: the member that names the kind, those of which it needs one, and a description of all.
+/// The kinds of lines: the member that names the kind, the content members of which one is required, and a description.
 const KINDS: [(&str, &[&str], &str); 4] = [
     ("key", &["value", "xml"], "a key has 'key', 'value' and optionally 'ttl_ms'"),
     ("queue", &["value", "xml"], "a queue item has 'queue' and 'value'"),
@@ -28,7 +28,7 @@ pub(crate) enum Line {
 }
 
 impl Line {
-    /// Parses a line, or says what is wrong with it.
+    /// Parses a line.
     pub(crate) fn read(text: &str) -> Result<Self, String> {
         // A line is as long as the value or the file in it.
         let limits = Limits { body_bytes: usize::MAX, ..Limits::RESPONSE };
@@ -176,7 +176,7 @@ pub(crate) fn quoted(names: impl IntoIterator<Item = impl AsRef<str>>) -> String
     }
 }
 
-/// A name from the input, which may have any length and content.
+/// Truncates and escapes an untrusted name for a message.
 fn shortened(name: &str) -> String {
     const SHOWN: usize = 80;
     let shown: String = name.chars().take(SHOWN).collect();
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_keep_every_value() {
+    fn every_value_round_trips_through_a_line() {
         let of = |fragment: &str| {
             let line = Line::Key { key: "k".to_owned(), value: types::Value::new(fragment), ttl_ms: None };
             let text = String::from_utf8(line.to_json()).unwrap();
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn earlier_exports_are_read_and_mistakes_are_told() {
+    fn earlier_exports_parse_and_invalid_lines_are_explained() {
         let key = |value: Value| Line::Key { key: "k".to_owned(), value: encoded(&value).unwrap(), ttl_ms: None };
         for (text, line) in [
             (r#"{"key":"k","xml":"<base64>AAEC/w==</base64>"}"#, key(Value::Base64(vec![0, 1, 2, 255]))),

@@ -15,7 +15,7 @@ use crate::value::from_bytes;
 
 const ETCD_MEMBERS: &[&str] = &["key", "value", "create_revision", "mod_revision", "version", "lease"];
 const CONSUL_MEMBERS: &[&str] = &["key", "value", "flags", "namespace", "partition"];
-/// The most ignored members that are reported.
+/// The maximum number of ignored members to report.
 const MAX_IGNORED: usize = 8;
 
 #[derive(Deserialize)]
@@ -30,7 +30,7 @@ struct Record {
     flags: f64,
 }
 
-/// Converts records, and notes what they have that is not imported.
+/// Converts records, and counts the data that is not imported.
 pub(super) struct Converter {
     format: Format,
     /// Whether the user has named the format, and so accepts doubtful input.
@@ -48,7 +48,7 @@ impl Converter {
         Self { format, is_format_given, has_values: false, records: 0, leased: 0, flagged: 0, ignored }
     }
 
-    /// The key in a record; `None` if it ends with a lease.
+    /// Converts a record to a key; `None` if the key is attached to a lease.
     pub(super) fn convert(&mut self, record: &str) -> Result<Option<Line>, String> {
         if !record.starts_with('{') {
             return Err("expected a JSON object".to_owned());

@@ -45,7 +45,7 @@ pub(super) enum Records<'a> {
 }
 
 impl<'a> Records<'a> {
-    /// What the numbers of the records count.
+    /// The unit of input positions in messages.
     pub(super) const fn unit(self) -> &'static str {
         match self {
             Self::Lines(_) => "line",

@@ -23,7 +23,7 @@ pub(super) const MAX_ENTRIES: usize = 1_000_000;
 #[derive(Debug)]
 pub(super) struct Input {
     pub(super) format: Format,
-    /// What the numbers count.
+    /// The unit of input positions in messages: line or record.
     pub(super) unit: &'static str,
     pub(super) count: usize,
     pub(super) keys: BTreeMap<Rc<str>, Key>,
@@ -36,7 +36,7 @@ pub(super) struct Input {
 #[derive(Debug)]
 pub(super) struct Key {
     pub(super) name: Rc<str>,
-    /// Its line or record.
+    /// The number of its line or record.
     pub(super) number: usize,
     pub(super) value: Value,
     pub(super) ttl_ms: Option<u64>,

@@ -11,7 +11,7 @@ use crate::admin::export::line::Line;
 use crate::cluster::caller::Caller;
 use crate::cluster::failed::{Failed, NO_METHOD};
 
-/// Refuses a plan that would exceed a limit. `unit` is what the numbers of its keys count.
+/// Refuses a plan that would exceed a limit. `unit` is the unit of input positions in messages.
 pub(super) fn check(caller: &mut Caller, plan: &Plan<'_>, unit: &str) -> Result<(), Failed> {
     if !plan.puts.is_empty() {
         check_keys(caller, &plan.puts, unit)?;

@@ -11,7 +11,7 @@ use crate::cluster::caller::Caller;
 use crate::cluster::failed::Failed;
 use crate::status::Status;
 
-/// The most keys per call.
+/// The maximum number of keys per multicall.
 const BATCH_KEYS: usize = 500;
 /// A batch ends once it has this many bytes of names, texts and encoded values. With XML escapes and one more value it
 /// stays within the limits of a call and of a transaction.
@@ -53,7 +53,7 @@ pub(super) fn batches<T>(
     })
 }
 
-/// The result of one call of many about a key. It is in an array, and a fault is not.
+/// Unwraps one result of a multicall, for `key`. A success is wrapped in an array, and a fault is not.
 pub(super) fn result<'a>(key: &str, answer: &'a Value) -> Result<&'a BTreeMap<String, Value>, Failed> {
     let fault = match answer {
         Value::Array(result) => match result.first() {

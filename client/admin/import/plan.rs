@@ -25,7 +25,7 @@ pub(super) struct Plan<'a> {
     pub(super) board: Size,
 }
 
-/// A number of things and their bytes, as the limits count them.
+/// A count of entries and their size in bytes, as the limits measure them.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Size {
     pub(super) count: u64,
@@ -74,7 +74,7 @@ pub(super) struct Planner<'a> {
     pub(super) caller: &'a mut Caller,
     /// Whether different content is replaced.
     pub(super) replaces: bool,
-    /// What the numbers in messages count.
+    /// The unit of input positions in messages: line or record.
     pub(super) unit: &'static str,
 }
 

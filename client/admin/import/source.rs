@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn binary_input_is_named() {
+    fn binary_input_error_names_the_file_type() {
         for (bytes, expected) in [
             (&b"\x1f\x8b\x08\0"[..], "the input is compressed with gzip"),
             (b"synodBK\x01", "the input is a Synod backup"),

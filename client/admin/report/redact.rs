@@ -4,9 +4,9 @@ use serde_json::{Map, Value as Json};
 use synod::api::Status as NodeStatus;
 use synod::lab::trace::{Event, Facts, Trace};
 
-/// The modules of the program whose messages in the log are about nodes, disks and connections. Those of others may
-/// quote what a user wrote, so only their place and time stay.
-const HARMLESS: [&str; 6] = [
+/// The modules that log only about nodes, disks and connections. Other modules may quote user data, so only the
+/// metadata of their lines is kept.
+const SAFE_MODULES: [&str; 6] = [
     "synod::node::reports",
     "synod::protocol::log",
     "synod::protocol::recovery",
@@ -14,10 +14,10 @@ const HARMLESS: [&str; 6] = [
     "synod::serve",
     "synod::node::disk_space",
 ];
-/// The levels at which these modules have nothing else to say.
-const LEVELS: [&str; 3] = ["ERROR", "WARN", "INFO"];
+/// The levels at which these modules log no user data.
+const SAFE_LEVELS: [&str; 3] = ["ERROR", "WARN", "INFO"];
 
-/// A status without instances, and without what would show whether a guess at the state is right.
+/// Removes instances, and anything that could confirm a guess at the state.
 pub(super) fn status(mut status: NodeStatus) -> NodeStatus {
     status.instances.clear();
     status.log.iter_mut().for_each(|log| log.state_hash.clear());
@@ -25,7 +25,7 @@ pub(super) fn status(mut status: NodeStatus) -> NodeStatus {
     status
 }
 
-/// A trace that still tells who sent what kind of message to whom, in which ballot.
+/// Keeps only the sender, receiver, kind and ballot of each message.
 pub(super) fn trace(text: &str) -> Result<String, String> {
     let Trace { header, events } = Trace::read(text)?;
     let event = |event: Event| {
@@ -38,26 +38,26 @@ pub(super) fn trace(text: &str) -> Result<String, String> {
     String::from_utf8(out).map_err(|error| error.to_string())
 }
 
-/// The lines of a node's log, with only those messages that cannot quote a user. Lines that are no JSON are left out.
+/// Redacts the messages of a diagnostic log that may quote user data. Lines that are not JSON are dropped.
 pub(super) fn log(text: &str) -> Result<String, String> {
     let lines: Vec<Map<String, Json>> = text.lines().filter_map(|line| serde_json::from_str(line).ok()).collect();
     if lines.is_empty() && !text.trim().is_empty() {
         return Err("not a diagnostic log in JSON lines format".to_owned());
     }
-    Ok(lines.iter().map(|line| format!("{}\n", harmless(line))).collect())
+    Ok(lines.iter().map(|line| format!("{}\n", redact_line(line))).collect())
 }
 
-fn harmless(line: &Map<String, Json>) -> Json {
+fn redact_line(line: &Map<String, Json>) -> Json {
     let of = |name: &str| line.get(name).and_then(Json::as_str).unwrap_or_default();
     let is_of =
         |module: &str| of("target").strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"));
     let known = ["at", "level", "target", "thread"].map(|name| (name.to_owned(), Json::from(of(name))));
-    let tells = HARMLESS.iter().any(|module| is_of(module)) && LEVELS.contains(&of("level"));
-    let message = if tells { without_quotes(of("message")) } else { "(redacted)".to_owned() };
+    let is_safe = SAFE_MODULES.iter().any(|module| is_of(module)) && SAFE_LEVELS.contains(&of("level"));
+    let message = if is_safe { without_quotes(of("message")) } else { "(redacted)".to_owned() };
     known.into_iter().chain([("message".to_owned(), message.into())]).collect::<Map<_, _>>().into()
 }
 
-/// A message without what stands between its first and its last quotation mark.
+/// Elides everything between the first and the last quotation mark.
 fn without_quotes(message: &str) -> String {
     match (message.find(['\'', '"']), message.rfind(['\'', '"'])) {
         (Some(first), Some(last)) if first < last => format!("{}…{}", &message[..=first], &message[last..]),
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_keeps_what_is_about_nodes() {
+    fn log_redaction_keeps_only_messages_of_safe_modules() {
         let line = |level: &str, target: &str, message: &str| {
             format!(
                 "{}\n",
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trace_keeps_who_sent_what_to_whom() {
+    fn trace_redaction_keeps_sender_receiver_and_ballot() {
         let text = "{\"synod_trace\":2,\"nodes\":[1,2]}\n{\"us\":7,\"node\":1,\"clock\":[1,0],\"kind\":\"send\",\"peer\":2,\
                     \"name\":\"Accept\",\"instance\":\"mine\",\"ballot\":\"1.1\",\"value\":\"red\",\"note\":\"mine\",\
                     \"text\":\"Accept(1.1, 'red') in mine\"}\n";

@@ -16,23 +16,23 @@ use crate::bench::template::Template;
 /// The user whose secret the leader has cached, and that guessing connections try.
 pub(super) const KNOWN: &str = "known";
 
-/// How often each connection does something, if its kind does anything.
+/// The interval at which each connection acts.
 const TURN: Duration = Duration::from_millis(250);
 /// Connections that the node has closed are reopened every second.
-const TURNS_OUT: u64 = 4;
+const RECONNECT_TURNS: u64 = 4;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_MS: u32 = 10_000;
 
-/// What the connections of a flood do.
+/// The behaviour of a flood's connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// They connect, and say nothing.
+    /// Connects and sends nothing.
     Idle,
-    /// They send a head that never ends, a byte a turn.
+    /// Sends an endless request head, one byte per turn.
     Slow,
-    /// They try wrong secrets, one after the other, at most one a turn each.
+    /// Tries wrong secrets, at most one per turn.
     Guessing,
-    /// They know a secret, and wait for changes that do not come.
+    /// Authenticates, and watches a key that never changes.
     Polling,
 }
 
@@ -46,7 +46,7 @@ impl Kind {
         }
     }
 
-    /// Every kind has an address of its own. On Linux all of 127.0.0.0/8 is loopback; macOS needs an alias for each.
+    /// Each kind has its own source address. On Linux all of 127.0.0.0/8 is loopback; macOS needs an alias for each.
     const fn address(self) -> IpAddr {
         IpAddr::V4(Ipv4Addr::new(127, 0, 0, 2 + self as u8))
     }
@@ -70,8 +70,8 @@ struct FloodConnection {
 }
 
 impl Flood {
-    /// Connects them all, and has each do its first turn.
-    pub(super) fn gather(
+    /// Opens all connections, and runs their first turn.
+    pub(super) fn open(
         kind: Kind,
         count: usize,
         to: SocketAddr,
@@ -83,7 +83,7 @@ impl Flood {
         let guess = Template::new("synod.version", &())?;
         let connections = (0..count).map(|_| None).collect();
         let mut flood = Self { kind, to, connections, poll, guess, guesses: 0, turns: 0 };
-        // Later ones may be refused, and come again.
+        // Only the first connection must succeed; the others are retried.
         flood.connections[0] = Some(FloodConnection::connect(kind.address(), to).map_err(|error| {
             let from = kind.address();
             let lacks_alias = cfg!(target_os = "macos") && error.kind() == ErrorKind::AddrNotAvailable;
@@ -96,35 +96,35 @@ impl Flood {
         Ok(flood)
     }
 
-    /// Goes on until it is over; how many were still connected then.
-    pub(super) fn stay(mut self, over: &AtomicBool) -> usize {
-        while !over.load(Ordering::Relaxed) {
+    /// Runs until `stop` is set, and returns the number of connections that are still open.
+    pub(super) fn run_until(mut self, stop: &AtomicBool) -> usize {
+        while !stop.load(Ordering::Relaxed) {
             let next = Instant::now() + TURN;
-            self.turn(over);
+            self.turn(stop);
             thread::sleep(next.saturating_duration_since(Instant::now()));
         }
         self.connections.iter().flatten().count()
     }
 
-    fn turn(&mut self, over: &AtomicBool) {
-        let come_again = self.turns.is_multiple_of(TURNS_OUT);
+    fn turn(&mut self, stop: &AtomicBool) {
+        let reconnects = self.turns.is_multiple_of(RECONNECT_TURNS);
         self.turns += 1;
         for at in 0..self.connections.len() {
-            if over.load(Ordering::Relaxed) {
+            if stop.load(Ordering::Relaxed) {
                 return;
             }
             let connection = match self.connections[at].take() {
-                None if come_again => FloodConnection::connect(self.kind.address(), self.to).ok(),
+                None if reconnects => FloodConnection::connect(self.kind.address(), self.to).ok(),
                 connection => connection,
             };
-            // Whoever cannot go on was turned out.
+            // An error means that the node has closed the connection.
             self.connections[at] =
                 connection.and_then(|mut connection| self.act(&mut connection).is_ok().then_some(connection));
         }
     }
 
     fn act(&mut self, connection: &mut FloodConnection) -> io::Result<()> {
-        connection.listen()?;
+        connection.drain()?;
         match self.kind {
             Kind::Idle => Ok(()),
             Kind::Slow if connection.waits => connection.send(b"x"),
@@ -152,8 +152,8 @@ impl FloodConnection {
         Ok(Self { stream, waits: false })
     }
 
-    /// Takes what has come. Its content does not matter.
-    fn listen(&mut self) -> io::Result<()> {
+    /// Reads and discards any received bytes.
+    fn drain(&mut self) -> io::Result<()> {
         let mut buffer = [0; 4 << 10];
         match self.stream.read(&mut buffer) {
             Ok(0) => Err(ErrorKind::UnexpectedEof.into()),

@@ -15,21 +15,21 @@ use crate::bench::template::Template;
 use crate::bench::workload::{Expected, Verdict};
 
 const KEY: &str = "flood/honest";
-/// Before a client that got no answer calls again.
+/// The back-off after a call without a response.
 const PAUSE: Duration = Duration::from_millis(5);
-/// How often a client that waits for its time looks whether the benchmark was interrupted.
+/// How often a waiting client checks for an interrupt.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// What honest clients call, and where. They stay with this node, whatever it answers.
+/// The target and the request of the legitimate clients. They never switch to another node.
 pub(super) struct Honest {
     address: SocketAddr,
-    /// By those who are known. It reads, so that the log stays as it is, and polls last.
+    /// The request of known clients. It is a read, so that the log does not grow and long polls stay open.
     get: Template,
 }
 
 impl Honest {
-    /// Makes the key that is read, and with it the secret known to the node.
-    pub(super) fn introduced(address: SocketAddr, known: &str) -> Result<Self, Failure> {
+    /// Creates the key to read, which also makes the node cache the secret.
+    pub(super) fn prepare(address: SocketAddr, known: &str) -> Result<Self, Failure> {
         let verdict = exchange(&mut None, address, &put(address, known)?, Expected::Wrote);
         match verdict.map(|verdict| verdict.why) {
             Ok(None) => {}
@@ -41,7 +41,7 @@ impl Honest {
         Ok(Self { address, get })
     }
 
-    /// Calls without pause on one connection, as long as that is kept.
+    /// Calls continuously until `end`, and reconnects after an error.
     pub(super) fn call_until(&self, end: Instant, interrupted: &AtomicBool) -> Result<Measurements, Failure> {
         let (mut measured, mut connection) = (Measurements::new()?, None);
         while Instant::now() < end && !interrupted.load(Ordering::Relaxed) {
@@ -53,7 +53,7 @@ impl Honest {
         Ok(measured)
     }
 
-    /// Comes at its time with a new connection, and calls once.
+    /// Waits until `at`, then makes one call on a new connection.
     pub(super) fn call_once(
         &self,
         authorization: &str,
@@ -75,7 +75,7 @@ fn put(address: SocketAddr, authorization: &str) -> Result<Template, Failure> {
     Ok(put)
 }
 
-/// Counts a call; whether it had an answer.
+/// Makes and counts a call. Returns whether it got a response.
 fn count(measured: &mut Measurements, call: impl FnOnce() -> io::Result<Verdict>) -> bool {
     let since = Instant::now();
     let answer = call();
@@ -99,5 +99,5 @@ fn exchange(
     };
     let open = connection.insert(open);
     open.send(request.bytes())?;
-    open.receive().map(|body| expected.judge(body, true))
+    open.receive().map(|body| expected.check(body, true))
 }

@@ -7,17 +7,17 @@ use crate::bench::args::FloodArgs;
 use crate::bench::measured::Measurements;
 use crate::bench::report::line;
 
-/// What honest clients got during one kind of flood.
+/// The measurements of legitimate clients during one kind of flood.
 pub(super) struct Row {
     /// The kind and the number of connections; `None` for the baseline.
     pub(super) kind: Option<(Kind, u32)>,
-    /// How many of them were connected at the end.
+    /// The number of flood connections that were open at the end.
     pub(super) held: usize,
-    /// Clients whose secret the leader knew.
+    /// Clients whose secret the leader had cached.
     pub(super) known: Measurements,
-    /// Clients whom it had never seen.
+    /// Clients that were new to the leader.
     pub(super) new: Measurements,
-    /// How much the memory of the leader grew at most, if the system tells.
+    /// The peak growth of the leader's resident memory, if the system reports it.
     pub(super) grown_kib: Option<u64>,
 }
 
@@ -32,27 +32,27 @@ fn grown_mib(row: &Row) -> Option<f64> {
     row.grown_kib.map(|kib| kib as f64 / 1024.0)
 }
 
-/// The baseline row, for people.
-pub(super) fn first(args: &FloodArgs, baseline: &Row) {
+/// Prints the heading and the baseline row as text.
+pub(super) fn print_baseline(args: &FloodArgs, baseline: &Row) {
     if !args.json {
         line(format_args!(
             "{} known and {} new clients, {} s per flood, {} nodes",
             args.clients, args.newcomers, args.seconds, args.own.nodes
         ));
-        line(described("baseline", baseline, baseline));
+        line(describe("baseline", baseline, baseline));
     }
 }
 
-/// The row of a flood, for people.
-pub(super) fn further(args: &FloodArgs, baseline: &Row, row: &Row) {
+/// Prints the row of a flood as text.
+pub(super) fn print_flood(args: &FloodArgs, baseline: &Row, row: &Row) {
     if let Some((kind, count)) = row.kind
         && !args.json
     {
-        line(described(&format!("{count} {}, {} still open", kind.name(), row.held), baseline, row));
+        line(describe(&format!("{count} {}, {} still open", kind.name(), row.held), baseline, row));
     }
 }
 
-fn described(beside: &str, baseline: &Row, row: &Row) -> String {
+fn describe(label: &str, baseline: &Row, row: &Row) -> String {
     let of = |got: &Measurements, baseline: &Measurements| {
         let [p50, p99] = [50.0, 99.0].map(|percentile| {
             let ratio = ratio(got, baseline, percentile).map(|ratio| format!(" ({ratio:.1}x)")).unwrap_or_default();
@@ -61,17 +61,17 @@ fn described(beside: &str, baseline: &Row, row: &Row) -> String {
         format!("{:.1} % served, p50 {p50}, p99 {p99}", 100.0 * share(got))
     };
     let memory = grown_mib(row).map(|mib| format!("; memory use +{mib:.1} MiB")).unwrap_or_default();
-    format!("{beside}: known {}; new {}{memory}", of(&row.known, &baseline.known), of(&row.new, &baseline.new))
+    format!("{label}: known {}; new {}{memory}", of(&row.known, &baseline.known), of(&row.new, &baseline.new))
 }
 
-/// How many times as long it took as in the baseline, if both are known.
+/// The latency relative to the baseline, if both are known.
 fn ratio(got: &Measurements, baseline: &Measurements, percentile: f64) -> Option<f64> {
     let [got, baseline] = [got, baseline].map(|measured| measured.percentile_ms(percentile));
     (got > 0.0 && baseline > 0.0).then(|| got / baseline)
 }
 
-/// All rows, as one JSON object.
-pub(super) fn all(args: &FloodArgs, baseline: &Row, flooded: &[Row]) {
+/// Prints all rows as one JSON object.
+pub(super) fn print_json(args: &FloodArgs, baseline: &Row, flooded: &[Row]) {
     if !args.json {
         return;
     }
@@ -124,12 +124,12 @@ mod tests {
     }
 
     #[test]
-    fn a_row_compares_with_calm() {
+    fn flood_row_reports_ratios_to_the_baseline() {
         let row = |kind, known, new, grown_kib| Row { kind, held: 7, known, new, grown_kib };
         let baseline = row(None, measured(&[1, 1], 0), measured(&[20], 0), Some(0));
         let flooded = row(Some((Kind::Slow, 9)), measured(&[4], 3), measured(&[], 2), Some(1536));
         assert_eq!(
-            described("9 slow", &baseline, &flooded),
+            describe("9 slow", &baseline, &flooded),
             "9 slow: known 25.0 % served, p50 4.00 ms (4.0x), p99 4.00 ms (4.0x); new 0.0 % served, p50 0.00 ms, p99 0.00 \
              ms; memory use +1.5 MiB"
         );

@@ -37,8 +37,8 @@ const LATE_ACCEPT: Step = step(
     PREPARE_BLUE,
 );
 
-const fn corrected(caption: &'static str, undrawn: &'static [&'static str], drawn: &'static str) -> Step {
-    Step { caption, corrects: true, undrawn, drawn }
+const fn corrected(caption: &'static str, hidden: &'static [&'static str], shown: &'static str) -> Step {
+    Step { caption, corrects: true, hidden, shown }
 }
 
 static SCENES: [Scene; 10] = [
