@@ -3,7 +3,7 @@
 //!
 //! Run with `cargo bench --bench http_server`.
 
-#![allow(clippy::print_stdout)] // it is what a benchmark is for
+#![allow(clippy::print_stdout)] // A benchmark reports to the terminal.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -15,21 +15,21 @@ use std::time::{Duration, Instant};
 use synod::rpc::http::{Options, Reply, Request, Server, Service};
 use synod::rpc::raw_connection::{RawConnection, request_head};
 
-/// How long one turn takes; there are as many of each kind.
-const TURN: Duration = Duration::from_millis(700);
-const TURNS: usize = 5;
-/// The size of a request and of a reply, head included, about.
+/// The duration of one run. Both servers get the same number of runs.
+const RUN_TIME: Duration = Duration::from_millis(700);
+const RUNS: usize = 5;
+/// The approximate sizes of a request and a reply, including the head.
 const REQUEST_BYTES: usize = 300;
 const REPLY_BYTES: usize = 400;
 const IDLE: usize = 1_000;
 const NEW_CALLS: usize = 500;
 
-/// Answers every call with the same document.
-struct Trivial {
+/// Responds to every call with the same document.
+struct FixedReply {
     body: Vec<u8>,
 }
 
-impl Service for Trivial {
+impl Service for FixedReply {
     fn answer(&self, request: &Request<'_>) -> Reply {
         assert!(!request.body.is_empty(), "an empty call");
         Reply::xml(self.body.clone())
@@ -37,34 +37,34 @@ impl Service for Trivial {
 }
 
 fn main() {
-    let service = Arc::new(Trivial { body: vec![b'x'; REPLY_BYTES - 160] });
+    let service = Arc::new(FixedReply { body: vec![b'x'; REPLY_BYTES - 160] });
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let server = Server::open(listener, Options::default(), service).expect("an HTTP server");
     let request = request();
     let reply_bytes = one_reply(server.local_addr(), &request);
     let echo = echo(request.len(), reply_bytes);
-    println!("{} bytes in, {reply_bytes} bytes out, {TURNS} runs of {TURN:?} each", request.len());
+    println!("{} bytes in, {reply_bytes} bytes out, {RUNS} runs of {RUN_TIME:?} each", request.len());
     println!("connections  server  calls/s     p50     p99   p99.9      max");
     for connections in [1, 16, 64] {
         let (mut plain, mut ours) = (Vec::new(), Vec::new());
         let mut ratios = Vec::new();
-        for _ in 0..TURNS {
+        for _ in 0..RUNS {
             let (a, b) = (plain.len(), ours.len());
-            plain.extend(turn(echo, connections, &request, reply_bytes));
-            ours.extend(turn(server.local_addr(), connections, &request, reply_bytes));
+            plain.extend(measure(echo, connections, &request, reply_bytes));
+            ours.extend(measure(server.local_addr(), connections, &request, reply_bytes));
             ratios.push((ours.len() - b) as f64 / (plain.len() - a) as f64);
         }
         show(connections, "echo", &mut plain);
         show(connections, "http", &mut ours);
         ratios.sort_by(f64::total_cmp);
-        let (low, median, high) = (ratios[0], ratios[TURNS / 2], ratios[TURNS - 1]);
+        let (low, median, high) = (ratios[0], ratios[RUNS / 2], ratios[RUNS - 1]);
         println!("{connections:11}  ratio   {median:.2} (runs from {low:.2} to {high:.2}; goal 0.70)");
     }
     new_calls(&server, &request);
     server.close(Duration::from_secs(5));
 }
 
-/// What one connection after another waits for, while a thousand others stand idle.
+/// Measures the latency of a call on a new connection, while a thousand others are idle.
 fn new_calls(server: &Server, request: &[u8]) {
     let began = Instant::now();
     let idle: Vec<TcpStream> = (0..IDLE).map(|_| connect(server.local_addr())).collect();
@@ -108,7 +108,7 @@ fn one_reply(addr: SocketAddr, request: &[u8]) -> usize {
     reply.head.len() + reply.body.len()
 }
 
-/// A server that answers `request_bytes` bytes with `reply_bytes` bytes, whatever they are.
+/// Starts a server that responds to any `request_bytes` bytes with `reply_bytes` bytes.
 fn echo(request_bytes: usize, reply_bytes: usize) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let addr = listener.local_addr().expect("an address");
@@ -125,9 +125,9 @@ fn echo(request_bytes: usize, reply_bytes: usize) -> SocketAddr {
     addr
 }
 
-/// What each call took, with so many keep-alive connections that call as fast as they are answered.
-fn turn(addr: SocketAddr, connections: usize, request: &[u8], reply_bytes: usize) -> Vec<u32> {
-    let over = AtomicBool::new(false);
+/// The latency of each call in nanoseconds, under closed-loop load on keep-alive connections.
+fn measure(addr: SocketAddr, connections: usize, request: &[u8], reply_bytes: usize) -> Vec<u32> {
+    let stop = AtomicBool::new(false);
     let mut streams: Vec<TcpStream> = (0..connections).map(|_| connect(addr)).collect();
     thread::scope(|scope| {
         let callers: Vec<_> = streams
@@ -135,7 +135,7 @@ fn turn(addr: SocketAddr, connections: usize, request: &[u8], reply_bytes: usize
             .map(|stream| {
                 scope.spawn(|| {
                     let (mut reply, mut took_ns) = (vec![0; reply_bytes], Vec::with_capacity(1 << 16));
-                    while !over.load(Ordering::Relaxed) {
+                    while !stop.load(Ordering::Relaxed) {
                         let began = Instant::now();
                         stream.write_all(request).expect("a server that takes calls");
                         stream.read_exact(&mut reply).expect("a whole reply");
@@ -145,15 +145,15 @@ fn turn(addr: SocketAddr, connections: usize, request: &[u8], reply_bytes: usize
                 })
             })
             .collect();
-        thread::sleep(TURN);
-        over.store(true, Ordering::Relaxed);
+        thread::sleep(RUN_TIME);
+        stop.store(true, Ordering::Relaxed);
         callers.into_iter().flat_map(|caller| caller.join().expect("a caller")).collect()
     })
 }
 
 fn show(connections: usize, server: &str, took_ns: &mut [u32]) {
     took_ns.sort_unstable();
-    let rate = took_ns.len() as f64 / (TURN * TURNS as u32).as_secs_f64();
+    let rate = took_ns.len() as f64 / (RUN_TIME * RUNS as u32).as_secs_f64();
     let at = |share: f64| Duration::from_nanos(took_ns[(took_ns.len() as f64 * share) as usize].into());
     let max = Duration::from_nanos(took_ns[took_ns.len() - 1].into());
     println!(

@@ -26,11 +26,11 @@ use synod::rpc::client::{CallError, Client};
 use tempfile::TempDir;
 
 const NODES: u16 = 5;
-/// Where to look for free ports: below those that the system gives to outgoing connections.
+/// The range to search for free ports, below the system's ephemeral ports.
 const PORTS: std::ops::Range<u16> = 20_000..32_000;
 const TIMEOUT: Duration = Duration::from_secs(20);
 const START_TIMEOUT: Duration = Duration::from_secs(20);
-/// How long the decided files may take to follow.
+/// The timeout for writing the backlog of decided files.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(180);
 const WARM_UP: Duration = Duration::from_millis(500);
 const TRIAL: Duration = Duration::from_millis(700);
@@ -55,13 +55,12 @@ struct Args {
     bench: bool,
 }
 
-/// What is asked of a cluster.
 struct Load {
     name: &'static str,
     clients: usize,
     /// Whether the clients are spread over the nodes; otherwise all call the first.
     spread: bool,
-    /// How many times the baseline's decisions are wanted.
+    /// The minimum ratio of Synod's throughput to the baseline's.
     goal: f64,
 }
 
@@ -96,28 +95,28 @@ impl System {
     }
 }
 
-/// What one round of a row came to.
+/// The result of one round.
 struct Measured {
     rate: f64,
     p50: f64,
     p99: f64,
-    /// What Synod's nodes say of themselves.
+    /// Node metrics, for Synod only.
     nodes: Option<Totals>,
 }
 
-/// What Synod's nodes say, summed over them.
+/// Metrics summed over Synod's nodes.
 struct Totals {
     /// Files still to be written when the load ended.
     pending: f64,
-    /// Seconds until they were.
+    /// Seconds until those files were written.
     drained: f64,
-    /// Transactions of a decision.
+    /// Storage transactions per decision.
     transactions: f64,
-    /// Messages of a decision.
+    /// Messages per decision.
     messages: f64,
 }
 
-/// What both systems say to `propose`, as far as it is looked at.
+/// The checked fields of both systems' responses to `propose`.
 #[derive(Deserialize)]
 struct Proposed {
     value: i32,
@@ -138,7 +137,7 @@ fn main() {
     }
     let python = !args.no_baseline && has_python();
     let cores = thread::available_parallelism().map_or(1, usize::from);
-    let sync = time_of_a_sync().expect("the build directory is writable");
+    let sync = median_sync_seconds().expect("the build directory is writable");
     println!("{cores} cores; a synced append of 4 KiB takes {:.2} ms in {}", sync * 1e3, env!("CARGO_TARGET_TMPDIR"));
     println!("{} rounds of {} s per row, medians; a fresh instance per call\n", args.rounds, args.seconds);
     println!("{}", Row::HEAD.join("\n"));
@@ -147,7 +146,7 @@ fn main() {
     assert!(!loads.is_empty(), "--only takes 1, 16 or 16-at-one");
     for load in loads {
         let duration = Duration::from_secs_f64(args.seconds);
-        let baseline = python.then(|| quickest(load, TRIAL.min(duration)));
+        let baseline = python.then(|| fastest_baseline(load, TRIAL.min(duration)));
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
         for _ in 0..args.rounds {
             ours.push(measure(System::Synod, load, duration));
@@ -165,7 +164,7 @@ fn main() {
     println!("\nevery call returned its own value as chosen, and every node has every decided file");
 }
 
-/// Prints as a line of the table.
+/// A line of the result table.
 struct Row<'a> {
     load: &'a Load,
     system: System,
@@ -210,8 +209,8 @@ fn has_python() -> bool {
     found
 }
 
-/// The median time of a synced append to a file, in seconds: what Synod's decisions rest on.
-fn time_of_a_sync() -> io::Result<f64> {
+/// The median duration of a synced append in seconds, which bounds Synod's latency.
+fn median_sync_seconds() -> io::Result<f64> {
     let mut file = tempfile::tempfile_in(env!("CARGO_TARGET_TMPDIR"))?;
     let mut times = Vec::new();
     for _ in 0..100 {
@@ -223,8 +222,8 @@ fn time_of_a_sync() -> io::Result<f64> {
     Ok(median(&times, Duration::as_secs_f64))
 }
 
-/// The variant of the baseline that decides most under this load.
-fn quickest(load: &Load, duration: Duration) -> System {
+/// The variant of the baseline with the highest throughput under this load.
+fn fastest_baseline(load: &Load, duration: Duration) -> System {
     let rates = NAIVE.map(|system| (system, measure(system, load, duration).rate));
     let tried: Vec<String> = rates.iter().map(|(system, rate)| format!("{} {rate:.0}", system.name())).collect();
     println!("{:<10} trials of {:.1} s: {}", load.name, duration.as_secs_f64(), tried.join("; "));
@@ -232,7 +231,7 @@ fn quickest(load: &Load, duration: Duration) -> System {
     best.map_or(NAIVE[0], |(system, _)| *system)
 }
 
-/// Starts a cluster, puts the load on it, and checks what it leaves behind.
+/// Starts a cluster, applies the load, and checks the decided files.
 fn measure(system: System, load: &Load, duration: Duration) -> Measured {
     let cluster = Cluster::start(system).unwrap_or_else(|error| panic!("{}: {error}", system.name()));
     let from = Instant::now() + WARM_UP;
@@ -255,11 +254,11 @@ fn measure(system: System, load: &Load, duration: Duration) -> Measured {
     Measured { rate: latencies.len() as f64 / duration.as_secs_f64(), p50: at(0.5), p99: at(0.99), nodes }
 }
 
-/// One client: what it did.
+/// One client's results.
 struct Caller {
-    /// All calls, those of the warm-up too.
+    /// The number of calls, including the warm-up.
     calls: u64,
-    /// In seconds, of the calls that ended while it counted.
+    /// In seconds, for the calls that ended in the measurement window.
     latencies: Vec<f64>,
 }
 
@@ -289,7 +288,7 @@ impl Caller {
     }
 }
 
-/// Five processes. They are killed when it is dropped, and end by themselves with the pipe that is their stdin.
+/// Five processes. They are killed on drop, and also exit when their stdin pipe closes.
 struct Cluster {
     processes: Vec<Child>,
     addresses: Vec<String>,
@@ -324,8 +323,8 @@ impl Cluster {
             let answer: Result<Decided, CallError> = client.call("decided", &("before all",));
             let Err(error) = answer else { return Ok(()) };
             if self.processes[at].try_wait().is_ok_and(|ended| ended.is_some()) || Instant::now() > deadline {
-                let said = fs::read_to_string(self.nodes[at].join("node.log")).unwrap_or_default();
-                return Err(format!("the node at {} does not respond: {error}\n{said}", self.addresses[at]));
+                let log = fs::read_to_string(self.nodes[at].join("node.log")).unwrap_or_default();
+                return Err(format!("the node at {} does not respond: {error}\n{log}", self.addresses[at]));
             }
             thread::sleep(Duration::from_millis(5));
         }
@@ -342,7 +341,7 @@ impl Cluster {
                 .map(|address| Client::new(address, TIMEOUT).call("status", &("0-0",)).expect("a node has a status"))
                 .collect();
             let sum = |what: &str| statuses.iter().map(|status| status.counters[what]).sum::<u64>();
-            // A decision that a node does not know of yet is a file that it does not have either.
+            // A decision that a node has not learned yet is also a pending file.
             let unknown = (decisions * statuses.len() as u64).saturating_sub(sum("decided"));
             let pending = sum("files_pending") + unknown;
             let at_first = *at_first.get_or_insert(pending);
@@ -377,7 +376,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // What cannot be killed has ended.
+        // Killing fails only if the process has already exited.
         self.processes.iter_mut().for_each(|process| _ = process.kill());
         self.processes.iter_mut().for_each(|process| _ = process.wait());
     }
@@ -409,7 +408,7 @@ fn spawn(system: System, port: u16, all: &[u16], dir: &Path) -> io::Result<Child
     command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn()
 }
 
-/// Five ports in a row that no process listens at.
+/// Five consecutive free ports.
 fn free_ports() -> Option<Vec<u16>> {
     let first = PORTS.start + (std::process::id() % 1000) as u16 * NODES;
     let starts = (first..PORTS.end - NODES).chain(PORTS.start..first).step_by(NODES.into());

@@ -17,19 +17,19 @@ use synod::protocol::service::kv::limits::KvLimitsChange;
 use synod::protocol::service::reply::Position;
 use synod::protocol::service::txn::{Comparison, Operation, Txn};
 
-/// Applies a second on one core that puts must reach.
+/// The minimum throughput of puts on one core, per second.
 const GOAL: f64 = 500_000.0;
 const VALUE_BYTES: usize = 256;
 const KEYS: u64 = 10_000;
 const ENTRIES: u64 = 200_000;
-/// Odd, so that the median is one of them.
+/// Odd, so that the median is a measured value.
 const ROUNDS: usize = 7;
 
-/// A kind of load: what its entry with this number is.
+/// A workload: `entry` encodes the log entry with a given number.
 struct Case {
     name: &'static str,
     entry: fn(u64, &str) -> Vec<u8>,
-    /// How often a clone is taken, as for a snapshot, so that what follows has to copy what it changes.
+    /// The interval between clones of the state, as for snapshots. Later writes must then copy what they change.
     clone_every: Option<u64>,
 }
 
@@ -37,9 +37,9 @@ const CASES: [Case; 8] = [
     Case { name: "kv put", entry: put, clone_every: None },
     Case { name: "kv put, exactly once", entry: put_once, clone_every: None },
     Case { name: "kv put, a clone every 1000", entry: put, clone_every: Some(1000) },
-    Case { name: "kv put, with key history", entry: put_kept, clone_every: None },
+    Case { name: "kv put, with key history", entry: put_with_history, clone_every: None },
     Case { name: "kv txn, 2 compares, 2 puts", entry: transaction, clone_every: None },
-    Case { name: "kv cas, conflict", entry: cas_lost, clone_every: None },
+    Case { name: "kv cas, conflict", entry: cas_conflict, clone_every: None },
     Case { name: "files append, 64 bytes", entry: append, clone_every: None },
     Case { name: "lock acquire, release", entry: lock, clone_every: None },
 ];
@@ -56,8 +56,8 @@ fn main() -> ExitCode {
         let entries: Vec<Vec<u8>> = (0..ENTRIES).map(|number| (case.entry)(number, &value)).collect();
         let (mut ours, mut plain) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
-            ours.push(applies(case, &entries));
-            plain.push(inserts(&value));
+            ours.push(apply_ns(case, &entries));
+            plain.push(insert_ns(&value));
         }
         let (ours, plain) = (median(ours), median(plain));
         let rate = 1e9 / ours;
@@ -69,8 +69,8 @@ fn main() -> ExitCode {
     if reached { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Nanoseconds that an entry takes.
-fn applies(case: &Case, entries: &[Vec<u8>]) -> f64 {
+/// Nanoseconds per applied entry.
+fn apply_ns(case: &Case, entries: &[Vec<u8>]) -> f64 {
     let mut services = Services::default();
     let mut notices = Vec::new();
     let mut kept = None;
@@ -87,8 +87,8 @@ fn applies(case: &Case, entries: &[Vec<u8>]) -> f64 {
     nanoseconds
 }
 
-/// Nanoseconds that an insert into a plain map takes, with the same keys and values.
-fn inserts(value: &str) -> f64 {
+/// Nanoseconds per insert into a plain map, with the same keys and values.
+fn insert_ns(value: &str) -> f64 {
     let keys: Vec<String> = (0..ENTRIES).map(key).collect();
     let mut map: BTreeMap<String, Vec<u8>> = BTreeMap::new();
     let since = Instant::now();
@@ -98,7 +98,7 @@ fn inserts(value: &str) -> f64 {
     since.elapsed().as_nanos() as f64 / ENTRIES as f64
 }
 
-/// What a snapshot costs: where the entries are applied, and wherever it is made.
+/// Measures a snapshot: the clone on the applying thread, then encoding and restoring.
 fn clone_and_snapshot(value: &str) {
     let mut services = Services::default();
     for number in 0..KEYS {
@@ -122,7 +122,7 @@ fn clone_and_snapshot(value: &str) {
     );
 }
 
-/// Spread over all keys in no order.
+/// A prime stride spreads the entries over all keys.
 fn key(number: u64) -> String {
     format!("config/service/{:05}", number.wrapping_mul(7919) % KEYS)
 }
@@ -142,8 +142,8 @@ fn put_once(number: u64, value: &str) -> Vec<u8> {
     Command { request, time_ms: number, author: 8000, action }.encode()
 }
 
-/// The first entry begins the history.
-fn put_kept(number: u64, value: &str) -> Vec<u8> {
+/// The first entry enables key history.
+fn put_with_history(number: u64, value: &str) -> Vec<u8> {
     if number > 0 {
         return put(number, value);
     }
@@ -159,12 +159,12 @@ fn transaction(number: u64, value: &str) -> Vec<u8> {
     entry(number, Action::Txn { body: &body, fence: None })
 }
 
-fn cas_lost(number: u64, value: &str) -> Vec<u8> {
+fn cas_conflict(number: u64, value: &str) -> Vec<u8> {
     entry(number, Action::KvCas { key: &key(number), version: 7, value, fence: None })
 }
 
 fn append(number: u64, value: &str) -> Vec<u8> {
-    // 50 appends to a file, then it is deleted, so that it stays as small as such files are.
+    // A file is deleted after 50 appends, so that it keeps a realistic size.
     let name = format!("file-{}.txt", number / 52 % 100);
     let action = match number % 52 {
         0 => Action::FileCreate { name: &name, fence: None },

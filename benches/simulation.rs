@@ -12,7 +12,7 @@ use rayon::iter::Either;
 use rayon::prelude::*;
 use synod::sim::{Fault, Options, Protocol, Report, Tally, Violation, run};
 
-/// Steps a second on one core that the simulation must reach.
+/// The minimum throughput on one core, in steps per second.
 const GOAL: f64 = 500_000.0;
 
 /// Runs the simulation over many seeds.
@@ -86,7 +86,7 @@ fn measure(args: &Args) -> Result<(), String> {
     Ok(())
 }
 
-/// Prints a row, and returns the steps a second on each core.
+/// Prints a row, and returns the steps per second and core.
 fn print(what: &str, reports: &[Report], seconds: f64, cores: usize) -> f64 {
     let steps: u64 = reports.iter().map(|report| report.steps).sum();
     let rate = steps as f64 / seconds / cores as f64;

@@ -19,7 +19,7 @@ use quick_xml::events::Event;
 use serde::{Deserialize, Serialize};
 use synod_xmlrpc::{Call, Limits, from_response, text, to_call, to_response};
 
-/// Who speaks to whom, as the nodes put it into every call.
+/// The routing header that nodes put into every call.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, TryFromValue, TryToValue)]
 struct Envelope {
     from: i32,
@@ -27,7 +27,7 @@ struct Envelope {
     generation: i32,
 }
 
-/// One of many in a long answer.
+/// One row of a long response.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, TryFromValue, TryToValue)]
 struct Row {
     instance: String,
@@ -56,7 +56,7 @@ fn rows() -> Vec<Row> {
         .collect()
 }
 
-/// One thing to measure: who does what with which message.
+/// A benchmark case: one engine encodes or decodes one message.
 struct Case {
     message: &'static str,
     work: &'static str,
@@ -72,7 +72,7 @@ impl Case {
 
 const OURS: &str = "synod";
 
-/// The goals: against whom, in what, and how many times our time theirs must be at least.
+/// The goals: an engine, an operation, and the minimum ratio of that engine's time to ours.
 const GOALS: [(&str, &str, f64); 6] = [
     ("quick-xml", "decode", 1.0 / 1.4),
     ("dxr", "decode", 2.5),
@@ -82,7 +82,7 @@ const GOALS: [(&str, &str, f64); 6] = [
     ("python", "encode", 20.0),
 ];
 
-/// The call and the response as we write them, which is what everyone reads.
+/// The call and the response in Synod's encoding, which every engine decodes.
 fn documents() -> [(&'static str, String); 2] {
     let mut call = Vec::new();
     to_call("prepare", &prepare(), &mut call).expect("a call of plain strings and numbers");
@@ -91,7 +91,7 @@ fn documents() -> [(&'static str, String); 2] {
     [("call", call), ("response", response)].map(|(name, bytes)| (name, String::from_utf8(bytes).expect("UTF-8")))
 }
 
-/// Pulls every event and looks at none: what quick-xml costs by itself.
+/// Reads and discards every event, to measure quick-xml alone.
 fn pull_all(document: &str) -> usize {
     let mut reader = Reader::from_str(document);
     let mut events = 0;
@@ -153,7 +153,7 @@ fn serde_xmlrpc_encode_response(rows: &Vec<Row>) -> String {
     serde_xmlrpc::response_to_string(std::iter::once(value)).expect("a response")
 }
 
-/// Everything that is measured in this process. Python is not among it.
+/// The cases that run in this process, which excludes Python.
 fn cases() -> Vec<Case> {
     let [(_, call), (_, response)] = documents();
     assert_eq!(dxr_decode_call(&call), prepare());
@@ -167,7 +167,7 @@ fn cases() -> Vec<Case> {
 
     let mut cases = Vec::new();
     let mut add = |message, work, engine, run: Box<dyn Fn()>| cases.push(Case { message, work, engine, run });
-    /// `work` on its own copy of the data, its result kept from the optimizer.
+    /// Runs `work` on its own copy of the data, and hides the result from the optimizer.
     fn on<D: 'static, R>(data: D, work: impl Fn(&D) -> R + 'static) -> Box<dyn Fn()> {
         Box::new(move || drop(black_box(work(black_box(&data)))))
     }
@@ -251,7 +251,7 @@ fn instructions(name: &str) -> Option<f64> {
         let report = String::from_utf8_lossy(&output.stderr);
         report.split_once("Collected :")?.1.split_whitespace().next()?.parse().ok()
     };
-    // The first runs also pay for what the allocator and the thread set up once.
+    // The first runs also include the one-time setup of the allocator and the thread.
     Some((collected(2 + MORE)? - collected(2)?) / f64::from(MORE))
 }
 
@@ -266,7 +266,7 @@ fn python(document: &str) -> Option<[f64; 2]> {
     Some([numbers.next()?.ok()?, numbers.next()?.ok()?])
 }
 
-/// Measures everything by turns and prints it against us.
+/// Measures all cases in interleaved rounds, and prints them relative to Synod.
 fn table(cases: &[Case]) {
     let counted = instructions(&cases[0].name()).is_some();
     let times = best_times(cases);
@@ -333,7 +333,7 @@ fn table(cases: &[Case]) {
     }
 }
 
-/// Runs one case so many times, for callgrind.
+/// Runs one case `--times` times, for callgrind.
 fn one_case(arguments: &[String]) -> ExitCode {
     let value = |flag: &str| arguments.iter().skip_while(|argument| *argument != flag).nth(1);
     let (Some(name), Some(times)) = (value("--case"), value("--times").and_then(|times| times.parse::<u32>().ok()))
