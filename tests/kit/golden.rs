@@ -4,43 +4,43 @@ use std::{env, fs};
 
 use crate::{markdown_files, root};
 
-/// Begins a part of the README or the guide that is made from definitions. What follows is the path of the definitions
-/// and, behind a colon, what is wanted of them.
+/// The start marker of a generated part of the README or the guide. It is followed by the path of the definitions and,
+/// after a colon, an optional selector.
 const BEGIN: &str = "\n<!-- made from ";
 const END: &str = "<!-- end -->";
 
-/// Compares with what is recorded in `tests/data/record/`, or records it if `UPDATE_GOLDENFILES` is set.
+/// Compares `text` with the golden file `name` in `tests/data/record/`, or records it if `UPDATE_GOLDENFILES` is set.
 #[track_caller]
 pub fn golden(name: &str, text: &str) {
-    keep(&format!("tests/data/record/{name}"), text);
+    compare_or_record(&format!("tests/data/record/{name}"), text);
 }
 
-/// Compares the tables of the README and the guide with what `make` makes of the definitions below `folder`, or writes
-/// them anew if `UPDATE_GOLDENFILES` is set. `make` is given the path of the definitions, and what is wanted of them.
+/// Compares the generated tables of the README and the guide with the output of `make`, or rewrites them if
+/// `UPDATE_GOLDENFILES` is set. It covers the definitions below `folder`; `make` gets their path and the selector.
 pub fn golden_tables(folder: &str, make: impl Fn(&str, &str) -> String) {
     let root = root();
     for file in markdown_files() {
         let recorded = fs::read_to_string(root.join(&file)).unwrap();
         let (mut text, mut rest) = (String::new(), &*recorded);
-        while let Some((before, behind)) = rest.split_once(BEGIN) {
-            let (what, behind) = behind.split_once(" -->\n").unwrap_or_else(|| panic!("{file}: a mark without end"));
-            let (table, behind) = behind.split_once(END).unwrap_or_else(|| panic!("{file}: no end of {what}"));
+        while let Some((before, after)) = rest.split_once(BEGIN) {
+            let (what, after) = after.split_once(" -->\n").unwrap_or_else(|| panic!("{file}: a mark without end"));
+            let (table, after) = after.split_once(END).unwrap_or_else(|| panic!("{file}: no end of {what}"));
             let (path, wanted) = what.split_once(": ").unwrap_or((what, ""));
             let made = path.starts_with(folder).then(|| format!("\n{}\n", make(path, wanted)));
             text.extend([before, BEGIN, what, " -->\n", made.as_deref().unwrap_or(table), END]);
-            rest = behind;
+            rest = after;
         }
         text.push_str(rest);
         // Other tests regenerate other tables at the same time.
         if text != recorded {
-            keep(&file, &text);
+            compare_or_record(&file, &text);
         }
     }
 }
 
-/// Compares with the file of this path, or writes it if `UPDATE_GOLDENFILES` is set.
+/// Compares `text` with a file of the repository, or writes the file if `UPDATE_GOLDENFILES` is set.
 #[track_caller]
-fn keep(name: &str, text: &str) {
+fn compare_or_record(name: &str, text: &str) {
     let path = root().join(name);
     if env::var_os("UPDATE_GOLDENFILES").is_some() {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -50,7 +50,7 @@ fn keep(name: &str, text: &str) {
     if recorded == text {
         return;
     }
-    // Line feeds are part of it, and there is always a line that differs: one of them may have ended.
+    // The lines keep their line feeds, so some pair differs, if only because one side has ended.
     let (mut now, mut then) = (text.split_inclusive('\n'), recorded.split_inclusive('\n'));
     let mut number = 1;
     let (now, then) = loop {

@@ -22,8 +22,8 @@ pub trait Interpreter {
     fn command(&mut self, name: &str, args: &mut Args<'_>) -> Fallible<String>;
 }
 
-/// Defines one test per script, a test that the folders hold no other script, and `NAMES` and `holds` for the mutant
-/// tests. Each script gets a new interpreter.
+/// Defines one test per script, a test that the directories hold no other script, and `NAMES` and `holds` for the
+/// mutant tests. Each script gets a new interpreter.
 ///
 /// ```text
 /// scripts! { Board::new(), "eventual": page_by_page wiped_node; "register": read_repair }
@@ -69,7 +69,7 @@ pub fn generate(interpreter: &mut dyn Interpreter, script: &str) -> std::io::Res
     goldenscript::generate(&mut Runner(interpreter), script)
 }
 
-/// The scripts in these folders, as `folder/name`.
+/// The scripts in these directories, as `folder/name`.
 pub fn list(folders: &[&str]) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     for folder in folders {

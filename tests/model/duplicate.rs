@@ -14,7 +14,8 @@
 //! - There is one peer, which keeps its state, and one cluster ID. No process changes its address.
 //! - Every message stays in the network forever, and arrives any number of times.
 //! - A new incarnation is above all earlier ones, and descent is always decidable.
-//! - A probe tells a stopped member from an unreachable one. To a timeout, a partitioned member counts as stopped.
+//! - A probe distinguishes a stopped member from an unreachable one. To a timeout, a partitioned member counts as
+//!   stopped.
 
 use std::collections::BTreeSet;
 

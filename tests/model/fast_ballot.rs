@@ -100,7 +100,7 @@ struct Scenario {
     wipes: u8,
     /// How many crashes may lose a decision.
     crashes: u8,
-    /// How many answers may be delayed: 0 or 1.
+    /// How many responses may be delayed: 0 or 1.
     delays: u8,
     /// The nodes that may be wiped.
     faulty: &'static [NodeId],
@@ -189,7 +189,7 @@ struct Classic {
     incarnations: Incarnations,
     /// The acceptors whose responses count in the present phase.
     voters: Set,
-    /// What each of them reported when it promised.
+    /// The proposal that each voter reported in its promise.
     reported: PerNode<Option<Proposal>>,
     /// `None` in phase 1.
     value: Option<bool>,
@@ -501,7 +501,7 @@ impl Scenario {
         }
     }
 
-    /// The acceptors that a node still asks, if it is in `view` or enters it.
+    /// The acceptors that a node still queries, if it is in `view` or enters it.
     fn sources(&self, state: &State, node: NodeId, view: u8) -> Set {
         let (acceptor, configuration) = (&state.acceptors[node], self.configuration(view));
         if acceptor.is_recovering {

@@ -54,7 +54,7 @@ struct Scenario {
     /// At most 4.
     ballots: u8,
     wipes: u8,
-    /// How many answers may be delayed: 0 or 1.
+    /// How many responses may be delayed: 0 or 1.
     delays: u8,
     /// The nodes that may be wiped.
     faulty: &'static [NodeId],
@@ -110,7 +110,7 @@ struct Ballot {
     incarnations: Incarnations,
     /// The acceptors whose responses count in the present phase.
     voters: Set,
-    /// What each of them had accepted when it promised.
+    /// The proposal that each voter had accepted when it promised.
     reported: PerNode<Option<(u8, bool)>>,
     /// `None` in phase 1.
     value: Option<bool>,
@@ -245,7 +245,7 @@ impl Scenario {
         Some(())
     }
 
-    /// The acceptors that a node still asks. One that copies counts itself.
+    /// The acceptors that a node still queries. A copying node counts itself.
     fn sources(&self, state: &State, node: NodeId) -> Set {
         let (acceptor, newest) = (&state.acceptors[node], self.configuration(state.view));
         if acceptor.is_recovering {

@@ -1,7 +1,7 @@
 //! Bootstrap, membership changes, readmission and repair of the replicated log.
 //!
-//! [`node`] is the protocol, this file is its environment (network, clients and faults), [`properties`] is what must
-//! hold, and [`scenarios`] has the bounds.
+//! [`node`] is the protocol, this file is its environment (network, clients and faults), [`properties`] has the
+//! invariants, and [`scenarios`] has the bounds.
 //!
 //! | action | section of `docs/concepts/membership.md` | code, in `src/protocol` |
 //! |---|---|---|
@@ -36,7 +36,7 @@
 //!   random bits and `Remember` messages for this.
 //! - A node that lost state may ask every node. This includes its contacts, the nodes they name and those that call it.
 //! - A node reports an unused cluster by its present log, and needs such reports only from the initial members. The
-//!   code is stricter: it remembers having heard of data, and asks its contacts and callers too.
+//!   code is stricter: it records any report of data, and queries its contacts and callers too.
 //! - A node has at most one corrupt entry. Other corrupt state is a wipe, and a rollback is always detected.
 //!
 //! # Assumptions
@@ -61,11 +61,11 @@ use crate::quorum::{NodeId, PerNode, Set};
 enum Defect {
     /// A recovering node takes its contacts for the initial members.
     ContactsAreMembers,
-    /// A node with a corrupt entry answers, with the members that it finds before that entry.
+    /// A node with a corrupt entry responds, with the members that it finds before that entry.
     CorruptNodeAnswers,
     /// An empty node without contacts bootstraps although peers call it.
     BootstrapsWithoutListening,
-    /// A leader needs the old members until it knows that the change is committed, which a restart makes it forget.
+    /// A leader needs the old members until it knows that the change is committed, which a restart erases.
     CommitIndexEndsChange,
     /// The only member goes on with its rolled-back state.
     SoleMemberTrustsItself,
@@ -110,7 +110,7 @@ struct Scenario {
     /// Whether a node may start with any contacts, with or without `--join`. If not, it lists the initial members.
     any_options: bool,
     defect: Option<Defect>,
-    /// What some state must show, so that the scenario is not vacuous.
+    /// Conditions that some state must satisfy, so that the scenario is not vacuous.
     witnesses: &'static [Witness],
 }
 
@@ -153,7 +153,7 @@ struct State {
     history: History,
 }
 
-/// What the properties and the assumptions need to know. No node reads it.
+/// History variables for the properties and the assumptions. No node reads them.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct History {
     /// The longest committed log that has a write or a change.
@@ -163,7 +163,7 @@ struct History {
     /// One bit for each epoch that has had a leader.
     epochs: u64,
     has_reused_epoch: bool,
-    /// How many cluster IDs were drawn.
+    /// The number of cluster IDs generated.
     ids: u8,
     /// The nodes that lost state and do not vote yet.
     lost: Set,
@@ -305,7 +305,7 @@ impl Scenario {
         let source = self.nodes.iter().find(|&source| node.can_repair_from(&state.nodes[source]));
         actions.extend(source.map(|source| Action::Repair { node: id, source }));
         if budget.campaigns > 0 && self.candidates.contains(id) && node.may_campaign() {
-            // A rejection may have told it of any higher round.
+            // A rejection may have revealed any higher round.
             let rounds = node.promised.round + 1..=state.highest_round() + 1;
             actions.extend(rounds.map(|round| Action::Campaign { node: id, round }));
         }
@@ -424,7 +424,7 @@ impl Scenario {
         let is_called = state.is_called(id) && self.defect != Some(Defect::BootstrapsWithoutListening);
         let node = &mut state.nodes[id];
         node.start(options);
-        // The second for which a node without contacts listens.
+        // Models the one second for which a node without contacts listens for peers.
         if node.may_bootstrap() && is_called {
             node.begin_recovery();
         }

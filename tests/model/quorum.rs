@@ -141,7 +141,7 @@ impl Configuration {
         votes.is_majority_of(self.old) && votes.is_majority_of(self.new)
     }
 
-    /// Rule 3 of readmission: the answers intersect every majority of each member set.
+    /// Rule 3 of readmission: the responders intersect every majority of each member set.
     pub(crate) fn is_covered_by(self, answers: Set) -> bool {
         answers.intersects_every_majority_of(self.old) && answers.intersects_every_majority_of(self.new)
     }

@@ -29,7 +29,7 @@ const SLOW_TICKS: u8 = 3;
 enum Defect {
     /// A new epoch discards the chunks that have arrived.
     EpochCancelsTransfer,
-    /// After a timeout the node asks the same source again.
+    /// After a timeout the node retries the same source.
     OneSource,
     /// A campaign lasts for the base timeout, whatever the round trip.
     FixedTimeout,

@@ -1,4 +1,4 @@
-//! The files that hand work from thread to thread, run under many schedules.
+//! Concurrency tests of the code that passes work between threads, run under many schedules.
 //!
 //! This crate includes these files of the library as they are. Their `crate::sync` is [`sync`] here: shuttle's locks and
 //! threads, which run one at a time and in an order that a seed decides. So a wake-up that is lost in one order of many
@@ -26,7 +26,7 @@ use crate::sync::Race;
 
 /// How many schedules each scenario runs under.
 const SCHEDULES: usize = 100_000;
-/// How many priority changes a schedule of the PCT scheduler has: it finds races that need so many, less one.
+/// The depth of the PCT scheduler: it finds races that need up to `DEPTH - 1` priority changes.
 const DEPTH: usize = 4;
 
 /// Runs a scenario under [`SCHEDULES`] schedules: one half at random, the other by priorities, which finds rare orders.
@@ -45,7 +45,7 @@ fn run(scheduler: impl Scheduler + 'static, scenario: fn()) {
 
 /// Asserts that a scenario fails when this race is planted.
 #[track_caller]
-fn finds(race: Race, scenario: fn()) {
+fn assert_detects(race: Race, scenario: fn()) {
     sync::plant(Some(race));
     let explored = panic::catch_unwind(AssertUnwindSafe(|| explore(scenario)));
     sync::plant(None);

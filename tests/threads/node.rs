@@ -1,7 +1,7 @@
 //! The batch queues, and the driver that is handed from thread to thread.
 //!
-//! The stand-in for the driver has the part of the real one that matters here: it takes no command while the log writes
-//! a batch, and a follower's answer ends that.
+//! The fake driver keeps the relevant behaviour of the real one: it takes no command while the log replicates a batch,
+//! until a follower acknowledges it.
 
 #[path = "../../src/server/node/batch_queue.rs"]
 #[allow(dead_code, reason = "nothing here abstains")]
@@ -21,14 +21,14 @@ use self::combining_queue::CombiningQueue;
 use self::driver::Driver;
 use self::input::{Call, Input};
 use crate::sync::Race;
-use crate::{explore, finds};
+use crate::{assert_detects, explore};
 
 type Problem = ();
 
 mod input {
     use shuttle::sync::mpsc::Sender;
 
-    /// A client's call. Dropping it tells the client that there will be no answer.
+    /// A client's call. Dropping it signals that there will be no response.
     pub(crate) struct Call {
         pub(crate) number: u32,
         pub(crate) answer: Sender<u32>,
@@ -37,7 +37,7 @@ mod input {
     pub(crate) enum Input {
         /// A call that changes the log.
         Command(Call),
-        /// A call that the driver answers at once.
+        /// A call that the driver responds to immediately.
         Look(Call),
         /// A follower has accepted these commands.
         Accepted(Vec<Call>),
@@ -78,7 +78,7 @@ mod driver {
 
         pub(crate) fn begin(&mut self) {}
 
-        /// So late that no tick takes a call that was forgotten.
+        /// Far in the future, so that no tick hides a lost wake-up.
         pub(crate) fn next_tick(&self) -> Instant {
             Instant::now() + Duration::from_secs(60)
         }
@@ -148,7 +148,7 @@ impl Call {
     }
 }
 
-/// How clients reach the driver.
+/// The clients' handle to the driver.
 #[derive(Clone, Default)]
 struct Node {
     batch_queues: Arc<BatchQueues>,
@@ -156,7 +156,7 @@ struct Node {
 }
 
 impl Node {
-    /// As `Handle::ask` does it.
+    /// Submits a command, as the real `Handle` does.
     fn command(&self, number: u32) -> Receiver<u32> {
         let (call, answered) = Call::new(number);
         if self.batch_queues.commands.push(Input::Command(call)) {
@@ -180,8 +180,9 @@ impl Node {
     }
 }
 
-/// Three clients call a driver, and a follower answers it. Every call has its own answer, or none if the node stops.
-fn handing_over() {
+/// Three clients call a driver, and a follower acknowledges its batches. Every call gets its own response, or none if
+/// the node stops.
+fn driver_handoff() {
     let node = Node::default();
     let (follower, written) = channel();
     let driver = Driver { batch_queues: node.batch_queues.clone(), follower, is_writing: false };
@@ -222,7 +223,8 @@ fn handing_over() {
     assert!(node.command(99).recv().is_err() && node.look(99).recv().is_err(), "the driver has ended");
 }
 
-/// Three clients fill the queues, which another thread empties whenever it is woken, until it has answered enough.
+/// Three clients fill the queues, and another thread drains them at each wake-up, until it has served a random number
+/// of calls.
 fn queueing() {
     const CALLS: u32 = 6;
     let queues = Arc::new(BatchQueues::default());
@@ -262,8 +264,8 @@ fn queueing() {
         }
     }
     queues.close();
-    let heard: u32 = clients.map(|client| client.join().unwrap()).iter().sum();
-    assert_eq!(heard, answered, "an answer is lost");
+    let received: u32 = clients.map(|client| client.join().unwrap()).iter().sum();
+    assert_eq!(received, answered, "an answer is lost");
     assert!(woken.try_iter().count() <= listened + 2, "a call woke a driver that did not listen");
 }
 
@@ -273,17 +275,17 @@ fn no_call_is_lost_between_a_batch_queue_and_the_driver() {
 }
 
 #[test]
-fn every_call_has_its_own_answer_whichever_thread_drives() {
-    explore(handing_over);
+fn every_call_gets_its_own_response_across_driver_handoffs() {
+    explore(driver_handoff);
 }
 
 #[test]
-fn a_driver_that_listens_without_looking_is_found() {
-    finds(Race::MissedCall, queueing);
-    finds(Race::MissedCall, handing_over);
+fn driver_that_sleeps_without_rechecking_its_queues_is_detected() {
+    assert_detects(Race::MissedCall, queueing);
+    assert_detects(Race::MissedCall, driver_handoff);
 }
 
 #[test]
-fn a_thread_that_leaves_without_looking_is_found() {
-    finds(Race::LostInput, handing_over);
+fn thread_that_releases_the_driver_without_rechecking_inputs_is_detected() {
+    assert_detects(Race::LostInput, driver_handoff);
 }

@@ -38,14 +38,14 @@ use self::fakes::{buffered, gzip, reply, session, socket, watcher};
 use self::poller::Poller;
 use self::reply::Reply;
 use crate::sync::{Instant, Race};
-use crate::{explore, finds};
+use crate::{assert_detects, explore};
 
-/// The call whose client leaves before it is answered.
+/// The call whose client disconnects before the response.
 const LEAVES: u32 = 99;
-/// The call that waits for a change that does not come.
+/// A long poll for a change that never happens.
 const WAITS: u32 = 98;
 
-/// How long the server waits for its connections before it looks again.
+/// How long the server waits for its connections to close before it checks again.
 const GRACE: Duration = Duration::from_secs(60);
 
 /// A call on its way to the driver.
@@ -64,11 +64,11 @@ fn serving() {
         thread::spawn(move || call(client, numbers))
     });
     drop(service);
-    let mut chance = shuttle::rand::thread_rng();
-    let (closes_early, by_force) = (chance.gen_ratio(1, 2), chance.gen_ratio(1, 4));
-    let mut heard = 0;
+    let mut rng = shuttle::rand::thread_rng();
+    let (closes_early, by_force) = (rng.gen_ratio(1, 2), rng.gen_ratio(1, 4));
+    let mut received = 0;
     let mut join = |clients: [thread::JoinHandle<usize>; 2]| {
-        heard = clients.map(|client| client.join().unwrap()).iter().sum();
+        received = clients.map(|client| client.join().unwrap()).iter().sum();
     };
     let mut clients = Some(clients);
     if !closes_early {
@@ -85,24 +85,24 @@ fn serving() {
     let answered = driver.join().unwrap();
     assert!(connections.is_empty() && connections.served() == 0);
     match (closes_early, by_force) {
-        (false, _) => assert_eq!(heard, 2, "a call without an answer"),
-        (true, false) => assert_eq!(heard, answered, "a call was read and not answered"),
-        (true, true) => assert!(heard <= answered),
+        (false, _) => assert_eq!(received, 2, "a call without an answer"),
+        (true, false) => assert_eq!(received, answered, "a call was read and not answered"),
+        (true, true) => assert!(received <= answered),
     }
 }
 
-/// The driver: it answers the calls, and returns how many.
+/// The fake driver: responds to the calls, and returns the number of ordinary ones.
 fn answer(calls: impl Iterator<Item = Deferred>) -> usize {
     let mut answered = 0;
     for (number, deferred) in calls {
         if number == LEAVES {
             let (leaves, has_left) = channel();
             deferred.if_gone(Box::new(move || leaves.send(()).unwrap()));
-            has_left.recv().expect("word of the client's end");
+            has_left.recv().expect("a notice of the disconnect");
         } else if number == WAITS {
             let (hurries, is_hurried) = channel();
             deferred.if_hurried(Box::new(move || hurries.send(()).unwrap()));
-            is_hurried.recv().expect("word that the place is needed");
+            is_hurried.recv().expect("a notice of eviction");
         } else {
             answered += 1;
         }
@@ -111,9 +111,9 @@ fn answer(calls: impl Iterator<Item = Deferred>) -> usize {
     answered
 }
 
-/// A client: it calls, and returns how many answers it has got.
+/// The fake client: makes the calls, and returns the number of responses.
 fn call(client: Client, numbers: &[u32]) -> usize {
-    let mut heard = 0;
+    let mut received = 0;
     for &number in numbers {
         client.send(number);
         if number == LEAVES {
@@ -121,12 +121,12 @@ fn call(client: Client, numbers: &[u32]) -> usize {
         }
         let Some(answer) = client.receive() else { break };
         assert_eq!(answer, number, "the answer to another call");
-        heard += 1;
+        received += 1;
     }
-    heard
+    received
 }
 
-/// A client waits for a change at a table with one slot, which another one needs.
+/// A long poll holds the only slot of the connection table, which another client needs.
 fn eviction() {
     let connections = Arc::new(ConnectionTable::new(1).unwrap());
     let poller = Poller::start(Arc::clone(&connections)).unwrap();
@@ -157,17 +157,17 @@ fn eviction() {
     assert!(connections.is_empty() && connections.served() == 0);
 }
 
-/// Clients come and go at a table with two slots, of which one address gets one.
-fn coming_and_going() {
+/// Clients connect and disconnect at a table with two slots, at most one per address.
+fn admission() {
     let connections = Arc::new(ConnectionTable::new(2).unwrap());
     let present = Arc::new(AtomicUsize::new(0));
-    let guests = [1, 1, 2, 3].map(|address| {
+    let clients = [1, 1, 2, 3].map(|address| {
         let (connections, present) = (Arc::clone(&connections), Arc::clone(&present));
         thread::spawn(move || {
             let address = IpAddr::from([10, 0, 0, address]);
             match connections.admit(&connect().1, address, SlotKind::General) {
                 Ok(slot) => {
-                    assert!(present.fetch_add(1, Ordering::SeqCst) < 2, "more connections than places");
+                    assert!(present.fetch_add(1, Ordering::SeqCst) < 2, "more connections than slots");
                     assert!((1..=2).contains(&connections.served()));
                     present.fetch_sub(1, Ordering::SeqCst);
                     drop(slot);
@@ -178,17 +178,17 @@ fn coming_and_going() {
         })
     });
     while !connections.wait_until_empty(Instant::now() + GRACE) {}
-    guests.into_iter().for_each(|guest| guest.join().unwrap());
+    clients.into_iter().for_each(|client| client.join().unwrap());
     assert!(connections.is_empty() && connections.served() == 0);
     for address in [1, 2] {
         let slot = connections.admit(&connect().1, IpAddr::from([10, 0, 0, address]), SlotKind::General);
-        assert!(slot.is_ok(), "a place is lost");
+        assert!(slot.is_ok(), "a slot is leaked");
     }
 }
 
 #[test]
-fn the_connection_table_counts_who_comes_and_goes() {
-    explore(coming_and_going);
+fn connection_table_enforces_its_limit_and_leaks_no_slot() {
+    explore(admission);
 }
 
 #[test]
@@ -202,11 +202,11 @@ fn a_waiting_call_can_be_evicted() {
 }
 
 #[test]
-fn a_call_that_comes_before_its_socket_is_watched_is_missed_if_the_watcher_is_blind_to_it() {
-    finds(Race::UnseenEvent, serving);
+fn event_lost_before_socket_registration_is_detected() {
+    assert_detects(Race::UnseenEvent, serving);
 }
 
 #[test]
-fn a_call_that_comes_while_the_last_reply_is_sent_is_missed_if_the_poller_forgets_it() {
-    finds(Race::ForgottenEvent, serving);
+fn event_lost_while_sending_a_reply_is_detected() {
+    assert_detects(Race::ForgottenEvent, serving);
 }

@@ -1,8 +1,7 @@
-//! What `src/base/sync.rs` gives to the files under test, made of shuttle: the same names with the same signatures.
+//! A shuttle implementation of `src/base/sync.rs` for the files under test, with the same names and signatures.
 //!
 //! Time passes only while the poller waits. A wait of up to [`SHORT`] ends by its timeout if nothing else ends it. A
-//! longer one may end at once, as if the time had passed, or it may last forever: so what waits in vain is a deadlock,
-//! and no timeout hides it.
+//! longer one may time out at once or last forever, so a lost wake-up is a deadlock that no timeout hides.
 
 use std::cell::Cell;
 use std::ops::{Add, Deref, DerefMut};
@@ -22,11 +21,11 @@ pub(crate) const SHORT: Duration = Duration::from_secs(1);
 /// The races that are planted in the files under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Race {
-    /// The driver asks to be woken, and does not notice a call that is in the queue already.
+    /// The driver requests a wake-up, and misses a call that is already queued.
     MissedCall,
     /// A thread releases the driver, and does not notice an input that came meanwhile.
     LostInput,
-    /// The system does not tell the HTTP server of a call that came before its socket was watched.
+    /// The watcher reports no event for a call that arrived before its socket was registered.
     UnseenEvent,
     /// A connection whose reply was sent waits for a call that has already come.
     ForgottenEvent,
@@ -54,7 +53,7 @@ macro_rules! race {
 }
 pub(crate) use race;
 
-/// Sets the clock back, for the next schedule.
+/// Resets the clock for the next schedule.
 pub(crate) fn reset() {
     NOW.set(Duration::ZERO);
 }
@@ -85,7 +84,7 @@ impl Add<Duration> for Instant {
     }
 }
 
-/// Lets time pass.
+/// Advances the clock.
 pub(crate) fn pass(duration: Duration) {
     NOW.set(NOW.get().saturating_add(duration));
 }
@@ -165,7 +164,7 @@ impl Condvar {
     pub(crate) fn wait_for<T>(&self, guard: &mut MutexGuard<'_, T>, timeout: Duration) -> WaitTimeoutResult {
         let is_late = shuttle::rand::thread_rng().gen_ratio(1, 4);
         if is_late || timeout <= SHORT {
-            // Its caller looks again, and waits again if it is not late.
+            // Unless this is a timeout, it is a spurious wake-up: the caller checks and waits again.
             MutexGuard::unlocked(guard, thread::yield_now);
         } else {
             let held = guard.1.take().unwrap();
@@ -193,7 +192,7 @@ impl Condvar {
     }
 }
 
-/// A `Cell` that each of shuttle's threads has for itself.
+/// A thread-local `Cell` for shuttle's threads.
 pub(crate) struct Own<T: 'static>(pub(crate) &'static thread::LocalKey<Cell<T>>);
 
 impl<T: Copy> Own<T> {

@@ -1,4 +1,4 @@
-//! What must hold in every state, and what some state must show.
+//! The invariants, and the witnesses that some state must satisfy.
 
 use stateright::Property;
 
@@ -95,7 +95,7 @@ fn commits(scenario: &Scenario, mut state: State, up: Set) -> bool {
             scenario.apply(state, Action::Send { from, to });
         }
     };
-    // An empty node needs one round to start recovering, one to learn the identity, and one for the answers.
+    // An empty node needs one round to start recovering, one to learn the identity, and one for the responses.
     for id in [up; 3].into_iter().flatten() {
         if up.iter().any(|source| state.nodes[id].can_repair_from(&state.nodes[source])) {
             state.nodes[id].corrupt = None;

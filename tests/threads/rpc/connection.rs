@@ -128,8 +128,8 @@ impl Connection {
             match self.stream.read() {
                 Read::Call(number, is_last) => {
                     self.is_drained = is_last;
-                    let mut chance = shuttle::rand::thread_rng();
-                    let deferral = Deferral::new(chance.gen_ratio(1, 4), chance.gen_ratio(3, 4));
+                    let mut rng = shuttle::rand::thread_rng();
+                    let deferral = Deferral::new(rng.gen_ratio(1, 4), rng.gen_ratio(3, 4));
                     // The driver ends after the last connection.
                     self.service.send((number, self.reply_sender.defer(deferral))).unwrap();
                     self.is_deferred = true;

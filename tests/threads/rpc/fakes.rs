@@ -1,4 +1,4 @@
-//! Stand-ins for sockets, for the system that watches them, and for what else the HTTP server's files name.
+//! Fakes for sockets, the readiness watcher, and the other dependencies of the HTTP server's files.
 
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind};
@@ -16,19 +16,19 @@ pub(crate) struct TcpStream {
     replies: Mutex<Option<Sender<Vec<u8>>>>,
 }
 
-/// What the client has sent. Its lock is a real one, which no thread holds while it gives way to another.
+/// The data that the client has sent. Its lock is a real one, which no thread holds across a yield.
 #[derive(Default)]
 struct Calls {
     unread: VecDeque<u32>,
     /// Whether no further call follows.
     has_ended: bool,
-    /// Who watches the socket, and under which id.
+    /// The socket's ID in the watcher, and the watcher's channel.
     watched: Option<(u64, Sender<Option<Event>>)>,
 }
 
-/// What the server reads.
+/// The result of a read by the server.
 pub(super) enum Read {
-    /// A call, and whether it was the last one that had come.
+    /// A call, and whether it was the last one buffered.
     Call(u32, bool),
     Nothing,
     End,
@@ -47,7 +47,7 @@ pub(super) fn connect() -> (Client, Arc<TcpStream>) {
     (Client { calls, replies }, Arc::new(stream))
 }
 
-/// Changes what the client has sent, and tells the watcher.
+/// Modifies the client's data, and notifies the watcher.
 fn change(calls: &Mutex<Calls>, change: impl FnOnce(&mut Calls)) {
     let mut calls = calls.lock().unwrap();
     change(&mut calls);
@@ -188,10 +188,10 @@ pub(super) mod socket {
 
     use super::TcpStream;
 
-    /// Sends all, or less to a client that is slow.
+    /// Sends all bytes or, at random, only a prefix, as to a slow client.
     pub(in crate::rpc) fn send_now(stream: &TcpStream, bytes: &[u8]) -> io::Result<usize> {
-        let mut chance = shuttle::rand::thread_rng();
-        let count = if chance.gen_ratio(1, 4) { chance.gen_range(0..bytes.len()) } else { bytes.len() };
+        let mut rng = shuttle::rand::thread_rng();
+        let count = if rng.gen_ratio(1, 4) { rng.gen_range(0..bytes.len()) } else { bytes.len() };
         stream.send(&bytes[..count]).map(|()| count)
     }
 
