@@ -111,7 +111,7 @@ impl Object<'_> {
         self
     }
 
-    /// The rule that allows this object and no more. `None` if no printable rule does: a name that ends in `*`, for
+    /// The narrowest rule that allows this object. `None` if no rule can express it: a name that ends in `*`, for
     /// example, would be read as a prefix.
     fn rule(&self) -> Option<Rule> {
         if self.name.chars().nth(MAX_SHOWN_CHARS).is_some() || self.name.contains(is_control) {
@@ -123,14 +123,14 @@ impl Object<'_> {
     }
 }
 
-/// The object as the name in a rule: `kv:app/x`, or `kv:app/*`.
+/// Formats the object as rules name it: `kv:app/x`, or `kv:app/*`.
 impl Display for Object<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{}:{}{}", self.space.names().0, shown(&self.name), if self.usage.is_prefix() { "*" } else { "" })
+        write!(f, "{}:{}{}", self.space.names().0, shorten(&self.name), if self.usage.is_prefix() { "*" } else { "" })
     }
 }
 
-fn shown(name: &str) -> impl Display + '_ {
+fn shorten(name: &str) -> impl Display + '_ {
     name.get(..name.char_indices().nth(MAX_SHOWN_CHARS).map_or(name.len(), |(at, _)| at))
         .unwrap_or_default()
         .escape_debug()
@@ -274,7 +274,7 @@ pub fn check(rules: &[Rule], caller: &str, method: &str, objects: Option<&[Objec
     let Some(missing) = objects.iter().find(|object| !rules.iter().any(|rule| rule.allows(object))) else {
         return Ok(());
     };
-    let (name, thing) = (shown(&missing.name), missing.space.names().1);
+    let (name, thing) = (shorten(&missing.name), missing.space.names().1);
     let what = match missing.usage {
         Use::Read => format!("read the {thing} '{name}'"),
         Use::Write => format!("write the {thing} '{name}'"),

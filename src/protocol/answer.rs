@@ -111,14 +111,14 @@ pub struct ResponseMessage(Option<Message>);
 
 impl Serialize for ResponseMessage {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut said = serializer.serialize_struct("said", 2)?;
+        let mut fields = serializer.serialize_struct("said", 2)?;
         if let Some((message, method)) =
             self.0.as_ref().and_then(|message| message.method().map(|name| (message, name)))
         {
-            said.serialize_field("method", method)?;
-            said.serialize_field("members", &Members(message))?;
+            fields.serialize_field("method", method)?;
+            fields.serialize_field("members", &Members(message))?;
         }
-        said.end()
+        fields.end()
     }
 }
 
@@ -134,18 +134,18 @@ impl<'de> Deserialize<'de> for ResponseMessage {
             }
 
             fn visit_map<A: MapAccess<'de>>(self, mut parts: A) -> Result<ResponseMessage, A::Error> {
-                let (mut method, mut said) = (None::<Cow<'_, str>>, None);
+                let (mut method, mut message) = (None::<Cow<'_, str>>, None);
                 while let Some(part) = parts.next_key::<Cow<'_, str>>()? {
                     match (&*part, &method) {
                         ("method", _) => method = Some(parts.next_value()?),
                         ("members", Some(method)) if Message::methods().any(|known| known == method) => {
-                            said = Some(parts.next_value_seed(MessageOf(method))?);
+                            message = Some(parts.next_value_seed(MessageOf(method))?);
                         }
                         // An unknown response does not invalidate the other responses.
                         _ => _ = parts.next_value::<IgnoredAny>()?,
                     }
                 }
-                Ok(ResponseMessage(said))
+                Ok(ResponseMessage(message))
             }
         }
 
@@ -174,7 +174,7 @@ impl Answer {
     }
 }
 
-/// Sets the response member that reports the acceptor's refusal.
+/// A function that marks a response as the acceptor's refusal.
 #[doc(hidden)]
 pub type Refusal = fn(&mut Answer);
 

@@ -89,8 +89,7 @@ impl Done {
         if let Self::Registered(done) = self { P::done(done) } else { None }
     }
 
-    /// The result of an [`Ask::Propose`]. Here and below, a result of the wrong kind cannot occur, and counts as
-    /// indefinite.
+    /// The result of an [`Ask::Propose`]. Any other variant cannot occur, and is treated as an unknown outcome.
     pub(crate) fn chosen(self) -> Outcome {
         if let Self::Chosen(outcome) = self { outcome } else { Outcome::Restarted }
     }

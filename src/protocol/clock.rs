@@ -37,8 +37,8 @@ pub const MAX_LEAP: u64 = 1 << 40;
 /// The highest count, well within the range of XML-RPC's integers.
 const MAX: u64 = 1 << 62;
 
-/// The higher of two counts, unless the received one is implausible.
-const fn higher(mine: u64, theirs: u64) -> u64 {
+/// The higher of two counts; the local one if the received one is implausibly far ahead.
+const fn merge_counts(mine: u64, theirs: u64) -> u64 {
     if theirs > mine && theirs - mine <= MAX_LEAP && theirs <= MAX { theirs } else { mine }
 }
 
@@ -66,7 +66,7 @@ impl Lamport {
 
     /// Takes the higher number of the two. The receiver of a message does this before it counts the receipt.
     pub const fn merge(&mut self, theirs: Self) {
-        self.0 = higher(self.0, theirs.0);
+        self.0 = merge_counts(self.0, theirs.0);
     }
 }
 
@@ -124,7 +124,7 @@ impl VectorClock {
     /// Takes the higher value of each entry.
     pub fn merge(&mut self, theirs: &Self) {
         for &(node, count) in &theirs.0 {
-            self.raise(node, higher(self.of(node), count));
+            self.raise(node, merge_counts(self.of(node), count));
         }
     }
 
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn relations() {
+    fn compare_finds_causal_order_and_concurrency() {
         for (one, other, relation) in [
             ("", "", Relation::Equal),
             ("", "1:1", Relation::Before),
@@ -328,7 +328,7 @@ mod tests {
 
     /// Simulates a run with one event per step; returns the node of each, the send that a receipt belongs to, and the
     /// stamp.
-    fn play(steps: &[(u8, Option<u8>)]) -> Vec<(NodeId, Option<usize>, Stamp)> {
+    fn simulate(steps: &[(u8, Option<u8>)]) -> Vec<(NodeId, Option<usize>, Stamp)> {
         let mut clocks: Vec<Clocks> = (1..=4).map(|id| Clocks::new(node(id))).collect();
         let mut events: Vec<(NodeId, Option<usize>, Stamp)> = Vec::new();
         for &(at, received) in steps {
@@ -348,7 +348,7 @@ mod tests {
         /// receipt.
         #[test]
         fn vector_clocks_capture_causality_exactly(steps in prop::collection::vec(any::<(u8, Option<u8>)>(), 1..40)) {
-            let events = play(&steps);
+            let events = simulate(&steps);
             let mut causes: Vec<std::collections::BTreeSet<usize>> = Vec::new();
             for (at, (node, received, _)) in events.iter().enumerate() {
                 let earlier = events[..at].iter().rposition(|(other, ..)| other == node);
@@ -375,7 +375,7 @@ mod tests {
 
         #[test]
         fn stamps_round_trip_as_strings(steps in prop::collection::vec(any::<(u8, Option<u8>)>(), 1..20)) {
-            for (_, _, stamp) in play(&steps) {
+            for (_, _, stamp) in simulate(&steps) {
                 prop_assert_eq!(stamp.to_string().parse::<Stamp>().unwrap(), stamp);
             }
         }

@@ -49,7 +49,7 @@ impl ClusterId {
 }
 
 impl Cluster {
-    /// Whether this cluster's ID results from the other's by a few forced recoveries.
+    /// Whether this cluster's ID derives from `other`'s through at most `MAX_RECOVERIES` forced recoveries.
     pub(crate) fn succeeds(&self, other: &Self) -> bool {
         const MAX_RECOVERIES: usize = 64;
         let later = std::iter::successors(other.id, |id| Some(id.successor()));
@@ -89,7 +89,7 @@ pub struct Stored {
 }
 
 impl Stored {
-    /// A lab's new generation keeps the identity, and starts again with the initial members as acceptors.
+    /// Enters a lab's new generation: the cluster keeps its ID, and the initial members are the acceptors again.
     #[doc(hidden)]
     pub fn enter(&mut self, generation: u64) {
         if self.generation != generation {

@@ -24,7 +24,7 @@ pub struct Outgoing {
     pub message: Message,
 }
 
-/// A message's kind. A gate can hold back requests by their kind.
+/// A message's kind, by which a lab's gate (a filter that holds messages back) selects requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 #[allow(missing_docs, reason = "the papers' words")]
 pub enum Kind {
@@ -34,7 +34,7 @@ pub enum Kind {
     Learn,
     /// Any other call, by its method: of the election, the log or forwarded calls, for example.
     Strong(&'static str),
-    /// All kinds: a gate for them holds the messages that no gate for their own kind holds.
+    /// Any kind. A gate for `All` holds back the messages that no more specific gate holds.
     All,
     /// A response, which returns on the request's connection. No gate holds it.
     Answer,

@@ -39,7 +39,7 @@ pub struct Description {
     pub call: Option<u64>,
     /// The entry of the eventual board.
     pub entry: Option<Stamp>,
-    /// The stamp of the operation.
+    /// The timestamp of the operation.
     pub stamp: Option<Stamp>,
     /// A free-form remark.
     pub note: Option<Cow<'static, str>>,
@@ -117,7 +117,7 @@ pub struct Facts {
     pub committed: Option<u64>,
     /// The entry of the eventual board: `7.8000`.
     pub entry: Option<String>,
-    /// The stamp of the operation on that entry.
+    /// The timestamp of the operation on the eventual board's entry.
     pub stamp: Option<String>,
     /// A short remark.
     pub note: Option<String>,
@@ -132,7 +132,7 @@ struct StoredFacts {
     ballot: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     value: Option<String>,
-    /// The value with its quotes or its tag, if it has any. `value` never has them.
+    /// The value with the quotes or type tag that disambiguate it, if it needs any. `value` omits them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     exact_value: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -241,7 +241,7 @@ impl Facts {
         let Some(name) = name else { return parts.join(", ") };
         let mut words = name.to_owned();
         if !parts.is_empty() {
-            // Writing to a String cannot fail, here and below.
+            // Writing to a String cannot fail.
             _ = write!(words, "({})", parts.join(", "));
         }
         if let Some(instance) = &self.instance {

@@ -29,7 +29,7 @@ pub struct Durable {
     pub restarts: u64,
     /// The learned values that the store has left on disk. They precede `decided`, and are not in `instances`.
     pub archive: Archive,
-    /// How far it has read each peer's learned values.
+    /// This node's catch-up position in each peer's sequence of learned values.
     pub cursors: BTreeMap<NodeId, Cursor>,
     /// The promises, acceptances and learned values, by instance.
     pub instances: BTreeMap<Instance, InstanceState>,
@@ -121,7 +121,7 @@ impl Durable {
             Record::Registered(record) => self.registered.apply(record),
             Record::Recovery(record) => {
                 self.recovery.apply(record);
-                self.follow_recovery(record);
+                self.apply_recovery(record);
             }
             Record::Generation { generation, followed } => {
                 // A restart discards the data, but keeps the recovery state and whether the log was intact.
@@ -135,7 +135,7 @@ impl Durable {
         }
     }
 
-    /// Drops the promises and acceptances of the last decided instances, back to one that is archived already.
+    /// Archives the decided instances that are not archived yet, which drops their promises and acceptances.
     fn archive_decided(&mut self) {
         for instance in self.decided.iter().rev() {
             let Some(state) = self.instances.get_mut(instance).filter(|state| !state.is_archived()) else { break };
@@ -190,7 +190,7 @@ impl Durable {
         }
         let cleared_peers =
             self.recovery.heard.keys().map(|&node| RecoveryRecord::Hear { node, heard: PeerState::default() });
-        // It has bootstrapped another cluster.
+        // A node that has bootstrapped another cluster must recover all its state in this one.
         let lost_parts = self.recovery.is_founded.then(|| RecoveryRecord::Forget { parts: Part::ALL.into() });
         let cleared_cluster =
             (self.recovery.cluster != Stored::default()).then(|| RecoveryRecord::Cluster(Box::default()));
@@ -204,11 +204,11 @@ impl Durable {
         self.recovery.begin(context, self.has_lost_log())
     }
 
-    /// Applies the effect of a recovery record on the other parts.
-    fn follow_recovery(&mut self, record: &recovery::state::Record) {
+    /// Applies a recovery record to the state of the other protocols.
+    fn apply_recovery(&mut self, record: &recovery::state::Record) {
         use recovery::state::{Part, Record};
         match record {
-            // An empty log is whole where the cluster is new.
+            // In a new cluster an empty log is complete.
             Record::Found => self.log.proven = true,
             Record::Forget { parts } => {
                 if parts.contains(&Part::Log) {
@@ -240,7 +240,7 @@ impl Durable {
 
 impl Durable {
     /// Whether the log has lost data although no record is corrupt: its recovery was incomplete when the process ended,
-    /// or the row of its epochs is older than the entries.
+    /// or the stored epochs are older than those of its entries.
     pub(super) fn has_lost_log(&self) -> bool {
         let newest = self.log.entries.get(self.log.length()).map(|last| last.epoch);
         let is_older = newest > self.log.accepted || self.log.accepted > self.log.promised;

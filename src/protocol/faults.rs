@@ -249,7 +249,7 @@ pub const NO_SESSION: FaultKind = FaultKind {
     meaning: "the session has expired, was closed or does not belong to this user. Nothing was done; an ended \
               session's keys and locks are gone. Open a new session.",
 };
-/// A retried transaction was applied, and its result is gone.
+/// A retried transaction was already applied, but its result is no longer stored.
 pub const RESULT_EVICTED: FaultKind = FaultKind {
     code: 134,
     name: "result evicted",

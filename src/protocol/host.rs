@@ -132,7 +132,7 @@ pub struct Host {
     registered: Protocols,
     recovery: Recovery,
 
-    // The concerns in the table above.
+    // The state of the private modules that the module documentation lists.
     bootstrap: bootstrap::Bootstrap,
     cluster_identity: identity::ClusterIdentity,
     contacts: contacts::Contacts,
@@ -237,12 +237,12 @@ impl Host {
         }
     }
 
-    /// Checks the sender of a message, and records any news in its identity. A guest is not checked.
+    /// Checks the sender of a message, and saves any new information in its identity. A guest is not checked.
     fn screen(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let Some(generation) = sender.generation else { return Ok(()) };
         self.follow_restore(sender, generation, out);
         self.check_cluster(sender, message, out)?;
-        self.note_caller(sender, message, out);
+        self.record_caller(sender, message, out);
         self.check_membership(sender.from, message)?;
         self.check_generation(sender, message, out)?;
         self.check_restart_count(sender, message, out)?;
@@ -307,7 +307,7 @@ impl Host {
             }
             Ask::Propose(proposal) => self.paxos.propose(request, proposal, deadline_ticks, out),
             Ask::ReadInstance(instance) => self.paxos.read(request, instance, deadline_ticks, out),
-            Ask::AnnounceRetirement(prefix) => self.paxos.announce(request, prefix, deadline_ticks, out),
+            Ask::AnnounceRetirement(prefix) => self.paxos.send_retired(request, prefix, deadline_ticks, out),
             Ask::Command { command, keyed } => {
                 self.strong.as_mut()?.command(request, command, keyed, deadline_ticks, out)
             }
@@ -410,7 +410,7 @@ impl Host {
         self.log().map_or_else(|| self.members(), Log::members)
     }
 
-    /// Whether this node is an acceptor of single values and registers.
+    /// Whether this node is an acceptor for Paxos instances and quorum registers.
     #[must_use]
     pub fn decides(&self) -> bool {
         self.acceptors().contains(self.id)

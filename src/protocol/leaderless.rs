@@ -27,7 +27,7 @@ use crate::types::{Ballot, Instance, NodeId, Value};
 const CLOCK_SKIP: u64 = 1_000_000;
 const _: () = assert!(CLOCK_SKIP < eventual::MAX_LEAP);
 
-/// The subject of a row. The order of the variants is part of the backup format.
+/// The object that a row describes. The order of the variants is part of the backup format.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Name {
     /// A Paxos instance.

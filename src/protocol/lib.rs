@@ -330,11 +330,12 @@ pub enum Record {
         /// is a reset if the latter are not 0.
         restarts: u64,
     },
-    /// All earlier records are void; a new generation begins, or a followed one is claimed (see [`host`]).
+    /// Voids all earlier records and begins a generation; or, after a restart request, marks an adopted generation as
+    /// the node's own (see [`host`]).
     Generation {
         /// Its number.
         generation: u64,
-        /// Whether the node merely followed the others into it.
+        /// Whether the node adopted the generation from a peer, rather than on a restart request.
         followed: bool,
     },
     /// This acceptor never votes again in the instances with this prefix: see [`paxos::retirement`].

@@ -108,28 +108,28 @@ thread_local! {
 
 /// The mutant of this process, which is a lab node.
 #[cfg(debug_assertions)]
-static OF_PROCESS: std::sync::OnceLock<Mutant> = std::sync::OnceLock::new();
+static PROCESS_MUTANT: std::sync::OnceLock<Mutant> = std::sync::OnceLock::new();
 
-fn of_process() -> Option<Mutant> {
+fn process_mutant() -> Option<Mutant> {
     #[cfg(debug_assertions)]
-    return OF_PROCESS.get().copied();
+    return PROCESS_MUTANT.get().copied();
     #[cfg(not(debug_assertions))]
     None
 }
 
-fn tested() -> Option<Mutant> {
+fn mutant_under_test() -> Option<Mutant> {
     if TESTING { TESTED.get() } else { None }
 }
 
 #[doc(hidden)]
 #[inline]
 pub fn is_active(mutant: Mutant) -> bool {
-    tested().or_else(of_process) == Some(mutant) || SHOWN.get().contains(&mutant)
+    mutant_under_test().or_else(process_mutant) == Some(mutant) || SHOWN.get().contains(&mutant)
 }
 
 /// Whether a mutant is enabled to demonstrate its consequences, which debug assertions must not pre-empt.
 pub(crate) fn is_shown() -> bool {
-    of_process().is_some() || !SHOWN.get().is_empty()
+    process_mutant().is_some() || !SHOWN.get().is_empty()
 }
 
 /// The mutants that [`switch_on`] knows, each with its name and its defect. Only in builds with debug assertions.
@@ -151,7 +151,7 @@ pub fn switch_on(name: &str) -> Result<(), String> {
         let known: Vec<String> = single_decree().into_iter().map(|(name, _)| name).collect();
         format!("unknown single-decree Paxos mutant '{name}'; expected one of {}", known.join(", "))
     })?;
-    OF_PROCESS.set(*mutant).map_err(|_| "this process already has a mutant".to_owned())
+    PROCESS_MUTANT.set(*mutant).map_err(|_| "this process already has a mutant".to_owned())
 }
 
 /// Suppresses the panic output of threads that run a mutant under test.
@@ -162,7 +162,7 @@ pub fn quiet() {
     QUIET.call_once(|| {
         let loud = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |info| {
-            if tested().is_none() {
+            if mutant_under_test().is_none() {
                 loud(info);
             }
         }));
@@ -212,7 +212,7 @@ fn set_during<V: Copy, T>(variable: &'static LocalKey<Cell<V>>, value: V, run: i
 
 /// Applies the ordering mutants to a step's effects: drops the affected `Save`, or moves it to the end.
 pub(crate) fn tamper(effects: &mut Vec<Effect>) {
-    if tested().is_none() && !is_shown() {
+    if mutant_under_test().is_none() && !is_shown() {
         return;
     }
     let prepares = |effect: &Effect| {

@@ -137,11 +137,11 @@ impl DurableState {
     /// The records that a starting process saves before it sends any message; see [`super::durable::Durable::begin`].
     pub(super) fn begin(&self, context: StartContext, has_lost_log: bool) -> Vec<AnyRecord> {
         let StartContext { is_new, joins, progress, random } = context;
-        let life = self.life.next(random, progress);
-        let mut records = vec![Record::Start { life }];
+        let boot_id = self.life.next(random, progress);
+        let mut records = vec![Record::Start { life: boot_id }];
         let bootstraps = self.is_empty() && is_new;
-        // An empty disk may be that of a member that lost its state. So a node that leaves the empty state by joining or by
-        // corruption has no intact part.
+        // An empty disk may belong to a member that lost its state. So a node that stops being empty because it joins,
+        // or because of corruption, must recover all its state.
         let leaves_empty = !self.is_founded && !bootstraps && (joins || has_lost_log || !self.is_empty());
         let had_lost_all = self.forgotten.len() == Part::ALL.len();
         let has_lost_all = leaves_empty || had_lost_all;
@@ -154,13 +154,13 @@ impl DurableState {
             records.push(Record::Forget { parts: [Part::Log].into() });
         }
         if !self.forgotten.is_empty() || has_lost_log || has_lost_all {
-            records.push(Record::Renew { incarnation: BootId::renewed(life.incarnation, random, has_lost_all) });
+            records.push(Record::Renew { incarnation: BootId::renewed(boot_id.incarnation, random, has_lost_all) });
         }
         records.into_iter().map(AnyRecord::Recovery).collect()
     }
 }
 
-/// How a node must treat a message, by its sender's identity.
+/// How a node must treat a message, given its sender's identity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Disposition {
     /// The message counts.
@@ -171,14 +171,14 @@ pub enum Disposition {
     Reminded,
 }
 
-/// The responses of the other members about a part.
+/// The progress of an inquiry: the other members' responses about one lost part of the state.
 #[derive(Debug, Clone, Default)]
 struct PendingInquiry {
     /// The members whose responses are complete.
     done: BTreeSet<NodeId>,
     /// For each queried node, the last name received and the tick of the last request.
     pending: BTreeMap<NodeId, (Option<Arc<str>>, u64)>,
-    /// The nodes that have responded without a page.
+    /// The nodes that have responded without any state.
     abstained: BTreeSet<NodeId>,
     /// The states of their logs.
     logs: BTreeMap<NodeId, message::Log>,
@@ -219,8 +219,8 @@ pub struct Recovery {
     /// The nodes that have reported, to this incarnation, that the cluster has never been used.
     unused: BTreeSet<NodeId>,
     inquiries: BTreeMap<Part, PendingInquiry>,
-    /// The parts that this node requests although it has not lost them: those that it copies from the previous
-    /// acceptors, and a log that it cannot repair.
+    /// The parts of the state that this node requests although it has not lost them: those that it copies from the
+    /// previous acceptors, and a log that it cannot repair.
     copying: BTreeSet<Part>,
     /// The learned values to request from each peer with an inquiry about Paxos instances.
     page_requests: BTreeMap<NodeId, learner::Ask>,
@@ -232,14 +232,15 @@ pub struct Recovery {
     progress: u64,
     reported_progress: u64,
     next_peer: usize,
-    /// Whether each peer's messages carry its progress. Such a peer reads this node's there too, and needs no reports.
+    /// Whether each peer's messages carry its count of synced batches. If so, the peer also reads this node's count
+    /// from ordinary messages, and needs no `Progress` reports.
     carries_progress: BTreeMap<NodeId, bool>,
     /// Whether inquiries request incomplete state too.
     is_forced: bool,
 }
 
 impl Recovery {
-    /// Creates the state from the durable one; `Durable::begin` returns the records that a start must save before.
+    /// Creates the protocol from its persistent state. The caller must first save the records of `Durable::begin`.
     #[must_use]
     pub fn new(id: NodeId, durable: DurableState, rng: Pcg64Mcg) -> Self {
         let progress = durable.life.progress;
@@ -290,10 +291,10 @@ impl Recovery {
     }
 
     fn update_identity(&mut self) {
-        let renewed = self.durable.heard.iter().filter(|(_, heard)| heard.life.incarnation > 0);
-        let incarnations = renewed.map(|(&node, heard)| (node, heard.life.incarnation)).collect();
-        let (life, cluster) = (self.durable.life, self.durable.cluster.cluster.clone());
-        self.identity = Arc::new(Identity { life, incarnations, cluster, ..*self.identity });
+        let renewed = self.durable.heard.iter().filter(|(_, peer)| peer.life.incarnation > 0);
+        let incarnations = renewed.map(|(&node, peer)| (node, peer.life.incarnation)).collect();
+        let (boot_id, cluster) = (self.durable.life, self.durable.cluster.cluster.clone());
+        self.identity = Arc::new(Identity { life: boot_id, incarnations, cluster, ..*self.identity });
     }
 
     /// Sets whether the start options name no other node.
@@ -337,13 +338,13 @@ impl Recovery {
         self.durable.heard.get(&node).copied().unwrap_or_default()
     }
 
-    /// Whether a peer's boot ID is the recorded one, or a later one that has lost nothing of it.
-    pub(super) fn is_current(&self, peer: NodeId, life: BootId) -> bool {
+    /// Whether `boot_id` is the peer's recorded boot ID, or a later one that descends from it without a rollback.
+    pub(super) fn is_current(&self, peer: NodeId, boot_id: BootId) -> bool {
         let PeerState { life: newest, progress } = self.peer(peer);
-        life == newest || is_newer(life, newest, progress)
+        boot_id == newest || is_newer(boot_id, newest, progress)
     }
 
-    /// Records the progress in a message that counts.
+    /// Records the sender's count of synced batches, from a message that passed the boot ID check.
     pub(super) fn record_progress(&mut self, from: NodeId, progress: Option<u64>, out: &mut Out) {
         self.carries_progress.insert(from, progress.is_some());
         progress.into_iter().for_each(|batches| self.on_progress(from, batches, out));
@@ -362,10 +363,10 @@ impl Recovery {
         self.save_cluster(Stored::default(), out);
     }
 
-    /// A message has arrived with this identity; new information in it is saved before the message is handled.
+    /// Checks a sender's identity, and saves any new information in it before its message is handled.
     ///
-    /// `renewed` gets the nodes that have a newer incarnation than known before. Their earlier messages no longer count, also
-    /// if this one does not: no later message will name them again.
+    /// `renewed` gets the nodes that have a newer incarnation than known before. Their earlier messages no longer
+    /// count, even if this message is ignored: no later message will report them as new.
     pub fn hear(&mut self, from: NodeId, identity: &Identity, renewed: &mut Vec<NodeId>, out: &mut Out) -> Disposition {
         for (&node, &incarnation) in &identity.incarnations {
             if node == self.id {
@@ -374,44 +375,45 @@ impl Recovery {
                     return Disposition::Reminded;
                 }
             } else if node != from && self.is_new_incarnation(node, incarnation) {
-                // The node must still account for its last start, unless it has lost all state.
+                // Keeps the node's last known start, from which its next boot must descend, unless it has lost all
+                // state.
                 let known = self.peer(node);
                 let has_lost_all = BootId::has_lost_all_between(known.life.incarnation, incarnation);
-                let mut heard = if has_lost_all { PeerState::default() } else { known };
-                heard.life.incarnation = incarnation;
-                self.save(Record::Hear { node, heard }, out);
+                let mut peer = if has_lost_all { PeerState::default() } else { known };
+                peer.life.incarnation = incarnation;
+                self.save(Record::Hear { node, heard: peer }, out);
                 renewed.push(node);
             }
         }
-        let life = identity.life;
+        let boot_id = identity.life;
         let PeerState { life: newest, progress } = self.peer(from);
-        if life == newest {
+        if boot_id == newest {
             return Disposition::Counts;
         }
-        if is_stale(life, newest, progress) {
-            let is_rollback = life.incarnation == newest.incarnation && life.start >= newest.start;
+        if is_stale(boot_id, newest, progress) {
+            let is_rollback = boot_id.incarnation == newest.incarnation && boot_id.start >= newest.start;
             // Logged once per boot, because the node may send many messages before it learns of the rollback.
-            if is_rollback && self.rolled_back.insert(from, life) != Some(life) {
-                warn!("{from} was rolled back: it reports boot ID {life}, but was last seen with {newest}");
+            if is_rollback && self.rolled_back.insert(from, boot_id) != Some(boot_id) {
+                warn!("{from} was rolled back: it reports boot ID {boot_id}, but was last seen with {newest}");
             }
             out.send(from, Message::Remember { life: newest, progress });
             return Disposition::Forgotten;
         }
-        if life.incarnation > newest.incarnation {
+        if boot_id.incarnation > newest.incarnation {
             renewed.push(from);
         }
-        self.save(Record::Hear { node: from, heard: PeerState { life, progress: life.progress } }, out);
+        self.save(Record::Hear { node: from, heard: PeerState { life: boot_id, progress: boot_id.progress } }, out);
         Disposition::Counts
     }
 
     /// Saves the boot ID of a node that has not called before. Returns whether its incarnation is newer than known.
-    pub(super) fn note_caller(&mut self, from: NodeId, life: BootId, out: &mut Out) -> bool {
+    pub(super) fn record_caller(&mut self, from: NodeId, boot_id: BootId, out: &mut Out) -> bool {
         let known = self.peer(from);
-        if known.is_first_hand() || !is_newer(life, known.life, known.progress) {
+        if known.is_first_hand() || !is_newer(boot_id, known.life, known.progress) {
             return false;
         }
-        self.save(Record::Hear { node: from, heard: PeerState { life, progress: life.progress } }, out);
-        life.incarnation > known.life.incarnation
+        self.save(Record::Hear { node: from, heard: PeerState { life: boot_id, progress: boot_id.progress } }, out);
+        boot_id.incarnation > known.life.incarnation
     }
 
     /// Handles a rollback or wipe: a peer has seen a later state of this node.
@@ -434,22 +436,23 @@ impl Recovery {
     }
 
     /// Handles a `Remember` message. Returns whether it shows that this node has lost all its state.
-    pub fn on_remember(&mut self, from: NodeId, life: BootId, progress: u64, out: &mut Out) -> bool {
+    pub fn on_remember(&mut self, from: NodeId, seen: BootId, progress: u64, out: &mut Out) -> bool {
         let mine = self.durable.life;
         let has_lost_batches =
-            life.incarnation == mine.incarnation && life.start < mine.start && progress > mine.progress_after(life);
-        let is_behind = !mine.accounts_for(life) || has_lost_batches;
-        self.recover_if_behind(is_behind, life, from, out);
+            seen.incarnation == mine.incarnation && seen.start < mine.start && progress > mine.progress_after(seen);
+        let is_behind = !mine.accounts_for(seen) || has_lost_batches;
+        self.recover_if_behind(is_behind, seen, from, out);
         is_behind
     }
 
     /// Records a peer's progress.
     pub fn on_progress(&mut self, from: NodeId, batches: u64, out: &mut Out) {
-        let Some(heard) = self.durable.heard.get_mut(&from) else { return };
-        if batches > heard.progress {
-            heard.progress = batches;
-            // A save would be progress of this node, which its peers would have to save in turn.
-            out.note(AnyRecord::Recovery(Record::Hear { node: from, heard: *heard }));
+        let Some(peer) = self.durable.heard.get_mut(&from) else { return };
+        if batches > peer.progress {
+            peer.progress = batches;
+            // Not synced: a sync would raise this node's own count of batches, which its peers would have to save in
+            // turn.
+            out.note(AnyRecord::Recovery(Record::Hear { node: from, heard: *peer }));
         }
     }
 
@@ -462,8 +465,8 @@ impl Recovery {
 
     /// As [`Recovery::on_blank`], with the initial members that this node has or proposes.
     pub(super) fn respond_to_blank(&self, from: NodeId, blank: bool, initial: Option<Arc<Membership>>, out: &mut Out) {
-        let life = self.durable.heard.get(&from).map(|heard| heard.life);
-        out.send(from, Message::Memory { blank, life, initial });
+        let boot_id = self.durable.heard.get(&from).map(|peer| peer.life);
+        out.send(from, Message::Memory { blank, life: boot_id, initial });
     }
 
     /// Handles a peer's report whether it is empty. Returns whether it shows that this node has lost all its state.
@@ -494,21 +497,21 @@ impl Recovery {
     #[must_use]
     pub fn on_tick(&mut self) -> bool {
         self.now_ticks += 1;
-        self.is_blank() || self.wanted().next().is_some() || self.is_progress_report_due()
+        self.is_blank() || self.requested_parts().next().is_some() || self.is_progress_report_due()
     }
 
     const fn is_progress_report_due(&self) -> bool {
         self.now_ticks.is_multiple_of(PROGRESS_TICKS) && self.progress > self.reported_progress
     }
 
-    /// Sends the requests and reports that are due in this tick: `Blank` to the `founders`, and inquiries about each
+    /// Sends the requests and reports that are due in this tick: `Blank` to the `initial` members, and inquiries about each
     /// part to its `members`. Returns whether the cluster turned out to be new.
-    pub fn ask(&mut self, founders: &Members, members: impl Fn(Part) -> Members, out: &mut Out) -> bool {
-        let bootstraps = self.bootstrap_if_all_are_empty(founders, out);
+    pub fn ask(&mut self, initial: &Members, members: impl Fn(Part) -> Members, out: &mut Out) -> bool {
+        let bootstraps = self.bootstrap_if_all_are_empty(initial, out);
         if self.is_blank() && self.now_ticks % BLANK_TICKS == 1 {
-            founders.others(self.id).for_each(|to| out.send(to, Message::Blank));
+            initial.others(self.id).for_each(|to| out.send(to, Message::Blank));
         }
-        for part in self.wanted().collect::<Vec<_>>() {
+        for part in self.requested_parts().collect::<Vec<_>>() {
             members(part).others(self.id).for_each(|to| self.inquire(part, to, out));
         }
         if self.is_progress_report_due() {
@@ -526,16 +529,16 @@ impl Recovery {
         bootstraps
     }
 
-    /// The parts that this node requests.
-    fn wanted(&self) -> impl Iterator<Item = Part> + '_ {
+    /// The parts of the state that this node requests from its peers.
+    fn requested_parts(&self) -> impl Iterator<Item = Part> + '_ {
         self.durable.forgotten.union(&self.copying).copied()
     }
 
     pub(super) fn wants(&self, part: Part) -> bool {
-        self.wanted().any(|wanted| wanted == part)
+        self.requested_parts().any(|wanted| wanted == part)
     }
 
-    /// Sets whether the log has a gap without a source, so that this node requests the state of its peers' logs.
+    /// Sets whether no peer can supply the log's corrupt entries. The node then requests the state of its peers' logs.
     pub(super) fn set_repair_stuck(&mut self, is_stuck: bool) {
         if is_stuck {
             self.copying.insert(Part::Log);
@@ -566,7 +569,7 @@ impl Recovery {
         }
     }
 
-    /// Requests the pending page of a part now.
+    /// Immediately repeats the request for the pending page of a part of the state.
     pub(super) fn inquire_again(&mut self, part: Part, to: NodeId, out: &mut Out) {
         let Some(inquiry) = self.inquiries.get_mut(&part) else { return };
         let Some((after, sent_ticks)) = inquiry.pending.get_mut(&to) else { return };
@@ -577,7 +580,7 @@ impl Recovery {
         out.send(to, Message::Inquire(inquiry));
     }
 
-    /// Sets the learned values to request from a peer.
+    /// Sets the catch-up request that accompanies the next inquiry to a peer.
     pub(super) fn set_page_request(&mut self, peer: NodeId, request: Option<learner::Ask>) {
         match request {
             Some(request) => self.page_requests.insert(peer, request),
@@ -590,8 +593,8 @@ impl Recovery {
         self.copying.insert(Part::Single);
     }
 
-    /// Discards the responses about the acceptors' parts, because the acceptors have changed. With `copies` this node
-    /// is a new acceptor, and requests these parts although it has lost nothing.
+    /// Discards the responses about Paxos instances and registers, because the acceptors have changed. If `copies` is
+    /// set, this node is a new acceptor, and requests that state although it has lost nothing.
     pub fn copy(&mut self, copies: bool) {
         self.inquiries.retain(|part, _| !part.is_founders());
         self.copying.retain(|part| !part.is_founders());
@@ -609,23 +612,24 @@ impl Recovery {
                 || durable.forgotten.contains(part)
                 || previous.iter().filter(has).count() < previous.blocking()
         });
-        self.wanted().all(|part| !part.is_founders())
+        self.requested_parts().all(|part| !part.is_founders())
     }
 
-    /// A node reports that it has the same initial members, and that the cluster has never been used.
-    pub(super) fn note_unused(&mut self, node: NodeId) {
+    /// Records a node's report that it has the same initial members, and that the cluster has never held client data.
+    pub(super) fn record_unused_report(&mut self, node: NodeId) {
         self.unused.insert(node);
     }
 
-    /// Whether there are other initial members, each has responded or abstained for every lost part, and they, the
-    /// contacts and all nodes that have sent a message report an unused cluster.
+    /// Whether all known nodes confirm that the cluster has never held client data: the initial members, the contacts
+    /// and every node that has sent a message. There must be other initial members, and each must have responded or
+    /// abstained for every lost part of the state.
     pub(super) fn are_all_unused(&self, initial: &Members, contacts: &Members) -> bool {
         let has_responded = |node| {
             let about = |inquiry: &PendingInquiry| inquiry.done.contains(&node) || inquiry.abstained.contains(&node);
             self.durable.forgotten.iter().all(|part| self.inquiries.get(part).is_some_and(about))
         };
         // A node known only through peers has no address, so it cannot be queried.
-        let callers = self.durable.heard.iter().filter(|(_, heard)| heard.is_first_hand()).map(|(node, _)| *node);
+        let callers = self.durable.heard.iter().filter(|(_, peer)| peer.is_first_hand()).map(|(node, _)| *node);
         let mut known = initial.others(self.id).chain(contacts.others(self.id)).chain(callers);
         initial.others(self.id).next().is_some()
             && initial.others(self.id).all(has_responded)
@@ -704,7 +708,7 @@ impl Recovery {
         self.logs().map(|(_, log)| log).max_by_key(|log| log.rank())
     }
 
-    /// Withdraws the recovery of a part that this node has not voted with yet.
+    /// Marks a part of the state as lost again. Only valid if this node has not voted since it recovered that part.
     pub(super) fn withdraw_recovery(&mut self, part: Part, out: &mut Out) {
         self.save(Record::Forget { parts: [part].into() }, out);
     }
@@ -742,8 +746,8 @@ impl Recovery {
     }
 
     /// The initial members that have not yet reported that they are empty too.
-    pub fn unasked<'a>(&'a self, founders: &'a Members) -> impl Iterator<Item = NodeId> + 'a {
-        founders.others(self.id).filter(|node| !self.blank.contains(node))
+    pub fn unasked<'a>(&'a self, initial: &'a Members) -> impl Iterator<Item = NodeId> + 'a {
+        initial.others(self.id).filter(|node| !self.blank.contains(node))
     }
 }
 
@@ -752,11 +756,12 @@ pub(crate) fn set_contains(set: &mut BTreeSet<NodeId>, node: NodeId, contains: b
     _ = if contains { set.insert(node) } else { set.remove(&node) };
 }
 
-/// Whether a boot ID is newer than the newest known one of a node that had synced this many batches.
-const fn is_newer(life: BootId, newest: BootId, progress: u64) -> bool {
-    life.accounts_for(newest)
-        && (life.incarnation > newest.incarnation
-            || (life.start > newest.start && life.progress_after(newest) >= progress))
+/// Whether `boot_id` validly follows `newest`, the node's last known boot ID, in which it had synced `progress`
+/// batches.
+const fn is_newer(boot_id: BootId, newest: BootId, progress: u64) -> bool {
+    boot_id.accounts_for(newest)
+        && (boot_id.incarnation > newest.incarnation
+            || (boot_id.start > newest.start && boot_id.progress_after(newest) >= progress))
 }
 
 /// Omits timing and randomness, for the model checker.
@@ -780,8 +785,8 @@ impl Recovery {
         (self.is_blank() || self.durable.forgotten.contains(&part)) && !mutant!(ForgottenVotes)
     }
 
-    /// Discards the responses of a node that has lost state, and with it its record of this incarnation. It is queried
-    /// again.
+    /// Discards a peer's responses after it has lost its state, which included its record of this node's incarnation.
+    /// The peer is queried again.
     pub fn renewed(&mut self, node: NodeId) {
         if mutant!(EarlierAnswersCount) {
             return;
@@ -815,8 +820,8 @@ impl Recovery {
 }
 
 /// A message counts only if its boot ID is the newest known one, or newer.
-fn is_stale(life: BootId, newest: BootId, progress: u64) -> bool {
-    !is_newer(life, newest, progress) && !mutant!(EarlierLifeHeard)
+fn is_stale(boot_id: BootId, newest: BootId, progress: u64) -> bool {
+    !is_newer(boot_id, newest, progress) && !mutant!(EarlierLifeHeard)
 }
 
 /// The number of other members that must respond: N − m + 1, which intersects every majority.

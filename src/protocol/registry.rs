@@ -24,7 +24,7 @@ use super::recovery::state::Part;
 use super::types::{NodeId, RequestId, Value};
 use super::{Out, wire};
 
-/// Finds a protocol among all of them. The registry implements it.
+/// Accessors for one protocol in the registry's combined types. The registry implements it for each protocol.
 pub trait Registered: Protocol {
     /// This protocol, if the node runs it.
     fn of(all: &Protocols) -> Option<&Self>;
@@ -241,10 +241,10 @@ macro_rules! registry {
             }
 
             /// Whether the protocol of a message accepts this sender.
-            pub(super) fn accepts(&self, from: NodeId, message: &Message, founders: &Members, members: &Members) -> bool {
+            pub(super) fn accepts(&self, from: NodeId, message: &Message, initial: &Members, members: &Members) -> bool {
                 match message {
                     $(Message::$Name(_) => {
-                        self.$module.as_ref().is_none_or(|protocol| protocol.hears(from, founders, members))
+                        self.$module.as_ref().is_none_or(|protocol| protocol.hears(from, initial, members))
                     })*
                 }
             }

@@ -30,7 +30,7 @@ impl RestartCount {
         Self { resets: 0, ..self }
     }
 
-    /// Whether the last step to this count was a reset.
+    /// Whether the last event counted was a reset rather than a restart.
     #[doc(hidden)]
     pub const fn is_reset(self) -> bool {
         self.resets > 0

@@ -103,7 +103,7 @@ impl Event {
             Self::Restarted { generation } => {
                 Description::named("Restarted", format!("entered generation {generation}"))
             }
-            // Readers of a trace begin a new run at this name.
+            // Named `Restarted`, because trace readers begin a new run at that name.
             Self::Reset { instance } => Description::named("Restarted", format!("has reset the instance {instance}")),
             Self::Ignored { from, reason } => Description::named("Ignored", format!("from {from}: {reason}")),
         }

@@ -59,7 +59,7 @@ pub fn shown_value(value: &Value) -> String {
         Value::String(text) => text.clone(),
         value => {
             let mut out = String::new();
-            nested(value, &mut out);
+            write_nested(value, &mut out);
             out
         }
     }
@@ -114,7 +114,7 @@ fn is_ambiguous(text: &str) -> bool {
 }
 
 /// The codec limits the depth of values, and so this recursion.
-fn nested(value: &Value, out: &mut String) {
+fn write_nested(value: &Value, out: &mut String) {
     // Writing to a String cannot fail.
     _ = match value {
         Value::Int(int) => write!(out, "{int}"),
@@ -130,7 +130,7 @@ fn nested(value: &Value, out: &mut String) {
             out.push('[');
             for (at, item) in items.iter().enumerate() {
                 out.push_str(if at > 0 { ", " } else { "" });
-                nested(item, out);
+                write_nested(item, out);
             }
             write!(out, "]")
         }
@@ -140,7 +140,7 @@ fn nested(value: &Value, out: &mut String) {
                 out.push_str(if at > 0 { ", " } else { "" });
                 out.push_str(name);
                 out.push_str(": ");
-                nested(item, out);
+                write_nested(item, out);
             }
             write!(out, "}}")
         }

@@ -88,7 +88,7 @@ pub(super) fn read<'de, M: Deserialize<'de>, D: Deserializer<'de>>(method: &str,
     M::deserialize(Variant { method, members })
 }
 
-/// Carries a result out of serde's error path.
+/// A serde error that carries the extracted names, so that (de)serialization stops as soon as they are known.
 #[derive(Debug)]
 enum Extracted {
     Name(&'static str),

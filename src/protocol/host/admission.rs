@@ -35,9 +35,9 @@ pub(super) struct Admission {
     unknown: BTreeMap<NodeId, BootId>,
     /// The tick of the first probe to each address since the last message from there.
     probed_ticks: BTreeMap<NodeId, u64>,
-    /// The processes that have responded to a probe for themselves.
+    /// The callers that a probe has found at their member's address.
     confirmed: BTreeMap<NodeId, BootId>,
-    /// The processes for which another one has responded.
+    /// The callers for which a probe has found a different process at their member's address.
     duplicates: BTreeMap<NodeId, BootId>,
     /// The ticks of each peer's first and last refusal of this node.
     refusals: BTreeMap<NodeId, (u64, u64)>,
@@ -65,7 +65,7 @@ impl Admission {
     }
 
     /// The peers that keep refusing this node.
-    pub(super) fn refusing(&self) -> Vec<NodeId> {
+    pub(super) fn refusing_peers(&self) -> Vec<NodeId> {
         let lasting = self.refusals.iter().filter(|(_, (first, last))| first + REFUSED_TICKS <= *last);
         lasting.map(|(peer, _)| *peer).collect()
     }
@@ -119,7 +119,8 @@ impl Host {
             && self.reachable().contains(node)
     }
 
-    /// Handles a message of this protocol, and returns whether it was one. Nothing of its sender's identity is saved.
+    /// Handles the message if it belongs to the admission protocol, and returns whether it does. The sender's identity
+    /// is not saved.
     pub(super) fn on_admission(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> bool {
         let (from, Some(theirs), Message::Recovery(admission)) = (sender.from, &sender.identity, message) else {
             return false;
@@ -129,7 +130,8 @@ impl Host {
         }
         match *admission {
             Recovery::Probe { life, is_listed } => {
-                // A probe may be the only sign of its former cluster that an empty node gets before it would bootstrap.
+                // For an empty node, a probe may be the only evidence of its former cluster before it bootstraps a new
+                // one.
                 if self.state() == State::Empty
                     && sender.generation == Some(self.generation())
                     && self.is_former_peer(from, &theirs.cluster, message)
@@ -138,7 +140,7 @@ impl Host {
                 }
                 out.send(from, Recovery::Present { life, serves: self.has_quorum(), is_listed })
             }
-            // It comes from the member's other address.
+            // Ignores a response from the member's address that is not currently in use.
             Recovery::Present { is_listed, .. } if is_listed != self.contacts.uses_listed(from) => {}
             Recovery::Present { life, serves, .. } if life.is_same_process(self.identity().life) => {
                 self.on_contact(from, theirs, serves);
@@ -162,7 +164,8 @@ impl Host {
         true
     }
 
-    /// A probe leaves at a tick, because a message to a caller would be the response to its call.
+    /// Sends the pending probes. They wait for a tick, because a message sent during a call becomes that call's
+    /// response.
     pub(super) fn tick_admission(&mut self, out: &mut Out) {
         for (node, life) in std::mem::take(&mut self.admission.unknown) {
             self.admission.probed_ticks.entry(node).or_insert(self.clock.now_ticks);
@@ -175,7 +178,8 @@ impl Host {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Host {
-    /// Only lab nodes and earlier releases skip admission. These report no progress, and do not respond to probes.
+    /// Only lab nodes and earlier releases skip admission. Earlier releases report no progress, and do not respond to
+    /// probes.
     fn is_exempt(&self, caller: &Identity) -> bool {
         self.options.lab || caller.progress.is_none() || mutant!(AnyCallerIsMember)
     }

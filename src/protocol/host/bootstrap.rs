@@ -15,13 +15,13 @@ const BOOTSTRAP_TICKS: u64 = 300;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Bootstrap {
-    /// The peers that have bootstrapped while this node was empty, each with the tick of its first message since.
+    /// The peers that bootstrapped while this node was empty, each with the tick at which this node found out.
     peers_ahead: BTreeMap<NodeId, u64>,
 }
 
 impl Bootstrap {
-    /// Notes whether a sender has bootstrapped, and returns how many peers have done so too long ago.
-    fn count_ahead(&mut self, from: NodeId, theirs: &Cluster, now_ticks: u64) -> usize {
+    /// Records whether the sender has bootstrapped. Returns how many peers did so more than `BOOTSTRAP_TICKS` ago.
+    fn count_bootstrapped(&mut self, from: NodeId, theirs: &Cluster, now_ticks: u64) -> usize {
         if theirs.initial.is_some() {
             self.peers_ahead.entry(from).or_insert(now_ticks);
         }
@@ -30,15 +30,16 @@ impl Bootstrap {
 }
 
 impl Host {
-    /// Whether a message shows an empty node that it must recover. A bootstrap needs all contacts, a recovery only some.
-    /// So the node also recovers if enough peers to readmit it have bootstrapped a while ago.
+    /// Whether a message shows that this empty node has missed the bootstrap and must recover. A bootstrap needs all
+    /// contacts, a recovery only some; so the node also recovers once enough peers to readmit it have been running for
+    /// `BOOTSTRAP_TICKS`.
     pub(super) fn has_missed_bootstrap(&mut self, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
         self.is_former_peer(from, theirs, message)
-            || self.bootstrap.count_ahead(from, theirs, self.clock.now_ticks) >= self.members().blocking()
+            || self.bootstrap.count_bootstrapped(from, theirs, self.clock.now_ticks) >= self.members().blocking()
     }
 
-    /// Whether a message to an empty node shows that the cluster differs from its contacts. Nodes of earlier releases
-    /// name no cluster, but only a member sends messages of the election or the log.
+    /// Whether a message to this empty node comes from an existing cluster whose members differ from its contacts.
+    /// Earlier releases name no cluster, but only a member sends election or log messages.
     pub(super) fn is_former_peer(&self, from: NodeId, theirs: &Cluster, message: &Message) -> bool {
         let listed = self.contacts.members();
         let is_former = match &theirs.initial {
@@ -48,7 +49,7 @@ impl Host {
         is_former && self.strong.is_some()
     }
 
-    /// The cluster is new, so the empty state is complete.
+    /// Completes the bootstrap: the cluster is new, so this node's empty disk has lost nothing.
     pub(super) fn complete_bootstrap(&mut self, out: &mut Out) {
         self.strong.iter_mut().for_each(|strong| strong.founded());
         self.registered.each_mut().for_each(|protocol| protocol.founded());
@@ -74,7 +75,7 @@ impl Host {
         initial.is_some_and(|initial| initial.members() == self.members())
     }
 
-    /// Whether this node holds a single value or a register.
+    /// Whether this node has state of a Paxos instance or a quorum register.
     #[doc(hidden)]
     #[must_use]
     pub fn has_accepted(&self) -> bool {
@@ -101,13 +102,13 @@ impl Host {
             && self.is_unused()
     }
 
-    /// A caller other than the initial members may hold the last copy of the data. It must therefore confirm a bootstrap,
-    /// even if its message is ignored.
-    pub(super) fn note_caller(&mut self, sender: &Sender, message: &Message, out: &mut Out) {
+    /// Records a caller that is not an initial member, even if its message is ignored. It may hold the last copy of the
+    /// data, so a bootstrap needs its confirmation too.
+    pub(super) fn record_caller(&mut self, sender: &Sender, message: &Message, out: &mut Out) {
         let (from, Some(identity)) = (sender.from, &sender.identity) else { return };
         let is_outsider = from != self.id && !self.members().contains(from);
         if is_outsider && sender.generation == Some(self.generation()) && self.strong.is_some() && self.is_unused() {
-            if self.recovery.note_caller(from, identity.life, out) {
+            if self.recovery.record_caller(from, identity.life, out) {
                 self.void_votes(from);
             }
             self.inquire_of_caller(from, message, out);
@@ -120,8 +121,8 @@ impl Host {
 impl Host {
     /// Whether this node may report to an empty peer that it is empty too: it has no votes, and has lost none.
     ///
-    /// Only data that need a quorum count, because then the cluster has enough nodes to send the peer the rest. A
-    /// board's server recovers its lost operations from the board itself.
+    /// Only data written through a quorum count, because only then does the cluster have enough nodes to restore the
+    /// peer. A node of the eventual board recovers its lost operations through the board's own protocol.
     pub(super) fn has_no_votes(&self) -> bool {
         let durable = self.recovery.memory();
         let has_log = self.log().is_some_and(|log| log.memory().accepted.is_some());

@@ -15,7 +15,7 @@ use crate::quorum::Members;
 use crate::recovery::{Identity, Message as Recovery, set_contains};
 use crate::types::NodeId;
 
-/// How often a contact with two addresses is probed, and how often a silent one, in ticks.
+/// The probe intervals, in ticks: for a contact with two addresses, and for one that does not respond.
 const ROUTE_TICKS: u64 = 25;
 const SILENT_TICKS: u64 = 100;
 /// How long an address is tried, and how long it is kept after a response, in ticks.
@@ -36,7 +36,7 @@ pub(super) struct Contacts {
     pub(super) rivals: BTreeSet<NodeId>,
 }
 
-/// The two addresses of a member.
+/// A member's two addresses, from the log and from the start options, and which of them is in use.
 #[derive(Debug, Clone)]
 struct Route {
     listed: Arc<str>,
@@ -63,7 +63,7 @@ impl Contacts {
     }
 
     /// Keeps the addresses in a peer's referral, up to a bound.
-    pub(super) fn refer(&mut self, named: &Membership) {
+    pub(super) fn add_referral(&mut self, named: &Membership) {
         for (node, address) in named.addresses() {
             if self.referred.len() < 4 * MAX_MEMBERS || self.referred.contains_key(node) {
                 self.referred.insert(*node, address.clone());
@@ -104,7 +104,7 @@ impl Contacts {
         self.routes.get(&peer).is_some_and(|route| route.uses_listed)
     }
 
-    /// Whether a member's listed address is being tried.
+    /// Whether this node is trying the member's address from the start options instead of the log's.
     pub(super) fn is_trying(&self, peer: NodeId) -> bool {
         self.routes.get(&peer).is_some_and(|route| route.uses_listed && !route.has_responded)
     }
@@ -151,8 +151,8 @@ impl Host {
         members.iter().filter(|node| members.len() > 1 && lacks(*node)).collect()
     }
 
-    /// Notes whether a member has contacts. Only heartbeats report that; responses do not.
-    pub(super) fn note_contact_options(&mut self, sender: &Sender, message: &Message) {
+    /// Records whether a member's start options name any contacts. Only heartbeats report that; responses do not.
+    pub(super) fn record_has_contacts(&mut self, sender: &Sender, message: &Message) {
         if let (Message::Bully(message), Some(identity)) = (message, &sender.identity)
             && message.is_upkeep()
         {
@@ -186,7 +186,8 @@ impl Host {
         }
     }
 
-    /// Finds the members with two addresses, and passes the listed ones that are in use to the log.
+    /// Finds the members whose address in the start options differs from the log's, and passes those start-option
+    /// addresses that are in use to the log.
     pub(super) fn update_routes(&mut self) {
         let Some(strong) = &mut self.strong else { return };
         let Contacts { listed, referred, routes, .. } = &mut self.contacts;

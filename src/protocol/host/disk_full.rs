@@ -77,8 +77,8 @@ impl Done {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// The length that a recovering log must reach is volatile, so the node inquires again, as it does after a start. It has
-/// not voted in this incarnation, and so needs no new one, which it could not save.
+/// Restarts the log's recovery after a failed save, because the length that the log must reach was only in memory. The
+/// node has not voted in this incarnation, so it needs no new incarnation, which it could not save anyway.
 fn resume_log_recovery(durable: &mut Durable) {
     if durable.has_lost_log() && !mutant!(FullDiskEndsRepair) {
         durable.apply(&Record::Recovery(RecoveryRecord::Forget { parts: [Part::Log].into() }));

@@ -13,7 +13,7 @@ const REPORT_TICKS: u64 = 3;
 /// The volatile state of the handoff; the recovery protocol tracks the copying.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Handoff {
-    /// The number of the last assignment of acceptors whose addresses were passed to the log.
+    /// The number of the last view whose acceptors' addresses were passed to the log.
     pub(super) assignment: u64,
 }
 
@@ -33,7 +33,7 @@ impl Host {
             let merged = self.cluster().merged(&Cluster { id, initial: None, view: assigned.view() });
             merged.into_iter().for_each(|merged| self.save_cluster(merged, out));
         } else if assigned.number() != self.handoff.assignment {
-            // A message brought the view first, but without addresses.
+            // This node already knows the view from a message, which carried no addresses.
             self.configure_log();
         }
     }
@@ -53,11 +53,11 @@ impl Host {
         Ok(())
     }
 
-    /// A new acceptor reports to the leader once it has the state of the previous ones. After the handoff it copies the
-    /// instances once more, from the present ones, before it uses the fast ballot.
+    /// Reports to the leader once this new acceptor has copied the previous acceptors' state. After the handoff it
+    /// copies the instances again, from the current acceptors, before it uses the fast ballot.
     pub(super) fn tick_handoff(&mut self, out: &mut Out) {
         if self.paxos.needs_copy() && self.recovery.finish_copying(&self.paxos.acceptors().members) {
-            self.paxos.copied();
+            self.paxos.mark_copied();
         }
         let Configuration { members, previous: Some(previous) } = self.paxos.acceptors() else { return };
         let number = self.cluster().view_number();

@@ -64,7 +64,7 @@ impl Host {
         self.cluster_identity.foreign.as_ref()
     }
 
-    /// Rejects a message from another cluster, and saves any news about this one.
+    /// Rejects a message from another cluster, and saves any new information about this node's cluster.
     pub(super) fn check_cluster(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, unknown) = (sender.from, Cluster::default());
         let theirs = sender.identity.as_ref().map_or(&unknown, |identity| &identity.cluster);
@@ -96,13 +96,13 @@ impl Host {
         if let Some(merged) = self.cluster().merged(theirs) {
             self.save_cluster(merged, out);
         }
-        self.note_contact_options(sender, message);
+        self.record_has_contacts(sender, message);
         self.check_view(from, theirs, message, out)
     }
 
-    /// A new cluster has no ID before its first commit, and its node IDs may be those of an established one. So between
-    /// a node with an ID and one without, only known boot IDs count. A voting node without an ID queries an unknown
-    /// peer, and adopts the ID if that peer accepts its boot ID.
+    /// Checks a message between a node with a cluster ID and one without. A new cluster has no ID before its first
+    /// commit, and may reuse the node IDs of an established one, so only known boot IDs count. A voting node without a
+    /// cluster ID queries an unknown peer, and adopts the peer's ID if the peer accepts its boot ID.
     fn check_unidentified(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, Some(theirs)) = (sender.from, &sender.identity) else { return Ok(()) };
         let (durable, life) = (self.recovery.memory(), self.identity().life);
@@ -111,7 +111,7 @@ impl Host {
             || theirs.incarnations.get(&self.id).is_some_and(|known| *known > life.incarnation);
         let is_foreign = match (self.cluster().id, theirs.cluster.id) {
             (Some(_), None) => reports_rollback && !self.recovery.is_current(from, theirs.life),
-            // The members of a restored cluster have all met before it gets an ID.
+            // The members of a restored cluster have all exchanged messages before it gets an ID.
             (None, Some(_)) if self.is_restoring() => !durable.heard.contains_key(&from),
             (None, Some(_)) if !is_known && durable.is_founded && durable.forgotten.is_empty() => match message {
                 // A node in its first boot has no earlier state. A later boot may have been rolled back.
@@ -127,8 +127,8 @@ impl Host {
         if is_foreign { self.cluster_identity.reject(from, &theirs.cluster) } else { Ok(()) }
     }
 
-    /// Whether a cluster is another one. Without IDs the initial members distinguish clusters, as long as they are this
-    /// node's configuration.
+    /// Whether `theirs` is a different cluster than this node's. Without IDs the initial members distinguish clusters,
+    /// as long as they are still this node's configuration.
     pub(super) fn is_foreign(&self, theirs: &Cluster) -> bool {
         let ours = self.cluster();
         if let Some((own, other)) = ours.id.zip(theirs.id) {
@@ -139,15 +139,16 @@ impl Host {
         differs && self.log().is_none_or(|log| log.memory().members_at(u64::MAX).is_none())
     }
 
-    /// Whether the other cluster results from a forced recovery of this one, to which this node has contributed its state. All
-    /// members have, but a learner may hold entries that are lost.
+    /// Whether `theirs` results from a forced recovery of this node's cluster that included this node's state. That
+    /// holds for every member, but a learner may have entries that the recovery dropped.
     fn has_taken_part_in(&self, theirs: &Cluster) -> bool {
         theirs.succeeds(self.cluster())
             && theirs.view_number() >= self.cluster().view_number()
             && self.strong.as_ref().is_none_or(|strong| strong.is_member() || !strong.log().memory().votes())
     }
 
-    /// A lab that is wiped while its ID spreads may choose another one. Like a generation, the later one wins.
+    /// Whether `theirs` replaces this node's cluster ID. A lab that is wiped while its ID spreads may choose a second
+    /// one; the ID of the later generation wins.
     fn is_replaced_by(&self, theirs: &Cluster) -> bool {
         self.cluster().id.zip(theirs.id).is_some_and(|(own, other)| own.generation < other.generation)
             || theirs.succeeds(self.cluster())
@@ -178,7 +179,7 @@ impl Host {
         self.strong.iter_mut().for_each(|strong| strong.settle(out));
     }
 
-    /// Passes the cluster on to all protocols.
+    /// Passes the cluster's identity and acceptors to all protocols.
     pub(super) fn configure(&mut self, out: &mut Out) {
         self.configure_log();
         self.configure_paxos(out);
@@ -234,7 +235,7 @@ impl Host {
         }
     }
 
-    /// In production that also holds while one of them has no ID yet.
+    /// In production, votes of two clusters must not mix even while one has no ID yet, so only known boot IDs count.
     fn requires_known_boot_id(&self) -> bool {
         !self.options.lab && !mutant!(ClustersMix)
     }

@@ -32,7 +32,7 @@ impl Problem {
     pub const STALE_ADDRESS: &str = "stale_address";
 
     /// `None` if `peers` is empty. `describe` receives their IDs, separated by commas.
-    fn of(name: &str, peers: Vec<NodeId>, refuses: bool, describe: impl FnOnce(String) -> String) -> Option<Self> {
+    fn if_any(name: &str, peers: Vec<NodeId>, refuses: bool, describe: impl FnOnce(String) -> String) -> Option<Self> {
         let list = (!peers.is_empty()).then(|| peers.iter().map(NodeId::to_string).collect::<Vec<_>>().join(", "))?;
         let what = describe(list) + if refuses { ", and does not serve that data" } else { "" };
         Some(Self { name: name.to_owned(), what, peers, refuses })
@@ -43,7 +43,7 @@ impl Host {
     /// Runs the checks against operators' mistakes. The driver of a whole node calls this after each tick.
     #[doc(hidden)]
     pub fn supervise(&mut self, out: &mut Out) {
-        // First, because it may change the addresses to probe.
+        // Runs first, because it may change the addresses to probe.
         self.tick_contacts(out);
         self.tick_admission(out);
         self.tick_comparison(out);
@@ -61,10 +61,10 @@ impl Host {
         let is_relevant = |node: &NodeId| !has_changed || strong.log().members().contains(*node);
         let rivals: Vec<NodeId> = self.contacts.rivals.iter().copied().filter(is_relevant).collect();
         let refuses = rivals.len() >= strong.log().members().majority();
-        let rival = Problem::of(Problem::RIVAL_CLUSTER, rivals, refuses, |rivals| {
+        let rival = Problem::if_any(Problem::RIVAL_CLUSTER, rivals, refuses, |rivals| {
             format!("node {id} has the data of another cluster than its contacts {rivals}")
         });
-        let refused = Problem::of(Problem::NOT_ADMITTED, self.admission.refusing(), false, |peers| {
+        let refused = Problem::if_any(Problem::NOT_ADMITTED, self.admission.refusing_peers(), false, |peers| {
             format!(
                 "node {id} is refused by {peers}, which cannot reach it at the address that they have for this ID; \
                  correct --id, or run 'members update {id} HOST:PORT'"
@@ -72,7 +72,7 @@ impl Host {
         });
         // Only the leader reports this: one node's options are enough, and those of several may differ.
         let moved = self.contacts.moved().filter(|_| strong.log().leads().is_some()).map(|(node, address)| {
-            Problem::of(Problem::STALE_ADDRESS, vec![node], false, |node| {
+            Problem::if_any(Problem::STALE_ADDRESS, vec![node], false, |node| {
                 format!("node {id} lists member {node} at {address}, but the replicated log has another address")
             })
         });
@@ -84,7 +84,7 @@ impl Host {
         let members = self.strong.as_ref()?.log().members();
         let peers: Vec<NodeId> = members.iter().filter(|node| self.disagreements.log.contains(node)).collect();
         let refuses = peers.len() >= members.blocking();
-        Problem::of(Problem::LOG_DIVERGED, peers, refuses, |peers| {
+        Problem::if_any(Problem::LOG_DIVERGED, peers, refuses, |peers| {
             format!("node {} disagrees with {peers} about the state of the replicated log", self.id)
         })
     }
@@ -97,7 +97,7 @@ impl Host {
         let peers: Vec<NodeId> = members.iter().filter(differs).collect();
         let refuses = peers.len() >= members.blocking() && !self.options.lab;
         let instance = peers.iter().find_map(|peer| self.paxos.conflict(*peer));
-        Problem::of(Problem::INSTANCES_DIVERGED, peers, refuses, |peers| {
+        Problem::if_any(Problem::INSTANCES_DIVERGED, peers, refuses, |peers| {
             let example =
                 instance.map(|name| format!(", such as '{}'", name.as_str().escape_debug())).unwrap_or_default();
             format!("node {} disagrees with {peers} about the values of Paxos instances{example}", self.id)

@@ -31,12 +31,12 @@ pub(super) struct Readmission {
 }
 
 impl Readmission {
-    /// Whether the votes in a part are suspended, because the node still listens for former peers.
+    /// Whether this node must not vote with this part of its state yet, because it still listens for former peers.
     pub(super) fn is_listening(&self, part: Part) -> bool {
         self.listening_ticks > 0 && (part == Part::Log || part.is_founders())
     }
 
-    /// The state after a failed save, which neither ends nor restarts the listening.
+    /// The state to keep after a failed save: the listening period continues unchanged.
     pub(super) const fn after_reload(&self) -> Self {
         Self { listening_ticks: self.listening_ticks, has_changed_id: false }
     }
@@ -114,7 +114,7 @@ impl Host {
         let Some(remaining) = self.readmission.listening_ticks.checked_sub(1) else { return };
         self.readmission.listening_ticks = remaining;
         self.update_recovering();
-        // Lets the calls that have waited proceed.
+        // Resumes the calls that waited for the listening period to end.
         if remaining == 0 && !self.recovery.is_forgotten(Part::Register) {
             let losses = self.losses();
             self.registered.of_part_mut(Part::Register).for_each(|protocol| _ = protocol.recovered(losses, out));
@@ -126,8 +126,8 @@ impl Host {
     /// Records the sender's boot ID, and rejects its message if either node has lost state that the other has seen.
     pub(super) fn check_boot_id(&mut self, sender: &Sender, message: &Message, out: &mut Out) -> Screening {
         let (from, Some(identity)) = (sender.from, &sender.identity) else { return Ok(()) };
-        // A peer's record of this node is valid even if the peer has lost state itself. And two nodes that have both lost
-        // state must not exchange rollback notices forever.
+        // A rollback notice is valid even if its sender has lost state itself. Otherwise two nodes that have both lost
+        // state would exchange rollback notices forever.
         let is_notice = matches!(message, Message::Recovery(message) if message.is_rollback_notice());
         if from == self.id || is_notice && !self.recovery.counts(from, identity) {
             return Ok(());
@@ -149,7 +149,7 @@ impl Host {
         }
     }
 
-    /// An empty node has found out that its cluster exists.
+    /// Starts the recovery of an empty node that has found out that its cluster already exists.
     pub(super) fn begin_recovery(&mut self, from: NodeId, out: &mut Out) {
         if self.recovery.on_memory(from, false, out) {
             self.on_state_loss(out);
@@ -220,7 +220,7 @@ impl Host {
 
     // Recovering from the responses.
 
-    /// A recovering node may have no address of the present members. It can still query a caller, in its response.
+    /// Sends an inquiry as the response to a call, because a recovering node may have no address of any current member.
     pub(super) fn inquire_of_caller(&mut self, from: NodeId, message: &Message, out: &mut Out) {
         let is_response = matches!(message, Message::Recovery(Recovery::Told(_)));
         if self.recovery.wants(Part::Log) && !is_response && !self.reachable().contains(from) {
@@ -257,7 +257,7 @@ impl Host {
             }
         }
         self.recovery.take_page(from, response, out);
-        if self.is_repair_stuck() && self.is_covered(Part::Log) {
+        if self.is_repair_stuck() && self.has_enough_responses(Part::Log) {
             self.recovery.give_up_log(out);
             self.strong.iter_mut().for_each(|strong| strong.lose_log(out));
         }
@@ -268,20 +268,20 @@ impl Host {
         self.log().is_some_and(|log| log.is_repair_stuck())
     }
 
-    /// Sets the learned values that the recovery requests from a peer.
+    /// Updates the catch-up request that accompanies the next inquiry to a peer.
     fn update_page_request(&mut self, peer: NodeId) {
         self.recovery.set_page_request(peer, self.paxos.recovery_request(peer));
     }
 
-    /// Notes the nodes that a response names, and whether the cluster has been used.
+    /// Records the nodes that a response names, and whether the cluster has ever held client data.
     fn follow_referral(&mut self, from: NodeId, response: &InquiryResponse, out: &mut Out) {
         let Referral { members, initial, is_unused } = response.referral.as_deref().cloned().unwrap_or_default();
         let log = if let Some(Page::Log(log)) = &response.page { Some(log) } else { None };
         let in_log = log.into_iter().flat_map(|log| log.previous.iter().chain(&log.members));
-        in_log.chain(&members).for_each(|named| self.contacts.refer(named));
+        in_log.chain(&members).for_each(|named| self.contacts.add_referral(named));
         let agrees = self.agrees_on(initial.as_deref());
         if is_unused && (agrees || !self.members().contains(from)) {
-            self.recovery.note_unused(from);
+            self.recovery.record_unused_report(from);
         }
         let mut stored = self.recovery.memory().cluster.clone();
         stored.is_used |= !is_unused;
@@ -298,7 +298,7 @@ impl Host {
         }
     }
 
-    /// Readmits this node for each part for which the responses suffice.
+    /// Readmits this node for each lost part of its state for which enough peers have responded.
     fn recover(&mut self, out: &mut Out) {
         let mut lost = self.recovery.memory().forgotten.clone();
         let is_bootstrap = self.may_bootstrap_again();
@@ -307,7 +307,7 @@ impl Host {
             self.registered.each_mut().for_each(|protocol| protocol.founded());
         }
         if lost.remove(&Part::Log) {
-            let is_enough = is_bootstrap || self.is_covered(Part::Log);
+            let is_enough = is_bootstrap || self.has_enough_responses(Part::Log);
             if is_enough {
                 self.strong.iter_mut().for_each(|strong| strong.inherit(self.recovery.logs(), out));
             }
@@ -316,7 +316,7 @@ impl Host {
                 self.update_recovering();
             }
         }
-        // The log determines the acceptors of the other parts.
+        // The log determines which acceptors hold the Paxos instances and the registers.
         self.follow_log(out);
         let is_log_current = |host: &Self| {
             host.strong.as_ref().is_none_or(|strong| host.state() == State::Voting && !strong.has_unapplied_acceptors())
@@ -325,7 +325,7 @@ impl Host {
             let losses = self.losses();
             let is_enough = is_bootstrap
                 || is_log_current(self)
-                    && (self.is_covered(part) || self.force(part, &self.configuration_of(part), out));
+                    && (self.has_enough_responses(part) || self.force(part, &self.configuration_of(part), out));
             if is_enough && self.registered.of_part_mut(part).all(|protocol| protocol.recovered(losses, out)) {
                 self.recovery.recovered(part, out);
             }
@@ -333,9 +333,9 @@ impl Host {
         self.update_recovering();
     }
 
-    /// Whether the responses about a part intersect every quorum in which this node may have voted. A sole member has no
-    /// peer to query, and waits for an operator.
-    fn is_covered(&self, part: Part) -> bool {
+    /// Whether the peers that have sent this part of their state intersect every quorum in which this node may have
+    /// voted. A sole member has no peer to query, and waits for an operator.
+    fn has_enough_responses(&self, part: Part) -> bool {
         let has_peers = |members: &Members| members.others(self.id).next().is_some();
         self.configuration_of(part).sets().all(|set| has_peers(set) && self.recovery.has_heard_enough(part, set))
     }
@@ -360,7 +360,8 @@ impl From<Recovery> for Message {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Host {
-    /// A node that has run before and is a quorum by itself listens first, because no vote would reveal a rollback.
+    /// A restarted node that is a quorum by itself first listens for former peers, because no other vote would reveal
+    /// that its disk was rolled back.
     pub(super) fn listen_if_alone(&mut self) {
         let Some(log) = self.log() else { return };
         let acceptors = self.cluster().view.as_ref().map_or_else(|| self.members(), |view| &view.acceptors.members);
@@ -371,7 +372,8 @@ impl Host {
         }
     }
 
-    /// New incarnations take effect even if the message that names them is ignored: no later one reports them as new.
+    /// Voids the votes of nodes with a new incarnation, even if the message that reports it is ignored: the incarnation
+    /// is saved, so no later message reports it as new.
     fn void_earlier_incarnations(&mut self, renewed: Vec<NodeId>, disposition: Disposition) {
         if disposition == Disposition::Counts || !mutant!(LossInIgnoredMessageUntold) {
             renewed.into_iter().for_each(|node| self.void_votes(node));
@@ -390,7 +392,8 @@ impl Host {
         self.registered.each_mut().for_each(|protocol| protocol.renewed(node));
     }
 
-    /// A node sends a part only if it has not lost it. The board has no votes, and its own protocol tracks its sources.
+    /// A node sends only state that it has not lost. The eventual board is exempt: it has no votes, and its own
+    /// protocol tracks which peers are complete.
     fn is_intact(&self, part: Part) -> bool {
         part == Part::Board || !self.recovery.is_forgotten(part) || mutant!(ForgetfulTells)
     }
@@ -424,8 +427,8 @@ impl Host {
         }
     }
 
-    /// The nodes that form the quorums of a part. For the log they come from the best response alone, with both sets of
-    /// a joint configuration; the contacts are not the members.
+    /// The nodes that form the quorums for a part of the state. For the log they are the members in the most up-to-date
+    /// response (both sets, if joint), not this node's contacts.
     fn configuration_of(&self, part: Part) -> Configuration {
         if part.is_founders() {
             return self.acceptors().clone();

@@ -18,7 +18,8 @@ pub(super) struct Restarts {
     generation: u64,
     /// Whether the node adopted its generation from a peer, and has had no restart request since.
     followed_generation: bool,
-    /// The same for the last restart of Paxos. It is not saved: at worst the node counts one restart more.
+    /// Whether the node adopted its last Paxos restart from a peer, and has had no restart request since. Not saved: at
+    /// worst the node counts one extra restart.
     followed_restart: bool,
     /// A peer's later generation, which this node may not adopt.
     later_generation: Option<u64>,
@@ -131,7 +132,7 @@ impl Host {
             out.notify(Event::Correspondents { addresses });
         }
         out.save(Record::Generation { generation, followed });
-        // After the generation's record, which empties the disk.
+        // Must come after the generation's record, which empties the disk.
         self.registered.follow(&earlier, out);
         out.notify(Event::Restarted { generation });
     }
@@ -211,7 +212,7 @@ impl Host {
 
     fn enter_reset(&mut self, count: RestartCount, out: &mut Out) {
         let instance = Instance::default();
-        // First, so that the responses to the waiting clients wait for the save.
+        // The save comes first, so that the responses to the waiting clients are sent only after it.
         out.save(Record::Restart { restarts: count.into() });
         for request in self.paxos.delete(&instance) {
             out.done(request, Done::Chosen(Outcome::Restarted));

@@ -1,5 +1,5 @@
-//! Generations: which node follows which, which messages are dropped, and where a lab ends whose nodes are restarted
-//! one by one.
+//! Tests generations: when a node adopts a peer's, which messages it drops, and that restarting a lab's nodes one by
+//! one leaves them in the same generation.
 
 mod adapter;
 pub(crate) mod instances;
@@ -45,7 +45,8 @@ fn first_nodes(count: u32) -> Members {
     Members::new((1..=count).map(node)).unwrap()
 }
 
-/// A state in this generation, which the node entered on request or by following, with or without a promise.
+/// A disk in this generation, with or without a promise. `followed` means that the node adopted the generation from a
+/// peer.
 fn disk_in(generation: u64, followed: bool, has_promise: bool) -> Durable {
     let mut durable = Durable { generation, followed, ..Durable::default() };
     if has_promise {
@@ -68,13 +69,13 @@ fn effects(host: &mut Host, input: impl FnOnce(&mut Host, &mut Out)) -> Vec<Effe
     out.drain().collect()
 }
 
-fn of(from: u32, generation: u64) -> Sender {
+fn sent_by(from: u32, generation: u64) -> Sender {
     Sender { from: node(from), generation: Some(generation), identity: None }
 }
 
-/// The generation after a message, whether the node has discarded its state, and its response.
+/// Checks the generation after a message, whether the node has discarded its state, and its response.
 #[test]
-pub(crate) fn messages_across_generations() {
+pub(crate) fn message_from_later_generation_is_followed_and_earlier_dropped() {
     let elsewhere = Some(Message::Elsewhere);
     let promise = |accepted| {
         let (instance, ballot) = (Instance::default(), ballot(5, 2));
@@ -94,7 +95,7 @@ pub(crate) fn messages_across_generations() {
     ];
     for (own, other, message, (expected, discards, response)) in table {
         let mut host = host(1, disk_in(own, false, true));
-        let done = receive(&mut host, of(2, other), message.clone());
+        let done = receive(&mut host, sent_by(2, other), message.clone());
         let case = format!("in {own}, receiving {message:?} from {other}");
         assert_eq!(host.generation(), expected, "{case}");
         let response = Vec::from_iter(response.map(|message| (node(2), message)));
@@ -112,7 +113,7 @@ pub(crate) fn messages_across_generations() {
 
 /// A message sent before a restart never has an effect after it, even if it needs no response.
 #[test]
-fn an_earlier_generation_changes_nothing() {
+fn message_from_an_earlier_generation_changes_nothing() {
     let (instance, value) = (Instance::default(), Value::new("X"));
     let messages = [
         paxos::Message::Accept { instance: instance.clone(), ballot: ballot(9, 2), value: value.clone() },
@@ -126,7 +127,7 @@ fn an_earlier_generation_changes_nothing() {
     for message in messages {
         let mut host = host(1, disk_in(3, false, true));
         let before = host.paxos().instances().clone();
-        let done = receive(&mut host, of(2, 2), message.clone());
+        let done = receive(&mut host, sent_by(2, 2), message.clone());
         assert_eq!(*host.paxos().instances(), before, "{message:?}");
         let kept = |effect: &Effect| matches!(effect, Effect::Save(_) | Effect::Note(_));
         assert!(!done.iter().any(kept), "{message:?}: {done:?}");
@@ -136,21 +137,22 @@ fn an_earlier_generation_changes_nothing() {
 #[test]
 pub(crate) fn non_member_is_not_followed_and_guest_needs_no_generation() {
     let mut host = host(1, disk_in(3, false, true));
-    let done = receive(&mut host, of(9, 8), prepare(5, 2));
+    let done = receive(&mut host, sent_by(9, 8), prepare(5, 2));
     assert!(matches!(done[..], [Effect::Notify(Event::Ignored { .. })]), "{done:?}");
     assert_eq!(host.generation(), 3);
     let done = receive(&mut host, Sender::GUEST, prepare(5, 2));
     assert!(matches!(done[..], [Effect::Save(_), Effect::Send { to: NodeId::GUEST, .. }]), "{done:?}");
 }
 
-/// (generation, followed, whether it has any state) -> the generation after a restart
+/// Each row: the generation, whether it was adopted from a peer, whether the node has a promise, and the generation
+/// after a restart.
 #[test]
-pub(crate) fn restarts() {
+pub(crate) fn restart_advances_generation_unless_just_adopted() {
     for (generation, followed, has_promise, expected) in [
         (1, false, false, 2),
         (1, false, true, 2),
         (4, true, true, 5),
-        // A node that has followed and is empty counts as restarted: it stays in its generation, once.
+        // An empty node that adopted its generation counts as restarted, so the first restart keeps that generation.
         (4, true, false, 4),
         (4, false, false, 5),
     ] {
@@ -167,21 +169,21 @@ pub(crate) fn restarts() {
     }
 }
 
-/// A node that has followed and then promised an epoch of the log does not count as restarted.
+/// A node that adopted its generation and then promised a log epoch no longer counts as restarted.
 #[test]
 fn restart_after_an_epoch_promise_advances_the_generation() {
     let options = Options { lab: true, strong: Some(strong::Options::default()), ..Options::default() };
     let mut host = Host::new(node(1), first_nodes(3), options, disk_in(4, true, false), 7);
     let prepare = Message::Log(crate::log::Message::Prepare { epoch: ballot(1, 2) });
-    receive(&mut host, of(2, 4), prepare);
+    receive(&mut host, sent_by(2, 4), prepare);
     effects(&mut host, Host::restart);
     assert_eq!(host.generation(), 5);
 }
 
-/// The board starts empty, but the numbers of its changes continue, also on disk. A node that has only these numbers
-/// from an earlier generation is empty, and counts as restarted.
+/// A restart empties the board, but its change number keeps growing, also on disk. A node that has kept only this
+/// number from an earlier generation is empty, and counts as restarted.
 #[test]
-fn a_restart_is_a_change_of_the_eventual_board() {
+fn restart_empties_the_board_and_advances_its_change_number() {
     let options = Options { lab: true, registry: registry::Options::all(), ..Options::default() };
     let mut host = Host::new(node(1), first_nodes(3), options, Durable::default(), 7);
     let mut disk = Durable::default();
@@ -198,7 +200,7 @@ fn a_restart_is_a_change_of_the_eventual_board() {
     assert_eq!(step(&mut host, &|host, out| host.restart(out)), (2, 0), "there was nothing to discard");
     let post = |host: &mut Host, out: &mut Out| _ = host.protocol_mut::<Eventual>().unwrap().post("news", out).unwrap();
     assert_eq!(step(&mut host, &post), (2, 1));
-    assert_eq!(step(&mut host, &|host, out| host.on_message(of(2, 3), Message::Elsewhere, out)), (3, 2));
+    assert_eq!(step(&mut host, &|host, out| host.on_message(sent_by(2, 3), Message::Elsewhere, out)), (3, 2));
     assert!(
         host.protocol::<Eventual>().unwrap().board().changes_since(1).is_none(),
         "a reader of the post must start over"
@@ -230,7 +232,7 @@ fn restarting_all_nodes_in_any_order_ends_in_one_generation() {
             let mut hosts: Vec<Host> = (1..=3).map(|id| host(id, disk_in(2, false, true))).collect();
             for (turn, restarted) in order.into_iter().enumerate() {
                 effects(&mut hosts[restarted as usize - 1], Host::restart);
-                let sender = of(restarted, hosts[restarted as usize - 1].generation());
+                let sender = sent_by(restarted, hosts[restarted as usize - 1].generation());
                 for (bit, other) in (1..=3).filter(|&other| other != restarted).enumerate() {
                     if deliveries & (1 << (2 * turn + bit)) != 0 {
                         receive(&mut hosts[other as usize - 1], sender.clone(), Message::Elsewhere);
@@ -263,10 +265,10 @@ fn restart_fails_each_waiting_call_once() {
 #[test]
 fn forged_maximum_generation_is_ignored() {
     let mut host = host(1, disk_in(3, false, true));
-    receive(&mut host, of(2, u64::MAX), Message::Elsewhere);
+    receive(&mut host, sent_by(2, u64::MAX), Message::Elsewhere);
     assert_eq!(host.generation(), 3, "a leap is ignored");
     let before = host.generation();
-    receive(&mut host, of(2, before), prepare(5, 2));
+    receive(&mut host, sent_by(2, before), prepare(5, 2));
     effects(&mut host, Host::restart);
     assert!(host.generation() > before, "a restart advances the generation");
 }
@@ -278,7 +280,7 @@ pub(crate) fn production_node_stays_in_its_generation() {
     // Only an empty node reports the later generation: a node with state belongs to another cluster.
     for (durable, later) in [(disk_in(1, false, true), None), (Durable::empty(), Some(2))] {
         let mut host = Host::new(node(1), first_nodes(3), options, durable, 7);
-        let done = receive(&mut host, of(2, 2), prepare(5, 2));
+        let done = receive(&mut host, sent_by(2, 2), prepare(5, 2));
         assert!(matches!(done[..], [Effect::Notify(Event::Ignored { .. })]), "{done:?}");
         assert_eq!((host.generation(), host.later_generation()), (1, later));
     }

@@ -21,7 +21,7 @@ const KEY_BYTES: usize = 1024;
 const TEXT_BYTES: usize = 64 << 10;
 /// A client's name, a slash and a 64-bit number.
 const REQUEST_BYTES: usize = NAME_BYTES + 1 + 20;
-/// No limit is lower, so most parameters need no lookup.
+/// The lowest limit. Most parameters are smaller, and so need no lookup.
 const LOWEST: usize = 128;
 
 /// What a limit counts.
@@ -82,7 +82,7 @@ pub const LIMITS: &[Limit] = &[
     bytes(&["validator1."], &["text", "string", "bytes"], "a string", MAX_VALUE_BYTES),
     bytes(&[], &["lock"], "a lock name", NAME_BYTES),
     bytes(&[], &["request"], "a request ID", REQUEST_BYTES),
-    // Longer than a key, because clients append to one to get a bound.
+    // Longer than a key, because clients build a range bound by appending to a key.
     bytes(&[], &["prefix", "also", "after", "from", "until"], "a prefix or bound", 2 * KEY_BYTES),
     ANY_STRING,
     elements(&["kv.watch"], &["also"], "a list of prefixes", 256),
@@ -150,7 +150,7 @@ mod tests {
     use crate::service::limits::Limits;
 
     #[test]
-    fn limits_agree_with_the_services_and_the_fast_path() {
+    fn limits_match_service_defaults_and_none_is_below_lowest() {
         let Limits { name_bytes, key_bytes, text_bytes, .. } = Limits::default();
         assert_eq!((NAME_BYTES, KEY_BYTES, TEXT_BYTES), (name_bytes, key_bytes, text_bytes));
         assert!(LIMITS.iter().all(|limit| limit.max >= LOWEST && limit.fault.definite));

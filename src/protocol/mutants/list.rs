@@ -3,35 +3,36 @@
 /// The tests that must kill a mutant.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Finder {
-    /// The seeds of the simulation.
+    /// The seeded simulation runs of single-decree Paxos.
     Seeds,
-    /// The seeds of the simulation, through the invariant that no effect is visible before its record is durable.
+    /// The seeded simulation runs, through the invariant that no effect is visible before its record is durable.
     SeedsByDisk,
-    /// Golden scripts and tables, for a defect that never shows among honest nodes.
+    /// Golden scripts and table-driven tests, for a defect that never shows among correct peers.
     Scripts,
-    /// The scripts and properties of elections.
+    /// The golden scripts and property tests of leader election.
     Elections,
     /// The scripts of the eventual board and the quorum registers.
     Weak,
-    /// The seeds of the simulation of the eventual board and the quorum registers.
+    /// The seeded simulation runs of the eventual board and the quorum registers.
     WeakSeeds,
-    /// The seeds of the simulation of the replicated log with membership changes.
+    /// The seeded simulation runs of the replicated log with membership changes.
     MemberSeeds,
-    /// The seeds of simulated elections.
+    /// The seeded simulation runs of leader election.
     ElectionSeeds,
-    /// The seeds of the simulation of the replicated log.
+    /// The seeded simulation runs of the replicated log.
     LogSeeds,
-    /// The seeds of the replicated log, through the invariant that no effect is visible before its record is durable.
+    /// The seeded simulation runs of the replicated log, through the invariant that no effect is visible before its
+    /// record is durable.
     LogSeedsByDisk,
-    /// The scripts and tables of the overlays.
+    /// The golden scripts and unit tests of the overlays.
     Overlays,
-    /// The seeds of the simulation of overlays.
+    /// The seeded simulation runs of the overlays.
     OverlaySeeds,
-    /// The seeds of the simulation of state loss and recovery.
+    /// The seeded simulation runs of state loss and recovery.
     Recovery,
-    /// The seeds of the simulation of two-phase commit.
+    /// The seeded simulation runs of two-phase commit.
     TransferSeeds,
-    /// The seeds of the simulation of whole nodes.
+    /// The seeded simulation runs of whole nodes.
     NodeSeeds,
 }
 

@@ -91,7 +91,7 @@ pub struct Ask {
     pub life: Option<u64>,
     /// The number of the last decision that the sender has read from this peer.
     pub after: u64,
-    /// The digest of the peer's instances up to `after`. Earlier releases omit this and the members after `open`.
+    /// The digest of the peer's instances up to `after`. Earlier releases omit this field and those after `open`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after_digest: Option<u64>,
     /// The number of decisions that the sender has learned.
@@ -122,7 +122,7 @@ pub struct Answer {
     pub life: u64,
     /// The number of the last decision on this page.
     pub upto: u64,
-    /// The digest of the peer's instances up to `upto`. Earlier releases omit this and the members after `accepted`.
+    /// The digest of the peer's instances up to `upto`. Earlier releases omit this field and those after `accepted`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upto_digest: Option<u64>,
     /// Whether more pages follow.

@@ -29,7 +29,7 @@ use crate::values::{check_size, shown};
 const MAX_IMPATIENT: u32 = 1000;
 
 methods! {
-    /// The methods of single decisions.
+    /// The client methods for Paxos instances.
     DecisionMethods for NodeInfo: Propose, AskDecided, ListDecisions, Retire
 }
 
@@ -109,7 +109,7 @@ impl Method for Propose {
         }
         let ballot_ticks = ballot_ms.map(|ms| ticks(Duration::from_millis(ms.into())));
         let ask = Ask::Propose(Proposal { instance: instance.clone(), value: value.clone(), impatient, ballot_ticks });
-        let then = move |done: Done| Plan::Answer(proposed(me, instance, &value, done.chosen()));
+        let then = move |done: Done| Plan::Answer(propose_result(me, instance, &value, done.chosen()));
         Ok(Plan::ask(ask, deadline_ticks, then))
     }
 }
@@ -128,7 +128,7 @@ pub(crate) fn no_acceptor(me: NodeId, outcome: &str) -> Fault {
     ))
 }
 
-fn silent(nodes: &[NodeId]) -> String {
+fn describe_silent(nodes: &[NodeId]) -> String {
     let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     if names.is_empty() {
         "too few nodes responded".to_owned()
@@ -137,11 +137,11 @@ fn silent(nodes: &[NodeId]) -> String {
     }
 }
 
-fn retired(instance: &Instance, outcome: &str) -> Fault {
+fn retired_fault(instance: &Instance, outcome: &str) -> Fault {
     RETIRED.fault(format!("instance '{instance}' is retired: its value is deleted; {outcome}; use another name"))
 }
 
-fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) -> Result<Proposed, Fault> {
+fn propose_result(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) -> Result<Proposed, Fault> {
     // An earlier call with an unknown outcome may still succeed.
     let unwritten = || format!("your value '{}' was not written by this call", shown(wanted));
     let full = |limit: &str, member: &str| {
@@ -168,14 +168,14 @@ fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) ->
         ))),
         Outcome::Unavailable { silent: nodes, attempts } => Err(UNAVAILABLE.fault(format!(
             "unavailable: {me} reached no majority in {attempts} attempts, {}; {}; {START_NODES}, or try again",
-            silent(&nodes),
+            describe_silent(&nodes),
             unwritten()
         ))),
         Outcome::Unknown { ballot, silent: nodes, attempts } => Err(UNKNOWN.fault(format!(
             "outcome unknown: your value '{}' was sent in ballot {ballot}, but {me} reached no majority in {attempts} \
              attempts, {}; it may still be chosen; propose again until a call returns the chosen value",
             shown(wanted),
-            silent(&nodes)
+            describe_silent(&nodes)
         ))),
         // Only a read ends undecided.
         Outcome::Restarted | Outcome::Undecided => Err(RESTARTED.fault(format!(
@@ -186,7 +186,7 @@ fn proposed(me: NodeId, instance: Instance, wanted: &Value, outcome: Outcome) ->
         Outcome::NoMember => Err(no_acceptor(me, &unwritten())),
         Outcome::Full => Err(full("instance limit", "instances")),
         Outcome::OverByteLimit => Err(full("limit on the bytes of instances", "instance_bytes")),
-        Outcome::Retired => Err(retired(&instance, &unwritten())),
+        Outcome::Retired => Err(retired_fault(&instance, &unwritten())),
     }
 }
 
@@ -245,7 +245,7 @@ impl Decided {
 
     fn local(state: Option<InstanceState>, instance: &Instance, host: &Host) -> Result<Self, Fault> {
         match state.and_then(|state| state.decided) {
-            _ if host.paxos().is_retired(instance) => Err(retired(instance, NOTHING_READ)),
+            _ if host.paxos().is_retired(instance) => Err(retired_fault(instance, NOTHING_READ)),
             None => check_learns(host).map(|()| Self::of(None)),
             learned => Ok(Self::of(learned)),
         }
@@ -278,7 +278,7 @@ fn read_linearizably(me: NodeId, instance: Instance, wait_ticks: u64, deadline_t
             }
             Outcome::Undecided => Ok(Decided::of(None)),
             Outcome::Chosen { ballot, value, .. } => Ok(Decided::of(Some((ballot, value)))),
-            Outcome::Retired => Err(retired(&instance, NOTHING_READ)),
+            Outcome::Retired => Err(retired_fault(&instance, NOTHING_READ)),
             Outcome::NoMember => Err(no_acceptor(me, NOTHING_READ)),
             Outcome::NoRoom => Err(disk_full(me, NOTHING_READ)),
             _ => Err(UNAVAILABLE
@@ -287,8 +287,8 @@ fn read_linearizably(me: NodeId, instance: Instance, wait_ticks: u64, deadline_t
     })
 }
 
-/// The result of a read, unless the archive has failed.
-fn if_read<T>(result: T, paxos: &Paxos) -> Result<T, Fault> {
+/// Returns `result`, or a fault if a read of the archive has failed.
+fn check_read<T>(result: T, paxos: &Paxos) -> Result<T, Fault> {
     let failed = || UNAVAILABLE.fault("this node cannot read its archive and is stopping; call another node");
     if paxos.has_read_failed() { Err(failed()) } else { Ok(result) }
 }
@@ -313,7 +313,7 @@ impl Method for AskDecided {
             act: Box::new(move |host, out| Decided::local(host.tell(&instance, out), &instance, host)),
             // Decisions that are already on disk can still be returned.
             disk_full_result: Box::new(Plan::Look(Box::new(move |host| {
-                if_read(Decided::local(host.paxos().state(&asked), &asked, host)?, host.paxos())
+                check_read(Decided::local(host.paxos().state(&asked), &asked, host)?, host.paxos())
             }))),
         })
     }
@@ -401,7 +401,7 @@ impl Method for ListDecisions {
                 Ok(listed)
             }),
             // After a failed save the node holds only what is on its disk.
-            disk_full_result: Box::new(Plan::Look(Box::new(move |host| if_read(list_saved(host)?, host.paxos())))),
+            disk_full_result: Box::new(Plan::Look(Box::new(move |host| check_read(list_saved(host)?, host.paxos())))),
         })
     }
 }
@@ -431,7 +431,7 @@ impl Method for Retire {
         // Followers apply the entry a little later, and could choose a value meanwhile.
         let announce = move |wrote| {
             Plan::ask(Ask::AnnounceRetirement(prefix), deadline_ticks, move |done| {
-                Plan::Answer((done.chosen() == Outcome::Retired).then_some(wrote).ok_or_else(|| unconfirmed(me)))
+                Plan::Answer((done.chosen() == Outcome::Retired).then_some(wrote).ok_or_else(|| unconfirmed_fault(me)))
             })
         };
         Ok(Plan::ask(ask, deadline_ticks, move |done| match then(None, done) {
@@ -441,7 +441,7 @@ impl Method for Retire {
     }
 }
 
-fn unconfirmed(me: NodeId) -> Fault {
+fn unconfirmed_fault(me: NodeId) -> Fault {
     UNKNOWN.fault(format!(
         "the retirement is committed and will take effect, but no majority of the acceptors has confirmed it to {me}; \
          to wait for that, repeat the call on a member"

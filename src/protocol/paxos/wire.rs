@@ -169,7 +169,7 @@ impl Message {
             Self::Accepted { ballot, .. } => {
                 Answer { accepted: Some(true), promised_ballot: Some(ballot), ..Answer::default() }
             }
-            // Refuses a Prepare or an Accept; the caller knows which of them it sent.
+            // A Reject of a Prepare and of an Accept have the same result; the caller knows which request it sent.
             Self::Reject { promised, .. } => Answer { promised_ballot: Some(promised), ..Answer::default() },
             Self::Committed { .. } => Answer { committed: Some(true), ..Answer::default() },
             Self::Learned(learned) => Answer { learned: Some(learned), ..Answer::default() },

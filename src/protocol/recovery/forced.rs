@@ -10,7 +10,7 @@ use super::state::{BootId, Corruption, DurableState, Part, Record};
 use crate::durable::Durable;
 use crate::{Out, Record as AnyRecord};
 
-/// The prefix of the mark that requests a forced recovery. A later mark ends the request.
+/// The prefix of the [`Record::Mark`] that requests a forced recovery. A later mark ends the request.
 const REQUESTED: &str = "requested";
 
 /// The losses of a forced recovery, and the records that request it.
@@ -62,13 +62,13 @@ impl Durable {
     #[must_use]
     pub fn declare_complete(&self, at: &str, random: u64) -> Vec<AnyRecord> {
         let before = self.recovery.life;
-        let life = BootId { incarnation: BootId::renewed(before.incarnation, random, true), ..before };
-        let what = format!("a new cluster was made from this node in incarnation {}", life.count());
+        let boot = BootId { incarnation: BootId::renewed(before.incarnation, random, true), ..before };
+        let what = format!("a new cluster was made from this node in incarnation {}", boot.count());
         let marks =
-            [Record::Renew { incarnation: life.incarnation }, Record::Mark { what, at: at.to_owned() }, Record::Found];
+            [Record::Renew { incarnation: boot.incarnation }, Record::Mark { what, at: at.to_owned() }, Record::Found];
         let recovered = self.recovery.forgotten.iter().map(|part| Record::Recover { part: *part });
-        let mut records = self.registered.give_up(&self.recovery.forgotten, life.count());
-        records.extend(crate::tpc::Tpc::carry_over(&self.registered.tpc, before.incarnation, life.incarnation));
+        let mut records = self.registered.give_up(&self.recovery.forgotten, boot.count());
+        records.extend(crate::tpc::Tpc::carry_over(&self.registered.tpc, before.incarnation, boot.incarnation));
         records.extend(marks.into_iter().chain(recovered).map(AnyRecord::Recovery));
         records
     }

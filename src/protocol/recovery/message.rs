@@ -58,7 +58,7 @@ pub enum Message {
     /// Checks which process runs at a node's address.
     #[serde(rename = "recovery.probe")]
     Probe {
-        /// The boot ID of the caller in question, or else the sender's own.
+        /// The boot ID of the caller that is being verified, or else the sender's own.
         life: BootId,
         /// Whether it goes to an address in the sender's start options that differs from the log's.
         #[serde(default, rename = "listed", skip_serializing_if = "std::ops::Not::not")]
@@ -72,7 +72,7 @@ pub enum Message {
         /// Whether the sender's cluster has a quorum.
         #[serde(rename = "flag")]
         serves: bool,
-        /// As in the probe.
+        /// Copied from the probe.
         #[serde(default, rename = "listed", skip_serializing_if = "std::ops::Not::not")]
         is_listed: bool,
     },
@@ -260,7 +260,7 @@ pub enum Page {
     },
     /// The state of the sender's log.
     Log(Box<Log>),
-    /// No content: the part has its own recovery protocol, or the inquiry alone suffices.
+    /// No content: this part of the state has its own recovery protocol, or the peer only needs to see the inquiry.
     Nothing,
 }
 
@@ -293,7 +293,7 @@ pub struct Log {
     pub promised: Option<Ballot>,
     /// The last accepted epoch, and the length of the log.
     pub holds: Holding,
-    /// The hash of the chain at its end.
+    /// The chained hash of the log's last entry.
     pub hash: u64,
     /// The last members in it; `None` for the initial members.
     pub members: Option<Arc<Membership>>,

@@ -75,7 +75,8 @@ impl BootId {
         self.start == other.start && self.nonce == other.nonce && self.progress == other.progress
     }
 
-    /// The most batches that this node's disk can hold from an earlier boot and before. Each start in between has synced one.
+    /// An upper bound on the batches that this disk had synced by the end of boot `earlier`. Each start in between has
+    /// synced at least one.
     pub(crate) const fn progress_after(self, earlier: Self) -> u64 {
         self.progress.saturating_sub(self.start.saturating_sub(earlier.start).saturating_sub(1))
     }
@@ -85,7 +86,7 @@ impl BootId {
     #[must_use]
     pub const fn goes_on_from(self, earlier: Self) -> bool {
         let Some(starts) = self.start.checked_sub(earlier.start) else { return false };
-        // Nothing is stored of start 0, and no random bits are left of an old start.
+        // Start 0 has no nonce, and the bits of a start long ago have been shifted out.
         if earlier.start == 0 || starts > MAX_COMPARED_STARTS {
             return true;
         }
@@ -93,8 +94,8 @@ impl BootId {
         self.nonce >> later == earlier.nonce & (u64::MAX >> later)
     }
 
-    /// Whether this boot covers all messages of an earlier one: it descends from that boot, or knows that it has lost
-    /// all state since.
+    /// Whether this boot is consistent with all messages that an earlier one sent: it descends from that boot, or knows
+    /// that it has lost all state since.
     #[must_use]
     pub const fn accounts_for(self, earlier: Self) -> bool {
         self.incarnation >= earlier.incarnation
@@ -102,7 +103,8 @@ impl BootId {
     }
 }
 
-/// The saturated age of a total loss: this many incarnations ago or more.
+/// The highest age, in incarnations, that an incarnation can record for the last loss of all state. It means "at
+/// least".
 const MAX_AGE: u64 = 0xff;
 /// How many random bits a start adds to the nonce.
 const NONCE_BITS: u32 = 12;
@@ -152,7 +154,7 @@ impl Part {
     /// All parts.
     pub const ALL: [Self; 5] = [Self::Single, Self::Log, Self::Register, Self::Board, Self::Overlay];
 
-    /// Whether the acceptors hold it, and hand it off when the members change.
+    /// Whether the acceptors hold this part of the state, and hand it off when the members change.
     #[must_use]
     pub const fn is_founders(self) -> bool {
         matches!(self, Self::Single | Self::Register)
@@ -229,7 +231,7 @@ pub struct PeerState {
 }
 
 impl PeerState {
-    /// Whether the node itself has sent a message. One that only its peers have named has an incarnation, but no start.
+    /// Whether the node itself has sent a message. A node known only through its peers has an incarnation, but start 0.
     #[must_use]
     pub const fn is_first_hand(&self) -> bool {
         self.life.start > 0
@@ -261,7 +263,7 @@ pub enum Record {
         /// The part.
         part: Part,
     },
-    /// An administrator has given up data that could not be recovered; the mark stays as a record of this.
+    /// An administrator has given up unrecoverable data. The record is kept as evidence of the loss.
     Mark {
         /// A description of the data.
         what: String,

@@ -119,8 +119,8 @@ pub trait Protocol: Recoverable + Sized {
     /// Has no effect: every node runs every protocol.
     #[deprecated(since = "0.2.0", note = "implement `Steps::set_acceptors`")]
     const IS_FOUNDERS: bool = false;
-    /// Whether its generator is seeded before that of the recovery. Those of the protocols that are older than this registry
-    /// were, and a seed of the simulation must still give the same run.
+    /// Whether its generator is seeded before the recovery protocol's. Set for the protocols that predate the registry,
+    /// so that existing simulation seeds still give the same runs.
     const IS_SEEDED_FIRST: bool = false;
     /// Its options.
     type Options: fmt::Debug + Clone + Copy + Default + Eq;
@@ -139,9 +139,9 @@ pub trait Protocol: Recoverable + Sized {
     /// Handles a message of a member, or of this node itself.
     fn on_message(&mut self, from: NodeId, message: Self::Message, out: &mut Out);
 
-    /// Whether it accepts messages from this node. `founders` are the initial members, `members` the current ones.
-    fn hears(&self, from: NodeId, founders: &Members, members: &Members) -> bool {
-        founders.contains(from) || members.contains(from)
+    /// Whether it accepts messages from this node. `initial` are the initial members, `members` the current ones.
+    fn hears(&self, from: NodeId, initial: &Members, members: &Members) -> bool {
+        initial.contains(from) || members.contains(from)
     }
 
     /// Called on the new instance after a lab's restart. `before` is the instance that it replaces.

@@ -31,7 +31,7 @@ pub trait Persistent: fmt::Debug + Clone + Default + Eq + Hash {
     /// Loads a row of a table; `None` if it is not valid, or not a row of this protocol.
     fn read(&mut self, protocol: &str, table: &str, row: &[Field<'_>]) -> Option<()>;
 
-    /// The tables may be corrupt: drops the state that is unreliable until the peers have sent theirs.
+    /// Drops the state that may be corrupt, which stays unreliable until the peers have sent theirs.
     fn forget(&mut self) {}
 
     /// Writes the changes of [`Persistent::forget`].

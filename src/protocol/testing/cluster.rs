@@ -72,7 +72,8 @@ pub(crate) trait Adapter: Sized {
         cluster.receive(envelope, None);
     }
 
-    /// Advances time. By default each node's tick has all its consequences before the next node's.
+    /// Advances time by one tick. By default all messages from one node's tick are delivered before the next node
+    /// ticks.
     fn tick(cluster: &mut Cluster<Self>) {
         cluster.now += 1;
         for id in cluster.ids() {

@@ -101,7 +101,7 @@ pub(crate) struct World<S: Subject> {
     /// The total number of crashes allowed.
     pub(crate) crashes: u8,
     /// The nodes that may lose their disk; and a node's state and disk after a given number of losses.
-    pub(crate) losers: Vec<NodeId>,
+    pub(crate) wipeable: Vec<NodeId>,
     pub(crate) lost: fn(NodeId, u8) -> (S, Durable),
     /// The total number of losses allowed.
     pub(crate) losses: u8,
@@ -113,13 +113,13 @@ pub(crate) struct World<S: Subject> {
     pub(crate) sights: Vec<Named<S>>,
     /// Whether each reachability property has held. It is then no longer evaluated.
     seen: [AtomicBool; MAX_REACHABLE],
-    /// The states to explore further: a protocol that may retry forever would otherwise have no end.
+    /// Whether to explore a state further. Bounds the search for a protocol that may retry forever.
     pub(crate) within: fn(&State<S>) -> bool,
     /// The defect planted in the protocol, if any.
     pub(crate) mutant: Option<Mutant>,
     /// The cached steps, by node and cause.
     steps: Mutex<HashMap<(u64, Cause), KnownStep<S>>>,
-    /// The networks of all states, by key.
+    /// The cached networks, by the sum of their messages' hashes.
     networks: Mutex<HashMap<u64, Arc<Network<S>>>>,
 }
 
@@ -135,7 +135,7 @@ pub(crate) struct Network<S: Subject> {
     pub(crate) messages: Messages,
     /// The facts derived from the messages.
     pub(crate) shown: S::Shown,
-    /// The sum of their hashes.
+    /// The sum of the messages' hashes.
     key: u64,
 }
 
@@ -163,7 +163,7 @@ pub(crate) struct Node<S: Subject> {
     pub(crate) unsynced: Vec<Record>,
     /// Whether effects wait for the disk.
     pub(crate) syncing: bool,
-    /// The effects that leave when the disk completes: all at once, so their order and duplicates do not matter.
+    /// The effects that wait for the sync. They are released together, so their order and duplicates do not matter.
     pub(crate) held_back: OutputBatch<S>,
     /// How often it has crashed.
     pub(crate) crashes: u8,
@@ -189,7 +189,7 @@ pub(crate) enum Output<S: Subject> {
     /// A message.
     Sent(Arc<Envelope>),
     /// An event for the driver.
-    Told(S::Response),
+    Event(S::Response),
 }
 
 /// The effects that leave a node together, by hash.
@@ -212,9 +212,9 @@ pub(crate) struct State<S: Subject> {
     /// All messages ever sent.
     pub(crate) network: Arc<Network<S>>,
     /// All reported events, with their nodes.
-    pub(crate) told: Arc<BTreeSet<(NodeId, S::Response)>>,
-    /// The sum of their hashes.
-    told_key: u64,
+    pub(crate) events: Arc<BTreeSet<(NodeId, S::Response)>>,
+    /// The sum of the reported events' hashes.
+    events_key: u64,
     /// How often each input has occurred.
     pub(crate) given: Vec<u8>,
     /// The number of crashes so far.
@@ -244,7 +244,7 @@ impl<S: Subject> World<S> {
         let (steps, networks, seen) = Default::default();
         let first = |id| (S::start(id, Durable::default()), Durable::default());
         let lost = |id, _| (S::start(id, Durable::empty()), Durable::empty());
-        let (inputs, mortals, losers) = (Vec::new(), Vec::new(), Vec::new());
+        let (inputs, mortals, wipeable) = (Vec::new(), Vec::new(), Vec::new());
         let (properties, sights) = (Vec::new(), Vec::new());
         let within: fn(&State<S>) -> bool = |_| true;
         let (crashes, losses, mutant) = (0, 0, None);
@@ -255,7 +255,7 @@ impl<S: Subject> World<S> {
             inputs,
             mortals,
             crashes,
-            losers,
+            wipeable,
             lost,
             losses,
             cuts,
@@ -281,17 +281,17 @@ impl<S: Subject> World<S> {
     }
 
     /// The state after a node's step; `None` if it is unchanged.
-    fn after(&self, state: &State<S>, at: usize, step: &Step<S>) -> Option<State<S>> {
+    fn apply(&self, state: &State<S>, at: usize, step: &Step<S>) -> Option<State<S>> {
         let id = state.nodes[at].id;
-        let (mut sent, mut told) = (Vec::new(), Vec::new());
+        let (mut sent, mut fresh) = (Vec::new(), Vec::new());
         for (key, output) in &step.output {
             match output {
                 Output::Sent(envelope) if !state.network.messages.contains_key(key) => sent.push((*key, envelope)),
-                Output::Told(event) if !state.told.contains(&(id, event.clone())) => told.push((id, event.clone())),
+                Output::Event(event) if !state.events.contains(&(id, event.clone())) => fresh.push((id, event.clone())),
                 _ => {}
             }
         }
-        if step.node.key == state.nodes[at].key && sent.is_empty() && told.is_empty() {
+        if step.node.key == state.nodes[at].key && sent.is_empty() && fresh.is_empty() {
             return None;
         }
         let mut next = state.clone();
@@ -304,9 +304,9 @@ impl<S: Subject> World<S> {
                 messages
             });
         }
-        if !told.is_empty() {
-            next.told_key = told.iter().fold(next.told_key, |sum, told| sum.wrapping_add(hash_of(told)));
-            Arc::make_mut(&mut next.told).extend(told);
+        if !fresh.is_empty() {
+            next.events_key = fresh.iter().fold(next.events_key, |sum, event| sum.wrapping_add(hash_of(event)));
+            Arc::make_mut(&mut next.events).extend(fresh);
         }
         Some(next)
     }
@@ -339,7 +339,7 @@ impl<S: Subject> World<S> {
         self.members.iter().position(|&member| member == id)
     }
 
-    /// The step that a cause leads to, computed once.
+    /// Returns a node's step for this cause from the cache, or computes it with `run`.
     fn step(&self, node: &Node<S>, cause: Cause, run: impl FnOnce(&mut Node<S>) -> OutputBatch<S>) -> Arc<Step<S>> {
         if let Some(known) = self.steps.lock().get(&(node.key, cause)) {
             return Arc::clone(known);
@@ -365,11 +365,11 @@ impl<S: Subject> World<S> {
         let run = |node: &mut Node<S>| {
             let mut released = node.take(input);
             while at_once && node.syncing {
-                released.extend(node.saved());
+                released.extend(node.sync());
             }
             released
         };
-        self.after(state, at, &self.step(&state.nodes[at], (cause, at_once), run))
+        self.apply(state, at, &self.step(&state.nodes[at], (cause, at_once), run))
     }
 }
 
@@ -412,7 +412,7 @@ impl<S: Subject> Node<S> {
                 }
                 Effect::Send { .. } => continue,
                 Effect::Notify(event) => match S::response(event) {
-                    Some(told) => Output::Told(told),
+                    Some(response) => Output::Event(response),
                     None => continue,
                 },
             };
@@ -440,8 +440,8 @@ impl<S: Subject> Node<S> {
         all
     }
 
-    /// The disk has completed the write.
-    fn saved(&mut self) -> OutputBatch<S> {
+    /// Completes the pending sync, and releases the effects that waited for it.
+    fn sync(&mut self) -> OutputBatch<S> {
         self.unsynced.drain(..).for_each(|record| self.disk.apply(&record));
         self.syncing = false;
         let released = std::mem::take(&mut self.held_back);
@@ -457,7 +457,7 @@ impl<S: Subject> Node<S> {
         OutputBatch::new()
     }
 
-    fn lose(&mut self, lost: fn(NodeId, u8) -> (S, Durable)) -> OutputBatch<S> {
+    fn wipe(&mut self, lost: fn(NodeId, u8) -> (S, Durable)) -> OutputBatch<S> {
         self.unsynced.clear();
         self.held_back.clear();
         self.syncing = false;
@@ -475,8 +475,8 @@ impl<S: Subject> Model for World<S> {
         vec![State {
             nodes: self.members.iter().map(|&id| Arc::new(Node::new(id, (self.first)(id)))).collect(),
             network: self.network(0, Messages::new),
-            told: Arc::default(),
-            told_key: 0,
+            events: Arc::default(),
+            events_key: 0,
             given: vec![0; self.inputs.len()],
             crashes: 0,
             losses: 0,
@@ -491,7 +491,7 @@ impl<S: Subject> Model for World<S> {
             if state.crashes < self.crashes && self.mortals.contains(&node.id) {
                 actions.push(Action::Crash(at));
             }
-            if state.losses < self.losses && self.losers.contains(&node.id) {
+            if state.losses < self.losses && self.wipeable.contains(&node.id) {
                 actions.push(Action::Lose(at));
             }
         }
@@ -516,7 +516,7 @@ impl<S: Subject> Model for World<S> {
                 let Envelope { from, identity, message, .. } = &*envelope;
                 self.take(state, at, key, |subject, out| subject.on_message(*from, identity, message.clone(), out))
             }
-            Action::Saved(at) => self.after(state, at, &self.step(&state.nodes[at], (0, false), Node::saved)),
+            Action::Saved(at) => self.apply(state, at, &self.step(&state.nodes[at], (0, false), Node::sync)),
             Action::Give(number, input) => {
                 let at = self.index_of(self.inputs[number].to)?;
                 let cause = hash_of(&("input", number));
@@ -525,13 +525,13 @@ impl<S: Subject> Model for World<S> {
                 Some(next)
             }
             Action::Crash(at) => {
-                let mut next = self.after(state, at, &self.step(&state.nodes[at], (1, false), Node::crash))?;
+                let mut next = self.apply(state, at, &self.step(&state.nodes[at], (1, false), Node::crash))?;
                 next.crashes += 1;
                 Some(next)
             }
             Action::Lose(at) => {
                 let mut next =
-                    self.after(state, at, &self.step(&state.nodes[at], (2, false), |node| node.lose(self.lost)))?;
+                    self.apply(state, at, &self.step(&state.nodes[at], (2, false), |node| node.wipe(self.lost)))?;
                 next.losses += 1;
                 Some(next)
             }
@@ -557,7 +557,7 @@ impl<S: Subject> Model for World<S> {
 impl<S: Subject> Hash for State<S> {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.nodes.iter().for_each(|node| node.key.hash(hasher));
-        (self.network.key, self.told_key).hash(hasher);
+        (self.network.key, self.events_key).hash(hasher);
         self.given.hash(hasher);
     }
 }

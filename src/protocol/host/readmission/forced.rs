@@ -12,8 +12,8 @@ use crate::types::NodeId;
 const LISTEN_TICKS: u64 = 100;
 
 impl Host {
-    /// Whether this node's directory was restored on its own. Each such directory skips to another revision, so the members
-    /// must first settle on the highest.
+    /// Whether this node's directory was restored from a backup independently of its peers. Each restored directory
+    /// skips to a different revision, so the members must first agree on the highest.
     pub(in crate::host) fn is_restoring(&self) -> bool {
         let (durable, Some(log)) = (self.recovery.memory(), self.log()) else { return false };
         self.cluster().id.is_none()
@@ -27,7 +27,8 @@ impl Host {
         self.recovery.memory().is_forced() || self.is_restoring()
     }
 
-    /// Adopts the best log of any member, if the recovery is forced and all have responded. Returns whether it did.
+    /// Adopts the most up-to-date log of any member, if the recovery is forced and all have responded. Returns whether
+    /// it did.
     pub(super) fn force_log(&mut self, out: &mut Out) -> bool {
         let Some(strong) = self.strong.as_ref().filter(|_| self.is_forced()) else { return false };
         let reported = self.recovery.all_logs().map(|(node, log)| (node, log.clone()));
@@ -35,7 +36,7 @@ impl Host {
         let Some((_, best)) = logs.iter().max_by_key(|(_, log)| log.rank()) else { return false };
         let members = best.members.as_ref().map_or_else(|| self.members(), |members| members.members()).clone();
         let previous = best.previous.as_ref().map(|previous| previous.members().clone());
-        // That log may predate the present members, so any other sign of a node counts too.
+        // The adopted log may predate the current members, so the nodes known from other sources must respond too.
         let acceptors = self.cluster().view.iter().flat_map(|view| view.acceptors.members.iter());
         let running =
             self.recovery.memory().heard.keys().copied().filter(|node| self.admission.is_running(*node, self.clock));
@@ -69,7 +70,8 @@ impl Host {
         {
             warn!("forced recovery: continuing with what the members still have; cluster {id} gets a new ID");
             self.save_cluster(Cluster { id: Some(id.successor()), ..self.cluster().clone() }, out);
-            // All must respond again under the new ID. Otherwise another loss could derive the same one for another history.
+            // All nodes must respond again under the new cluster ID. Otherwise a second state loss could derive the
+            // same ID for a different history.
             self.recovery.discard_responses();
             return false;
         }

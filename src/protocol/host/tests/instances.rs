@@ -11,12 +11,12 @@ use crate::testing::archive::MockSource;
 
 const THREE: [u32; 3] = [1, 2, 3];
 
-fn named(number: u64) -> Instance {
+fn name_of(number: u64) -> Instance {
     format!("i{number}").parse().unwrap()
 }
 
 fn archived(number: u64) -> Record {
-    Record::Archive { instance: named(number), ballot: ballot(1, 1), value: Value::new("A") }
+    Record::Archive { instance: name_of(number), ballot: ballot(1, 1), value: Value::new("A") }
 }
 
 fn members(ids: &[u32]) -> Members {
@@ -40,7 +40,7 @@ fn in_handoff(count: u64) -> Durable {
 
 /// Delivers the recovery messages among a node's effects, and returns the receiver's effects.
 fn deliver(from: &Host, done: Vec<Effect>, to: &mut Host) -> Vec<Effect> {
-    let sender = Sender { identity: Some(from.identity().clone()), ..of(from.id.number(), 1) };
+    let sender = Sender { identity: Some(from.identity().clone()), ..sent_by(from.id.number(), 1) };
     let messages = sent(done).filter(|(_, message)| matches!(message, Message::Recovery(_)));
     effects(to, |host, out| messages.for_each(|(_, message)| host.on_message(sender.clone(), message, out)))
 }
@@ -55,7 +55,7 @@ fn response_to(new: &mut Host) -> (Host, Vec<Effect>) {
 
 /// The ballot in which a new instance is chosen.
 fn chosen_in(cluster: &mut HostCluster, id: u32, number: u64) -> Ballot {
-    match cluster.call(id, proposal(named(number), "A")) {
+    match cluster.call(id, proposal(name_of(number), "A")) {
         Done::Chosen(Outcome::Chosen { ballot, .. }) => ballot,
         other => panic!("{other:?}"),
     }
@@ -68,7 +68,7 @@ pub(crate) fn a_wiped_node_votes_only_after_it_has_every_instance() {
     cluster.adapter.is_lost = Some(|message| matches!(message, Message::Paxos(_)));
     for id in [1, 2] {
         let accepted =
-            |number| Record::Accept { instance: named(number), ballot: ballot(1, 1), value: Value::new("A") };
+            |number| Record::Accept { instance: name_of(number), ballot: ballot(1, 1), value: Value::new("A") };
         let records = (0..900).map(archived).chain((900..1200).map(accepted));
         records.for_each(|record| cluster.write(node(id), record, true));
         cluster.boot(id, &THREE);
@@ -80,7 +80,7 @@ pub(crate) fn a_wiped_node_votes_only_after_it_has_every_instance() {
     assert_eq!((paxos.decided_count(), paxos.instance_count()), (900, 1200));
 }
 
-/// The old acceptors may be deleted as soon as the new one reports.
+/// The old acceptors may be deleted as soon as the new one reports that it has copied their state.
 #[test]
 pub(crate) fn a_handoff_syncs_the_copied_archive() {
     let mut new = production(2, in_handoff(0), 2);
@@ -93,7 +93,7 @@ pub(crate) fn a_handoff_syncs_the_copied_archive() {
 
 /// The response skips a value that the node had not synced when it sent the inquiry.
 #[test]
-pub(crate) fn a_response_to_an_earlier_start_does_not_complete_a_handoff() {
+pub(crate) fn response_from_before_a_crash_does_not_complete_a_handoff() {
     let (old, late) = response_to(&mut production(2, in_handoff(1), 2));
     let mut restarted = production(2, in_handoff(0), 3);
     effects(&mut restarted, Host::on_tick);
@@ -102,7 +102,7 @@ pub(crate) fn a_response_to_an_earlier_start_does_not_complete_a_handoff() {
 }
 
 #[test]
-fn the_fast_ballot_resumes_after_a_membership_change_once_the_node_has_copied() {
+fn fast_ballot_resumes_in_a_new_view_once_instances_are_copied() {
     let mut cluster = HostCluster::of(&THREE, 1);
     cluster.run(300);
     assert_eq!(chosen_in(&mut cluster, 1, 0), Ballot { round: 0, node: NodeId::GUEST });
@@ -112,7 +112,7 @@ fn the_fast_ballot_resumes_after_a_membership_change_once_the_node_has_copied() 
     for id in 1..=4 {
         assert_eq!(chosen_in(&mut cluster, id, id.into()), fast, "node {id}");
     }
-    // A node copies again after each start.
+    // A node copies the instances again after each start.
     cluster.adapter.is_lost = Some(|message| matches!(message, Message::Recovery(recovery::Message::Told(_))));
     cluster.boot(4, &[1]);
     cluster.run(100);
@@ -128,7 +128,7 @@ fn non_acceptor_evicts_archived_instances() {
     let source = Arc::new(MockSource::default());
     let mut durable = Durable { archive: source.load(), ..Durable::default() };
     let (ballot, value) = (ballot(1, 1), Value::new(&"x".repeat(1 << 20)));
-    for instance in (0..10).map(named) {
+    for instance in (0..10).map(name_of) {
         durable.apply(&Record::Archive { instance: instance.clone(), ballot, value: value.clone() });
         source.write(Known { instance, ballot, value: value.clone() });
     }
@@ -141,10 +141,10 @@ fn non_acceptor_evicts_archived_instances() {
 #[test]
 pub(crate) fn a_handoff_copies_the_retired_prefixes() {
     let mut durable = in_handoff(0);
-    durable.apply(&Record::Retire { prefix: named(1) });
+    durable.apply(&Record::Retire { prefix: name_of(1) });
     let (mut old, mut new) = (production(1, durable, 1), production(2, in_handoff(0), 2));
     let inquiry = effects(&mut new, Host::on_tick);
     let response = deliver(&new, inquiry, &mut old);
-    assert!(deliver(&old, response, &mut new).contains(&Effect::Save(Record::Retire { prefix: named(1) })));
-    assert!(new.paxos.is_retired(&named(17)));
+    assert!(deliver(&old, response, &mut new).contains(&Effect::Save(Record::Retire { prefix: name_of(1) })));
+    assert!(new.paxos.is_retired(&name_of(17)));
 }

@@ -32,7 +32,7 @@ fn find_leader(cluster: &HostCluster) -> Option<&Host> {
 }
 
 /// Five members that grew from three. Node 1 and the joiners have a write that 2 and 3 lack; all are stopped.
-fn grown() -> HostCluster {
+fn grown_cluster() -> HostCluster {
     let mut cluster = HostCluster::of(&THREE, 1);
     assert!(cluster.put(1, "old"));
     [4, 5].into_iter().for_each(|id| cluster.add(id, 1));
@@ -45,7 +45,7 @@ fn grown() -> HostCluster {
 }
 
 #[test]
-pub(crate) fn contacts_are_not_the_members() {
+pub(crate) fn recovery_counts_current_members_not_contacts() {
     let mut cluster = HostCluster::of(&THREE, 1);
     assert!(cluster.put(1, "old"));
     cluster.stop(&[2, 3]);
@@ -58,7 +58,7 @@ pub(crate) fn contacts_are_not_the_members() {
 
 #[test]
 pub(crate) fn node_with_a_corrupt_entry_sends_no_log_state() {
-    let mut cluster = grown();
+    let mut cluster = grown_cluster();
     cluster.wipe(1);
     cluster.corrupt(3, 2..=2);
     cluster.boot(3, &THREE);
@@ -90,7 +90,7 @@ pub(crate) fn a_wiped_first_member_listens_for_its_peers() {
 }
 
 #[test]
-fn a_failed_save_denies_a_chosen_value_only_while_no_other_node_can_have_it() {
+fn failed_save_is_definite_only_if_no_other_node_can_have_the_value() {
     let mut cluster = HostCluster::of(&[1], 1);
     let chosen = cluster.call(1, propose(0, "value"));
     assert_eq!(chosen.clone().withheld(cluster.host(1), 0), Done::Chosen(Outcome::NoRoom));
@@ -99,7 +99,7 @@ fn a_failed_save_denies_a_chosen_value_only_while_no_other_node_can_have_it() {
 }
 
 #[test]
-fn sole_member_keeps_listening_after_a_failed_save() {
+fn sole_member_keeps_listening_for_former_peers_after_a_failed_save() {
     let mut cluster = HostCluster::of(&[1], 1);
     cluster.stop(&[1]);
     cluster.boot(1, &[1]);
@@ -110,7 +110,7 @@ fn sole_member_keeps_listening_after_a_failed_save() {
 }
 
 #[test]
-fn a_sole_acceptor_listens_whatever_its_log_holds() {
+fn sole_acceptor_listens_for_former_peers_regardless_of_its_log() {
     use crate::log::entries::Command;
 
     for has_added_member in [false, true] {
@@ -182,7 +182,7 @@ fn an_empty_caller_is_not_taken_for_a_member() {
         let (mut cluster, mut other) = (HostCluster::of(&THREE, 1), HostCluster::empty(2));
         other.boot(3, &[1]);
         let identity = Identity { progress: Some(1), ..Identity::clone(other.host(3).identity()) };
-        let (life, sender) = (identity.life, Sender { identity: Some(Arc::new(identity)), ..of(3, 1) });
+        let (life, sender) = (identity.life, Sender { identity: Some(Arc::new(identity)), ..sent_by(3, 1) });
         if !is_running {
             cluster.stop(&[3]);
         }
@@ -198,7 +198,7 @@ fn an_empty_caller_is_not_taken_for_a_member() {
 }
 
 #[test]
-fn an_initial_member_that_starts_late_gets_the_id() {
+fn initial_member_that_starts_late_learns_the_cluster_id() {
     let mut cluster = HostCluster::empty(1);
     [1, 2].into_iter().for_each(|id| cluster.boot_as(true, id, &THREE));
     assert!(cluster.put(1, "early"));
@@ -252,7 +252,7 @@ fn wiped_nodes_do_not_bootstrap_again_after_a_write() {
 }
 
 #[test]
-fn empty_nodes_with_different_lists_do_not_bootstrap() {
+fn empty_nodes_with_different_contact_lists_do_not_bootstrap() {
     let mut cluster = HostCluster::empty(1);
     cluster.boot(1, &[1, 2]);
     [2, 3].into_iter().for_each(|id| cluster.boot(id, &THREE));
@@ -316,7 +316,7 @@ fn acceptors_stay_consistent_under_random_changes_and_faults() {
     assert!(views > 4 * seeds, "{views}");
 }
 
-/// Returns how many views there were.
+/// Runs random membership changes and faults, and returns the number of acceptor views.
 fn churn(seed: u64) -> u64 {
     const ALL: [u32; 5] = [1, 2, 3, 4, 5];
     let initial = &ALL[..1 + seed as usize % 3];

@@ -196,7 +196,7 @@ fn sent(state: &ModelState) -> impl Iterator<Item = (NodeId, &Identity, &Message
 }
 
 fn one_value_is_chosen(_: &World<ModelHost>, state: &ModelState) -> bool {
-    let responses = state.told.iter().filter_map(|(_, response)| match response {
+    let responses = state.events.iter().filter_map(|(_, response)| match response {
         ClientResponse::Chosen(value) => Some(value),
         ClientResponse::Written(_) | ClientResponse::Read(_) => None,
     });
@@ -211,7 +211,7 @@ fn one_value_per_ballot(_: &World<ModelHost>, state: &ModelState) -> bool {
 
 /// Any majority of the voting nodes must include the value of every acknowledged write and every read.
 fn no_majority_misses_a_write(_: &World<ModelHost>, state: &ModelState) -> bool {
-    let responses = state.told.iter().filter_map(|(_, response)| match response {
+    let responses = state.events.iter().filter_map(|(_, response)| match response {
         ClientResponse::Written(timestamp) | ClientResponse::Read(Some(timestamp)) => Some(*timestamp),
         ClientResponse::Chosen(_) | ClientResponse::Read(None) => None,
     });
@@ -256,7 +256,7 @@ const PAXOS_COVERAGE: &[Named] = &[
         let known = state.nodes.iter().filter(|node| node.losses > 0);
         known.filter_map(|node| host(node).paxos.remembered(&Instance::default())).any(|known| known.is_inherited)
     }),
-    ("both clients get a response", |_, state| state.told.len() == 2),
+    ("both clients get a response", |_, state| state.events.len() == 2),
 ];
 
 const REGISTER_COVERAGE: &[Named] = &[
@@ -266,14 +266,14 @@ const REGISTER_COVERAGE: &[Named] = &[
         };
         sent(state).any(|(_, identity, message)| identity.life.incarnation > 0 && stores(message))
     }),
-    ("both clients get a response", |_, state| state.told.len() == 2),
+    ("both clients get a response", |_, state| state.events.len() == 2),
 ];
 
 fn initial_member(id: NodeId) -> (ModelHost, Durable) {
     process(id, Durable::empty(), StartContext { is_new: true, ..StartContext::default() })
 }
 
-/// A wiped node that recovers only `part`. Responses about other parts would only add states.
+/// A wiped node that recovers only `part` of its state. Recovering the rest would only enlarge the state space.
 fn wiped_node(part: Part, id: NodeId, losses: u8) -> (ModelHost, Durable) {
     let context = StartContext { joins: true, random: losses.into(), ..StartContext::default() };
     let mut durable = process(id, Durable::empty(), context).1;
@@ -294,14 +294,14 @@ fn world(inputs: [(u32, Input); 2], loser: u32) -> World<ModelHost> {
     } else {
         |id, losses| wiped_node(Part::Register, id, losses)
     };
-    (world.losers, world.lost, world.losses) = (vec![node(loser)], wiped, 1);
+    (world.wipeable, world.lost, world.losses) = (vec![node(loser)], wiped, 1);
     world.properties = SAFETY.to_vec();
     world
 }
 
 /// Partitions the two nodes that keep their disks, so that the third one belongs to every majority.
 fn partitioned(mut world: World<ModelHost>) -> World<ModelHost> {
-    let others: Vec<NodeId> = world.members.iter().copied().filter(|id| !world.losers.contains(id)).collect();
+    let others: Vec<NodeId> = world.members.iter().copied().filter(|id| !world.wipeable.contains(id)).collect();
     world.cuts = vec![(others[0], others[1])];
     world
 }
@@ -311,7 +311,7 @@ fn acceptor_loss() -> World<ModelHost> {
     world([(1, Input::Propose("A")), (2, Input::Propose("B"))], 3)
 }
 
-/// Two nodes propose, and one of them loses its disk, perhaps before.
+/// Two nodes propose, and one of them loses its disk, before or after its proposal.
 fn proposer_loss() -> World<ModelHost> {
     world([(1, Input::Propose("A")), (2, Input::Propose("B"))], 2)
 }
@@ -321,7 +321,7 @@ fn replica_loss() -> World<ModelHost> {
     world([(1, Input::Write("A")), (2, Input::Read)], 3)
 }
 
-/// Two nodes write, and one of them loses its disk, perhaps before.
+/// Two nodes write, and one of them loses its disk, before or after its write.
 fn writer_loss() -> World<ModelHost> {
     world([(1, Input::Write("A")), (2, Input::Write("B"))], 2)
 }
@@ -330,7 +330,7 @@ fn writer_loss() -> World<ModelHost> {
 const MAX_STATES: usize = 4_000_000;
 
 /// Explores every state.
-fn exhaust(mut world: World<ModelHost>, sights: &[Named]) {
+fn explore_all(mut world: World<ModelHost>, sights: &[Named]) {
     world.sights = sights.to_vec();
     let checker = world.checker().threads(2).target_state_count(MAX_STATES).spawn_dfs().join();
     let (states, depth) = (checker.unique_state_count(), checker.max_depth());
@@ -340,19 +340,19 @@ fn exhaust(mut world: World<ModelHost>, sights: &[Named]) {
 }
 
 pub(crate) fn an_acceptor_loses_its_disk() {
-    exhaust(partitioned(acceptor_loss()), &[COVERAGE, PAXOS_COVERAGE].concat());
+    explore_all(partitioned(acceptor_loss()), &[COVERAGE, PAXOS_COVERAGE].concat());
 }
 
 pub(crate) fn a_proposer_loses_its_disk() {
-    exhaust(partitioned(proposer_loss()), &[COVERAGE, PAXOS_COVERAGE].concat());
+    explore_all(partitioned(proposer_loss()), &[COVERAGE, PAXOS_COVERAGE].concat());
 }
 
 pub(crate) fn a_copy_loses_its_disk() {
-    exhaust(partitioned(replica_loss()), &[COVERAGE, REGISTER_COVERAGE].concat());
+    explore_all(partitioned(replica_loss()), &[COVERAGE, REGISTER_COVERAGE].concat());
 }
 
 pub(crate) fn a_writer_loses_its_disk() {
-    exhaust(partitioned(writer_loss()), &[COVERAGE, REGISTER_COVERAGE].concat());
+    explore_all(partitioned(writer_loss()), &[COVERAGE, REGISTER_COVERAGE].concat());
 }
 
 /// A defect, the exploration that finds it, and the violated property.

@@ -76,7 +76,7 @@ fn a_bootstrap_does_not_wait_for_joiners_that_only_its_peers_know() {
 }
 
 #[test]
-fn corrupt_entries_are_fetched_from_a_member_that_they_name() {
+fn corrupt_log_is_repaired_from_a_member_added_in_the_corrupt_entries() {
     let mut cluster = HostCluster::of(&[1], 1);
     cluster.add(2, 1);
     assert!(cluster.put(1, "old"));
@@ -91,7 +91,7 @@ fn corrupt_entries_are_fetched_from_a_member_that_they_name() {
 }
 
 #[test]
-fn a_corrupt_entry_without_a_copy_is_given_up() {
+fn corrupt_entry_is_discarded_if_no_peer_has_a_copy() {
     let (mut cluster, leader) = with_unreplicated_entry(&[1, 2]);
     let end = cluster.log(leader).memory().length();
     cluster.stop(&[leader]);
@@ -102,7 +102,7 @@ fn a_corrupt_entry_without_a_copy_is_given_up() {
 }
 
 #[test]
-fn a_corrupt_first_entry_without_a_copy_is_given_up() {
+fn corrupt_first_entry_is_discarded_if_no_peer_has_a_copy() {
     let mut cluster = HostCluster::empty(1);
     cluster.adapter.is_lost = Some(|message| matches!(message, Message::Log(log::Message::Accept { .. })));
     [1, 2].into_iter().for_each(|id| cluster.boot_as(true, id, &[1, 2]));
@@ -145,7 +145,7 @@ fn recovery_completes_after_the_only_holder_of_the_best_log_stops() {
 }
 
 #[test]
-fn a_source_is_tried_again_after_its_own_repair() {
+fn repair_retries_a_peer_once_that_peer_is_repaired() {
     let all = [1, 2, 3];
     let mut cluster = HostCluster::empty(1);
     all.into_iter().for_each(|id| cluster.boot_as(true, id, &all));
@@ -157,7 +157,7 @@ fn a_source_is_tried_again_after_its_own_repair() {
         cluster.boot(id, &all);
     }
     cluster.run(50);
-    // Node 3 is up just long enough to repair one of the two.
+    // Node 3 is up just long enough to repair one of the two corrupt nodes.
     cluster.boot(3, &all);
     cluster.stop(&[2]);
     cluster.boot(2, &all);

@@ -20,13 +20,13 @@ fn response_to(recovery: DurableState, message: Recovery) -> Option<Recovery> {
     let durable = Durable { recovery: DurableState { heard, ..recovery }, ..Durable::default() };
     let mut host = Host::new(node(1), first_nodes(3), Options::default(), durable, 7);
     let identity = Some(Arc::new(Identity { life, ..Identity::default() }));
-    let sender = Sender { identity, ..of(2, host.generation()) };
+    let sender = Sender { identity, ..sent_by(2, host.generation()) };
     let (_, Message::Recovery(response)) = sent(receive(&mut host, sender, message)).next()? else { return None };
     Some(response)
 }
 
 #[test]
-pub(crate) fn node_sends_no_page_of_a_lost_part() {
+pub(crate) fn recovering_node_does_not_send_state_that_it_has_lost() {
     for forgotten in [false, true] {
         let mut state = DurableState::default();
         state.forgotten.extend(forgotten.then_some(Part::Single));
@@ -51,7 +51,7 @@ pub(crate) fn corrupt_node_does_not_report_itself_empty() {
 
 /// The empty disk may have replaced one with votes.
 #[test]
-fn corruption_of_an_empty_disk_lets_no_part_vote() {
+fn corrupt_empty_node_votes_in_no_protocol() {
     let corruption = Corruption { table: "node".to_owned(), what: "a row".to_owned(), at: String::new() };
     let parts = [None].into_iter().chain(Part::ALL.map(Some));
     for (forgotten, joins) in parts.flat_map(|part| [(part, false), (part, true)]) {
@@ -65,7 +65,7 @@ fn corruption_of_an_empty_disk_lets_no_part_vote() {
     }
 }
 
-/// The page with the epochs is stale, the one with the entries is not.
+/// Simulates a partial rollback: the disk page with the epochs is stale, but the page with the entries is current.
 #[test]
 pub(crate) fn an_epoch_older_than_the_entries_is_noticed_at_the_start() {
     let ballot = |round| Some(Ballot { round, node: node(2) });
@@ -79,8 +79,8 @@ pub(crate) fn an_epoch_older_than_the_entries_is_noticed_at_the_start() {
     }
 }
 
-/// After a restart a node still does not know what it sent in this generation before it lost its state. But a node that
-/// has not lost it must accept posts at once, or a new lab would not work right after a restart.
+/// After a lab restart, a recovering node still does not know what it sent in this generation before its state loss.
+/// But an intact node must accept posts at once, or a lab would not work right after a restart.
 #[test]
 fn recovering_node_stays_recovering_after_a_lab_restart() {
     for forgotten in [BTreeSet::new(), [Part::Board].into()] {
@@ -97,13 +97,13 @@ fn recovering_node_stays_recovering_after_a_lab_restart() {
 /// would discard its state.
 #[test]
 fn entering_another_generation_clears_peer_boot_ids() {
-    let life = |nonce| BootId { start: 1, nonce, ..BootId::default() };
+    let id = |nonce| BootId { start: 1, nonce, ..BootId::default() };
     let mut durable = Durable::empty();
-    durable.apply(&Record::Recovery(Saved::Hear { node: node(2), heard: PeerState { life: life(1), progress: 9 } }));
+    durable.apply(&Record::Recovery(Saved::Hear { node: node(2), heard: PeerState { life: id(1), progress: 9 } }));
     let begin = durable.begin_in(7).unwrap();
     begin.iter().for_each(|record| durable.apply(record));
     let mut host = Host::new(node(1), first_nodes(3), Options::default(), durable, 7);
-    let sender = Sender { identity: Some(Arc::new(Identity { life: life(2), ..Identity::default() })), ..of(2, 7) };
+    let sender = Sender { identity: Some(Arc::new(Identity { life: id(2), ..Identity::default() })), ..sent_by(2, 7) };
     let done = receive(&mut host, sender, Message::Elsewhere);
     assert!(matches!(done[..], [Effect::Save(_)]), "{done:?}");
 
@@ -134,10 +134,10 @@ fn sender_in(host: &Host, (from, incarnation, knows_loss): (u32, u64, bool)) -> 
     let incarnations = knows_loss.then_some((node(2), LOST)).into_iter().collect::<BTreeMap<_, _>>();
     let life = BootId { incarnation, start: 1, ..BootId::default() };
     let identity = Some(Arc::new(Identity { life, incarnations, ..Identity::default() }));
-    Sender { identity, ..of(from, host.generation()) }
+    Sender { identity, ..sent_by(from, host.generation()) }
 }
 
-/// Node 2 promises, and messages of these senders then show that it has lost its state.
+/// Node 2 promises, and messages from `witnesses` then reveal its state loss. Checks that the promise no longer counts.
 fn count_promises(witnesses: &[(u32, u64, bool)]) {
     let mut host = Host::new(node(1), first_nodes(5), Options::default(), Durable::default(), 7);
     let ask = proposal(Instance::default(), "red");
@@ -161,8 +161,8 @@ fn count_promises(witnesses: &[(u32, u64, bool)]) {
     assert!(accepts((4, 0, true), &promise));
 }
 
-/// Node 1 of `nodes`, which has sent inquiries about these parts; and its disk.
-fn inquiring(nodes: u32, parts: &[Part]) -> (Host, Durable) {
+/// Node 1 in a cluster of `nodes`, after it has sent inquiries about these lost parts of its state; and its disk.
+fn inquiring_host(nodes: u32, parts: &[Part]) -> (Host, Durable) {
     let mut durable = Durable::default();
     durable.recovery.forgotten.extend(parts);
     durable.log.proven = !parts.contains(&Part::Log);
@@ -177,7 +177,7 @@ fn inquiring(nodes: u32, parts: &[Part]) -> (Host, Durable) {
 pub(crate) fn responses_from_before_a_state_loss_do_not_count() {
     let pages = [(Part::Single, Page::Single { rows: Vec::new(), more: false }), (Part::Log, log_page(None, 0, 0))];
     for (part, page) in pages {
-        let (mut host, _) = inquiring(5, &[part]);
+        let (mut host, _) = inquiring_host(5, &[part]);
         let response = Recovery::Told(first_page(part, Some(page)));
         for (sender, is_enough) in
             [((2, 0, false), false), ((3, 0, true), false), ((4, 0, true), false), ((2, LOST, false), true)]
@@ -203,10 +203,10 @@ pub(crate) fn log_recovery_inquires_again_after_a_full_disk() {
         let (began, entries) = (Some(log::Beginning { accepted: None, length: 0, start: 1 }), chain.page(0, count, 99));
         Message::Log(log::Message::Accept { epoch, began, after: 0, hash: 0, entries, committed: 0 })
     };
-    let deliver = |host: &mut Host, from, message: Message| receive(host, of(from, 1), message);
+    let deliver = |host: &mut Host, from, message: Message| receive(host, sent_by(from, 1), message);
     let votes = |host: &Host| host.strong().unwrap().log().votes();
 
-    let (mut host, mut durable) = inquiring(3, &[Part::Log]);
+    let (mut host, mut durable) = inquiring_host(3, &[Part::Log]);
     for effect in [2, 3].into_iter().flat_map(|from| deliver(&mut host, from, response.clone())) {
         if let Effect::Save(record) = effect {
             durable.apply(&record);
@@ -229,7 +229,7 @@ fn run_with_loopback(host: &mut Host, input: impl FnOnce(&mut Host, &mut Out)) -
     let (mut all, mut next) = (Vec::new(), effects(host, input));
     while !next.is_empty() {
         for (to, message) in sent(std::mem::take(&mut next)) {
-            next.extend((to == node(1)).then(|| receive(host, of(1, 1), message.clone())).into_iter().flatten());
+            next.extend((to == node(1)).then(|| receive(host, sent_by(1, 1), message.clone())).into_iter().flatten());
             all.push(message);
         }
     }
@@ -254,7 +254,7 @@ fn log_recovery_ignores_the_nodes_own_membership_entry() {
     assert_eq!(inquiries.map(|(to, _)| to).collect::<BTreeSet<_>>(), [2, 3].map(node).into());
     for from in [2, 3] {
         assert!(host.recovery().is_forgotten(Part::Log), "the response of {from} is needed");
-        receive(&mut host, of(from, 1), Recovery::Told(first_page(Part::Log, Some(log_page(None, 0, 0)))));
+        receive(&mut host, sent_by(from, 1), Recovery::Told(first_page(Part::Log, Some(log_page(None, 0, 0)))));
     }
     assert!(!host.recovery().is_forgotten(Part::Log));
 }
@@ -280,7 +280,7 @@ pub(crate) fn removed_member_is_queried_until_its_removal_is_chosen() {
             (0..3).for_each(|_| _ = effects(&mut recovering, Host::on_tick));
             let log = host(2, other_has, committed).strong().unwrap().log().tell().unwrap();
             let response = first_page(Part::Log, Some(Page::Log(Box::new(log))));
-            receive(&mut recovering, of(2, 1), Recovery::Told(response));
+            receive(&mut recovering, sent_by(2, 1), Recovery::Told(response));
             let (is_chosen, is_lost) = (other_has && committed == 2, recovering.recovery().is_forgotten(Part::Log));
             assert_eq!(is_lost, !is_chosen, "{has_itself} {other_has} {committed}");
         }
@@ -289,7 +289,7 @@ pub(crate) fn removed_member_is_queried_until_its_removal_is_chosen() {
 
 /// Both members were wiped while a third node was joining, which has the only copy of the log.
 #[test]
-fn an_ignored_caller_must_confirm_a_bootstrap() {
+fn bootstrap_waits_for_a_caller_even_if_its_message_was_ignored() {
     let life = BootId { start: 1, ..BootId::default() };
     let notice = Message::from(Recovery::Remember { life: BootId::default(), progress: 0 });
     let later_incarnation = BTreeMap::from([(node(1), LOST)]);
@@ -299,9 +299,9 @@ fn an_ignored_caller_must_confirm_a_bootstrap() {
         (notice, later_incarnation),
     ];
     for ((message, incarnations), is_unused) in ignored.iter().flat_map(|call| [(call, false), (call, true)]) {
-        let (mut host, _) = inquiring(2, &Part::ALL);
+        let (mut host, _) = inquiring_host(2, &Part::ALL);
         let identity = Identity { life, incarnations: incarnations.clone(), ..Identity::default() };
-        let caller = Sender { identity: Some(Arc::new(identity)), ..of(5, host.generation()) };
+        let caller = Sender { identity: Some(Arc::new(identity)), ..sent_by(5, host.generation()) };
         receive(&mut host, caller, message.clone());
         (0..100).for_each(|_| _ = effects(&mut host, Host::on_tick));
         abstain(&mut host, 2, true);

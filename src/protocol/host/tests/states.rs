@@ -19,7 +19,7 @@ fn states_after_boot(cluster: &mut HostCluster, id: u32) -> Vec<State> {
 }
 
 #[test]
-fn node_passes_through_the_states_of_the_table() {
+fn node_follows_the_documented_state_transitions() {
     let mut cluster = HostCluster::empty(1);
     cluster.boot(2, &[1, 2]);
     assert_eq!(states_after_boot(&mut cluster, 1), [Empty, Voting], "bootstrap");

@@ -1,12 +1,12 @@
-//! Every mutant that the scripts and tables of an overlay must find is killed.
+//! Checks that each overlay's golden scripts and unit tests kill its mutants.
 
 use super::super::{Finder, Mutant};
 use super::{Check, assert_killed};
 use crate::overlay::{chord, counter, flood, index};
 
-/// What finds the defects of one overlay.
+/// The tests that must kill the mutants of one overlay.
 struct Suite {
-    /// How the names of its mutants begin.
+    /// The common prefix of its mutants' names.
     prefix: &'static str,
     scripts: &'static [&'static str],
     holds: fn(&str) -> bool,

@@ -179,7 +179,8 @@ pub(in crate::paxos) struct Sequence {
     archive: Archive,
     /// The values that are only in the archive.
     evicted: Summary,
-    /// The later values, which are in memory, each with the summary of the prefix that it ends.
+    /// The values in memory, which follow the evicted ones. Each has the summary of the sequence up to and including
+    /// it.
     cached: VecDeque<(Instance, Summary)>,
     cached_bytes: usize,
     /// The digest and the total size of all values.
@@ -327,7 +328,7 @@ impl Paxos {
         (self.ext.sequence.summary().digest, self.ext.sequence.values)
     }
 
-    /// The digest of the values at the recent point when the digest of the names was `names`.
+    /// The digest of the values at the time when the digest of the names was `names`; `None` unless that was recently.
     pub(crate) fn digest_of_values(&self, names: u64) -> Option<u64> {
         let mut recent = iter::once(self.digests()).chain(self.ext.sequence.earlier.iter().copied());
         recent.find(|(known, _)| *known == names).map(|(_, values)| values)

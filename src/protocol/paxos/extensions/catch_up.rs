@@ -84,7 +84,7 @@ pub(super) struct CatchUp {
     /// A random number that identifies this start of the node.
     incarnation: u64,
     positions: BTreeMap<NodeId, Position>,
-    /// The peer whose page last had new values, until a page of another peer has none.
+    /// The peer that is currently sending this node new values. Cleared when another peer's page has no new value.
     source: Option<NodeId>,
     /// The tick until which this node counts as catching up.
     behind_until_ticks: u64,
@@ -117,7 +117,8 @@ impl Paxos {
     pub(crate) fn page_request(&self, peer: NodeId) -> Ask {
         let Position { incarnation, number, digest, .. } =
             self.ext.catch_up.positions.get(&peer).copied().unwrap_or_default();
-        // A matching digest of names lets the peer skip values, which it must not while a conflict is being located.
+        // A peer skips the values whose names match the digest. It must not while this node searches for a conflicting
+        // value.
         let skips = self.ext.catch_up.suspects.get(&peer).is_none_or(Option::is_some);
         let shorter =
             OMITTED.into_iter().filter(|_| skips).filter_map(|omitted| self.ext.sequence.summary_without(omitted));
@@ -164,8 +165,8 @@ impl Paxos {
         self.page_of(ask, PAGE_DECISIONS)
     }
 
-    /// The page for a poll. It is empty while this node is catching up and the peer is ahead: it would only get its own
-    /// values back.
+    /// The page that responds to a poll. It is empty while this node is catching up and the peer is ahead, because the
+    /// peer would only get its own values back.
     pub(super) fn polled_page(&self, ask: &Ask) -> Answer {
         let is_behind =
             self.now_ticks < self.ext.catch_up.behind_until_ticks && self.ext.sequence.summary().count < ask.count;
@@ -243,7 +244,7 @@ impl Paxos {
             Position { incarnation: Some(page.life), number: page.upto, digest: page.upto_digest, futile_pages };
         let cursor = page.upto_digest.map(|digest| Cursor { number: page.upto, digest });
         if let Some(cursor) = cursor.filter(|cursor| self.options.archive && *cursor != before) {
-            // After the values, so that no crash keeps the cursor and loses them.
+            // The cursor is written after the values, so that no crash keeps the cursor but loses the values.
             out.note(Record::Cursor { peer: from, cursor });
         }
         has_advanced && !is_redundant
@@ -253,10 +254,11 @@ impl Paxos {
         self.options.archive.then_some(self.ext.catch_up.incarnation)
     }
 
-    /// For recovery and handoffs between nodes that both archive: the page that goes with a response.
+    /// The page of learned values that accompanies a recovery or handoff response, if both nodes archive.
     ///
-    /// The response lists only the instances without a learned value, and only if this page is the last one. So the
-    /// receiver has every instance of that range of names as it is at this moment, in one form or the other.
+    /// The response itself lists only the instances without a learned value, and only if this page is the last one. So
+    /// the receiver gets the current state of every instance in that range of names, either as a learned value or as an
+    /// open instance.
     pub(crate) fn pending_page(&self, ask: Option<&Ask>) -> Option<Answer> {
         ask.filter(|_| self.options.archive).map(|ask| self.page(ask))
     }

@@ -31,7 +31,7 @@ use crate::quorum::{Members, Tally};
 use crate::types::{Ballot, Instance, NodeId, Value};
 use crate::{Event, Out, Record};
 
-/// An Offer waits for the slowest acceptor twice as long as for a majority, plus this: longer than a sync normally takes.
+/// The margin of an Offer's timeout, which is otherwise twice the round trip to a majority. Longer than a normal sync.
 const OFFER_TICKS: u64 = 5;
 
 impl Paxos {
@@ -114,12 +114,12 @@ impl Paxos {
     }
 
     /// Records that this node has copied the instances of a majority in this view.
-    pub(crate) const fn copied(&mut self) {
+    pub(crate) const fn mark_copied(&mut self) {
         self.ext.has_copied = true;
     }
 
-    /// Sets whether a majority may still be empty. An Offer is accepted without a majority's promises, and empty nodes
-    /// that saw it here would wait forever for a recovery.
+    /// Sets whether a majority of the nodes may still be empty. Offers are then disabled: one is accepted without a
+    /// majority's promises, and empty nodes that saw this acceptance would wait forever for a recovery.
     pub(crate) const fn set_bootstrapping(&mut self, is_bootstrapping: bool) {
         self.ext.is_bootstrapping = is_bootstrapping;
     }

@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn limit_waits_for_members_that_support_it() {
+    fn setting_the_limit_requires_members_that_support_it() {
         assert_eq!(version(&command(5, None)), V7);
     }
 

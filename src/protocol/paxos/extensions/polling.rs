@@ -23,7 +23,7 @@ const RESOLVE_STAGGER_TICKS: u64 = 20;
 const RESOLVE_DEADLINE_TICKS: u64 = 6000;
 /// The maximum number of open instances in one Learn.
 const MAX_POLLED_INSTANCES: usize = 256;
-/// The ticks between an acceptance and the first poll that names its instance; most are decided within one.
+/// The ticks between an acceptance and the first poll that names its instance. Most instances are decided sooner.
 const OPEN_TICKS: u64 = 20;
 
 impl Paxos {

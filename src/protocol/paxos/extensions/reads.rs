@@ -22,7 +22,7 @@ pub(super) struct Reader {
     /// Distinguishes the Reports for this read from earlier ones.
     tag: u64,
     reported: Tally,
-    /// The acceptors whose Report has no value that this node has yet to learn.
+    /// The acceptors that have reported no value, or whose reported value this node has since learned.
     settled: Tally,
     retry_at_ticks: u64,
     deadline_ticks: u64,
@@ -55,7 +55,7 @@ impl Paxos {
 
     /// Passes a committed retirement to the acceptors. The client gets [`Outcome::Retired`] once all have stored it, or a
     /// majority if the others are late.
-    pub(crate) fn announce(&mut self, request: RequestId, prefix: Instance, deadline_ticks: u64, out: &mut Out) {
+    pub(crate) fn send_retired(&mut self, request: RequestId, prefix: Instance, deadline_ticks: u64, out: &mut Out) {
         self.retire(&prefix, out);
         self.add_reader((prefix, request), deadline_ticks, true, out);
     }

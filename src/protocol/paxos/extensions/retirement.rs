@@ -108,7 +108,7 @@ impl Paxos {
             return;
         }
         out.save(Record::Retire { prefix: prefix.clone() });
-        // That save also syncs the archive, whose last record must not be saved again once it is deleted.
+        // Saving the retirement also syncs the archive, so `sync_archive` will not save a deleted record again.
         self.ext.is_archive_synced = true;
         self.ext.retirement.undeleted.push(prefix.clone());
         self.abort_proposers(prefix.as_str(), &Outcome::Retired, out);
@@ -136,7 +136,7 @@ impl Paxos {
         } else if self.ext.sequence.source().is_none() {
             self.delete_unarchived(&instances);
         } else if batch.iter().any(|(instance, learned)| learned.is_some() && self.instances.contains_key(instance)) {
-            // The cache has no gaps, so its values are deleted once they have left it.
+            // Values cannot be removed from the middle of the cache, so they are evicted before they are deleted.
             return self.evict(0);
         } else {
             let learned = || batch.iter().filter_map(|(instance, learned)| Some((instance, &learned.as_ref()?.1)));

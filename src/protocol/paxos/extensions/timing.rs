@@ -15,19 +15,19 @@ use crate::types::{Instance, NodeId};
 
 /// The bandwidth that a first attempt assumes: 6.5 Mbit/s.
 pub(super) const BYTES_PER_TICK: usize = 8 << 10;
-/// Values that take longer than a tick wait while this much is in flight, so that no ballot expires in a send queue.
+/// The maximum bytes in flight. Further large values are queued, so that no ballot times out in a send queue.
 const WINDOW_BYTES: usize = 1 << 20;
 /// The maximum that size and attempts add to a timeout: the transport abandons a call after five seconds.
 const MAX_EXTENSION_TICKS: u64 = 600;
 /// Latencies that differ by this much count as equal.
 const JITTER_TICKS: u64 = 2;
 
-/// Measured round trips with a sync, in ticks.
+/// Measured round-trip times, including the acceptor's sync, in ticks.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Latency {
-    /// To the slowest acceptor that responds.
+    /// The round trip to the slowest acceptor that responds.
     pub(super) slowest: u64,
-    /// To the slowest acceptor of the fastest majority.
+    /// The round trip to the slowest acceptor of the fastest majority.
     pub(super) majority: u64,
 }
 

@@ -39,7 +39,7 @@ const LEAP: &str = "8000 ignores 8001: the ballot is too far above this acceptor
 const OTHER: &str = "8000 ignores 8001: a different value was already accepted in this ballot";
 
 #[test]
-pub(crate) fn prepares() {
+pub(crate) fn prepare_is_promised_unless_ballot_is_lower() {
     let fresh: &[&str] = &["saves promise 2.8001", "→ 8001 Promise 2.8001"];
     // A ballot above the promise, by round and then by owner, is promised.
     check("-", "-", "prepare 2.8001", fresh);
@@ -66,7 +66,7 @@ pub(crate) fn prepares() {
 }
 
 #[test]
-pub(crate) fn accepts() {
+pub(crate) fn accept_succeeds_unless_ballot_is_lower() {
     let fresh: &[&str] = &["saves acceptance 2.8001 'A'", "→ 8001 Accepted 2.8001"];
     // The promised ballot and any higher one are accepted, even without a Prepare.
     check("2.8001", "-", "accept 2.8001 A", fresh);
@@ -88,7 +88,7 @@ pub(crate) fn accepts() {
 }
 
 #[test]
-pub(crate) fn leaps() {
+pub(crate) fn ballot_far_above_the_promise_is_ignored() {
     check("-", "-", "prepare 1048576.8001", &["saves promise 1048576.8001", "→ 8001 Promise 1048576.8001"]);
     check("-", "-", "prepare 1048577.8001", &[LEAP]);
     check("-", "-", "accept 1048577.8001 A", &[LEAP]);

@@ -1,4 +1,4 @@
-//! Batches: which peers get them, where they end, and their encoding.
+//! Tests batches: which peers get them, their size limits, and their encoding.
 
 use super::production::{ProductionCluster, connected, proposal_in, receive, sent_to, turn};
 use super::*;

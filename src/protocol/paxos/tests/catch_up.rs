@@ -131,7 +131,7 @@ fn recovery_stops_paging_a_sequence_without_new_values() {
 }
 
 #[test]
-fn a_node_that_is_catching_up_sends_no_values_back_until_it_stalls() {
+fn lagging_node_sends_no_values_to_peers_until_its_catch_up_stalls() {
     let (ahead, mut paxos) = (peer_with(0..600), start(8000, Durable::default(), 1));
     let first = ahead.page(&paxos.page_request(node(8001)));
     receive(&mut paxos, 8001, Message::Learned(first));

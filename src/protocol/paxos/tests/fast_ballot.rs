@@ -23,7 +23,7 @@ fn is_chosen_by(paxos: &mut Paxos, voters: &[u32], tag: u64) -> bool {
     paxos.decided_count() == 1
 }
 
-/// The ballot with which a node begins in an instance.
+/// Proposes in an instance, and returns the node's first ballot.
 fn first_ballot(paxos: &mut Paxos, name: &str) -> String {
     request(paxos, name, "A");
     paxos.running_ballot(&name.parse().unwrap()).unwrap().to_string()
@@ -236,16 +236,16 @@ pub(crate) fn each_view_has_its_own_fast_ballot() {
     assert_eq!(response(&mut paxos, "0.7"), ["saves acceptance 0.7 'A'", ACCEPTS]);
 
     let mut joint = in_view(7, Configuration { members: members(3), previous: Some(members(2)) });
-    joint.copied();
+    joint.mark_copied();
     assert_eq!(response(&mut joint, "0.7"), [REFUSES]);
     assert_eq!(first_ballot(&mut joint, "a"), "1.8000");
 }
 
 #[test]
-pub(crate) fn a_node_offers_in_a_new_view_only_after_copying() {
+pub(crate) fn new_view_allows_offers_only_after_copying_instances() {
     let mut paxos = in_view(7, members(3));
     assert_eq!(first_ballot(&mut paxos, "a"), "1.8000");
-    paxos.copied();
+    paxos.mark_copied();
     assert_eq!(first_ballot(&mut paxos, "b"), "0.7");
     turn(&mut paxos, |paxos, out| paxos.set_acceptors(members(3).into(), 9, out));
     assert_eq!(paxos.running_ballot(&"b".parse().unwrap()), Some(ballot("1.8000")), "the Offer ends with its view");

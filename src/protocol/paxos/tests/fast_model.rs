@@ -76,7 +76,7 @@ impl Subject for Production {
 /// The values that clients got or nodes have learned.
 fn learned(state: &State<Production>) -> Vec<Value> {
     let by_nodes = state.nodes.iter().filter_map(|node| node.subject.0.learned(&Instance::default()));
-    by_nodes.chain(state.told.iter().map(|(_, chosen)| chosen.clone())).map(|(_, value)| value).collect()
+    by_nodes.chain(state.events.iter().map(|(_, chosen)| chosen.clone())).map(|(_, value)| value).collect()
 }
 
 /// The disks of every majority make a proposer adopt a learned value, however it breaks a tie. This implies agreement.
@@ -97,8 +97,8 @@ const SAFETY: &[Named<Production>] =
     &[(DURABILITY, is_durable), ("no invariant is violated", |_, state| state.nodes.iter().all(|node| !node.broken))];
 
 const WITNESSES: &[Named<Production>] = &[
-    ("the fast ballot chooses", |_, state| state.told.iter().any(|(_, (ballot, _))| is_fast(*ballot))),
-    ("a classic ballot chooses", |_, state| state.told.iter().any(|(_, (ballot, _))| !is_fast(*ballot))),
+    ("the fast ballot chooses", |_, state| state.events.iter().any(|(_, (ballot, _))| is_fast(*ballot))),
+    ("a classic ballot chooses", |_, state| state.events.iter().any(|(_, (ballot, _))| !is_fast(*ballot))),
     ("the second value is chosen", |_, state| learned(state).contains(&Value::new("B"))),
 ];
 
@@ -113,7 +113,7 @@ fn two_clients(second: u32) -> World<Production> {
     world
 }
 
-fn exhaust(world: World<Production>) {
+fn explore_all(world: World<Production>) {
     world.checker().threads(2).spawn_dfs().join().assert_properties();
 }
 
@@ -121,11 +121,11 @@ fn exhaust(world: World<Production>) {
 pub(crate) fn two_proposers() {
     let mut world = two_clients(8001);
     world.within = |state| state.nodes[0].subject.0.running_ballot(&Instance::default()).is_none_or(is_fast);
-    exhaust(world);
+    explore_all(world);
 }
 
 pub(crate) fn a_proposer_offers_again_after_a_crash() {
-    exhaust(two_clients(8000));
+    explore_all(two_clients(8000));
 }
 
 pub(crate) fn the_model_finds_mutants() {

@@ -4,7 +4,7 @@ use super::*;
 use crate::Message as HostMessage;
 use crate::paxos::learner::{Answer, Ask, Known};
 
-fn named(number: usize) -> Instance {
+fn name_of(number: usize) -> Instance {
     format!("i{number}").parse().unwrap()
 }
 
@@ -15,7 +15,7 @@ fn known(instance: Instance, of: &str, text: &str) -> Known {
 /// A node that has learned these instances, with values of `bytes` bytes each.
 fn with_decisions(numbers: impl IntoIterator<Item = usize>, bytes: usize) -> Paxos {
     let decide =
-        |number| Record::Decide { instance: named(number), ballot: ballot("1.8000"), value: value(&"x".repeat(bytes)) };
+        |n| Record::Decide { instance: name_of(n), ballot: ballot("1.8000"), value: value(&"x".repeat(bytes)) };
     first_of(3, disk(numbers.into_iter().map(decide)))
 }
 
@@ -130,13 +130,13 @@ pub(crate) fn learned_from_non_member_is_ignored() {
 }
 
 #[test]
-fn full_node_learns_only_existing_instances() {
-    let durable = disk([Record::Promise { instance: named(1), ballot: ballot("1.8001") }]);
+fn node_at_instance_limit_learns_only_existing_instances() {
+    let durable = disk([Record::Promise { instance: name_of(1), ballot: ballot("1.8001") }]);
     let options = Options { max_instances: 1, ..Options::default() };
     let mut paxos = first_with(3, options, durable, 1);
-    let decided = vec![known(named(0), "1.8001", "X"), known(named(1), "1.8001", "Y")];
+    let decided = vec![known(name_of(0), "1.8001", "X"), known(name_of(1), "1.8001", "Y")];
     step(&mut paxos, 8001, Message::Learned(Answer { decided, ..Answer::default() }));
-    assert_eq!(paxos.instances().keys().collect::<Vec<_>>(), [&named(1)]);
+    assert_eq!(paxos.instances().keys().collect::<Vec<_>>(), [&name_of(1)]);
     assert_eq!(paxos.decided_count(), 1);
 }
 
@@ -166,18 +166,18 @@ fn poll_names_open_instance_after_20_ticks() {
 #[test]
 fn poll_response_reports_state_of_open_instances() {
     let mut durable = Durable::default();
-    let accept = |number| Record::Accept { instance: named(number), ballot: ballot("1.8001"), value: value("A") };
-    durable.apply(&Record::Promise { instance: named(0), ballot: ballot("1.8001") });
+    let accept = |number| Record::Accept { instance: name_of(number), ballot: ballot("1.8001"), value: value("A") };
+    durable.apply(&Record::Promise { instance: name_of(0), ballot: ballot("1.8001") });
     durable.apply(&accept(1));
     durable.apply(&accept(2));
-    durable.apply(&Record::Decide { instance: named(2), ballot: ballot("2.8001"), value: value("A") });
+    durable.apply(&Record::Decide { instance: name_of(2), ballot: ballot("2.8001"), value: value("A") });
     let mut paxos = first_of(3, durable);
-    let read = Ask { digest: 1, open: (0..4).map(named).collect(), ..Ask::default() };
+    let read = Ask { digest: 1, open: (0..4).map(name_of).collect(), ..Ask::default() };
     let Some(Message::Learned(answer)) = sent_to_peer(step(&mut paxos, 8001, Message::Learn(read))).pop() else {
         panic!("no Learned")
     };
-    assert_eq!(answer.accepted, [known(named(1), "1.8001", "A")]);
-    assert!(answer.decided.iter().all(|decided| *decided == known(named(2), "2.8001", "A")));
+    assert_eq!(answer.accepted, [known(name_of(1), "1.8001", "A")]);
+    assert!(answer.decided.iter().all(|decided| *decided == known(name_of(2), "2.8001", "A")));
     assert!(!answer.decided.is_empty());
 }
 

@@ -50,7 +50,7 @@ fn values_whose_commits_are_lost_are_learned_within_two_seconds() {
 }
 
 #[test]
-fn a_value_travels_to_each_acceptor_once() {
+fn value_is_sent_to_each_acceptor_only_once() {
     let (mut cluster, text) = (ProductionCluster::of_three(1), "a value that is longer than its hash");
     cluster.propose(8000, Instance::DEFAULT, text);
     cluster.deliver_due();

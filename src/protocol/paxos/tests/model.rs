@@ -213,8 +213,8 @@ fn chosen_value_was_proposed(world: &World<Decree>, state: &ModelState) -> bool 
 
 fn learned_value_was_chosen(_: &World<Decree>, state: &ModelState) -> bool {
     let decided = instance_states(state).filter_map(|(_, known)| known.decided.as_ref().map(|(_, value)| value));
-    let told = state.told.iter().map(|(_, value)| value);
-    let mut all = state.network.shown.committed.iter().chain(decided).chain(told);
+    let reported = state.events.iter().map(|(_, value)| value);
+    let mut all = state.network.shown.committed.iter().chain(decided).chain(reported);
     all.all(|value| chosen(state).iter().any(|(_, chosen)| chosen == value))
 }
 
@@ -237,10 +237,10 @@ fn state_is_durable_before_it_is_reported(_: &World<Decree>, state: &ModelState)
         let [promised, accepted] = reported.map(|(_, highest)| *highest).unwrap_or_default();
         let durable = durable(node);
         let durable_accepted = durable.and_then(|durable| durable.accepted.as_ref().map(|(ballot, _)| *ballot));
-        let told = state.told.iter().any(|(by, _)| *by == node.id);
+        let responded = state.events.iter().any(|(by, _)| *by == node.id);
         durable.and_then(|durable| durable.promised) >= promised
             && durable_accepted >= accepted
-            && (!told || durable.is_some_and(|durable| durable.decided.is_some()))
+            && (!responded || durable.is_some_and(|durable| durable.decided.is_some()))
     };
     state.nodes.iter().all(is_saved)
 }
@@ -298,7 +298,7 @@ const DUEL_WITNESSES: &[Named] = &[
     ("both proposers send Accept", |_, state| {
         carried(state).iter().map(|(ballot, _)| ballot.node).collect::<BTreeSet<_>>().len() == 2
     }),
-    ("both clients get a response", |_, state| state.told.len() == 2),
+    ("both clients get a response", |_, state| state.events.len() == 2),
 ];
 
 /// Additional events with a proposer that restarts.
@@ -336,12 +336,12 @@ fn three_acceptors(inputs: &[(u32, Input, u8, bool)]) -> World<Decree> {
 }
 
 /// Two nodes propose, once each.
-fn duelling() -> World<Decree> {
+fn duelling_world() -> World<Decree> {
     three_acceptors(&[(8000, Input::Propose("A"), 1, false), (8001, Input::Propose("B"), 1, false)])
 }
 
 /// One node proposes and makes a second attempt; no node crashes.
-fn retrying() -> World<Decree> {
+fn retrying_world() -> World<Decree> {
     let mut world = three_acceptors(&[(8000, Input::Propose("A"), 1, false), (8000, Input::Elapse, 1, false)]);
     world.mortals.clear();
     world.crashes = 0;
@@ -349,14 +349,14 @@ fn retrying() -> World<Decree> {
 }
 
 /// One node proposes, crashes, and returns with another client.
-fn restarting() -> World<Decree> {
+fn restarting_world() -> World<Decree> {
     let mut world = three_acceptors(&[(8000, Input::Propose("A"), 1, false), (8000, Input::Propose("B"), 1, true)]);
     world.mortals = vec![node(8000)];
     world
 }
 
 /// Explores every state.
-fn exhaust(mut world: World<Decree>, sights: &[Named]) -> usize {
+fn explore_all(mut world: World<Decree>, sights: &[Named]) -> usize {
     world.sights = sights.to_vec();
     let checker = world.checker().threads(2).spawn_dfs().join();
     checker.assert_properties();
@@ -364,15 +364,15 @@ fn exhaust(mut world: World<Decree>, sights: &[Named]) -> usize {
 }
 
 pub(crate) fn two_proposers_and_a_crash() {
-    assert_eq!(exhaust(duelling(), &[WITNESSES, CRASH_WITNESSES, DUEL_WITNESSES].concat()), 2_369_279);
+    assert_eq!(explore_all(duelling_world(), &[WITNESSES, CRASH_WITNESSES, DUEL_WITNESSES].concat()), 2_369_279);
 }
 
 pub(crate) fn proposer_retries_after_a_timeout() {
-    assert_eq!(exhaust(retrying(), WITNESSES), 21_663);
+    assert_eq!(explore_all(retrying_world(), WITNESSES), 21_663);
 }
 
 pub(crate) fn proposer_restarts_after_a_crash() {
-    assert_eq!(exhaust(restarting(), &[WITNESSES, CRASH_WITNESSES, RESTART_WITNESSES].concat()), 113_596);
+    assert_eq!(explore_all(restarting_world(), &[WITNESSES, CRASH_WITNESSES, RESTART_WITNESSES].concat()), 113_596);
 }
 
 const BEFORE_SAVED: &str = "state is durable before it is reported";
@@ -408,7 +408,7 @@ const RETRY_MUTANTS: &[(Mutant, &str)] = &[(Mutant::LatePromiseCounts, "a majori
 
 pub(crate) fn the_model_finds_mutants() {
     crate::mutants::quiet();
-    for (world, mutants) in [(duelling as fn() -> World<Decree>, DUEL_MUTANTS), (retrying, RETRY_MUTANTS)] {
+    for (world, mutants) in [(duelling_world as fn() -> World<Decree>, DUEL_MUTANTS), (retrying_world, RETRY_MUTANTS)] {
         for &(mutant, property) in mutants {
             let mut world = world();
             world.mutant = Some(mutant);

@@ -30,7 +30,7 @@ pub(super) fn disk_with(source: &Arc<MockSource>) -> Durable {
     Durable { archive: source.load(), ..Durable::default() }
 }
 
-/// A value that was chosen in ballot 2.8001.
+/// An instance's value, chosen in ballot 2.8001.
 pub(super) fn known(name: &str, text: &str) -> Known {
     Known { instance: name.parse().unwrap(), ballot: ballot("2.8001"), value: value(text) }
 }

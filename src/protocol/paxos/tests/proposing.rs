@@ -1,4 +1,4 @@
-//! The proposer's rules for every order of messages and at every limit.
+//! Tests the proposer's rules for every order of messages, and in boundary cases.
 
 use super::*;
 
@@ -11,7 +11,7 @@ fn promised(of: &str, accepted: Reported) -> Message {
 }
 
 /// The value of the Accepts among some effects.
-fn offered(effects: &[Effect]) -> Option<String> {
+fn accept_value(effects: &[Effect]) -> Option<String> {
     effects.iter().find_map(|effect| match effect {
         Effect::Send { message: crate::Message::Paxos(Message::Accept { value, .. }), .. } => Some(value.to_string()),
         _ => None,
@@ -49,7 +49,7 @@ pub(crate) fn proposer_adopts_highest_accepted_value_in_any_order() {
             propose(&mut paxos, 1, "mine");
             let steps: Vec<Vec<Effect>> =
                 order.iter().map(|&at| step(&mut paxos, 8001 + at as u32, promised(&running, reported[at]))).collect();
-            let values: Vec<Option<String>> = steps.iter().map(|effects| offered(effects)).collect();
+            let values: Vec<Option<String>> = steps.iter().map(|effects| accept_value(effects)).collect();
             assert_eq!(
                 values,
                 [None, None, Some((*expected).to_owned())],
@@ -67,7 +67,7 @@ pub(crate) fn accept_is_sent_on_a_majority_of_promises() {
         propose(&mut paxos, 1, "A");
         for others in 1..=needed {
             let done = step(&mut paxos, 8000 + others, promised("1.8000", None));
-            assert_eq!(offered(&done).is_some(), others == needed, "{others} other promises of {count} nodes");
+            assert_eq!(accept_value(&done).is_some(), others == needed, "{others} other promises of {count} nodes");
         }
         // The decision follows the acceptance that completes a majority; the node's own counts only once it is
         // reported.

@@ -20,7 +20,7 @@ pub(crate) fn a_read_finds_a_chosen_value_that_no_running_node_has_learned() {
 }
 
 #[test]
-fn undecided_needs_a_majority_of_intact_acceptors_and_stores_nothing() {
+fn read_reports_undecided_only_with_an_intact_majority_and_stores_nothing() {
     let mut cluster = ProductionCluster::of_three(1);
     cluster.crash(node(8000));
     read(&mut cluster, 8001);

@@ -13,7 +13,7 @@ fn a_node_that_has_missed_a_retirement_cannot_choose_a_second_value() {
         cluster.propose(8000, name, "A");
     }
     cluster.run(20);
-    cluster.step(node(8000), |paxos, out| paxos.announce(RequestId(9), "b/".parse().unwrap(), 500, out));
+    cluster.step(node(8000), |paxos, out| paxos.send_retired(RequestId(9), "b/".parse().unwrap(), 500, out));
     let listed = cluster.nodes[&node(8000)].decisions_from(Unbounded).map(|known| known.instance.to_string());
     assert!(listed.eq(["a", "b0"]));
     cluster.run(50);
@@ -61,7 +61,7 @@ fn a_read_at_a_node_that_has_missed_a_retirement_does_not_return_the_old_value()
     read(&mut cluster);
     assert_eq!(cluster.lines("#9: chosen 'A'").len(), 1);
     cluster.crash(node(8002));
-    cluster.step(node(8000), |paxos, out| paxos.announce(RequestId(8), "b/".parse().unwrap(), 500, out));
+    cluster.step(node(8000), |paxos, out| paxos.send_retired(RequestId(8), "b/".parse().unwrap(), 500, out));
     cluster.run(50);
     cluster.start(node(8002));
     assert_eq!(cluster.nodes[&node(8002)].decided_count(), 1);
