@@ -111,8 +111,8 @@ use super::Out;
 use super::quorum::Members;
 use super::types::{Ballot, NodeId};
 
-/// The shortest silence that can start an election, in ticks. Overloaded machines stall for 140 to 220 ms. The silence
-/// of an idle coordinator begins up to one heartbeat interval before its stall.
+/// The shortest silence that can start an election, in ticks. It exceeds the 140 to 220 ms for which overloaded
+/// machines stall. An idle coordinator's last heartbeat may precede its stall by one heartbeat interval.
 pub const MIN_SILENCE_TICKS: u64 = 23;
 
 /// The highest latency that a node assumes after failed elections, in ticks.
@@ -158,7 +158,7 @@ pub struct Bully {
     members: Members,
     /// A former member whose removal is not committed yet: it has no vote, but may still coordinate.
     leaving: Option<NodeId>,
-    /// Non-members, according to the local log, whose own log is newer. They are peers without a vote.
+    /// The *callers*: nodes that are not members in the local log, but have a newer log. They are peers without a vote.
     callers: BTreeSet<NodeId>,
     /// The options, with the timeouts extended by the latency and the back-off.
     options: Options,
@@ -196,14 +196,14 @@ pub struct Bully {
     version: u8,
     /// The log time that heartbeats carry.
     time: Option<LogTime>,
-    /// The earliest time for the next forced election by pre-emption or in reaction to another one. A client's request
-    /// is not delayed.
+    /// The earliest time at which this node may start a forced election to pre-empt the coordinator, or in response to
+    /// another forced election. An election that a client requests is not delayed.
     next_forced: u64,
-    /// The textbook election, which selects the winner instead in textbook mode.
+    /// The state of the textbook Bully algorithm, which replaces the default election in textbook mode.
     textbook: Textbook,
 }
 
-/// The limit on simultaneous callers, which equals the maximum cluster size.
+/// The maximum number of non-members accepted as peers (see `Bully::callers`); it equals the maximum cluster size.
 const MAX_CALLERS: usize = 64;
 
 impl Bully {
@@ -250,13 +250,13 @@ impl Bully {
 
     /// Handles a message from a node, member or not; see "Who takes part".
     pub fn on_message(&mut self, from: NodeId, message: Message, out: &mut Out) {
-        let is_peer = self.peers.contains_key(&from) && !self.is_outdated(from, &message);
+        let is_peer = self.peers.contains_key(&from) && !self.is_outdated_caller(from, &message);
         let calls = !is_peer && self.is_new_caller(from, &message);
         if !is_peer && !calls {
             self.remove_caller(from, out);
             return out.ignore(from, "the sender is not a participant in this node's elections");
         }
-        if let Some(reason) = self.implausibility(from, &message) {
+        if let Some(reason) = self.why_implausible(from, &message) {
             return out.ignore(from, reason);
         }
         if calls {
@@ -278,7 +278,7 @@ impl Bully {
             Message::Heartbeat(beat) => self.on_heartbeat(from, &beat, out),
             Message::Resign(Announcement { epoch }) => self.on_resign(from, epoch, out),
         }
-        self.review(out);
+        self.reevaluate(out);
     }
 
     /// Advances time by one tick (10 ms).
@@ -292,7 +292,7 @@ impl Bully {
             Phase::Following { epoch } if self.may_preempt(epoch) => self.preempt(out),
             _ => {}
         }
-        self.review(out);
+        self.reevaluate(out);
         if self.is_heartbeat_due() {
             self.send_heartbeat(false, out);
         }
@@ -341,7 +341,7 @@ impl Bully {
             debug!("epoch {epoch} was established too late or is already superseded");
             return self.deposed(higher.unwrap_or(epoch), out);
         }
-        if self.coordinated() == Some(epoch) {
+        if self.own_epoch() == Some(epoch) {
             return;
         }
         self.enter(Phase::Coordinating { epoch, alone_since: None });
@@ -350,20 +350,20 @@ impl Bully {
         if !self.is_textbook() {
             self.broadcast(&Message::Coordinator(Announcement { epoch }), out);
         }
-        self.review(out);
+        self.reevaluate(out);
     }
 
     /// The log reports that a higher epoch was promised, or that this node's epoch cannot be won: the node steps down
     /// and looks for a coordinator again. It sends no Resign, because the higher epoch's coordinator will soon contact
     /// the nodes that promised it.
     pub fn deposed(&mut self, epoch: Ballot, out: &mut Out) {
-        if self.coordinated().is_some_and(|own| own > epoch) || matches!(self.phase, Phase::Following { .. }) {
+        if self.own_epoch().is_some_and(|own| own > epoch) || matches!(self.phase, Phase::Following { .. }) {
             return;
         }
         let Options { answer_ticks, silence_ticks, .. } = self.options;
         let pause = self.rng.random_range(answer_ticks..=silence_ticks.max(answer_ticks));
         self.start_looking(true, pause + self.successor_grace_ticks(epoch), out);
-        self.review(out);
+        self.reevaluate(out);
     }
 
     /// The transport reports that a peer's connections were closed, so its process has exited. If it was the
@@ -373,7 +373,7 @@ impl Bully {
         dead.record_exit(self.now);
         self.textbook.disconnected(peer, &self.members, out);
         self.suspect(peer, out);
-        self.review(out);
+        self.reevaluate(out);
     }
 
     /// Records a peer's message of another protocol, which also shows that the peer is alive.
@@ -389,8 +389,8 @@ impl Bully {
         if self.is_textbook() {
             self.textbook.elect(&self.members, out);
         } else if self.is_eligible() {
-            self.stand(true, out);
-            self.review(out);
+            self.start_election(true, out);
+            self.reevaluate(out);
         }
     }
 
@@ -408,10 +408,10 @@ impl Bully {
         let mut before = std::mem::take(&mut self.peers);
         self.peers = stays.iter().map(|&peer| (peer, before.remove(&peer).unwrap_or_default())).collect();
         self.stop_relying_on(|node| !stays.contains(&node), out);
-        if let Some(epoch) = self.coordinated().filter(|_| !self.may_coordinate()) {
+        if let Some(epoch) = self.own_epoch().filter(|_| !self.may_coordinate()) {
             self.resign(epoch, out);
         }
-        self.review(out);
+        self.reevaluate(out);
     }
 
     /// The coordinator and its epoch, as far as this node knows.
@@ -469,19 +469,19 @@ impl Bully {
     /// Switches the mode; the peers then adopt it.
     pub(crate) fn set_textbook(&mut self, on: bool, out: &mut Out) {
         self.textbook.switch(on);
-        self.review(out);
+        self.reevaluate(out);
     }
 
     const fn textbook_timeout_ticks(&self) -> u64 {
         self.options.silence_ticks.saturating_add(TEXTBOOK_GRACE_TICKS)
     }
 
-    /// The textbook's coordinator requests an epoch whenever it has none and reaches a majority.
+    /// In textbook mode, makes the winner request an epoch from the log whenever it has none and reaches a majority.
     fn request_textbook_epoch(&mut self, out: &mut Out) {
         match self.phase {
             // A default election was running when the mode changed.
             Phase::Electing { .. } | Phase::Yielding { .. } => self.start_looking(false, 0, out),
-            // After losing an epoch it pauses, so that two coordinators do not duel.
+            // Delays the next request for an epoch in case this one is lost, so that two coordinators do not duel.
             Phase::Won { .. } | Phase::Coordinating { .. } => {
                 self.next_forced = self.now.saturating_add(self.textbook_timeout_ticks());
             }
@@ -515,33 +515,33 @@ impl Bully {
 
     /// Whether this node is a member, or may coordinate until its removal is committed.
     fn may_coordinate(&self) -> bool {
-        self.members.contains(self.id) || self.leaving == Some(self.id) && self.coordinated().is_some()
+        self.members.contains(self.id) || self.leaving == Some(self.id) && self.own_epoch().is_some()
     }
 
     /// Whether this node is neither a member nor leaving, according to its own log.
-    fn is_outsider(&self) -> bool {
+    fn is_non_member(&self) -> bool {
         !self.members.contains(self.id) && self.leaving != Some(self.id)
     }
 
     fn is_eligible(&self) -> bool {
-        self.may_lead && self.are_majority(self.connected_peers())
+        self.may_lead && self.form_majority(self.connected_peers())
     }
 
-    /// Whether the epoch's coordinator has recently claimed it in a direct message.
+    /// Whether the owner of `epoch` has recently announced itself as coordinator directly to this node.
     fn has_fresh_claim(&self, epoch: Ballot) -> bool {
-        let claimed = |peer: &Peer| peer.claimed(self.now, self.options.silence_ticks);
+        let claimed = |peer: &Peer| peer.claimed_epoch(self.now, self.options.silence_ticks);
         self.peers.get(&epoch.node).and_then(claimed) == Some(epoch)
     }
 
     /// The highest epoch with a live coordinator other than this node.
     fn live_epoch(&self) -> Option<Ballot> {
         let silence = self.options.silence_ticks;
-        let reported = |peer: &Peer| [peer.claimed(self.now, silence), peer.vouched(self.now, silence)];
+        let reported = |peer: &Peer| [peer.claimed_epoch(self.now, silence), peer.vouched_epoch(self.now, silence)];
         let is_live = |epoch: &Ballot| !self.is_superseded(*epoch) && !self.is_resigned(*epoch);
         self.peers.values().flat_map(reported).flatten().filter(is_live).max()
     }
 
-    fn coordinated(&self) -> Option<Ballot> {
+    fn own_epoch(&self) -> Option<Ballot> {
         match self.phase {
             Phase::Coordinating { epoch, .. } => Some(epoch),
             _ => None,
@@ -551,7 +551,7 @@ impl Bully {
     // Incoming messages.
 
     fn on_coordinator(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) {
-        if Some(epoch) < self.coordinated() {
+        if Some(epoch) < self.own_epoch() {
             // The sender does not know yet that this node is the coordinator.
             out.send(from, Message::Heartbeat(self.heartbeat(false)));
         }
@@ -577,7 +577,7 @@ impl Bully {
 
     // State changes.
 
-    /// Changes the phase. This cancels a victory that was not taken.
+    /// Changes the phase. This cancels a victory that [`Bully::take_victory`] has not returned yet.
     fn enter(&mut self, phase: Phase) {
         self.victory = matches!(phase, Phase::Won { .. });
         self.phase = phase;
@@ -595,8 +595,8 @@ impl Bully {
     /// Stops following, yielding to and waiting for the nodes that are gone.
     fn stop_relying_on(&mut self, is_gone: impl Fn(NodeId) -> bool, out: &mut Out) {
         match &mut self.phase {
-            Phase::Electing { answered, waiting, .. } => {
-                answered.retain(|&peer| !is_gone(peer));
+            Phase::Electing { yielded, waiting, .. } => {
+                yielded.retain(|&peer| !is_gone(peer));
                 waiting.retain(|&peer| !is_gone(peer));
             }
             Phase::Following { epoch } if is_gone(epoch.node) => self.start_looking(true, 0, out),
@@ -605,8 +605,9 @@ impl Bully {
         }
     }
 
-    /// Reacts to the changed view; runs after every input.
-    fn review(&mut self, out: &mut Out) {
+    /// Follows a live coordinator or advances the election, and sends a heartbeat on any change. Runs after every
+    /// input.
+    fn reevaluate(&mut self, out: &mut Out) {
         self.follow_live_coordinator(out);
         self.textbook.join_or_leave(self.may_lead, &self.members, out);
         if self.is_textbook() {
@@ -651,8 +652,8 @@ impl Bully {
     /// Becomes a candidate when due, or advances the running election.
     fn run_election(&mut self, out: &mut Out) {
         match self.phase {
-            Phase::Looking { .. } if !self.is_textbook() => self.stand_if_due(out),
-            Phase::Electing { .. } => self.count(out),
+            Phase::Looking { .. } if !self.is_textbook() => self.start_election_if_due(out),
+            Phase::Electing { .. } => self.check_election_result(out),
             Phase::Yielding { since, to, .. } if self.now - since >= self.options.coordinator_ticks => {
                 self.stop_yielding(to, out);
             }
@@ -663,61 +664,67 @@ impl Bully {
         }
     }
 
-    fn stand_if_due(&mut self, out: &mut Out) {
+    fn start_election_if_due(&mut self, out: &mut Out) {
         // A node that has just started has not polled yet.
         if self.polled_at.is_none() {
             self.poll_peers(out);
         }
-        let (may_stand, now) = (self.may_stand(), self.now);
+        let (may_campaign, now) = (self.may_campaign(), self.now);
         let Phase::Looking { since, evidence, not_before } = &mut self.phase else { return };
-        if !may_stand {
+        if !may_campaign {
             // Evidence of the coordinator's failure is valid only while the node has a majority.
             (*since, *evidence) = (now, false);
             return;
         }
         let (waited, evidence, not_before) = (now - *since, *evidence, *not_before);
-        let due = if evidence { self.no_peer_vouches() } else { self.all_are_ready() };
+        let due = if evidence { self.no_peer_vouches() } else { self.all_peers_eligible() };
         if now >= not_before && (due || waited >= self.options.silence_ticks) {
-            self.stand(false, out);
+            self.start_election(false, out);
         }
     }
 
     /// Whether all peers are connected, and have reported since the last poll that they are eligible.
-    fn all_are_ready(&self) -> bool {
+    fn all_peers_eligible(&self) -> bool {
         let silence = self.options.silence_ticks;
         self.peers.values().all(|peer| peer.fresh && peer.eligible && peer.is_connected(self.now, silence))
     }
 
-    fn stand(&mut self, forced: bool, out: &mut Out) {
+    /// Becomes a candidate, and sends Election with this node's rank to the connected peers (step 5).
+    ///
+    /// A `forced` election proceeds although a coordinator is alive: a client has requested it, or a node of higher
+    /// rank pre-empts the coordinator. An ordinary election ends as soon as any peer names a live coordinator.
+    fn start_election(&mut self, forced: bool, out: &mut Out) {
         self.number += 1;
         if forced {
             self.next_forced = self.next_forced.max(self.now + self.options.silence_ticks);
         }
-        // A caller runs its own election.
+        // Skips non-member peers: they have no vote here, and run their own elections.
         let waiting: BTreeSet<NodeId> = self.connected_peers().filter(|peer| !self.callers.contains(peer)).collect();
         let election = Election { rank: self.rank, number: self.number, forced };
         waiting.iter().for_each(|&peer| out.send(peer, Message::Election(election)));
-        self.enter(Phase::Electing { since: self.now, forced, answered: BTreeSet::new(), waiting });
-        self.count(out);
+        self.enter(Phase::Electing { since: self.now, forced, yielded: BTreeSet::new(), waiting });
+        self.check_election_result(out);
     }
 
-    /// Checks whether the election is won or lost.
-    fn count(&mut self, out: &mut Out) {
-        let Phase::Electing { since, answered, waiting, .. } = &self.phase else { return };
+    /// Ends this node's candidacy if it is decided. It wins once all reachable peers have yielded, or a majority after
+    /// the timeout. It loses if it is no longer eligible, or has no majority at the timeout. A forced election (one
+    /// that proceeds although a coordinator is alive) needs the same responses as any other.
+    fn check_election_result(&mut self, out: &mut Out) {
+        let Phase::Electing { since, yielded, waiting, .. } = &self.phase else { return };
         let late = self.now - since >= self.options.answer_ticks;
-        let majority = self.majority_has_yielded(answered);
+        let majority = self.majority_has_yielded(yielded);
         if !self.may_win() || (late && !majority) {
             self.start_looking(true, self.options.answer_ticks, out);
             if late {
                 self.back_off();
             }
-        } else if majority && (late || self.all_have_yielded(answered, waiting)) {
+        } else if majority && (late || self.all_have_yielded(yielded, waiting)) {
             self.enter(Phase::Won { since: self.now });
         }
     }
 
-    /// The members that must yield for an immediate victory: those that this node or a connected peer receives from. An
-    /// unreachable member may know a better candidate, whose objection needs time to arrive through a common neighbour.
+    /// The members that must yield before this node can win without a timeout: all that it or a connected peer receives
+    /// from. A member that only a peer reaches may know a better candidate, and that news takes time to arrive.
     fn required_responders(&self) -> impl Iterator<Item = NodeId> {
         let is_reachable = move |member: NodeId| {
             self.peers[&member].is_alive(self.now, self.options.silence_ticks)
@@ -745,14 +752,19 @@ impl Bully {
         let rival = if coordinator.is_some() { forced.then_some(from) } else { ok };
         if let Some(rival) = rival {
             self.yield_to(rival, None);
-        } else if let Phase::Electing { answered, waiting, .. } = &mut self.phase {
-            answered.insert(from);
+        } else if let Phase::Electing { yielded, waiting, .. } = &mut self.phase {
+            yielded.insert(from);
             waiting.remove(&from);
         }
     }
 
     // The receiver.
 
+    /// Responds to a candidate (step 5). This node names a live coordinator if there is one. Otherwise it responds "ok"
+    /// and becomes a candidate itself if it outranks the sender, and yields if it does not.
+    ///
+    /// A `forced` election challenges a live coordinator, so only the coordinator may name itself, and only if it
+    /// outranks the candidate. A follower of higher rank joins that election, as a forced candidate too.
     fn on_election(&mut self, from: NodeId, election: Election, out: &mut Out) {
         let Election { rank, number, forced } = election;
         let outranked = self.may_take_over(rank);
@@ -764,9 +776,9 @@ impl Bully {
             None => self.concede(from, rank, number, out),
         };
         out.send(from, Message::Answer(Answer { number, ok, coordinator }));
-        let stands = matches!(self.phase, Phase::Looking { .. }) || (forced && self.coordinated().is_none());
+        let stands = matches!(self.phase, Phase::Looking { .. }) || (forced && self.own_epoch().is_none());
         if outranked && stands && !self.is_candidate() && coordinator.is_none() && settled.is_none() {
-            self.stand(forced, out);
+            self.start_election(forced, out);
         }
     }
 
@@ -774,8 +786,8 @@ impl Bully {
         matches!(self.phase, Phase::Electing { .. } | Phase::Won { .. } | Phase::Yielding { .. })
     }
 
-    /// The coordinator that makes this candidacy unnecessary: this node, or a directly connected one. Against a forced
-    /// candidate only a coordinator of higher rank counts.
+    /// The epoch of a live coordinator that makes the election of `from` unnecessary: this node, or a directly
+    /// connected one. In a forced election only this node counts, and only if it outranks the candidate.
     fn live_coordinator(&self, from: NodeId, forced: bool, outranked: bool) -> Option<Ballot> {
         match self.phase {
             Phase::Coordinating { epoch, .. } if self.is_eligible() && (!forced || outranked) => Some(epoch),
@@ -791,8 +803,8 @@ impl Bully {
             Phase::Yielding { to, since, candidate } if to != from => {
                 let better = self.rank_of(to, candidate).is_none_or(|before| rank > before);
                 if !better || !self.are_connected(from, to) {
-                    // The two candidates may be unaware of each other. The better one goes first, if the other can
-                    // still be stopped in time.
+                    // The two candidates may be unaware of each other. This node switches to the higher-ranked one only
+                    // if there is still time to stop the other.
                     let in_time = self.now - since <= self.options.answer_ticks / 2;
                     let Some((_, running)) = candidate.filter(|_| better && in_time) else { return Some(to) };
                     out.send(to, Message::Answer(Answer { number: running, ok: Some(from), coordinator: None }));
@@ -816,7 +828,7 @@ impl Bully {
         candidate.map(|(rank, _)| rank).or_else(|| self.peers.get(&id)?.rank)
     }
 
-    /// Whether two peers report receiving from each other; they then settle the election between themselves.
+    /// Whether two peers report receiving from each other, so that each gets the other's Election.
     fn are_connected(&self, one: NodeId, other: NodeId) -> bool {
         let hears = |this: NodeId, that| self.peers.get(&this).is_some_and(|peer| peer.hears.contains(&that));
         hears(one, other) && hears(other, one)
@@ -834,7 +846,7 @@ impl Bully {
     fn preempt(&mut self, out: &mut Out) {
         let silence = self.options.silence_ticks;
         self.next_forced = self.now + silence + self.rng.random_range(0..=silence);
-        self.stand(true, out);
+        self.start_election(true, out);
     }
 
     // Heartbeats.
@@ -881,13 +893,13 @@ impl Bully {
 
     fn send_heartbeat(&mut self, asks: bool, out: &mut Out) {
         self.next_beat = self.now + self.options.heartbeat_ticks;
-        if self.is_outsider() {
+        if self.is_non_member() {
             // A non-member only responds to heartbeats; no other node expects its broadcasts.
             return;
         }
         let beat = self.heartbeat(asks);
         self.broadcast(&Message::Heartbeat(beat.clone()), out);
-        self.textbook.beat(&self.members, out);
+        self.textbook.send_alive(&self.members, out);
         self.last_beat = Some((self.now, beat));
     }
 
@@ -915,7 +927,7 @@ impl Bully {
         self.send_heartbeat(true, out);
     }
 
-    // Callers: see "Who takes part".
+    // Callers, the non-members with a newer log: see "Who takes part".
 
     fn remove_caller(&mut self, caller: NodeId, out: &mut Out) {
         if self.callers.remove(&caller) {
@@ -931,7 +943,7 @@ impl Bully {
         silent.into_iter().for_each(|node| self.remove_caller(node, out));
     }
 
-    /// The peers with a known address, which excludes callers.
+    /// The peers whose address is in the local log, which excludes non-members.
     fn addressable_peers(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.peers.keys().copied().filter(|peer| !self.callers.contains(peer))
     }
@@ -951,9 +963,9 @@ impl Bully {
                 assert_ne!(epoch.node, self.id, "follows itself");
                 assert!(!self.is_resigned(*epoch), "follows a resigned epoch");
             }
-            Phase::Electing { answered, waiting, .. } => {
-                assert!(answered.is_disjoint(waiting), "waits for a node that has already responded");
-                assert!(answered.union(waiting).all(|peer| self.peers.contains_key(peer)), "waits for a non-peer");
+            Phase::Electing { yielded, waiting, .. } => {
+                assert!(yielded.is_disjoint(waiting), "waits for a node that has already responded");
+                assert!(yielded.union(waiting).all(|peer| self.peers.contains_key(peer)), "waits for a non-peer");
             }
             Phase::Yielding { to, .. } => assert_ne!(*to, self.id, "yields to itself"),
             Phase::Looking { .. } | Phase::Won { .. } => {}

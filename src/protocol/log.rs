@@ -8,8 +8,8 @@
 //! consider themselves leader, and under lost, duplicated or delayed messages and node crashes. With 2f + 1 members,
 //! the log makes progress while at most f are down.
 //!
-//! The log has no holes, and every entry extends a hash chain. There is no partial synchronisation and no leader lease,
-//! and safety does not depend on any timeout.
+//! The log has no holes, and every entry extends a hash chain. A follower adopts a new leader's log atomically. There
+//! are no leader leases, and safety does not depend on any timeout.
 //!
 //! # Protocol
 //!
@@ -138,7 +138,7 @@ pub const MAX_ROUND_LEAP: u64 = super::types::MAX_ROUND_LEAP;
 /// alone has the persisted value at once.
 const SAVE_COMMIT_TICKS: u64 = 50;
 
-/// After how many idle intervals without a message a learner considers its leader lost.
+/// A learner considers its leader lost after this many intervals of `Options::idle_ticks` without a message.
 const LEADER_TIMEOUT_IDLES: u64 = 4;
 
 /// An event that the log reports to the rest of the node.
@@ -211,11 +211,11 @@ pub struct Log {
     /// The options as configured.
     base_options: Options,
     latency_ticks: u64,
-    /// The command with which this node would begin an empty log.
+    /// The first entry that this node appends if it becomes the leader of an empty log.
     first_entry: Command,
-    /// Addresses of further nodes that this one must reach.
+    /// The addresses of nodes that this node must reach in addition to the members.
     contacts: BTreeMap<NodeId, Arc<str>>,
-    /// Addresses that replace those in the log.
+    /// Addresses that override the members' addresses stored in the log.
     overrides: BTreeMap<NodeId, Arc<str>>,
     durable: DurableState,
     role: Role,
@@ -305,7 +305,7 @@ impl Log {
             Role::Candidate(_) => self.tick_campaign(out),
             Role::Leader(_) => {
                 self.tick_leading(out);
-                self.tick_changing(out);
+                self.tick_membership_change(out);
             }
         }
         if self.saved_commit < self.durable.committed && self.now_ticks.is_multiple_of(SAVE_COMMIT_TICKS) {
@@ -338,7 +338,7 @@ impl Log {
         self.latency_ticks
     }
 
-    /// Sets the command with which this node would begin an empty log.
+    /// Sets the first entry that this node appends if it becomes the leader of an empty log.
     pub(crate) fn set_first_entry(&mut self, command: Command) {
         self.first_entry = command;
     }
@@ -363,13 +363,13 @@ impl Log {
         }
     }
 
-    /// Whether this node leads and a batch is not committed yet; new entries then join the next one.
+    /// Whether this node leads and has an uncommitted batch in flight; new entries then join the next batch.
     #[must_use]
     pub fn is_writing(&self) -> bool {
         matches!(&self.role, Role::Leader(leading) if leading.is_writing(self.durable.committed))
     }
 
-    /// Whether this node leads and a round of confirmations is running; a new read then waits for the next one.
+    /// Whether this node is confirming its leadership for a batch of reads; a new read then waits for the next batch.
     #[must_use]
     pub fn is_confirming(&self) -> bool {
         matches!(&self.role, Role::Leader(leading) if leading.is_confirming())
@@ -401,7 +401,7 @@ impl Log {
         match &self.role {
             Role::Follower => Vec::new(),
             Role::Candidate(campaign) => {
-                let others = campaign.votes().filter(|(node, _)| **node != self.id);
+                let others = campaign.voting_promises().filter(|(node, _)| **node != self.id);
                 others.map(|(node, log)| (*node, Some(log.holds))).collect()
             }
             Role::Leader(leading) => leading.followers.keys().map(|node| (*node, None)).collect(),
@@ -426,8 +426,8 @@ impl Log {
         compacted
     }
 
-    /// The last slot that is on this node's disk or being written. Only a leader has later entries, and it has not sent
-    /// them.
+    /// The last slot that is on this node's disk or being written. Only a leader has entries beyond it, which it has
+    /// not sent yet.
     #[doc(hidden)]
     #[must_use]
     pub fn handed_out(&self) -> u64 {
@@ -449,11 +449,12 @@ impl Log {
     pub(crate) fn committed_in(&self, saved: &DurableState) -> u64 {
         let DurableState { entries, committed, .. } = &self.durable;
         let mut slot = saved.length().min(*committed);
-        // A leader that is the only new member chooses the repetition of a change by its own vote. If that vote was not
-        // saved, the change is uncommitted again; otherwise no leader would ever repeat it.
-        if let Some((lost, repetition)) = entries.members(slot, *committed)
+        // A membership change is committed by its second entry, which a leader that is the only new member chooses by
+        // its own vote. If that vote was not saved, the change must count as uncommitted again; otherwise no leader
+        // would append the second entry.
+        if let Some((lost, second)) = entries.members(slot, *committed)
             && entries.get(lost).is_some_and(|entry| entry.epoch.node == self.id)
-            && let Some((change, _)) = entries.members(saved.committed, slot).filter(|(_, last)| *last == repetition)
+            && let Some((change, _)) = entries.members(saved.committed, slot).filter(|(_, last)| *last == second)
         {
             slot = change - 1;
         }
@@ -495,8 +496,8 @@ impl Log {
         before.members().iter().find(|node| !self.membership.members().contains(*node))
     }
 
-    /// The slot of the last change, and the members before it, unless it is known to be committed. Earlier changes are
-    /// committed, even if this node's commit index is too old to show that.
+    /// The slot of the last membership change and the membership before it; `None` if that change is known to be
+    /// committed. Earlier changes are always committed, even if this node's commit index is too old to show it.
     fn pending_change(&self) -> Option<(u64, &Membership)> {
         let mut through = self.durable.length();
         loop {
@@ -509,9 +510,9 @@ impl Log {
         }
     }
 
-    /// The members before the last change up to a slot, if the configuration there is joint: the change is neither repeated
-    /// nor known to be chosen.
-    fn joint_with(&self, slot: u64) -> Option<&Membership> {
+    /// The previous membership, if the configuration at `slot` is joint: the last membership change has no second entry
+    /// yet, and is not known to be chosen.
+    fn previous_if_joint(&self, slot: u64) -> Option<&Membership> {
         let (slot, last) = self.durable.entries.members(self.durable.committed, slot)?;
         let before = self.membership_at(slot - 1);
         (before.members() != last.members()).then_some(before)
@@ -519,14 +520,14 @@ impl Log {
 
     /// The configuration up to a slot, for messages: the last membership, and the one before if it is joint.
     fn memberships_at(&self, slot: u64) -> (Option<Arc<Membership>>, Option<Arc<Membership>>) {
-        (self.durable.members_at(slot).cloned(), self.joint_with(slot).cloned().map(Arc::new))
+        (self.durable.members_at(slot).cloned(), self.previous_if_joint(slot).cloned().map(Arc::new))
     }
 
     const fn mark_peers_changed(&mut self) {
         self.peers_changed = true;
     }
 
-    /// Sets the initial members, once they or more of their addresses are known.
+    /// Sets the initial members. Called when this node learns who they are, or learns more of their addresses.
     pub(crate) fn set_initial_members(&mut self, initial_members: &Membership) {
         self.initial_members.clone_from(initial_members);
         self.update_membership();
@@ -536,13 +537,13 @@ impl Log {
         &self.initial_members
     }
 
-    /// Sets the further nodes that this one must reach.
+    /// Sets the nodes that this node must reach in addition to the members.
     pub(crate) fn set_contacts(&mut self, contacts: BTreeMap<NodeId, Arc<str>>) {
         self.contacts = contacts;
         self.mark_peers_changed();
     }
 
-    /// Sets the addresses that replace those in the log.
+    /// Sets the addresses that override the members' addresses stored in the log.
     pub(crate) fn override_addresses(&mut self, overrides: BTreeMap<NodeId, Arc<str>>) {
         self.peers_changed |= self.overrides != overrides;
         self.overrides = overrides;
@@ -619,7 +620,8 @@ impl Log {
             assert_eq!(leading.epoch.node, self.id, "leads an epoch that it does not own");
         }
         assert_eq!(self.membership, *self.membership_at(entries.length()), "the membership does not match the log");
-        // The committed membership, and at most one change after it, as far as the leader can know.
+        // At most one change follows the committed membership. Only a leader that has committed in its epoch can check
+        // this.
         if matches!(&self.role, Role::Leader(leading) if *committed >= leading.start()) {
             let settled = self.membership_at(*committed).members();
             let both = settled.len() + self.members().iter().filter(|member| !settled.contains(*member)).count();
@@ -651,7 +653,7 @@ impl Log {
         if !mutant!(CompactsAll) { slot.saturating_sub(self.options.tail) } else { self.durable.length() }
     }
 
-    /// The effective membership follows the log: truncating its entry restores the previous one.
+    /// Sets the effective membership to the last one in the log, so truncating a membership entry undoes its change.
     fn update_membership(&mut self) {
         let found = self.durable.members_at(self.durable.length());
         let effective = found.map_or(&self.initial_members, |members| &**members);

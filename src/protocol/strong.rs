@@ -25,8 +25,8 @@
 //!
 //! # Files
 //!
-//! This file has the main path. `calls` follows a client's call, and `membership` a membership change. Each of the
-//! other parts is a type that [`Strong`] owns or builds.
+//! This file has the main path. `calls` handles client calls, and `membership` membership changes. Each other module
+//! defines a type that [`Strong`] owns or builds.
 
 pub mod backup;
 pub(crate) mod calls;
@@ -54,7 +54,7 @@ use deadlines::Deadlines;
 use disk_full::DiskState;
 use forwarded::Forwarded;
 use leadership_transfer::PendingTransfer;
-use membership::Master;
+use membership::ConfigMaster;
 pub use message::{Failure, Message};
 use rand_pcg::Pcg64Mcg;
 pub use snapshots::Snapshots;
@@ -76,12 +76,12 @@ use crate::service::command::{Action, Command as ServiceCommand, V6, VERSION, ve
 use crate::service::reply::{Notice, Position, Reply};
 use crate::service::{Services, txn};
 
-/// The per-tick budget of changes for bulk entries, such as the expiry of a session with its keys. Further entries wait
-/// for the next tick, so that heartbeats continue.
+/// How many state changes bulk entries may make per tick. (One example is the expiry of a session with many keys.)
+/// Further entries wait for the next tick, so that heartbeats continue.
 const BULK_CHANGES: usize = 1000;
-/// The number of changes that makes an entry a bulk entry: more than any transaction makes.
-const BULK: usize = txn::MOST + 1;
-/// The interval of log indexes at which the state's hash is kept, to detect divergence.
+/// An entry that makes at least this many state changes counts against [`BULK_CHANGES`]. No transaction does.
+const BULK_THRESHOLD: usize = txn::MOST + 1;
+/// The state's hash is recorded every this many log indexes, to detect divergence between nodes.
 const HASH_INTERVAL: u64 = 64;
 const KEPT_HASHES: usize = 1024;
 
@@ -118,7 +118,7 @@ pub struct Strong {
     calls: BTreeMap<RequestId, Call>,
     reads: BTreeMap<RequestId, Read>,
     staleness: Staleness,
-    /// The caller waiting for each slot's answer, and the epoch in which the entry was appended.
+    /// The caller that waits for the result of each slot, and the epoch in which the entry was appended.
     slots: BTreeMap<u64, (Ballot, Origin)>,
     /// The calls that other nodes have forwarded to this one.
     forwarded: Forwarded,
@@ -129,7 +129,7 @@ pub struct Strong {
     joining: Option<Origin>,
     /// The last node added, and the slot of its entry.
     added: Option<(NodeId, Ballot, u64)>,
-    /// The caller waiting for that node to confirm its membership, with the entry's position and the start of the wait.
+    /// The caller that waits for the added node to confirm its membership, the entry's position, and the starting tick.
     unconfirmed: Option<(Origin, Position, u64)>,
     /// The leadership transfer that a client has requested here.
     transfer: Option<PendingTransfer>,
@@ -137,7 +137,7 @@ pub struct Strong {
     expiring: Option<u64>,
     /// The session deadlines, if this node leads.
     deadlines: Deadlines,
-    master: Master,
+    master: ConfigMaster,
     changes: Vec<Notice>,
     /// The remainder of [`BULK_CHANGES`] in this tick.
     bulk_left: usize,
@@ -161,7 +161,7 @@ struct Reported {
     snapshot: u64,
     /// The last slot of the latest report.
     through: u64,
-    /// The last slot up to which no reported change affected the call that is being checked.
+    /// The reported changes up to this slot did not affect the waiting call that the driver is checking.
     quiet: u64,
 }
 
@@ -199,7 +199,7 @@ impl Strong {
             transfer: None,
             expiring: None,
             deadlines: Deadlines::default(),
-            master: Master::default(),
+            master: ConfigMaster::default(),
             changes: Vec::new(),
             // The entries on disk are applied at once.
             bulk_left: usize::MAX,
@@ -247,18 +247,18 @@ impl Strong {
         self.bulk_left = BULK_CHANGES;
         self.clock.on_tick();
         // Heartbeats carry the time only while something can expire.
-        self.bully.set_time(self.clock.reading().filter(|_| self.services.can_expire()));
+        self.bully.set_time(self.clock.shared_bound().filter(|_| self.services.can_expire()));
         self.backup.on_tick(self.now_ticks);
         self.disk.yield_if_full(&self.log, self.now_ticks);
         self.bully.on_tick(out);
         self.log.on_tick(out);
         if self.log.leads().is_some() {
             self.append_expiry();
-            self.end_sessions();
+            self.expire_sessions();
         }
-        self.tick_master(out);
+        self.tick_config_master(out);
         self.settle(out);
-        self.answer_addition(true, out);
+        self.complete_addition(true, out);
         if self.now_ticks.is_multiple_of(leadership_transfer::RETRY_TICKS) {
             self.request_transfer(out);
         }
@@ -269,7 +269,7 @@ impl Strong {
     /// them.
     pub fn set_clock(&mut self, now_ms: u64) {
         self.staleness.set_clock(now_ms);
-        self.clock.set(self.staleness.now_ms());
+        self.clock.set_local_time(self.staleness.now_ms());
     }
 
     /// Ends a batch of inputs: sends everything that the batch produced.
@@ -326,17 +326,17 @@ impl Strong {
         self.log.renewed(node);
     }
 
-    /// Makes a node that has responded to a recovery request a candidate source for repairs.
+    /// Lets the log repair try `node` again, because it has responded to a recovery request.
     pub(super) fn found_responsive(&mut self, node: NodeId) {
         self.log.found_responsive(node);
     }
 
-    /// Sets the further nodes that this one must reach.
+    /// Sets the nodes that this node must reach in addition to the members.
     pub(super) fn set_contacts(&mut self, contacts: BTreeMap<NodeId, Arc<str>>) {
         self.log.set_contacts(contacts);
     }
 
-    /// Sets the addresses that replace those in the log.
+    /// Sets the addresses that override the members' addresses stored in the log.
     pub(super) fn override_addresses(&mut self, overrides: BTreeMap<NodeId, Arc<str>>) {
         self.log.override_addresses(overrides);
     }
@@ -370,8 +370,8 @@ impl Strong {
 
     // The main path: from the election to the log, and from the log to the services.
 
-    /// Whether to accept requests from a node. Responses are accepted from any node that got a request, because it may
-    /// have left the cluster since.
+    /// Whether this node accepts requests from `node`: a member, a leaving member or a learner. Responses are not
+    /// filtered, because their sender may have left the cluster since the request.
     pub(super) fn knows(&self, node: NodeId) -> bool {
         let learns = || self.services.learners().addresses().contains_key(&node);
         self.log.members().contains(node) || self.log.leaving() == Some(node) || learns()
@@ -384,7 +384,7 @@ impl Strong {
     }
 
     /// Updates the election with the log's effective members.
-    fn follow_members(&mut self, out: &mut Out) {
+    fn update_election_members(&mut self, out: &mut Out) {
         let leaving = self.log.leaving();
         if self.log.leads().is_some() && !self.is_member() && leaving.is_none() {
             debug!("{} steps down: it was removed from the cluster", self.id);
@@ -401,7 +401,7 @@ impl Strong {
     /// Passes results between the election, the log and the services until there are no more.
     pub(super) fn settle(&mut self, out: &mut Out) {
         loop {
-            self.follow_members(out);
+            self.update_election_members(out);
             let (epoch, length) = self.log.memory().rank();
             self.bully.set_rank(epoch, length);
             self.bully.set_may_lead(self.may_lead());
@@ -429,10 +429,10 @@ impl Strong {
         self.apply(out);
         self.inherit_sessions();
         self.log.set_learners(self.services.learners().addresses());
-        self.answer_addition(true, out);
+        self.complete_addition(true, out);
         if !self.disk.is_low() {
             let Options { snapshots, log, .. } = self.options;
-            self.compaction.check(snapshots, log.tail, &mut self.log, &self.services, self.applied);
+            self.compaction.check_due(snapshots, log.tail, &mut self.log, &self.services, self.applied);
         }
         if let Some(addresses) = self.log.take_correspondents() {
             out.notify(Event::Correspondents { addresses });
@@ -449,27 +449,27 @@ impl Strong {
                 self.time_ms();
                 (self.expiring, self.master.pending) = (None, 0);
                 self.reset_deadlines();
-                self.forwarded = Forwarded::of(epoch);
+                self.forwarded = Forwarded::for_epoch(epoch);
                 self.disk.yield_if_full(&self.log, self.now_ticks);
                 self.bully.established(epoch, out);
                 self.resubmit(out);
             }
-            LogNotice::Discarded { epoch, after } => self.drop_slots_above(epoch, after, out),
+            LogNotice::Discarded { epoch, after } => self.return_unsent_calls(epoch, after, out),
             LogNotice::Deposed(higher) => {
                 if let Some(epoch) = higher.or_else(|| self.log.memory().promised) {
-                    self.yield_to(epoch, out);
+                    self.report_deposed(epoch, out);
                 }
             }
             LogNotice::Joined { node, epoch, slot } => {
-                self.answer_addition(false, out);
+                self.complete_addition(false, out);
                 self.added = Some((node, epoch, slot));
-                self.end_learning(node);
+                self.unlist_learner(node);
                 if let Some(origin) = self.joining.take() {
                     self.slots.insert(slot, (epoch, origin));
                 }
             }
             LogNotice::Ready => {
-                self.answer_addition(false, out);
+                self.complete_addition(false, out);
                 self.add_learner();
             }
             LogNotice::Succeeds if self.declines_to_lead() => {}
@@ -491,7 +491,7 @@ impl Strong {
             self.reported.snapshot = self.applied;
             self.clock.observe_snapshot(self.id, &self.log, &self.services);
             // The results of entries that the snapshot covers are unknown.
-            self.drop_slots_through(self.applied, out);
+            self.fail_calls_through(self.applied, out);
         }
     }
 
@@ -518,11 +518,11 @@ impl Strong {
             if self.is_unsupported(slot, bytes) {
                 break;
             }
-            self.clock.committed(epoch, bytes);
+            self.clock.observe_entry(epoch, bytes);
             self.return_superseded_calls(epoch, out);
             let before = self.changes.len();
             let reply = self.apply_command(at, bytes);
-            if let made @ BULK.. = self.changes.len() - before {
+            if let made @ BULK_THRESHOLD.. = self.changes.len() - before {
                 self.bulk_left = self.bulk_left.saturating_sub(made);
             }
             let reply = if matches!(command, Command::Members(_)) { Reply::Members { at } } else { reply };
@@ -537,13 +537,13 @@ impl Strong {
                     self.unconfirmed = Some((origin, at, self.now_ticks));
                     self.log.tell_committed(node);
                 } else if is_same_entry(appended, epoch) {
-                    self.answer(origin, reply, self.applied, out);
+                    self.send_result(origin, reply, self.applied, out);
                 } else {
                     self.return_call(origin, Some(appended), out);
                 }
             }
         }
-        self.answer_reads(out);
+        self.complete_reads(out);
     }
 
     /// Whether an entry needs a newer build, so that this node must stop applying the log.
@@ -564,7 +564,7 @@ impl Strong {
 
     /// Appends a command of the services, if this node leads. Every write of a client enters the log here.
     fn append_command(&mut self, command: Arc<[u8]>) -> Option<(Ballot, u64)> {
-        let command = self.versions().for_log(command);
+        let command = self.versions().convert_for_log(command);
         self.log.append(Command::Service(command))
     }
 
@@ -575,21 +575,21 @@ impl Strong {
         self.append_command(command.encode().into())
     }
 
-    /// Appends an entry without a write when something expires, when time is due for a checkpoint, or to raise the
-    /// cluster's version.
+    /// Appends an `Expire` entry, which changes no data itself, when a deadline has passed, when the log time needs a
+    /// checkpoint, or to raise the cluster's version.
     fn append_expiry(&mut self) {
         let pending = self.expiring.is_some_and(|slot| slot > self.applied);
         let now = self.time_ms();
         let due = self.services.next_deadline().is_some_and(|deadline| deadline <= now)
             || self.services.can_expire() && now - self.services.time_ms() >= CHECKPOINT_MS
-            || self.versions().is_upgraded();
+            || self.versions().needs_version_raise();
         if due && !pending {
             self.expiring = self.propose(Action::Expire).map(|(_, slot)| slot);
         }
     }
 
-    /// Gives the sessions of earlier epochs their deadlines and marks them as idle, once the entries of those epochs
-    /// are applied. Returns whether that is done.
+    /// On a new leader, sets the deadlines of the existing sessions and marks them as idle, once the entries of earlier
+    /// epochs are applied. Returns whether the deadlines are set.
     fn inherit_sessions(&mut self) -> bool {
         if self.deadlines.has_inherited() || !self.deadlines.is_current(self.applied) || self.log.leads().is_none() {
             return self.deadlines.has_inherited();
@@ -606,7 +606,7 @@ impl Strong {
     }
 
     /// Appends the renewals of idle sessions, and the expiry of those past their deadline.
-    fn end_sessions(&mut self) {
+    fn expire_sessions(&mut self) {
         if !self.inherit_sessions() {
             return;
         }
@@ -616,12 +616,12 @@ impl Strong {
         if !ids.is_empty() {
             self.propose(Action::SessionsRenewed { ids: &ids });
         }
-        for _ in 0..deadlines::PER_TICK {
+        for _ in 0..deadlines::MAX_PER_TICK {
             let Some(id) = self.deadlines.first_expired(now_ms) else { break };
             if self.propose(Action::SessionExpire { id }).is_none() {
                 break;
             }
-            self.deadlines.note_ending(id);
+            self.deadlines.mark_expiring(id);
         }
     }
 
@@ -644,7 +644,7 @@ impl Strong {
 
     /// Installs a snapshot whose state is now on disk, unless it is obsolete. Returns the compacted entries.
     pub fn snapshot_written(&mut self, due: Due, out: &mut Out) -> Compacted {
-        self.compaction.written(&due);
+        self.compaction.mark_written(&due);
         let compacted =
             if self.disk.is_low() { Compacted::default() } else { due.compact(&mut self.log, self.applied, out) };
         self.settle(out);
@@ -694,7 +694,7 @@ impl Strong {
     fn request_transfer(&mut self, out: &mut Out) {
         self.transfer.take_if(|transfer| transfer.until_ticks <= self.now_ticks);
         if let Some((transfer, (leader, _))) = self.transfer.zip(self.leader()) {
-            transfer.ask(self.id, leader, &mut self.log, out);
+            transfer.send_request(self.id, leader, &mut self.log, out);
         }
     }
 
@@ -712,7 +712,7 @@ impl Strong {
         self.reported.through
     }
 
-    /// Notes that no reported change up to this slot has affected the waiting call that the driver checks next.
+    /// Records that the reported changes up to `slot` did not affect the waiting call that the driver checks next.
     #[doc(hidden)]
     pub const fn set_quiet_through(&mut self, slot: u64) {
         self.reported.quiet = slot;
@@ -777,14 +777,13 @@ impl Strong {
 }
 
 /// Ends a call with its result.
-fn done(request: RequestId, result: Result<Reply, Failure>, out: &mut Out) {
+fn finish_call(request: RequestId, result: Result<Reply, Failure>, out: &mut Out) {
     out.done(request, Done::Applied { result, entry: None });
 }
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// Epoch and slot together identify an entry, so a caller gets only the result of an entry of the epoch that it waits
-/// for.
+/// Whether the entry committed in a slot is the one that the caller appended there: epoch and slot identify an entry.
 fn is_same_entry(appended: Ballot, committed: Ballot) -> bool {
     appended == committed || mutant!(AnswersByAnyEntry)
 }
@@ -800,13 +799,14 @@ impl Strong {
         if !mutant!(AppliesByOwnTime) {
             return self.services.apply(at, command, &mut self.changes);
         }
-        self.services.apply(at, &calls::stamped(command.to_vec(), self.now_ticks * TICK_MS), &mut self.changes)
+        self.services.apply(at, &calls::with_log_time(command.to_vec(), self.now_ticks * TICK_MS), &mut self.changes)
     }
 
-    /// The first committed entry of a round returns the pending calls of earlier rounds to their callers.
+    /// When the first entry of a new epoch is committed, returns the calls pending from earlier epochs for
+    /// resubmission.
     fn return_superseded_calls(&mut self, committed: Ballot, out: &mut Out) {
         if committed.round > self.services.applied().epoch && !mutant!(AnswersByAnyEntry) {
-            self.drop_slots_before_round(committed.round, out);
+            self.return_calls_before_round(committed.round, out);
         }
     }
 
@@ -823,11 +823,11 @@ impl Strong {
         }
     }
 
-    /// A deposed leader only notifies the election. Its calls stay pending, even if their entries were truncated here,
-    /// because another node may still commit them.
-    fn yield_to(&mut self, epoch: Ballot, out: &mut Out) {
+    /// Notifies the election that this node was deposed. Calls stay pending, even if their entries were truncated
+    /// here, because another node may still commit them.
+    fn report_deposed(&mut self, epoch: Ballot, out: &mut Out) {
         if mutant!(EarlierEntryTakenBack) {
-            self.drop_slots_above(epoch, self.log.memory().length(), out);
+            self.return_unsent_calls(epoch, self.log.memory().length(), out);
         }
         self.bully.deposed(epoch, out);
     }
@@ -835,20 +835,20 @@ impl Strong {
     /// Each epoch starts without session deadlines, because other leaders may have renewed the sessions meanwhile.
     fn reset_deadlines(&mut self) {
         if !mutant!(SessionTimeKept) {
-            self.deadlines = Deadlines::after(self.log.memory().length());
+            self.deadlines = Deadlines::with_barrier(self.log.memory().length());
         }
     }
 
-    /// A transfer ends with the batch in which its target leads, because the client gets its response then. If it
-    /// lasted until the next retry, it would undo the next transfer.
+    /// Clears the pending leadership transfer as soon as its target leads, which is when the client gets its response.
+    /// If the request stayed until the next retry, it could undo a later transfer.
     fn end_transfer(&mut self) {
         if self.transfer.is_some_and(|transfer| self.is_led_by(transfer.node)) && !mutant!(TransferOutlivesItsCall) {
             self.transfer = None;
         }
     }
 
-    /// A watch that last checked the slot `seen` advances past all changes that did not affect it, unless a snapshot
-    /// has hidden some.
+    /// The slot to which a watch that last checked `seen` may advance, skipping changes that did not affect it. It
+    /// stays at `seen` if a snapshot was installed since, because the changes in a snapshot are not reported.
     pub(crate) fn unchanged_through(&self, seen: u64) -> u64 {
         if seen >= self.reported.snapshot && !mutant!(QuietWatchFallsBehind) {
             seen.max(self.reported.quiet)

@@ -52,7 +52,7 @@ impl Message {
         matches!(self, Self::Textbook(_))
     }
 
-    /// Whether it is periodic maintenance.
+    /// Whether this is a periodic liveness message: a heartbeat, or the textbook election's *alive*.
     pub(crate) const fn is_upkeep(&self) -> bool {
         matches!(self, Self::Heartbeat(_) | Self::Textbook(TextbookMessage { kind: TextbookKind::Alive, .. }))
     }

@@ -17,7 +17,7 @@ pub(super) struct Peer {
     beat: Option<u64>,
     /// The nodes that it receives from, according to its last heartbeat.
     pub(super) hears: BTreeSet<NodeId>,
-    /// Whether this node is among them.
+    /// Whether its last heartbeat lists this node in `hears`.
     receives_from_us: bool,
     /// Whether it reported being connected to a majority in both directions.
     pub(super) eligible: bool,
@@ -25,7 +25,7 @@ pub(super) struct Peer {
     pub(super) rank: Option<Rank>,
     /// The epoch in which it claims to coordinate, and the time of its last claim.
     claim: Option<(Ballot, u64)>,
-    /// The epoch of another coordinator that it vouches for.
+    /// The epoch of the coordinator that this peer vouches for, which means that it receives from it directly.
     pub(super) vouches: Option<Ballot>,
     /// The last epoch that it resigned; late claims and vouches for this one are ignored.
     pub(super) resigned: Option<Ballot>,
@@ -35,9 +35,10 @@ pub(super) struct Peer {
     pub(super) fresh: bool,
     /// Whether its process has exited with no message since, so that no election waits for it.
     pub(super) dead: bool,
-    /// Until when this node does not yield to it, because the last yield produced no coordinator.
+    /// Until this tick, this node does not yield to the peer, because the peer's last candidacy produced no
+    /// coordinator.
     pub(super) failed_until: u64,
-    /// Until when its late messages are dropped.
+    /// Until this tick, the peer's messages are dropped, because they may predate its exit.
     dropped_until: u64,
 }
 
@@ -66,7 +67,7 @@ impl Peer {
         self.claim = Some((epoch, now));
     }
 
-    /// Records a vouch that arrived outside a heartbeat.
+    /// Records that the peer has reported, in an Answer, a direct connection to the coordinator of `epoch`.
     pub(super) fn record_vouch(&mut self, epoch: Ballot, now: u64) {
         self.vouches = Some(epoch);
         self.beat = Some(now);
@@ -77,7 +78,7 @@ impl Peer {
         *self = Self { dead: true, dropped_until: now + IN_FLIGHT_TICKS, resigned: self.resigned, ..Self::default() };
     }
 
-    /// Whether its last heartbeat vouches for this epoch or a later one.
+    /// Whether the peer's last heartbeat reports a direct connection to the coordinator of `epoch` or a later one.
     pub(super) fn follows(&self, epoch: Ballot) -> bool {
         self.vouches >= Some(epoch)
     }
@@ -88,7 +89,7 @@ impl Peer {
     }
 
     /// The epoch that the peer recently claimed to coordinate.
-    pub(super) fn claimed(&self, now: u64, silence: u64) -> Option<Ballot> {
+    pub(super) fn claimed_epoch(&self, now: u64, silence: u64) -> Option<Ballot> {
         self.claim.filter(|&(_, at)| now - at < silence).map(|(epoch, _)| epoch)
     }
 }
@@ -111,8 +112,8 @@ impl Peer {
         (self.receives_from_us || mutant!(HearsOneWay)) && self.is_alive(now, silence)
     }
 
-    /// The epoch that the peer recently vouched for.
-    pub(super) fn vouched(&self, now: u64, silence: u64) -> Option<Ballot> {
+    /// The epoch whose coordinator the peer has recently reported to be alive and directly connected.
+    pub(super) fn vouched_epoch(&self, now: u64, silence: u64) -> Option<Ballot> {
         self.vouches.filter(|_| self.beat.is_some_and(|beat| now - beat < silence) && !mutant!(VouchesIgnored))
     }
 }

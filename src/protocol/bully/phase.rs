@@ -10,12 +10,12 @@ use crate::types::{Ballot, NodeId};
 pub(super) enum Phase {
     /// No coordinator is known.
     Looking {
-        /// Since when the node has been eligible without finding one.
+        /// Since when the node has been eligible without finding a coordinator.
         since: u64,
         /// Whether a previous coordinator is known to have failed.
         evidence: bool,
-        /// The earliest time to become a candidate. Another node should win first, because the log refused this node's
-        /// epoch, or because it has just crashed as coordinator.
+        /// The earliest time to become a candidate. The delay lets another node win after the log has refused this
+        /// node's epoch, or after this node has crashed as coordinator.
         not_before: u64,
     },
     /// The node is a candidate.
@@ -24,7 +24,7 @@ pub(super) enum Phase {
         /// Whether the election proceeds even if a coordinator is alive.
         forced: bool,
         /// The nodes that have yielded.
-        answered: BTreeSet<NodeId>,
+        yielded: BTreeSet<NodeId>,
         /// The nodes that have not responded yet.
         waiting: BTreeSet<NodeId>,
     },

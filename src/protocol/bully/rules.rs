@@ -16,9 +16,10 @@ pub(super) fn silence_timeout(options: &Options) -> u64 {
 impl Bully {
     // Validation.
 
-    /// Why no correct node can have sent this message. A node speaks only for itself, and no single message may exhaust
-    /// the rounds or make all later epochs implausible.
-    pub(super) fn implausibility(&self, from: NodeId, message: &Message) -> Option<&'static str> {
+    /// The reason to ignore a message that no correct node can have sent. A node may only send its own rank and
+    /// announce its own epoch, and a round must not be so high that it exhausts the rounds or makes all later epochs
+    /// look stale.
+    pub(super) fn why_implausible(&self, from: NodeId, message: &Message) -> Option<&'static str> {
         let (rank, announced, reported) = match message {
             Message::Election(election) => (Some(election.rank), None, None),
             Message::Heartbeat(beat) => (Some(beat.rank), None, beat.coordinator),
@@ -41,18 +42,18 @@ impl Bully {
 
     /// Every node sends periodic heartbeats, the coordinator included.
     pub(super) fn is_heartbeat_due(&self) -> bool {
-        self.now >= self.next_beat && !(mutant!(CoordinatorFallsSilent) && self.coordinated().is_some())
+        self.now >= self.next_beat && !(mutant!(CoordinatorFallsSilent) && self.own_epoch().is_some())
     }
 
     /// Whether these nodes and this one are a majority of the members.
-    pub(super) fn are_majority(&self, others: impl Iterator<Item = NodeId>) -> bool {
+    pub(super) fn form_majority(&self, others: impl Iterator<Item = NodeId>) -> bool {
         let own = usize::from(self.members.contains(self.id)) + usize::from(mutant!(CountsItselfTwice));
         let others = others.filter(|&other| self.members.contains(other)).count();
         self.may_coordinate() && others + own >= self.members.majority()
     }
 
     /// Only an eligible node becomes a candidate.
-    pub(super) fn may_stand(&self) -> bool {
+    pub(super) fn may_campaign(&self) -> bool {
         self.is_eligible() || mutant!(StandsIneligible)
     }
 
@@ -68,8 +69,8 @@ impl Bully {
 
     // Step 3: following a coordinator.
 
-    /// An epoch below the followed one is over. So is one below the log's, which a majority has promised, however
-    /// recent its last claim is.
+    /// Whether an epoch is below the one that this node follows, or below its log's, which a majority has promised.
+    /// Such an epoch is ignored, however recently its coordinator announced it.
     pub(super) fn is_superseded(&self, epoch: Ballot) -> bool {
         let least = self.known.max(self.rank.epoch.filter(|_| !mutant!(FollowsBelowItsLog)));
         Some(epoch) < least && !mutant!(OldEpochBelieved)
@@ -94,8 +95,8 @@ impl Bully {
 
     // Step 4: detecting the coordinator's failure.
 
-    /// No node waits for an exited peer. If it was the coordinator, only vouches from now on count, because the other
-    /// peers may not have noticed its exit yet.
+    /// Stops waiting for a peer whose process has exited. If it was the coordinator, also discards the other peers'
+    /// reports that it is alive, because they may not have noticed its exit yet.
     pub(super) fn suspect(&mut self, peer: NodeId, out: &mut Out) {
         if matches!(self.phase, Phase::Following { epoch } if epoch.node == peer) && !mutant!(OldVouchesCount) {
             self.peers.values_mut().for_each(|peer| peer.vouches = None);
@@ -105,19 +106,19 @@ impl Bully {
         }
     }
 
-    /// Whether all connected peers have responded to the poll, or a majority after the timeout. If one of them
-    /// had vouched for the coordinator, this node would be following it.
+    /// Whether the heartbeat poll is complete: all connected peers have responded, or a majority after the timeout.
+    /// Then no peer reports a live coordinator, or this node would already be following it.
     pub(super) fn no_peer_vouches(&self) -> bool {
         let linked: Vec<NodeId> = self.connected_peers().collect();
         let fresh = || linked.iter().copied().filter(|peer| self.peers[peer].fresh);
         let late = self.polled_at.is_some_and(|polled_at| self.now - polled_at >= self.options.answer_ticks);
-        (self.are_majority(fresh()) && (late || fresh().count() == linked.len())) || mutant!(StandsUnasked)
+        (self.form_majority(fresh()) && (late || fresh().count() == linked.len())) || mutant!(StandsUnasked)
     }
 
     /// A deposed coordinator gives its successor a full silence timeout, because that node is silent while it saves its
     /// log.
     pub(super) fn successor_grace_ticks(&self, epoch: Ballot) -> u64 {
-        let has_successor = self.coordinated().is_some() && epoch.node != self.id;
+        let has_successor = self.own_epoch().is_some() && epoch.node != self.id;
         if has_successor && !mutant!(StandsAgainstSuccessor) { self.options.silence_ticks } else { 0 }
     }
 
@@ -153,9 +154,9 @@ impl Bully {
         matches!(self.phase, Phase::Won { .. }) && !mutant!(WinnerStandsBack)
     }
 
-    /// The coordinator, if it outranks the candidate and this node was recently a forced candidate itself without
-    /// winning. When all nodes force elections at once, responding to each with another candidacy would cost more than
-    /// c·n² messages.
+    /// The current coordinator, if it outranks the candidate and this node has recently lost a forced election itself.
+    /// This node then refers the candidate to it instead of running again, which would cost more than c·n² messages
+    /// when all nodes force elections at once.
     pub(super) fn stronger_coordinator(&self, candidate: Rank) -> Option<NodeId> {
         let Phase::Following { epoch } = self.phase else { return None };
         let outranks = self.rank_of(epoch.node, None).is_some_and(|rank| rank > candidate);
@@ -168,7 +169,7 @@ impl Bully {
         self.peers.get(&node).is_some_and(|peer| peer.failed_until > self.now) && !mutant!(YieldsToFailedCandidate)
     }
 
-    /// Pre-emption is optional: a node then challenges a connected coordinator of lower rank.
+    /// Whether this node may challenge a connected coordinator of lower rank, which needs [`Options::preempt`].
     pub(super) fn may_preempt(&self, epoch: Ballot) -> bool {
         // A heartbeat from before the epoch does not show the coordinator's rank in it.
         let is_lower = |rank: Rank| rank.epoch == self.rank.epoch && rank < self.rank;
@@ -186,15 +187,15 @@ impl Bully {
     }
 
     /// Every victory needs a majority.
-    pub(super) fn majority_has_yielded(&self, answered: &BTreeSet<NodeId>) -> bool {
-        self.are_majority(answered.iter().copied()) || mutant!(WinsUnanswered)
+    pub(super) fn majority_has_yielded(&self, yielded: &BTreeSet<NodeId>) -> bool {
+        self.form_majority(yielded.iter().copied()) || mutant!(WinsUnanswered)
     }
 
     /// A victory before the timeout needs every reachable peer, because any of them may have a higher rank.
-    pub(super) fn all_have_yielded(&self, answered: &BTreeSet<NodeId>, waiting: &BTreeSet<NodeId>) -> bool {
+    pub(super) fn all_have_yielded(&self, yielded: &BTreeSet<NodeId>, waiting: &BTreeSet<NodeId>) -> bool {
         let is_silent = |peer: &Peer| !peer.dead && !peer.is_alive(self.now, self.options.silence_ticks);
         let none_pending = waiting.iter().all(|node| self.peers.get(node).is_some_and(is_silent));
-        let is_complete = none_pending && self.required_responders().all(|node| answered.contains(&node));
+        let is_complete = none_pending && self.required_responders().all(|node| yielded.contains(&node));
         is_complete || mutant!(WinsUnanswered) || mutant!(WinsByMajority)
     }
 
@@ -218,7 +219,7 @@ impl Bully {
 
     // Membership changes.
 
-    /// Whether a non-member becomes a caller: only if its log is newer, and may therefore list it as a member.
+    /// Whether to accept a non-member as a peer: only if its log is newer, and may therefore list it as a member.
     pub(super) fn is_new_caller(&self, from: NodeId, message: &Message) -> bool {
         let rank = match message {
             Message::Heartbeat(Heartbeat { rank, .. }) | Message::Election(Election { rank, .. }) => rank,
@@ -229,16 +230,16 @@ impl Bully {
         has_capacity && is_newer && !mutant!(CallersUnheard)
     }
 
-    /// Whether a caller's log is no longer newer than the local one, so that it stops being a peer.
-    pub(super) fn is_outdated(&self, from: NodeId, message: &Message) -> bool {
+    /// Whether a non-member peer's log is no longer newer than the local one, so that it stops being a peer.
+    pub(super) fn is_outdated_caller(&self, from: NodeId, message: &Message) -> bool {
         let Message::Heartbeat(beat) = message else { return false };
         self.callers.contains(&from) && beat.rank.log_end() <= self.rank.log_end() && !mutant!(AnyCallerHeard)
     }
 
-    /// A heartbeat needs a response if its sender gets no broadcasts from this node: the sender is a caller, or this node
-    /// is an outsider and the sender's log is at least as up to date.
+    /// Whether a heartbeat needs a direct response, because its sender gets no broadcasts from this node. Either the
+    /// sender is a non-member, or this node is one and the sender's log is at least as up to date.
     pub(super) fn needs_response(&self, from: NodeId, rank: Rank) -> bool {
-        let is_needed = self.is_outsider() && rank.log_end() >= self.rank.log_end();
+        let is_needed = self.is_non_member() && rank.log_end() >= self.rank.log_end();
         self.callers.contains(&from) || (is_needed && !mutant!(NewcomerIsMute))
     }
 }

@@ -28,7 +28,7 @@ use crate::Out;
 use crate::quorum::Members;
 use crate::types::NodeId;
 
-/// One message must not exhaust the switch count.
+/// How far one message may raise the number of mode switches, so that the number cannot be exhausted.
 const MAX_SWITCH_LEAP: u64 = 1 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,15 +61,15 @@ impl Textbook {
         Self { id, switches: 0, role: Role::Idle, waited_ticks: 0, sent: MessageCounts::default() }
     }
 
-    /// Step 1, unless this node is idle or already in an election.
+    /// Starts an election (step 1), unless this node is idle or already in one.
     pub(super) fn elect(&mut self, members: &Members, out: &mut Out) {
         if matches!(self.role, Role::Follower(_) | Role::Coordinator) {
             self.sent = MessageCounts::default();
-            self.challenge(members, out);
+            self.send_election(members, out);
         }
     }
 
-    fn challenge(&mut self, members: &Members, out: &mut Out) {
+    fn send_election(&mut self, members: &Members, out: &mut Out) {
         self.enter(Role::Candidate);
         self.sent.election += self.send(Kind::Election, members.iter().filter(|&node| node > self.id), out);
     }
@@ -119,7 +119,7 @@ impl Textbook {
                 self.enter(Role::Coordinator);
                 self.sent.won += self.send(Kind::Won, members.iter().filter(|&node| node < self.id), out);
             }
-            Role::DroppedOut if self.waited_ticks / 3 >= timeout_ticks => self.challenge(members, out),
+            Role::DroppedOut if self.waited_ticks / 3 >= timeout_ticks => self.send_election(members, out),
             Role::Follower(_) if self.waited_ticks >= timeout_ticks => self.elect(members, out),
             _ => {}
         }
@@ -132,17 +132,18 @@ impl Textbook {
         }
     }
 
-    /// A node takes part while the mode is on and it could lead the log. It joins like one that has just recovered.
+    /// Takes part in elections only while textbook mode is on and this node could lead the log. On joining it starts an
+    /// election, like a node that has just recovered.
     pub(super) fn join_or_leave(&mut self, may_lead: bool, members: &Members, out: &mut Out) {
         if !(self.is_on() && may_lead && members.contains(self.id)) {
             (self.role, self.sent) = (Role::Idle, MessageCounts::default());
         } else if self.role == Role::Idle {
-            self.challenge(members, out);
+            self.send_election(members, out);
         }
     }
 
     /// Sends *alive*, if the mode was ever switched.
-    pub(super) fn beat(&self, members: &Members, out: &mut Out) {
+    pub(super) fn send_alive(&self, members: &Members, out: &mut Out) {
         if self.switches > 0 {
             self.send(Kind::Alive, members.others(self.id), out);
         }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use super::{Answer, Heartbeat, Message, TextbookKind};
 use crate::description::Description;
-use crate::log::trace::shown;
+use crate::log::trace::format_epoch;
 
 impl Message {
     pub(crate) fn about(&self, name: &'static str) -> Description {
@@ -60,7 +60,7 @@ impl Message {
             Self::Heartbeat(Heartbeat { rank, coordinator, hears, asks, .. }) => {
                 let hears: Vec<String> = hears.iter().map(ToString::to_string).collect();
                 let asks = if *asks { ", reply requested" } else { "" };
-                let (counter, known) = (rank.counter, shown(*coordinator));
+                let (counter, known) = (rank.counter, format_epoch(*coordinator));
                 format!("Heartbeat(length {counter}, coordinator {known}, receives from {}{asks})", hears.join(" "))
             }
             Self::Resign(announcement) => format!("Resign({})", announcement.epoch),

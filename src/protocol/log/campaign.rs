@@ -38,13 +38,13 @@ pub(super) struct Campaign {
 
 impl Campaign {
     /// Discards the promise of a node that has lost its durable state.
-    pub(super) fn renewed(&mut self, node: NodeId) {
+    pub(super) fn discard_promise(&mut self, node: NodeId) {
         self.promised.remove(node);
         self.logs.remove(&node);
     }
 
-    /// The voting promises.
-    pub(super) fn votes(&self) -> impl Iterator<Item = (&NodeId, &PromisedLog)> {
+    /// The promises that count towards the quorum, each with the sender's log.
+    pub(super) fn voting_promises(&self) -> impl Iterator<Item = (&NodeId, &PromisedLog)> {
         self.logs.iter().filter(|(node, _)| self.promised.contains(**node))
     }
 
@@ -54,7 +54,7 @@ impl Campaign {
     }
 
     /// Extends the campaign's deadline, because the fetch of the adopted log is making progress.
-    pub(super) fn extend(&mut self, until_ticks: u64) {
+    pub(super) fn extend_deadline(&mut self, until_ticks: u64) {
         self.until_ticks = self.until_ticks.max(until_ticks);
     }
 }
@@ -92,16 +92,16 @@ impl Log {
     }
 
     pub(super) fn on_promise(&mut self, from: NodeId, epoch: Ballot, votes: bool, log: PromisedLog, out: &mut Out) {
-        self.note_newcomer_contact(from);
+        self.reset_join_timeout(from);
         match &mut self.role {
-            Role::Candidate(campaign) if campaign.is_for(epoch) => {
+            Role::Candidate(campaign) if campaign.is_for_epoch(epoch) => {
                 if !campaign.contacted.contains(&from) {
                     return out.ignore(from, "Promise from a non-member");
                 }
                 if campaign.is_superseded(from, votes) {
                     return out.ignore(from, "non-voting Promise after a voting one");
                 }
-                campaign.record(from, votes, log);
+                campaign.record_promise(from, votes, log);
                 self.adopt_if_promised(out);
             }
             Role::Leader(leading) if leading.epoch == epoch && from != self.id => {
@@ -144,7 +144,7 @@ impl Log {
         self.fetch(fetching, out);
     }
 
-    /// Begins the epoch with the adopted log and a no-op entry.
+    /// Becomes leader: saves the adopted log, and appends the epoch's first entry, usually a no-op.
     pub(super) fn begin(&mut self, fetched: Option<Fetching>, out: &mut Out) {
         let Role::Candidate(campaign) = &mut self.role else { return };
         let Some(adopted) = campaign.adopted else { return };
@@ -154,7 +154,7 @@ impl Log {
         let previous = fetched.as_ref().map_or_else(|| self.durable.entries.last_hash(), Fetching::last_hash);
         let first = Entry::after(previous, epoch, command);
         let record = match fetched {
-            Some(fetched) => fetched.record(epoch, Some(first)),
+            Some(fetched) => fetched.into_record(epoch, Some(first)),
             None => Record::Sync { epoch, after: self.durable.length(), entries: vec![first] },
         };
         self.save(record, out);
@@ -166,7 +166,7 @@ impl Log {
         let others = logs.into_iter().filter(|(node, _)| *node != self.id && votes(*node));
         let followers = others.map(|(node, log)| (node, Follower::new(log.holds))).collect();
         let mut leading = Leading::new(epoch, began, followers, self.now_ticks);
-        leading.removed.extend(self.removed());
+        leading.removed.extend(self.pending_removal());
         self.role = Role::Leader(Box::new(leading));
         self.notices.push(Notice::Established(epoch));
         // Learners take no part in the campaign, and are notified of the new leader only now.
@@ -232,7 +232,7 @@ impl Campaign {
     /// The log to adopt: the one of the highest [`rank`]. Ties go to a log whose configuration is not joint, which needs
     /// fewer promises, and then to the candidate's own.
     fn most_up_to_date(&self, candidate: NodeId) -> Option<(&NodeId, &PromisedLog)> {
-        self.votes().max_by_key(|(node, log)| (rank(log.holds), log.previous.is_none(), **node == candidate))
+        self.voting_promises().max_by_key(|(node, log)| (rank(log.holds), log.previous.is_none(), **node == candidate))
     }
 
     /// An epoch begins only after a quorum has promised it.
@@ -241,7 +241,7 @@ impl Campaign {
     }
 
     /// A promise counts only for the epoch that it names.
-    fn is_for(&self, epoch: Ballot) -> bool {
+    fn is_for_epoch(&self, epoch: Ballot) -> bool {
         self.epoch == epoch || mutant!(LatePromiseOfEpochCounts)
     }
 
@@ -252,7 +252,7 @@ impl Campaign {
     }
 
     /// Records a promise. Only a voting one counts towards the quorum.
-    fn record(&mut self, from: NodeId, votes: bool, log: PromisedLog) {
+    fn record_promise(&mut self, from: NodeId, votes: bool, log: PromisedLog) {
         self.logs.insert(from, log);
         if votes || mutant!(CountsNonVoters) {
             self.promised.add(from);
@@ -271,8 +271,8 @@ impl Log {
     }
 
     /// A new leader keeps its own commit index; the other adopted entries are committed with the epoch's first entry.
-    /// The commit index in a promise may refer to other entries, because a repair may have given its sender a snapshot
-    /// of a later epoch.
+    /// It ignores the commit indexes in promises: a sender that was repaired with a snapshot of a later epoch may have
+    /// committed different entries.
     fn initial_commit_index(&self, logs: &BTreeMap<NodeId, PromisedLog>, adopted: Holding) -> u64 {
         let reported = logs.values().map(|log| log.holds.committed.min(adopted.length));
         if !mutant!(CommitsAsPromisesTell) { self.durable.committed } else { reported.max().unwrap_or(0) }

@@ -68,7 +68,7 @@ impl Entry {
         Self { epoch, command, hash }
     }
 
-    /// Whether its hash is correct after an entry with this hash.
+    /// Whether this entry continues the hash chain from the hash `previous`.
     #[must_use]
     pub fn follows(&self, previous: u64) -> bool {
         self.hash == chain_hash(previous, self.epoch, &self.command)
@@ -108,7 +108,7 @@ pub struct Entries {
     base_hash: u64,
     entries: VecDeque<Entry>,
     weight: usize,
-    /// The memberships among them, by slot.
+    /// The membership entries in the range, by slot.
     members: BTreeMap<u64, Arc<Membership>>,
 }
 
@@ -196,7 +196,7 @@ impl Entries {
         if count == 0 {
             return Compacted::default();
         }
-        // Few entries stay, but the log will soon regain its length, so the capacity is kept.
+        // Allocates the old capacity: few entries remain, but the log will soon grow to its former length.
         let mut rest = VecDeque::with_capacity(self.entries.len());
         rest.extend(self.entries.drain(count..));
         let gone = std::mem::replace(&mut self.entries, rest);
@@ -221,7 +221,8 @@ impl Entries {
         self.members.range(after.saturating_add(1)..).next().map(|(slot, _)| *slot)
     }
 
-    /// The entries after a slot: at most `most`, and at most `most_bytes` unless the first alone is larger.
+    /// Up to `most` entries after a slot, of at most `most_bytes` in total. The first entry is included whatever its
+    /// size.
     #[must_use]
     pub fn page(&self, after: u64, most: usize, most_bytes: usize) -> Vec<Entry> {
         let Some(skip) = after.checked_sub(self.base).and_then(|skip| usize::try_from(skip).ok()) else {
@@ -231,7 +232,7 @@ impl Entries {
     }
 }
 
-/// The first entries: at most `most`, and at most `most_bytes` unless the first alone is larger.
+/// Takes up to `most` entries, of at most `most_bytes` in total. The first entry is taken whatever its size.
 pub(super) fn first_page<'a>(entries: impl Iterator<Item = &'a Entry>, most: usize, most_bytes: usize) -> Vec<Entry> {
     let mut bytes = 0;
     let fits = |(at, entry): &(usize, &Entry)| {
@@ -302,7 +303,7 @@ const HEADER: usize = 24;
 const MEMBERS: u32 = 1 << 31;
 
 /// Whether these entries continue the hash chain from this hash.
-pub(super) fn continues(hash: u64, entries: &[Entry]) -> bool {
+pub(super) fn continues_chain(hash: u64, entries: &[Entry]) -> bool {
     let mut previous = hash;
     entries.iter().all(|entry| entry.follows(std::mem::replace(&mut previous, entry.hash)))
 }

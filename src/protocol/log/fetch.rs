@@ -8,7 +8,7 @@
 
 use std::sync::Arc;
 
-use super::entries::{Entry, continues};
+use super::entries::{Entry, continues_chain};
 use super::members::Membership;
 use super::state::{Gap, Record, Snapshot};
 use super::{Log, Message, Piece, Role};
@@ -24,10 +24,10 @@ pub(super) enum Purpose {
     Follow,
     /// A candidate needs the most up-to-date log among the promises.
     Adopt,
-    /// A node fills a gap; the chain has this hash at the end of the gap.
+    /// A node refetches a range of corrupt entries (a gap); `hash` is the expected chain hash at the end of the gap.
     Fill { hash: u64 },
-    /// A node replaces its corrupt entries by a snapshot, because the other nodes have compacted them. The snapshot
-    /// must reach the end of the last gap, where the chain has this hash.
+    /// A node replaces its corrupt entries by a snapshot, because the other nodes have compacted them. The fetch must
+    /// reach the end of the last gap, where the expected chain hash is `hash`.
     Cover { hash: u64 },
     /// A node that lost its log copies another node's log.
     Restore {
@@ -41,16 +41,16 @@ pub(super) enum Purpose {
 /// A running fetch. The log does not change before everything has arrived.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Fetching {
-    /// `None` if the source may have any log.
+    /// The epoch whose log is fetched; `None` for a repair, which accepts entries from any log.
     epoch: Option<Ballot>,
     from: NodeId,
     pub(super) purpose: Purpose,
     /// The slot up to which both logs agree: the fetched entries follow it, unless a snapshot replaces everything
     /// before them.
     agreed: u64,
-    /// The hash of the chain at that slot.
+    /// The chain hash at the slot `agreed`.
     agreed_hash: u64,
-    /// Whether it resumes an earlier fetch, whose data the new source has not confirmed yet.
+    /// Whether this fetch reuses the data of an interrupted one, which the new source has not confirmed yet.
     is_resumed: bool,
     snapshot: Option<Snapshot>,
     part: Option<PartialSnapshot>,
@@ -90,14 +90,14 @@ enum PartialState {
 pub(super) struct SnapshotSender {
     /// The tick of the last request of a node that fetches the snapshot, or the entries after it.
     request_ticks: Option<u64>,
-    /// The legacy encoding of the snapshot at this slot, while a node of an earlier version fetches it.
+    /// The snapshot's slot and its legacy encoding, cached while a node of an earlier version fetches it.
     text: Option<(u64, Arc<[u8]>)>,
 }
 
 /// The reason to give up on a source that has no further entries.
 const LACKS_ENTRIES: &str = "the source lacks the requested entries";
-/// A repair repeats its request to a silent source once per this many snapshot bytes received, because another source
-/// may have to start from scratch.
+/// A repair allows a silent source one retransmission per this many snapshot bytes received. The more has arrived, the
+/// costlier it is to switch to another source, which may have to start from scratch.
 const BYTES_PER_RESEND: u64 = 1 << 20;
 /// How many full chunks are received between two writes to disk.
 const CHUNKS_PER_WRITE: usize = 32;
@@ -133,7 +133,7 @@ impl Fetching {
     /// the hash chain, everything before it belongs to this source's log too.
     fn resume(&mut self, earlier: Self, last_gap: Option<&Gap>) {
         if earlier.snapshot.is_some() {
-            self.cover(last_gap);
+            self.extend_to_last_gap(last_gap);
         }
         let begin = earlier.snapshot.as_ref().map_or((earlier.agreed, earlier.agreed_hash), |at| (at.slot, at.hash));
         let Some(capacity) = self.goal.checked_sub(begin.0 + 1) else { return };
@@ -143,8 +143,9 @@ impl Fetching {
         *self = Self { agreed, agreed_hash, is_resumed: true, snapshot, part, entries, hash, ..*self };
     }
 
-    /// A snapshot replaces the entries of a gap, so the fetch must reach the end of the last one.
-    const fn cover(&mut self, last_gap: Option<&Gap>) {
+    /// Extends a fetch for one gap to the end of the last gap. Called when the source sends a snapshot instead of
+    /// entries.
+    const fn extend_to_last_gap(&mut self, last_gap: Option<&Gap>) {
         if let (Purpose::Fill { .. }, Some(last)) = (self.purpose, last_gap) {
             (self.purpose, self.goal) = (Purpose::Cover { hash: last.hash }, last.through);
         }
@@ -159,12 +160,12 @@ impl Fetching {
         self.snapshot.is_some() || self.part.is_some() || !self.entries.is_empty()
     }
 
-    /// Whether a snapshot at this slot goes beyond the log to restore.
-    fn is_beyond(&self, slot: u64) -> bool {
+    /// Whether a snapshot at `slot` would cover more entries than the log that this fetch restores.
+    fn exceeds_restore_goal(&self, slot: u64) -> bool {
         matches!(self.purpose, Purpose::Restore { .. }) && slot > self.goal
     }
 
-    fn through(&self) -> u64 {
+    fn last_slot(&self) -> u64 {
         self.snapshot.as_ref().map_or(self.agreed, |snapshot| snapshot.slot) + self.entries.len() as u64
     }
 
@@ -173,15 +174,15 @@ impl Fetching {
         self.epoch.is_none()
     }
 
-    /// Counts a retransmission. Returns whether the data received so far justifies it.
-    fn take_resend(&mut self) -> bool {
+    /// Counts a retransmission. Returns `false` if the source has used up its allowance: see [`BYTES_PER_RESEND`].
+    fn count_resend(&mut self) -> bool {
         let Some(part) = &mut self.part else { return false };
         part.resends += 1;
         part.resends <= (part.length / BYTES_PER_RESEND).min(SNAPSHOT_IDLE_RESENDS)
     }
 
-    /// Whether the fetch requests the log of a specific epoch from this node.
-    pub(super) fn follows_or_adopts(&self, node: NodeId) -> bool {
+    /// Whether this fetch requests the log of a specific epoch from `node`, as a follower or a candidate does.
+    pub(super) fn is_epoch_fetch_from(&self, node: NodeId) -> bool {
         self.from == node && !self.is_repair()
     }
 
@@ -200,14 +201,15 @@ impl Fetching {
         (self.agreed, self.entries)
     }
 
-    /// The record that replaces a log with gaps by a snapshot and the entries after it, both fetched and present ones.
-    pub(super) fn into_cover(self, accepted: Ballot, last: &Gap) -> Option<Record> {
-        let through = self.through();
+    /// The record that replaces a log with gaps by the fetched snapshot and entries, followed by the intact local
+    /// entries.
+    pub(super) fn into_repair(self, accepted: Ballot, last: &Gap) -> Option<Record> {
+        let through = self.last_slot();
         let Self { snapshot, mut entries, hash, .. } = self;
         let after = snapshot.as_ref()?.slot;
         let known = usize::try_from(through - last.through).ok()?;
         let here = known.checked_sub(1).map_or(Some(last.hash), |at| last.rest.get(at).map(|entry| entry.hash));
-        // If our log differs after that slot, its entries there were never chosen, and never will be.
+        // Keeps the local entries after the fetched ones only if the hashes match. Otherwise they can never be chosen.
         if here == Some(hash) {
             entries.extend(last.rest.iter().skip(known).cloned());
         }
@@ -221,8 +223,8 @@ impl Fetching {
         Record::Restore { accepted, snapshot, after, entries }
     }
 
-    /// The record that makes the fetched log of an epoch, and perhaps one more entry, this node's log.
-    pub(super) fn record(self, epoch: Ballot, more: Option<Entry>) -> Record {
+    /// The record that installs the fetched log in `epoch`, with the entry `more` appended if there is one.
+    pub(super) fn into_record(self, epoch: Ballot, more: Option<Entry>) -> Record {
         let Self { agreed, snapshot, mut entries, .. } = self;
         entries.extend(more);
         match snapshot {
@@ -235,15 +237,15 @@ impl Fetching {
         self.hash
     }
 
-    /// Adds entries. `false` if they are not the requested ones.
+    /// Adds fetched entries. Returns `false` if they do not start at the requested slot.
     fn add_entries(&mut self, after: u64, entries: Vec<Entry>) -> Result<bool, &'static str> {
-        if after != self.through() {
+        if after != self.last_slot() {
             return Ok(false);
         }
         if entries.is_empty() {
             return Err(LACKS_ENTRIES);
         }
-        if !continues(self.hash, &entries) {
+        if !continues_chain(self.hash, &entries) {
             return Err("the fetched entries do not continue the hash chain");
         }
         self.hash = entries.last().map_or(self.hash, |last| last.hash);
@@ -252,8 +254,8 @@ impl Fetching {
         Ok(true)
     }
 
-    /// Adds a chunk of the snapshot with this slot and hash; `add` returns whether it is the last. `false` for a
-    /// duplicate.
+    /// Adds a chunk of the snapshot with this slot and hash. `add` stores the chunk, and returns whether it was the
+    /// last. Returns `false` for a duplicate chunk.
     fn add_chunk(
         &mut self,
         (slot, hash): (u64, u64),
@@ -261,8 +263,8 @@ impl Fetching {
         members: Option<Arc<Membership>>,
         add: impl FnOnce(&mut PartialSnapshot) -> Result<bool, &'static str>,
     ) -> Result<bool, &'static str> {
-        // The log to restore may end before the snapshot does.
-        let is_late = self.is_beyond(slot);
+        // A snapshot that covers more than the log to restore is rejected below.
+        let is_late = self.exceeds_restore_goal(slot);
         // Only a new chunk, or a newer snapshot, triggers the next request: if every duplicate did, the number of
         // messages would grow without bound. A new source may have an older snapshot than the last one.
         self.part.take_if(|part| self.is_resumed && (part.slot, part.hash) != (slot, hash));
@@ -302,7 +304,7 @@ impl PartialSnapshot {
         Ok(is_last)
     }
 
-    fn add_text(&mut self, bytes: Vec<u8>, total: u64) -> Result<bool, &'static str> {
+    fn add_legacy(&mut self, bytes: Vec<u8>, total: u64) -> Result<bool, &'static str> {
         if self.length == bytes.len() as u64 {
             self.state = PartialState::Text(Vec::new());
         }
@@ -351,7 +353,7 @@ impl Log {
         let Some(fetching) = &mut self.fetching else { return };
         fetching.request_ticks = now;
         let (offset, next) = fetching.part.as_ref().map_or((0, Vec::new()), |part| (part.length, part.next.clone()));
-        let (epoch, after, rows) = (fetching.epoch, fetching.through(), Some(next));
+        let (epoch, after, rows) = (fetching.epoch, fetching.last_slot(), Some(next));
         out.send(fetching.from, Message::Fetch { epoch, after, offset, rows });
     }
 
@@ -369,8 +371,8 @@ impl Log {
     }
 
     pub(super) fn tick_fetching(&mut self, out: &mut Out) {
-        let Some(from) = self.late_source() else { return };
-        if self.fetching.as_mut().is_some_and(|fetching| fetching.is_repair() && !fetching.take_resend()) {
+        let Some(from) = self.overdue_source() else { return };
+        if self.fetching.as_mut().is_some_and(|fetching| fetching.is_repair() && !fetching.count_resend()) {
             self.suspend_fetch();
             self.mark_silent(from);
         } else if self.correspondents().contains_key(&from) {
@@ -378,8 +380,8 @@ impl Log {
         }
     }
 
-    /// The source, if its response is overdue.
-    fn late_source(&self) -> Option<NodeId> {
+    /// The node that this node fetches from, if its response is overdue.
+    fn overdue_source(&self) -> Option<NodeId> {
         let late = |fetching: &&Fetching| fetching.request_ticks + self.options.resend_ticks <= self.now_ticks;
         self.fetching.as_ref().filter(late).map(|fetching| fetching.from)
     }
@@ -393,7 +395,7 @@ impl Log {
         (offset, rows): (u64, Option<Vec<u8>>),
         out: &mut Out,
     ) {
-        self.note_newcomer_contact(from);
+        self.reset_join_timeout(from);
         match (epoch, self.durable.promised) {
             (None, _) => {}
             (Some(epoch), Some(promised)) if promised == epoch => {}
@@ -418,8 +420,8 @@ impl Log {
         } else {
             self.snapshot_sender.request_ticks = Some(self.now_ticks);
             let piece = match rows {
-                Some(rows) => self.rows(offset, &rows),
-                None => self.text(offset),
+                Some(rows) => self.rows_chunk(offset, &rows),
+                None => self.legacy_chunk(offset),
             };
             let Some(piece) = piece else { return out.ignore(from, "no such snapshot chunk") };
             piece
@@ -433,9 +435,9 @@ impl Log {
         self.snapshot_sender.request_ticks.is_some_and(|at| at + timeout > self.now_ticks)
     }
 
-    /// The snapshot rows at the cursor `from`. A cursor begins with the slot of its snapshot; the cursor of another
-    /// snapshot gets the first rows of this one.
-    fn rows(&self, offset: u64, from: &[u8]) -> Option<Piece> {
+    /// The chunk of snapshot rows at the cursor `from`. A cursor begins with the slot of its snapshot; if it belongs to
+    /// a different snapshot, the transfer restarts with the first chunk.
+    fn rows_chunk(&self, offset: u64, from: &[u8]) -> Option<Piece> {
         let Snapshot { slot, hash, state, members } = self.durable.snapshot.as_ref()?;
         let tag = slot.to_le_bytes();
         let (offset, from) = from.strip_prefix(&tag).map_or((0, &[][..]), |from| (offset, from));
@@ -446,7 +448,7 @@ impl Log {
 
     /// A chunk in the legacy format, for a node of an earlier version. The encoding is cached until the last chunk is
     /// sent.
-    fn text(&mut self, offset: u64) -> Option<Piece> {
+    fn legacy_chunk(&mut self, offset: u64) -> Option<Piece> {
         let Snapshot { slot, hash, state, members } = self.durable.snapshot.as_ref()?;
         let text = self.snapshot_sender.text.take().filter(|(of, _)| of == slot);
         let text = text.map_or_else(|| state.snapshot(), |(_, text)| text);
@@ -466,7 +468,7 @@ impl Log {
             return;
         }
         if !matches!(piece, Piece::Entries { .. }) {
-            fetching.cover(self.durable.gaps.back());
+            fetching.extend_to_last_gap(self.durable.gaps.back());
         }
         let added = match piece {
             Piece::Entries { after, entries } => fetching.add_entries(after, entries),
@@ -474,7 +476,7 @@ impl Log {
                 fetching.add_chunk((slot, hash), (offset, rows.len()), members, |part| part.add_rows(&rows, next))
             }
             Piece::Snapshot { slot, hash, offset, total, bytes, members } => {
-                fetching.add_chunk((slot, hash), (offset, bytes.len()), members, |part| part.add_text(bytes, total))
+                fetching.add_chunk((slot, hash), (offset, bytes.len()), members, |part| part.add_legacy(bytes, total))
             }
         };
         match added {
@@ -492,9 +494,9 @@ impl Log {
             }
         }
         if let Role::Candidate(campaign) = &mut self.role {
-            campaign.extend(self.now_ticks + self.options.campaign_ticks);
+            campaign.extend_deadline(self.now_ticks + self.options.campaign_ticks);
         }
-        if fetching.part.is_some() || fetching.through() < fetching.goal {
+        if fetching.part.is_some() || fetching.last_slot() < fetching.goal {
             self.request_next_chunk(out);
         } else if fetching.verify() {
             self.finish_fetching(out);
@@ -522,7 +524,7 @@ impl Log {
             Purpose::Fill { .. } | Purpose::Cover { .. } | Purpose::Restore { .. } => self.finish_repair(fetching, out),
             Purpose::Follow => {
                 let (from, Some(epoch)) = (fetching.from, fetching.epoch) else { return };
-                self.save(fetching.record(epoch, None), out);
+                self.save(fetching.into_record(epoch, None), out);
                 self.mark_complete(out);
                 out.send(from, Message::Accepted { epoch, length: Some(self.durable.length()) });
             }
@@ -536,7 +538,7 @@ impl Fetching {
     /// Repaired entries must lead to the expected hash. Entries beyond the goal cannot be verified, and are dropped.
     fn verify(&mut self) -> bool {
         let Some(expected) = self.expected_hash() else { return true };
-        let excess = usize::try_from(self.through().saturating_sub(self.goal)).unwrap_or(usize::MAX);
+        let excess = usize::try_from(self.last_slot().saturating_sub(self.goal)).unwrap_or(usize::MAX);
         self.entries.truncate(self.entries.len().saturating_sub(excess));
         self.hash = self.entries.last().map_or(self.hash, |last| last.hash);
         self.hash == expected || mutant!(RepairUnproven)
@@ -551,10 +553,10 @@ impl Log {
         }
     }
 
-    /// A leader that joined after our last entry has no address in our log, so an overdue request is repeated in
-    /// response to its message.
-    pub(super) fn fetch_again(&mut self, from: NodeId, out: &mut Out) {
-        let late = self.late_source() == Some(from) && !mutant!(FetchesByAddress);
+    /// Resends an overdue Fetch as a response to the leader's message. This is the only way to reach a leader that
+    /// joined after the last local entry, because the local log lacks its address.
+    pub(super) fn resend_overdue_fetch(&mut self, from: NodeId, out: &mut Out) {
+        let late = self.overdue_source() == Some(from) && !mutant!(FetchesByAddress);
         if late && !self.correspondents().contains_key(&from) {
             self.request_next_chunk(out);
         }
@@ -565,7 +567,8 @@ impl Log {
 mod tests {
     use super::*;
 
-    /// The state's size limit is configurable, and rows take more bytes than their keys and values.
+    /// No fixed size limit may apply: the state's limit is configurable, and encoded rows are larger than their
+    /// content.
     #[test]
     fn fetch_accepts_snapshot_of_any_size() {
         let mut fetching = Fetching::new(None, NodeId::GUEST, Purpose::Follow, 0, 0, 9);

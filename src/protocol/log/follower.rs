@@ -1,7 +1,7 @@
 //! The acceptor role: handles Prepare, Accept and Confirm.
 
 use super::campaign::PromisedLog;
-use super::entries::{Entry, continues};
+use super::entries::{Entry, continues_chain};
 use super::fetch::{Fetching, Purpose};
 use super::state::Record;
 use super::{Beginning, Log, MAX_ROUND_LEAP, Message, Notice, Role};
@@ -33,8 +33,8 @@ impl Log {
         true
     }
 
-    /// Whether the sender owns the epoch, and its round is within the leap limit: no single message may exhaust the
-    /// rounds.
+    /// Whether the sender owns the epoch, and its round is at most [`MAX_ROUND_LEAP`] above the known one. The limit
+    /// keeps a single message from exhausting the round numbers.
     fn is_plausible(&mut self, from: NodeId, epoch: Ballot, out: &mut Out) -> bool {
         let known = self.known_round();
         if from != epoch.node {
@@ -83,7 +83,7 @@ impl Log {
             return;
         }
         self.followed_ticks = Some(self.now_ticks);
-        if !continues(hash, &entries) {
+        if !continues_chain(hash, &entries) {
             return out.ignore(from, "the entries do not form a hash chain");
         }
         if entries.iter().any(|entry| entry.epoch > epoch) {
@@ -96,10 +96,10 @@ impl Log {
             // This node fetches only the missing entries; it has the later ones.
             return out.send(from, Message::Accepted { epoch, length: None });
         }
-        self.fetch_again(from, out);
+        self.resend_overdue_fetch(from, out);
         let is_synchronised = self.durable.accepted == Some(epoch) && self.durable.votes();
         let length = if is_synchronised {
-            self.stream(from, epoch, began, (after, hash), entries, out)
+            self.append_entries(from, epoch, began, (after, hash), entries, out)
         } else {
             self.synchronise(from, epoch, began, (after, hash), entries, committed, out)
         };
@@ -110,7 +110,7 @@ impl Log {
     }
 
     /// Appends the leader's new entries to a synchronised log. Returns the resulting length.
-    fn stream(
+    fn append_entries(
         &mut self,
         from: NodeId,
         epoch: Ballot,
@@ -140,7 +140,7 @@ impl Log {
                 out.ignore(from, "the entries do not continue this node's hash chain");
                 return None;
             }
-            // The running fetch would end before these entries and remove them.
+            // Cancels any running fetch: on completion it would truncate these entries.
             (self.fetching, self.suspended) = (None, None);
             self.save(Record::Append { after: length, entries: unseen }, out);
         }
@@ -179,7 +179,7 @@ impl Log {
             return None;
         }
         // A node that lost state or entries may have accepted more in this epoch than the initial log contains.
-        let start = began.start.max(self.lost_through(epoch));
+        let start = began.start.max(self.last_lost_slot(epoch));
         let is_complete = after <= agreed && covers_initial_log(after + entries.len() as u64, start);
         if is_complete && self.durable.entries.hash_at(after).is_none_or(|ours| ours == hash) {
             let known = usize::try_from(agreed - after).unwrap_or(usize::MAX);
@@ -202,7 +202,7 @@ impl Log {
         None
     }
 
-    /// Confirms the sender's leadership for a round of reads.
+    /// Confirms the sender's leadership, so that it can serve a batch of reads.
     pub(super) fn on_confirm(&mut self, from: NodeId, epoch: Ballot, round: u64, out: &mut Out) {
         match self.durable.promised {
             Some(promised) if may_confirm(epoch, promised) && epoch.node == from => {
@@ -269,7 +269,7 @@ impl Log {
         }
     }
 
-    /// A higher epoch ends this node's role in the earlier one. A repair belongs to no epoch, and continues.
+    /// Steps down and suspends any fetch when a higher epoch is promised. A repair belongs to no epoch, and continues.
     fn leave_earlier_epoch(&mut self, epoch: Ballot) {
         if !self.fetching.as_ref().is_some_and(Fetching::is_repair) || mutant!(EpochCancelsTransfer) {
             self.suspend_fetch();

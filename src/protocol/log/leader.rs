@@ -28,8 +28,8 @@ use crate::types::{Ballot, NodeId};
 
 /// The maximum number of entries by which a follower outside the quorum may lag.
 pub(super) const MAX_LAG_ENTRIES: u64 = 512;
-/// How often the leader sends entries to a follower outside the quorum, in ticks. No commit waits for its sync, so it
-/// syncs seldom.
+/// How often the leader sends entries to a follower outside the quorum, in ticks. No commit waits for that follower, so
+/// it can sync its disk less often.
 pub(super) const LAZY_SEND_TICKS: u64 = 5;
 
 /// How long a leadership transfer waits for the successor to catch up, in ticks.
@@ -63,7 +63,7 @@ pub(super) struct JoiningNode {
     /// The slot up to which it must have the log to become a member.
     pub(super) goal: u64,
     contact_ticks: u64,
-    /// Whether it joins as a learner. It then remains the joining node until the entry that makes it one is applied.
+    /// Whether it joins as a learner. A learner counts as joining until the entry that adds it is applied.
     pub(super) learns: bool,
     /// Whether [`Notice::Ready`] was emitted for it.
     is_ready: bool,
@@ -76,7 +76,7 @@ pub(super) struct Removed {
     pub(super) address: Arc<str>,
     /// The slot of the entry that removed it.
     pub(super) slot: u64,
-    /// When that entry was committed, which starts the notification timeout.
+    /// The tick at which the removal was committed, which starts the timeout for notifying the node.
     since_ticks: Option<u64>,
 }
 
@@ -113,7 +113,7 @@ pub(super) struct Leading {
 /// The leader's view of one follower.
 #[derive(Debug, Clone, Hash)]
 pub(super) struct Follower {
-    /// The log that its promise described, possibly without a vote. It never counts towards a commit.
+    /// The follower's log as reported in its promise, which may be non-voting. It never counts towards a commit.
     holding: Holding,
     /// The last slot up to which its log equals the leader's; `None` until it is synchronised.
     matched: Option<u64>,
@@ -133,7 +133,7 @@ pub(super) struct Follower {
     is_down: bool,
 }
 
-/// Reads that wait until a majority confirms the leader.
+/// A batch of reads that waits until a majority has confirmed the leader's epoch.
 #[derive(Debug, Clone, Default, Hash)]
 struct ReadRound {
     number: u64,
@@ -146,7 +146,8 @@ struct ReadRound {
 }
 
 impl Leading {
-    /// A new leader has flushed its log up to the start of the epoch, and has sent nothing beyond it.
+    /// Creates the state of a new leader, which has flushed its log up to the epoch's first entry and sent nothing
+    /// later.
     pub(super) fn new(epoch: Ballot, began: Beginning, followers: BTreeMap<NodeId, Follower>, now_ticks: u64) -> Self {
         Self {
             epoch,
@@ -165,7 +166,7 @@ impl Leading {
     }
 
     /// Selects the followers that get entries at once; a thrifty leader selects just enough for a majority with itself.
-    /// A follower whose response is late is replaced, and stays replaced.
+    /// A follower whose response is late is replaced, and does not return just because it responds again.
     fn select_quorum(&mut self, members: &Members, now: u64, limit: usize) {
         let voters = self.followers.iter().filter(|(node, _)| members.contains(**node));
         let candidates = voters.filter(|(_, follower)| follower.matched.is_some());
@@ -194,7 +195,7 @@ impl Leading {
         self.newcomer.as_ref().is_some_and(|newcomer| newcomer.node == node)
     }
 
-    /// The slot of the epoch's first own entry.
+    /// The slot of the first entry appended in this epoch.
     pub(super) const fn start(&self) -> u64 {
         self.began.start
     }
@@ -205,7 +206,7 @@ impl Leading {
     }
 
     /// Discards the acceptances and confirmations of a node that has lost its durable state. It will get a new Prepare.
-    pub(super) fn renewed(&mut self, node: NodeId) {
+    pub(super) fn discard_votes(&mut self, node: NodeId) {
         self.followers.remove(&node);
         self.round.confirmed.remove(node);
     }
@@ -255,11 +256,11 @@ impl Log {
     }
 
     pub(super) fn flush_leading(&mut self, out: &mut Out) {
-        let holds_back = self.holds_back(out);
+        let holds_back = self.holds_back_entries(out);
         let Role::Leader(leading) = &mut self.role else { return };
         // A batch grows until the previous one is committed, because the syncs on every node are the main cost.
         let (entries, committed) = (&self.durable.entries, self.durable.committed);
-        // The batch with a membership change is committed only by its repetition.
+        // A membership change is committed only with its second entry, so that entry must not wait for the commit.
         let completes_change =
             entries.members(committed, leading.flushed).is_some() && entries.next_members(leading.flushed).is_some();
         let grows = (holds_back || leading.is_writing(committed)) && !completes_change;
@@ -275,7 +276,7 @@ impl Log {
             leading.flushed = length;
             out.send(self.id, Message::Accepted { epoch, length: Some(length) });
         }
-        self.start_round(out);
+        self.start_read_round(out);
     }
 
     /// Sends each follower the entries that it lacks up to a slot.
@@ -306,23 +307,23 @@ impl Log {
                     } else {
                         accept(length, 0, Some(*began))
                     };
-                    follower.note_sent(now, committed);
+                    follower.record_send(now, committed);
                 }
                 None => {}
                 Some(_) if follower.sent < entries.base() && follower.in_flight == 0 => {
                     let is_idle = follower.sent_ticks + self.options.idle_ticks <= now;
                     if is_idle {
                         accept(length, 0, Some(*began));
-                        follower.note_sent(now, committed);
+                        follower.record_send(now, committed);
                     }
                 }
-                Some(_) if !follower.is_due(now, length, stays(to)) => {}
+                Some(_) if !follower.is_send_due(now, length, stays(to)) => {}
                 Some(_) => {
                     let has_update = follower.needs_commit && follower.sent_committed < committed;
                     let mut has_more = follower.sent < length || has_update;
                     while follower.in_flight < window && has_more {
                         follower.sent = accept(follower.sent, self.options.batch_entries, None);
-                        follower.note_sent(now, committed);
+                        follower.record_send(now, committed);
                         has_more = follower.sent < length;
                     }
                 }
@@ -332,7 +333,7 @@ impl Log {
 
     pub(super) fn on_accepted(&mut self, from: NodeId, epoch: Ballot, length: Option<u64>, out: &mut Out) {
         let Role::Leader(leading) = &mut self.role else { return };
-        if !leading.is_for(epoch) {
+        if !leading.is_for_epoch(epoch) {
             return;
         }
         // No follower can have an entry that was never sent.
@@ -351,8 +352,8 @@ impl Log {
             // A follower is synchronised when it has the log up to the start of the epoch.
             follower.matched = length.filter(|length| *length >= leading.began.start);
             if let Some(length) = follower.matched {
-                // Skips entries that the follower has, which may be compacted here. After a delayed response with a
-                // lower length, the leader would otherwise resume from there.
+                // Skips entries that the follower already has: the leader may have compacted them. Otherwise a delayed
+                // response with a lower length would make the leader resume from a compacted slot.
                 follower.sent = if follower.in_flight == 0 { length } else { follower.sent.max(length) };
             }
             if follower.matched.is_some() && !follower.in_quorum {
@@ -361,14 +362,14 @@ impl Log {
                     leading.select_quorum(self.membership.members(), now, limit);
                 }
             }
-            self.note_newcomer_contact(from);
+            self.reset_join_timeout(from);
             self.admit_newcomer();
         }
         self.advance_commit();
     }
 
-    /// Entries that a quorum has accepted in this epoch are chosen, and so are all before them. A membership change is
-    /// committed only together with its repetition: see [`super::members`].
+    /// Advances the commit index to the last entry that a quorum has accepted in this epoch. A membership change is
+    /// committed only together with its second entry, which ends the joint phase: see [`super::members`].
     fn advance_commit(&mut self) {
         let Role::Leader(leading) = &self.role else { return };
         let mut chosen = self.accepted_by_quorum(leading);
@@ -379,7 +380,7 @@ impl Log {
         if let Some((first, (last, _))) =
             entries.next_members(committed).zip(entries.members(committed, entries.length()))
         {
-            let is_joint = self.needs_repetition();
+            let is_joint = self.needs_second_entry();
             if is_joint && chosen >= last {
                 self.append_membership(self.membership.clone());
             }
@@ -390,8 +391,8 @@ impl Log {
         self.learn_committed(chosen);
     }
 
-    /// Starts a round of confirmations for the waiting reads, unless one is running.
-    fn start_round(&mut self, out: &mut Out) {
+    /// Sends Confirm for the waiting reads, unless an earlier batch of reads is still being confirmed.
+    fn start_read_round(&mut self, out: &mut Out) {
         let (me, now, slot, limit) = (self.id, self.now_ticks, self.durable.committed, self.quorum_followers());
         let Role::Leader(leading) = &mut self.role else { return };
         if leading.waiting_reads.is_empty() || leading.is_confirming() || !leading.may_read(slot) {
@@ -422,8 +423,8 @@ impl Log {
         }
     }
 
-    /// Makes the next [`Log::flush`] send a follower its missing entries, or only the commit index, because a client
-    /// waits for it there.
+    /// Makes the next [`Log::flush`] send a follower the commit index and any missing entries, because a client of that
+    /// follower is waiting for them.
     pub fn tell_committed(&mut self, to: NodeId) {
         let Role::Leader(leading) = &mut self.role else { return };
         if let Some(follower) = leading.followers.get_mut(&to) {
@@ -465,7 +466,7 @@ impl Log {
             &mut **leading;
         let (length, hash) = (*length, self.durable.entries.hash_at(*length).unwrap_or(0));
         for (&to, follower) in followers.iter_mut() {
-            // Measured since the oldest message in flight, because under load the last one was always sent just now.
+            // The timeout runs from the oldest message in flight: under load the newest one is always recent.
             if follower.in_flight > 0 && follower.waiting_since + options.resend_ticks <= now {
                 follower.in_flight = 0;
                 follower.sent = follower.matched.unwrap_or(follower.sent);
@@ -476,7 +477,7 @@ impl Log {
             {
                 let entries = Vec::new();
                 out.send(to, Message::Accept { epoch: *epoch, began: None, after: length, hash, entries, committed });
-                follower.note_sent(now, committed);
+                follower.record_send(now, committed);
             }
         }
         if *request_ticks + options.resend_ticks <= now {
@@ -498,7 +499,7 @@ impl Log {
         }
     }
 
-    // Membership changes: [`super::members`] explains the rule.
+    // Membership changes: [`super::members`] explains the protocol.
 
     /// Begins a membership change. `None` if this node does not lead.
     ///
@@ -561,7 +562,7 @@ impl Log {
     }
 
     /// Resets the joining node's timeout, if it is the sender.
-    pub(super) fn note_newcomer_contact(&mut self, from: NodeId) {
+    pub(super) fn reset_join_timeout(&mut self, from: NodeId) {
         if let Role::Leader(leading) = &mut self.role
             && let Some(newcomer) = leading.newcomer.as_mut().filter(|newcomer| newcomer.node == from)
         {
@@ -624,7 +625,7 @@ impl Log {
     }
 
     /// Stops waiting for a silent joining node, and for removed nodes that know of their removal or do not respond.
-    pub(super) fn tick_changing(&mut self, out: &mut Out) {
+    pub(super) fn tick_membership_change(&mut self, out: &mut Out) {
         let (now, committed, timeout) = (self.now_ticks, self.durable.committed, self.options.newcomer_ticks);
         let resend = now.is_multiple_of(self.options.resend_ticks);
         let Role::Leader(leading) = &mut self.role else { return };
@@ -651,7 +652,7 @@ impl Log {
             }
             let Some(follower) = followers.get(&removed.node) else { return false };
             let since = *removed.since_ticks.get_or_insert(now);
-            let stays = !follower.knows(removed.slot) && since + timeout > now;
+            let stays = !follower.knows_committed(removed.slot) && since + timeout > now;
             if !stays {
                 followers.remove(&removed.node);
             }
@@ -660,22 +661,22 @@ impl Log {
         self.mark_peers_changed();
     }
 
-    /// The node that the pending change removes. A new leader informs that node too.
-    pub(super) fn removed(&self) -> Option<Removed> {
+    /// The node that the uncommitted membership change removes. A new leader must notify it of its removal.
+    pub(super) fn pending_removal(&self) -> Option<Removed> {
         let ((slot, before), node) = (self.pending_change()?, self.leaving()?);
         let address = before.addresses().get(&node)?.clone();
         (node != self.id).then_some(Removed { node, address, slot, since_ticks: None })
     }
 
-    /// Whether a new member has the entry that made it one, in this slot; for a learner, whether it also knows that the
-    /// entry is committed. `None` if this node does not lead.
+    /// Whether a new member has received the entry in `slot`, which added it. A learner must also know that the entry
+    /// is committed. `None` if this node does not lead.
     #[must_use]
     pub fn is_aware(&self, node: NodeId, slot: u64) -> Option<bool> {
         let Role::Leader(leading) = &self.role else { return None };
         if self.members().contains(node) {
             return Some(leading.matched(node).is_some_and(|length| length >= slot));
         }
-        Some(leading.followers.get(&node).is_some_and(|follower| follower.knows(slot)))
+        Some(leading.followers.get(&node).is_some_and(|follower| follower.knows_committed(slot)))
     }
 
     // Leadership transfer.
@@ -696,7 +697,7 @@ impl Log {
 
     /// Whether the leader holds back new entries for a leadership transfer. Sends Lead once the successor has caught
     /// up.
-    fn holds_back(&mut self, out: &mut Out) -> bool {
+    fn holds_back_entries(&mut self, out: &mut Out) -> bool {
         let (now, committed) = (self.now_ticks, self.durable.committed);
         let Role::Leader(leading) = &mut self.role else { return false };
         let (epoch, flushed) = (leading.epoch, leading.flushed);
@@ -750,7 +751,7 @@ impl Follower {
 
     /// Whether the follower's missing entries must be sent now. Nodes that join or leave get them every tick, because a
     /// client waits until they have joined or know of their removal.
-    const fn is_due(&self, now: u64, length: u64, stays: bool) -> bool {
+    const fn is_send_due(&self, now: u64, length: u64, stays: bool) -> bool {
         let ticks = if stays { LAZY_SEND_TICKS } else { 1 };
         self.in_quorum
             || self.needs_commit
@@ -758,12 +759,12 @@ impl Follower {
             || length.saturating_sub(self.sent) >= MAX_LAG_ENTRIES
     }
 
-    /// Whether it has the log up to this slot, and has received a commit index that covers it.
-    fn knows(&self, slot: u64) -> bool {
+    /// Whether the follower has the log up to `slot`, and knows that `slot` is committed.
+    fn knows_committed(&self, slot: u64) -> bool {
         self.in_flight == 0 && self.sent_committed >= slot && self.matched.is_some_and(|length| length >= slot)
     }
 
-    const fn note_sent(&mut self, now: u64, committed: u64) {
+    const fn record_send(&mut self, now: u64, committed: u64) {
         if self.in_flight == 0 {
             self.waiting_since = now;
         }
@@ -782,7 +783,7 @@ impl Log {
     fn accepted_by_quorum(&self, leading: &Leading) -> u64 {
         let members =
             if !mutant!(CommitsByOldMembers) { &self.membership } else { self.membership_at(self.durable.committed) };
-        let previous = self.joint_with(self.durable.length()).filter(|_| !mutant!(CommitsWithoutOldMembers));
+        let previous = self.previous_if_joint(self.durable.length()).filter(|_| !mutant!(CommitsWithoutOldMembers));
         let accepted = |membership: &Membership| self.accepted_by_majority(leading, membership.members());
         previous.map_or(u64::MAX, accepted).min(accepted(members))
     }
@@ -803,9 +804,9 @@ impl Log {
         lengths.get(needed.saturating_sub(1)).copied().unwrap_or(0)
     }
 
-    /// A joint configuration ends only when the change is repeated in the log.
-    fn needs_repetition(&self) -> bool {
-        self.joint_with(self.durable.length()).is_some() && !mutant!(ChangeNotRepeated)
+    /// Whether the last membership change still needs its second entry, which ends the joint configuration.
+    fn needs_second_entry(&self) -> bool {
+        self.previous_if_joint(self.durable.length()).is_some() && !mutant!(ChangeNotRepeated)
     }
 
     /// A change begins only after the previous change and an entry of this epoch are committed (rules 2 and 3 in
@@ -815,7 +816,8 @@ impl Log {
             && (!self.is_commit_index_stale() || mutant!(ChangesTooSoon))
     }
 
-    /// The leader confirms a read round only for itself, even during a transfer; every other member must respond.
+    /// Counts the leader's own confirmation for a batch of reads. It never confirms for other members, even during a
+    /// leadership transfer.
     fn count_own_confirmation(&mut self, epoch: Ballot, round: u64, out: &mut Out) {
         self.on_confirmed(self.id, epoch, round, out);
         let has_sent_lead = |leading: &Leading| leading.successor.is_some_and(|successor| successor.is_notified);
@@ -834,7 +836,7 @@ impl Log {
 
 impl Leading {
     /// An acceptance counts only for the epoch that it names.
-    fn is_for(&self, epoch: Ballot) -> bool {
+    fn is_for_epoch(&self, epoch: Ballot) -> bool {
         self.epoch == epoch || mutant!(AcceptedAcrossEpochs)
     }
 
@@ -854,7 +856,7 @@ impl Leading {
         committed >= self.began.start || mutant!(ReadsBeforeEpochCommits)
     }
 
-    /// A read waits for the next round, because the running one began before the read did.
+    /// Queues a read for the next batch. It must not join the batch being confirmed, whose Confirm predates the read.
     fn queue_read(&mut self, read: u64) {
         let waits = !self.is_confirming() || !mutant!(ReadJoinsRunningRound);
         if waits { self.waiting_reads.push(read) } else { self.round.reads.push(read) }

@@ -7,9 +7,9 @@
 //! index.
 //!
 //! This is the single-server change of Ongaro, "Consensus: Bridging Theory and Practice" (2014), section 4.1, with the
-//! joint phase of section 4.3: until the change is repeated in the log or known to be chosen, elections and commits
-//! also need a majority of the previous members. The leader appends the repetition once the change is chosen, and
-//! commits both together.
+//! joint phase of section 4.3. A change takes two entries with the same new membership. Until the second entry is in
+//! the log or the first is known to be chosen, elections and commits also need a majority of the previous members. The
+//! leader appends the second entry once the first is chosen, and commits both together.
 //!
 //! # Safety
 //!
@@ -24,8 +24,8 @@
 //!    It therefore leads only with a quorum of the adopted log, in which no node has a more up-to-date log. This is
 //!    equivalent to Raft's election restriction.
 //! 5. The joint phase protects nodes that lose state ([`crate::recovery`]). The new members cannot commit on their own
-//!    until a majority of the old ones has the change. Responses that intersect every majority of a membership
-//!    therefore reveal its successor, from which the recovering node then needs responses too.
+//!    until a majority of the old ones has the change. A recovering node that queries enough old members to intersect
+//!    every majority therefore learns of the new membership, and then queries its members too.
 //!
 //! Consequently, a node responds to any sender: the leader may be a member that it does not know yet.
 //!
@@ -123,7 +123,7 @@ impl Change {
     }
 }
 
-/// The encoded form of a change: with an address it is an addition.
+/// The wire format of a [`Change`]. Without an address it is a removal; with one, an addition unless a flag is set.
 #[derive(Serialize, Deserialize)]
 struct Changed {
     node: NodeId,

@@ -90,8 +90,9 @@ pub struct Holding {
 }
 
 impl Holding {
-    /// The last slot up to which this log certainly agrees with another one that contains everything chosen: of two
-    /// logs of one epoch, one is a prefix of the other, and all logs agree on committed entries.
+    /// The last slot up to which this log certainly matches a log with this `accepted` epoch and `length` that contains
+    /// all chosen entries. Within one epoch, the shorter log is a prefix of the longer; otherwise only committed
+    /// entries are sure to match.
     pub(super) const fn agrees_through(&self, accepted: Option<Ballot>, length: u64) -> u64 {
         let same = match (self.accepted, accepted) {
             (Some(one), Some(other)) => one.round == other.round && one.node.number() == other.node.number(),
@@ -182,7 +183,8 @@ impl Message {
 
     /// See [`crate::Message::repeats`].
     pub(crate) fn retransmits(&self, earlier: &Self) -> bool {
-        /// A smaller Accept is cheap to repeat, and carries a newer commit index.
+        /// The smallest Accept that can count as a retransmission. Smaller ones are cheap to resend, and update the
+        /// commit index.
         const LARGE_BYTES: usize = 64 << 10;
         let position = |message: &Self| match *message {
             Self::Accept { epoch, began, after, .. } if message.weight() >= LARGE_BYTES => Some((epoch, began, after)),
@@ -195,7 +197,7 @@ impl Message {
     }
 }
 
-/// The fields of `log.accept`. Three fields describe the initial log of the epoch, or all are absent.
+/// The wire format of `log.accept`. `accepted`, `length` and `start` encode the optional [`Beginning`].
 mod accept {
     use super::*;
 

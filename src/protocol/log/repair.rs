@@ -36,13 +36,13 @@ pub(super) struct Repair {
     /// Whether this node may have lost promises and acceptances.
     pub(super) recovering: bool,
     /// The log to restore, with the slot and hash of its end, and the nodes that have it.
-    goal: Option<Goal>,
+    goal: Option<RestoreGoal>,
     /// The nodes that do not have the missing entries.
     lacking: BTreeSet<NodeId>,
     /// The nodes whose response timed out.
     silent: BTreeSet<NodeId>,
     last_source: Option<NodeId>,
-    /// When the last source was tried without success.
+    /// The tick at which the repair ran out of sources to try.
     exhausted_ticks: Option<u64>,
     /// For how long the repair has had no source.
     stuck_ticks: u64,
@@ -53,12 +53,12 @@ pub(super) struct Repair {
 }
 
 #[derive(Debug, Clone, Hash)]
-struct Goal {
+struct RestoreGoal {
     accepted: Ballot,
     length: u64,
     hash: u64,
     holders: BTreeSet<NodeId>,
-    /// Whether to fetch from the commit index on, because the later entries here belong to another log.
+    /// Whether to fetch from the commit index on, because the uncommitted local entries differ from the log to restore.
     from_committed: bool,
 }
 
@@ -92,8 +92,8 @@ impl Log {
     pub(crate) fn renewed(&mut self, node: NodeId) {
         match &mut self.role {
             Role::Follower => {}
-            Role::Candidate(campaign) => campaign.renewed(node),
-            Role::Leader(leading) => leading.renewed(node),
+            Role::Candidate(campaign) => campaign.discard_promise(node),
+            Role::Leader(leading) => leading.discard_votes(node),
         }
         self.repair.goal.iter_mut().for_each(|goal| goal.holders.retain(|holder| *holder != node));
         self.cancel_fetch_from(node);
@@ -101,7 +101,7 @@ impl Log {
 
     /// Whether all nodes that held the log to restore have lost state since, or have sent nothing for a while.
     pub(crate) fn has_lost_sources(&self) -> bool {
-        let is_lost = |goal: &Goal| goal.holders.is_empty() || self.repair.stuck_ticks >= self.retry_ticks();
+        let is_lost = |goal: &RestoreGoal| goal.holders.is_empty() || self.repair.stuck_ticks >= self.retry_ticks();
         !self.durable.proven && self.repair.goal.as_ref().is_some_and(is_lost)
     }
 
@@ -114,7 +114,7 @@ impl Log {
         RETRY_TICKS.max(self.options.resend_ticks.saturating_mul(4))
     }
 
-    /// The report for a node that has lost its log; `None` unless this log is complete.
+    /// Describes this log to a recovering peer; `None` if this log is incomplete itself.
     pub(crate) fn tell(&self) -> Option<message::Log> {
         let DurableState { promised, accepted, committed, .. } = self.durable;
         // A leader may discard entries that it has not flushed, and the recovering node would wait for them forever.
@@ -124,8 +124,8 @@ impl Log {
         self.may_report().then_some(message::Log { promised, holds, hash, members, previous })
     }
 
-    /// A report of the intact part of this log, for a forced recovery. That part may end before the accepted epoch
-    /// began, so it is ranked by its last entry.
+    /// Describes the intact prefix of this log, for a forced recovery. The prefix may end before the accepted epoch
+    /// began, so the report gives the epoch of its last entry instead.
     pub(crate) fn salvage(&self) -> message::Log {
         let DurableState { promised, accepted, committed, entries, snapshot, .. } = &self.durable;
         let length = entries.length();
@@ -166,12 +166,12 @@ impl Log {
             return self.mark_complete(out);
         }
         let holders = reports.iter().filter(|(_, log)| rank(log) == rank(best)).map(|(node, _)| *node).collect();
-        self.repair.goal = Some(Goal { accepted, length, hash: best.hash, holders, from_committed: false });
+        self.repair.goal = Some(RestoreGoal { accepted, length, hash: best.hash, holders, from_committed: false });
     }
 
-    /// The peers have accepted nothing, but this node has entries, so it had accepted their epoch. It records that,
-    /// because the next start would treat an accepted epoch below that of the entries as corruption. It also drops any
-    /// gaps, whose entries cannot have been chosen.
+    /// Restores the accepted epoch from the last local entry, when no peer has accepted anything. Otherwise the next
+    /// start would find entries above the accepted epoch, and treat that as corruption. Also drops any gaps, whose
+    /// entries cannot have been chosen.
     fn accept_own_epoch(&mut self, out: &mut Out) {
         let (snapshot, after, entries) = (None, self.durable.length(), Vec::new());
         let last = self.durable.entries.get(after).map(|entry| entry.epoch);
@@ -189,21 +189,22 @@ impl Log {
         }
     }
 
-    /// Whether entries are missing that others may have; a leader's new entries must wait for them.
+    /// Whether the log has gaps that some peer may still fill. The node accepts no new entries meanwhile.
     pub(super) fn fills_gaps(&self) -> bool {
         let Repair { exhausted_ticks, lacking, silent, .. } = &self.repair;
         let may_have = |node: &NodeId| !lacking.contains(node) && !silent.contains(node);
         self.has_only_gaps() && exhausted_ticks.is_none() && self.sources().iter().any(may_have)
     }
 
-    /// Whether neither a known node nor a leader fills a gap. It is true for one timeout in three, so that a transfer
-    /// can repeat a lost request first, and only recent responses make the node abandon the gap.
+    /// Whether no known node and no leader is filling a gap in the log. While that lasts, this is true only during
+    /// every third retransmission timeout: a lost request can then be resent first, and the node gives up the gap only
+    /// on recent responses.
     pub(crate) fn is_repair_stuck(&self) -> bool {
         let timeouts = self.repair.stuck_ticks / self.options.resend_ticks.max(1);
         self.has_only_gaps() && timeouts % 3 == 2
     }
 
-    /// Makes a node that has responded a candidate source again.
+    /// Lets the repair try `node` again after a timeout, because it has responded.
     pub(crate) fn found_responsive(&mut self, node: NodeId) {
         self.repair.silent.remove(&node);
         if !self.repair.lacking.contains(&node) && self.sources().contains(&node) {
@@ -234,12 +235,12 @@ impl Log {
             return;
         }
         if !self.durable.proven {
-            return self.fetch_goal(out);
+            return self.fetch_lost_log(out);
         }
         let Some(gap) = self.durable.gaps.front() else { return };
         let purpose = Purpose::Fill { hash: gap.hash };
         let (agreed, hash, goal) = (self.durable.length(), self.durable.entries.last_hash(), gap.through);
-        match self.next_holder(self.sources()) {
+        match self.next_source(self.sources()) {
             Some(from) => self.fetch(Fetching::new(None, from, purpose, agreed, hash, goal), out),
             None => {
                 if self.repair.logged_unrepairable.replace(goal) != Some(goal) {
@@ -254,7 +255,7 @@ impl Log {
         }
     }
 
-    /// Makes this node the next source to try.
+    /// Makes `source` the next node that the repair fetches from.
     pub(super) fn retry_source(&mut self, source: NodeId) {
         self.repair.last_source = NodeId::new(source.number().saturating_sub(1));
     }
@@ -263,14 +264,14 @@ impl Log {
         self.repair.silent.insert(from);
     }
 
-    fn fetch_goal(&mut self, out: &mut Out) {
+    fn fetch_lost_log(&mut self, out: &mut Out) {
         let Some(goal) = self.repair.goal.clone() else { return };
         let mut agreed = if goal.from_committed { self.durable.committed } else { self.durable.length() };
         if agreed >= goal.length {
             agreed = self.durable.committed.min(goal.length);
         }
         let Some(hash) = self.durable.entries.hash_at(agreed) else { return };
-        let Some(from) = self.next_holder(goal.holders.into_iter().collect()) else {
+        let Some(from) = self.next_source(goal.holders.into_iter().collect()) else {
             self.repair.exhausted_ticks = Some(self.now_ticks);
             return;
         };
@@ -300,7 +301,7 @@ impl Log {
             }
             Purpose::Cover { .. } => {
                 let (accepted, last) = (self.durable.accepted, self.durable.gaps.back());
-                let Some(record) = accepted.zip(last).and_then(|(accepted, last)| fetched.into_cover(accepted, last))
+                let Some(record) = accepted.zip(last).and_then(|(accepted, last)| fetched.into_repair(accepted, last))
                 else {
                     return;
                 };
@@ -341,7 +342,7 @@ fn rank(log: &message::Log) -> (Option<Ballot>, u64) {
 }
 
 impl DurableState {
-    /// The nodes and addresses in the memberships after gaps.
+    /// The members and addresses in the last membership entry that lies beyond a gap.
     pub(super) fn members_after_gaps(&self) -> impl Iterator<Item = (&NodeId, &Arc<str>)> {
         let memberships = self.gaps.iter().flat_map(|gap| &gap.rest).rev().filter_map(|entry| match &entry.command {
             Command::Members(members) => Some(members),
@@ -371,7 +372,8 @@ fn most_up_to_date<'a>(reports: &[(NodeId, &'a message::Log)]) -> Option<&'a mes
 }
 
 impl Log {
-    /// A recovering node promises the highest epoch that its peers have promised, because it may have promised it too.
+    /// Adopts the highest epoch that the peers have promised, because this node may have promised it before losing
+    /// state.
     fn inherit_promise(&mut self, highest: Option<Ballot>, out: &mut Out) {
         if let Some(epoch) = highest.filter(|_| highest > self.durable.promised && !mutant!(EpochUninherited)) {
             self.highest_round = self.highest_round.max(epoch.round);
@@ -387,23 +389,24 @@ impl Log {
     /// A fetch of an epoch's log ends when its source loses state, because the source may now have a different log. A
     /// repair continues, because it verifies the hash.
     fn cancel_fetch_from(&mut self, node: NodeId) {
-        let is_source = self.fetching.as_ref().is_some_and(|fetching| fetching.follows_or_adopts(node));
+        let is_source = self.fetching.as_ref().is_some_and(|fetching| fetching.is_epoch_fetch_from(node));
         if is_source && !mutant!(FetchesFromForgetful) {
             self.give_up_fetching();
         }
     }
 
-    /// Synchronisation must restore every entry that this node may have accepted in the epoch. Returns the last such
-    /// slot that is lost or lies after a gap.
-    pub(super) fn lost_through(&self, epoch: Ballot) -> u64 {
+    /// The highest slot that this node may have accepted in `epoch` but has lost, or holds only beyond a gap; 0 if
+    /// none. Synchronisation must restore the log at least up to this slot.
+    pub(super) fn last_lost_slot(&self, epoch: Ballot) -> u64 {
         let goal = self.repair.goal.as_ref().filter(|goal| goal.accepted == epoch && !mutant!(ProvenByBeginning));
         let has_gaps =
             self.durable.accepted == Some(epoch) && !self.durable.gaps.is_empty() && !mutant!(GapEndsOwnEpoch);
         goal.map_or(0, |goal| goal.length).max(if has_gaps { self.durable.end().0 } else { 0 })
     }
 
-    /// Sources are tried round-robin, except those that lack the entries, so that a silent one cannot block the repair.
-    fn next_holder(&mut self, sources: Vec<NodeId>) -> Option<NodeId> {
+    /// Picks the next node to fetch from, skipping those that lack the entries. The order is round-robin, so that a
+    /// silent node cannot block the repair.
+    fn next_source(&mut self, sources: Vec<NodeId>) -> Option<NodeId> {
         let Repair { lacking, last_source, .. } = &mut self.repair;
         let is_behind = |node: &NodeId| Some(*node) <= *last_source && !mutant!(RepairAsksOneSource);
         let next =

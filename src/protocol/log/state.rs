@@ -66,8 +66,8 @@ pub enum Record {
         /// The slot.
         slot: u64,
     },
-    /// Replacements for corrupt entries, from another node: they continue the intact part, and lead to the entries
-    /// after the gap.
+    /// Entries from another node that replace corrupt ones. They connect the intact prefix to the entries after the
+    /// gap.
     Fill {
         /// The slot before the first entry.
         after: u64,

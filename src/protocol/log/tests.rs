@@ -25,7 +25,7 @@ fn new_log(id: u32, count: u32, durable: DurableState) -> Log {
 }
 
 /// The durable state of an initial member at bootstrap.
-fn bootstrapped() -> DurableState {
+fn initial_state() -> DurableState {
     DurableState { proven: true, ..DurableState::default() }
 }
 
@@ -41,14 +41,14 @@ fn deliver(log: &mut Log, from: u32, message: Message) -> Vec<Message> {
 }
 
 /// A promise whose log has the initial members.
-const fn promise_of(epoch: Ballot, holds: Holding, votes: bool) -> Message {
+const fn promise_message(epoch: Ballot, holds: Holding, votes: bool) -> Message {
     Message::Promise { epoch, holds, votes, members: None, previous: None }
 }
 
 /// If the leader's hash chain differs at the end of our log, the follower must not acknowledge anything.
 #[test]
 pub(crate) fn accept_with_mismatched_hash_is_not_acknowledged() {
-    let mut log = new_log(2, 3, bootstrapped());
+    let mut log = new_log(2, 3, initial_state());
     let epoch = Ballot { round: 1, node: node(1) };
     let first = Entry::after(0, epoch, Command::Noop);
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
@@ -62,9 +62,9 @@ pub(crate) fn accept_with_mismatched_hash_is_not_acknowledged() {
     check(None, 1, first.hash ^ 1, vec![Entry::after(first.hash ^ 1, epoch, Command::Noop)], None);
 }
 
-/// A follower in epoch 1 with its first entry.
+/// A follower in epoch 1 that has accepted only the first of `entries`.
 fn follower(entries: &[Entry]) -> Log {
-    let mut log = new_log(2, 3, bootstrapped());
+    let mut log = new_log(2, 3, initial_state());
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
     deliver_accept(&mut log, began, 0, 0, &entries[..1]);
     log
@@ -91,7 +91,7 @@ fn late_fetch_keeps_acknowledged_entries() {
     assert_eq!(log.memory().length(), 4, "entries that were acknowledged are gone");
 }
 
-/// When a snapshot is ready, the log that it belongs to may have been replaced.
+/// While a snapshot is being written, the log that it was taken from may be replaced.
 #[test]
 pub(crate) fn compaction_rejects_foreign_uncommitted_or_old_snapshot() {
     let epoch = Ballot { round: 1, node: node(1) };
@@ -122,25 +122,25 @@ fn candidate(durable: DurableState) -> (Log, Ballot) {
     (log, epoch)
 }
 
-fn promise(log: &mut Log, epoch: Ballot, accepted: Option<Ballot>, length: u64) {
-    deliver(log, 2, promise_of(epoch, Holding { accepted, length, committed: 0 }, true));
+fn deliver_promise(log: &mut Log, epoch: Ballot, accepted: Option<Ballot>, length: u64) {
+    deliver(log, 2, promise_message(epoch, Holding { accepted, length, committed: 0 }, true));
 }
 
-fn accepted(log: &mut Log, from: u32, epoch: Ballot, length: u64) {
+fn deliver_accepted(log: &mut Log, from: u32, epoch: Ballot, length: u64) {
     log.on_message(node(from), Message::Accepted { epoch, length: Some(length) }, &mut Out::default());
 }
 
 /// A leader of three nodes whose epoch begins at slot 1; a majority has committed that slot.
 fn leader() -> (Log, Ballot) {
     let (mut log, epoch) = candidate(DurableState::default());
-    promise(&mut log, epoch, None, 0);
-    accepted(&mut log, 1, epoch, 1);
+    deliver_promise(&mut log, epoch, None, 0);
+    deliver_accepted(&mut log, 1, epoch, 1);
     log.on_tick(&mut Out::default());
     log.flush(&mut Out::default());
     (log, epoch)
 }
 
-fn readable(log: &mut Log) -> Vec<u64> {
+fn take_ready_reads(log: &mut Log) -> Vec<u64> {
     let reads = log.take_notices().into_iter().filter_map(|notice| match notice {
         Notice::Readable { read, .. } => Some(read),
         _ => None,
@@ -148,7 +148,7 @@ fn readable(log: &mut Log) -> Vec<u64> {
     reads.collect()
 }
 
-/// A log of epoch 1 with one slot competes with a longer one of a lower, unknown epoch.
+/// The candidate's one entry of epoch 1 must win over a peer's five entries without an accepted epoch.
 #[test]
 pub(crate) fn the_log_of_the_highest_epoch_is_adopted() {
     let first = Ballot { round: 1, node: node(1) };
@@ -156,23 +156,24 @@ pub(crate) fn the_log_of_the_highest_epoch_is_adopted() {
     let entries = vec![Entry::after(0, first, Command::Noop)];
     durable.apply(&Record::Sync { epoch: first, after: 0, entries });
     let (mut log, epoch) = candidate(durable);
-    promise(&mut log, epoch, None, 5);
+    deliver_promise(&mut log, epoch, None, 5);
     assert_eq!((log.leads(), log.memory().length()), (Some(epoch), 2));
 }
 
 #[test]
 pub(crate) fn votes_of_another_epoch_are_not_counted() {
     let (mut log, epoch) = candidate(DurableState::default());
-    promise(&mut log, Ballot { round: epoch.round + 1, ..epoch }, None, 0);
+    deliver_promise(&mut log, Ballot { round: epoch.round + 1, ..epoch }, None, 0);
     assert_eq!(log.campaigns(), Some(epoch), "a promise");
     let (mut log, epoch) = leader();
-    accepted(&mut log, 2, Ballot { round: epoch.round + 1, ..epoch }, 1);
+    deliver_accepted(&mut log, 2, Ballot { round: epoch.round + 1, ..epoch }, 1);
     assert_eq!(log.memory().committed, 0, "an acceptance");
-    accepted(&mut log, 2, epoch, 1);
+    deliver_accepted(&mut log, 2, epoch, 1);
     assert_eq!(log.memory().committed, 1);
 }
 
-/// No round begins before the epoch has committed an entry, and a read waits for a round that began after it.
+/// The leader sends no Confirm before its epoch has committed an entry. A read counts only Confirms sent after it
+/// began.
 #[test]
 pub(crate) fn read_waits_for_confirmation_round_started_after_it() {
     let (mut log, epoch) = leader();
@@ -183,28 +184,28 @@ pub(crate) fn read_waits_for_confirmation_round_started_after_it() {
     assert!(log.read(7));
     log.flush(&mut out);
     assert_eq!(confirms(&mut out), 0);
-    accepted(&mut log, 2, epoch, 1);
+    deliver_accepted(&mut log, 2, epoch, 1);
     log.flush(&mut out);
     assert_eq!(confirms(&mut out), 2);
     assert!(log.read(8));
     log.on_message(node(2), Message::Confirmed { epoch, round: 0 }, &mut out);
-    assert_eq!(readable(&mut log), [0; 0]);
+    assert_eq!(take_ready_reads(&mut log), [0; 0]);
     log.on_message(node(2), Message::Confirmed { epoch, round: 1 }, &mut out);
-    assert_eq!(readable(&mut log), [7]);
+    assert_eq!(take_ready_reads(&mut log), [7]);
     log.flush(&mut out);
     log.on_message(node(2), Message::Confirmed { epoch, round: 2 }, &mut out);
-    assert_eq!(readable(&mut log), [8]);
+    assert_eq!(take_ready_reads(&mut log), [8]);
 }
 
 #[test]
 fn lost_accept_is_resent_under_load() {
     let (mut log, epoch) = leader();
-    accepted(&mut log, 2, epoch, 1);
+    deliver_accepted(&mut log, 2, epoch, 1);
     let mut out = Out::default();
-    deliver(&mut log, 3, promise_of(epoch, changes::empty_log(), true));
+    deliver(&mut log, 3, promise_message(epoch, changes::empty_log(), true));
     log.on_tick(&mut out);
     log.flush(&mut out);
-    accepted(&mut log, 3, epoch, 1);
+    deliver_accepted(&mut log, 3, epoch, 1);
     out.drain();
     let (mut lost, mut again) = (false, false);
     for _ in 0..200 {

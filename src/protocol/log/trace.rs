@@ -9,7 +9,7 @@ use crate::description::Description;
 use crate::service::command::Command as ServiceCommand;
 use crate::types::Ballot;
 
-/// The fields that idle messages between a leader and a follower repeat.
+/// The last commit index and length that a leader and a follower exchanged, to detect redundant idle messages.
 #[derive(Debug, Default, PartialEq, Eq, Clone, Copy)]
 #[doc(hidden)]
 pub struct Repeated {
@@ -30,7 +30,7 @@ impl Message {
         matches!(self, Self::Accept { began: None, entries, .. } if entries.is_empty())
     }
 
-    /// Whether it only repeats the previous message in its direction between the same two nodes.
+    /// Whether this message carries nothing new since the last one between the same nodes. Updates `last`.
     #[doc(hidden)]
     pub fn repeats(&self, last: &mut Repeated) -> bool {
         let now = match self {
@@ -87,7 +87,7 @@ impl Message {
         let (name, epoch, what) = match self {
             Self::Prepare { epoch } => ("LogPrepare", Some(*epoch), String::new()),
             Self::Promise { epoch, holds, votes, .. } => {
-                let (accepted, length, committed) = (shown(holds.accepted), holds.length, holds.committed);
+                let (accepted, length, committed) = (format_epoch(holds.accepted), holds.length, holds.committed);
                 let vote = if *votes { "" } else { ", no vote" };
                 let what = format!(", holds {length} of {accepted}, {committed} committed{vote}");
                 ("LogPromise", Some(*epoch), what)
@@ -95,7 +95,7 @@ impl Message {
             Self::Reject { epoch, promised } => ("LogReject", Some(*epoch), format!(", promised {promised}")),
             Self::Accept { epoch, began, after, entries, committed, .. } => {
                 let began = began.map_or_else(String::new, |began| {
-                    format!(", began with {} of {} up to {}", began.length, shown(began.accepted), began.start)
+                    format!(", began with {} of {} up to {}", began.length, format_epoch(began.accepted), began.start)
                 });
                 let what = format!(", after {after}: {}, {committed} committed{began}", format_entries(entries));
                 ("LogAccept", Some(*epoch), what)
@@ -180,16 +180,16 @@ fn format_entries(entries: &[Entry]) -> String {
         Command::Noop => format!("[{} empty]", entry.epoch),
         Command::Identify(_) => format!("[{} cluster ID]", entry.epoch),
         Command::Members(members) => format!("[{} members {members:?}]", entry.epoch),
-        Command::Service(bytes) => format!("[{} {}]", entry.epoch, asked(bytes)),
+        Command::Service(bytes) => format!("[{} {}]", entry.epoch, format_command(bytes)),
     };
     if entries.is_empty() { "nothing".to_owned() } else { entries.iter().map(one).collect::<Vec<_>>().join(" ") }
 }
 
-/// Describes a command.
-pub(crate) fn asked(command: &[u8]) -> String {
+/// Formats an encoded service command for a trace.
+pub(crate) fn format_command(command: &[u8]) -> String {
     ServiceCommand::decode(command).map_or_else(|error| error.to_string(), |command| format!("{:?}", command.action))
 }
 
-pub(crate) fn shown(epoch: Option<Ballot>) -> String {
+pub(crate) fn format_epoch(epoch: Option<Ballot>) -> String {
     epoch.map_or_else(|| "none".to_owned(), |epoch| epoch.to_string())
 }

@@ -12,7 +12,7 @@ use crate::service::Services;
 
 /// The size of a chunk; only its last row may exceed it. The node serves nothing else while it builds one.
 const CHUNK_BYTES: usize = if crate::config::TESTING { 50 } else { 256 << 10 };
-/// A backup without a call for this many ticks is abandoned.
+/// A backup is abandoned after this many ticks without a request for a chunk.
 const IDLE_TIMEOUT_TICKS: u64 = 6000;
 /// The maximum duration of a backup: the cost of its copy grows with the writes made meanwhile.
 const MAX_AGE_TICKS: u64 = if crate::config::TESTING { 3 * IDLE_TIMEOUT_TICKS } else { 60 * IDLE_TIMEOUT_TICKS };
@@ -86,7 +86,7 @@ mod tests {
         alone
     }
 
-    fn first(alone: &mut SingleNode) -> BackupChunk {
+    fn first_chunk(alone: &mut SingleNode) -> BackupChunk {
         alone.strong.chunk(None).unwrap()
     }
 
@@ -94,7 +94,7 @@ mod tests {
     fn backup_chunks_are_consistent_under_concurrent_writes() {
         let mut alone = with_many_chunks();
         let before = alone.strong.services().clone();
-        let (mut builder, mut chunk) = (Builder::default(), first(&mut alone));
+        let (mut builder, mut chunk) = (Builder::default(), first_chunk(&mut alone));
         let mut chunks = 1;
         loop {
             builder.add(&chunk.rows.0).unwrap();
@@ -112,13 +112,13 @@ mod tests {
     #[test]
     fn backup_ends_on_new_backup_or_idle_timeout() {
         let mut alone = with_many_chunks();
-        let old = first(&mut alone).next.unwrap();
+        let old = first_chunk(&mut alone).next.unwrap();
         alone.put(1);
-        let new = first(&mut alone).next.unwrap();
+        let new = first_chunk(&mut alone).next.unwrap();
         assert!(alone.strong.chunk(Some(&old.0)).is_none(), "another backup has begun");
         assert!(alone.strong.chunk(Some(&[])).is_none() && alone.strong.chunk(Some(&[255; 20])).is_none());
         assert!(alone.strong.chunk(Some(&new.0)).is_some());
-        let again = first(&mut alone).next.unwrap();
+        let again = first_chunk(&mut alone).next.unwrap();
         (0..=IDLE_TIMEOUT_TICKS).for_each(|_| alone.step(Strong::on_tick));
         assert!(alone.strong.chunk(Some(&again.0)).is_none(), "no call came for a minute");
     }
@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn backup_ends_at_maximum_age() {
         let mut alone = with_many_chunks();
-        let next = first(&mut alone).next.unwrap();
+        let next = first_chunk(&mut alone).next.unwrap();
         let mut ticks = 0;
         // Requests the same chunk repeatedly.
         while alone.strong.chunk(Some(&next.0)).is_some() {

@@ -3,7 +3,7 @@
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
-use super::{Failure, Message, Strong, done};
+use super::{Failure, Message, Strong, finish_call};
 use crate::Out;
 use crate::ask::Done;
 use crate::log::members::Change;
@@ -34,11 +34,11 @@ pub(super) struct Call {
     keyed: bool,
     /// Whether a leader may have it in its log.
     exposed: bool,
-    /// Whether a leader before the current one may have it in its log.
+    /// Whether an earlier leader than the current one may have the call in its log.
     exposed_before: bool,
-    /// The epoch of the leader that last returned it.
+    /// The epoch of the last leader that returned the call without appending it.
     refused: Option<Ballot>,
-    /// When this node noticed that the leader that has the call was replaced.
+    /// The tick at which this node noticed that the call's leader had been replaced.
     orphaned_ticks: Option<u64>,
     stage: CallStage,
 }
@@ -58,7 +58,7 @@ impl Call {
         matches!(self.submission, Submission::Change(_))
     }
 
-    /// The version that all members must know, in a cluster of this version.
+    /// The command version that all members must support for this call, given the cluster's version `cluster`.
     fn version(&self, cluster: u8) -> u8 {
         match &self.submission {
             Submission::Command(command) => required_version(command, cluster),
@@ -66,22 +66,22 @@ impl Call {
         }
     }
 
-    /// Records that the last leader has no entry for the call, and never will. Earlier leaders still may.
+    /// Records that the latest leader has returned the call and will never commit it. An earlier leader still may.
     pub(super) const fn mark_returned(&mut self) {
-        if let CallStage::With(epoch) = self.stage {
+        if let CallStage::SentTo(epoch) = self.stage {
             self.refused = Some(epoch);
         }
         (self.exposed, self.stage) = (self.exposed_before, CallStage::Waiting);
     }
 }
 
-/// The current location of a call.
+/// Whether a call has been sent to a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum CallStage {
     /// On this node, until there is a leader.
     Waiting,
     /// At the leader of this epoch, which may be this node.
-    With(Ballot),
+    SentTo(Ballot),
 }
 
 /// A client's read, on the node that received it.
@@ -91,7 +91,7 @@ pub(super) struct Read {
     /// The sessions that it renews, and the name of the client's credentials.
     renews: Option<(SessionIds, Option<String>)>,
     deadline_ticks: u64,
-    asked: Option<(Ballot, u64)>,
+    requested: Option<(Ballot, u64)>,
     slot: Option<u64>,
 }
 
@@ -118,7 +118,7 @@ impl Strong {
     /// Handles an administrator's membership change. The answer is [`Done::Applied`].
     pub fn change(&mut self, request: RequestId, change: Change, deadline_ticks: u64, out: &mut Out) {
         self.enqueue(request, Submission::Change(change), false, deadline_ticks, out);
-        // Reports results that no message will trigger.
+        // A change may complete or fail locally, with no later message to trigger the response.
         self.settle(out);
     }
 
@@ -138,7 +138,7 @@ impl Strong {
     ) {
         let deadline_ticks = self.now_ticks.saturating_add(deadline_ticks);
         let begun_ms = self.staleness.now_ms();
-        self.reads.insert(request, Read { renews, begun_ms, deadline_ticks, asked: None, slot: None });
+        self.reads.insert(request, Read { renews, begun_ms, deadline_ticks, requested: None, slot: None });
         self.request_read_index(request, out);
     }
 
@@ -175,7 +175,7 @@ impl Strong {
     /// Ends all calls, because the node is restarted.
     pub(crate) fn abandon(&mut self, out: &mut Out) {
         for (request, _) in std::mem::take(&mut self.calls) {
-            done(request, Err(Failure::Restarted), out);
+            finish_call(request, Err(Failure::Restarted), out);
         }
         for (request, _) in std::mem::take(&mut self.reads) {
             out.done(request, Done::Readable(Err(Failure::Restarted)));
@@ -184,7 +184,7 @@ impl Strong {
 
     fn submit(&mut self, request: RequestId, out: &mut Out) {
         let leader = self.leader();
-        if self.refuses(request, out)
+        if self.blocks_on_low_disk(request, out)
             || self.calls.get(&request).is_some_and(|call| self.outdated_member(call).is_some())
         {
             return;
@@ -195,10 +195,10 @@ impl Strong {
             call.mark_sent(epoch);
             match &mut call.submission {
                 Submission::Command(command) => {
-                    // The log shares the buffer. The new time replaces the previous one.
+                    // Overwrites the command's timestamp in the buffer that the log will share.
                     stamp(Arc::make_mut(command), time_ms);
                     let command = command.clone();
-                    self.deadlines.renew_by(&command, self.services.sessions(), time_ms);
+                    self.deadlines.renew_for_command(&command, self.services.sessions(), time_ms);
                     if let Some((epoch, slot)) = self.append_command(command) {
                         self.slots.insert(slot, (epoch, Origin::Local(request)));
                     }
@@ -211,11 +211,11 @@ impl Strong {
         } else if let Some((to, epoch)) =
             leader.filter(|(node, epoch)| *node != self.id && call.refused != Some(*epoch))
         {
-            // Once per epoch: the leader treats a repetition as the same message.
+            // A call is forwarded only once per epoch, because the leader would drop a second attempt as a duplicate.
             let id = request.0;
             let message = match call.submission.clone() {
                 Submission::Command(command) => {
-                    let Some(command) = self.versions().for_leader(to, &command) else { return };
+                    let Some(command) = self.versions().encode_for(to, &command) else { return };
                     Message::Forward { id, epoch: Some(epoch), command }
                 }
                 Submission::Change(change) => Message::Change { id, change },
@@ -227,7 +227,7 @@ impl Strong {
 
     /// A member that does not support the call's version, so that the call must wait.
     fn outdated_member(&self, call: &Call) -> Option<NodeId> {
-        self.versions().lacking(call.version(self.services.version()))
+        self.versions().too_old_for(call.version(self.services.version()))
     }
 
     fn request_read_index(&mut self, request: RequestId, out: &mut Out) {
@@ -242,11 +242,11 @@ impl Strong {
         let Some(read) = self.reads.get_mut(&request) else { return };
         self.next_read += 1;
         if let Some(epoch) = self.log.leads() {
-            read.asked = Some((epoch, self.now_ticks));
+            read.requested = Some((epoch, self.now_ticks));
             self.log_reads.insert(self.next_read, Origin::Local(request));
             self.log.read(self.next_read);
         } else if let Some((to, epoch)) = leader.filter(|(node, _)| *node != self.id) {
-            read.asked = Some((epoch, self.now_ticks));
+            read.requested = Some((epoch, self.now_ticks));
             let id = request.0;
             let message = match renews {
                 Some((sessions, caller)) => Message::Renew { id, sessions, caller },
@@ -256,7 +256,8 @@ impl Strong {
         }
     }
 
-    /// Renews all these sessions, even if the caller must wait for some. Returns `false` if it must wait.
+    /// Renews all these sessions. Returns `false` if any renewal must wait for a log entry; the others still take
+    /// effect.
     pub(super) fn renew_all(&mut self, ids: &SessionIds, caller: Option<&str>) -> bool {
         if !self.inherit_sessions() {
             return false;
@@ -275,14 +276,14 @@ impl Strong {
                 self.refuse_forwarded(from, id, epoch, out)
             }
             Message::Forward { id, epoch, command }
-                if !self.versions().is_known_to_all(required_version(&command, self.services.version())) =>
+                if !self.versions().all_support(required_version(&command, self.services.version())) =>
             {
                 self.return_call(Origin::Peer(from, id), epoch, out);
             }
             Message::Forward { id, epoch, command } => {
                 let time_ms = self.time_ms();
-                self.deadlines.renew_by(&command, self.services.sessions(), time_ms);
-                let command = stamped(command, time_ms);
+                self.deadlines.renew_for_command(&command, self.services.sessions(), time_ms);
+                let command = with_log_time(command, time_ms);
                 match self.append_command(command) {
                     Some((epoch, slot)) => _ = self.slots.insert(slot, (epoch, Origin::Peer(from, id))),
                     None => self.return_call(Origin::Peer(from, id), epoch, out),
@@ -291,10 +292,10 @@ impl Strong {
             Message::Change { id, change } => self.begin_change(Origin::Peer(from, id), &change, out),
             Message::Unchanged { id, why } => {
                 let request = RequestId(id);
-                let is_its = |call: &Call| matches!(call.stage, CallStage::With(epoch) if epoch.node == from);
+                let is_its = |call: &Call| matches!(call.stage, CallStage::SentTo(epoch) if epoch.node == from);
                 if self.calls.get(&request).is_some_and(is_its) {
                     self.calls.remove(&request);
-                    done(request, Err(Failure::Unchanged(why)), out);
+                    finish_call(request, Err(Failure::Unchanged(why)), out);
                 }
             }
             Message::Answer { id, epoch, reply } => self.on_answer(from, RequestId(id), epoch, reply, out),
@@ -332,14 +333,14 @@ impl Strong {
         let Some(call) = self.calls.get_mut(&request) else { return };
         // The same node may have refused the call in an earlier epoch.
         let is_current = |with: Ballot| with.node == from && epoch.is_none_or(|epoch| epoch == with);
-        if !matches!(call.stage, CallStage::With(with) if is_current(with)) {
+        if !matches!(call.stage, CallStage::SentTo(with) if is_current(with)) {
             return;
         }
         match reply.map(|bytes| Reply::decode(&bytes)) {
             Some(Ok(Reply::Refused(Refusal::NoRoom))) => self.on_leader_disk_full(from, request, out),
             Some(Ok(reply)) => {
                 self.calls.remove(&request);
-                done(request, Ok(reply), out);
+                finish_call(request, Ok(reply), out);
             }
             Some(Err(_)) => out.ignore(from, "the response cannot be decoded"),
             None => call.mark_returned(),
@@ -348,15 +349,15 @@ impl Strong {
 
     fn on_read_at(&mut self, from: NodeId, request: RequestId, slot: Option<u64>, out: &mut Out) {
         let Some(read) = self.reads.get_mut(&request) else { return };
-        if read.asked.is_none_or(|(epoch, _)| epoch.node != from) {
+        if read.requested.is_none_or(|(epoch, _)| epoch.node != from) {
             return;
         }
         match slot {
             Some(slot) => {
                 read.slot = Some(slot);
-                self.answer_reads(out);
+                self.complete_reads(out);
             }
-            None => read.asked = None,
+            None => read.requested = None,
         }
     }
 
@@ -366,9 +367,9 @@ impl Strong {
             Some(Origin::Local(request)) => {
                 if let Some(read) = self.reads.get_mut(&request) {
                     read.slot = slot;
-                    read.asked = read.asked.filter(|_| slot.is_some());
+                    read.requested = read.requested.filter(|_| slot.is_some());
                 }
-                self.answer_reads(out);
+                self.complete_reads(out);
             }
             Some(Origin::Peer(node, id)) => {
                 out.send(node, Message::ReadAt { id, slot });
@@ -379,7 +380,7 @@ impl Strong {
         }
     }
 
-    pub(super) fn answer_reads(&mut self, out: &mut Out) {
+    pub(super) fn complete_reads(&mut self, out: &mut Out) {
         let (applied, mut newest) = (self.applied, None);
         self.reads.retain(|&request, read| {
             let waits = read.slot.is_none_or(|slot| slot > applied);
@@ -389,11 +390,11 @@ impl Strong {
             }
             waits
         });
-        newest.into_iter().for_each(|begun_ms| self.staleness.note_confirmed(begun_ms));
+        newest.into_iter().for_each(|begun_ms| self.staleness.record_confirmed_read(begun_ms));
     }
 
     /// Sends the result of the entry in this slot to the waiting caller.
-    pub(super) fn answer(&mut self, origin: Origin, reply: Reply, slot: u64, out: &mut Out) {
+    pub(super) fn send_result(&mut self, origin: Origin, reply: Reply, slot: u64, out: &mut Out) {
         match origin {
             Origin::Local(request) => {
                 if let Some(call) = self.calls.remove(&request) {
@@ -405,7 +406,7 @@ impl Strong {
         }
     }
 
-    /// Returns a call that has no entry that can be chosen in `epoch`, so that its caller may submit it again.
+    /// Returns a call to its caller for resubmission, because no entry of `epoch` can commit it.
     pub(super) fn return_call(&mut self, origin: Origin, epoch: Option<Ballot>, out: &mut Out) {
         match origin {
             Origin::Local(request) => self.calls.get_mut(&request).into_iter().for_each(Call::mark_returned),
@@ -413,23 +414,23 @@ impl Strong {
         }
     }
 
-    /// Returns the pending calls of earlier rounds once an entry of this round is committed. Epochs never decrease
-    /// along the log, so their entries will never be chosen.
-    pub(super) fn drop_slots_before_round(&mut self, round: u64, out: &mut Out) {
+    /// Returns the calls pending from epochs before `round` for resubmission, once an entry of `round` is committed.
+    /// Epochs never decrease along the log, so their entries will never be chosen.
+    pub(super) fn return_calls_before_round(&mut self, round: u64, out: &mut Out) {
         let gone: Vec<_> = self.slots.extract_if(.., |_, (epoch, _)| epoch.round < round).collect();
         for (_, (epoch, origin)) in gone {
             self.return_call(origin, Some(epoch), out);
         }
     }
 
-    /// Fails the local calls whose slots a snapshot covers as indefinite: it does not contain their results.
-    pub(super) fn drop_slots_through(&mut self, applied: u64, out: &mut Out) {
+    /// Fails the local calls up to the slot `applied` as indefinite, because an installed snapshot has no results.
+    pub(super) fn fail_calls_through(&mut self, applied: u64, out: &mut Out) {
         let later = self.slots.split_off(&(applied + 1));
         for (_, (_, origin)) in std::mem::replace(&mut self.slots, later) {
             if let Origin::Local(request) = origin
                 && self.calls.remove(&request).is_some()
             {
-                done(request, Err(Failure::Unknown), out);
+                finish_call(request, Err(Failure::Unknown), out);
             }
         }
     }
@@ -443,9 +444,9 @@ impl Strong {
         for (&request, call) in &mut self.calls {
             match call.stage {
                 CallStage::Waiting => again.push(request),
-                CallStage::With(epoch) if epoch == leader || epoch.node == self.id => {}
-                CallStage::With(_) if call.may_forward_again() => again.push(request),
-                CallStage::With(epoch) => {
+                CallStage::SentTo(epoch) if epoch == leader || epoch.node == self.id => {}
+                CallStage::SentTo(_) if call.may_forward_again() => again.push(request),
+                CallStage::SentTo(epoch) => {
                     let waited = self.now_ticks - *call.orphaned_ticks.get_or_insert(self.now_ticks);
                     if waited >= FORMER_LEADER_TICKS || !self.bully.is_responsive(epoch.node) {
                         unknown.push(request);
@@ -455,13 +456,13 @@ impl Strong {
         }
         for request in unknown {
             self.calls.remove(&request);
-            done(request, Err(Failure::Unknown), out);
+            finish_call(request, Err(Failure::Unknown), out);
         }
         again.into_iter().for_each(|request| self.submit(request, out));
         let (now, again_ticks) = (self.now_ticks, READ_RETRY_TICKS + 6 * self.log.latency_ticks());
         let stale = |read: &Read| {
-            let asked = read.asked.filter(|(epoch, at)| *epoch == leader && at + again_ticks > now);
-            read.slot.is_none() && asked.is_none()
+            let requested = read.requested.filter(|(epoch, at)| *epoch == leader && at + again_ticks > now);
+            read.slot.is_none() && requested.is_none()
         };
         let reads: Vec<_> = self.reads.iter().filter(|(_, read)| stale(read)).map(|(request, _)| *request).collect();
         reads.into_iter().for_each(|request| self.request_read_index(request, out));
@@ -477,7 +478,7 @@ impl Strong {
         let late: Vec<_> = self.calls.extract_if(.., |_, call| call.deadline_ticks <= now).collect();
         for (request, call) in late {
             let failure = self.outdated_member(&call).map_or_else(|| refusal.clone(), |node| Failure::Older { node });
-            done(request, Err(call.failure(failure)), out);
+            finish_call(request, Err(call.failure(failure)), out);
         }
         self.reads.retain(|&request, read| {
             let waits = read.deadline_ticks > now;
@@ -491,9 +492,9 @@ impl Strong {
 
     // A full disk: see [`super::disk_full`].
 
-    /// Whether a local call cannot become an entry, because this node leads and its disk is low. The call waits for
-    /// another leader, or is refused.
-    fn refuses(&mut self, request: RequestId, out: &mut Out) -> bool {
+    /// Whether a local call must stay out of the log, because this node leads and its disk is nearly full. Also fails
+    /// the call, unless another node may soon lead or an earlier leader may have it.
+    fn blocks_on_low_disk(&mut self, request: RequestId, out: &mut Out) -> bool {
         let Some(call) = self.calls.get(&request).filter(|_| self.disk.is_full(&self.log)) else { return false };
         // A membership change may solve the problem, and needs little disk space.
         if call.is_change() {
@@ -501,7 +502,7 @@ impl Strong {
         }
         if !self.disk.others_may_lead(&self.log, self.now_ticks) && !call.exposed {
             self.calls.remove(&request);
-            done(request, Err(Failure::NoRoom { node: self.id }), out);
+            finish_call(request, Err(Failure::NoRoom { node: self.id }), out);
         }
         true
     }
@@ -518,7 +519,7 @@ impl Strong {
     fn on_leader_disk_full(&mut self, from: NodeId, request: RequestId, out: &mut Out) {
         let Some(mut call) = self.calls.remove(&request) else { return };
         call.mark_returned();
-        done(request, Err(call.failure(Failure::NoRoom { node: from })), out);
+        finish_call(request, Err(call.failure(Failure::NoRoom { node: from })), out);
     }
 
     /// Fails all waiting calls after a save has failed on a full disk; none of these effects needs a save. The driver
@@ -527,11 +528,11 @@ impl Strong {
     pub(crate) fn on_disk_full(&mut self, kept: u64, out: &mut Out) -> u64 {
         let reached = self.last_surviving_slot(kept);
         if let Some(epoch) = self.log.leads() {
-            self.drop_slots_above(epoch, reached, out);
+            self.return_unsent_calls(epoch, reached, out);
         }
         let node = self.id;
         for (request, call) in std::mem::take(&mut self.calls) {
-            done(request, Err(call.failure(Failure::NoRoom { node })), out);
+            finish_call(request, Err(call.failure(Failure::NoRoom { node })), out);
         }
         for (request, _) in std::mem::take(&mut self.reads) {
             out.done(request, Done::Readable(Err(Failure::NoRoom { node })));
@@ -541,7 +542,7 @@ impl Strong {
 }
 
 /// The command with the leader's log time written into it.
-pub(super) fn stamped(mut command: Vec<u8>, time_ms: u64) -> Arc<[u8]> {
+pub(super) fn with_log_time(mut command: Vec<u8>, time_ms: u64) -> Arc<[u8]> {
     stamp(&mut command, time_ms);
     command.into()
 }
@@ -549,10 +550,10 @@ pub(super) fn stamped(mut command: Vec<u8>, time_ms: u64) -> Arc<[u8]> {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Call {
-    /// A call that goes to a new leader may still be in the log of an earlier one.
+    /// Records that the call was sent to the leader of `epoch`. It may still be in an earlier leader's log too.
     fn mark_sent(&mut self, epoch: Ballot) {
         self.exposed_before |= self.exposed && !mutant!(ExposureForgotten);
-        (self.exposed, self.orphaned_ticks, self.stage) = (true, None, CallStage::With(epoch));
+        (self.exposed, self.orphaned_ticks, self.stage) = (true, None, CallStage::SentTo(epoch));
     }
 
     /// Only a call with a request ID may go to a second leader, because the services apply it at most once.
@@ -562,9 +563,9 @@ impl Call {
 }
 
 impl Strong {
-    /// Returns to their callers only the calls of this epoch after the slot `after`, whose entries never left this node.
-    /// Entries of earlier epochs may be truncated here too, but another node may still commit them.
-    pub(super) fn drop_slots_above(&mut self, epoch: Ballot, after: u64, out: &mut Out) {
+    /// Returns for resubmission the calls appended in `epoch` after the slot `after`, whose entries never left this
+    /// node. Calls of earlier epochs stay pending, because another node may still commit their entries.
+    pub(super) fn return_unsent_calls(&mut self, epoch: Ballot, after: u64, out: &mut Out) {
         let is_gone = |_: &u64, (of, _): &mut (Ballot, Origin)| *of == epoch || mutant!(EarlierEntryTakenBack);
         let gone: Vec<_> = self.slots.extract_if((Excluded(after), Unbounded), is_gone).collect();
         for (_, (epoch, origin)) in gone {

@@ -34,7 +34,7 @@ pub(super) struct Clock {
     origin_ms: Option<u64>,
     /// Local time since this state was created.
     now_ms: u64,
-    /// The lower bound for the newest epoch that is known to have a committed command.
+    /// The lower bound on log time, for the newest epoch that is known to have a committed command.
     known: Option<Anchor>,
     /// The log time of the last epoch that this node led.
     own: Option<Anchor>,
@@ -46,19 +46,19 @@ struct Anchor {
     epoch: Ballot,
     time_ms: u64,
     local_ms: u64,
-    /// Whether it comes from a snapshot. Its epoch may then be too high, so it must not replace another node's bound.
+    /// Whether it comes from a snapshot. Its epoch is then a guess that may be too high, so it is not sent to peers.
     is_private: bool,
 }
 
 impl Anchor {
-    /// The time on the epoch's leader.
-    const fn exactly_at(self, now_ms: u64) -> u64 {
+    /// The log time at the local time `now_ms`, if this node is the epoch's leader.
+    const fn leader_time_at(self, now_ms: u64) -> u64 {
         self.time_ms.saturating_add(now_ms.saturating_sub(self.local_ms))
     }
 
-    /// The lower bound on any other node.
-    const fn at(self, now_ms: u64) -> u64 {
-        self.exactly_at(now_ms) - now_ms.saturating_sub(self.local_ms).div_ceil(DRIFT)
+    /// A lower bound on the log time at the local time `now_ms`, allowing for clock drift.
+    const fn bound_at(self, now_ms: u64) -> u64 {
+        self.leader_time_at(now_ms) - now_ms.saturating_sub(self.local_ms).div_ceil(DRIFT)
     }
 }
 
@@ -74,18 +74,19 @@ impl Clock {
 
     /// The log time now: exact on the leader, a lower bound elsewhere.
     pub(super) fn time_ms(&self, log: &Log, services: &Services) -> u64 {
-        let own = self.own.filter(|own| Some(own.epoch) == log.leads()).map(|own| own.exactly_at(self.now_ms));
-        own.or_else(|| self.known.map(|known| known.at(self.now_ms))).unwrap_or(0).max(services.time_ms())
+        let own = self.own.filter(|own| Some(own.epoch) == log.leads()).map(|own| own.leader_time_at(self.now_ms));
+        own.or_else(|| self.known.map(|known| known.bound_at(self.now_ms))).unwrap_or(0).max(services.time_ms())
     }
 
-    /// Starts the time of the epoch that this node leads, unless it is running. `services` is the state at `applied`.
+    /// Starts the log time for the epoch that this node leads, unless already started. `services` is the state at
+    /// `applied`.
     pub(super) fn start_epoch(&mut self, log: &Log, services: &Services, applied: u64) {
         let Some(epoch) = log.leads().filter(|epoch| self.own.is_none_or(|own| own.epoch != *epoch)) else { return };
         // The log may have entries that are not known to be committed yet.
         let (mut clock, mut latest, durable) = (*self, services.time_ms(), log.memory());
         for entry in (applied + 1..=durable.length()).filter_map(|slot| durable.entries.get(slot)) {
             if let Command::Service(command) = &entry.command {
-                clock.committed(entry.epoch, command);
+                clock.observe_entry(entry.epoch, command);
                 latest = latest.max(proposed_time(command).unwrap_or(0));
             }
         }
@@ -101,16 +102,16 @@ impl Clock {
         self.merge(Anchor { epoch, time_ms: services.time_ms(), local_ms: self.now_ms + 1, is_private: true });
     }
 
-    /// Merges a time that another node has read earlier.
+    /// Updates the lower bound with a log time from another node's message.
     pub(super) fn observe(&mut self, LogTime { epoch, time_ms }: LogTime) {
         // The local clock is rounded down, so the message may have arrived up to a millisecond after `now_ms`.
         self.merge(Anchor { epoch, time_ms, local_ms: self.now_ms + 1, is_private: false });
     }
 
-    /// Merges the time of a committed entry; `command` is empty if it has no time.
-    pub(super) fn committed(&mut self, epoch: Ballot, command: &[u8]) {
+    /// Updates the lower bound with the timestamp of a committed entry; `command` is empty if the entry has none.
+    pub(super) fn observe_entry(&mut self, epoch: Ballot, command: &[u8]) {
         let Some(time_ms) = proposed_time(command) else { return };
-        // The entry follows the snapshot, even if the epoch assumed for that is higher.
+        // This entry is newer than any installed snapshot, even if the epoch guessed for the snapshot is higher.
         self.known.take_if(|known| known.is_private && known.epoch > epoch);
         match self.own.filter(|own| own.epoch == epoch) {
             Some(own) => self.merge_own(own),
@@ -119,13 +120,13 @@ impl Clock {
     }
 
     fn merge_own(&mut self, own: Anchor) {
-        self.merge(Anchor { time_ms: own.exactly_at(self.now_ms), local_ms: self.now_ms, ..own });
+        self.merge(Anchor { time_ms: own.leader_time_at(self.now_ms), local_ms: self.now_ms, ..own });
     }
 
-    /// The lower bound as of now, for other nodes.
-    pub(super) fn reading(&self) -> Option<LogTime> {
+    /// The current lower bound on log time, to send in heartbeats.
+    pub(super) fn shared_bound(&self) -> Option<LogTime> {
         let known = self.known.filter(|known| !known.is_private)?;
-        Some(LogTime { epoch: known.epoch, time_ms: known.at(self.now_ms) })
+        Some(LogTime { epoch: known.epoch, time_ms: known.bound_at(self.now_ms) })
     }
 }
 
@@ -133,7 +134,7 @@ impl Clock {
 
 impl Clock {
     /// Local time follows the monotonic clock, because ticks may come early.
-    pub(super) fn set(&mut self, clock_ms: u64) {
+    pub(super) fn set_local_time(&mut self, clock_ms: u64) {
         if !mutant!(TimeByTicks) {
             self.now_ms = clock_ms.saturating_sub(*self.origin_ms.get_or_insert(clock_ms));
         }
@@ -142,12 +143,12 @@ impl Clock {
     /// A new leader starts from its lower bound, so that time without a leader counts, but not before its latest entry.
     fn start_time_ms(&self, latest_ms: u64) -> u64 {
         let known = self.known.filter(|_| !mutant!(LeaderlessTimeLost));
-        known.map_or(latest_ms, |known| known.at(self.now_ms).max(latest_ms))
+        known.map_or(latest_ms, |known| known.bound_at(self.now_ms).max(latest_ms))
     }
 
-    /// A newer epoch replaces the bound even if its time is behind, because its leases are measured by that time.
+    /// Keeps the bound of the newer epoch even if its time is lower, because leases are measured by that epoch's time.
     fn merge(&mut self, new: Anchor) {
-        let rank = |anchor: Anchor| (anchor.epoch, anchor.at(self.now_ms + 1));
+        let rank = |anchor: Anchor| (anchor.epoch, anchor.bound_at(self.now_ms + 1));
         let is_kept =
             |known: Anchor| rank(known) >= rank(new) || mutant!(OldEpochTimeKept) && rank(known).1 > rank(new).1;
         if !self.known.is_some_and(is_kept) {
@@ -223,8 +224,8 @@ mod tests {
         let snapshot = Anchor { epoch: epoch(i32::MAX.cast_unsigned()), time_ms: 1000, local_ms: 1, is_private: true };
         let mut clock = Clock { known: Some(snapshot), ..Clock::default() };
         let command = ServiceCommand { request: None, time_ms: 5000, author: 3, action: Action::Expire };
-        clock.committed(epoch(3), &command.encode());
-        assert_eq!(clock.reading(), Some(LogTime { epoch: epoch(3), time_ms: 5000 }));
+        clock.observe_entry(epoch(3), &command.encode());
+        assert_eq!(clock.shared_bound(), Some(LogTime { epoch: epoch(3), time_ms: 5000 }));
     }
 
     #[test]
@@ -232,8 +233,8 @@ mod tests {
         let (mut clock, epoch) = (Clock::default(), Ballot { round: 1, node: NodeId::new(1).unwrap() });
         // A day with a heartbeat each second, and a clock that is 500 ppm fast.
         for time_ms in (0..86_400_000).step_by(1000) {
-            clock.set(time_ms + time_ms / 2000);
-            let bound = clock.reading().map_or(time_ms, |reading| reading.time_ms);
+            clock.set_local_time(time_ms + time_ms / 2000);
+            let bound = clock.shared_bound().map_or(time_ms, |reading| reading.time_ms);
             assert!(bound <= time_ms && time_ms <= bound + 3, "{bound} at {time_ms}");
             clock.observe(LogTime { epoch, time_ms });
         }

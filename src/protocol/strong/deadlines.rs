@@ -16,14 +16,14 @@ use crate::service::command::{Action, Command as ServiceCommand, SessionKey, ver
 use crate::service::sessions::Sessions;
 
 /// The maximum number of sessions that expire, or whose renewal is logged, in one tick.
-pub(super) const PER_TICK: usize = 1000;
+pub(super) const MAX_PER_TICK: usize = 1000;
 
 /// The leader's session deadlines. They start empty with each epoch.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Deadlines {
     /// Until this slot is applied, the state may not show which sessions are idle.
     barrier: u64,
-    /// Whether the sessions of earlier epochs have their deadlines.
+    /// Whether this leader has set the deadlines of the sessions opened in earlier epochs.
     has_inherited: bool,
     /// The sessions as of the last tick.
     known: Sessions,
@@ -49,7 +49,7 @@ struct Deadline {
 
 impl Deadlines {
     /// Empty deadlines, for a leader whose log has this length when its epoch starts.
-    pub(super) fn after(barrier: u64) -> Self {
+    pub(super) fn with_barrier(barrier: u64) -> Self {
         Self { barrier, ..Self::default() }
     }
 
@@ -57,7 +57,7 @@ impl Deadlines {
         self.has_inherited
     }
 
-    /// Whether the state at this slot shows which sessions are idle.
+    /// Whether the state at `applied` is recent enough to show which sessions are idle.
     pub(super) const fn is_current(&self, applied: u64) -> bool {
         applied >= self.barrier
     }
@@ -80,7 +80,7 @@ impl Deadlines {
         for (id, session) in sessions.after(0) {
             let since = inherited_idle_time(sessions, id, &renewed);
             is_any_active |= since.is_none();
-            self.set(id, deadline_after(since.unwrap_or(now_ms), session.ttl_ms));
+            self.set_deadline(id, deadline_after(since.unwrap_or(now_ms), session.ttl_ms));
         }
         (self.known, self.has_inherited) = (sessions.clone(), true);
         is_any_active
@@ -91,7 +91,7 @@ impl Deadlines {
         let known = std::mem::replace(&mut self.known, sessions.clone());
         for (id, session) in sessions.since(&known) {
             match session {
-                Some(session) => self.set(id, deadline_after(now_ms, session.ttl_ms)),
+                Some(session) => self.set_deadline(id, deadline_after(now_ms, session.ttl_ms)),
                 None => {
                     self.remove(id);
                     self.ending.remove(&id);
@@ -113,8 +113,9 @@ impl Deadlines {
         !is_idle
     }
 
-    /// Renews the session that a command names, if any. The command's own entry logs that.
-    pub(super) fn renew_by(&mut self, command: &[u8], sessions: &Sessions, now_ms: u64) {
+    /// Renews the session that a command names, if any. The command's entry also serves as the log record of the
+    /// renewal.
+    pub(super) fn renew_for_command(&mut self, command: &[u8], sessions: &Sessions, now_ms: u64) {
         if self.ends.is_empty() || version(command) < 2 {
             return;
         }
@@ -126,16 +127,16 @@ impl Deadlines {
 
     /// Takes the IDs of the idle sessions whose renewal must be logged, encoded for [`Action::SessionsRenewed`].
     pub(super) fn take_renewed(&mut self) -> Vec<u8> {
-        std::iter::from_fn(|| self.to_log.pop_first()).take(PER_TICK).flat_map(u64::to_le_bytes).collect()
+        std::iter::from_fn(|| self.to_log.pop_first()).take(MAX_PER_TICK).flat_map(u64::to_le_bytes).collect()
     }
 
-    /// Notes that the expiry of this session is in the log.
-    pub(super) fn note_ending(&mut self, id: u64) {
+    /// Records that the entry that expires this session has been appended.
+    pub(super) fn mark_expiring(&mut self, id: u64) {
         self.remove(id);
         self.ending.insert(id);
     }
 
-    fn set(&mut self, id: u64, time_ms: u64) {
+    fn set_deadline(&mut self, id: u64, time_ms: u64) {
         self.remove(id);
         self.ends.insert(id, Deadline { time_ms, checked: time_ms, is_logged: false });
         self.order.insert((time_ms, id));
@@ -166,16 +167,18 @@ impl Deadlines {
 /// A session lasts for its full TTL after a renewal.
 fn deadline_after(time_ms: u64, ttl_ms: u64) -> u64 {
     let ttl_ms = if !mutant!(SessionTimeHalved) { ttl_ms } else { ttl_ms / 2 };
-    // One more, because the time is rounded down.
+    // Adds a millisecond, because the clock is rounded down.
     time_ms.saturating_add(ttl_ms + 1)
 }
 
-/// The TTL of an idle session counts from its mark, unless an unapplied entry has `renewed` it.
+/// The time at which a session was marked idle, from which its TTL counts. `None` if it is not idle, or an unapplied
+/// entry has renewed it.
 fn inherited_idle_time(sessions: &Sessions, id: u64, renewed: &BTreeSet<u64>) -> Option<u64> {
     sessions.idle_since(id).filter(|_| !renewed.contains(&id) && !mutant!(IdleTimeLost))
 }
 
-/// The renewal of an idle session is logged, or the next leader would count its TTL from the mark.
+/// Whether a renewal needs a log entry. It does for an idle session, whose TTL the next leader would otherwise count
+/// from the time at which it was marked idle.
 fn must_log_renewal(sessions: &Sessions, id: u64) -> bool {
     sessions.idle_since(id).is_some() && !mutant!(RenewalNotLogged)
 }
@@ -224,7 +227,7 @@ pub(crate) mod tests {
     }
 
     /// The number of ticks until all sessions have expired, with `call` running before each tick.
-    fn lasts(alone: &mut SingleNode, mut call: impl FnMut(&mut SingleNode, u64)) -> u64 {
+    fn ticks_to_expiry(alone: &mut SingleNode, mut call: impl FnMut(&mut SingleNode, u64)) -> u64 {
         let last = 5 * TTL_TICKS;
         let is_over = |tick: &u64| {
             call(alone, *tick);
@@ -245,10 +248,10 @@ pub(crate) mod tests {
         let mut alone = SingleNode::new();
         open(&mut alone);
         let full = TTL_TICKS..=TTL_TICKS + 2;
-        assert!(full.contains(&lasts(&mut alone, |_, _| ())));
+        assert!(full.contains(&ticks_to_expiry(&mut alone, |_, _| ())));
         let id = open(&mut alone);
         let at = 20;
-        let renewed = lasts(&mut alone, |alone, tick| {
+        let renewed = ticks_to_expiry(&mut alone, |alone, tick| {
             if tick == at {
                 renew(alone, id, None)
             }
@@ -261,7 +264,7 @@ pub(crate) mod tests {
                 run(alone, Action::KvPutFor { key: "k", value: "<int>1</int>", version: None, lease, fence: None });
             }
         };
-        let renewed = lasts(&mut alone, put);
+        let renewed = ticks_to_expiry(&mut alone, put);
         assert!(full.contains(&(renewed - at)), "{renewed}");
         assert_eq!(alone.strong.services().keys(), 0);
     }
@@ -289,9 +292,9 @@ pub(crate) mod tests {
         let mut alone = SingleNode::new();
         let id = open(&mut alone);
         let length = alone.strong.log().memory().length();
-        assert_eq!(lasts(&mut alone, |alone, _| renew(alone, id, None)), 5 * TTL_TICKS);
+        assert_eq!(ticks_to_expiry(&mut alone, |alone, _| renew(alone, id, None)), 5 * TTL_TICKS);
         assert_eq!(alone.strong.log().memory().length(), length);
-        assert!(lasts(&mut alone, |alone, _| renew(alone, id, Some("another"))) < 2 * TTL_TICKS);
+        assert!(ticks_to_expiry(&mut alone, |alone, _| renew(alone, id, Some("another"))) < 2 * TTL_TICKS);
     }
 
     #[test]
@@ -317,6 +320,6 @@ pub(crate) mod tests {
         while alone.strong.log().leads().is_none() {
             alone.step(Strong::on_tick);
         }
-        assert!(lasts(&mut alone, |_, _| ()) >= TTL_TICKS);
+        assert!(ticks_to_expiry(&mut alone, |_, _| ()) >= TTL_TICKS);
     }
 }

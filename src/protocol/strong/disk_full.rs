@@ -23,7 +23,7 @@ use crate::types::NodeId;
 /// How long a leader with a nearly full disk lets others lead, in ticks: long enough for several elections, because the
 /// next winner's disk may be full too, and shorter than a client's wait.
 const YIELD_TICKS: u64 = 200;
-/// How long it then leads before it yields again, in ticks.
+/// The minimum interval between two periods in which a leader with a nearly full disk yields, in ticks.
 const YIELD_AGAIN_TICKS: u64 = 2000;
 
 /// Whether a node's disk is nearly full, and when the node therefore yields its leadership.
@@ -78,8 +78,8 @@ impl DiskState {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// The failure that replaces a result withheld by a failed save. It is definite only if the entry is beyond `reached`,
-/// the last slot that may be on some disk.
+/// The failure to return instead of a result that was held back because a save failed. It is definite only if the entry
+/// is beyond `reached`, the last slot that may be on some node's disk.
 ///
 /// # Errors
 /// Always: the call had no effect, or its outcome is unknown.

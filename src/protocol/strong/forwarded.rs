@@ -20,13 +20,13 @@ pub(super) struct Forwarded {
     epoch: Option<Ballot>,
     /// The calls, by sender and the sender's call number.
     known: BTreeSet<(NodeId, u64)>,
-    /// The same calls in order of arrival.
+    /// The calls in `known` in order of arrival, for eviction.
     order: VecDeque<(NodeId, u64)>,
 }
 
 impl Forwarded {
     /// An empty set, for an epoch that this node begins to lead.
-    pub(super) fn of(epoch: Ballot) -> Self {
+    pub(super) fn for_epoch(epoch: Ballot) -> Self {
         Self { epoch: Some(epoch), ..Self::default() }
     }
 

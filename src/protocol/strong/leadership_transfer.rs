@@ -18,7 +18,7 @@ pub(super) struct PendingTransfer {
 
 impl PendingTransfer {
     /// Requests the transfer from the leader, which may be the node `id` itself.
-    pub(super) fn ask(self, id: NodeId, leader: NodeId, log: &mut Log, out: &mut Out) {
+    pub(super) fn send_request(self, id: NodeId, leader: NodeId, log: &mut Log, out: &mut Out) {
         if leader == self.node {
             return;
         }
@@ -51,7 +51,7 @@ pub(crate) mod tests {
     struct ThreeNodes {
         nodes: Vec<Strong>,
         /// The last leader epoch that each node has reported.
-        named: [Option<Ballot>; 3],
+        reported: [Option<Ballot>; 3],
         /// The node that stalls when it begins to lead, as on a slow disk: it gets no ticks, and its messages are held
         /// in `waiting`.
         slow: Option<usize>,
@@ -69,7 +69,7 @@ pub(crate) mod tests {
     }
 
     impl ThreeNodes {
-        fn led(seed: u64) -> Self {
+        fn with_leader(seed: u64) -> Self {
             let members = Members::new((0..3).map(id)).unwrap();
             let start = |at| {
                 let durable = DurableState { proven: true, ..DurableState::default() };
@@ -77,20 +77,20 @@ pub(crate) mod tests {
             };
             let mut three = Self {
                 nodes: (0..3).map(start).collect(),
-                named: [None; 3],
+                reported: [None; 3],
                 slow: None,
                 waiting: Sent::new(),
                 delays_calls: false,
                 results: Vec::new(),
             };
-            three.pass(3 * RETRY_TICKS);
+            three.run_ticks(3 * RETRY_TICKS);
             three
         }
 
         /// Runs a step at one node, and delivers all resulting messages.
         fn step(&mut self, at: usize, step: impl FnOnce(&mut Strong, &mut Out)) {
             let mut sent = Sent::new();
-            self.batch(at, step, &mut sent);
+            self.run_batch(at, step, &mut sent);
             self.deliver(sent);
         }
 
@@ -101,11 +101,11 @@ pub(crate) mod tests {
                     continue;
                 }
                 let at = (0..3).find(|at| id(*at) == to).unwrap();
-                self.batch(at, |strong, out| strong.on_message(from, message, out), &mut sent);
+                self.run_batch(at, |strong, out| strong.on_message(from, message, out), &mut sent);
             }
         }
 
-        fn batch(&mut self, at: usize, step: impl FnOnce(&mut Strong, &mut Out), sent: &mut Sent) {
+        fn run_batch(&mut self, at: usize, step: impl FnOnce(&mut Strong, &mut Out), sent: &mut Sent) {
             let (strong, mut out) = (&mut self.nodes[at], Out::default());
             step(strong, &mut out);
             strong.flush(&mut out);
@@ -118,11 +118,11 @@ pub(crate) mod tests {
                 }
             }
             if let Some((_, epoch)) = strong.leader() {
-                assert!(self.named[at].replace(epoch) <= Some(epoch), "{} names the earlier leader {epoch}", id(at));
+                assert!(self.reported[at].replace(epoch) <= Some(epoch), "{} names the earlier leader {epoch}", id(at));
             }
         }
 
-        fn pass(&mut self, ticks: u64) {
+        fn run_ticks(&mut self, ticks: u64) {
             let slow = self.slow;
             (0..ticks).flat_map(|_| 0..3).filter(|at| Some(*at) != slow).for_each(|at| self.step(at, Strong::on_tick));
         }
@@ -144,59 +144,60 @@ pub(crate) mod tests {
         /// Tries every sequence of this many transfers, each starting as soon as the previous one completes.
         fn transfer_in_every_way(&self, transfers: usize) {
             let mut quiescent = self.clone();
-            quiescent.pass(2 * RETRY_TICKS);
+            quiescent.run_ticks(2 * RETRY_TICKS);
             assert_eq!(quiescent.epoch(), self.epoch(), "leadership moved without a pending transfer");
-            let ways = (0..3).flat_map(|asked| (0..3).map(move |to| (asked, id(to))));
-            for (asked, to) in ways.filter(|(_, to)| transfers > 0 && *to != self.epoch().node) {
+            let ways = (0..3).flat_map(|requester| (0..3).map(move |to| (requester, id(to))));
+            for (requester, to) in ways.filter(|(_, to)| transfers > 0 && *to != self.epoch().node) {
                 let mut next = self.clone();
-                next.step(asked, |strong, out| strong.transfer(to, 500, out));
+                next.step(requester, |strong, out| strong.transfer(to, 500, out));
                 assert_eq!(next.epoch(), Ballot { round: self.epoch().round + 1, node: to });
                 next.transfer_in_every_way(transfers - 1);
             }
         }
     }
 
-    /// Guards against two faults: nodes that keep requesting completed transfers take leadership from each other for
-    /// seconds; and a deposed leader may report its predecessor, whose last heartbeat is still fresh.
+    /// Guards against two bugs. Nodes that keep requesting a completed transfer take leadership from each other for
+    /// seconds. And a deposed leader may report its predecessor as leader, because that node's last heartbeat is
+    /// recent.
     #[test]
     pub(crate) fn consecutive_transfers_take_one_epoch_each_and_are_stable() {
-        ThreeNodes::led(1).transfer_in_every_way(3);
+        ThreeNodes::with_leader(1).transfer_in_every_way(3);
     }
 
     #[test]
     pub(crate) fn successor_with_slow_disk_keeps_leadership() {
         for seed in 0..10 {
-            let mut three = ThreeNodes { slow: Some(0), ..ThreeNodes::led(seed) };
+            let mut three = ThreeNodes { slow: Some(0), ..ThreeNodes::with_leader(seed) };
             let before = three.epoch();
             three.step(0, |strong, out| strong.transfer(id(0), 500, out));
-            // The third node has promised, but does not know the new leader yet. It must not complete a transfer with
-            // the old one.
+            // Node 2 has promised the new epoch, but still reports the old leader. A transfer to the old leader must
+            // not count as complete.
             assert!(three.nodes[1].leader() == Some((before.node, before)) && !three.nodes[1].is_led_by(before.node));
-            three.pass(22);
+            three.run_ticks(22);
             three.release();
-            three.pass(2 * RETRY_TICKS);
+            three.run_ticks(2 * RETRY_TICKS);
             assert_eq!(three.epoch(), Ballot { round: before.round + 1, node: id(0) }, "seed {seed}");
         }
     }
 
     #[test]
     fn write_in_flight_to_former_leader_succeeds() {
-        let mut three = ThreeNodes { delays_calls: true, ..ThreeNodes::led(1) };
+        let mut three = ThreeNodes { delays_calls: true, ..ThreeNodes::with_leader(1) };
         let action = Action::KvPut { key: "k", value: "<int>1</int>", fence: None };
         let command = Command { request: None, time_ms: 0, author: 2, action }.encode();
         three.step(1, |strong, out| strong.command(RequestId(1), command, false, 500, out));
         three.step(0, |strong, out| strong.transfer(id(0), 500, out));
-        three.pass(5);
+        three.run_ticks(5);
         assert_eq!((three.epoch().node, three.waiting.len()), (id(0), 1));
         three.release();
-        three.pass(5);
+        three.run_ticks(5);
         assert!(matches!(three.results[..], [Done::Applied { result: Ok(_), .. }]), "{:?}", three.results);
         assert_eq!(three.nodes[0].services.kv_get("k").unwrap().version, 1);
     }
 
     #[test]
     fn transfer_to_non_member_is_not_kept_pending() {
-        let mut three = ThreeNodes::led(1);
+        let mut three = ThreeNodes::with_leader(1);
         three.step(0, |strong, out| strong.transfer(id(7), 500, out));
         assert_eq!(three.nodes[0].transfer, None);
     }

@@ -18,7 +18,7 @@
 //! value.
 
 use super::calls::Origin;
-use super::{Failure, Message, Strong, done};
+use super::{Failure, Message, Strong, finish_call};
 use crate::Out;
 use crate::cluster::ClusterId;
 use crate::log::Begun;
@@ -39,16 +39,16 @@ const MAJORITY_TICKS: u64 = 100;
 
 /// A node's state as configuration master, which chooses the cluster ID and the acceptors.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Master {
-    /// The ID that this node would propose; `None` if it knows the cluster's.
+pub(super) struct ConfigMaster {
+    /// The cluster ID that this node would propose; `None` if it already knows the cluster's ID.
     candidate: Option<ClusterId>,
     /// The ID in the applied log.
     pub(super) applied_id: Option<ClusterId>,
     /// Whether this node knows the initial members, which are the first acceptors.
     knows_initial: bool,
-    /// The slot of the last entry that this node has appended for either purpose.
+    /// The slot of the last entry that this node has appended to choose the cluster ID or assign acceptors.
     pub(super) pending: u64,
-    /// The number of an assignment, and the acceptors that have copied the state for it.
+    /// The number of an acceptor assignment, and the new acceptors that have copied the previous acceptors' state.
     copied: (u64, Tally),
     /// A deferred membership change, and the tick at which it was deferred.
     deferred: Option<(Origin, Change, u64)>,
@@ -63,7 +63,7 @@ impl Strong {
 
     /// Begins a change of the members or of the learners, for a caller that waits for its entry.
     pub(super) fn begin_change(&mut self, origin: Origin, change: &Change, out: &mut Out) {
-        if !self.versions().is_known_to_all(change.version()) {
+        if !self.versions().all_support(change.version()) {
             return self.refuse_change(origin, None, out);
         }
         if let Some(why) = self.learner_refusal(change) {
@@ -74,8 +74,8 @@ impl Strong {
         {
             return;
         }
-        if self.log.leads().is_some() && !self.log.memory().is_changing() && self.obstacle(change).is_some() {
-            return self.defer(origin, change, out);
+        if self.log.leads().is_some() && !self.log.memory().is_changing() && self.reason_to_defer(change).is_some() {
+            return self.defer_change(origin, change, out);
         }
         match self.log.change(change, out) {
             Some(Ok(Begun::Entered { epoch, slot })) => _ = self.slots.insert(slot, (epoch, origin)),
@@ -107,7 +107,7 @@ impl Strong {
             (Origin::Peer(node, id), Some(why)) => out.send(node, Message::Unchanged { id, why }),
             (Origin::Local(request), Some(why)) => {
                 if self.calls.remove(&request).is_some() {
-                    done(request, Err(Failure::Unchanged(why)), out);
+                    finish_call(request, Err(Failure::Unchanged(why)), out);
                 }
             }
         }
@@ -124,14 +124,14 @@ impl Strong {
     }
 
     /// Appends the entry that removes `node` from the learners, if it is one.
-    pub(super) fn end_learning(&mut self, node: NodeId) -> Option<(Ballot, u64)> {
+    pub(super) fn unlist_learner(&mut self, node: NodeId) -> Option<(Ballot, u64)> {
         let learns = self.services.learners().addresses().contains_key(&node);
         if learns { self.propose(Action::Learner { node, address: None }) } else { None }
     }
 
     /// Removes a node from the learners. Returns whether it was only a learner, so that its removal is complete.
     fn remove_learner(&mut self, origin: Origin, node: NodeId) -> bool {
-        let Some((epoch, slot)) = self.end_learning(node) else { return false };
+        let Some((epoch, slot)) = self.unlist_learner(node) else { return false };
         let is_all = !self.log.members().contains(node);
         if is_all {
             self.slots.insert(slot, (epoch, origin));
@@ -141,7 +141,7 @@ impl Strong {
 
     /// Responds to the caller of an addition once the new node has confirmed its membership. After a timeout, or if
     /// this node no longer leads, the response reports the membership as unconfirmed.
-    pub(super) fn answer_addition(&mut self, waits: bool, out: &mut Out) {
+    pub(super) fn complete_addition(&mut self, waits: bool, out: &mut Out) {
         let (Some((origin, at, since)), Some((node, ..))) = (self.unconfirmed, self.added) else { return };
         let knows = self.log.is_aware(node, at.counter);
         if waits && knows == Some(false) && self.now_ticks < since + CONFIRM_TICKS + 3 * self.log.latency_ticks() {
@@ -149,7 +149,7 @@ impl Strong {
         }
         self.unconfirmed = None;
         let reply = if knows == Some(true) { Reply::Members { at } } else { Reply::MemberUnaware { at } };
-        self.answer(origin, reply, at.counter, out);
+        self.send_result(origin, reply, at.counter, out);
     }
 
     // The cluster ID, and the handoff of acceptors.
@@ -182,34 +182,34 @@ impl Strong {
             || self.log.memory().commands_after(self.applied).any(|command| version(command) >= V7 && assigns(command))
     }
 
-    /// The acceptors that hold the state, if they must hand it off to the members.
-    fn handing_off(&self) -> Option<Membership> {
+    /// The previous acceptors, if they must hand off their state to the current members.
+    fn handoff_source(&self) -> Option<Membership> {
         let assigned = self.services.acceptors();
         let differs = |acceptors: &Membership| acceptors.members() != self.log.members();
         let current = || assigned.members().or_else(|| Some(self.log.initial_members().clone())).filter(differs);
         assigned.previous().or_else(current).filter(|_| self.acceptors_follow())
     }
 
-    /// Whether a handoff is due or running that the members can complete among themselves. In a cluster whose members were
-    /// replaced by an earlier release it may depend on removed nodes, and must not block changes.
+    /// Whether a handoff of acceptor state is pending that the current members can complete on their own. If an earlier
+    /// release replaced members, the handoff may depend on removed nodes, and must then not block membership changes.
     fn awaits_handoff(&self) -> bool {
-        self.handing_off().is_some_and(|previous| {
+        self.handoff_source().is_some_and(|previous| {
             let previous = previous.members();
             previous.iter().filter(|node| self.log.members().contains(*node)).count() >= previous.blocking()
         })
     }
 
-    /// Why a change cannot begin yet, and for how many ticks it waits.
-    fn obstacle(&self, change: &Change) -> Option<(ChangeRefusal, u64)> {
-        // The handoff may be waiting for the member that has moved.
+    /// Why a membership change cannot begin yet, and how many ticks it may wait before it is refused.
+    fn reason_to_defer(&self, change: &Change) -> Option<(ChangeRefusal, u64)> {
+        // An address update may proceed, because the handoff may be waiting for the member that has moved.
         if self.awaits_handoff() && !matches!(change, Change::Update { .. }) {
             return Some((ChangeRefusal::Busy, DEFER_TICKS));
         }
         self.breaks_quorum(change).then_some((ChangeRefusal::NoMajority, MAJORITY_TICKS))
     }
 
-    /// Whether a change would leave no live majority. An untried address may be wrong, so its member does not count. An added
-    /// node is live, because it must catch up first.
+    /// Whether a membership change would leave no live majority. A member that gets a new, untested address does not
+    /// count as live. An added node does, because it must catch up first.
     fn breaks_quorum(&self, change: &Change) -> bool {
         let untried = match change {
             Change::Add { .. } | Change::Learn { .. } => return false,
@@ -218,15 +218,15 @@ impl Strong {
                 Some(*node).filter(|node| self.log.correspondents().get(node) != Some(address))
             }
         };
-        let (Ok(next), heard) = (self.log.membership().after(change), self.bully.status().hears) else { return false };
-        let is_live = |node: &NodeId| *node == self.id || heard.contains(node) && self.log.is_followed_by(*node);
+        let (Ok(next), peers) = (self.log.membership().after(change), self.bully.status().hears) else { return false };
+        let is_live = |node: &NodeId| *node == self.id || peers.contains(node) && self.log.is_followed_by(*node);
         let is_tried = |node: &NodeId| Some(*node) != untried || self.log.members().len() == 1;
         let live = next.members().iter().filter(|node| is_live(node) && is_tried(node));
         live.count() < next.members().majority()
     }
 
-    /// Defers a membership change until its obstacle is gone.
-    fn defer(&mut self, origin: Origin, change: &Change, out: &mut Out) {
+    /// Defers a membership change until it can begin. Only one change can wait; a second one is refused.
+    fn defer_change(&mut self, origin: Origin, change: &Change, out: &mut Out) {
         if self.master.deferred.is_some() {
             return self.refuse_change(origin, Some(ChangeRefusal::Busy), out);
         }
@@ -250,17 +250,17 @@ impl Strong {
         }
     }
 
-    pub(super) fn tick_master(&mut self, out: &mut Out) {
+    pub(super) fn tick_config_master(&mut self, out: &mut Out) {
         let durable = self.log.memory();
         let is_current = self.applied >= durable.committed.max(self.master.pending) && !durable.is_changing();
         if self.log.leads().is_some() && !self.log.is_commit_index_stale() && is_current {
-            self.master.pending = self.append_next_step().unwrap_or(0);
+            self.master.pending = self.append_config_entry().unwrap_or(0);
         }
         let Some((origin, change, since_ticks)) = self.master.deferred.take() else { return };
         if matches!(origin, Origin::Local(request) if !self.calls.contains_key(&request)) {
             return;
         }
-        match self.obstacle(&change).filter(|_| self.log.leads().is_some()) {
+        match self.reason_to_defer(&change).filter(|_| self.log.leads().is_some()) {
             None => self.begin_change(origin, &change, out),
             Some((why, ticks)) if since_ticks + ticks + 10 * self.log.latency_ticks() <= self.now_ticks => {
                 self.refuse_change(origin, Some(why), out)
@@ -269,13 +269,13 @@ impl Strong {
         }
     }
 
-    /// Appends the ID or the next assignment, if one is due. Returns its slot.
-    fn append_next_step(&mut self) -> Option<u64> {
+    /// Appends the cluster ID or the next acceptor assignment, if one is due. Returns its slot.
+    fn append_config_entry(&mut self) -> Option<u64> {
         let candidate = self.master.candidate.filter(|_| self.master.applied_id.is_none());
-        if let Some(id) = candidate.filter(|_| self.versions().is_known_to_all(V7)) {
+        if let Some(id) = candidate.filter(|_| self.versions().all_support(V7)) {
             return self.log.append(Command::Identify(id)).map(|(_, slot)| slot);
         }
-        let previous = self.handing_off()?;
+        let previous = self.handoff_source()?;
         let (assigned, members) = (self.services.acceptors(), self.log.membership());
         let has_begun = assigned.members().is_some_and(|assigned| assigned.members() == members.members());
         let previous = match has_begun {
@@ -290,10 +290,10 @@ impl Strong {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Strong {
-    /// The acceptors follow the members once all members run a release that supports the handoff.
+    /// Whether the acceptor set tracks the membership, which requires that all members support the handoff.
     pub(crate) fn acceptors_follow(&self) -> bool {
         (self.master.knows_initial || self.services.acceptors().number() > 0)
-            && self.versions().is_known_to_all(V7)
+            && self.versions().all_support(V7)
             && !mutant!(AcceptorsStay)
     }
 

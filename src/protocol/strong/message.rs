@@ -94,9 +94,9 @@ pub enum Message {
 }
 
 impl Message {
-    /// Whether the transport must not send the message again when it does not know whether it arrived. A repeated
-    /// membership change would be refused because of the first. An earlier version ignores the epoch of a refusal, and
-    /// would apply a repeated one to a later attempt. A forwarded command may arrive twice: see `forwarded.rs`.
+    /// Whether the transport must not resend this message when it does not know whether it arrived. A duplicate
+    /// membership change would be refused because of the original. A duplicate refusal could fail a later attempt on a
+    /// node of an earlier version, which ignores its epoch. A forwarded command may arrive twice: see `forwarded.rs`.
     #[must_use]
     pub const fn is_sent_once(&self) -> bool {
         matches!(self, Self::Change { .. } | Self::Unchanged { .. } | Self::Answer { reply: None, .. })

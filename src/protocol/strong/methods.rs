@@ -71,7 +71,7 @@ impl Method for Add {
         let (node, address, AddOptions { deadline_ms, learner }) = (self.node, self.address.into(), self.options);
         let learns = learner == Some(true);
         let wanted = if learns { Change::Learn { node, address } } else { Change::Add { node, address } };
-        change(node_info, wanted, deadline_ms)
+        submit(node_info, wanted, deadline_ms)
     }
 }
 
@@ -98,7 +98,7 @@ impl Method for Promote {
                         "{node} is not a learner; the membership was not changed; cluster.members() lists the learners"
                     ))
                 })?;
-                change(&node_info, Change::Add { node, address }, deadline_ms)
+                submit(&node_info, Change::Add { node, address }, deadline_ms)
             },
         ))
     }
@@ -116,7 +116,7 @@ impl Method for Remove {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
-        change(node_info, Change::Remove { node: self.node }, self.options.deadline_ms)
+        submit(node_info, Change::Remove { node: self.node }, self.options.deadline_ms)
     }
 }
 
@@ -132,7 +132,7 @@ impl Method for Update {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Wrote>, Fault> {
         check_address(&self.address)?;
-        change(node_info, Change::Update { node: self.node, address: self.address.into() }, self.options.deadline_ms)
+        submit(node_info, Change::Update { node: self.node, address: self.address.into() }, self.options.deadline_ms)
     }
 }
 
@@ -154,7 +154,7 @@ impl Method for Transfer {
             Ok(())
         });
         let look = move |host: &Host, is_last: bool| {
-            let answer = match log_of(Some(host)) {
+            let result = match log_of(Some(host)) {
                 Err(fault) => Err(fault),
                 Ok(strong) if !strong.log().members().contains(node) => Err(NO_MEMBER.fault(format!(
                     "{node} is not a member of the cluster, so it cannot lead; cluster.members() lists the members"
@@ -172,7 +172,7 @@ impl Method for Transfer {
                     )))
                 }
             };
-            Some(Plan::Answer(answer))
+            Some(Plan::Answer(result))
         };
         let watch = Plan::watch(Topic::Leader, ticks, look);
         Ok(Plan::Beside(Box::new(act), Box::new(watch)))
@@ -183,7 +183,7 @@ fn change_deadline(deadline_ms: Option<u32>) -> Result<u64, Fault> {
     deadline(Some(deadline_ms.unwrap_or(CHANGE_DEADLINE_MS)))
 }
 
-fn change(node_info: &NodeInfo, change: Change, deadline_ms: Option<u32>) -> Result<Plan<Wrote>, Fault> {
+fn submit(node_info: &NodeInfo, change: Change, deadline_ms: Option<u32>) -> Result<Plan<Wrote>, Fault> {
     let deadline_ticks = change_deadline(deadline_ms)?;
     let (node_info, ask) = (*node_info, Ask::Change(change.clone()));
     let then = move |host: Option<&Host>, done: Done| {
@@ -410,14 +410,14 @@ impl Method for Backup {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<BackupChunk>, Fault> {
         let node_info = *node_info;
         if let Some(from) = self.from {
-            return Ok(Plan::act(node_info.id, move |host, _| chunk(host, Some(&from.0))));
+            return Ok(Plan::act(node_info.id, move |host, _| backup_chunk(host, Some(&from.0))));
         }
-        let begin = move |_: &Strong| Ok(Plan::act(node_info.id, |host, _| chunk(host, None)));
+        let begin = move |_: &Strong| Ok(Plan::act(node_info.id, |host, _| backup_chunk(host, None)));
         Ok(after_read(node_info, Ask::Read, deadline(None)?, "nothing was read", begin))
     }
 }
 
-fn chunk(host: &mut Host, from: Option<&[u8]>) -> Result<BackupChunk, Fault> {
+fn backup_chunk(host: &mut Host, from: Option<&[u8]>) -> Result<BackupChunk, Fault> {
     let generation = host.generation();
     let strong = host.strong_mut().ok_or_else(|| UNAVAILABLE.fault("this node has no replicated log"))?;
     let chunk = strong.chunk(from).ok_or_else(|| {

@@ -5,8 +5,8 @@
 //! ([`super::Strong::take_due`]), and another thread writes its state ([`Due::state`]). Then the driver returns it
 //! ([`super::Strong::snapshot_written`]), and a small record makes it valid.
 //!
-//! While this node fetches a snapshot, the received rows become due in the same way, part by part. No record follows
-//! them: the store already has them when the log installs the snapshot.
+//! While this node fetches a snapshot, the driver writes the received rows in the same way, in several batches. No
+//! record follows these writes: the store already has the rows when the log installs the snapshot.
 //!
 //! Only one snapshot is written at a time. When it returns, it is dropped if a newer one was installed meanwhile, or if
 //! the log was replaced, which the hash of the chain shows. If it never returns because the process crashed, nothing is
@@ -55,7 +55,7 @@ impl Due {
         &self.services
     }
 
-    /// Compacts the log once the state is on disk, unless it is only a part of a fetched snapshot.
+    /// Compacts the log once the state is on disk. Does nothing if the state is an incomplete fetched snapshot.
     pub(super) fn compact(self, log: &mut Log, applied: u64, out: &mut Out) -> Compacted {
         match self.position(log, applied) {
             Some(position) if !self.services.is_part() => log.compact(position, self.services, out),
@@ -75,12 +75,12 @@ pub(super) struct Compaction {
 
 impl Compaction {
     /// Checks whether a snapshot is due. `services` is the state at `applied`; compaction keeps `tail` entries.
-    pub(super) fn check(&mut self, when: Snapshots, tail: u64, log: &mut Log, services: &Services, applied: u64) {
+    pub(super) fn check_due(&mut self, when: Snapshots, tail: u64, log: &mut Log, services: &Services, applied: u64) {
         if self.writing.is_some() {
             return;
         }
         if let Some((slot, hash, arrived)) = log.take_received_rows() {
-            return self.begin(Due { slot, hash, services: arrived });
+            return self.schedule(Due { slot, hash, services: arrived });
         }
         let durable = log.memory();
         let kept = durable.snapshot.as_ref().map_or(0, |snapshot| snapshot.slot);
@@ -91,13 +91,13 @@ impl Compaction {
         // The tail that is kept for lagging followers must not trigger the next snapshot.
         let heavy = durable.entries.weight() >= bytes && since > tail;
         if (many || heavy)
-            && let Some(due) = Due::of(services, applied, log)
+            && let Some(due) = Due::capture(services, applied, log)
         {
-            self.begin(due);
+            self.schedule(due);
         }
     }
 
-    fn begin(&mut self, due: Due) {
+    fn schedule(&mut self, due: Due) {
         (self.writing, self.due) = (Some((due.slot, due.hash)), Some(due));
     }
 
@@ -105,12 +105,12 @@ impl Compaction {
         self.due.take()
     }
 
-    /// This snapshot is on disk, so the next one may become due.
-    pub(super) fn written(&mut self, due: &Due) {
+    /// Records that this snapshot is on disk, so that the next one may become due.
+    pub(super) fn mark_written(&mut self, due: &Due) {
         self.writing.take_if(|writing| *writing == (due.slot, due.hash));
     }
 
-    /// The snapshot could not be written, so it may become due again.
+    /// Abandons the snapshot being written, so that another may become due.
     pub(super) const fn give_up(&mut self) {
         self.writing = None;
     }
@@ -119,13 +119,13 @@ impl Compaction {
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
 impl Due {
-    /// A snapshot covers exactly the entries that its state has applied.
-    fn of(services: &Services, applied: u64, log: &Log) -> Option<Self> {
+    /// Takes a snapshot at the applied index, so that it covers exactly the entries that its state reflects.
+    fn capture(services: &Services, applied: u64, log: &Log) -> Option<Self> {
         let slot = applied - u64::from(mutant!(SnapshotOfEarlierSlot));
         Some(Self { slot, hash: log.memory().entries.hash_at(slot)?, services: services.clone() })
     }
 
-    /// A snapshot keeps its slot and hash, however many entries were applied while it was written.
+    /// The slot and hash at which the snapshot was taken, however many entries were applied while it was written.
     fn position(&self, log: &Log, applied: u64) -> Option<(u64, u64)> {
         if !mutant!(SnapshotOfLaterSlot) {
             return Some((self.slot, self.hash));
@@ -163,10 +163,10 @@ pub(super) mod tests {
 
     impl SingleNode {
         pub(in crate::strong) fn new() -> Self {
-            Self::with(log::Options::default())
+            Self::with_options(log::Options::default())
         }
 
-        fn with(log: log::Options) -> Self {
+        fn with_options(log: log::Options) -> Self {
             let id = NodeId::new(1).unwrap();
             let snapshots = Snapshots { entries: EVERY, bytes: usize::MAX };
             let options = Options { snapshots, log, ..Options::default() };
@@ -227,7 +227,7 @@ pub(super) mod tests {
         // The entries added meanwhile make the next snapshot due at once.
         let next = alone.strong.take_due().unwrap();
         assert_eq!(next.slot, alone.strong.applied());
-        // The same snapshot again has no effect, and does not allow a third one.
+        // Reporting the first snapshot again has no effect, and does not make a third one due.
         alone.step(|strong, out| _ = strong.snapshot_written(due, out));
         assert!(alone.strong.take_due().is_none());
         alone.step(|strong, out| _ = strong.snapshot_written(next.clone(), out));
@@ -246,7 +246,7 @@ pub(super) mod tests {
 
     /// A node that serves its snapshot to a peer, with enough later entries for the next one to be due.
     fn serving_snapshot() -> SingleNode {
-        let mut alone = SingleNode::with(log::Options { tail: 0, ..log::Options::default() });
+        let mut alone = SingleNode::with_options(log::Options { tail: 0, ..log::Options::default() });
         alone.put(EVERY);
         let due = alone.strong.take_due().unwrap();
         alone.step(|strong, out| _ = strong.snapshot_written(due, out));
@@ -280,7 +280,8 @@ pub(super) mod tests {
         assert!(alone.strong.take_due().is_some());
     }
 
-    /// The log may have reached this slot in another way while the part was written.
+    /// While the rows of an incomplete fetched snapshot are written, the log may reach the same slot through
+    /// replication.
     #[test]
     fn partial_state_is_not_installed_as_snapshot() {
         let mut alone = SingleNode::new();

@@ -34,7 +34,7 @@ impl Staleness {
 
 impl Staleness {
     /// A confirmed read proves that the state was current when the read began, not when it was confirmed.
-    pub(super) fn note_confirmed(&mut self, begun_ms: u64) {
+    pub(super) fn record_confirmed_read(&mut self, begun_ms: u64) {
         let begun_ms = if !mutant!(AgeSinceTheAnswer) { begun_ms } else { self.now_ms };
         self.known_ms = self.known_ms.max(Some(begun_ms));
     }

@@ -2,7 +2,7 @@
 
 use super::Message;
 use crate::description::Description;
-use crate::log::trace::asked;
+use crate::log::trace::format_command;
 
 impl Message {
     pub(crate) fn about(&self, name: &'static str) -> Description {
@@ -22,7 +22,7 @@ impl Message {
 
     pub(crate) fn in_full(&self) -> String {
         match self {
-            Self::Forward { id, command, .. } => format!("Forward({id}, {})", asked(command)),
+            Self::Forward { id, command, .. } => format!("Forward({id}, {})", format_command(command)),
             Self::Answer { id, reply: Some(_), .. } => format!("Answer({id}, applied)"),
             Self::Answer { id, reply: None, .. } => format!("Answer({id}, not taken)"),
             Self::Change { id, change } => format!("Change({id}, {change:?})"),

@@ -34,7 +34,7 @@ use crate::service::command::{Command as ServiceCommand, VERSION, raise, version
 use crate::service::legacy::{ADDITIONS, LastRequest};
 use crate::types::NodeId;
 
-/// A view of a node that decides which commands the cluster may take, and in which form.
+/// Decides, from the members' versions, which commands the log may take and in which encoding.
 #[derive(Clone, Copy)]
 pub(super) struct Versions<'a> {
     /// The source of the versions that the members have reported.
@@ -54,15 +54,15 @@ enum FirstCommand<'a> {
 }
 
 impl Versions<'_> {
-    /// A member that does not support this version, so that its commands must wait.
-    pub(super) fn lacking(&self, wanted: u8) -> Option<NodeId> {
+    /// A member that does not support the command version `wanted`; `None` if such commands may be appended.
+    pub(super) fn too_old_for(&self, wanted: u8) -> Option<NodeId> {
         let is_reached = wanted <= self.services.version().max(1) || wanted <= self.first_version();
         if is_reached { None } else { self.bully.older_than(wanted) }
     }
 
     /// Whether the log may take commands of this version.
-    pub(super) fn is_known_to_all(&self, version: u8) -> bool {
-        self.lacking(version).is_none()
+    pub(super) fn all_support(&self, version: u8) -> bool {
+        self.too_old_for(version).is_none()
     }
 
     /// The version of the log's first command, or the one that it will get; 0 if that is not known.
@@ -90,36 +90,37 @@ impl Versions<'_> {
     }
 
     /// Whether the next command raises the cluster's version.
-    fn raises(&self) -> bool {
+    fn should_raise_version(&self) -> bool {
         self.services.version() < VERSION
-            && self.is_known_to_all(VERSION)
-            && self.unapplied().all(|command| version(command) < VERSION)
+            && self.all_support(VERSION)
+            && self.unapplied_commands().all(|command| version(command) < VERSION)
     }
 
     /// Whether all members support the newest version, but the log has only commands of earlier ones.
-    pub(super) fn is_upgraded(&self) -> bool {
-        self.raises() && !matches!(self.first_command(), FirstCommand::Pending)
+    pub(super) fn needs_version_raise(&self) -> bool {
+        self.should_raise_version() && !matches!(self.first_command(), FirstCommand::Pending)
     }
 
-    /// The form in which the leader appends a command.
-    pub(super) fn for_log(&self, mut command: Arc<[u8]>) -> Arc<[u8]> {
-        if let Some(sent) = with_additions(&command) {
-            let for_legacy = !self.is_raised() && !self.is_known_to_all(ADDITIONS);
+    /// Converts a command for the log: to its legacy form while a member needs that, or to a newer version to raise the
+    /// cluster's.
+    pub(super) fn convert_for_log(&self, mut command: Arc<[u8]>) -> Arc<[u8]> {
+        if let Some(sent) = decode_non_legacy(&command) {
+            let for_legacy = !self.has_non_legacy_entry() && !self.all_support(ADDITIONS);
             let logged = sent.compatible(for_legacy, |client| self.last_request(client));
             if logged != sent {
                 command = logged.encode().into();
             }
         }
-        if self.raises() {
+        if self.should_raise_version() {
             raise(Arc::make_mut(&mut command));
         }
         command
     }
 
-    /// The form of a command that this leader understands; `None` while its release is not known. A leader of the first
-    /// release appends what it gets, so the legacy form must be chosen here.
-    pub(super) fn for_leader(&self, leader: NodeId, command: &[u8]) -> Option<Vec<u8>> {
-        let sent = if self.is_known_to_all(ADDITIONS) { None } else { with_additions(command) };
+    /// Encodes a command for forwarding to `leader`; `None` while the leader's version is unknown. A leader that runs
+    /// Synod's first release appends commands unchanged, so the sender must convert them to their legacy form.
+    pub(super) fn encode_for(&self, leader: NodeId, command: &[u8]) -> Option<Vec<u8>> {
+        let sent = if self.all_support(ADDITIONS) { None } else { decode_non_legacy(command) };
         Some(match sent {
             Some(sent) if self.bully.version_of(leader)? < ADDITIONS => {
                 sent.compatible(true, |client| self.last_request(client)).encode()
@@ -129,23 +130,23 @@ impl Versions<'_> {
     }
 
     /// Whether the log has a command that the first release cannot apply.
-    fn is_raised(&self) -> bool {
-        self.services.version() >= ADDITIONS || self.unapplied().any(|command| version(command) >= ADDITIONS)
+    fn has_non_legacy_entry(&self) -> bool {
+        self.services.version() >= ADDITIONS || self.unapplied_commands().any(|command| version(command) >= ADDITIONS)
     }
 
-    /// A client's last request in the log. Only a retry gets the legacy form after the version is raised, so unapplied
-    /// entries matter only until then.
+    /// A client's last request in the log. Unapplied entries are searched only until the cluster's version is raised;
+    /// after that, only retries of applied requests get the legacy form.
     fn last_request(&self, client: &str) -> Option<LastRequest> {
-        let logged = || self.unapplied().find_map(|command| LastRequest::of(command, client));
+        let logged = || self.unapplied_commands().find_map(|command| LastRequest::of(command, client));
         (self.services.version() < ADDITIONS).then(logged).flatten().or_else(|| self.services.last_request(client))
     }
 
-    fn unapplied(&self) -> impl Iterator<Item = &[u8]> {
+    fn unapplied_commands(&self) -> impl Iterator<Item = &[u8]> {
         self.log.memory().commands_after(self.applied)
     }
 }
 
-fn with_additions(command: &[u8]) -> Option<ServiceCommand<'_>> {
+fn decode_non_legacy(command: &[u8]) -> Option<ServiceCommand<'_>> {
     ServiceCommand::decode(command).ok().filter(ServiceCommand::has_additions)
 }
 
@@ -173,12 +174,12 @@ mod tests {
         Command { request: None, time_ms: 0, author: 1, action }.encode()
     }
 
-    fn limit() -> Vec<u8> {
+    fn kv_limit() -> Vec<u8> {
         encoded(Action::KvLimit { change: KvLimitsChange { keys: Some(5), ..KvLimitsChange::default() } })
     }
 
     /// A heartbeat of a node that supports this version, and follows node 3.
-    fn beat(from: u32, version: u8) -> crate::Message {
+    fn heartbeat(from: u32, version: u8) -> crate::Message {
         let rank = Rank { epoch: None, counter: 0, id: node(from) };
         let hears = [1, 2, 3].map(node).into();
         let epoch = Ballot { round: 1, node: node(3) };
@@ -203,7 +204,7 @@ mod tests {
         let mut out = Out::default();
         let mut step = |strong: &mut Strong, versions: [u8; 2]| {
             for (from, version) in [2, 3].into_iter().zip(versions) {
-                strong.on_message(node(from), beat(from, version), &mut out);
+                strong.on_message(node(from), heartbeat(from, version), &mut out);
             }
             strong.on_tick(&mut out);
             let (mut forwarded, mut failed) = (0, Vec::new());
@@ -220,7 +221,7 @@ mod tests {
         };
         step(&mut strong, [2, 1]);
         assert_eq!(strong.leader().map(|(leader, _)| leader), Some(node(3)));
-        let early = |strong: &mut Strong, id| strong.command(RequestId(id), limit(), false, 3, &mut Out::default());
+        let early = |strong: &mut Strong, id| strong.command(RequestId(id), kv_limit(), false, 3, &mut Out::default());
         early(&mut strong, 1);
         assert_eq!(step(&mut strong, [2, 1]), (0, vec![]));
         assert_eq!(step(&mut strong, [2, 0]), (0, vec![]));
@@ -239,13 +240,13 @@ mod tests {
         let members = Members::new([1, 2, 3].map(node)).unwrap();
         let mut strong = Strong::new(node(1), members, Options::default(), durable, Pcg64Mcg::seed_from_u64(1));
         for (from, version) in [(3, VERSION)].into_iter().chain(second.map(|version| (2, version))) {
-            strong.on_message(node(from), beat(from, version), &mut Out::default());
+            strong.on_message(node(from), heartbeat(from, version), &mut Out::default());
         }
         strong
     }
 
     #[test]
-    fn only_cluster_with_older_version_waits_for_down_member() {
+    fn new_command_waits_for_down_member_only_if_cluster_has_older_version() {
         let early = encoded(Action::Expire);
         let mut raised = early.clone();
         raise(&mut raised);
@@ -258,7 +259,7 @@ mod tests {
             (vec![early.clone()], None, true),
             (vec![early], Some(VERSION), false),
         ] {
-            assert_eq!(follower(&log, second).versions().lacking(3), waits.then(|| node(2)), "{log:?} {second:?}");
+            assert_eq!(follower(&log, second).versions().too_old_for(3), waits.then(|| node(2)), "{log:?} {second:?}");
         }
     }
 
@@ -287,7 +288,7 @@ mod tests {
         assert_eq!((alone.strong.services().version(), alone.strong.applied()), (VERSION, length + 1));
     }
 
-    fn keyed<'a>(client: &'a str, sequence: u64, action: Action<'a>) -> Command<'a> {
+    fn with_id<'a>(client: &'a str, sequence: u64, action: Action<'a>) -> Command<'a> {
         Command { request: Some(RequestKey { client, sequence }), time_ms: 0, author: 1, action }
     }
 
@@ -299,20 +300,20 @@ mod tests {
     #[test]
     fn a_leader_of_the_first_release_gets_commands_in_their_legacy_form() {
         let mut strong = follower(&[encoded(Action::Expire)], Some(0));
-        let sent = keyed(SCOPED, 1, TAKE).encode();
-        assert_eq!(strong.versions().for_leader(node(2), &sent), Some(keyed("me", 1, ACQUIRE).encode()));
-        assert_eq!(strong.versions().for_leader(node(3), &sent), Some(sent.clone()), "a newer leader decides itself");
-        let lacking = strong.versions().lacking(required_version(&encoded(INCR), 0));
+        let sent = with_id(SCOPED, 1, TAKE).encode();
+        assert_eq!(strong.versions().encode_for(node(2), &sent), Some(with_id("me", 1, ACQUIRE).encode()));
+        assert_eq!(strong.versions().encode_for(node(3), &sent), Some(sent.clone()), "a newer leader decides itself");
+        let lacking = strong.versions().too_old_for(required_version(&encoded(INCR), 0));
         assert_eq!(lacking, Some(node(2)), "it has no legacy form");
         strong = follower(&[encoded(Action::Expire)], None);
-        assert_eq!(strong.versions().for_leader(node(2), &sent), None, "its release is not known yet");
+        assert_eq!(strong.versions().encode_for(node(2), &sent), None, "its release is not known yet");
     }
 
     #[test]
-    fn a_retry_takes_the_form_of_its_first_attempt() {
+    fn retry_of_legacy_request_is_logged_in_legacy_form() {
         let mut alone = SingleNode::new();
-        // Unapplied, as a new leader finds the entries of its predecessor.
-        let legacy = keyed("me", 5, ACQUIRE);
+        // The entry is not applied yet, as when a new leader finds it in its predecessor's log.
+        let legacy = with_id("me", 5, ACQUIRE);
         alone.strong.log.append(super::Command::Service(legacy.encode().into()));
         for is_applied in [false, true] {
             let mut check = |command: Command<'_>| {
@@ -321,11 +322,11 @@ mod tests {
                 let super::Command::Service(bytes) = entry else { panic!("{entry:?}") };
                 assert_eq!(Command::decode(bytes), Ok(legacy), "{is_applied}");
             };
-            check(keyed(SCOPED, 5, TAKE));
-            check(keyed("me", 5, TAKE));
+            check(with_id(SCOPED, 5, TAKE));
+            check(with_id("me", 5, TAKE));
             alone.step(Strong::on_tick);
         }
-        alone.step(|strong, out| strong.command(RequestId(1), keyed(SCOPED, 6, INCR).encode(), true, 100, out));
+        alone.step(|strong, out| strong.command(RequestId(1), with_id(SCOPED, 6, INCR).encode(), true, 100, out));
         assert_eq!(alone.strong.services().version(), VERSION);
         let last = |client| alone.strong.services().last_request(client).map(|last| last.sequence);
         assert_eq!((last("me"), last(SCOPED)), (Some(5), Some(6)), "a new request is scoped");
@@ -335,7 +336,7 @@ mod tests {
     fn a_request_without_credentials_is_not_mistaken_for_a_legacy_one() {
         let mut alone = SingleNode::new();
         for (id, client) in [(1, "me"), (2, SCOPED)] {
-            alone.step(|strong, out| strong.command(RequestId(id), keyed(client, 1, INCR).encode(), true, 100, out));
+            alone.step(|strong, out| strong.command(RequestId(id), with_id(client, 1, INCR).encode(), true, 100, out));
         }
         assert_eq!(alone.strong.services().kv_get("n").unwrap().version, 2);
     }
@@ -343,7 +344,7 @@ mod tests {
     #[test]
     fn entry_of_newer_version_is_stored_but_not_applied() {
         let mut alone = SingleNode::new();
-        alone.step(|strong, out| strong.command(RequestId(1), limit(), false, 100, out));
+        alone.step(|strong, out| strong.command(RequestId(1), kv_limit(), false, 100, out));
         assert_eq!(alone.strong.services().version(), VERSION);
         let mut newer = encoded(Action::Expire);
         newer[0] = VERSION + 1;

@@ -201,7 +201,7 @@ impl Adapter for BullyAdapter {
 // Actions of scripts and tests.
 impl BullyCluster {
     /// Nodes 8000, 8001 and so on, all down.
-    pub(super) fn of(count: u32, options: Options, seed: u64) -> Self {
+    pub(super) fn create(count: u32, options: Options, seed: u64) -> Self {
         let adapter = BullyAdapter {
             members: members(count),
             options,
@@ -327,7 +327,7 @@ impl BullyCluster {
                     let promise = LogMessage::Promise { epoch, holds, votes: true, members: None, previous: None };
                     self.send_from(to, from, promise);
                     self.step(to, |bully, out| {
-                        if bully.coordinated().is_some_and(|own| own < epoch) {
+                        if bully.own_epoch().is_some_and(|own| own < epoch) {
                             bully.deposed(epoch, out);
                         }
                     });

@@ -14,7 +14,7 @@ use crate::testing::{members, node};
 #[test]
 pub(crate) fn a_candidate_that_never_wins_does_not_block_the_others() {
     let (others, highest) = ([node(8000), node(8001)], node(8002));
-    let mut cluster = BullyCluster::of(3, Options::default(), 0);
+    let mut cluster = BullyCluster::create(3, Options::default(), 0);
     others.into_iter().for_each(|id| cluster.start(id));
     for number in 1..=3 * Options::default().coordinator_ticks {
         let election = Election { rank: Rank { epoch: None, counter: 0, id: highest }, number, forced: false };
@@ -28,7 +28,7 @@ pub(crate) fn a_candidate_that_never_wins_does_not_block_the_others() {
 }
 
 #[test]
-pub(crate) fn a_node_is_eligible_only_if_its_log_votes() {
+pub(crate) fn node_is_eligible_only_if_its_durable_state_is_complete() {
     for proven in [true, false] {
         let (durable, rng) = (DurableState { proven, ..DurableState::default() }, Pcg64Mcg::seed_from_u64(1));
         let mut strong = Strong::new(node(8000), members(1), strong::Options::default(), durable, rng);

@@ -32,10 +32,10 @@ use crate::{Effect, Event, Message as HostMessage};
 
 /// How long a candidate waits for responses, in ticks.
 const ANSWER_TIMEOUT: u64 = 6;
-/// Every other timeout, in ticks.
+/// The length of all timeouts except `ANSWER_TIMEOUT`, in ticks.
 const LONG_TIMEOUT: u64 = MIN_SILENCE_TICKS;
 
-/// The inputs from outside.
+/// The external events that the model checker can inject at a node.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Input {
     /// The node's clock advances by this number of ticks.
@@ -46,7 +46,7 @@ pub(crate) enum Input {
     Disconnected(NodeId),
 }
 
-/// The election and log of one node, with the test's observations in this incarnation.
+/// The election and log of one node, with what the test has observed since the node's last start.
 #[derive(Debug, Clone)]
 pub(crate) struct Elector {
     strong: Strong,
@@ -64,7 +64,7 @@ pub(crate) struct Elector {
 }
 
 const INELIGIBLE: &str = "stands, takes over or announces itself without a majority";
-const EPOCH_AGAIN: &str = "asks for an epoch that is not above all that it promised or asked for";
+const EPOCH_REUSED: &str = "asks for an epoch that is not above all that it promised or asked for";
 
 impl Hash for Bully {
     /// Hashes everything that can change.
@@ -104,8 +104,8 @@ impl Elector {
         }
     }
 
-    /// Takes a step, and drops heartbeats that are neither requests nor responses.
-    fn step_quietly(&mut self, out: &mut Out, input: impl FnOnce(&mut Strong, &mut Out)) {
+    /// Runs a step, and drops its broadcast heartbeats unless they request a response.
+    fn step_filtered(&mut self, out: &mut Out, input: impl FnOnce(&mut Strong, &mut Out)) {
         let mut own = Out::default();
         self.step(&mut own, input);
         let effects: Vec<Effect> = own.drain().collect();
@@ -116,7 +116,7 @@ impl Elector {
             .for_each(|effect| out.push(effect));
     }
 
-    /// Checks a message that was sent.
+    /// Checks a sent message against the election's rules, and records any violation.
     fn observe(&mut self, message: &HostMessage) {
         let me = self.strong.bully().id;
         if let HostMessage::Bully(Message::Election(Election { number, .. })) = message
@@ -127,7 +127,7 @@ impl Elector {
         match message {
             HostMessage::Log(LogMessage::Prepare { epoch }) if self.asked != Some(*epoch) => {
                 if Some(*epoch) <= self.floor {
-                    self.violation = Some(EPOCH_AGAIN);
+                    self.violation = Some(EPOCH_REUSED);
                 }
                 (self.floor, self.asked) = (self.floor.max(Some(*epoch)), Some(*epoch));
             }
@@ -147,7 +147,7 @@ impl Elector {
 
     /// The epoch in which it coordinates.
     fn coordinates(&self) -> Option<Ballot> {
-        self.strong.bully().coordinated()
+        self.strong.bully().own_epoch()
     }
 }
 
@@ -172,7 +172,7 @@ fn greeting(from: NodeId) -> HostMessage {
 
 /// A summary of all messages in the network.
 #[derive(Debug, Default)]
-pub(crate) struct Shown {
+pub(crate) struct MessageSummary {
     /// The announced epochs.
     announced: BTreeSet<Ballot>,
     /// Whether a node announced an epoch that it does not own.
@@ -186,7 +186,7 @@ pub(crate) struct Shown {
 impl Subject for Elector {
     type Input = Input;
     type Response = ();
-    type Shown = Shown;
+    type Shown = MessageSummary;
 
     fn start(id: NodeId, durable: Durable) -> Self {
         Self::restart(id, durable, 0)
@@ -197,16 +197,16 @@ impl Subject for Elector {
     }
 
     fn on_message(&mut self, from: NodeId, _: &Arc<Identity>, message: HostMessage, out: &mut Out) {
-        self.step_quietly(out, |strong, out| strong.on_message(from, message, out));
+        self.step_filtered(out, |strong, out| strong.on_message(from, message, out));
     }
 
     fn on_input(&mut self, input: &Input, out: &mut Out) {
         match input {
-            Input::Elapse(ticks) => (0..*ticks).for_each(|_| self.step_quietly(out, Strong::on_tick)),
+            Input::Elapse(ticks) => (0..*ticks).for_each(|_| self.step_filtered(out, Strong::on_tick)),
             Input::Greeting(from) => {
-                self.step_quietly(out, |strong, out| strong.on_message(*from, greeting(*from), out))
+                self.step_filtered(out, |strong, out| strong.on_message(*from, greeting(*from), out))
             }
-            Input::Disconnected(peer) => self.step_quietly(out, |strong, out| strong.disconnected(*peer, out)),
+            Input::Disconnected(peer) => self.step_filtered(out, |strong, out| strong.disconnected(*peer, out)),
         }
     }
 
@@ -236,8 +236,8 @@ impl Subject for Elector {
         None
     }
 
-    fn shown(messages: &Messages) -> Shown {
-        let mut shown = Shown::default();
+    fn shown(messages: &Messages) -> MessageSummary {
+        let mut shown = MessageSummary::default();
         for envelope in messages.values() {
             let from = envelope.from;
             let epoch = match &envelope.message {
@@ -266,29 +266,29 @@ type ModelState = World3<Elector>;
 type Named = explore::Named<Elector>;
 
 /// All messages ever sent, with their senders.
-fn sent(state: &ModelState) -> impl Iterator<Item = (NodeId, &HostMessage)> {
+fn messages(state: &ModelState) -> impl Iterator<Item = (NodeId, &HostMessage)> {
     state.network.messages.values().map(|envelope| (envelope.from, &envelope.message))
 }
 
 /// The epochs that any node coordinates or follows, or that their owners announced.
-fn used(state: &ModelState) -> impl Iterator<Item = Ballot> + '_ {
+fn epochs_in_use(state: &ModelState) -> impl Iterator<Item = Ballot> + '_ {
     let known = state.nodes.iter().filter_map(|node| node.subject.strong.leader().map(|(_, epoch)| epoch));
     state.network.shown.announced.iter().copied().chain(known)
 }
 
-fn no_invariant_of_a_node_is_broken(_: &World<Elector>, state: &ModelState) -> bool {
+fn node_invariants_hold(_: &World<Elector>, state: &ModelState) -> bool {
     state.nodes.iter().all(|node| !node.broken)
 }
 
 fn one_coordinator_per_epoch(_: &World<Elector>, state: &ModelState) -> bool {
-    let coordinated = |at: usize| state.nodes[at].subject.coordinates();
-    let is_shared = |at: usize| coordinated(at).is_some() && (0..at).any(|other| coordinated(other) == coordinated(at));
+    let own_epoch = |at: usize| state.nodes[at].subject.coordinates();
+    let is_shared = |at: usize| own_epoch(at).is_some() && (0..at).any(|other| own_epoch(other) == own_epoch(at));
     !state.network.shown.is_usurped && !(0..state.nodes.len()).any(is_shared)
 }
 
 fn a_majority_promised_an_epoch_before_its_use(_: &World<Elector>, state: &ModelState) -> bool {
-    let origin = origin(state);
-    used(state).filter(|&epoch| Some(epoch) != origin).all(|used| {
+    let origin = initial_epoch(state);
+    epochs_in_use(state).filter(|&epoch| Some(epoch) != origin).all(|used| {
         let promised = state.network.shown.promised.get(&used);
         let others = promised.into_iter().flatten().filter(|by| **by != used.node).count();
         2 * (others + 1) > state.nodes.len()
@@ -303,7 +303,7 @@ fn epochs_are_durable_before_they_are_sent(_: &World<Elector>, state: &ModelStat
 fn epochs_grow(_: &World<Elector>, state: &ModelState) -> bool {
     state.nodes.iter().all(|node| {
         let promised = node.subject.strong.log().memory().promised;
-        node.subject.violation != Some(EPOCH_AGAIN) && promised >= node.disk.log.promised
+        node.subject.violation != Some(EPOCH_REUSED) && promised >= node.disk.log.promised
     })
 }
 
@@ -323,7 +323,7 @@ fn log_leader_is_coordinator(_: &World<Elector>, state: &ModelState) -> bool {
 }
 
 const SAFETY: &[Named] = &[
-    ("no invariant of a node is broken", no_invariant_of_a_node_is_broken),
+    ("no invariant of a node is broken", node_invariants_hold),
     ("an epoch has one coordinator", one_coordinator_per_epoch),
     ("a majority promised an epoch before its use", a_majority_promised_an_epoch_before_its_use),
     ("nothing is heard before it is saved", epochs_are_durable_before_they_are_sent),
@@ -333,59 +333,59 @@ const SAFETY: &[Named] = &[
 ];
 
 /// The epoch of the initial coordinator, if there was one.
-fn origin(state: &ModelState) -> Option<Ballot> {
+fn initial_epoch(state: &ModelState) -> Option<Ballot> {
     state.nodes.iter().find_map(|node| node.subject.origin)
 }
 
 /// The coordinators of epochs that began during the run.
 fn coordinators(state: &ModelState) -> impl Iterator<Item = NodeId> {
-    let origin = origin(state);
+    let origin = initial_epoch(state);
     let begun = move |epoch: &Ballot| Some(*epoch) != origin;
     state.nodes.iter().filter_map(|node| node.subject.coordinates()).filter(begun).map(|epoch| epoch.node)
 }
 
 /// The node that wins if all logs are equal.
-fn highest() -> NodeId {
+fn highest_node() -> NodeId {
     node(8002)
 }
 
 // Events that must occur in some run, or the exploration proves little.
 
-const A_COORDINATOR: Named = ("a coordinator is chosen", |_, state| coordinators(state).next().is_some());
+const ANY_NODE_WINS: Named = ("a coordinator is chosen", |_, state| coordinators(state).next().is_some());
 
-const A_HIGHER_WINS: Named = ("a higher rank wins over a lower one that stood", |_, state| {
+const HIGHEST_WINS: Named = ("a higher rank wins over a lower one that stood", |_, state| {
     let candidacies =
-        |from| sent(state).any(|(by, sent)| by == from && matches!(sent, HostMessage::Bully(Message::Election(_))));
-    (candidacies(node(8000)) || candidacies(node(8001))) && coordinators(state).any(|id| id == highest())
+        |from| messages(state).any(|(by, msg)| by == from && matches!(msg, HostMessage::Bully(Message::Election(_))));
+    (candidacies(node(8000)) || candidacies(node(8001))) && coordinators(state).any(|id| id == highest_node())
 });
 
-const A_LOWER_WINS: Named =
-    ("a lower rank wins without the highest", |_, state| coordinators(state).any(|id| id != highest()));
+const LOWER_ID_WINS: Named =
+    ("a lower rank wins without the highest", |_, state| coordinators(state).any(|id| id != highest_node()));
 
-const ONE_RESIGNS: Named = ("a coordinator steps down", |_, state| {
-    sent(state).any(|(_, message)| matches!(message, HostMessage::Bully(Message::Resign(_))))
+const COORDINATOR_RESIGNS: Named = ("a coordinator steps down", |_, state| {
+    messages(state).any(|(_, message)| matches!(message, HostMessage::Bully(Message::Resign(_))))
 });
 
-const TWO_COORDINATE: Named = ("two coordinate, in different epochs", |_, state| {
+const TWO_COORDINATORS: Named = ("two coordinate, in different epochs", |_, state| {
     state.nodes.iter().filter(|node| node.subject.coordinates().is_some()).count() == 2
 });
 
-const AFTER_A_CRASH: Named =
+const WIN_AFTER_CRASH: Named =
     ("a second epoch begins after a crash", |_, state| state.crashes > 0 && coordinators(state).next().is_some());
 
 const SUSPICION_ENDS: Named = ("who suspects its coordinator is told that it lives", |_, state| {
     let asks = |from| {
         let question = |sent: &HostMessage| matches!(sent, HostMessage::Bully(Message::Heartbeat(beat)) if beat.asks);
-        sent(state).any(|(by, sent)| by == from && question(sent))
+        messages(state).any(|(by, sent)| by == from && question(sent))
     };
     state.nodes.iter().any(|node| {
         let follows = node.subject.strong.leader().map(|(_, epoch)| epoch);
-        follows.is_some() && follows == origin(state) && asks(node.id)
+        follows.is_some() && follows == initial_epoch(state) && asks(node.id)
     })
 });
 
-/// A node that has just started and is connected to both others. One more heartbeat shows it that all are eligible.
-fn connected(id: NodeId) -> (Elector, Durable) {
+/// A node that has just started and is connected to both others. It becomes a candidate after one more heartbeat.
+fn ready_node(id: NodeId) -> (Elector, Durable) {
     let mut elector = Elector::start(id, Durable::default());
     // The first heartbeat triggers a poll; only a heartbeat after the poll counts.
     for from in [8000, 8001, 8002].map(node).into_iter().filter(|&other| other != id) {
@@ -394,13 +394,13 @@ fn connected(id: NodeId) -> (Elector, Durable) {
     (elector, Durable::default())
 }
 
-/// The node from which [`connected`] still needs a heartbeat.
-fn first_other(id: u32) -> NodeId {
+/// The peer whose heartbeat [`ready_node`] still needs.
+fn first_peer(id: u32) -> NodeId {
     node(if id == 8000 { 8001 } else { 8000 })
 }
 
-/// Three nodes that have followed the one with the highest id for a while; no message is in transit.
-fn settled(id: NodeId) -> (Elector, Durable) {
+/// Node `id` of a three-node cluster that has elected the highest ID, with no message in transit.
+fn stable_node(id: NodeId) -> (Elector, Durable) {
     let started = |id| (node(id), (Elector::start(node(id), Durable::default()), Durable::default()));
     let mut nodes: BTreeMap<NodeId, (Elector, Durable)> = [8000, 8001, 8002].map(started).into();
     for _ in 0..40 {
@@ -420,7 +420,7 @@ fn settled(id: NodeId) -> (Elector, Durable) {
     let (mut elector, durable) = nodes.remove(&id).expect("it is one of the three");
     elector.candidacies = 0;
     elector.origin = elector.strong.leader().map(|(_, epoch)| epoch);
-    assert_eq!(elector.origin.map(|epoch| epoch.node), Some(highest()), "{id} has not settled");
+    assert_eq!(elector.origin.map(|epoch| epoch.node), Some(highest_node()), "{id} has not settled");
     (elector, durable)
 }
 
@@ -437,8 +437,8 @@ fn execute_effects(from: NodeId, durable: &mut Durable, mut out: Out) -> Vec<(No
     sent
 }
 
-/// Three nodes, with the possible inputs of each and how often they may occur.
-fn three(first: fn(NodeId) -> (Elector, Durable), inputs: &[(u32, Input, u8)]) -> World<Elector> {
+/// A model of three nodes. Each of `inputs` is a node, an event, and how often the event may occur.
+fn three_nodes(first: fn(NodeId) -> (Elector, Durable), inputs: &[(u32, Input, u8)]) -> World<Elector> {
     let mut world = World::new([8000, 8001, 8002].map(node).to_vec());
     world.first = first;
     let given = |(to, input, times): &(u32, Input, u8)| ExternalInput {
@@ -456,7 +456,7 @@ fn three(first: fn(NodeId) -> (Elector, Durable), inputs: &[(u32, Input, u8)]) -
 
 /// Lets the coordinator crash once.
 fn with_coordinator_crash(mut world: World<Elector>) -> World<Elector> {
-    world.mortals.push(highest());
+    world.mortals.push(highest_node());
     world.crashes = 1;
     world
 }
@@ -467,38 +467,38 @@ fn one_candidate(mut world: World<Elector>) -> World<Elector> {
     world
 }
 
-/// There is no coordinator yet.
+/// A model in which all three nodes have just started, and there is no coordinator yet.
 fn startup() -> World<Elector> {
-    three(connected, &[8000, 8001, 8002].map(|id| (id, Input::Greeting(first_other(id)), 1)))
+    three_nodes(ready_node, &[8000, 8001, 8002].map(|id| (id, Input::Greeting(first_peer(id)), 1)))
 }
 
-/// One node knows that all are eligible, and its clock advances, so it does not wait for late responses.
+/// A startup in which only node 8001 becomes a candidate on its own, and may time out waiting for responses.
 fn slow_startup() -> World<Elector> {
-    three(connected, &[(8001, Input::Greeting(first_other(8001)), 1), (8001, Input::Elapse(ANSWER_TIMEOUT), 1)])
+    three_nodes(ready_node, &[(8001, Input::Greeting(first_peer(8001)), 1), (8001, Input::Elapse(ANSWER_TIMEOUT), 1)])
 }
 
 /// Both followers suspect a crash of the coordinator, which is alive.
-fn suspected() -> World<Elector> {
-    three(settled, &[8000, 8001].map(|id| (id, Input::Disconnected(highest()), 1)))
+fn false_suspicion() -> World<Elector> {
+    three_nodes(stable_node, &[8000, 8001].map(|id| (id, Input::Disconnected(highest_node()), 1)))
 }
 
 /// The coordinator crashes and restarts; one follower notices, or suspects it before.
-fn dead() -> World<Elector> {
-    one_candidate(with_coordinator_crash(three(settled, &[(8001, Input::Disconnected(highest()), 1)])))
+fn crash_seen_by_one() -> World<Elector> {
+    one_candidate(with_coordinator_crash(three_nodes(stable_node, &[(8001, Input::Disconnected(highest_node()), 1)])))
 }
 
 /// The coordinator receives nothing for up to two long timeouts.
-fn cut_off() -> World<Elector> {
-    one_candidate(three(settled, &[(8002, Input::Elapse(LONG_TIMEOUT), 2)]))
+fn isolated_coordinator() -> World<Elector> {
+    one_candidate(three_nodes(stable_node, &[(8002, Input::Elapse(LONG_TIMEOUT), 2)]))
 }
 
 /// Both followers notice the coordinator's crash.
 fn crash_seen_by_both() -> World<Elector> {
-    one_candidate(with_coordinator_crash(suspected()))
+    one_candidate(with_coordinator_crash(false_suspicion()))
 }
 
-/// Explores every state.
-fn exhaust(mut world: World<Elector>, sights: &[Named]) -> usize {
+/// Explores every state, asserts safety and that each of `sights` occurs, and returns the number of states.
+fn explore_all(mut world: World<Elector>, sights: &[Named]) -> usize {
     world.sights = sights.to_vec();
     let checker = world.checker().threads(2).spawn_dfs().join();
     checker.assert_properties();
@@ -506,45 +506,45 @@ fn exhaust(mut world: World<Elector>, sights: &[Named]) -> usize {
 }
 
 pub(crate) fn everybody_starts_at_once() {
-    assert_eq!(exhaust(startup(), &[A_COORDINATOR, A_HIGHER_WINS]), 19_164);
+    assert_eq!(explore_all(startup(), &[ANY_NODE_WINS, HIGHEST_WINS]), 19_164);
 }
 
 pub(crate) fn some_are_slow_at_the_start() {
-    assert_eq!(exhaust(slow_startup(), &[A_HIGHER_WINS, A_LOWER_WINS]), 311_025);
+    assert_eq!(explore_all(slow_startup(), &[HIGHEST_WINS, LOWER_ID_WINS]), 311_025);
 }
 
 pub(crate) fn the_coordinator_is_suspected() {
-    assert_eq!(exhaust(suspected(), &[A_LOWER_WINS, TWO_COORDINATE, SUSPICION_ENDS]), 1_534_849);
+    assert_eq!(explore_all(false_suspicion(), &[LOWER_ID_WINS, TWO_COORDINATORS, SUSPICION_ENDS]), 1_534_849);
 }
 
 pub(crate) fn the_coordinator_dies() {
-    assert_eq!(exhaust(dead(), &[AFTER_A_CRASH, SUSPICION_ENDS]), 1_447_910);
+    assert_eq!(explore_all(crash_seen_by_one(), &[WIN_AFTER_CRASH, SUSPICION_ENDS]), 1_447_910);
 }
 
 /// Too large for CI.
 pub(crate) fn the_coordinator_is_cut_off() {
     // Neither of these two explorations has been run to its end yet, so their numbers of states are not fixed.
-    assert!(exhaust(cut_off(), &[ONE_RESIGNS, A_LOWER_WINS]) > 1);
+    assert!(explore_all(isolated_coordinator(), &[COORDINATOR_RESIGNS, LOWER_ID_WINS]) > 1);
 }
 
 /// Too large for CI.
 pub(crate) fn both_followers_see_the_coordinator_die() {
-    assert!(exhaust(crash_seen_by_both(), &[A_LOWER_WINS, AFTER_A_CRASH, TWO_COORDINATE]) > 1);
+    assert!(explore_all(crash_seen_by_both(), &[LOWER_ID_WINS, WIN_AFTER_CRASH, TWO_COORDINATORS]) > 1);
 }
 
 /// A defect, the cluster in which it is found, and the violated property.
-type Found = (fn() -> World<Elector>, Mutant, &'static str);
+type MutantCase = (fn() -> World<Elector>, Mutant, &'static str);
 
 /// The defects that the model finds.
-const FOUND: &[Found] = &[
-    (suspected, Mutant::VictoryIsAuthority, "a majority promised an epoch before its use"),
-    (suspected, Mutant::MajorityMinusOne, "a majority promised an epoch before its use"),
-    (suspected, Mutant::EpochUsedAgain, "no invariant of a node is broken"),
+const MUTANT_CASES: &[MutantCase] = &[
+    (false_suspicion, Mutant::VictoryIsAuthority, "a majority promised an epoch before its use"),
+    (false_suspicion, Mutant::MajorityMinusOne, "a majority promised an epoch before its use"),
+    (false_suspicion, Mutant::EpochUsedAgain, "no invariant of a node is broken"),
 ];
 
 pub(crate) fn the_model_finds_mutants() {
     crate::mutants::quiet();
-    for &(world, mutant, property) in FOUND {
+    for &(world, mutant, property) in MUTANT_CASES {
         let mut world = world();
         world.mutant = Some(mutant);
         let until = HasDiscoveries::AnyOf([property].into());

@@ -19,7 +19,7 @@ fn alive(from: u32, switches: u64) -> impl Fn(&mut Host, &mut Out) {
 }
 
 #[test]
-fn only_lab_nodes_adopt_the_mode() {
+fn only_lab_nodes_adopt_textbook_mode() {
     for lab in [true, false] {
         assert_eq!(is_textbook_after(lab, alive(8001, 1)), lab);
         assert_eq!(is_textbook_after(lab, |host, out| host.set_textbook(true, out)), lab);

@@ -6,8 +6,8 @@ use super::super::*;
 use super::node;
 use crate::testing::cluster::{Adapter, Cluster, Envelope};
 
-/// Each node has the members of its own log. As on a real network, it can send to those whose address is in its log, and
-/// respond to any message.
+/// A test network in which each node has its own membership. As on a real network, a node can send only to the members
+/// in its log, but can respond to any message.
 #[derive(Default)]
 struct DivergentLogs {
     /// For each node: its members, and how many entries of epoch 1.1 it has.
@@ -92,7 +92,7 @@ pub(crate) fn member_follows_an_unknown_node_with_a_newer_log() {
     cluster.run(60);
     assert!(cluster.eligible(3) && !cluster.eligible(2), "by its own log node 2 has one of two");
     assert_eq!(cluster.winners(), [3]);
-    // Node 3 has its epoch, and node 2 follows it. Once node 2 has the log, node 3 is its peer and no caller.
+    // Node 3 gets its epoch, and node 2 follows it. Once node 2 has the change, it treats node 3 as a member.
     let mut out = Out::default();
     let leader = cluster.nodes.get_mut(&node(3)).unwrap();
     leader.established(epoch(2, 3), &mut out);
@@ -125,9 +125,9 @@ pub(crate) fn heartbeat_responses_do_not_loop() {
     assert!(sent.values().all(|&count| count < 100), "{sent:?}");
 }
 
-/// A caller that falls silent, or whose log is no longer newer, is removed.
+/// A non-member stops being a peer when it falls silent, or when its log is no longer newer.
 #[test]
-pub(crate) fn silent_or_outdated_callers_are_removed() {
+pub(crate) fn non_member_peer_is_dropped_when_silent_or_its_log_is_not_newer() {
     let mut cluster = with_logs(&[(2, &[1, 2], 1), (3, &[1, 2, 3], 2)]);
     cluster.run(10);
     assert_eq!(cluster.nodes[&node(2)].callers.len(), 1);

@@ -1,5 +1,5 @@
-//! Checks over many seeds that a core which can reach a majority gets one coordinator within a bound and keeps it, and
-//! that an election costs a bounded number of messages.
+//! Checks over many seeds that the nodes connected to a majority (the *core*) elect one coordinator in bounded time and
+//! keep it, and that an election costs a bounded number of messages.
 
 use std::collections::BTreeSet;
 
@@ -8,11 +8,11 @@ use super::adapter::BullyCluster;
 use super::node;
 use crate::types::{Ballot, NodeId};
 
-/// The ticks in which a core must get its coordinator; it must then keep it for ten times as long.
+/// The time limit for electing a coordinator, in ticks. It must then stay coordinator for ten times as long.
 const BOUND: u64 = 150;
 const SEEDS: u64 = 3;
-/// The messages of an election, in units of n².
-const C: u64 = 8;
+/// An election among n nodes may take this many times n² messages.
+const MESSAGE_FACTOR: u64 = 8;
 
 fn ids(numbers: &[u32]) -> Vec<NodeId> {
     numbers.iter().map(|&number| node(8000 + number)).collect()
@@ -23,17 +23,17 @@ fn pairs(numbers: &[(u32, u32)]) -> Vec<(NodeId, NodeId)> {
 }
 
 /// The epoch that the whole core follows.
-fn agreed(cluster: &BullyCluster, core: &[NodeId]) -> Option<Ballot> {
+fn common_epoch(cluster: &BullyCluster, core: &[NodeId]) -> Option<Ballot> {
     let epochs: BTreeSet<_> = core.iter().map(|&id| cluster.coordinator(id)).collect();
     if epochs.len() == 1 { epochs.into_iter().next().flatten() } else { None }
 }
 
 /// Asserts that the core elects one coordinator and keeps it. `fault` runs before every tick.
 fn stable_coordinator(cluster: &mut BullyCluster, core: &[NodeId], fault: impl FnMut(&mut BullyCluster)) -> Ballot {
-    settles(cluster, core, false, fault)
+    await_stable_epoch(cluster, core, false, fault)
 }
 
-fn settles(
+fn await_stable_epoch(
     cluster: &mut BullyCluster,
     core: &[NodeId],
     may_leave: bool,
@@ -41,24 +41,24 @@ fn settles(
 ) -> Ballot {
     let start = cluster.now;
     let leaves = |epoch: Ballot| !core.contains(&epoch.node) && may_leave;
-    while agreed(cluster, core).is_none_or(leaves) || cluster.now < start + 60 {
+    while common_epoch(cluster, core).is_none_or(leaves) || cluster.now < start + 60 {
         assert!(cluster.now < start + BOUND, "no coordinator for {core:?} after {BOUND} ticks:\n{}", cluster.output);
         fault(cluster);
         cluster.run(1);
     }
-    let (epoch, epochs) = (agreed(cluster, core).unwrap(), cluster.adapter.epochs.len());
+    let (epoch, epochs) = (common_epoch(cluster, core).unwrap(), cluster.adapter.epochs.len());
     for _ in 0..10 * BOUND {
         fault(cluster);
         cluster.run(1);
-        assert_eq!(agreed(cluster, core), Some(epoch), "the coordinator changes:\n{}", cluster.output);
+        assert_eq!(common_epoch(cluster, core), Some(epoch), "the coordinator changes:\n{}", cluster.output);
     }
     assert_eq!(cluster.adapter.epochs.len(), epochs, "another node coordinates:\n{}", cluster.output);
     epoch
 }
 
 /// A running cluster of this size, with random delays and logs.
-fn running(count: u32, seed: u64) -> BullyCluster {
-    let mut cluster = BullyCluster::of(count, Options::default(), seed);
+fn running_cluster(count: u32, seed: u64) -> BullyCluster {
+    let mut cluster = BullyCluster::create(count, Options::default(), seed);
     cluster.adapter.delay = seed % 3;
     if seed % 2 == 1 {
         for id in cluster.ids() {
@@ -73,7 +73,7 @@ fn running(count: u32, seed: u64) -> BullyCluster {
 fn check_topology(count: u32, links: &[(u32, u32)], core: &[u32]) {
     for seed in 0..SEEDS {
         for whole_first in [false, true] {
-            let mut cluster = running(count, seed);
+            let mut cluster = running_cluster(count, seed);
             if whole_first {
                 stable_coordinator(&mut cluster, &ids(&(0..count).collect::<Vec<_>>()), |_| {});
             }
@@ -87,7 +87,7 @@ fn check_topology(count: u32, links: &[(u32, u32)], core: &[u32]) {
 fn connected_cluster_elects_once() {
     for seed in 0..SEEDS {
         for count in [1, 2, 3, 4, 5, 7] {
-            let mut cluster = running(count, seed);
+            let mut cluster = running_cluster(count, seed);
             let all = cluster.ids();
             let epoch = stable_coordinator(&mut cluster, &all, |_| {});
             assert_eq!(cluster.adapter.epochs, [epoch], "{}", cluster.output);
@@ -104,7 +104,7 @@ fn the_coordinator_dies_and_another_takes_over() {
     for seed in 0..SEEDS {
         for silently in [false, true] {
             for count in [3, 5, 7] {
-                let mut cluster = running(count, seed);
+                let mut cluster = running_cluster(count, seed);
                 let first = stable_coordinator(&mut cluster, &ids(&[0, 1]), |_| {});
                 cluster.kill(first.node, silently);
                 let core: Vec<NodeId> = cluster.ids().into_iter().filter(|&id| id != first.node).collect();
@@ -122,21 +122,21 @@ fn the_coordinator_dies_and_another_takes_over() {
 #[test]
 fn election_succeeds_with_one_node_down() {
     for seed in 0..SEEDS {
-        let mut cluster = running(5, seed);
+        let mut cluster = running_cluster(5, seed);
         cluster.kill(node(8004), true);
         stable_coordinator(&mut cluster, &ids(&[0, 1, 2, 3]), |_| {});
     }
 }
 
-/// One node is deaf or mute, before or after the first election, and may be the coordinator itself.
+/// One node cannot receive, or cannot send, from before or after the first election. It may be the coordinator.
 #[test]
 #[ignore = "slow"]
-fn deaf_and_mute_nodes() {
+fn one_way_isolation_of_a_node_leaves_a_stable_coordinator() {
     for seed in 0..SEEDS {
         for deaf in [true, false] {
             for victim in 0..5 {
                 for settled in [true, false] {
-                    let mut cluster = running(5, seed);
+                    let mut cluster = running_cluster(5, seed);
                     let others: Vec<u32> = (0..5).filter(|&other| other != victim).collect();
                     let before = settled
                         .then(|| stable_coordinator(&mut cluster, &ids(&others), |_| {}))
@@ -157,7 +157,7 @@ fn deaf_and_mute_nodes() {
 fn flapping_highest_id_does_not_disturb_the_coordinator() {
     for seed in 0..SEEDS {
         for silently in [true, false] {
-            let mut cluster = running(5, seed);
+            let mut cluster = running_cluster(5, seed);
             let highest = node(8004);
             let mut up = true;
             let mut fault = |cluster: &mut BullyCluster| {
@@ -170,25 +170,25 @@ fn flapping_highest_id_does_not_disturb_the_coordinator() {
                     up = !up;
                 }
             };
-            settles(&mut cluster, &ids(&[0, 1, 2, 3]), true, &mut fault);
+            await_stable_epoch(&mut cluster, &ids(&[0, 1, 2, 3]), true, &mut fault);
         }
     }
 }
 
 #[test]
-fn ring() {
+fn ring_topology_elects_one_stable_coordinator() {
     check_topology(5, &[(0, 1), (1, 2), (2, 3), (3, 4), (4, 0)], &[0, 1, 2, 3, 4]);
     check_topology(5, &[(0, 3), (3, 1), (1, 4), (4, 2), (2, 0)], &[0, 1, 2, 3, 4]);
 }
 
 #[test]
-fn bridge() {
+fn bridge_topology_elects_one_stable_coordinator() {
     check_topology(5, &[(0, 1), (3, 4), (2, 0), (2, 1), (2, 3), (2, 4)], &[0, 1, 2, 3, 4]);
     check_topology(5, &[(1, 2), (3, 4), (0, 1), (0, 2), (0, 3), (0, 4)], &[0, 1, 2, 3, 4]);
 }
 
 #[test]
-fn chain() {
+fn chain_topology_elects_one_stable_coordinator() {
     check_topology(3, &[(0, 1), (1, 2)], &[0, 1, 2]);
     check_topology(3, &[(1, 2), (2, 0)], &[0, 1, 2]);
     // The ends of the longer chain reach no majority; they follow the coordinator that their neighbour vouches for.
@@ -197,7 +197,7 @@ fn chain() {
 
 #[test]
 #[ignore = "slow"]
-fn star() {
+fn star_topology_elects_one_stable_coordinator() {
     for centre in 0..5 {
         let links: Vec<(u32, u32)> = (0..5).filter(|&leaf| leaf != centre).map(|leaf| (centre, leaf)).collect();
         check_topology(5, &links, &[0, 1, 2, 3, 4]);
@@ -205,7 +205,7 @@ fn star() {
 }
 
 #[test]
-fn a_minority_is_cut_off() {
+fn majority_elects_a_coordinator_when_a_minority_is_cut_off() {
     check_topology(5, &[(0, 1), (1, 2), (0, 2), (3, 4)], &[0, 1, 2]);
     check_topology(5, &[(4, 1), (1, 2), (4, 2), (3, 0)], &[1, 2, 4]);
 }
@@ -214,7 +214,7 @@ fn a_minority_is_cut_off() {
 #[test]
 fn coordinator_is_elected_after_quorum_returns() {
     for seed in 0..SEEDS {
-        let mut cluster = running(5, seed);
+        let mut cluster = running_cluster(5, seed);
         let all = cluster.ids();
         stable_coordinator(&mut cluster, &all, |_| {});
         cluster.connect_only(&pairs(&[(0, 1), (2, 3)]));
@@ -234,10 +234,10 @@ fn coordinator_is_elected_after_quorum_returns() {
 /// takes less than 100 ms if messages take no time.
 #[test]
 #[ignore = "slow"]
-fn an_election_is_short_and_cheap() {
+fn failover_takes_bounded_time_and_messages() {
     for seed in 0..SEEDS {
         for count in [3, 5, 7, 9] {
-            let mut cluster = running(count, seed);
+            let mut cluster = running_cluster(count, seed);
             let all = cluster.ids();
             let first = stable_coordinator(&mut cluster, &all, |_| {});
             cluster.adapter.sent.clear();
@@ -245,13 +245,13 @@ fn an_election_is_short_and_cheap() {
             cluster.kill(first.node, false);
             cluster.deliver_due();
             let core: Vec<NodeId> = all.into_iter().filter(|&id| id != first.node).collect();
-            while agreed(&cluster, &core).is_none() {
+            while common_epoch(&cluster, &core).is_none() {
                 cluster.run(1);
                 assert!(cluster.now - start < 10 + 10 * cluster.adapter.delay, "{}", cluster.output);
             }
             let sent: u64 = cluster.adapter.sent.values().sum();
             assert!(
-                sent <= C * u64::from(count * count),
+                sent <= MESSAGE_FACTOR * u64::from(count * count),
                 "{count} nodes sent {:?}:\n{}",
                 cluster.adapter.sent,
                 cluster.output
@@ -267,46 +267,46 @@ fn an_election_is_short_and_cheap() {
 pub(crate) fn forced_elections_do_not_cascade() {
     for seed in 0..10 * SEEDS {
         for count in [3, 5, 7] {
-            let mut cluster = running(count, seed);
+            let mut cluster = running_cluster(count, seed);
             let all = cluster.ids();
             stable_coordinator(&mut cluster, &all, |_| {});
             cluster.adapter.delay = seed % 4;
             cluster.adapter.sent.clear();
             all.iter().for_each(|&id| cluster.elect(id));
             stable_coordinator(&mut cluster, &all, |_| {});
-            let asked = cluster.adapter.sent["election"];
+            let elections = cluster.adapter.sent["election"];
             let most = 3 * u64::from(count * (count - 1));
-            assert!(asked <= most, "{count} nodes sent {:?}:\n{}", cluster.adapter.sent, cluster.output);
+            assert!(elections <= most, "{count} nodes sent {:?}:\n{}", cluster.adapter.sent, cluster.output);
         }
     }
 }
 
-/// The network changes repeatedly. Whenever it is complete, all nodes soon follow one coordinator.
+/// After random link failures and crashes, the network heals. All nodes must then soon follow one coordinator.
 #[test]
 #[ignore = "slow"]
 fn any_sequence_of_cuts_and_crashes_heals() {
     for seed in 0..10 * SEEDS {
-        let mut cluster = running(5, seed);
+        let mut cluster = running_cluster(5, seed);
         let all = cluster.ids();
         let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
-        let mut draw = move |most: u64| {
+        let mut random = move |most: u64| {
             state ^= state << 13;
             state ^= state >> 7;
             state ^= state << 17;
             state % most
         };
         for _ in 0..30 {
-            let (a, b) = (all[draw(5) as usize], all[draw(5) as usize]);
-            match draw(7) {
+            let (a, b) = (all[random(5) as usize], all[random(5) as usize]);
+            match random(7) {
                 0 | 1 if a != b => cluster.cut(a, b),
                 2 if a != b => _ = cluster.cuts.remove(&(a, b)),
-                3 if cluster.is_up(a) => cluster.kill(a, draw(2) == 0),
+                3 if cluster.is_up(a) => cluster.kill(a, random(2) == 0),
                 4 if !cluster.is_up(a) => cluster.start(a),
                 5 if a != b => cluster.disconnect(a, b),
                 6 => cluster.elect(a),
                 _ => {}
             }
-            cluster.run(draw(50));
+            cluster.run(random(50));
         }
         cluster.heal();
         cluster.start_all();

@@ -1,4 +1,4 @@
-//! Scenarios, one script each in `tests/data/scripts/bully`, which describes what it shows.
+//! Golden tests of the election. Each runs a script in `tests/data/scripts/bully`, which describes its scenario.
 //!
 //! Each line of output begins with its tick (10 ms). Heartbeats and the log's messages are not shown.
 
@@ -11,7 +11,7 @@ use crate::Message as AnyMessage;
 use crate::quorum::Members;
 use crate::types::NodeId;
 
-synod_testkit::scripts! { BullyCluster::of(5, Options::default(), 1), "bully":
+synod_testkit::scripts! { BullyCluster::create(5, Options::default(), 1), "bully":
     recovers_from_plausible_forged_message
     bridge
     chain
@@ -116,7 +116,7 @@ impl Interpreter for BullyCluster {
                 let pairs: Vec<_> = std::iter::from_fn(|| args.next_pos()).map(pair).collect::<Fallible<_>>()?;
                 self.connect_only(&pairs);
             }
-            // forge FROM TO KIND ...: delivers a message that no node has sent; see `forged`
+            // forge FROM TO KIND ...: delivers a message that no node has sent; see `parse_forged`
             "forge" => {
                 let (from, to) = (pos(args)?, pos(args)?);
                 let envelope = self.envelope(from, to, AnyMessage::Bully(forged(self, from, to, args)?));
@@ -132,11 +132,12 @@ impl Interpreter for BullyCluster {
     }
 }
 
-/// cluster nodes=5 [seed=1] [delay=0] [preempt=true] [heartbeats=true] [up=false] [settled=true]: with the highest id
-/// as established coordinator, [textbook=true]: and then switched to that mode
+/// Runs the script command `cluster nodes=5 [seed=1] [delay=0] [preempt=true] [heartbeats=true] [up=false]
+/// [settled=true] [textbook=true]`. With `settled`, the highest ID is already coordinator; `textbook` then switches to
+/// that mode.
 fn cluster(args: &mut Args<'_>) -> Fallible<BullyCluster> {
     let options = Options { preempt: key(args, "preempt")?.unwrap_or(false), ..Options::default() };
-    let mut cluster = BullyCluster::of(key(args, "nodes")?.unwrap_or(5), options, key(args, "seed")?.unwrap_or(1));
+    let mut cluster = BullyCluster::create(key(args, "nodes")?.unwrap_or(5), options, key(args, "seed")?.unwrap_or(1));
     cluster.adapter.delay = key(args, "delay")?.unwrap_or(0);
     cluster.adapter.prints_heartbeats = key(args, "heartbeats")?.unwrap_or(false);
     if key(args, "up")?.unwrap_or(true) {
@@ -154,8 +155,8 @@ fn cluster(args: &mut Args<'_>) -> Fallible<BullyCluster> {
     Ok(cluster)
 }
 
-/// `election counter=N [epoch=B] [of=ID] | answer [ok=ID] [coordinator=B] [late=true] | coordinator B | resign B |
-/// heartbeat [coordinator=B] [hears=true] [of=ID]`
+/// Parses the message of a `forge` command: `election counter=N [epoch=B] [of=ID] | answer [ok=ID] [coordinator=B]
+/// [late=true] | coordinator B | resign B | heartbeat [coordinator=B] [hears=true] [of=ID]`.
 fn forged(cluster: &BullyCluster, from: NodeId, to: NodeId, args: &mut Args<'_>) -> Fallible<Message> {
     let kind = word(args)?;
     let of = key(args, "of")?.unwrap_or(from);

@@ -1,4 +1,4 @@
-//! Which votes count during a membership change, step by step at one node.
+//! Tests of which votes count during a membership change, driving a single node step by step.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use super::super::state::DurableState;
 use super::*;
 use crate::log::entries::{Command, Entry};
 
-/// A node, and its messages since the last check.
+/// A node under test, and the messages that it has sent since the last check.
 pub(super) struct TestNode {
     pub(super) log: Log,
     pub(super) sent: Vec<(NodeId, Message)>,
@@ -34,8 +34,8 @@ pub(super) const fn empty_log() -> Holding {
 
 impl TestNode {
     /// Node 1 of nodes 1 to `count`, which has never lost state.
-    pub(super) fn of(count: u32) -> Self {
-        Self { log: new_log(1, count, bootstrapped()), sent: Vec::new() }
+    pub(super) fn new(count: u32) -> Self {
+        Self { log: new_log(1, count, initial_state()), sent: Vec::new() }
     }
 
     pub(super) fn step(&mut self, input: impl FnOnce(&mut Log, &mut Out)) {
@@ -69,7 +69,7 @@ impl TestNode {
 
     /// A leader with promises from these nodes; nothing is committed in its epoch yet.
     pub(super) fn elected(count: u32, with: &[u32]) -> Self {
-        let mut one = Self::of(count);
+        let mut one = Self::new(count);
         one.step(Log::campaign);
         with.iter().for_each(|&from| one.promise(from, empty_log(), None));
         assert!(one.log.leads().is_some());
@@ -81,7 +81,7 @@ impl TestNode {
     }
 
     /// Delivers an Accepted from this node for everything sent so far.
-    pub(super) fn accepted(&mut self, from: u32) {
+    pub(super) fn acknowledge(&mut self, from: u32) {
         self.step(Log::flush);
         let (epoch, length) = (self.log.leads().unwrap(), Some(self.log.handed_out()));
         self.receive(from, Message::Accepted { epoch, length });
@@ -107,15 +107,15 @@ impl TestNode {
 pub(crate) fn change_waits_for_commit_in_epoch_and_for_previous_change() {
     let mut one = TestNode::elected(3, &[2]);
     assert_eq!(one.change(&remove(3)), Err(ChangeRefusal::Busy), "its own epoch has committed nothing");
-    one.accepted(2);
+    one.acknowledge(2);
     assert_eq!(one.committed(), 1);
     assert_eq!(one.change(&add(2)), Err(ChangeRefusal::Member));
     assert_eq!(one.change(&remove(4)), Err(ChangeRefusal::NoMember));
     assert!(matches!(one.change(&remove(3)), Ok(Begun::Entered { slot: 2, .. })));
     assert_eq!(one.change(&add(4)), Err(ChangeRefusal::Busy), "the change before is not committed");
-    one.accepted(2);
+    one.acknowledge(2);
     assert_eq!(one.change(&add(4)), Err(ChangeRefusal::Busy), "the repetition is not committed");
-    one.accepted(2);
+    one.acknowledge(2);
     assert_eq!(one.committed(), 3);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
     assert_eq!(one.change(&add(5)), Err(ChangeRefusal::Busy), "a node is being brought up to date");
@@ -124,24 +124,23 @@ pub(crate) fn change_waits_for_commit_in_epoch_and_for_previous_change() {
 #[test]
 fn joining_node_counts_only_after_its_membership_entry() {
     let mut one = TestNode::elected(3, &[2]);
-    one.accepted(2);
+    one.acknowledge(2);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
     assert_eq!(one.receivers_of(|message| matches!(message, Message::Prepare { .. })), [4].into());
     let epoch = one.log.leads().unwrap();
     one.receive(4, Message::Promise { epoch, holds: empty_log(), votes: false, members: None, previous: None });
     one.step(|log, _| _ = log.append(Command::Noop));
     one.step(Log::flush);
-    // The new node has the log up to its announcement, but not the later entries: it becomes a member, by the entry in
-    // slot 3.
+    // The new node has caught up to the log's length when the change began. The entry in slot 3 makes it a member.
     one.receive(4, Message::Accepted { epoch, length: Some(1) });
     assert!(one.log.members().contains(node(4)) && one.log.memory().is_changing());
-    one.accepted(4);
+    one.acknowledge(4);
     assert_eq!(one.committed(), 1, "the new member and the leader are two of four");
-    one.accepted(2);
+    one.acknowledge(2);
     assert_eq!(one.committed(), 2, "the membership entry is in the next batch");
-    one.accepted(4);
+    one.acknowledge(4);
     assert_eq!(one.committed(), 2, "the membership entry also needs three of four");
-    [2, 4, 2].into_iter().for_each(|from| one.accepted(from));
+    [2, 4, 2].into_iter().for_each(|from| one.acknowledge(from));
     assert_eq!(one.committed(), 4);
     assert!(!one.log.memory().is_changing());
 }
@@ -149,7 +148,7 @@ fn joining_node_counts_only_after_its_membership_entry() {
 #[test]
 fn silent_joining_node_leaves_membership_unchanged() {
     let mut one = TestNode::elected(3, &[2]);
-    one.accepted(2);
+    one.acknowledge(2);
     assert_eq!(one.change(&add(4)), Ok(Begun::Preparing));
     one.log.take_notices();
     for _ in 0..Options::default().newcomer_ticks {
@@ -163,15 +162,15 @@ fn silent_joining_node_leaves_membership_unchanged() {
 #[test]
 pub(crate) fn leader_removing_itself_continues_without_its_own_vote() {
     let mut one = TestNode::elected(3, &[2, 3]);
-    one.accepted(2);
+    one.acknowledge(2);
     assert!(one.change(&remove(1)).is_ok());
     assert_eq!(one.log.leaving(), Some(node(1)));
-    one.accepted(2);
+    one.acknowledge(2);
     assert_eq!(one.committed(), 1, "one of two");
     assert!(one.log.leads().is_some());
-    [3, 2].into_iter().for_each(|from| one.accepted(from));
+    [3, 2].into_iter().for_each(|from| one.acknowledge(from));
     assert_eq!((one.committed(), one.log.leaving()), (1, Some(node(1))), "one of two has the repetition");
-    one.accepted(3);
+    one.acknowledge(3);
     assert_eq!((one.committed(), one.log.leaving()), (3, None));
     // As a non-member it does not try to lead again.
     one.step(|log, _| log.resign());
@@ -182,9 +181,9 @@ pub(crate) fn leader_removing_itself_continues_without_its_own_vote() {
 #[test]
 fn removed_node_is_replicated_to_until_it_learns_of_removal() {
     let mut one = TestNode::elected(3, &[2, 3]);
-    [2, 3].into_iter().for_each(|from| one.accepted(from));
+    [2, 3].into_iter().for_each(|from| one.acknowledge(from));
     assert!(one.change(&remove(3)).is_ok());
-    (0..2).for_each(|_| one.accepted(2));
+    (0..2).for_each(|_| one.acknowledge(2));
     assert_eq!(one.committed(), 3);
     one.step(Log::on_tick);
     assert!(one.log.correspondents().contains_key(&node(3)), "the removed node is not notified yet");
@@ -192,31 +191,31 @@ fn removed_node_is_replicated_to_until_it_learns_of_removal() {
     for _ in 0..4 {
         is_notified |= one.receivers_of(|message| matches!(message, Message::Accept { committed: 3, .. })).contains(&3);
         assert!(is_notified || one.log.correspondents().contains_key(&node(3)));
-        one.accepted(3);
+        one.acknowledge(3);
         one.step(Log::on_tick);
     }
     assert!(!one.log.correspondents().contains_key(&node(3)));
     // Its later messages no longer count.
     one.step(|log, _| _ = log.append(Command::Noop));
-    one.accepted(3);
+    one.acknowledge(3);
     assert_eq!(one.committed(), 3);
 }
 
 #[test]
 pub(crate) fn promises_are_counted_by_the_members_of_the_log_that_is_adopted() {
-    let mut one = TestNode::of(3);
+    let mut one = TestNode::new(3);
     one.log.highest_round = 1;
     one.step(Log::campaign);
     one.sent.clear();
-    // The candidate knew three members, and two have promised; but the second one's log has a fourth member.
+    // Two of the three known members have promised, but node 2's log contains a fourth member.
     let holds = Holding { accepted: Some(epoch(1, 2)), length: 5, committed: 3 };
     one.promise(2, holds, Some(members(&[1, 2, 3, 4])));
     assert_eq!(one.sent.len(), 1);
     assert_eq!(one.receivers_of(|message| matches!(message, Message::Prepare { .. })), [4].into());
     one.promise(4, empty_log(), None);
     assert_eq!(one.receivers_of(|message| matches!(message, Message::Fetch { .. })), [2].into());
-    // A candidate whose best log does not contain it as a member does not lead.
-    let mut one = TestNode::of(3);
+    // A candidate steps down if it is not a member in the log that it would adopt.
+    let mut one = TestNode::new(3);
     one.log.highest_round = 1;
     one.step(Log::campaign);
     one.promise(2, holds, Some(members(&[2, 3])));
@@ -225,9 +224,9 @@ pub(crate) fn promises_are_counted_by_the_members_of_the_log_that_is_adopted() {
 }
 
 #[test]
-pub(crate) fn a_promise_names_the_members_of_its_log() {
+pub(crate) fn promise_includes_uncommitted_membership() {
     let mut one = TestNode::elected(3, &[2, 3]);
-    one.accepted(2);
+    one.acknowledge(2);
     assert!(one.change(&remove(3)).is_ok());
     one.step(Log::flush);
     one.receive(2, Message::Prepare { epoch: epoch(9, 2) });
@@ -240,7 +239,7 @@ pub(crate) fn a_promise_names_the_members_of_its_log() {
 
 #[test]
 fn truncation_restores_previous_membership() {
-    let mut one = TestNode::of(3);
+    let mut one = TestNode::new(3);
     let first = Entry::after(0, epoch(1, 2), Command::Noop);
     let second = Entry::after(first.hash, epoch(1, 2), Command::Members(members(&[1, 2, 3, 4])));
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
@@ -266,11 +265,11 @@ fn joining_node_with_empty_log_neither_votes_nor_campaigns() {
     assert!(matches!(sent[..], [Message::Promise { votes: false, .. }]), "{sent:?}");
 }
 
-/// A synchronised node receives the epoch's beginning again, and fetches entries that the leader has already sent. The
-/// fetch must not truncate later ones.
+/// A delayed Accept makes a synchronised follower fetch entries that then arrive in another Accept. The late response
+/// to the fetch must not truncate the log.
 #[test]
 fn late_fetch_does_not_truncate_committed_entries() {
-    let mut one = TestNode::of(3);
+    let mut one = TestNode::new(3);
     let entries = recovering::chain(epoch(1, 2), 5);
     let (hash_at, epoch) = (|slot: usize| entries[slot - 1].hash, epoch(1, 2));
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
@@ -292,7 +291,7 @@ fn late_fetch_does_not_truncate_committed_entries() {
 #[test]
 fn unflushed_entries_are_neither_served_nor_reported() {
     let mut one = TestNode::elected(3, &[2, 3]);
-    one.accepted(2);
+    one.acknowledge(2);
     one.step(|log, _| _ = log.append(Command::Noop));
     let epoch = one.log.leads().unwrap();
     let fetched = |one: &mut TestNode| {
@@ -316,9 +315,9 @@ fn unflushed_entries_are_neither_served_nor_reported() {
 fn stale_accepted_does_not_stall_replication_after_compaction() {
     let mut one = TestNode::elected(3, &[2]);
     one.log.options = Options { tail: 0, batch_entries: 1, ..Options::default() };
-    one.accepted(2);
+    one.acknowledge(2);
     (0..3).for_each(|_| one.step(|log, _| _ = log.append(Command::Noop)));
-    (0..3).for_each(|_| one.accepted(2));
+    (0..3).for_each(|_| one.acknowledge(2));
     assert_eq!(one.committed(), 4);
     let epoch = one.log.leads().unwrap();
     one.receive(2, Message::Accepted { epoch, length: Some(1) });
@@ -327,7 +326,7 @@ fn stale_accepted_does_not_stall_replication_after_compaction() {
         let hash = log.memory().entries.hash_at(4).unwrap();
         log.compact((4, hash), state(""), out);
     });
-    one.accepted(2);
+    one.acknowledge(2);
     one.sent.clear();
     one.step(|log, _| _ = log.append(Command::Noop));
     one.step(Log::flush);
@@ -338,7 +337,7 @@ fn stale_accepted_does_not_stall_replication_after_compaction() {
 /// A leader that joined after this node's last entry is not in its log, so only a response reaches it.
 #[test]
 pub(crate) fn fetch_from_unknown_leader_is_retried_on_its_next_message() {
-    let mut one = TestNode::of(3);
+    let mut one = TestNode::new(3);
     let (epoch, none) = (epoch(1, 9), Vec::new());
     let began = Some(Beginning { accepted: None, length: 0, start: 1 });
     let lacking = Message::Accept { epoch, began, after: 3, hash: 7, entries: none, committed: 0 };
@@ -353,26 +352,26 @@ pub(crate) fn fetch_from_unknown_leader_is_retried_on_its_next_message() {
     assert!(asked(&mut one));
 }
 
-/// Node 1 and a third node would be a majority unknown to the second. If node 1 then lost its disk, it would recover
-/// from the second alone.
+/// Otherwise nodes 1 and 3 could commit entries while node 2 does not know of node 3. If node 1 then lost its disk, it
+/// would recover from node 2 alone, and lose them.
 #[test]
 pub(crate) fn a_joint_configuration_commits_with_both_majorities() {
     let mut one = TestNode::elected(2, &[2]);
-    one.accepted(2);
+    one.acknowledge(2);
     assert_eq!(one.change(&add(3)), Ok(Begun::Preparing));
     one.promise(3, empty_log(), None);
     one.step(Log::on_tick);
-    (0..3).for_each(|_| one.accepted(3));
+    (0..3).for_each(|_| one.acknowledge(3));
     assert_eq!((one.log.members().len(), one.log.memory().length(), one.committed()), (3, 2, 1));
-    one.accepted(2);
+    one.acknowledge(2);
     assert_eq!((one.log.memory().length(), one.committed()), (3, 1), "the change is chosen, and repeated");
-    one.accepted(3);
+    one.acknowledge(3);
     assert_eq!(one.committed(), 3, "the repetition needs only the new members");
 }
 
 #[test]
 pub(crate) fn a_joint_configuration_elects_with_both_majorities() {
-    let mut one = TestNode::of(3);
+    let mut one = TestNode::new(3);
     one.log.highest_round = 1;
     one.step(Log::campaign);
     let holds = Holding { accepted: Some(epoch(1, 2)), length: 5, committed: 3 };
@@ -386,9 +385,9 @@ pub(crate) fn a_joint_configuration_elects_with_both_majorities() {
 #[test]
 pub(crate) fn sole_remaining_member_leads_after_losing_commit_index() {
     let mut one = TestNode::elected(2, &[2]);
-    one.accepted(2);
+    one.acknowledge(2);
     assert!(one.change(&remove(2)).is_ok());
-    one.accepted(2);
+    one.acknowledge(2);
     one.step(Log::flush);
     assert!(!one.log.memory().is_changing());
     let durable = DurableState { committed: 0, ..one.log.memory().clone() };
@@ -397,12 +396,12 @@ pub(crate) fn sole_remaining_member_leads_after_losing_commit_index() {
     assert!(one.log.leads().is_some());
 }
 
-/// A leader lost its state, and repaired its log from another epoch. It has promised its own epoch again, so it would
-/// serve requests for the log of that epoch; but it no longer leads, and this is a different log.
+/// A leader that lost its state may repair its log from another epoch, and promise its own epoch again. It would then
+/// serve fetches for that epoch from a different log.
 #[test]
 pub(crate) fn fetch_is_cancelled_when_source_loses_state() {
     for has_lost_state in [false, true] {
-        let mut one = TestNode::of(3);
+        let mut one = TestNode::new(3);
         let entry = Entry::after(0, epoch(1, 2), Command::Noop);
         let began = Some(Beginning { accepted: None, length: 0, start: 1 });
         let epoch = epoch(2, 2);
@@ -420,13 +419,13 @@ pub(crate) fn fetch_is_cancelled_when_source_loses_state() {
 }
 
 #[test]
-fn a_change_is_uncommitted_again_if_its_only_repetition_is_not_saved() {
+fn membership_change_is_uncommitted_if_its_second_entry_was_not_saved() {
     let mut one = TestNode::elected(2, &[2]);
-    one.accepted(2);
+    one.acknowledge(2);
     one.change(&remove(2)).unwrap();
     one.step(Log::flush);
     let saved = DurableState { committed: 0, ..one.log.memory().clone() };
-    one.accepted(2);
+    one.acknowledge(2);
     one.step(Log::flush);
     assert_eq!((saved.length(), one.committed()), (2, 3));
     assert_eq!(one.log.committed_in(&saved), 1);

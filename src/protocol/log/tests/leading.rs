@@ -24,20 +24,20 @@ impl Leader {
     fn new(options: Options) -> Self {
         let members = Members::new((1..=5).map(node)).unwrap();
         let epoch = Ballot { round: 1, node: node(5) };
-        let mut leader = Self { log: Log::new(node(5), members, options, bootstrapped()), epoch };
+        let mut leader = Self { log: Log::new(node(5), members, options, initial_state()), epoch };
         leader.step(Log::campaign);
 
         for id in 1..=4 {
-            leader.receive(id, promise_of(epoch, changes::empty_log(), true));
+            leader.receive(id, promise_message(epoch, changes::empty_log(), true));
         }
         leader.tick();
         for id in 1..=4 {
-            leader.accept(id, 1);
+            leader.acknowledge(id, 1);
         }
         leader.tick();
         assert_eq!(leader.log.memory().committed, 1);
         for id in 1..=4 {
-            leader.accept(id, 1);
+            leader.acknowledge(id, 1);
         }
         leader
     }
@@ -70,7 +70,7 @@ impl Leader {
         self.step(|log, out| log.on_message(node(from), message, out))
     }
 
-    fn accept(&mut self, from: u32, length: u64) -> Vec<(u32, Sent)> {
+    fn acknowledge(&mut self, from: u32, length: u64) -> Vec<(u32, Sent)> {
         let epoch = self.epoch;
         self.receive(from, Message::Accepted { epoch, length: Some(length) })
     }
@@ -103,24 +103,24 @@ fn batch_grows_while_previous_batch_is_in_flight() {
     assert!(leader.log.is_writing());
     assert_eq!(leader.append(2), []);
     assert_eq!(leader.append(3), []);
-    assert_eq!(leader.accept(1, 2), []);
+    assert_eq!(leader.acknowledge(1, 2), []);
     // With the leader's own acceptance, the first entry has a majority. The other five entries are then sent together,
     // to the slower followers too.
-    assert_eq!(leader.accept(2, 2), accepts(&[1, 2, 3, 4], 2, 5));
-    leader.accept(1, 7);
-    leader.accept(2, 7);
+    assert_eq!(leader.acknowledge(2, 2), accepts(&[1, 2, 3, 4], 2, 5));
+    leader.acknowledge(1, 7);
+    leader.acknowledge(2, 7);
     assert_eq!(leader.log.memory().committed, 7);
     assert!(!leader.log.is_writing());
 }
 
-/// An impossible number in a message must be ignored.
+/// An Accepted with a length beyond the entries sent is invalid, and must not advance the commit index.
 #[test]
 fn accepted_for_unsent_entries_is_ignored() {
     let mut leader = Leader::new(thrifty());
     leader.append(1);
     leader.append(2);
     for id in 1..=4 {
-        assert_eq!(leader.accept(id, 4), []);
+        assert_eq!(leader.acknowledge(id, 4), []);
     }
     assert_eq!(leader.log.memory().committed, 1);
     leader.tick();
@@ -142,7 +142,7 @@ fn fetch_does_not_return_unsent_entries() {
     leader.append(1);
     leader.append(2);
     let fetch = Message::Fetch { epoch: Some(leader.epoch), after: 1, offset: 0, rows: None };
-    // The leader could discard the entry while a majority had fetched it.
+    // Only the flushed entry is served. The leader may still discard the others, so no follower may have them.
     let [Message::Fetched { piece, .. }] = &deliver(&mut leader.log, 1, fetch)[..] else { panic!() };
     assert!(matches!(piece, Piece::Entries { after: 1, entries } if entries.len() == 1), "{piece:?}");
 }
@@ -151,20 +151,20 @@ fn fetch_does_not_return_unsent_entries() {
 fn thrifty_leader_sends_to_quorum_at_once_and_to_others_periodically() {
     let mut leader = Leader::new(thrifty());
     assert_eq!(leader.append(1), accepts(&[1, 2], 1, 1));
-    leader.accept(1, 2);
-    assert_eq!(leader.accept(2, 2), []);
+    leader.acknowledge(1, 2);
+    assert_eq!(leader.acknowledge(2, 2), []);
     assert_eq!(leader.log.memory().committed, 2);
     assert_eq!(leader.append(1), accepts(&[1, 2], 2, 1));
-    leader.accept(1, 3);
-    leader.accept(2, 3);
+    leader.acknowledge(1, 3);
+    leader.acknowledge(2, 3);
     let mut to_the_rest = Vec::new();
     for length in 4..4 + 3 * LAZY_SEND_TICKS {
         assert_eq!(leader.append(1), accepts(&[1, 2], length - 1, 1));
-        leader.accept(1, length);
-        leader.accept(2, length);
-        // With the remaining entries, those two followers get the commit index.
+        leader.acknowledge(1, length);
+        leader.acknowledge(2, length);
+        // The followers outside the quorum get their entries in batches, with the commit index.
         for (to, message) in leader.tick() {
-            leader.accept(to, length);
+            leader.acknowledge(to, length);
             to_the_rest.extend((to > 2).then_some(message));
         }
     }
@@ -183,8 +183,8 @@ fn lag_of_followers_outside_quorum_is_bounded() {
             break sent;
         }
         length += 100;
-        leader.accept(1, length);
-        leader.accept(2, length);
+        leader.acknowledge(1, length);
+        leader.acknowledge(2, length);
         assert!(length < 1 + MAX_LAG_ENTRIES);
     };
     let lag = usize::try_from(length + 99).unwrap();
@@ -195,17 +195,17 @@ fn lag_of_followers_outside_quorum_is_bounded() {
 fn late_follower_is_replaced_in_quorum_and_stays_out() {
     let mut leader = Leader::new(thrifty());
     assert_eq!(leader.append(1), accepts(&[1, 2], 1, 1));
-    leader.accept(1, 2);
-    // The rest of this tick, and another one.
+    leader.acknowledge(1, 2);
+    // A response counts as late only after one full tick.
     assert_eq!(leader.tick(), []);
     assert_eq!(leader.tick(), accepts(&[3], 1, 1));
-    leader.accept(3, 2);
+    leader.acknowledge(3, 2);
     assert_eq!(leader.log.memory().committed, 2);
     assert_eq!(leader.append(1), accepts(&[1, 3], 2, 1));
     // The replaced follower returns, but stays outside the quorum.
-    leader.accept(2, 2);
-    leader.accept(1, 3);
-    leader.accept(3, 3);
+    leader.acknowledge(2, 2);
+    leader.acknowledge(1, 3);
+    leader.acknowledge(3, 3);
     assert_eq!(leader.append(1), accepts(&[1, 3], 3, 1));
 }
 
@@ -213,11 +213,11 @@ fn late_follower_is_replaced_in_quorum_and_stays_out() {
 fn disconnected_follower_is_replaced_in_quorum_at_once() {
     let mut leader = Leader::new(thrifty());
     leader.append(1);
-    leader.accept(1, 2);
+    leader.acknowledge(1, 2);
     // Its replacement gets the missing entries before the next tick.
     let sent = leader.step(|log, _| log.disconnected(node(2)));
     assert_eq!(sent, accepts(&[3], 1, 1));
-    leader.accept(3, 2);
+    leader.acknowledge(3, 2);
     assert_eq!(leader.log.memory().committed, 2);
 }
 
@@ -225,16 +225,16 @@ fn disconnected_follower_is_replaced_in_quorum_at_once() {
 fn follower_with_waiting_read_gets_commit_index_at_once() {
     let mut leader = Leader::new(thrifty());
     leader.append(1);
-    leader.accept(1, 2);
-    leader.accept(2, 2);
+    leader.acknowledge(1, 2);
+    leader.acknowledge(2, 2);
     assert_eq!(leader.step(|log, _| log.tell_committed(node(4))), accepts(&[4], 1, 1));
-    leader.accept(4, 2);
+    leader.acknowledge(4, 2);
     // The follower knows the commit index already, so nothing is sent.
     assert_eq!(leader.step(|log, _| log.tell_committed(node(4))), []);
 }
 
 #[test]
-fn thrifty_leader_confirms_with_quorum_first_and_then_all() {
+fn thrifty_leader_sends_confirm_to_quorum_first_and_to_all_when_late() {
     let mut leader = Leader::new(thrifty());
     let sent = leader.step(|log, _| assert!(log.read(7)));
     assert_eq!(sent, [(1, Sent::Confirm(1)), (2, Sent::Confirm(1))]);

@@ -24,8 +24,8 @@ fn accepted_length(log: &mut Log, message: Message) -> Option<u64> {
     })
 }
 
-/// The node may have accepted all five entries for a majority, so its vote must not count with only the two of the
-/// epoch's initial log.
+/// The node may have been part of the majority that accepted all five entries. It must not vote with only the first
+/// two, although these cover the epoch's initial log.
 #[test]
 pub(crate) fn recovering_node_votes_only_with_all_entries_its_peers_accepted() {
     let epoch = Ballot { round: 1, node: node(2) };
@@ -46,21 +46,21 @@ pub(crate) fn recovering_node_votes_only_with_all_entries_its_peers_accepted() {
     assert!(log.votes());
 }
 
-/// The node may replace its log by a shorter one at any moment after it has described it.
+/// A recovering node may replace its log by a shorter one at any time after its promise.
 #[test]
 fn non_voting_promise_is_neither_adopted_nor_counted() {
     let (mut log, epoch) = candidate(DurableState::default());
     let holds = Holding { accepted: Some(Ballot { round: 0, node: node(3) }), length: 25, committed: 0 };
-    deliver(&mut log, 3, promise_of(epoch, holds, false));
+    deliver(&mut log, 3, promise_message(epoch, holds, false));
     assert_eq!((log.campaigns(), log.is_fetching()), (Some(epoch), false), "a non-voting promise is not counted");
-    promise(&mut log, epoch, None, 0);
+    deliver_promise(&mut log, epoch, None, 0);
     assert_eq!((log.leads(), log.memory().length()), (Some(epoch), 1), "its log is not adopted");
-    accepted(&mut log, 1, epoch, 1);
+    deliver_accepted(&mut log, 1, epoch, 1);
     assert_eq!(log.memory().committed, 0, "it has accepted nothing");
 }
 
-/// The first of five nodes, as a candidate with these entries of one epoch.
-fn one_of_five(entries: Vec<Entry>) -> (Log, Ballot) {
+/// Node 1 of five as a candidate, whose log holds `entries`, all of one epoch.
+fn candidate_among_five(entries: Vec<Entry>) -> (Log, Ballot) {
     let mut durable = DurableState { proven: true, ..DurableState::default() };
     if let Some(epoch) = entries.first().map(|first| first.epoch) {
         durable.apply(&Record::Sync { epoch, after: 0, entries });
@@ -78,10 +78,10 @@ pub(crate) fn voting_promise_overrides_non_voting_one_in_any_order() {
     let empty = Holding { accepted: None, length: 0, committed: 0 };
     let whole = Holding { accepted: Some(Ballot { round: 0, node: node(5) }), length: 1, committed: 0 };
     for order in [&[false, true][..], &[true, false], &[false, true, false], &[true, false, true]] {
-        let (mut log, epoch) = one_of_five(Vec::new());
+        let (mut log, epoch) = candidate_among_five(Vec::new());
         let of_second = order.iter().map(|&votes| (2, if votes { whole } else { empty }, votes));
         for (from, holds, votes) in of_second.chain([(3, empty, true)]) {
-            deliver(&mut log, from, promise_of(epoch, holds, votes));
+            deliver(&mut log, from, promise_message(epoch, holds, votes));
         }
         assert_eq!((log.leads(), log.is_fetching()), (None, true), "{order:?}");
     }
@@ -92,8 +92,8 @@ pub(crate) fn voting_promise_overrides_non_voting_one_in_any_order() {
 #[test]
 pub(crate) fn commit_index_in_promise_is_not_adopted() {
     let epoch_of = |round, id| Ballot { round, node: node(id) };
-    let (mut log, epoch) = one_of_five(chain(epoch_of(2, 1), 6));
-    promise(&mut log, epoch, None, 0);
+    let (mut log, epoch) = candidate_among_five(chain(epoch_of(2, 1), 6));
+    deliver_promise(&mut log, epoch, None, 0);
 
     let mut repaired = log_with_gap(&chain(epoch_of(1, 2), 4));
     let (hash, rows) = (chain(epoch_of(9, 5), 6)[5].hash, state("").page(&[], usize::MAX).unwrap().rows);
@@ -102,11 +102,11 @@ pub(crate) fn commit_index_in_promise_is_not_adopted() {
     let holds = repaired.holding();
     assert!(holds.committed == 6 && repaired.votes() && repaired.memory().promised < Some(epoch));
 
-    deliver(&mut log, 3, promise_of(epoch, holds, true));
+    deliver(&mut log, 3, promise_message(epoch, holds, true));
     assert_eq!((log.leads(), log.memory().committed), (Some(epoch), 0));
 }
 
-/// A candidate may rely on the promise that the node has lost.
+/// A candidate may still rely on a promise that this node made before it lost its state.
 #[test]
 pub(crate) fn recovering_node_inherits_highest_promised_epoch() {
     let epoch = |round| Ballot { round, node: node(2) };
@@ -151,7 +151,7 @@ pub(super) fn log_with_gap(original: &[Entry]) -> Log {
     log
 }
 
-/// The hash after the gap is known, and other entries do not lead to it.
+/// The chain hash at the end of the gap is known, so different entries are detected.
 #[test]
 pub(crate) fn gap_is_filled_only_by_entries_with_matching_hash() {
     let (epoch, other) = (Ballot { round: 1, node: node(2) }, Ballot { round: 1, node: node(3) });
@@ -183,10 +183,10 @@ pub(crate) fn entries_after_gap_are_not_truncated_within_their_epoch() {
     }
 }
 
-/// The disk page with the accepted epoch is stale, but the entries are not. The leader's epoch then seems to begin
-/// below the commit index, and the node must not refuse its log forever.
+/// After a lost disk write, the accepted epoch is older than the entries. The leader's initial log then seems to lack
+/// committed entries, but the node must still accept it.
 #[test]
-fn entries_of_leaders_epoch_match_despite_stale_accepted_epoch() {
+fn follower_with_stale_accepted_epoch_accepts_leaders_log() {
     let epoch = Ballot { round: 2, node: node(2) };
     let entries = chain(epoch, 5);
     let mut durable = DurableState { accepted: Some(Ballot { round: 1, node: node(1) }), ..DurableState::default() };

@@ -20,9 +20,9 @@ struct LogAdapter {
     loss: u32,
     /// The epoch in which the node led before the current step, and its commit index.
     before: (Option<Ballot>, u64),
-    /// The hash of each slot that some node first considered committed, and of each acknowledged one.
+    /// The chain hash at each slot, as of the first time that any node considered the slot committed.
     chosen: BTreeMap<u64, u64>,
-    /// The memberships in those slots.
+    /// The committed memberships, by slot.
     memberships: BTreeMap<u64, Members>,
     leaders: BTreeMap<Ballot, NodeId>,
     commands: u64,
@@ -69,7 +69,7 @@ impl Adapter for LogAdapter {
             log.on_message(id, message, &mut out);
         }
         cluster.execute(id, effects);
-        cluster.check(id);
+        cluster.check_step(id);
     }
 
     fn save(cluster: &mut LogCluster, id: NodeId, record: AnyRecord, _: bool) {
@@ -92,8 +92,8 @@ impl Adapter for LogAdapter {
 }
 
 impl LogCluster {
-    /// This number of members and two spare nodes, with random options.
-    fn of(seed: u64, count: u32) -> Self {
+    /// A cluster of `count` members and two spare nodes, with random options.
+    fn random(seed: u64, count: u32) -> Self {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let members = Members::new((1..=count).map(node)).unwrap();
         let adapter = LogAdapter {
@@ -124,7 +124,7 @@ impl LogCluster {
     }
 
     /// Handles a node's notices after a step, and checks the invariants.
-    fn check(&mut self, id: NodeId) {
+    fn check_step(&mut self, id: NodeId) {
         let log = self.nodes.get_mut(&id).unwrap();
         let LogAdapter { before, chosen, memberships, leaders, readable, .. } = &mut self.adapter;
         log.check_invariants();
@@ -152,12 +152,12 @@ impl LogCluster {
             }
         }
         if before.0.is_some() && before.0 == log.leads() && before.1 < durable.committed {
-            self.check_counted(log.members(), durable.committed, durable.entries.hash_at(durable.committed));
+            self.check_majority_has(log.members(), durable.committed, durable.entries.hash_at(durable.committed));
         }
     }
 
     /// When a leader commits a slot, a majority of its effective members must have the entry on disk.
-    fn check_counted(&self, members: &Members, slot: u64, hash: Option<u64>) {
+    fn check_majority_has(&self, members: &Members, slot: u64, hash: Option<u64>) {
         let has = |disk: &DurableState| {
             disk.entries.base() >= slot && disk.committed >= slot || disk.entries.hash_at(slot) == hash
         };
@@ -175,7 +175,7 @@ impl LogCluster {
     }
 
     /// Requests a random membership change, if there is a leader.
-    fn change(&mut self) {
+    fn change_members(&mut self) {
         let Some((&leader, _)) = self.nodes.iter().find(|(_, log)| log.leads().is_some()) else { return };
         let node = self.random_id();
         let is_member = self.nodes[&leader].members().contains(node);
@@ -183,8 +183,8 @@ impl LogCluster {
         self.step(leader, |log, out| _ = log.change(&change, out));
     }
 
-    /// A node that is a member in no log loses its disk.
-    fn wipe(&mut self) {
+    /// Erases the disk of a random node, unless it is a member according to some node's log.
+    fn wipe_non_member(&mut self) {
         let id = self.random_id();
         let effective = |durable: &DurableState| {
             let members = durable.members_at(durable.length());
@@ -219,8 +219,8 @@ impl LogCluster {
             }
             600..700 => _ = self.step(id, Log::flush),
             700..850 => _ = self.step(id, Log::on_tick),
-            850..858 => self.change(),
-            858..862 => self.wipe(),
+            850..858 => self.change_members(),
+            858..862 => self.wipe_non_member(),
             862..940 => {
                 self.adapter.commands += 1;
                 let command = Command::Service(Arc::from(self.adapter.commands.to_string().as_bytes()));
@@ -237,7 +237,7 @@ impl LogCluster {
                 self.step(id, |log, out| {
                     let (slot, entries) = (log.memory().committed, &log.memory().entries);
                     let hash = entries.hash_at(slot).unwrap();
-                    // Sometimes a snapshot that was begun for a log that has been replaced since.
+                    // Sometimes uses a wrong hash, as if the log had been replaced while the snapshot was written.
                     let hash = hash.wrapping_add(u64::from(slot % 7 == 0));
                     log.compact((slot, hash), state, out);
                 });
@@ -253,7 +253,7 @@ impl LogCluster {
     }
 
     /// With all nodes up and no message loss, one leader must replicate everything to all nodes.
-    fn settle(&mut self) {
+    fn check_convergence(&mut self) {
         self.adapter.loss = 0;
         let ids = self.ids();
         self.start_all();
@@ -274,7 +274,7 @@ impl LogCluster {
                     .map(|durable| (durable.committed, durable.length(), durable.entries.last_hash()))
                     .collect();
                 let alike = lengths.iter().all(|one| *one == lengths[0] && one.0 == one.1);
-                assert!(alike, "{id} leads {members:?}: {lengths:?}\n{}", self.dump());
+                assert!(alike, "{id} leads {members:?}: {lengths:?}\n{}", self.describe_nodes());
                 assert!(self.adapter.readable > before, "the read was not answered");
                 let others = ids.iter().copied().filter(|other| !members.contains(*other));
                 // Adds a non-member, or removes a node if all are members.
@@ -291,7 +291,7 @@ impl LogCluster {
     }
 
     /// The state of each node, for failure messages.
-    fn dump(&self) -> String {
+    fn describe_nodes(&self) -> String {
         let describe = |(id, Log { role, membership, durable, fetching, .. }): (&NodeId, &Log)| {
             let (promised, accepted, members) = (durable.promised, durable.accepted, membership.members());
             let (length, committed) = (durable.length(), durable.committed);
@@ -307,11 +307,11 @@ fn logs_agree_under_random_faults() {
     let (mut slots, mut epochs, mut reads, mut installs, mut changes) = (0, 0, 0, 0, 0);
     for seed in 0..300 {
         let result = std::panic::catch_unwind(|| {
-            let mut cluster = LogCluster::of(seed, [3, 5][seed as usize % 2]);
+            let mut cluster = LogCluster::random(seed, [3, 5][seed as usize % 2]);
             for _ in 0..3000 {
                 cluster.random_step();
             }
-            cluster.settle();
+            cluster.check_convergence();
             let LogAdapter { chosen, leaders, readable, installs, memberships, .. } = cluster.adapter;
             (chosen.len(), leaders.len(), readable, installs, memberships.len() - 2)
         });

@@ -4,8 +4,8 @@ use super::recovering::{chain, log_with_gap};
 use super::*;
 use crate::log::state::Snapshot;
 
-/// A node that has this snapshot of its first slots, and no entries.
-fn source(original: &[Entry], slot: u64, text: &str) -> Log {
+/// A node whose log is fully compacted into a snapshot at `slot`.
+fn snapshot_source(original: &[Entry], slot: u64, text: &str) -> Log {
     let hash = original[slot as usize - 1].hash;
     let snapshot = Some(Snapshot { slot, hash, state: state(text), members: None });
     let entries = Entries::after(slot, hash);
@@ -14,7 +14,7 @@ fn source(original: &[Entry], slot: u64, text: &str) -> Log {
     Log::new(node(2), Members::new((1..=3).map(node)).unwrap(), options, durable)
 }
 
-fn exchange(log: &mut Log, from: NodeId, message: Message) -> Option<Message> {
+fn fetch_exchange(log: &mut Log, from: NodeId, message: Message) -> Option<Message> {
     let mut out = Out::default();
     log.on_message(from, message, &mut out);
     fetch_message(out)
@@ -29,8 +29,8 @@ fn fetch_message(mut out: Out) -> Option<Message> {
     })
 }
 
-/// Runs a transfer to a node with a gap, and returns its snapshot and the number of chunks. `later` replaces the source
-/// from a given chunk on.
+/// Transfers a snapshot to a node with a gap; returns the installed snapshot and the number of chunks. `later` is a
+/// chunk number, and a second source that takes over from that chunk on.
 fn transfer(mut source: Log, mut later: Option<(usize, Log)>, is_old: bool) -> (Snapshot, usize) {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
     let mut log = log_with_gap(&original[..4]);
@@ -45,10 +45,10 @@ fn transfer(mut source: Log, mut later: Option<(usize, Log)>, is_old: bool) -> (
             // A node of an earlier version sends no cursor, and gets the legacy format.
             *rows = None;
         }
-        let piece = exchange(&mut source, node(1), message).unwrap();
+        let piece = fetch_exchange(&mut source, node(1), message).unwrap();
         assert!(matches!(&piece, Message::Fetched { piece: Piece::Snapshot { .. }, .. }) == is_old, "{piece:?}");
         assert!(piece.weight() < 100, "{piece:?}");
-        request = exchange(&mut log, node(2), piece);
+        request = fetch_exchange(&mut log, node(2), piece);
     }
     (log.memory().snapshot.clone().unwrap(), count)
 }
@@ -57,20 +57,20 @@ fn transfer(mut source: Log, mut later: Option<(usize, Log)>, is_old: bool) -> (
 fn snapshot_transfer_completes_in_row_and_legacy_format() {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
     for is_old in [false, true] {
-        let (snapshot, count) = transfer(source(&original, 6, "a text"), None, is_old);
+        let (snapshot, count) = transfer(snapshot_source(&original, 6, "a text"), None, is_old);
         assert_eq!((snapshot.slot, snapshot.state), (6, state("a text")));
         assert!(count > 3, "{count}");
     }
 }
 
-/// The rows received so far are then discarded.
+/// The rows already received of the older snapshot must be discarded.
 #[test]
 fn newer_snapshot_replaces_partly_transferred_one() {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
     for is_old in [false, true] {
         for from in 2..6 {
-            let later = (from, source(&original, 8, "another text"));
-            let (snapshot, _) = transfer(source(&original, 6, "a text"), Some(later), is_old);
+            let later = (from, snapshot_source(&original, 8, "another text"));
+            let (snapshot, _) = transfer(snapshot_source(&original, 6, "a text"), Some(later), is_old);
             assert_eq!((snapshot.slot, snapshot.state), (8, state("another text")));
         }
     }
@@ -80,13 +80,13 @@ fn newer_snapshot_replaces_partly_transferred_one() {
 #[test]
 fn received_rows_can_be_written_during_transfer() {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
-    let (mut source, mut log) = (source(&original, 6, &"a text".repeat(200)), log_with_gap(&original[..4]));
+    let (mut source, mut log) = (snapshot_source(&original, 6, &"a text".repeat(200)), log_with_gap(&original[..4]));
     log.options.batch_bytes = 20;
     let mut request = Some(Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) });
     let mut taken = Vec::new();
     while let Some(message) = request {
-        let piece = exchange(&mut source, node(1), message).unwrap();
-        request = exchange(&mut log, node(2), piece);
+        let piece = fetch_exchange(&mut source, node(1), message).unwrap();
+        request = fetch_exchange(&mut log, node(2), piece);
         taken.extend(log.take_received_rows());
         assert!(log.take_received_rows().is_none(), "each part once");
     }
@@ -97,7 +97,7 @@ fn received_rows_can_be_written_during_transfer() {
 #[test]
 fn repair_resumes_after_lost_chunk() {
     let original = chain(Ballot { round: 1, node: node(2) }, 9);
-    let (mut source, mut log) = (source(&original, 6, &"x".repeat(800_000)), log_with_gap(&original[..4]));
+    let (mut source, mut log) = (snapshot_source(&original, 6, &"x".repeat(800_000)), log_with_gap(&original[..4]));
     let mut request = Message::Fetch { epoch: None, after: 0, offset: 0, rows: Some(Vec::new()) };
     let after_silence = |log: &mut Log| loop {
         let mut out = Out::default();
@@ -107,7 +107,7 @@ fn repair_resumes_after_lost_chunk() {
         }
     };
     for resends in 0..3 {
-        request = exchange(&mut log, node(2), exchange(&mut source, node(1), request).unwrap()).unwrap();
+        request = fetch_exchange(&mut log, node(2), fetch_exchange(&mut source, node(1), request).unwrap()).unwrap();
         (0..resends).for_each(|_| assert_eq!(after_silence(&mut log), request));
     }
     assert_eq!(after_silence(&mut log), request, "the next attempt resumes");

@@ -1,4 +1,4 @@
-//! A state transfer outlasts elections and silent sources.
+//! Tests that a state transfer continues across elections and unresponsive sources.
 
 use super::changes::{TestNode, epoch};
 use super::recovering::chain;
@@ -6,7 +6,7 @@ use super::*;
 use crate::log::state::Gap;
 
 /// Node 1 of five, whose entries 2 to 5 of 6 are corrupt.
-fn repairing(entries: &[Entry]) -> TestNode {
+fn node_with_gap(entries: &[Entry]) -> TestNode {
     let mut durable = DurableState { proven: true, ..DurableState::default() };
     durable.apply(&Record::Sync { epoch: epoch(1, 2), after: 0, entries: entries[..1].to_vec() });
     durable.gaps.push_back(Gap { through: 5, hash: entries[4].hash, rest: entries[5..].to_vec() });
@@ -16,19 +16,19 @@ fn repairing(entries: &[Entry]) -> TestNode {
 /// Ticks until the node sends a Fetch; returns its receiver and its `after` slot.
 fn next_request(one: &mut TestNode) -> (u32, u64) {
     for _ in 0..1000 {
-        let asked = one.sent.drain(..).find_map(|(to, message)| match message {
+        let request = one.sent.drain(..).find_map(|(to, message)| match message {
             Message::Fetch { after, .. } => Some((to.number(), after)),
             _ => None,
         });
-        match asked {
-            Some(asked) => return asked,
+        match request {
+            Some(request) => return request,
             None => one.step(Log::on_tick),
         }
     }
     panic!("the node asks no more");
 }
 
-fn send(one: &mut TestNode, from: u32, epoch: Option<Ballot>, after: usize, entries: &[Entry]) {
+fn deliver_entries(one: &mut TestNode, from: u32, epoch: Option<Ballot>, after: usize, entries: &[Entry]) {
     let piece = Piece::Entries { after: after as u64, entries: entries.to_vec() };
     one.receive(from, Message::Fetched { epoch, piece });
 }
@@ -36,11 +36,11 @@ fn send(one: &mut TestNode, from: u32, epoch: Option<Ballot>, after: usize, entr
 #[test]
 pub(crate) fn repair_continues_across_elections() {
     let entries = chain(epoch(1, 2), 6);
-    let mut one = repairing(&entries);
+    let mut one = node_with_gap(&entries);
     for after in 1..5 {
         assert_eq!(next_request(&mut one), (2, after as u64));
         one.receive(3, Message::Prepare { epoch: epoch(1 + after as u64, 3) });
-        send(&mut one, 2, None, after, &entries[after..=after]);
+        deliver_entries(&mut one, 2, None, after, &entries[after..=after]);
     }
     assert!(one.log.votes());
 }
@@ -48,41 +48,41 @@ pub(crate) fn repair_continues_across_elections() {
 #[test]
 pub(crate) fn a_repair_resumes_with_the_next_source() {
     let entries = chain(epoch(1, 2), 6);
-    let mut one = repairing(&entries);
+    let mut one = node_with_gap(&entries);
     assert_eq!(next_request(&mut one), (2, 1));
-    send(&mut one, 2, None, 1, &entries[1..3]);
+    deliver_entries(&mut one, 2, None, 1, &entries[1..3]);
     assert_eq!([(); 6].map(|()| next_request(&mut one)), [(2, 3), (3, 3), (4, 3), (5, 3), (2, 3), (3, 3)]);
-    send(&mut one, 3, None, 3, &entries[3..]);
+    deliver_entries(&mut one, 3, None, 3, &entries[3..]);
     assert!(one.log.votes());
 }
 
 #[test]
-fn entries_of_another_log_do_not_disqualify_the_next_source() {
+fn repair_retries_source_after_discarding_wrong_entries_from_previous_one() {
     let entries = chain(epoch(1, 2), 6);
-    let mut one = repairing(&entries);
+    let mut one = node_with_gap(&entries);
     next_request(&mut one);
-    send(&mut one, 2, None, 1, &[Entry::after(entries[0].hash, epoch(1, 3), Command::Noop)]);
+    deliver_entries(&mut one, 2, None, 1, &[Entry::after(entries[0].hash, epoch(1, 3), Command::Noop)]);
     assert_eq!([(); 2].map(|()| next_request(&mut one)), [(2, 2), (3, 2)]);
-    send(&mut one, 3, None, 2, &entries[2..]);
+    deliver_entries(&mut one, 3, None, 2, &entries[2..]);
     assert_eq!(next_request(&mut one), (3, 1));
-    send(&mut one, 3, None, 1, &entries[1..]);
+    deliver_entries(&mut one, 3, None, 1, &entries[1..]);
     assert!(one.log.votes());
 }
 
 #[test]
-fn a_follower_resumes_with_the_next_leader() {
+fn follower_resumes_fetch_from_next_leader() {
     let mut entries = chain(epoch(1, 2), 5);
     entries.push(Entry::after(entries[4].hash, epoch(2, 3), Command::Noop));
-    let mut one = TestNode::of(3);
+    let mut one = TestNode::new(3);
     let announce = |epoch, accepted, length, start: u64| {
         let (began, hash) = (Some(Beginning { accepted, length, start }), entries[start as usize - 1].hash);
         Message::Accept { epoch, began, after: start, hash, entries: Vec::new(), committed: 0 }
     };
     one.receive(2, announce(epoch(1, 2), None, 4, 5));
-    send(&mut one, 2, Some(epoch(1, 2)), 0, &entries[..3]);
+    deliver_entries(&mut one, 2, Some(epoch(1, 2)), 0, &entries[..3]);
     one.sent.clear();
     one.receive(3, announce(epoch(2, 3), Some(epoch(1, 2)), 5, 6));
     assert_eq!(next_request(&mut one), (3, 3));
-    send(&mut one, 3, Some(epoch(2, 3)), 3, &entries[3..]);
+    deliver_entries(&mut one, 3, Some(epoch(2, 3)), 3, &entries[3..]);
     assert_eq!(one.log.memory().rank(), (Some(epoch(2, 3)), 6));
 }

@@ -63,7 +63,7 @@ pub(crate) fn deposed_leader_returns_only_unsent_calls() {
 }
 
 #[test]
-fn a_repeated_refusal_does_not_count_for_a_later_attempt_at_the_same_leader() {
+fn duplicate_refusal_is_ignored_after_call_is_resent_in_later_epoch() {
     let (request, peer) = (RequestId(7), NodeId::new(2).unwrap());
     let (mut leader, mut out) = (SingleNode::new().strong, Out::default());
     let first = leader.log.leads().unwrap();
@@ -81,14 +81,14 @@ fn a_repeated_refusal_does_not_count_for_a_later_attempt_at_the_same_leader() {
 }
 
 #[test]
-fn a_commit_returns_only_the_calls_of_earlier_rounds() {
+fn commit_in_new_epoch_returns_only_calls_of_earlier_epochs() {
     let (mut strong, mut out) = (SingleNode::new().strong, Out::default());
     let rounds = [1, 2, 3];
     for round in rounds {
         strong.insert_call_sent_to(RequestId(round), &[strong.id]);
         strong.slots.insert(100 + round, (epoch(round, 1), Origin::Local(RequestId(round))));
     }
-    strong.drop_slots_before_round(2, &mut out);
+    strong.return_calls_before_round(2, &mut out);
     assert_eq!(rounds.map(|round| strong.calls[&RequestId(round)].exposed), [false, true, true]);
     assert_eq!(strong.returned_commands().count(), 1);
 }
