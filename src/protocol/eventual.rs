@@ -129,7 +129,7 @@ pub const MAX_CLOCK: u64 = 1 << 61;
 /// The clock advance per state loss, which skips stamps that the node may have used.
 const STATE_LOSS_LEAP: u64 = 1 << 12;
 
-/// The maximum number of such advances at once; together they stay below [`MAX_LEAP`].
+/// The maximum number of [`STATE_LOSS_LEAP`] clock advances at once; together they stay below [`MAX_LEAP`].
 const MAX_STATE_LOSS_LEAPS: u64 = 200;
 
 /// The board's anti-entropy intervals and size limits.
@@ -205,14 +205,14 @@ pub struct Eventual {
     known: BTreeMap<NodeId, Have>,
     /// The running repairs, by peer.
     repairs: BTreeMap<NodeId, Repair>,
-    /// The clock up to which peers cover this node's own operations, while that is beyond its own version vector.
+    /// The highest clock of this node's own operations that peers know but it has lost; `None` if it has lost none.
     lost: Option<u64>,
-    /// The peers that have completed a transfer to this node; `Some` while it needs more, after a join or state loss.
+    /// The peers that have sent this node their full state; `Some` until enough have, after a join or state loss.
     newcomer: Option<BTreeSet<NodeId>>,
-    /// The number of state losses, until recovery completes; the clock then advances once per loss.
-    leaps: u64,
-    /// Changes when an entry is removed before every member is known to have seen it deleted, and when the members
-    /// change.
+    /// The number of state losses for which the clock must still advance, once recovery completes.
+    pending_leaps: u64,
+    /// A number that restarts running state transfers when it changes. It is raised when a tombstone is collected
+    /// early, and when the members change.
     era: u64,
     /// The stable version vector and the number of remaining tombstones at the last collection.
     last_collection: (VectorClock, usize),
@@ -245,7 +245,7 @@ impl Steps for Eventual {
         self.known.retain(|peer, _| members.contains(*peer));
         self.repairs.retain(|peer, _| members.contains(*peer));
         self.abandon_unrecoverable(out);
-        // A node that returns during a repair must start again, because tombstones were removed without it.
+        // Tombstones are collected without waiting for a removed node, so if it rejoins, its repair must restart.
         self.era += 1;
         self.poll_at = self.now_ticks + 1;
         self.collect_tombstones(out);
@@ -290,7 +290,7 @@ impl Protocol for Eventual {
             repairs: BTreeMap::new(),
             lost: None,
             newcomer: None,
-            leaps: 0,
+            pending_leaps: 0,
             era: rng.random::<u64>() >> 2,
             last_collection: Default::default(),
             // Random, so that a response to an earlier incarnation does not match.
@@ -303,7 +303,7 @@ impl Protocol for Eventual {
         // A possibly incomplete board needs a transfer from peers before it accepts client writes. An empty disk may be
         // a wiped one.
         if recovery.forgotten.contains(&Part::Board) || !recovery.is_founded {
-            // The store has also reset the version vector; what the node has received since stays.
+            // The store has already reset the version vector; entries received since then are kept.
             eventual.await_full_state(recovery.life.count());
         } else if !founders.contains(id) {
             eventual.await_board_if_blank();
@@ -333,7 +333,7 @@ impl Protocol for Eventual {
         founders.contains(from) || self.members.contains(from)
     }
 
-    /// Continues the previous board's change numbers; otherwise a client that watches from one of those would miss
+    /// Continues the previous board's change numbers; otherwise a client that watches from an old number would miss
     /// changes.
     fn follow(&mut self, before: &Self, out: &mut Out) {
         self.board.continue_numbering(before.board.memory().changes_once_forgotten());
@@ -389,20 +389,20 @@ impl Recoverable for Eventual {
     }
 
     fn founded(&mut self) {
-        (self.newcomer, self.leaps) = (None, 0);
+        (self.newcomer, self.pending_leaps) = (None, 0);
     }
 
-    /// Discards the peer's last reported version vector. It may have been the only one to cover the operations that
-    /// this node has lost.
+    /// Discards the last reported version vector of a peer that has lost its state. This node then stops waiting for
+    /// lost operations that only that peer had.
     fn renewed(&mut self, node: NodeId) {
         self.known.remove(&node);
-        self.lost = self.lost.map(|_| self.own_covered_by_peers().unwrap_or(0));
+        self.lost = self.lost.map(|_| self.own_clock_at_peers().unwrap_or(0));
         self.repairs.remove(&node);
         self.era += 1;
     }
 
     /// A restart must not make this node reuse a lost stamp. It advances its clock at once, but persists that only once
-    /// it has recovered its own operations: see `reissue_own`.
+    /// it has recovered its own operations: see `reissue_operations`.
     fn recovered(&mut self, _: u64, _: &mut Out) -> bool {
         self.is_recovery_complete()
     }
@@ -441,7 +441,7 @@ impl Eventual {
             return Err(Refusal::NoMember);
         }
         if self.is_newcomer() {
-            return Err(match (self.leaps > 0, self.members.len()) {
+            return Err(match (self.pending_leaps > 0, self.members.len()) {
                 (false, _) => Refusal::Newcomer,
                 (true, 1) => Refusal::Alone,
                 (true, _) => Refusal::Blank,
@@ -473,7 +473,7 @@ impl Eventual {
         self.board.put(&operation, false);
         self.board.cover(self.id, stamp.clock);
         self.save(out);
-        let have = self.have();
+        let have = self.progress();
         for to in self.members.others(self.id) {
             if !self.needs_full_state_from(to) {
                 let spread = Spread { have: have.clone(), previous, operation: operation.clone() };
@@ -528,7 +528,7 @@ impl Eventual {
             self.board.cover(from, operation.stamp.clock);
             self.save(out);
         }
-        out.send(from, Message::Have(self.have()));
+        out.send(from, Message::Have(self.progress()));
     }
 
     /// Checks whether a correct node can have sent this operation.
@@ -557,7 +557,7 @@ impl Eventual {
             && self.members.others(self.id).all(|peer| self.known.get(&peer).is_some_and(|have| have.versions == *mine))
     }
 
-    fn have(&self) -> Have {
+    fn progress(&self) -> Have {
         let durable = self.board.memory();
         let (versions, forgotten) = (durable.versions.clone(), durable.forgotten.clone());
         Have { clock: self.clock, versions, forgotten, digest: self.board.digest() >> 2 }
@@ -592,7 +592,7 @@ impl Eventual {
     /// The status of this node's board.
     #[must_use]
     pub fn status(&self) -> Status {
-        let everywhere = self.covered_everywhere();
+        let everywhere = self.stable_vector();
         Status {
             clock: self.clock,
             versions: self.board.memory().versions.clone(),
@@ -618,16 +618,16 @@ impl Eventual {
         if self.board.tombstones().is_empty() {
             return;
         }
-        let last_collection = (self.covered_everywhere(), self.board.tombstones().len());
+        let last_collection = (self.stable_vector(), self.board.tombstones().len());
         if last_collection == self.last_collection {
             return;
         }
         let can_go = |tombstone: &&Tombstone| is_collectable(tombstone, &last_collection.0);
         let going: BTreeSet<Tombstone> = self.board.tombstones().iter().filter(can_go).copied().collect();
         let (left, most) = (self.board.tombstones().len() - going.len(), self.options.tombstones);
-        // Peers may not know these deletes. But this node must cover the posts, so that later operations on them are
-        // recognised as obsolete. It collects a batch, so that the era seldom changes: each new era restarts all full
-        // state transfers.
+        // Above the limit, the oldest tombstones are collected even if peers lack their deletes. This node must cover
+        // their posts, so that it recognises later operations on them as obsolete. It collects a batch at a time,
+        // because each early collection restarts all full state transfers.
         let too_many = if left > most { left - most + most / 4 } else { 0 };
         let versions = &self.board.memory().versions;
         let known = |tombstone: &&Tombstone| versions.covers(tombstone.id) && versions.covers(tombstone.stamp);
@@ -645,8 +645,8 @@ impl Eventual {
         }
     }
 
-    /// The part of the version vector that every member is known to cover.
-    fn covered_everywhere(&self) -> VectorClock {
+    /// The stable version vector: the element-wise minimum of the vectors that all members have reported.
+    fn stable_vector(&self) -> VectorClock {
         let mut everywhere = self.board.memory().versions.clone();
         for peer in self.members.others(self.id) {
             match self.known.get(&peer) {
@@ -662,7 +662,7 @@ impl Eventual {
     /// Whether this node must first receive the board from peers. A recovering node without other members waits for a
     /// forced recovery.
     pub(crate) fn is_newcomer(&self) -> bool {
-        self.newcomer.is_some() && (self.leaps > 0 || self.members.len() > 1)
+        self.newcomer.is_some() && (self.pending_leaps > 0 || self.members.len() > 1)
     }
 
     /// Counts a completed transfer from a peer. After enough of them this node accepts writes again.
@@ -672,36 +672,36 @@ impl Eventual {
         received.insert(from);
         if received.iter().filter(|node| self.members.contains(**node)).count() >= needed {
             self.newcomer = None;
-            // This node may have used stamps unknown to the others. Its next ones must be above those, and above those
-            // that it used after an earlier loss.
-            let leap = std::mem::take(&mut self.leaps) * STATE_LOSS_LEAP;
+            // This node may have used stamps unknown to its peers. The clock skips them, and also the stamps used after
+            // any earlier state loss.
+            let leap = std::mem::take(&mut self.pending_leaps) * STATE_LOSS_LEAP;
             self.clock = self.clock.saturating_add(leap).min(MAX_CLOCK);
         }
     }
 
     /// Whether this node may have lost operations of its own.
     const fn may_have_lost_operations(&self) -> bool {
-        self.lost.is_some() || self.leaps > 0
+        self.lost.is_some() || self.pending_leaps > 0
     }
 
     /// The highest clock up to which another node has reported that it covers this node's operations.
-    fn own_covered_by_peers(&self) -> Option<u64> {
+    fn own_clock_at_peers(&self) -> Option<u64> {
         self.known.values().map(|have| have.versions.of(self.id)).max()
     }
 
     /// After a membership change, stops waiting for lost operations that only removed members knew.
     fn abandon_unrecoverable(&mut self, out: &mut Out) {
         if self.lost.is_some() {
-            self.lost = self.own_covered_by_peers().filter(|own| *own > self.board.memory().versions.of(self.id));
+            self.lost = self.own_clock_at_peers().filter(|own| *own > self.board.memory().versions.of(self.id));
             if !self.may_have_lost_operations() {
-                self.reissue_own(out);
+                self.reissue_operations(out);
             }
         }
     }
 
-    /// After recovery, reissues this node's operations that peers do not cover. It accepted them before it detected its
-    /// loss; the peers would never request them once they cover its next operation.
-    fn reissue_own(&mut self, out: &mut Out) {
+    /// After recovery, gives new stamps to the operations that this node accepted before it detected its state loss.
+    /// Otherwise its next operation would make peers appear to cover them, and they would never be requested.
+    fn reissue_operations(&mut self, out: &mut Out) {
         let durable = self.board.memory();
         let covered = durable.versions.of(self.id);
         let is_unsent = |stamp: Stamp| stamp.server == self.id && stamp.clock > covered;
@@ -717,7 +717,7 @@ impl Eventual {
     /// Whether a peer has the same version vector but a different board. Then one of the two has lost state, and covers
     /// operations that it does not have.
     fn disagrees_with(&self, peer: NodeId) -> bool {
-        let mine = self.have();
+        let mine = self.progress();
         self.known.get(&peer).is_some_and(|have| have.versions == mine.versions && have.digest != mine.digest)
     }
 }
@@ -763,11 +763,11 @@ impl Eventual {
     /// [`crate::recovery`].
     fn await_full_state(&mut self, losses: u64) {
         self.newcomer = (!mutant!(ForgottenVotes)).then(BTreeSet::new);
-        self.leaps = losses.clamp(1, MAX_STATE_LOSS_LEAPS);
+        self.pending_leaps = losses.clamp(1, MAX_STATE_LOSS_LEAPS);
     }
 
-    /// Whether this node was away longer than the peer retains tombstones, or has lost state. It then needs a full
-    /// state transfer from that peer, and sends it nothing before.
+    /// Whether this node needs a full state transfer from the peer before sending it anything: it was away longer than
+    /// the peer retains tombstones, or has lost state.
     fn needs_full_state_from(&self, peer: NodeId) -> bool {
         let versions = &self.board.memory().versions;
         let lacks = self.known.get(&peer).is_some_and(|have| !versions.covers_all(&have.forgotten));

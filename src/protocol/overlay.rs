@@ -223,7 +223,7 @@ impl Message {
         }
     }
 
-    /// The values that a node copies into responses without parsing them.
+    /// The values in the message, which a node may copy into responses without parsing them.
     fn values(&self) -> Vec<&Value> {
         let versions = match self {
             Self::Dht(chord::Message::Copies { items, .. }) => items.iter().map(|item| &item.version).collect(),
@@ -245,7 +245,7 @@ impl Message {
         }
     }
 
-    /// The key that it concerns, if any.
+    /// The key that the message concerns, if any.
     #[must_use]
     pub fn key(&self) -> Option<&Key> {
         match self {
@@ -337,9 +337,9 @@ pub struct Answer {
 pub enum Failure {
     /// The key to remove does not exist. Nothing was changed.
     NotFound,
-    /// This problem lasted until the deadline. Nothing was changed.
+    /// The call could not complete by its deadline, for this reason. Nothing was changed.
     Unavailable(&'static str),
-    /// Messages were sent that change the key, but not all nodes have confirmed: the call may have had an effect.
+    /// The write was sent, but not all nodes have confirmed it: the call may have had an effect.
     Unknown(&'static str),
     /// A node has reached its limit. Nothing was changed.
     Full,
@@ -431,9 +431,9 @@ impl Recoverable for Overlay {
     fn recovered(&mut self, losses: u64, out: &mut Out) -> bool {
         let (dht, flood) = (self.chord.items().highest(), self.flood.items().highest());
         let directory = self.index.directory().highest();
-        self.chord.numbers_mut().renew(losses, dht, out);
-        self.flood.numbers_mut().renew(losses, flood, out);
-        self.index.numbers_mut().renew(losses, directory, out);
+        self.chord.numbers_mut().skip_lost_numbers(losses, dht, out);
+        self.flood.numbers_mut().skip_lost_numbers(losses, flood, out);
+        self.index.numbers_mut().skip_lost_numbers(losses, directory, out);
         self.set_recovering(false, losses);
         true
     }

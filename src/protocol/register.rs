@@ -173,7 +173,7 @@ pub struct Register {
     recovering: bool,
     /// Whether the node has ever lost its state: see [`Register::next_sequence`].
     renewed: bool,
-    /// The registers in which it has left a timestamp gap since its start or its last state loss.
+    /// The registers whose timestamps this node has advanced by a random gap since its start or its last state loss.
     with_gap: BTreeSet<Arc<str>>,
     rng: Pcg64Mcg,
 }
@@ -195,12 +195,12 @@ impl Register {
         let sizes = self.sizes();
         if self.calls.len() >= self.options.calls {
             let failure = Failure::Unavailable { heard: Vec::new(), needed: sizes.read };
-            return end(request, Err(failure), out);
+            return respond(request, Err(failure), out);
         }
         if let Operation::Write(value) = &operation
             && !self.has_capacity(name, value, 1)
         {
-            return end(request, Err(Failure::Full), out);
+            return respond(request, Err(Failure::Full), out);
         }
         self.next_call += 1;
         let (call, name): (u64, Arc<str>) = (self.next_call, Arc::from(name));
@@ -212,7 +212,7 @@ impl Register {
         let deadline = self.now_ticks.saturating_add(deadline_ticks);
         let phase = Phase::Querying(mine.into_iter().collect());
         self.calls.insert(call, Call { request, name, operation, sizes, phase, deadline, resend_at });
-        self.proceed(call, out);
+        self.advance_call(call, out);
     }
 
     /// The quorum sizes.
@@ -257,7 +257,7 @@ impl Register {
         }
         if let Some(Call { phase: Phase::Querying(responses), .. }) = self.calls.get_mut(&number) {
             responses.entry(from).or_insert(held);
-            self.proceed(number, out);
+            self.advance_call(number, out);
         }
     }
 
@@ -266,12 +266,12 @@ impl Register {
             && held.timestamp == timestamp
         {
             stored.insert(from);
-            self.proceed(number, out);
+            self.advance_call(number, out);
         }
     }
 
     /// Advances a call as far as the responses allow.
-    fn proceed(&mut self, number: u64, out: &mut Out) {
+    fn advance_call(&mut self, number: u64, out: &mut Out) {
         let Some(call) = self.calls.get(&number) else { return };
         if let Phase::Querying(responses) = &call.phase {
             // A recovering node stores nothing.
@@ -311,7 +311,7 @@ impl Register {
             }
         };
         if !self.is_quorum(write, |node| stored.contains(node)) {
-            // In this node's own copy first, so that the timestamp is never reused.
+            // Stored locally first, so that the timestamp is never reused.
             self.store(name.clone(), held.clone(), out);
             stored.insert(self.id);
             for to in self.members.others(self.id).filter(|to| !stored.contains(to)) {
@@ -326,7 +326,7 @@ impl Register {
 
     fn finish(&mut self, number: u64, result: Result<Done, Failure>, out: &mut Out) {
         if let Some(call) = self.calls.remove(&number) {
-            end(call.request, result, out);
+            respond(call.request, result, out);
         }
     }
 
@@ -372,9 +372,9 @@ impl Register {
 
     // Lost state, and a full disk.
 
-    /// Fails all calls after a save failed on a full disk, which contains `kept`. A failure is definite unless the
-    /// value is in `kept`, because a node saves its own copy before sending it.
-    fn end_unsaved(&mut self, kept: &DurableState, out: &mut Out) {
+    /// Fails all calls after a save failed on a full disk; `kept` is the state that is on disk. A write fails
+    /// definitely unless its value is in `kept`, because a node saves its own copy before sending it.
+    fn fail_unsaved_calls(&mut self, kept: &DurableState, out: &mut Out) {
         for (_, call) in std::mem::take(&mut self.calls) {
             let may_have_left = match (&call.operation, &call.phase) {
                 (Operation::Write(_), Phase::Storing(held, _)) => {
@@ -384,7 +384,7 @@ impl Register {
                 (Operation::Read, _) | (_, Phase::Querying(_)) => false,
             };
             let (request, failure) = (call.request, if may_have_left { call.failure() } else { Failure::NoRoom });
-            end(request, Err(failure), out);
+            respond(request, Err(failure), out);
         }
     }
 }
@@ -394,7 +394,7 @@ impl Steps for Register {
         self.now_ticks += 1;
         let now = self.now_ticks;
         for (_, call) in self.calls.extract_if(.., |_, call| call.deadline <= now) {
-            end(call.request, Err(call.failure()), out);
+            respond(call.request, Err(call.failure()), out);
         }
         for (&number, call) in self.calls.iter_mut().filter(|(_, call)| call.resend_at <= now) {
             call.resend_at = now + self.options.again_ticks;
@@ -413,8 +413,8 @@ impl Steps for Register {
         }
     }
 
-    /// Restarts the queries under new numbers: a copy that a node reported before it inherited the previous acceptors'
-    /// values must not count.
+    /// Restarts the pending queries under new call numbers. A response that a node sent before it inherited the
+    /// previous acceptors' values must not count.
     fn set_acceptors(&mut self, acceptors: &Configuration, out: &mut Out) {
         (self.members, self.acceptors, self.sizes) = (acceptors.nodes(), acceptors.clone(), None);
         for (_, mut call) in std::mem::take(&mut self.calls) {
@@ -426,13 +426,13 @@ impl Steps for Register {
             (call.sizes, call.resend_at) = (self.sizes(), self.now_ticks);
             self.next_call += 1;
             self.calls.insert(self.next_call, call);
-            self.proceed(self.next_call, out);
+            self.advance_call(self.next_call, out);
         }
     }
 
     fn abandon(&mut self, out: &mut Out) {
         for (_, call) in std::mem::take(&mut self.calls) {
-            end(call.request, Err(Failure::Restarted), out);
+            respond(call.request, Err(Failure::Restarted), out);
         }
     }
 
@@ -456,7 +456,7 @@ impl Recoverable for Register {
         Some(Part::Register)
     }
 
-    /// The running calls began with timestamps that an earlier incarnation may have used.
+    /// Fails the running calls, because an earlier incarnation may have used their timestamps.
     fn on_state_loss(&mut self, _: u64, out: &mut Out) {
         self.with_gap.clear();
         self.abandon(out);
@@ -496,7 +496,7 @@ impl Recoverable for Register {
         }
     }
 
-    /// From now on this node counts itself in the waiting calls.
+    /// Advances the pending calls, in whose quorums this node now counts.
     fn recovered(&mut self, _: u64, out: &mut Out) -> bool {
         self.recovering = false;
         let waiting: Vec<u64> = self.calls.keys().copied().collect();
@@ -504,7 +504,7 @@ impl Recoverable for Register {
             let Some(call) = self.calls.get_mut(&number) else { continue };
             if let Phase::Querying(responses) = &mut call.phase {
                 responses.insert(self.id, self.durable.registers.get(&call.name).cloned());
-                self.proceed(number, out);
+                self.advance_call(number, out);
             }
         }
         true
@@ -581,7 +581,7 @@ impl Protocol for Register {
     }
 
     fn on_disk_full(&mut self, kept: &DurableState, out: &mut Out) {
-        self.end_unsaved(kept, out);
+        self.fail_unsaved_calls(kept, out);
     }
 
     fn disk_full_result(_: &Ask) -> Self::Done {
@@ -607,12 +607,12 @@ impl Protocol for Register {
     }
 
     fn about_done(done: &Self::Done) -> String {
-        trace::ended(done)
+        trace::describe_result(done)
     }
 }
 
 /// Responds to a client.
-fn end(request: RequestId, result: Result<Done, Failure>, out: &mut Out) {
+fn respond(request: RequestId, result: Result<Done, Failure>, out: &mut Out) {
     out.done(request, result.into());
 }
 
@@ -662,9 +662,9 @@ impl Register {
         found.into_iter().chain(own).map(|held| held.timestamp.counter).max().unwrap_or(0)
     }
 
-    /// The `counter` for a new value, above all that were found. A node that has lost state does not know which
-    /// timestamps it used for values that reached too few nodes to be found, so it leaves a random gap. It leaves only
-    /// one per register: a gap per write would soon exceed [`MAX_LEAP`], and a node that was down could not follow.
+    /// The timestamp `counter` for a new value, above all that the query found. A node that has lost state may have
+    /// used higher ones for writes that reached too few nodes, so it skips a random gap. It does so only once per
+    /// register: a gap per write would soon exceed [`MAX_LEAP`], and a node that was down could not catch up.
     fn next_sequence(&mut self, name: &Arc<str>, top: u64) -> u64 {
         let is_first = self.renewed && (self.with_gap.insert(name.clone()) || mutant!(GapAtEveryWrite));
         top.saturating_add(1 + if is_first { self.rng.random_range(0..1 << STATE_LOSS_GAP_BITS) } else { 0 })
@@ -696,17 +696,17 @@ mod recovery_tests {
         NodeId::new(number).unwrap()
     }
 
-    /// The client's result when the disk is full and contains `kept`.
+    /// The failure that the client gets when the disk is full; `kept` is the state that is on disk.
     fn disk_full_failure(register: &Register, kept: &DurableState) -> Failure {
         let mut out = Out::default();
-        register.clone().end_unsaved(kept, &mut out);
+        register.clone().fail_unsaved_calls(kept, &mut out);
         match out.drain().collect::<Vec<_>>().pop() {
             Some(Effect::Notify(Event::Done { done, .. })) => done.of::<Register>().unwrap().unwrap_err(),
             effect => panic!("{effect:?}"),
         }
     }
 
-    fn first_of(nodes: u32) -> Register {
+    fn first_node_of(nodes: u32) -> Register {
         let members = Members::new((1..=nodes).map(id)).unwrap();
         let start = Start { id: id(1), founders: &members, members: &members, recovery: &Default::default() };
         Register::new(start, Options::default(), DurableState::default(), Pcg64Mcg::seed_from_u64(1))
@@ -717,7 +717,7 @@ mod recovery_tests {
     fn recovering_node_inherits_any_valid_timestamp() {
         for counter in [1, MAX_LEAP + 1, MAX_COUNTER] {
             let held = Timestamped { timestamp: Timestamp { counter, node: id(2) }, value: Value::new("v") };
-            let mut register = first_of(3);
+            let mut register = first_node_of(3);
             register.inherit(&Page::Held { rows: vec![("r".into(), held.clone())], more: false }, &mut Out::default());
             assert_eq!(register.durable.registers.get("r"), Some(&held));
         }
@@ -725,8 +725,8 @@ mod recovery_tests {
 
     /// With a gap for each write, 140,000 writes would exceed `MAX_LEAP`.
     #[test]
-    fn each_loss_leaves_one_gap_in_each_register() {
-        let mut register = first_of(1);
+    fn timestamps_skip_once_per_register_after_state_loss() {
+        let mut register = first_node_of(1);
         let write = |register: &mut Register, name| {
             let counter =
                 |register: &Register| register.durable.registers.get(name).map_or(0, |held| held.timestamp.counter);
@@ -746,8 +746,8 @@ mod recovery_tests {
     }
 
     #[test]
-    fn disk_full_is_definite_until_the_local_save() {
-        let mut register = first_of(3);
+    fn disk_full_failure_is_definite_unless_the_value_was_saved() {
+        let mut register = first_node_of(3);
         let (mut kept, mut out) = (DurableState::default(), Out::default());
         register.write(RequestId(1), "r", Value::new("<int>1</int>"), 100, &mut out);
         assert_eq!(disk_full_failure(&register, &kept), Failure::NoRoom, "no node has received the value");

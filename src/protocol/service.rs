@@ -99,7 +99,7 @@ use kv::{Kv, KvEntry, KvEvent, Page, page};
 use learners::Learners;
 use legacy::LastRequest;
 use limits::Limits;
-use locks::{Acquire, By, LockInfo, Locks, Now, ReleaseTarget, Settled, Share, Span, Terms};
+use locks::{Acquire, By, EndedWait, LockInfo, Locks, Now, ReleaseTarget, Share, Span, Terms};
 use queues::Item;
 use reply::{Notice, Outcome, Position, Refusal, Reply};
 use serde::{Deserialize, Serialize};
@@ -130,8 +130,8 @@ struct State {
     ext: Extensions,
 }
 
-/// The command version, and the state that versions 3 and later added. Until then it adds no snapshot bytes that
-/// earlier releases cannot read. Its tables are among those of [`State`].
+/// The command version, and the state that command versions 3 and later added. Before version 3 it adds nothing to a
+/// snapshot that earlier releases cannot read. A snapshot stores its tables with those of [`State`].
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 struct Extensions {
     /// The newest version of any applied command; 0 while all have version 1. It must stay the first field, because a
@@ -139,7 +139,7 @@ struct Extensions {
     version: u8,
     learners: Learners,
     sessions: Sessions,
-    /// Encoded after the parts of version 6.
+    /// In a snapshot, encoded after the state that command version 6 added.
     #[serde(skip)]
     acceptors: Acceptors,
     /// The limit on Paxos instances. Before version 9 it is encoded last, and only once it is set.
@@ -185,16 +185,16 @@ impl Services {
         self.state.time_ms = self.state.time_ms.max(command.time_ms);
         self.state.kv.history.advance_time(self.state.time_ms, &self.limits);
         self.raise_version(command::version(bytes));
-        let (mut settled, due_ms) = (Vec::new(), self.state.time_ms.saturating_sub(self.grace_ms()));
-        self.state.locks.expire(self.now(), due_ms, &mut settled);
+        let (mut ended, due_ms) = (Vec::new(), self.state.time_ms.saturating_sub(self.grace_ms()));
+        self.state.locks.expire(self.now(), due_ms, &mut ended);
         self.state.kv.expire(at, due_ms, &self.limits, notices);
         if let Some(session) = command.action.session().filter(|key| self.state.ext.sessions.of(key).is_ok()) {
             self.state.ext.sessions.renewed(session.id, at);
         }
-        // Before deduplication, because this entry may be a retry of the call whose wait has just ended.
-        self.settle(&mut settled, notices);
-        let reply = self.apply_once(&command, action_bytes, &mut settled, notices);
-        self.settle(&mut settled, notices);
+        // Before deduplication, because this entry may retry a lock request whose wait has just ended.
+        self.complete_waits(&mut ended, notices);
+        let reply = self.apply_once(&command, action_bytes, &mut ended, notices);
+        self.complete_waits(&mut ended, notices);
         if self.version() >= V6 {
             self.state.dedup.evict(at, &self.state.locks, &self.limits);
         }
@@ -227,15 +227,15 @@ impl Services {
         &mut self,
         command: &Command<'_>,
         action_bytes: &[u8],
-        settled: &mut Vec<Settled>,
+        ended: &mut Vec<EndedWait>,
         notices: &mut Vec<Notice>,
     ) -> Reply {
-        let Some(request) = &command.request else { return self.execute(command, settled, notices) };
+        let Some(request) = &command.request else { return self.execute(command, ended, notices) };
         let fingerprint = fingerprint(action_bytes);
         match self.state.dedup.classify(request, fingerprint) {
             RequestStatus::Duplicate(reply) => reply,
             RequestStatus::New => {
-                let reply = self.execute(command, settled, notices);
+                let reply = self.execute(command, ended, notices);
                 // No reply is cached under an invalid client name: a retry is refused again anyway.
                 if self.limits.name(reply::Resource::Client, request.client).is_ok() {
                     let State { applied, dedup, ext, .. } = &mut *self.state;
@@ -250,16 +250,16 @@ impl Services {
         }
     }
 
-    fn execute(&mut self, command: &Command<'_>, settled: &mut Vec<Settled>, notices: &mut Vec<Notice>) -> Reply {
+    fn execute(&mut self, command: &Command<'_>, ended: &mut Vec<EndedWait>, notices: &mut Vec<Notice>) -> Reply {
         let checked = command.check(&self.limits);
-        checked.and_then(|()| self.execute_checked(command, settled, notices)).unwrap_or_else(Reply::Refused)
+        checked.and_then(|()| self.execute_checked(command, ended, notices)).unwrap_or_else(Reply::Refused)
     }
 
     /// Applies a command that has passed [`Command::check`], or an operation of such a transaction.
     fn execute_checked(
         &mut self,
         command: &Command<'_>,
-        settled: &mut Vec<Settled>,
+        ended: &mut Vec<EndedWait>,
         notices: &mut Vec<Notice>,
     ) -> Result<Reply, Refusal> {
         let now = self.now();
@@ -268,11 +268,11 @@ impl Services {
         if let Some(fence) = command.action.fence() {
             locks.check(&fence)?;
         }
-        // The actions that acquire a lock for the calling client differ only in their terms.
+        // The lock-acquiring actions differ only in their lock mode and lifetime.
         let mut take = |name, owner, wait_ms, lease: Lease<'_>, share| {
             let (request, by) = dedup.identify(command.request);
             let terms = Terms { span: ext.sessions.span(&lease)?, share };
-            locks.acquire(now, Acquire { name, owner, terms, wait_ms, request, by }, limits, settled)
+            locks.acquire(now, Acquire { name, owner, terms, wait_ms, request, by }, limits, ended)
         };
         match command.action {
             Action::KvPut { key, value, .. } => kv.put(at, key, value, None, limits, notices),
@@ -295,7 +295,7 @@ impl Services {
                     .request
                     .map(|RequestKey { client, sequence }| Request { client: Arc::from(client), sequence });
                 let (terms, by) = (Terms { span: Span::Time(ttl_ms), share: Share::Alone }, By::Name);
-                locks.acquire(now, Acquire { name, owner, terms, wait_ms, request, by }, limits, settled)
+                locks.acquire(now, Acquire { name, owner, terms, wait_ms, request, by }, limits, ended)
             }
             Action::LockTake { name, owner, ttl_ms, token: token @ Some(_), .. } => {
                 locks.renew(now, name, owner, token, Some(ttl_ms))
@@ -307,12 +307,12 @@ impl Services {
                 take(name, owner, wait_ms, Lease::Session(session), Share::Alone)
             }
             Action::LockShare { name, owner, wait_ms, lease, share } => take(name, owner, wait_ms, lease, share),
-            Action::QueuePut { name, value, .. } => locks.put(now, name, value, limits, settled),
-            Action::QueueAck { name, token } => locks.acknowledge(now, name, token, settled),
+            Action::QueuePut { name, value, .. } => locks.put(now, name, value, limits, ended),
+            Action::QueueAck { name, token } => locks.acknowledge(now, name, token, ended),
             Action::LockRenew { name, owner, token, ttl_ms } => locks.renew(now, name, owner, token, ttl_ms),
             Action::LockRelease { name, owner, token } => {
                 let client = command.request.map(|request| request.client);
-                locks.release(now, ReleaseTarget { name, owner, token, client }, settled)
+                locks.release(now, ReleaseTarget { name, owner, token, client }, ended)
             }
             Action::KvPutFor { key, value, version, lease, .. } => {
                 let lifetime = ext.sessions.lifetime(&lease, now.time_ms)?;
@@ -321,11 +321,11 @@ impl Services {
             Action::SessionOpen { name, caller, ttl_ms } => ext.sessions.open(at, name, caller, ttl_ms),
             Action::SessionClose { session } => {
                 ext.sessions.of(&session)?;
-                self.state.end_session(session.id, limits, settled, notices);
+                self.state.end_session(session.id, limits, ended, notices);
                 Ok(Reply::Released { at })
             }
             Action::SessionExpire { id } => {
-                self.state.end_session(id, limits, settled, notices);
+                self.state.end_session(id, limits, ended, notices);
                 Ok(Reply::Ticked)
             }
             Action::SessionsIdle => {
@@ -337,7 +337,7 @@ impl Services {
                 Ok(Reply::Ticked)
             }
             Action::Txn { body, .. } | Action::TxnFor { body, .. } | Action::TxnV8 { body, .. } => {
-                self.transact(command, body, settled, notices)
+                self.transact(command, body, ended, notices)
             }
             Action::Expire => Ok(Reply::Ticked),
             Action::LockSteal { name, owner, ttl_ms } => locks.steal(now, name, owner, ttl_ms, limits),
@@ -358,9 +358,9 @@ impl Services {
     }
 
     /// Caches the outcome of ended waits as the replies to their requests, and notifies the waiting clients.
-    fn settle(&mut self, settled: &mut Vec<Settled>, notices: &mut Vec<Notice>) {
+    fn complete_waits(&mut self, ended: &mut Vec<EndedWait>, notices: &mut Vec<Notice>) {
         let at = self.state.applied;
-        for Settled { name, owner, request, standing } in settled.drain(..) {
+        for EndedWait { name, owner, request, standing } in ended.drain(..) {
             if let Some(request) = request {
                 self.state.dedup.amend(&request, Reply::Lock { at, standing });
             }
@@ -567,7 +567,7 @@ impl Services {
 
     /// The lock that a token holds.
     fn lock_of_token(&self, token: u64) -> Option<&Arc<str>> {
-        self.state.locks.held_by(token)
+        self.state.locks.lock_of_token(token)
     }
 
     /// The number of grants that an owner has of a lock.
@@ -622,7 +622,7 @@ impl Services {
         self.state.dedup.last_request(client, self.version())
     }
 
-    /// The ID under which a request is stored: without its caller's name if only its legacy form is known.
+    /// The ID under which a request is stored. It lacks the user name if only the first release's unscoped ID is known.
     fn stored_id<'a>(&self, request: &RequestKey<'a>) -> RequestKey<'a> {
         let is_legacy = |client: &&str| self.last_request(client).is_some_and(|last| last.may_be_legacy);
         let legacy =
@@ -635,14 +635,14 @@ impl Services {
 
 impl State {
     /// Ending a session deletes its keys and releases its locks, in the same entry. Returns whether it was open.
-    fn end_session(&mut self, id: u64, limits: &Limits, settled: &mut Vec<Settled>, notices: &mut Vec<Notice>) -> bool {
+    fn end_session(&mut self, id: u64, limits: &Limits, ended: &mut Vec<EndedWait>, notices: &mut Vec<Notice>) -> bool {
         let now = Now { at: self.applied, time_ms: self.time_ms };
         let was_open = self.ext.sessions.close(id);
         if !mutant!(SessionLeavesKeys) {
             self.kv.end_session(now.at, id, limits, notices);
         }
         if !mutant!(SessionLeavesLocks) {
-            self.locks.end_session(now, id, settled);
+            self.locks.end_session(now, id, ended);
         }
         was_open
     }

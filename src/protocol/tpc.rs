@@ -83,7 +83,7 @@ use rand::RngExt;
 use rand_pcg::Pcg64Mcg;
 use serde::{Deserialize, Serialize};
 use state::{DurableState, Record};
-use trace::listed;
+use trace::format_changes;
 
 use super::Out;
 use super::description::Description;
@@ -125,7 +125,7 @@ pub struct Done {
     pub silent: Vec<NodeId>,
 }
 
-/// Why a transaction is not reported as committed. All but the last are definite: nothing was moved.
+/// Why a transaction is not reported as committed. All variants but the last are definite: no money was moved.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, thiserror::Error)]
 #[allow(missing_docs, reason = "the error messages document them")]
 pub enum Failure {
@@ -186,10 +186,10 @@ pub struct Tpc {
     lost: Lost,
     /// Whether the node started without rows and must recover everything: it is new, or it was wiped.
     started_empty: bool,
-    /// Rows to write with the next record. Until then, every start derives them again.
+    /// Rows to write with the next record. If the node crashes first, it derives them again at startup.
     deferred: BTreeMap<Arc<str>, Option<Arc<str>>>,
     /// Participant: the prepared transactions whose coordinator has reported that it lost the outcome.
-    disowned: BTreeSet<TransactionId>,
+    outcome_lost: BTreeSet<TransactionId>,
     last_sequence: u64,
     voting: BTreeMap<TransactionId, Voting>,
     /// The waiting clients, with their deadlines.
@@ -227,7 +227,7 @@ impl Tpc {
 
     /// Begins a transaction. The client receives [`Done`] or a [`Failure`] within `deadline_ticks`.
     fn begin(&mut self, request: RequestId, Ask(changes): Ask, deadline_ticks: u64, out: &mut Out) {
-        if let Some(invalidity) = self.invalidity(&changes) {
+        if let Some(invalidity) = self.validation_error(&changes) {
             return out.done(request, Err::<Done, _>(Failure::Invalid(invalidity)).into());
         }
         // IDs are reserved durably in advance, so that none is issued twice.
@@ -244,8 +244,8 @@ impl Tpc {
         self.since.insert(id, self.now_ticks);
     }
 
-    /// Why a transaction cannot begin, if there is a reason.
-    fn invalidity(&self, changes: &BTreeMap<NodeId, BTreeMap<Arc<str>, i64>>) -> Option<&'static str> {
+    /// Checks a client's transaction; returns the reason if it is invalid.
+    fn validation_error(&self, changes: &BTreeMap<NodeId, BTreeMap<Arc<str>, i64>>) -> Option<&'static str> {
         let each: Vec<i64> = changes.values().flat_map(BTreeMap::values).copied().collect();
         if self.is_corrupt {
             Some(CORRUPT)
@@ -287,7 +287,7 @@ impl Tpc {
         }
     }
 
-    /// Participant: votes.
+    /// Participant: votes on a `Prepare`, and locks the accounts if the vote is yes.
     fn on_prepare(&mut self, id: TransactionId, changes: BTreeMap<Arc<str>, i64>, out: &mut Out) {
         if !(1..=MAX_CHANGES).contains(&changes.len()) {
             return out.ignore(id.coordinator, "a transaction must change 1 to 64 accounts on a node");
@@ -299,7 +299,7 @@ impl Tpc {
             return out.ignore(id.coordinator, "another transaction with this ID is in doubt on this node");
         }
         let is_new = !self.durable.prepared.contains_key(&id);
-        let refusal = if is_new { self.refusal(&changes) } else { None };
+        let refusal = if is_new { self.reason_to_vote_no(&changes) } else { None };
         if is_new && refusal.is_none() {
             // Durable before the vote is sent: the coordinator may commit on it, even if this node crashes.
             self.save(&Record::Prepared { id, changes }, out);
@@ -309,7 +309,7 @@ impl Tpc {
     }
 
     /// Participant: the reason to vote no on these changes, if any.
-    fn refusal(&self, changes: &BTreeMap<Arc<str>, i64>) -> Option<Refusal> {
+    fn reason_to_vote_no(&self, changes: &BTreeMap<Arc<str>, i64>) -> Option<Refusal> {
         changes.iter().find_map(|(account, &change)| {
             let after = self.durable.accounts.get(account).map(|balance| balance.saturating_add(change));
             let reason = match after {
@@ -373,11 +373,11 @@ impl Tpc {
     /// Participant: applies or discards the changes.
     fn on_decision(&mut self, id: TransactionId, commits: bool, out: &mut Out) {
         if self.durable.prepared.contains_key(&id) {
-            self.disowned.remove(&id);
+            self.outcome_lost.remove(&id);
             let record = Record::Ended { id, commits };
             // An abort need not be durable: after a crash this node inquires again, and gets the same decision. A
             // commit is acknowledged, and so must be durable.
-            if commits { self.save(&record, out) } else { self.note(&record, out) }
+            if commits { self.save(&record, out) } else { self.save_unsynced(&record, out) }
         }
         if commits && self.is_reachable(id.coordinator) {
             out.send(id.coordinator, Message::Acknowledge { id });
@@ -387,7 +387,7 @@ impl Tpc {
     /// Coordinator: stops resending the commit to this participant.
     fn on_acknowledge(&mut self, from: NodeId, id: TransactionId, out: &mut Out) {
         if self.unacknowledged(id).contains(&from) {
-            self.note(&Record::Acknowledged { id, by: from }, out);
+            self.save_unsynced(&Record::Acknowledged { id, by: from }, out);
             if self.unacknowledged(id).is_empty() {
                 self.respond(id, Ok(Done { id, silent: Vec::new() }), out);
             }
@@ -405,7 +405,7 @@ impl Tpc {
         }
     }
 
-    /// Whether this node has the other one's address.
+    /// Whether this node knows the address of `node`.
     fn is_reachable(&self, node: NodeId) -> bool {
         self.members.contains(node) || self.initial_members.contains(node)
     }
@@ -415,7 +415,7 @@ impl Tpc {
         out.save(self.take_deferred());
     }
 
-    fn note(&mut self, record: &Record, out: &mut Out) {
+    fn save_unsynced(&mut self, record: &Record, out: &mut Out) {
         self.deferred.extend(self.durable.apply(record).rows);
         out.note(self.take_deferred());
     }
@@ -425,7 +425,7 @@ impl Tpc {
     }
 
     /// The nodes that a transaction waits for, each with the message to resend until it responds.
-    fn waits(&self, id: TransactionId) -> Vec<(NodeId, Message)> {
+    fn awaited_nodes(&self, id: TransactionId) -> Vec<(NodeId, Message)> {
         let mut waits: Vec<_> = self.unacknowledged(id).into_iter().map(|to| (to, Message::Commit { id })).collect();
         if let Some(Voting { changes, prepared }) = self.voting.get(&id) {
             let silent = changes.iter().filter(|(node, _)| !prepared.contains(*node));
@@ -464,7 +464,7 @@ impl Tpc {
     pub fn pending(&self) -> Vec<Pending> {
         let mut pending = Vec::new();
         for (&id, since) in &self.since {
-            for (waits_for, question) in self.waits(id) {
+            for (waits_for, question) in self.awaited_nodes(id) {
                 let why = match question {
                     Message::Prepare { .. } => {
                         "it has not voted; without its vote the transaction aborts at the deadline".to_owned()
@@ -474,14 +474,14 @@ impl Tpc {
                         "the coordinator {waits_for} has lost its state or was removed, and no member has reported the \
                          outcome; until one does, or you call tpc.resolve on {}, these accounts are locked: {}",
                         self.id,
-                        listed(&self.durable.prepared[&id])
+                        format_changes(&self.durable.prepared[&id])
                     ),
                     Message::Commit { .. } => "it has not acknowledged the commit, which is being resent".to_owned(),
                     _ => format!(
                         "{} voted yes and cannot commit or abort on its own; only the coordinator {waits_for} knows \
                          the outcome; until it responds, these accounts are locked: {}",
                         self.id,
-                        listed(&self.durable.prepared[&id])
+                        format_changes(&self.durable.prepared[&id])
                     ),
                 };
                 pending.push(Pending { id, waits_for, ms: (self.now_ticks - since) * 10, why });
@@ -511,7 +511,7 @@ impl Steps for Tpc {
         let now = self.now_ticks;
         let due = self.since.iter().filter(|(_, since)| now > **since && (now - **since).is_multiple_of(RESEND_TICKS));
         for id in due.map(|(&id, _)| id).collect::<Vec<_>>() {
-            let waits = self.waits(id);
+            let waits = self.awaited_nodes(id);
             if waits.is_empty() {
                 self.since.remove(&id);
             }
@@ -606,10 +606,10 @@ impl Protocol for Tpc {
             members: members.clone(),
             initial_members: founders.clone(),
             is_corrupt,
-            lost: Lost::of(&rows),
+            lost: Lost::from_rows(&rows),
             started_empty: rows.is_empty() && recovery.forgotten.len() == Part::ALL.len(),
             deferred: BTreeMap::new(),
-            disowned: BTreeSet::new(),
+            outcome_lost: BTreeSet::new(),
             last_sequence: durable.reserved,
             voting: BTreeMap::new(),
             clients: BTreeMap::new(),

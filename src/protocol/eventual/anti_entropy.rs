@@ -8,7 +8,7 @@ use super::{Eventual, Out};
 use crate::clock::VectorClock;
 use crate::types::NodeId;
 
-/// A running repair: the pages received from one peer.
+/// A running anti-entropy repair: the progress of fetching pages from one peer.
 #[derive(Debug, Clone)]
 pub(super) struct Repair {
     number: u64,
@@ -22,7 +22,7 @@ pub(super) struct Repair {
     received: BTreeSet<Stamp>,
 }
 
-/// The vectors that this node adopts after the last page.
+/// The peer's vectors, which this node adopts after the last page of a repair.
 #[derive(Debug, Clone)]
 struct Target {
     /// The peer's version vector at the first page.
@@ -42,7 +42,7 @@ impl Eventual {
             let repair = Repair { number, whole, target: None, after: None, received: BTreeSet::new() };
             self.repairs.insert(peer, repair);
         }
-        let have = self.have();
+        let have = self.progress();
         if let Some(repair) = self.repairs.get(&peer) {
             out.send(peer, Message::Ask(Ask { have, repair: repair.number, whole: repair.whole, after: repair.after }));
         }
@@ -51,20 +51,20 @@ impl Eventual {
     pub(super) fn on_ask(&mut self, from: NodeId, ask: Ask, out: &mut Out) {
         let whole = self.must_send_full_state(&ask);
         if self.needs_full_state_from(from) && !whole {
-            // If both nodes need everything from each other, both send it, and neither removes an entry that it should
-            // keep.
+            // If both nodes need a full state transfer, each still serves the other's request, and neither removes an
+            // entry that it should keep.
             out.ignore(from, "this node is too far behind and needs a full state transfer first");
         } else {
-            out.send(from, Message::Tell(self.page(&ask, whole)));
+            out.send(from, Message::Tell(self.build_page(&ask, whole)));
         }
         if !self.board.memory().versions.covers_all(&ask.have.versions) && !self.repairs.contains_key(&from) {
             self.repair(from, out);
         }
     }
 
-    /// Creates a page of the winning operations that the peer does not cover, or of all.
-    fn page(&self, ask: &Ask, whole: bool) -> Tell {
-        let (have, Ask { have: theirs, repair, after, .. }) = (self.have(), ask);
+    /// Creates a page of the winning operations that the peer lacks; with `whole`, of all winning operations.
+    fn build_page(&self, ask: &Ask, whole: bool) -> Tell {
+        let (have, Ask { have: theirs, repair, after, .. }) = (self.progress(), ask);
         let mut rows =
             self.board.entries(*after).filter(|(_, entry)| whole || may_lack(theirs, &have, entry.stamp)).peekable();
         let (mut operations, mut bytes) = (Vec::new(), 0);
@@ -102,16 +102,16 @@ impl Eventual {
             self.repair(from, out);
         } else {
             let was_recovering = self.may_have_lost_operations();
-            self.finish(from);
+            self.finish_repair(from);
             self.save(out);
             if was_recovering && !self.may_have_lost_operations() {
-                self.reissue_own(out);
+                self.reissue_operations(out);
             }
         }
     }
 
     /// Completes a repair after its last page: this node now covers what the peer covered.
-    fn finish(&mut self, from: NodeId) {
+    fn finish_repair(&mut self, from: NodeId) {
         let Some(Repair { whole, target: Some(target), received, .. }) = self.repairs.remove(&from) else { return };
         let Target { versions, forgotten, .. } = target;
         if whole {
@@ -129,16 +129,16 @@ impl Eventual {
 }
 
 impl Repair {
-    /// Records a page. `false` if it does not continue the previous ones, because the peer's board has changed too
-    /// much.
+    /// Records a received page. Returns `false` if the repair must restart, because the peer's board has changed too
+    /// much since the previous page.
     fn record_page(&mut self, tell: &Tell, clock: u64) -> bool {
         let Tell { have, era, whole, .. } = tell;
         let target = self.target.get_or_insert_with(|| {
             self.whole = *whole;
             Target { versions: have.versions.capped(clock), forgotten: VectorClock::default(), era: *era }
         });
-        // A tombstone that every member has seen, and that was removed since the first page, is no longer sent; so this
-        // node must also learn that it was removed.
+        // The peer may have collected tombstones since the first page. It no longer sends those deletes, so this node
+        // adopts its latest `forgotten` vector.
         target.forgotten.join(&have.forgotten.capped(clock));
         self.after = tell.operations.last().map(|operation| operation.id).or(self.after);
         if *whole {
@@ -157,8 +157,9 @@ impl Eventual {
     }
 }
 
-/// A peer is sent the operations that it does not cover. If the boards differ, this includes those that this node does
-/// not cover either: if their server fails permanently while it sends them, no node will ever cover them.
+/// Whether to send a peer the operation with this stamp: only if the peer does not cover it. While the boards differ,
+/// this includes operations that neither node covers, because their server may have failed permanently while
+/// propagating them.
 fn may_lack(peer: &Have, own: &Have, stamp: Stamp) -> bool {
     let differs = own.digest != peer.digest && !mutant!(UncoveredUntold);
     !peer.versions.covers(stamp) && (differs || own.versions.covers(stamp))
@@ -169,7 +170,7 @@ fn is_last_page(tell: &Tell) -> bool {
     !tell.more || mutant!(CoversBeforeTheEnd)
 }
 
-/// All pages of a repair must be from one era, or the requester could miss a delete.
+/// All pages of a repair must have the same [`Tell::era`], or the requester could miss a delete.
 fn is_same_era(target: &Target, tell: &Tell) -> bool {
     target.era == tell.era || mutant!(ErasIgnored)
 }

@@ -96,7 +96,7 @@ impl Board {
             None if self.was_deleted(*id) => return,
             None => {}
         }
-        let before = self.unlink(*id);
+        let before = self.unindex(*id);
         let entry = Entry { stamp: *stamp, text: text.clone() };
         match text {
             Some(text) => {
@@ -119,7 +119,7 @@ impl Board {
 
     /// Removes an entry without leaving a tombstone.
     pub(super) fn drop_entry(&mut self, id: Stamp) {
-        let Some(entry) = self.unlink(id) else { return };
+        let Some(entry) = self.unindex(id) else { return };
         if entry.text.is_some() {
             self.journal_change(id, entry.stamp, ChangeKind::Deleted);
         }
@@ -128,7 +128,7 @@ impl Board {
         self.has_changed = true;
     }
 
-    /// Notes that all operations of a server up to this clock are known.
+    /// Advances the version vector: all operations of `server` up to `clock` are known.
     pub(super) fn cover(&mut self, server: NodeId, clock: u64) {
         if self.durable.versions.of(server) < clock {
             self.durable.versions.raise_to(server, clock);
@@ -164,7 +164,7 @@ impl Board {
     }
 
     /// Removes an entry from the indexes.
-    fn unlink(&mut self, id: Stamp) -> Option<Entry> {
+    fn unindex(&mut self, id: Stamp) -> Option<Entry> {
         let entry = self.durable.entries.get(&id)?.clone();
         self.tombstones.remove(&Tombstone { stamp: entry.stamp, id });
         if let Some(text) = &entry.text {
@@ -196,12 +196,12 @@ impl Board {
         self.durable.entries.get(&id)?.text.as_ref()
     }
 
-    /// The visible entries after this one, ordered by id.
+    /// The visible entries with IDs above `after`, ordered by ID.
     pub fn posts(&self, after: Option<Stamp>) -> impl DoubleEndedIterator<Item = (Stamp, Stamp, &Arc<str>)> {
         self.entries(after).filter_map(|(id, entry)| Some((id, entry.stamp, entry.text.as_ref()?)))
     }
 
-    /// The changes after the one with this number, each with its number; `None` if some are no longer kept.
+    /// The changes after change number `since`, each with its number; `None` if some are no longer kept.
     #[must_use]
     pub fn changes_since(&self, since: u64) -> Option<impl Iterator<Item = (u64, &Change)>> {
         let first = self.durable.changes + 1 - self.journal.len() as u64;
@@ -211,7 +211,7 @@ impl Board {
         (since <= self.durable.changes).then(|| numbered.skip(skip as usize))
     }
 
-    /// All entries after this one, ordered by id.
+    /// All entries with IDs above `after`, tombstones included, ordered by ID.
     pub(super) fn entries(&self, after: Option<Stamp>) -> impl DoubleEndedIterator<Item = (Stamp, &Entry)> {
         use std::ops::Bound::{Excluded, Unbounded};
         self.durable.entries.range((after.map_or(Unbounded, Excluded), Unbounded)).map(|(&id, entry)| (id, entry))
@@ -288,7 +288,7 @@ impl Board {
         self.durable.versions.covers(absent) && !mutant!(CoveredComesBack)
     }
 
-    /// A collected tombstone's delete is recorded in `forgotten`, so that a peer can detect that it missed it.
+    /// Removes a tombstone and records its delete in `forgotten`, so that peers can detect a missed delete.
     pub(super) fn collect_tombstone(&mut self, tombstone: Tombstone) {
         self.drop_entry(tombstone.id);
         if !mutant!(ForgetsThatItForgot) {

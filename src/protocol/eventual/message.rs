@@ -6,7 +6,7 @@ use super::state::{Operation, Stamp};
 use crate::clock::VectorClock;
 use crate::wire::alone;
 
-/// The messages of the eventual board; the table in [`super`] lists their senders, receivers and occasions.
+/// The messages of the eventual board; the table in [`super`] lists their senders and purposes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {
@@ -27,7 +27,7 @@ pub struct Have {
     pub clock: u64,
     /// The sender's version vector.
     pub versions: VectorClock,
-    /// The deletes whose tombstones it has removed.
+    /// A version vector that covers the deletes whose tombstones the sender has collected.
     pub forgotten: VectorClock,
     /// A hash of its visible entries: as many bits of the board's digest as fit into an XML-RPC integer.
     pub digest: u64,
@@ -49,11 +49,11 @@ pub struct Spread {
 pub struct Ask {
     /// The sender's progress.
     pub have: Have,
-    /// The sender's number for this repair; only responses to the running one count.
+    /// The sender's ID for this repair, by which it ignores responses to earlier repairs.
     pub repair: u64,
     /// Whether the sender needs a full state transfer, because it cannot determine what it lacks.
     pub whole: bool,
-    /// Continue after this entry, the last one received.
+    /// The last entry received, after which the next page starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Stamp>,
 }
@@ -69,8 +69,8 @@ pub struct Tell {
     /// repair.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Stamp>,
-    /// If this number differs from that of the previous page, then entries were removed since that the receiver may not
-    /// know, or the sender has restarted.
+    /// Changes when the sender restarts, or removes entries whose deletes the receiver may not know. If it differs from
+    /// the previous page's, the repair restarts.
     pub era: u64,
     /// Whether the pages contain all entries, and not only those that the receiver does not cover.
     pub whole: bool,

@@ -48,7 +48,7 @@ pub struct EntryRow {
 }
 
 impl EntryRow {
-    const fn of(id: Stamp, by: Stamp, text: Option<String>) -> Self {
+    const fn new(id: Stamp, by: Stamp, text: Option<String>) -> Self {
         Self { id, text, author: id.server.number(), clock: by.clock, server: by.server.number() }
     }
 }
@@ -65,8 +65,8 @@ impl Method for Post {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<EntryRow>, Fault> {
         let me = node_info.id;
         Ok(Plan::act(me, move |host, out| {
-            let stamp = board(host)?.post(&self.text, out).map_err(|refusal| refused(me, &refusal))?;
-            Ok(EntryRow::of(stamp, stamp, Some(self.text)))
+            let stamp = board_mut(host)?.post(&self.text, out).map_err(|refusal| to_fault(me, &refusal))?;
+            Ok(EntryRow::new(stamp, stamp, Some(self.text)))
         }))
     }
 }
@@ -83,8 +83,8 @@ impl Method for Modify {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<EntryRow>, Fault> {
         let (me, id) = (node_info.id, entry_id(&self.id)?);
         Ok(Plan::act(me, move |host, out| {
-            let stamp = board(host)?.modify(id, &self.text, out).map_err(|refusal| refused(me, &refusal))?;
-            Ok(EntryRow::of(id, stamp, Some(self.text)))
+            let stamp = board_mut(host)?.modify(id, &self.text, out).map_err(|refusal| to_fault(me, &refusal))?;
+            Ok(EntryRow::new(id, stamp, Some(self.text)))
         }))
     }
 }
@@ -101,8 +101,8 @@ impl Method for Delete {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<EntryRow>, Fault> {
         let (me, id) = (node_info.id, entry_id(&self.id)?);
         Ok(Plan::act(me, move |host, out| {
-            let stamp = board(host)?.delete(id, out).map_err(|refusal| refused(me, &refusal))?;
-            Ok(EntryRow::of(id, stamp, None))
+            let stamp = board_mut(host)?.delete(id, out).map_err(|refusal| to_fault(me, &refusal))?;
+            Ok(EntryRow::new(id, stamp, None))
         }))
     }
 }
@@ -147,11 +147,11 @@ impl Method for List {
             return Err(BAD_OPTION.fault("the options 'after' and 'newest' are mutually exclusive"));
         }
         let me = node_info.id;
-        Ok(Plan::Look(Box::new(move |host| Ok(rows(readable_board(me, host)?.board(), after, limit, newest)))))
+        Ok(Plan::Look(Box::new(move |host| Ok(list_rows(readable_board(me, host)?.board(), after, limit, newest)))))
     }
 }
 
-fn rows(board: &Board, after: Option<Stamp>, limit: usize, newest: bool) -> Vec<EntryRow> {
+fn list_rows(board: &Board, after: Option<Stamp>, limit: usize, newest: bool) -> Vec<EntryRow> {
     let posts: &mut dyn Iterator<Item = _> =
         if newest { &mut board.posts(after).rev() } else { &mut board.posts(after) };
     let (mut rows, mut bytes) = (Vec::new(), 0);
@@ -160,7 +160,7 @@ fn rows(board: &Board, after: Option<Stamp>, limit: usize, newest: bool) -> Vec<
         if bytes > Limits::PAGE_BYTES && !rows.is_empty() {
             break;
         }
-        rows.push(EntryRow::of(id, by, Some(text.to_string())));
+        rows.push(EntryRow::new(id, by, Some(text.to_string())));
     }
     if newest {
         rows.reverse();
@@ -208,7 +208,7 @@ impl Method for Watch {
         let (me, since) = (node_info.id, self.since);
         let look = move |host: &Host, last: bool| match readable_board(me, host) {
             Ok(eventual) => {
-                changes(eventual.board(), since, host.recovery().memory().life.nonce, last).map(Plan::Answer)
+                poll_changes(eventual.board(), since, host.recovery().memory().life.nonce, last).map(Plan::Answer)
             }
             Err(fault) => Some(Plan::Answer(Err(fault))),
         };
@@ -217,8 +217,8 @@ impl Method for Watch {
     }
 }
 
-fn changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Option<Result<Changes, Fault>> {
-    if !since.is_of(nonce) {
+fn poll_changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Option<Result<Changes, Fault>> {
+    if !since.is_from_process(nonce) {
         return Some(Err(OTHER_HISTORY.fault(format!(
             "position {since} was issued by another node, or before this node started; the changes since then are \
              unknown; list again, and resume from change {}",
@@ -246,13 +246,13 @@ fn changes(board: &Board, since: WatchCursor, nonce: u64, last: bool) -> Option<
         if !events.is_empty() && bytes > Limits::PAGE_BYTES {
             break;
         }
-        events.push(ChangeRow { what: what.to_owned(), counter, entry: EntryRow::of(*id, *by, text) });
+        events.push(ChangeRow { what: what.to_owned(), counter, entry: EntryRow::new(*id, *by, text) });
     }
     if events.is_empty() && !last {
         return None;
     }
     let next = events.last().map_or(since.counter, |event| event.counter);
-    Some(Ok(Changes { events, next, position: since.next_of(nonce, next) }))
+    Some(Ok(Changes { events, next, position: since.next_in_process(nonce, next) }))
 }
 
 method! {
@@ -307,11 +307,11 @@ impl Method for Status {
 /// The board for reads; a fault if this node is not a member.
 fn readable_board(me: NodeId, host: &Host) -> Result<&Eventual, Fault> {
     let eventual = host.protocol::<Eventual>().ok_or_else(no_board)?;
-    if eventual.is_member() { Ok(eventual) } else { Err(refused(me, &Refusal::NoMember)) }
+    if eventual.is_member() { Ok(eventual) } else { Err(to_fault(me, &Refusal::NoMember)) }
 }
 
 /// The board for writes, which check membership themselves.
-fn board(host: &mut Host) -> Result<&mut Eventual, Fault> {
+fn board_mut(host: &mut Host) -> Result<&mut Eventual, Fault> {
     host.protocol_mut().ok_or_else(no_board)
 }
 
@@ -323,7 +323,7 @@ fn entry_id(text: &str) -> Result<Stamp, Fault> {
     text.parse().map_err(|error| BAD_OPTION.fault(format!("{error}; nothing was done")))
 }
 
-fn refused(me: NodeId, refusal: &Refusal) -> Fault {
+fn to_fault(me: NodeId, refusal: &Refusal) -> Fault {
     let kind = match refusal {
         Refusal::Unknown { .. } => NOT_FOUND,
         Refusal::TooLarge { .. } => TOO_LARGE,

@@ -22,12 +22,12 @@ pub enum Refusal {
     /// The board is full.
     #[error("this node's eventual board is full: {entries} entries, {bytes} bytes")]
     Full {
-        /// The number of entries, including deleted ones that some member does not know to be deleted.
+        /// The number of entries, tombstones included.
         entries: usize,
         /// The total size of the texts.
         bytes: usize,
     },
-    /// Peers know operations of this node that it has lost.
+    /// This node has lost some of its own operations, and has not yet recovered them from its peers.
     #[error("this node has lost eventual board state and must first recover it from another node")]
     Forgetful,
     /// This node has joined, and no other node has sent it the board yet.

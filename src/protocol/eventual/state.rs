@@ -64,7 +64,7 @@ pub struct DurableState {
     pub changes: u64,
 }
 
-/// The changes of a step in their final form, so that replaying the record needs no decisions.
+/// The changes of one step, already merged, so that replaying the record needs no conflict resolution.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Record {
     /// The new winning operations.
@@ -204,7 +204,7 @@ impl VectorClock {
         self.of(stamp.server) >= stamp.clock
     }
 
-    /// Whether the version vector covers all that another one covers.
+    /// Whether this version vector is at least as high as `other` for every server.
     #[must_use]
     pub fn covers_all(&self, other: &Self) -> bool {
         other.iter().all(|(node, clock)| self.of(node) >= clock)

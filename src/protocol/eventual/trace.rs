@@ -10,7 +10,7 @@ const MAX_TEXT_CHARS: usize = 60;
 impl Message {
     pub(crate) fn about(&self, name: &'static str) -> Description {
         match self {
-            Self::Spread(spread) => operation(name, &spread.operation),
+            Self::Spread(spread) => describe_operation(name, &spread.operation),
             Self::Have(have) => Description::named(name, format!("covers {}", have.versions)),
             Self::Ask(ask) => {
                 let what = if ask.whole { "the full state" } else { "missing operations" };
@@ -31,7 +31,7 @@ impl Message {
 impl Record {
     pub(crate) fn about(&self) -> Description {
         match self.put.as_slice() {
-            [only] => operation("eventual.stands", only),
+            [only] => describe_operation("eventual.stands", only),
             put => Description {
                 entries: Some(put.len() as u64),
                 ..Description::named(
@@ -43,17 +43,17 @@ impl Record {
     }
 }
 
-fn operation(name: &'static str, Operation { id, stamp, text }: &Operation) -> Description {
+fn describe_operation(name: &'static str, Operation { id, stamp, text }: &Operation) -> Description {
     let what = match text {
         None => format!("{stamp} deletes {id}"),
         Some(_) if id == stamp => format!("{id} is posted"),
         Some(_) => format!("{stamp} modifies {id}"),
     };
-    let text = text.as_ref().map(|text| format!(": {}", shortened(text))).unwrap_or_default();
+    let text = text.as_ref().map(|text| format!(": {}", truncate(text))).unwrap_or_default();
     Description { entry: Some(*id), stamp: Some(*stamp), ..Description::named(name, what + &text) }
 }
 
-fn shortened(text: &str) -> String {
+fn truncate(text: &str) -> String {
     match text.char_indices().nth(MAX_TEXT_CHARS) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_owned(),

@@ -111,15 +111,15 @@ pub const PERIOD_TICKS: u64 = 100;
 const SILENT_TICKS: u64 = 3 * PERIOD_TICKS;
 /// How long a predecessor may be silent before any other candidate replaces it.
 const LATE_TICKS: u64 = PERIOD_TICKS + PERIOD_TICKS / 2;
-/// How long a suspected node stays out of the tables, even if others name it.
+/// How long a suspected node stays out of the routing tables, even if other nodes still list it.
 const SUSPECT_TICKS: u64 = 3 * PERIOD_TICKS;
 /// How long a joining node may need to find its positions.
 const JOINING_TICKS: u64 = 20;
 /// The response timeout, after which a node is suspected.
-const ANSWER_TICKS: u64 = 100;
-/// The stabilisation rounds between two ring checks from outside, each for the node's next position. Once two rings
-/// have met at one position, their points learn of each other's predecessors, and so the rings merge backwards.
-const OUTSIDE_ROUNDS: u64 = 4;
+const TIMEOUT_TICKS: u64 = 100;
+/// The stabilisation rounds between two checks for a split ring. Each check looks up the next of this node's positions
+/// through another member. Once two rings have met at one position, stabilisation merges the rest.
+const RING_CHECK_ROUNDS: u64 = 4;
 /// The rounds between two replica comparisons; a change of owners triggers one at once.
 const COMPARE_ROUNDS: u64 = 4;
 
@@ -147,7 +147,7 @@ pub enum Phase {
     Joining {
         /// The earliest tick for its next lookup.
         pause: u64,
-        /// A node with a lower id is joining too, and goes first.
+        /// Whether this node waits for another joining node with a lower ID to create the ring.
         defers: bool,
     },
     /// The node is part of the ring.
@@ -182,7 +182,7 @@ pub struct Chord {
     suspects: BTreeMap<NodeId, u64>,
     lookups: BTreeMap<u64, Box<Lookup>>,
     operations: BTreeMap<u64, Operation>,
-    /// The arcs that this node replicates for other owners, by the end of the arc.
+    /// The key ranges that this node replicates for other owners, by the range's end position.
     leases: BTreeMap<Position, Lease>,
     /// Queued messages between this node's own virtual nodes.
     own: VecDeque<Message>,
@@ -197,7 +197,7 @@ pub struct Chord {
     next_id: u64,
     /// The requests that wait for the join, with their deadlines.
     pending_joins: Vec<(RequestId, u64)>,
-    /// The remaining budget of immediate follow-up comparisons in this round.
+    /// How many more partial replica comparisons may continue immediately in this stabilisation round.
     follow_ups: usize,
     /// The number of keys handed off since the leave began.
     handed_over: usize,
@@ -308,7 +308,7 @@ impl Chord {
         self.tick_lookups(out);
         self.tick_operations(out);
         if self.now >= self.next_turn {
-            self.turn(out);
+            self.maintain_next(out);
         }
         self.deliver_local(out);
         self.due = self.next_due();
@@ -320,7 +320,7 @@ impl Chord {
             return self.now;
         }
         let neighbours = self.virtuals.iter().filter_map(|table| table.asked.map(|(_, until)| until));
-        let lookups = self.lookups.values().filter_map(|lookup| lookup.until());
+        let lookups = self.lookups.values().filter_map(|lookup| lookup.deadline());
         neighbours.chain(lookups).fold(self.next_turn, u64::min)
     }
 
@@ -335,8 +335,8 @@ impl Chord {
         self.deliver_local(out);
     }
 
-    /// Runs the turn of one virtual node.
-    fn turn(&mut self, out: &mut Out) {
+    /// Runs the periodic maintenance of the next virtual node.
+    fn maintain_next(&mut self, out: &mut Out) {
         let count = self.virtuals.len() as u64;
         self.next_turn = self.now + (PERIOD_TICKS / count).max(1);
         self.turns += 1;
@@ -358,16 +358,16 @@ impl Chord {
             }
             Phase::Joined => {
                 let table = &mut self.virtuals[index];
-                table.predecessor = table.predecessor.filter(|(_, heard)| heard + SILENT_TICKS > self.now);
+                table.predecessor = table.predecessor.filter(|(_, seen_at)| seen_at + SILENT_TICKS > self.now);
                 self.stabilise(index, out);
                 if let Some(exponent) = self.virtuals[index].next_finger() {
                     self.fix_finger(index, exponent, out);
                 }
                 if round.is_multiple_of(COMPARE_ROUNDS) {
-                    self.compare(index, out);
+                    self.compare_replicas(index, out);
                 }
-                if index == 0 && round % OUTSIDE_ROUNDS == 1 {
-                    let index = usize::try_from(round / OUTSIDE_ROUNDS % count).unwrap_or(0);
+                if index == 0 && round % RING_CHECK_ROUNDS == 1 {
+                    let index = usize::try_from(round / RING_CHECK_ROUNDS % count).unwrap_or(0);
                     self.check_from_outside(index, out);
                 }
                 if index == 0 && self.now > self.joined_at + storage::LEASE_TICKS {
@@ -440,7 +440,7 @@ impl Chord {
     }
 
     /// Enters the ring, once all positions are located.
-    fn enter(&mut self, out: &mut Out) {
+    fn enter_ring(&mut self, out: &mut Out) {
         debug!("{} joined the ring", self.me);
         self.phase = Phase::Joined;
         self.handed_over = 0;
@@ -450,7 +450,7 @@ impl Chord {
         self.joined_at = self.now;
         self.leases.clear();
         for index in 0..self.virtuals.len() {
-            self.refill(index);
+            self.rebuild_successors(index);
             self.stabilise(index, out);
         }
     }
@@ -462,7 +462,7 @@ impl Chord {
             Phase::Leaving { waiting, .. } => return waiting.push(request),
             Phase::Joining { .. } | Phase::Joined => {}
         }
-        if self.known().is_empty() && self.items.live() > 0 {
+        if self.known_nodes().is_empty() && self.items.live() > 0 {
             let why = "it is the only node in its ring, so no other node can take over its keys";
             return done(request, Err(Failure::Refused(why)), out);
         }
@@ -498,21 +498,21 @@ impl Chord {
     fn stabilise(&mut self, index: usize, out: &mut Out) {
         let by = Point { at: self.virtuals[index].at, node: self.me };
         if self.virtuals[index].successors.is_empty() {
-            self.refill(index);
+            self.rebuild_successors(index);
         }
         let Some(&successor) = self.virtuals[index].successors.first() else { return };
-        // A request to this successor is pending. One to a previous successor is superseded.
+        // Sends no second request to the same successor. A pending request to a former successor is replaced.
         if self.virtuals[index].asked.is_some_and(|(point, _)| point == successor) {
             return;
         }
-        let until = self.now + ANSWER_TICKS;
+        let until = self.now + TIMEOUT_TICKS;
         self.virtuals[index].asked = Some((successor, until));
         self.due_at(until);
-        self.pass(successor.node, Message::Stabilise { of: successor.at, by }, out);
+        self.send_to(successor.node, Message::Stabilise { of: successor.at, by }, out);
     }
 
     /// Rebuilds a successor list from all known points.
-    fn refill(&mut self, index: usize) {
+    fn rebuild_successors(&mut self, index: usize) {
         let own = self.virtuals.iter().map(|table| Point { at: table.at, node: self.me });
         let known = self.virtuals.iter().flat_map(|table| {
             let before = table.predecessor.map(|(point, _)| point);
@@ -541,12 +541,12 @@ impl Chord {
             // Notifies the previous predecessor of its new successor at once, instead of at its next turn.
             if let Some((point, _)) = before.filter(|(point, _)| point.node != by.node) {
                 let news = self.neighbours(index, point.at);
-                self.pass(point.node, news, out);
+                self.send_to(point.node, news, out);
             }
-            self.compare(index, out);
+            self.compare_replicas(index, out);
         }
         let answer = self.neighbours(index, by.at);
-        self.pass(from, answer, out);
+        self.send_to(from, answer, out);
     }
 
     fn neighbours(&self, index: usize, to: Position) -> Message {
@@ -555,7 +555,7 @@ impl Chord {
         Message::Neighbours { to, of, predecessor, successors: table.successors.clone() }
     }
 
-    fn pass(&mut self, to: NodeId, message: Message, out: &mut Out) {
+    fn send_to(&mut self, to: NodeId, message: Message, out: &mut Out) {
         if to == self.me { self.own.push_back(message) } else { out.send(to, message) }
     }
 
@@ -585,20 +585,20 @@ impl Chord {
         });
         let replicas = table.replicas(me, self.options.replicas);
         let list = between.into_iter().chain([of]).chain(successors).take(MAX_LIST + 2);
-        if !table.follow(me, list.filter(|point| !self.suspects.contains_key(&point.node)), others) {
+        if !table.set_list(me, list.filter(|point| !self.suspects.contains_key(&point.node)), others) {
             return;
         }
         let has_changed = table.successors.first() != Some(&of);
         if table.replicas(me, self.options.replicas) != replicas {
-            self.compare(index, out);
+            self.compare_replicas(index, out);
         }
         if has_changed {
             self.stabilise(index, out);
         }
     }
 
-    /// Removes a node from the tables for this many ticks, even if others still name it. It returns sooner if it sends a
-    /// message as part of the ring.
+    /// Removes a node from the routing tables for this many ticks, even if other nodes still list it. It is readmitted
+    /// sooner if it sends a message as a ring member.
     fn exclude(&mut self, node: NodeId, ticks: u64, out: &mut Out) {
         if node == self.me {
             return;
@@ -616,7 +616,7 @@ impl Chord {
                 self.stabilise(index, out);
             }
             if self.virtuals[index].replicas(me, copies) != replicas {
-                self.compare(index, out);
+                self.compare_replicas(index, out);
             }
         }
     }
@@ -639,7 +639,7 @@ impl Chord {
     }
 
     /// All other nodes in the tables.
-    fn known(&self) -> Vec<NodeId> {
+    fn known_nodes(&self) -> Vec<NodeId> {
         let mut nodes: Vec<NodeId> = self.points().into_iter().map(|point| point.node).collect();
         nodes.sort_unstable();
         nodes.dedup();
@@ -707,7 +707,7 @@ fn fail_all(requests: impl Iterator<Item = RequestId>, why: &'static str, out: &
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// A starting node joins unless it has left. Then it first finishes handing off its remaining keys.
+/// A starting node joins the ring unless it had left; in that case it finishes handing off its remaining keys.
 fn initial_phase(durable: &DurableState) -> Phase {
     match (durable.left, durable.dht.is_empty() || mutant!(DhtLeavesWithKeys)) {
         (false, _) => Phase::Joining { pause: 0, defers: false },
@@ -726,7 +726,7 @@ impl Chord {
     /// A leaving node notifies all nodes in its tables, so that they need not wait for a timeout.
     fn announce_leave(&self, out: &mut Out) {
         if !mutant!(DhtLeavesUnsaid) {
-            self.known().into_iter().for_each(|node| out.send(node, Message::Leaving {}));
+            self.known_nodes().into_iter().for_each(|node| out.send(node, Message::Leaving {}));
         }
     }
 }

@@ -9,8 +9,7 @@ const BATCH: u64 = 1000;
 const MAX_LEAP: u64 = 1 << 40;
 /// An upper bound on the numbers used before a node's first state loss.
 const FIRST_INCARNATION_LIMIT: u64 = 1 << 30;
-/// Above `FIRST_INCARNATION_LIMIT` a node uses only every `STEP`-th number; the remainder is its number of state
-/// losses.
+/// After a state loss a node uses only numbers that equal its count of state losses modulo `STEP`.
 const STEP: u64 = 1 << 10;
 
 /// A sequence that never repeats a number, even after a crash, because its limit is persisted in advance.
@@ -19,10 +18,11 @@ const STEP: u64 = 1 << 10;
 /// reachable versions do not show which numbers are used: another call of this node may be about to write, and a
 /// version from before a crash may be on a node that does not answer.
 ///
-/// A node that has lost its state cannot know its last number, because numbers follow those of other nodes, and perhaps
-/// no reachable node has seen them. So it advances at least to [`FIRST_INCARNATION_LIMIT`]; from there on the remainder
-/// of its numbers by [`STEP`] is the number of its losses, so that two incarnations share no number. (After 1024 losses
-/// the remainders repeat.) It also advances above all numbers that it still holds, because a holder distinguishes its
+/// A node that has lost its state cannot know its last number: its numbers jump to exceed those of other nodes, and
+/// perhaps no reachable node has seen them. So it advances at least to [`FIRST_INCARNATION_LIMIT`], and from then on
+/// uses only numbers that equal its count of losses modulo [`STEP`]. Two incarnations thus share no number, up to 1024
+/// losses. It also advances above all numbers that it still stores, because a higher number marks the newer copy of a
+/// key.
 /// newer copy from the older one by their numbers.
 #[derive(Debug, Clone)]
 pub(super) struct DurableSequence {
@@ -38,8 +38,8 @@ impl DurableSequence {
     }
 
     /// Skips all numbers that the node may have used, given its number of state losses and its highest stored number.
-    pub(super) fn renew(&mut self, losses: u64, held: u64, out: &mut Out) {
-        let upto = renewed(self.reserved.max(held), losses);
+    pub(super) fn skip_lost_numbers(&mut self, losses: u64, held: u64, out: &mut Out) {
+        let upto = floor_after_loss(self.reserved.max(held), losses);
         (self.last, self.reserved) = (upto, upto);
         out.save(Record::Reserve { shelf: self.shelf, upto }.into());
     }
@@ -49,7 +49,7 @@ impl DurableSequence {
         self.reserved == 0
     }
 
-    /// The next number above this one; `None` if that exceeds the limit.
+    /// Issues a new number greater than `above`; `None` if that exceeds the limit.
     pub(super) fn next(&mut self, above: u64, out: &mut Out) -> Option<u64> {
         if above > self.last.saturating_add(MAX_LEAP) {
             return None;
@@ -66,16 +66,16 @@ impl DurableSequence {
     }
 }
 
-/// The next number above this one with the required remainder; in the first incarnation any number qualifies.
-const fn following(number: u64, remainder: u64) -> u64 {
+/// The next number above `number` with this remainder modulo `STEP`; in the first incarnation any number qualifies.
+const fn next_aligned(number: u64, remainder: u64) -> u64 {
     let next = number.saturating_add(1);
     if next < FIRST_INCARNATION_LIMIT { next } else { next.saturating_add((remainder + STEP - next % STEP) % STEP) }
 }
 
 /// The last number that counts as used after this many state losses, given the surviving reservation.
-pub(super) const fn renewed(reserved: u64, losses: u64) -> u64 {
+pub(super) const fn floor_after_loss(reserved: u64, losses: u64) -> u64 {
     let least = if reserved > FIRST_INCARNATION_LIMIT { reserved } else { FIRST_INCARNATION_LIMIT };
-    following(least, losses % STEP)
+    next_aligned(least, losses % STEP)
 }
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
@@ -84,7 +84,7 @@ impl DurableSequence {
     /// A new number is above every number that this node has issued, not only above the version that it replaces.
     fn first_unused_above(&self, above: u64) -> u64 {
         let last = if !mutant!(NumbersFollowWhatIsHeld) { self.last } else { 0 };
-        following(last.max(above), if self.reserved < FIRST_INCARNATION_LIMIT { 0 } else { self.reserved % STEP })
+        next_aligned(last.max(above), if self.reserved < FIRST_INCARNATION_LIMIT { 0 } else { self.reserved % STEP })
     }
 
     /// A number is reserved durably before it is used, together with the next batch.
@@ -144,9 +144,9 @@ pub(crate) mod tests {
         assert_eq!(numbers.next(0, &mut out), None, "they are used up");
     }
 
-    /// The node follows another one with high numbers, loses its own, and follows the same node again.
+    /// The node's numbers jump to exceed a peer's high ones, both before and after a state loss.
     #[test]
-    fn incarnations_share_no_number() {
+    fn sequence_numbers_are_not_reused_after_state_loss() {
         let mut given = std::collections::BTreeSet::new();
         let mut give = |numbers: &mut DurableSequence| {
             let mut out = Out::default();
@@ -161,7 +161,7 @@ pub(crate) mod tests {
         for losses in 1..100 {
             // After a loss the durable state is empty or rolled back.
             let mut numbers = DurableSequence::new(Namespace::Dht, if losses % 3 == 0 { reserved } else { 0 });
-            numbers.renew(losses, 0, &mut Out::default());
+            numbers.skip_lost_numbers(losses, 0, &mut Out::default());
             reserved = give(&mut numbers);
             assert_eq!(give(&mut DurableSequence::new(Namespace::Dht, reserved)) % STEP, losses, "after a crash, too");
         }

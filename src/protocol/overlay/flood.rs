@@ -147,7 +147,7 @@ pub struct Flood {
     /// Each neighbour, with the tick of its last message.
     neighbours: BTreeMap<NodeId, u64>,
     seen: BTreeSet<(NodeId, u64)>,
-    /// The same queries in order of arrival.
+    /// The recently seen queries in order of arrival, for eviction.
     order: VecDeque<(NodeId, u64)>,
     calls: BTreeMap<u64, Running>,
     rng: Pcg64Mcg,
@@ -272,7 +272,7 @@ impl Flood {
     fn send_keepalives(&mut self, out: &mut Out) {
         self.next_hello = self.now + HELLO_TICKS;
         let now = self.now;
-        self.neighbours.retain(|_, heard| *heard + SILENT_TICKS > now);
+        self.neighbours.retain(|_, seen_at| *seen_at + SILENT_TICKS > now);
         self.neighbours.keys().for_each(|&node| out.send(node, Message::Hello {}));
         let missing = self.options.neighbours.saturating_sub(self.neighbours.len());
         let mut others: Vec<NodeId> =
@@ -465,7 +465,7 @@ impl Flood {
         if !mutant!(FloodLivesForEver) { ttl.min(self.options.time_to_live).saturating_sub(1) } else { ttl }
     }
 
-    /// A new version is above the newest hit, and above the local copy, which another call may have set meanwhile.
+    /// A new stamp must exceed the newest hit and the local copy, which another call may have set meanwhile.
     fn next_stamp(&mut self, key: &Key, newest: Option<Stamp>, out: &mut Out) -> Option<Stamp> {
         let known = newest.max(self.items.stamp(key)).filter(|_| !mutant!(FloodStampsAnew));
         Some(Stamp { counter: self.numbers.next(known.map_or(0, |stamp| stamp.counter), out)?, node: self.me })

@@ -54,7 +54,7 @@ use crate::Out;
 use crate::types::{NodeId, RequestId, Value};
 
 /// The interval after which an unanswered request is resent.
-const ANSWER_TICKS: u64 = 50;
+const RESEND_TICKS: u64 = 50;
 /// The delay before a retry after an empty or negative response, so that two nodes that disagree do not busy-loop.
 const RETRY_TICKS: u64 = 1;
 /// The interval between claims, in ticks.
@@ -62,7 +62,7 @@ const CLAIM_TICKS: u64 = 100;
 /// The maximum number of copies per claim.
 const MAX_CLAIMS: usize = 64;
 /// The limit on issued but unregistered serial numbers; beyond it the oldest become invalid.
-const MAX_TICKETS: usize = 4096;
+const MAX_OPEN_SERIALS: usize = 4096;
 
 /// The messages of the index; see the table above.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -160,12 +160,12 @@ pub struct Index {
     /// Provides the serial numbers that the index issues.
     numbers: DurableSequence,
     /// The issued serial numbers that are not registered yet, with their node and key.
-    tickets: BTreeMap<u64, (NodeId, Key)>,
+    open_serials: BTreeMap<u64, (NodeId, Key)>,
     calls: BTreeMap<u64, Running>,
     now: u64,
     next_id: u64,
     next_claim: u64,
-    /// The last key claimed.
+    /// The last key reported to the index in a `Claim`; the next batch starts after it.
     claimed: Option<Key>,
 }
 
@@ -220,7 +220,7 @@ impl Index {
             items: std::mem::take(&mut durable.index),
             directory: std::mem::take(&mut durable.directory),
             numbers: DurableSequence::new(Namespace::Directory, durable.reserved(Namespace::Directory)),
-            tickets: BTreeMap::new(),
+            open_serials: BTreeMap::new(),
             calls: BTreeMap::new(),
             now: 0,
             next_id: u64::from(rng.random::<u32>()) << 24,
@@ -241,13 +241,13 @@ impl Index {
         let (until, written, saved) = (0, false, 0);
         let running = Running { request, call, deadline, state, until, holder, written, empty, saved, last_error };
         self.calls.insert(self.next_id, running);
-        self.ask(self.next_id, out);
+        self.send_request(self.next_id, out);
     }
 
     /// Sends or resends the message for the call's current state.
-    fn ask(&mut self, id: u64, out: &mut Out) {
+    fn send_request(&mut self, id: u64, out: &mut Out) {
         let Some(running) = self.calls.get_mut(&id) else { return };
-        running.until = self.now + ANSWER_TICKS;
+        running.until = self.now + RESEND_TICKS;
         let key = running.call.key().clone();
         match running.state {
             State::Asking => {
@@ -286,16 +286,16 @@ impl Index {
         }
     }
 
-    // The index.
+    // Handlers on the index node.
 
     fn on_ask(&mut self, from: NodeId, id: u64, key: Key, sets: bool, out: &mut Out) {
         let entry = self.directory.stamp(&key);
         let has_room = entry.is_some() || self.directory.has_room(&entry_of(&key, Stamp { counter: 0, node: from }));
         let serial = if sets && has_room { self.numbers.next(0, out) } else { None };
         if let Some(serial) = serial {
-            self.tickets.insert(serial, (from, key));
-            if self.tickets.len() > MAX_TICKETS {
-                self.tickets.pop_first();
+            self.open_serials.insert(serial, (from, key));
+            if self.open_serials.len() > MAX_OPEN_SERIALS {
+                self.open_serials.pop_first();
             }
         }
         out.send(from, Message::Holder { id, entry, serial });
@@ -312,7 +312,7 @@ impl Index {
             return out.send(from, Message::Entered { id, serial, done: false });
         }
         self.invalidate_serials(from, &key, serial);
-        self.enter(item, out);
+        self.register_entry(item, out);
         out.send(from, Message::Entered { id, serial, done: true });
         // A holder that sets the key again has only its new copy.
         if let Some(before) = before.filter(|before| before.node != from) {
@@ -322,9 +322,9 @@ impl Index {
 
     fn on_strike(&mut self, from: NodeId, id: u64, key: Key, entry: Stamp, out: &mut Out) {
         let before = self.directory.stamp(&key);
-        let done = before.is_none_or(|before| may_strike(before, entry));
+        let done = before.is_none_or(|before| may_delete_entry(before, entry));
         if let Some(before) = before.filter(|_| done) {
-            self.strike(&key, out);
+            self.delete_entry(&key, out);
             out.send(before.node, Message::Drop { key, serial: before.counter });
         }
         out.send(from, Message::Entered { id, serial: entry.counter, done });
@@ -337,17 +337,17 @@ impl Index {
         for (key, serial) in copies {
             let Some(entry) = self.directory.stamp(&key) else { continue };
             if is_superseded(entry, from) {
-                // The number may be about to become an entry, which must not refer to a deleted copy.
+                // The serial number may still be registered, and an entry must not refer to a deleted copy.
                 self.invalidate_serials(from, &key, serial);
                 out.send(from, Message::Drop { key, serial });
-            } else if entry.node == from && entry.counter < serial && self.tickets.remove(&serial).is_some() {
+            } else if entry.node == from && entry.counter < serial && self.open_serials.remove(&serial).is_some() {
                 // The holder has a newer copy, but its `Enter` did not arrive.
-                self.enter(entry_of(&key, Stamp { counter: serial, node: from }), out);
+                self.register_entry(entry_of(&key, Stamp { counter: serial, node: from }), out);
             }
         }
     }
 
-    // The requester, which may also be the index.
+    // Handlers on the requesting node, which may also be the index.
 
     fn on_holder(&mut self, id: u64, entry: Option<Stamp>, serial: Option<u64>, out: &mut Out) {
         let Some(running) = self.calls.get_mut(&id).filter(|running| running.state == State::Asking) else { return };
@@ -384,7 +384,7 @@ impl Index {
                 self.items.put(item);
             }
         }
-        self.ask(id, out);
+        self.send_request(id, out);
     }
 
     fn on_entered(&mut self, id: u64, of: u64, is_done: bool, out: &mut Out) {
@@ -439,7 +439,7 @@ impl Index {
     pub fn on_tick(&mut self, out: &mut Out) {
         self.now += 1;
         if self.now >= self.next_claim {
-            self.claim(out);
+            self.send_claims(out);
         }
         let due = |running: &Running| running.until <= self.now || running.deadline <= self.now;
         let due: Vec<u64> = self.calls.iter().filter(|(_, running)| due(running)).map(|(&id, _)| id).collect();
@@ -454,12 +454,12 @@ impl Index {
             if matches!(running.state, State::Fetching(_)) {
                 running.state = State::Asking;
             }
-            self.ask(id, out);
+            self.send_request(id, out);
         }
     }
 
     /// Reports the next batch of copies to the index.
-    fn claim(&mut self, out: &mut Out) {
+    fn send_claims(&mut self, out: &mut Out) {
         self.next_claim = self.now + CLAIM_TICKS;
         let batch = self.items.behind(self.claimed.as_ref()).take(MAX_CLAIMS);
         let copies: Vec<(Key, u64)> = batch.map(|(key, version)| (key.clone(), version.stamp.counter)).collect();
@@ -507,7 +507,7 @@ fn is_registered(current: Option<Stamp>, entry: Stamp) -> bool {
 }
 
 /// A removal deletes only the entry that it has read, not a replacement.
-fn may_strike(current: Stamp, entry: Stamp) -> bool {
+fn may_delete_entry(current: Stamp, entry: Stamp) -> bool {
     current == entry || mutant!(IndexStrikesAny)
 }
 
@@ -531,17 +531,17 @@ fn persist_copy(item: &Item, out: &mut Out) {
 impl Index {
     /// A serial number is valid for one entry, of the node and key that it was issued for.
     fn is_issued(&self, serial: u64, holder: NodeId, key: &Key) -> bool {
-        self.tickets.get(&serial).is_some_and(|(to, of)| *to == holder && of == key) || mutant!(IndexEntersAgain)
+        self.open_serials.get(&serial).is_some_and(|(to, of)| *to == holder && of == key) || mutant!(IndexEntersAgain)
     }
 
     /// A holder has only its newest copy, so its serial numbers up to this one become invalid.
     fn invalidate_serials(&mut self, holder: NodeId, key: &Key, upto: u64) {
         let is_void = |serial: u64| if !mutant!(IndexEntersEarlier) { serial <= upto } else { serial == upto };
-        self.tickets.retain(|&serial, (to, of)| !(is_void(serial) && *to == holder && of == key));
+        self.open_serials.retain(|&serial, (to, of)| !(is_void(serial) && *to == holder && of == key));
     }
 
     /// An entry is durable before it is confirmed.
-    fn enter(&mut self, item: Item, out: &mut Out) {
+    fn register_entry(&mut self, item: Item, out: &mut Out) {
         if !mutant!(IndexEntryUnsaved) {
             out.save(Record::Hold { shelf: Namespace::Directory, item: item.clone() }.into());
         }
@@ -549,7 +549,7 @@ impl Index {
     }
 
     /// An entry is deleted durably before the removal is confirmed.
-    fn strike(&mut self, key: &Key, out: &mut Out) {
+    fn delete_entry(&mut self, key: &Key, out: &mut Out) {
         if !mutant!(IndexStrikesNothing) {
             out.save(Record::Release { shelf: Namespace::Directory, key: key.clone() }.into());
             self.directory.forget(key);

@@ -74,7 +74,7 @@ impl Items {
         first.chain(second.into_iter().flatten()).map(|((at, key), version)| (*at, key, version))
     }
 
-    /// The keys after this one, in ring order; all keys for `None`.
+    /// The keys after `key`, in ring order; all keys for `None`.
     pub fn behind(&self, key: Option<&Key>) -> impl Iterator<Item = (&Key, &Version)> {
         let from = key.map_or(Unbounded, |key| Excluded((key.position(), key.clone())));
         self.versions.range((from, Unbounded)).map(|((_, key), version)| (key, version))
@@ -85,8 +85,8 @@ impl Items {
         self.versions.iter().map(|((_, key), version)| (key, version))
     }
 
-    /// A hash of the positions and stamps in (from, to], in the form of a position; almost certainly equal only if they
-    /// are.
+    /// A hash of the positions and stamps in (from, to], returned as a `Position`. Replicas compare it to detect
+    /// differences.
     #[must_use]
     pub fn digest(&self, from: Position, to: Position) -> Position {
         let mut hash = Xxh3::new();
@@ -142,7 +142,7 @@ pub(crate) mod tests {
     }
 
     proptest::proptest! {
-        /// Compares the arc with a test of every single key.
+        /// Compares the range query with a linear scan of all keys.
         #[test]
         fn between_returns_exactly_the_keys_in_the_arc(keys in proptest::collection::btree_set("[a-z]{1,3}", 0..40), from: u64, to: u64) {
             let mut items = Items::default();

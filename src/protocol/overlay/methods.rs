@@ -58,7 +58,7 @@ pub struct KeyAnswer {
 type Started = Result<Plan<KeyAnswer>, Fault>;
 
 /// Plans an operation on a key, and converts its result.
-fn with_key(
+fn plan_key_call(
     node_info: &NodeInfo,
     which: OverlayKind,
     text: &str,
@@ -91,7 +91,7 @@ fn ask(
     let (me, deadline_ticks) = (node_info.id, deadline(options.deadline_ms)?);
     let then = move |done: Done| {
         let done = done.of::<Overlay>().unwrap_or(Err(Failure::Restarted));
-        Plan::Answer(done.map(answer).map_err(|failure| failed(me, &failure, &about)))
+        Plan::Answer(done.map(answer).map_err(|failure| to_fault(me, &failure, &about)))
     };
     Ok(Plan::ask(ask.into(), deadline_ticks, then))
 }
@@ -105,7 +105,7 @@ macro_rules! keys {
             fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Started {
                 let Self { key, value, options } = self;
                 check_size(&value, "it was not written")?;
-                with_key(node_info, OverlayKind::$which, &key, |key| Call::Set { key, value }, options)
+                plan_key_call(node_info, OverlayKind::$which, &key, |key| Call::Set { key, value }, options)
             }
         }
 
@@ -113,7 +113,7 @@ macro_rules! keys {
             type Node = NodeInfo;
 
             fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Started {
-                with_key(node_info, OverlayKind::$which, &self.key, |key| Call::Get { key }, self.options)
+                plan_key_call(node_info, OverlayKind::$which, &self.key, |key| Call::Get { key }, self.options)
             }
         }
 
@@ -121,7 +121,7 @@ macro_rules! keys {
             type Node = NodeInfo;
 
             fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Started {
-                with_key(node_info, OverlayKind::$which, &self.key, |key| Call::Remove { key }, self.options)
+                plan_key_call(node_info, OverlayKind::$which, &self.key, |key| Call::Remove { key }, self.options)
             }
         }
     )*};
@@ -197,7 +197,7 @@ impl Method for Join {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Started {
-        membership(node_info, true, self.options)
+        plan_join_or_leave(node_info, true, self.options)
     }
 }
 
@@ -211,11 +211,11 @@ impl Method for Leave {
     type Node = NodeInfo;
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Started {
-        membership(node_info, false, self.options)
+        plan_join_or_leave(node_info, false, self.options)
     }
 }
 
-fn membership(node_info: &NodeInfo, joins: bool, options: OverlayOptions) -> Started {
+fn plan_join_or_leave(node_info: &NodeInfo, joins: bool, options: OverlayOptions) -> Started {
     ask(node_info, Ask::Ring { joins }, options, "the ring".to_owned(), |answer| KeyAnswer {
         found: None,
         value: None,
@@ -225,7 +225,7 @@ fn membership(node_info: &NodeInfo, joins: bool, options: OverlayOptions) -> Sta
     })
 }
 
-fn failed(me: NodeId, failure: &Failure, about: &str) -> Fault {
+fn to_fault(me: NodeId, failure: &Failure, about: &str) -> Fault {
     match failure {
         Failure::NotFound => NO_KEY.fault(format!("{about} not found by {me}; nothing was changed")),
         Failure::Unavailable(why) => NOT_REACHED

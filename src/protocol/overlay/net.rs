@@ -26,7 +26,7 @@ pub struct Start {
     /// The node with the index.
     server: NodeId,
     options: Options,
-    memory: DurableState,
+    state: DurableState,
     rng: Pcg64Mcg,
 }
 
@@ -68,12 +68,12 @@ macro_rules! member {
 }
 
 member!(Chord, Dht, |mut start| {
-    Self::new(start.id, start.contacts, start.options.chord, &mut start.memory, start.rng)
+    Self::new(start.id, start.contacts, start.options.chord, &mut start.state, start.rng)
 });
 member!(Flood, Flood, |mut start| {
-    Self::new(start.id, start.contacts, start.options.flood, &mut start.memory, start.rng)
+    Self::new(start.id, start.contacts, start.options.flood, &mut start.state, start.rng)
 });
-member!(Index, Index, |mut start| Self::new(start.id, start.server, &mut start.memory, start.rng));
+member!(Index, Index, |mut start| Self::new(start.id, start.server, &mut start.state, start.rng));
 
 /// A message in transit.
 #[derive(Clone)]
@@ -89,7 +89,7 @@ struct NodeSlot<P> {
     node: Option<P>,
     contacts: Vec<NodeId>,
     /// Its durable state, if it is kept.
-    memory: DurableState,
+    state: DurableState,
 }
 
 /// Describes a message between two nodes, or returns `None` to hide it.
@@ -156,7 +156,7 @@ impl<P: Member> Net<P> {
     /// Adds a node that knows these contacts.
     pub fn add(&mut self, contacts: Vec<NodeId>) -> NodeId {
         let id = id(u32::try_from(self.slots.len() + 1).unwrap_or(u32::MAX));
-        self.slots.push(NodeSlot { node: None, contacts, memory: DurableState::default() });
+        self.slots.push(NodeSlot { node: None, contacts, state: DurableState::default() });
         self.start(id);
         id
     }
@@ -166,8 +166,8 @@ impl<P: Member> Net<P> {
         let rng = Pcg64Mcg::seed_from_u64(self.rng.random());
         let (server, options) = (self.server, self.options);
         let slot = &mut self.slots[index(id)];
-        let memory = if self.durable { slot.memory.clone() } else { DurableState::default() };
-        slot.node = Some(P::start(Start { id, contacts: slot.contacts.clone(), server, options, memory, rng }));
+        let state = if self.durable { slot.state.clone() } else { DurableState::default() };
+        slot.node = Some(P::start(Start { id, contacts: slot.contacts.clone(), server, options, state, rng }));
     }
 
     /// Stops a node without notice.
@@ -303,7 +303,7 @@ impl<P: Member> Net<P> {
                     }
                 }
                 Effect::Save(record) | Effect::Note(record) if self.durable => {
-                    Overlay::saved(&record).into_iter().for_each(|it| self.slots[index(from)].memory.apply(it));
+                    Overlay::saved(&record).into_iter().for_each(|it| self.slots[index(from)].state.apply(it));
                 }
                 Effect::Notify(Event::Done { request, done }) => {
                     self.outcomes.extend(done.of::<Overlay>().map(|result| (request, result)));

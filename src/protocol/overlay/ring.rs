@@ -20,7 +20,8 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::types::NodeId;
 
-/// Separates keys from nodes, so that a key whose text looks like a node does not get the node's position.
+/// The hash seed for keys. It differs from the seed for nodes, so that a key that looks like a node's name does not get
+/// that node's position.
 const KEYS: u64 = 1;
 const NODES: u64 = 2;
 
@@ -259,7 +260,7 @@ mod tests {
 
     /// With more virtual nodes the shares become more equal: the deviation falls with the square root of their number.
     #[test]
-    fn virtual_nodes_balance() {
+    fn more_virtual_nodes_balance_the_ring_better() {
         let longest = |virtual_nodes: u32| {
             let mut ring = Ring::default();
             (1..=200).for_each(|node| ring.add(id(node), virtual_nodes));

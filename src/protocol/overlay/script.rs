@@ -12,13 +12,13 @@ use crate::types::{NodeId, RequestId, Value};
 /// The commands and outputs that differ between the overlays.
 pub(crate) trait Scripted: Member {
     /// Describes a message; `None` for periodic maintenance.
-    fn shown(message: &Message) -> Option<String>;
+    fn describe_message(message: &Message) -> Option<String>;
     /// The data on a node, in one line.
-    fn holds(&self) -> String;
-    /// The rest of a node's state.
+    fn describe_keys(&self) -> String;
+    /// Describes a node's state other than its keys.
     fn show(&self) -> String;
     /// Makes a node leave or rejoin; `false` for any other command.
-    fn moves(&mut self, name: &str, request: RequestId, deadline_ticks: u64, out: &mut Out) -> bool;
+    fn join_or_leave(&mut self, name: &str, request: RequestId, deadline_ticks: u64, out: &mut Out) -> bool;
 }
 
 /// The network before a script's first command, `nodes`.
@@ -27,7 +27,7 @@ pub(crate) fn empty<P: Scripted>() -> Net<P> {
 }
 
 fn show<P: Scripted>(from: NodeId, to: NodeId, message: &Message) -> Option<String> {
-    P::shown(message).map(|text| format!("{from} → {to} {text}"))
+    P::describe_message(message).map(|text| format!("{from} → {to} {text}"))
 }
 
 impl<P: Scripted> Interpreter for Net<P> {
@@ -74,7 +74,7 @@ fn run<P: Scripted>(net: &mut Net<P>, name: &str, args: &mut Args<'_>) -> Fallib
         "leave" | "join" => {
             let (on, request) = (node(args)?, net.name());
             let mut knows = false;
-            net.step(on, |node, out| knows = node.moves(name, request, 3000, out));
+            net.step(on, |node, out| knows = node.join_or_leave(name, request, 3000, out));
             if !knows {
                 return Err(format!("this overlay knows no '{name}'").into());
             }
@@ -104,7 +104,7 @@ fn run<P: Scripted>(net: &mut Net<P>, name: &str, args: &mut Args<'_>) -> Fallib
         "heal" => net.heal(),
         "holds" => {
             for (id, node) in net.running() {
-                writeln!(text, "{id}: {}", node.holds())?;
+                writeln!(text, "{id}: {}", node.describe_keys())?;
             }
         }
         "show" => {
@@ -137,7 +137,7 @@ fn describe(outcome: &Outcome) -> String {
 }
 
 /// Keys and their values, in one line.
-pub(crate) fn listed(items: &crate::overlay::items::Items) -> String {
+pub(crate) fn format_items(items: &crate::overlay::items::Items) -> String {
     let mut items: Vec<String> = items
         .iter()
         .map(|(key, version)| {

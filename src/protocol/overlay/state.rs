@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use super::counter::renewed;
+use super::counter::floor_after_loss;
 use super::items::Items;
 use super::record::{Namespace, Record};
 use super::{Item, Key, Stamp, Version};
@@ -40,7 +40,7 @@ impl DurableState {
     }
 
     /// The highest number known to be used: reserved, or in the stamp of a stored version.
-    fn known(&self, shelf: Namespace) -> u64 {
+    fn highest_used(&self, shelf: Namespace) -> u64 {
         let held = match shelf {
             Namespace::Dht => &self.dht,
             Namespace::Flood => &self.flood,
@@ -50,7 +50,7 @@ impl DurableState {
         self.reserved(shelf).max(held.highest())
     }
 
-    const fn shelf(&mut self, shelf: Namespace) -> &mut Items {
+    const fn items_mut(&mut self, shelf: Namespace) -> &mut Items {
         match shelf {
             Namespace::Dht => &mut self.dht,
             Namespace::Flood => &mut self.flood,
@@ -95,8 +95,8 @@ const RESERVED: Table = Table {
     ) WITHOUT ROWID",
 };
 
-/// A number in a row. The protocol keeps numbers far below the limit of signed integers.
-fn number(number: u64) -> Field<'static> {
+/// Converts a number to a database field. The protocol keeps numbers far below the limit of signed integers.
+fn to_int(number: u64) -> Field<'static> {
     Field::Int(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
@@ -106,8 +106,8 @@ impl Persistent for DurableState {
 
     fn apply(&mut self, record: &Record) {
         match record {
-            Record::Hold { shelf, item } => self.shelf(*shelf).put(item.clone()),
-            Record::Release { shelf, key } => self.shelf(*shelf).forget(key),
+            Record::Hold { shelf, item } => self.items_mut(*shelf).put(item.clone()),
+            Record::Release { shelf, key } => self.items_mut(*shelf).forget(key),
             Record::Membership { joined } => self.left = !joined,
             Record::Reserve { shelf, upto } => _ = self.reserved.insert(*shelf, *upto),
         }
@@ -119,12 +119,12 @@ impl Persistent for DurableState {
                 let value = value.as_ref().map_or(Field::Null, |value| Field::Text(value.as_str()));
                 let key = [Field::Text(shelf.name()), Field::Text(key.as_str())];
                 writer
-                    .put(KEYS.name, &[key[0], key[1], number(stamp.counter), number(stamp.node.number().into()), value])
+                    .put(KEYS.name, &[key[0], key[1], to_int(stamp.counter), to_int(stamp.node.number().into()), value])
             }
             Record::Release { shelf, key } => {
                 writer.remove(KEYS.name, &[Field::Text(shelf.name()), Field::Text(key.as_str())])
             }
-            Record::Reserve { shelf, upto } => writer.put(RESERVED.name, &[Field::Text(shelf.name()), number(*upto)]),
+            Record::Reserve { shelf, upto } => writer.put(RESERVED.name, &[Field::Text(shelf.name()), to_int(*upto)]),
             Record::Membership { joined: true } => writer.clear(LEFT.name),
             Record::Membership { joined: false } => writer.put(LEFT.name, &[Field::Int(1)]),
         }
@@ -154,7 +154,7 @@ impl Persistent for DurableState {
 
     /// Advances the reservations as a recovery does, so that no sequence number is reused.
     fn give_up(&self, losses: u64) -> Vec<Record> {
-        let reserve = |(shelf, _)| Record::Reserve { shelf, upto: renewed(self.known(shelf), losses) };
+        let reserve = |(shelf, _)| Record::Reserve { shelf, upto: floor_after_loss(self.highest_used(shelf), losses) };
         Namespace::ALL.map(reserve).into()
     }
 

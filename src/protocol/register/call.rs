@@ -85,8 +85,8 @@ impl Call {
     /// The failure to report at the call's deadline.
     pub(super) fn failure(self) -> Failure {
         match (self.phase, self.operation) {
-            (Phase::Querying(heard), _) => {
-                Failure::Unavailable { heard: heard.into_keys().collect(), needed: self.sizes.read }
+            (Phase::Querying(responses), _) => {
+                Failure::Unavailable { heard: responses.into_keys().collect(), needed: self.sizes.read }
             }
             (Phase::Storing(_, stored), Operation::Read) => {
                 Failure::Unavailable { heard: stored.into_iter().collect(), needed: self.sizes.write }

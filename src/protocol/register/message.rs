@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use super::state::{Timestamp, Timestamped};
 use crate::wire::alone;
 
-/// The messages of the register; the table in [`super`] lists their senders and occasions. `call` is the coordinator's
-/// number for its client's call; a response counts only for that call.
+/// The messages of the register; the table in [`super`] lists their senders and purposes. `call` is the coordinator's
+/// ID for a client's call; a response counts only for that call.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {

@@ -116,7 +116,7 @@ fn ask<A: 'static>(
     let then = move |done: ask::Done| {
         let done = done.of::<Register>().unwrap_or(Err(Failure::Restarted));
         let answered = done.and_then(|done| answer(done).ok_or(Failure::Restarted));
-        Plan::Answer(answered.map_err(|failure| failed(me, &name, &failure)))
+        Plan::Answer(answered.map_err(|failure| to_fault(me, &name, &failure)))
     };
     Ok(Plan::ask(ask, deadline_ticks, then))
 }
@@ -191,7 +191,7 @@ fn quorum(host: &mut Host, sizes: Option<(u32, u32)>, lab: bool) -> Result<Quoru
     Ok(Quorum { read: read as u64, write: write as u64, nodes: nodes as u64, intersect })
 }
 
-fn failed(me: NodeId, name: &str, failure: &Failure) -> Fault {
+fn to_fault(me: NodeId, name: &str, failure: &Failure) -> Fault {
     let names = |nodes: &[NodeId]| {
         let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
         if names.is_empty() { "no node".to_owned() } else { names.join(", ") }

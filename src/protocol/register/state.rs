@@ -31,7 +31,7 @@ pub struct Timestamped {
     pub value: Value,
 }
 
-// Traces contain this output, so it keeps the name that releases printed.
+// Traces contain this output, so it keeps the type name that earlier releases printed.
 impl std::fmt::Debug for Timestamped {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { timestamp, value } = self;

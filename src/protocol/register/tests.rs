@@ -1,5 +1,5 @@
-//! Random schedules of a simulated cluster, checked by the order of timestamps. The scripts of the register run
-//! together with those of the board.
+//! Runs random schedules on a simulated cluster, and checks the order of timestamps. The register's golden scripts run
+//! in `eventual::tests::scripts`.
 
 use proptest::prelude::*;
 
@@ -18,8 +18,8 @@ proptest! {
     /// With a single client each call begins after the last one has ended: a read never returns a lower timestamp than
     /// before, and a write uses a higher one.
     #[test]
-    fn timestamps_rise(choices in prop::collection::vec(any::<(u8, u8, u8)>(), 1..60)) {
-        let mut world = BoardCluster::of(5, eventual::Options::default());
+    fn timestamps_never_decrease_across_sequential_calls(choices in prop::collection::vec(any::<(u8, u8, u8)>(), 1..60)) {
+        let mut world = BoardCluster::with_nodes(5, eventual::Options::default());
         let ids = world.ids();
         let mut last: Option<Timestamp> = None;
         for (number, &(kind, at, other)) in choices.iter().enumerate() {

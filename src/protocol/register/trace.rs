@@ -11,10 +11,10 @@ impl Message {
                 Description { call: Some(query.call), ..Description::named(name, format!("'{}'", query.name)) }
             }
             Self::Held(answer) => match &answer.held {
-                Some(held) => holds(name, held),
+                Some(held) => describe_copy(name, held),
                 None => Description::named(name, "never written"),
             },
-            Self::Store(store) => holds(name, &store.held),
+            Self::Store(store) => describe_copy(name, &store.held),
             Self::Stored(stored) => Description::named(name, format!("holds {}", stored.timestamp)),
         }
     }
@@ -22,12 +22,12 @@ impl Message {
 
 impl Record {
     pub(crate) fn about(&self) -> Description {
-        holds("register.holds", &self.held)
+        describe_copy("register.holds", &self.held)
     }
 }
 
 /// Describes the result of a call.
-pub(crate) fn ended(result: &Result<Done, Failure>) -> String {
+pub(crate) fn describe_result(result: &Result<Done, Failure>) -> String {
     match result {
         Ok(Done::Written(timestamp)) => format!("written at {timestamp}"),
         Ok(Done::Read(Some(held))) => format!("read the value written at {}", held.timestamp),
@@ -41,6 +41,6 @@ pub(crate) fn ended(result: &Result<Done, Failure>) -> String {
     }
 }
 
-fn holds(name: &'static str, held: &Timestamped) -> Description {
+fn describe_copy(name: &'static str, held: &Timestamped) -> Description {
     Description::named(name, format!("at {}", held.timestamp)).with_value(&held.value)
 }

@@ -9,12 +9,12 @@ use crate::cluster::View;
 use crate::log::members::Membership;
 use crate::quorum::Configuration;
 
-/// The last assignment. Before the first one the initial members are the acceptors.
+/// The latest assignment of acceptors. Until there is one, the initial members are the acceptors.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Acceptors {
-    /// The index of its entry; 0 before the first.
+    /// The log index of the assignment; 0 if there is none yet.
     number: u64,
-    /// An encoded [`Membership`]; empty before the first.
+    /// The acceptors, as an encoded [`Membership`]; empty if there is no assignment yet.
     #[serde(with = "serde_bytes")]
     members: Vec<u8>,
     /// The encoded previous acceptors; empty outside a handoff.

@@ -87,7 +87,7 @@ impl Board {
         self.last_id = id;
         self.bytes = bytes;
         self.posts.insert(id, Post { text: Arc::clone(&text), author, at });
-        Ok(self.changed(at, BoardEvent { id, change: BoardChange::Posted(text), author }, limits, notices))
+        Ok(self.record_change(at, BoardEvent { id, change: BoardChange::Posted(text), author }, limits, notices))
     }
 
     pub(super) fn modify(
@@ -105,7 +105,7 @@ impl Board {
         let post = Post { text: Arc::clone(&text), ..*post };
         self.bytes = bytes;
         self.posts.insert(id, post);
-        Ok(self.changed(at, BoardEvent { id, change: BoardChange::Modified(text), author }, limits, notices))
+        Ok(self.record_change(at, BoardEvent { id, change: BoardChange::Modified(text), author }, limits, notices))
     }
 
     pub(super) fn delete(
@@ -118,10 +118,10 @@ impl Board {
     ) -> Result<Reply, Refusal> {
         let (_, post) = self.posts.remove(&id).ok_or(Refusal::NoPost { id })?;
         self.bytes -= post.text.len() as u64;
-        Ok(self.changed(at, BoardEvent { id, change: BoardChange::Deleted, author }, limits, notices))
+        Ok(self.record_change(at, BoardEvent { id, change: BoardChange::Deleted, author }, limits, notices))
     }
 
-    fn changed(&mut self, at: Position, event: BoardEvent, limits: &Limits, notices: &mut Vec<Notice>) -> Reply {
+    fn record_change(&mut self, at: Position, event: BoardEvent, limits: &Limits, notices: &mut Vec<Notice>) -> Reply {
         let id = event.id;
         self.journal.push(at, event, limits);
         notices.push(Notice::Board);

@@ -225,8 +225,9 @@ impl WriteOptions {
     }
 }
 
-/// Runs `write` only if a token given without its lock holds one that the caller may read. A token of any other lock
-/// gets the same fault as an expired one. `request` is the write's request ID, scoped to the caller.
+/// Authorizes a fencing token that was given without a lock name: runs `write` only if the caller may read the token's
+/// lock. Otherwise the caller gets the same fault as for an expired token. `request` is the write's request ID, scoped
+/// to the caller.
 ///
 /// The outcome of a fenced write reveals whether the token holds its lock, so the caller must be allowed to read that
 /// lock. Only the state knows which lock that is. A token never moves to another lock, so one linearizable read before
@@ -335,7 +336,7 @@ impl ReadOptions {
 }
 
 /// Makes a read request, and continues with the replicated state once that is recent enough. If the request fails, the
-/// fault describes the outcome with `nothing`.
+/// fault's message includes the text `nothing`, such as "nothing was read".
 pub(crate) fn after_read<A>(
     node_info: NodeInfo,
     ask: Ask,
@@ -386,11 +387,11 @@ fn watch_from<A: 'static>(
 ) -> Plan<A> {
     let same = topic.clone();
     let watch = move |host: &Host, last: bool| {
-        let (strong, history) = (host.strong()?, HistoryId::of(host));
+        let (strong, history) = (host.strong()?, HistoryId::from_host(host));
         match since.relation(strong, history) {
             Relation::Within => look(strong, history, last).map(Plan::Answer),
-            // Either the position belongs to another history, or this node lags behind the one that issued it. A
-            // linearizable read decides which.
+            // Either the position belongs to another history, or this node lags behind the node that issued it. A
+            // linearizable read distinguishes the two cases.
             Relation::Ahead if !is_current => {
                 let (topic, look) = (same.clone(), look.clone());
                 let deadline_ticks = for_ticks.max(ticks(DEFAULT_DEADLINE));
@@ -416,16 +417,17 @@ pub enum AnyWrote {
 }
 
 impl AnyWrote {
-    pub(super) fn of(reply: Reply) -> Result<Self, Fault> {
+    pub(super) fn from_reply(reply: Reply) -> Result<Self, Fault> {
         match reply {
             Reply::Lock { standing, .. } => Ok(Self::Lock(standing.into())),
-            reply @ Reply::Txn { .. } => TxnAnswer::of(reply).map(Self::Txn),
+            reply @ Reply::Txn { .. } => TxnAnswer::from_reply(reply).map(Self::Txn),
             reply => reply.wrote().map(Self::Wrote),
         }
     }
 }
 
-/// The fault for a failed request. `nothing` describes the outcome if the failure is definite.
+/// The fault for a failed request. If the failure is definite, the message includes the text `nothing`, such as
+/// "nothing was written".
 pub(crate) fn failed(node_info: &NodeInfo, failure: &Failure, nothing: &str) -> Fault {
     let NodeInfo { id, address, .. } = node_info;
     match failure {

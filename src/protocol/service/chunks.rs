@@ -62,7 +62,7 @@ impl<'a> ChunkWriter<'a> {
 pub fn write(rows: &[u8], after: FilePosition, to: &mut dyn Write) -> io::Result<FilePosition> {
     // A row is part of a request, whose limit is far below 4 GiB.
     let length = u32::try_from(rows.len()).map_err(|_| ErrorKind::InvalidInput)?;
-    let hash = chained(after.hash, rows);
+    let hash = chain_hash(after.hash, rows);
     to.write_all(&[&length.to_le_bytes()[..], &hash.to_le_bytes()].concat())?;
     to.write_all(rows)?;
     Ok(FilePosition { end: after.end + (HEAD_BYTES + rows.len()) as u64, hash })
@@ -102,7 +102,7 @@ pub fn read_chunk(from: &mut impl Read, now: FilePosition, rows: &mut Vec<u8>) -
     if rows.len() as u64 != length {
         return Err(corrupt("truncated, or its length is corrupt"));
     }
-    if hash != chained(now.hash, rows) {
+    if hash != chain_hash(now.hash, rows) {
         return Err(corrupt("checksum mismatch"));
     }
     Ok(FilePosition { end: now.end + (HEAD_BYTES + rows.len()) as u64, hash })
@@ -112,7 +112,7 @@ fn corrupt(what: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, what)
 }
 
-fn chained(previous: u64, rows: &[u8]) -> u64 {
+fn chain_hash(previous: u64, rows: &[u8]) -> u64 {
     let mut hasher = Xxh3Default::new();
     hasher.update(&previous.to_le_bytes());
     hasher.update(rows);
@@ -121,13 +121,13 @@ fn chained(previous: u64, rows: &[u8]) -> u64 {
 
 /// Appends a value's postcard form. This cannot fail for the plain types of the state.
 pub(super) fn encode(value: &(impl Serialize + ?Sized), out: &mut Vec<u8>) {
-    _ = postcard::serialize_with_flavor(value, Appending(out));
+    _ = postcard::serialize_with_flavor(value, VecSink(out));
 }
 
 /// Appends postcard's output to a vector.
-struct Appending<'a>(&'a mut Vec<u8>);
+struct VecSink<'a>(&'a mut Vec<u8>);
 
-impl postcard::ser_flavors::Flavor for Appending<'_> {
+impl postcard::ser_flavors::Flavor for VecSink<'_> {
     type Output = ();
 
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {

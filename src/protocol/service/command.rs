@@ -47,10 +47,10 @@ pub const V7: u8 = 7;
 pub const V6: u8 = 6;
 /// The first version.
 const FIRST: u8 = 1;
-/// The first version that a command may have although its action is older: see [`raise`].
+/// The lowest version that [`raise`] may give a command whose action is from an earlier version.
 const RAISED: u8 = 5;
 
-/// The length of the part before postcard: the version and the time.
+/// The length of the fixed header, which holds the version and the log time.
 const HEADER: usize = 1 + size_of::<u64>();
 
 /// The maximum size of an encoded transaction: one value of the maximum size, and names.
@@ -468,8 +468,7 @@ impl<'a> Command<'a> {
         let ((author, request), action_bytes) = postcard::take_from_bytes(rest)?;
         let (action, trailing): (Action<'_>, _) = postcard::take_from_bytes(action_bytes)?;
         // The version must match the action, or nodes of different versions would disagree about the entry. The
-        // exception: releases that could change the limits without waiting for all members wrote that action as version
-        // 1.
+        // exception is `KvLimit`, which some earlier releases wrote as version 1.
         let is_early = version == FIRST && matches!(action, Action::KvLimit { .. });
         let is_raised = version >= RAISED.max(action.version());
         if action.version() != version && !is_early && !is_raised {
@@ -482,7 +481,7 @@ impl<'a> Command<'a> {
     }
 
     /// Runs the checks that need no state: the validity of names and the length of strings. The node that receives a
-    /// call runs them before it uses up an entry; the services run them again.
+    /// call runs them before it proposes an entry; the services run them again.
     ///
     /// # Errors
     /// The first problem found.

@@ -48,12 +48,12 @@ pub(crate) struct HistoryId {
     generation: u64,
     /// The random part of the cluster ID, once the node knows it.
     cluster: Option<u64>,
-    /// Whether a member could not parse it in a position.
+    /// Whether some member runs a release that cannot parse a cluster ID in a position.
     has_legacy_member: bool,
 }
 
 impl HistoryId {
-    pub(super) fn of(host: &Host) -> Self {
+    pub(super) fn from_host(host: &Host) -> Self {
         let mut members = host.strong().into_iter().flat_map(|strong| strong.log().members().iter());
         let has_legacy_member = members.any(|member| host.recovery().is_of_earlier_release(member));
         Self { generation: host.generation(), has_legacy_member, cluster: host.cluster().id.map(|id| id.random) }
@@ -107,13 +107,13 @@ impl WatchCursor {
         ))
     }
 
-    /// Whether this may be a position among the changes numbered by the process with this nonce.
-    pub(crate) fn is_of(self, nonce: u64) -> bool {
+    /// Whether this may be an eventual-board position issued by the process with this nonce.
+    pub(crate) fn is_from_process(self, nonce: u64) -> bool {
         self.cluster.is_none() && self.hash.is_none_or(|hash| hash == nonce)
     }
 
-    /// The next position on the same process, if the client wants text.
-    pub(crate) fn next_of(self, nonce: u64, counter: u64) -> Option<String> {
+    /// The next eventual-board position for the process with this nonce, if the client wants text.
+    pub(crate) fn next_in_process(self, nonce: u64, counter: u64) -> Option<String> {
         self.is_text.then(|| Self { counter, hash: Some(nonce), ..self }.to_string())
     }
 
@@ -206,7 +206,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_history_continues_when_the_node_learns_its_cluster_id_or_sees_an_upgrade() {
+    fn history_id_still_matches_after_learning_the_cluster_id_or_an_upgrade() {
         let unnamed = HistoryId { generation: 1, cluster: None, has_legacy_member: true };
         let named = HistoryId { generation: 1, cluster: Some(7), has_legacy_member: false };
         assert!(named.continues(unnamed));

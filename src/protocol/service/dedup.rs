@@ -49,7 +49,7 @@ struct ClientRecord {
     sequence: u64,
     /// A hash of the call's action, to detect a different call with the same number.
     fingerprint: u64,
-    /// The entry that applied it, or that last spared the record of a lock from eviction.
+    /// The entry that applied the call, or that last skipped the record's eviction because its client uses a lock.
     at: Position,
     reply: Reply,
 }
@@ -68,7 +68,7 @@ pub(super) enum RequestStatus {
 pub(super) struct ClientTable {
     clients: Table<Arc<str>, ClientRecord>,
     bytes: u64,
-    /// Encoded after the parts of earlier versions.
+    /// In a snapshot, encoded after the state of earlier command versions.
     #[serde(skip)]
     pub(super) evicted: EvictedRequests,
     #[serde(skip)]
@@ -78,7 +78,7 @@ pub(super) struct ClientTable {
 /// Information about requests that are no longer in the table.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct EvictedRequests {
-    /// For each client, the first sequence number of the run of applied, unrefused requests that precedes its last one.
+    /// For each client, a sequence number from which all requests before its last one were applied and not refused.
     runs: Table<Arc<str>, u64>,
     tombstones: Tombstones,
     /// Records of entries before this one may come from the first release, which did not scope request IDs.
@@ -152,7 +152,7 @@ impl ClientTable {
         }
     }
 
-    /// A client's last request, in a cluster of this version.
+    /// A client's last request; `version` is the cluster's command version.
     pub(super) fn last_request(&self, client: &str, version: u8) -> Option<LastRequest> {
         let &ClientRecord { sequence, fingerprint, at, .. } = self.clients.get(client)?;
         let may_be_legacy = version < ADDITIONS || at.counter < self.evicted.legacy_before;
@@ -167,8 +167,8 @@ impl ClientTable {
         }
     }
 
-    /// The stored request ID of a client that acquires a lock, and how to recognize it as the holder: by the token in
-    /// its last reply, even if that reply was lost.
+    /// Identifies a client that acquires a lock: returns its stored request ID, and the token in its last cached reply.
+    /// The token recognizes it as the holder even if that reply was lost.
     pub(super) fn identify(&self, request: Option<RequestKey<'_>>) -> (Option<Request>, By) {
         let by = By::Client { known_token: request.and_then(|request| self.last_token(request.client)) };
         (request.map(|RequestKey { client, sequence }| Request { client: Arc::from(client), sequence }), by)
@@ -189,13 +189,13 @@ impl ClientTable {
         self.put(client, ClientRecord { sequence: request.sequence, fingerprint, at, reply });
     }
 
-    /// Evicts results and records beyond the limits. The replies of ended waits must be amended first.
+    /// Evicts results and records beyond the limits. The cached replies of ended lock waits must be updated first.
     pub(super) fn evict(&mut self, now: Position, locks: &Locks, limits: &Limits) {
         self.evict_results(now, limits);
         self.evict_records(now, locks, limits);
     }
 
-    /// Never evicts the current entry's result, whose size the response limit bounds.
+    /// Evicts the oldest transaction results, except the current entry's, which the response limit bounds.
     fn evict_results(&mut self, now: Position, limits: &Limits) {
         while self.index.result_bytes > limits.clients_bytes
             && let Some((_, client)) = self.index.results.get_min().filter(|(counter, _)| *counter < now.counter)

@@ -79,7 +79,7 @@ pub struct LeaderAnswer {
 }
 
 impl LeaderAnswer {
-    fn of(strong: &Strong, name: &str) -> Self {
+    fn new(strong: &Strong, name: &str) -> Self {
         let lock = strong.services().lock_holder(name);
         lock.map_or_else(Self::default, |lock| Self {
             leader: Some(lock.owner.to_string()),
@@ -94,7 +94,7 @@ impl Method for Leader {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<LeaderAnswer>, Fault> {
         let Self { name, options } = self;
-        options.read(node_info, move |strong, _| Ok(LeaderAnswer::of(strong, &name)))
+        options.read(node_info, move |strong, _| Ok(LeaderAnswer::new(strong, &name)))
     }
 }
 
@@ -111,7 +111,7 @@ impl Method for Observe {
         let Self { name, token, timeout_ms } = self;
         let (node_info, for_ticks, topic) = (*node_info, timeout(timeout_ms)?, Topic::Lock(name.clone()));
         let check = move |strong: &Strong, last: bool| {
-            let answer = LeaderAnswer::of(strong, &name);
+            let answer = LeaderAnswer::new(strong, &name);
             (last || answer.token.unwrap_or(0) != token).then(|| Plan::Answer(Ok(answer)))
         };
         // A linearizable read first, so that this node knows the leader that the caller has seen.

@@ -85,7 +85,7 @@ pub struct FileInfo {
 
 impl FileInfo {
     /// The size that counts towards the limits.
-    const fn counted(&self) -> u64 {
+    const fn charged_bytes(&self) -> u64 {
         self.bytes + self.lines * Limits::LINE
     }
 }
@@ -125,21 +125,21 @@ impl Files {
         }
         check_limit(Resource::Files, self.files.len() + 1, limits.files)?;
         self.files.insert(Arc::clone(&name), FileInfo { lines: 0, bytes: 0, created: at, changed: at });
-        Ok(self.changed(at, FileEvent { name, change: FileChange::Created }, limits))
+        Ok(self.record_change(at, FileEvent { name, change: FileChange::Created }, limits))
     }
 
     pub(super) fn append(&mut self, at: Position, name: &str, text: &str, limits: &Limits) -> Result<Reply, Refusal> {
         let (name, info) = self.files.row(name).ok_or_else(|| Refusal::NoFile { name: Arc::from(name) })?;
         let (name, info) = (Arc::clone(name), *info);
         let grown = FileInfo { lines: info.lines + 1, bytes: info.bytes + text.len() as u64, changed: at, ..info };
-        check_limit(Resource::FileBytes, grown.counted(), limits.file_bytes)?;
-        let counted = self.counted - info.counted() + grown.counted();
+        check_limit(Resource::FileBytes, grown.charged_bytes(), limits.file_bytes)?;
+        let counted = self.counted - info.charged_bytes() + grown.charged_bytes();
         check_limit(Resource::FilesBytes, counted, limits.files_bytes)?;
         let text: Arc<str> = Arc::from(text);
         self.counted = counted;
         self.lines.insert((Arc::clone(&name), info.lines), Arc::clone(&text));
         self.files.insert(Arc::clone(&name), grown);
-        Ok(self.changed(at, FileEvent { name, change: FileChange::Appended(text) }, limits))
+        Ok(self.record_change(at, FileEvent { name, change: FileChange::Appended(text) }, limits))
     }
 
     pub(super) fn delete(&mut self, at: Position, name: &str, limits: &Limits) -> Result<Reply, Refusal> {
@@ -147,11 +147,11 @@ impl Files {
         for line in 0..info.lines {
             self.lines.remove(&(Arc::clone(&name), line));
         }
-        self.counted -= info.counted();
-        Ok(self.changed(at, FileEvent { name, change: FileChange::Deleted }, limits))
+        self.counted -= info.charged_bytes();
+        Ok(self.record_change(at, FileEvent { name, change: FileChange::Deleted }, limits))
     }
 
-    fn changed(&mut self, at: Position, change: FileEvent, limits: &Limits) -> Reply {
+    fn record_change(&mut self, at: Position, change: FileEvent, limits: &Limits) -> Reply {
         self.history.push(at, change.clone(), limits);
         Reply::File { at, change }
     }

@@ -20,8 +20,8 @@ pub(super) trait Event: Clone + Serialize {
     fn bytes(&self) -> usize;
 }
 
-/// The retained events. One log entry may cause several with the same revision, and no position lies between them, so a
-/// response has all events of an entry or none.
+/// The retained events. One log entry may cause several events with the same revision. A watcher cannot resume between
+/// them, so a response has all events of an entry or none.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(bound(serialize = "E: Event", deserialize = "E: Event + Deserialize<'de>"))]
 pub(super) struct Journal<E> {
@@ -100,7 +100,8 @@ impl<E: Event> Journal<E> {
         self.events.rows.last().map_or(self.dropped, |row| row.event.0.counter)
     }
 
-    /// The events after the entry `since` that match `wanted`, at most `limit` and the rest of the last entry.
+    /// The events after revision `since` that match `wanted`: at most `limit`, plus any further events of the last
+    /// entry.
     ///
     /// `applied` is the last entry applied. When no events are left, the watcher continues from there; so a watcher of
     /// a prefix that seldom changes does not fall behind the journal.
@@ -137,8 +138,8 @@ impl<E: Event> Journal<E> {
     }
 }
 
-/// The stored events. As in a table, copies share their data, and the sum of the rows' hashes is known. But events are
-/// only added at one end and removed at the other, so this needs no search tree.
+/// A double-ended queue of events. As in a `Table`, copies share their data, and the sum of the rows' hashes is
+/// maintained. Events are only added at one end and removed at the other, so it needs no search tree.
 #[derive(Debug, Clone)]
 struct Events<E> {
     rows: Vector<Row<E>>,
@@ -184,7 +185,7 @@ impl<E: Clone + Serialize> Events<E> {
     }
 }
 
-/// Serializes each event after its revision.
+/// Serializes each event as its revision followed by the event.
 impl<E: Clone + Serialize> Serialize for Events<E> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut rows = serializer.serialize_seq(Some(self.rows.len()))?;
@@ -201,7 +202,7 @@ impl<'de, E: Clone + Serialize + Deserialize<'de>> Deserialize<'de> for Events<E
     }
 }
 
-/// Deserializes events one by one: it does not trust a length in the input, and requires their order.
+/// Deserializes events one by one, without trusting the input's length prefix, and checks that they are in order.
 struct RowsVisitor<E>(PhantomData<E>);
 
 impl<'de, E: Clone + Serialize + Deserialize<'de>> Visitor<'de> for RowsVisitor<E> {

@@ -49,7 +49,7 @@ pub struct KvEntry {
 /// A change of a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KvEvent {
-    /// Which key.
+    /// The key.
     pub key: Arc<str>,
     /// The kind of change.
     pub change: KvChange,
@@ -140,7 +140,7 @@ impl Kv {
     }
 
     /// Records a change for watchers and historical reads.
-    fn changed(&mut self, at: Position, event: KvEvent, before: Option<KvEntry>, limits: &Limits) {
+    fn publish(&mut self, at: Position, event: KvEvent, before: Option<KvEntry>, limits: &Limits) {
         if self.history.is_kept() {
             self.history.push(at, event, before);
         } else {
@@ -198,7 +198,7 @@ impl Kv {
         self.bytes = bytes;
         let key = Arc::from(key);
         self.lifetimes.set(&key, None);
-        self.changed(at, KvEvent { key: Arc::clone(&key), change: KvChange::Put(value), version }, before, limits);
+        self.publish(at, KvEvent { key: Arc::clone(&key), change: KvChange::Put(value), version }, before, limits);
         notices.push(Notice::Kv { key });
         Ok(Reply::Put { at, version })
     }
@@ -399,7 +399,7 @@ impl Kv {
     fn record_deletion(&mut self, at: Position, key: &Arc<str>, deleted: KvEntry, limits: &Limits) {
         let event = KvEvent { key: Arc::clone(key), change: KvChange::Deleted, version: deleted.version };
         if !mutant!(DeletesUntold) {
-            self.changed(at, event, Some(deleted), limits);
+            self.publish(at, event, Some(deleted), limits);
         }
     }
 

@@ -8,7 +8,7 @@
 use super::command::{Action, Command, RequestKey, fingerprint, version};
 use super::request::unscoped;
 
-/// The first command version whose nodes all know the additions.
+/// The first command version in which all nodes support scoped request IDs, `LockTake` and `KvIncr`.
 pub(crate) const ADDITIONS: u8 = 2;
 
 /// The last request of a client.
@@ -31,8 +31,8 @@ impl LastRequest {
     }
 }
 
-/// The version that all members must know before an encoded command may enter the log of a cluster of this
-/// version. Only a cluster that may still have the first release pays for decoding it.
+/// The version that all members must support before this encoded command may enter the log; `cluster` is the cluster's
+/// version. The command is decoded only if a member may still run the first release.
 pub(crate) fn required_version(command: &[u8], cluster: u8) -> u8 {
     let is_incr = || matches!(Command::decode(command), Ok(Command { action: Action::KvIncr { .. }, .. }));
     let version = version(command);
@@ -48,8 +48,8 @@ impl Command<'_> {
 
     /// The form in which this command enters the log, given each client's last request there.
     ///
-    /// With `for_legacy` it gets its legacy form. Otherwise it gets that only if it repeats a request that entered the
-    /// log in that form, so that the services recognize it.
+    /// With `for_legacy` it is converted to the first release's form. Otherwise it is converted only if it retries a
+    /// request that was logged in that form, so that deduplication recognizes it.
     pub(crate) fn compatible(self, for_legacy: bool, last: impl Fn(&str) -> Option<LastRequest>) -> Self {
         let request = self.request.map(|RequestKey { client, sequence }| {
             let is_repeated =

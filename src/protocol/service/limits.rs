@@ -20,9 +20,9 @@ pub struct Limits {
     pub board_bytes: u64,
     /// The number of files.
     pub files: u64,
-    /// Bytes of one file; each line counts [`Limits::LINE`] more.
+    /// Bytes of one file, including an overhead of [`Limits::LINE`] per line.
     pub file_bytes: u64,
-    /// Bytes of all files, counted in the same way.
+    /// Bytes of all files, including the overhead per line.
     pub files_bytes: u64,
     /// The number of locks held at the same time.
     pub locks: u64,
@@ -30,7 +30,7 @@ pub struct Limits {
     pub waiters: u64,
     /// The number of items in all queues.
     pub items: u64,
-    /// Bytes of these items.
+    /// Bytes of the items in all queues.
     pub items_bytes: u64,
     /// The longest time to live of a grant, and the longest wait, in milliseconds.
     pub lock_ms: u64,
@@ -42,7 +42,7 @@ pub struct Limits {
     pub tombstones: u64,
     /// The number of events kept for watchers, per service.
     pub events: u64,
-    /// Bytes of these events, per service.
+    /// Bytes of the events kept for watchers, per service.
     pub events_bytes: u64,
 }
 
@@ -87,7 +87,7 @@ impl Limits {
 
     /// Checks that a name can be displayed: not empty, not too long, and without control characters.
     pub(super) fn name(&self, what: Resource, name: &str) -> Result<(), Refusal> {
-        name_of(what, name, if what == Resource::Key { self.key_bytes } else { self.name_bytes })
+        check_name(what, name, if what == Resource::Key { self.key_bytes } else { self.name_bytes })
     }
 
     /// Checks the length of a value, a post or a line.
@@ -105,9 +105,9 @@ impl Limits {
     }
 }
 
-fn name_of(what: Resource, name: &str, most: usize) -> Result<(), Refusal> {
+fn check_name(what: Resource, name: &str, most: usize) -> Result<(), Refusal> {
     size(what, name, most as u64)?;
-    // Each node checks each name. Most are ASCII, which needs no decoding, and no branch for each byte.
+    // A fast path for printable ASCII, without decoding or branches, because every node checks every name.
     let is_plain = name.bytes().fold(true, |is_plain, byte| is_plain & matches!(byte, b' '..=b'~'));
     if name.is_empty() || !is_plain && name.chars().any(char::is_control) {
         return Err(Refusal::BadName { what });

@@ -104,7 +104,7 @@ struct Waiter {
 
 /// The end of a wait, and its outcome.
 #[derive(Debug)]
-pub(super) struct Settled {
+pub(super) struct EndedWait {
     pub(super) name: Arc<str>,
     pub(super) owner: Arc<str>,
     pub(super) request: Option<Request>,
@@ -134,7 +134,7 @@ pub(super) struct Acquire<'a> {
 pub(super) enum By {
     /// By the owner's name alone.
     Name,
-    /// The holder by the token it knows, a waiter by its client.
+    /// The holder by the fencing token that it presents, a waiter by the client name in its request ID.
     Client { known_token: Option<u64> },
 }
 
@@ -181,7 +181,7 @@ impl Locks {
         now: Now,
         call: Acquire<'_>,
         limits: &Limits,
-        settled: &mut Vec<Settled>,
+        ended: &mut Vec<EndedWait>,
     ) -> Result<Reply, Refusal> {
         let answer = |standing| Ok(Reply::Lock { at: now.at, standing });
         let (name, share): (Arc<str>, _) = (Arc::from(call.name), call.terms.share);
@@ -196,7 +196,7 @@ impl Locks {
             check_limit(Resource::Locks, self.grant_count() + 1, limits.locks)?;
             return answer(self.grant(now, name, owner, call.terms));
         }
-        let contradiction = self.shares(&name).find(|other| other.contradicts(share));
+        let contradiction = self.modes(&name).find(|other| other.contradicts(share));
         if let Some(has) = contradiction {
             return Err(Refusal::OtherShare { name, has, wanted: share });
         }
@@ -210,12 +210,12 @@ impl Locks {
             }
         };
         if call.wait_ms == 0 {
-            self.give_up(now, queued.map(|ticket| (ticket, name)).as_slice(), settled);
+            self.cancel_waits(now, queued.map(|ticket| (ticket, name)).as_slice(), ended);
             return answer(LockStatus::Without);
         }
         let ticket = if let Some(ticket) = queued {
             // A repeated request keeps its position, with the new TTL and timeout; the later call gets the outcome.
-            _ = self.leave(&name, ticket);
+            _ = self.remove_waiter(&name, ticket);
             ticket
         } else {
             check_limit(Resource::Waiters, self.queue.len() + 1, limits.waiters)?;
@@ -226,7 +226,7 @@ impl Locks {
         self.queue.insert((Arc::clone(&name), ticket), waiter);
         let position = self.queue.range((Arc::clone(&name), 0)..=(Arc::clone(&name), ticket)).count() as u64;
         // This waiter may complete a barrier. It is then notified like the other waiters.
-        self.admit(now, &name, settled);
+        self.grant_waiters(now, &name, ended);
         answer(LockStatus::Queued { position })
     }
 
@@ -245,7 +245,7 @@ impl Locks {
         Ok(self.extend(now, name, grant, span))
     }
 
-    /// Releases a lock or leaves its queue. Adds the waits that this ends to `settled`.
+    /// Releases a lock or leaves its queue. Adds the waits that this ends to `ended`.
     ///
     /// Without a token it releases the calling client's queue position; or else the owner's grant; or else the owner's
     /// first queue position.
@@ -253,7 +253,7 @@ impl Locks {
         &mut self,
         now: Now,
         target: ReleaseTarget<'_>,
-        settled: &mut Vec<Settled>,
+        ended: &mut Vec<EndedWait>,
     ) -> Result<Reply, Refusal> {
         let ReleaseTarget { name, owner, token, client } = target;
         let (waits_for, waiter): (Arc<str>, Arc<str>) = (Arc::from(name), Arc::from(owner));
@@ -265,10 +265,10 @@ impl Locks {
             own.or_else(|| if held.is_ok() { None } else { self.index.tickets(&waits_for, &waiter).next() })
         };
         if let Some(ticket) = queued {
-            self.give_up(now, &[(ticket, waits_for)], settled);
+            self.cancel_waits(now, &[(ticket, waits_for)], ended);
         } else {
             let (name, grant) = held?;
-            self.end(now, &name, grant.token, settled);
+            self.end_grant(now, &name, grant.token, ended);
         }
         Ok(Reply::Released { at: now.at })
     }
@@ -300,11 +300,11 @@ impl Locks {
         name: &str,
         value: &str,
         limits: &Limits,
-        settled: &mut Vec<Settled>,
+        ended: &mut Vec<EndedWait>,
     ) -> Result<Reply, Refusal> {
         let name = Arc::from(name);
         self.shared.items.put(now.at, &name, value, limits)?;
-        self.admit(now, &name, settled);
+        self.grant_waiters(now, &name, ended);
         Ok(Reply::Opened { at: now.at })
     }
 
@@ -314,26 +314,26 @@ impl Locks {
         now: Now,
         name: &str,
         token: u64,
-        settled: &mut Vec<Settled>,
+        ended: &mut Vec<EndedWait>,
     ) -> Result<Reply, Refusal> {
         let name: Arc<str> = Arc::from(name);
         if !self.shared.items.acknowledge(&name, token) {
             return Err(Refusal::NotTaken { name, token });
         }
-        self.end(now, &name, token, settled);
+        self.end_grant(now, &name, token, ended);
         Ok(Reply::Released { at: now.at })
     }
 
     /// Ends all waits and grants whose deadline is `due_ms` or earlier.
-    pub(super) fn expire(&mut self, now: Now, due_ms: u64, settled: &mut Vec<Settled>) {
+    pub(super) fn expire(&mut self, now: Now, due_ms: u64, ended: &mut Vec<EndedWait>) {
         let over = self.index.waits.iter().take_while(|((until_ms, _), _)| *until_ms <= due_ms);
         let over: Vec<_> = over.map(|((_, ticket), name)| (*ticket, Arc::clone(name))).collect();
-        self.give_up(now, &over, settled);
+        self.cancel_waits(now, &over, ended);
         while let Some(((ends_ms, token), name)) = self.index.ends.get_min()
             && *ends_ms <= due_ms
         {
             let (token, name) = (*token, Arc::clone(name));
-            self.end(now, &name, token, settled);
+            self.end_grant(now, &name, token, ended);
         }
     }
 
@@ -355,25 +355,25 @@ impl Locks {
     }
 
     /// Grants a lock to as many waiters from the front of its queue as may hold it now.
-    fn admit(&mut self, now: Now, name: &Arc<str>, settled: &mut Vec<Settled>) {
+    fn grant_waiters(&mut self, now: Now, name: &Arc<str>, ended: &mut Vec<EndedWait>) {
         loop {
             let next = self.grantable(name);
             if next.is_empty() {
                 return;
             }
             for ticket in next {
-                let Some(waiter) = self.leave(name, ticket) else { continue };
+                let Some(waiter) = self.remove_waiter(name, ticket) else { continue };
                 let standing = self.grant(now, Arc::clone(name), Arc::clone(&waiter.owner), waiter.terms);
-                settled.push(waiter.settled(name, standing));
+                ended.push(waiter.end_wait(name, standing));
             }
         }
     }
 
-    /// Grants a lock on these terms.
+    /// Grants a lock in this mode and with this lifetime.
     fn grant(&mut self, now: Now, name: Arc<str>, owner: Arc<str>, terms: Terms) -> LockStatus {
         self.last_token += 1;
         let token = self.last_token;
-        let expires_ms = terms.span.end(now.time_ms);
+        let expires_ms = terms.span.deadline(now.time_ms);
         if terms.share == Share::Items {
             self.shared.items.take(&name, token);
         }
@@ -384,7 +384,7 @@ impl Locks {
 
     /// Gives a current grant a new time to live.
     fn extend(&mut self, now: Now, name: Arc<str>, grant: Grant, span: Span) -> Reply {
-        let (token, expires_ms) = (grant.token, span.end(now.time_ms));
+        let (token, expires_ms) = (grant.token, span.deadline(now.time_ms));
         self.index.remove_grant(&grant);
         self.store_grant(name, Grant { terms: Terms { span, ..grant.terms }, expires_ms, ..grant });
         Reply::Lock { at: now.at, standing: LockStatus::Held { token, expires_ms } }
@@ -412,7 +412,7 @@ impl Locks {
     }
 
     /// Removes a waiter from the queue.
-    fn leave(&mut self, name: &Arc<str>, ticket: u64) -> Option<Waiter> {
+    fn remove_waiter(&mut self, name: &Arc<str>, ticket: u64) -> Option<Waiter> {
         let ((name, _), waiter) = self.queue.remove(&(Arc::clone(name), ticket))?;
         self.index.remove_waiter(name, ticket, &waiter);
         Some(waiter)
@@ -467,21 +467,21 @@ impl Locks {
 
     /// The tickets of the waiters that can be granted the lock now: the first waiter, or a barrier's whole group.
     fn grantable(&self, name: &Arc<str>) -> Vec<u64> {
-        let first = self.waiting(name).next().map(|(_, waiter)| waiter.terms.share);
+        let first = self.waiters(name).next().map(|(_, waiter)| waiter.terms.share);
         let Some(share) = first.filter(|share| self.has_capacity(name, *share)) else { return Vec::new() };
         let count = usize::try_from(group_size(share)).unwrap_or(usize::MAX);
-        let alike = self.waiting(name).take(count).filter(|(_, waiter)| waiter.terms.share == share);
+        let alike = self.waiters(name).take(count).filter(|(_, waiter)| waiter.terms.share == share);
         let next: Vec<u64> = alike.map(|(ticket, _)| ticket).collect();
         if next.len() == count { next } else { Vec::new() }
     }
 
     /// The modes of a lock's holders and waiters.
-    fn shares(&self, name: &Arc<str>) -> impl Iterator<Item = Share> {
+    fn modes(&self, name: &Arc<str>) -> impl Iterator<Item = Share> {
         let held = self.holders(name).take(1).map(|grant| grant.terms.share);
-        held.chain(self.waiting(name).map(|(_, waiter)| waiter.terms.share))
+        held.chain(self.waiters(name).map(|(_, waiter)| waiter.terms.share))
     }
 
-    fn waiting(&self, name: &Arc<str>) -> impl Iterator<Item = (u64, &Waiter)> {
+    fn waiters(&self, name: &Arc<str>) -> impl Iterator<Item = (u64, &Waiter)> {
         let range = (Arc::clone(name), 0)..=(Arc::clone(name), u64::MAX);
         self.queue.range(range).map(|((_, ticket), waiter)| (*ticket, waiter))
     }
@@ -498,7 +498,7 @@ impl Locks {
     pub(super) fn queue_position(&self, name: &str, request: &RequestKey<'_>) -> Option<u64> {
         let is_same = |own: &Request| *own.client == *request.client && own.sequence == request.sequence;
         let name = Arc::from(name);
-        let index = self.waiting(&name).position(|(_, waiter)| waiter.request.as_ref().is_some_and(is_same))?;
+        let index = self.waiters(&name).position(|(_, waiter)| waiter.request.as_ref().is_some_and(is_same))?;
         Some(index as u64 + 1)
     }
 
@@ -512,21 +512,21 @@ impl Locks {
 
     /// Like [`Locks::list`], for one lock.
     pub(super) fn rows(&self, name: &Arc<str>) -> Vec<LockInfo> {
-        let mut rows: Vec<LockInfo> = self.holders(name).map(|grant| LockInfo::of(name, grant)).collect();
-        if let (true, Some((_, next))) = (rows.is_empty(), self.waiting(name).next()) {
+        let mut rows: Vec<LockInfo> = self.holders(name).map(|grant| LockInfo::new(name, grant)).collect();
+        if let (true, Some((_, next))) = (rows.is_empty(), self.waiters(name).next()) {
             let (owner, at) = (Arc::from(""), Position::default());
             let terms = Terms { span: Span::Time(0), share: next.terms.share };
-            rows.push(LockInfo::of(name, &Grant { owner, token: 0, terms, expires_ms: 0, at, since_ms: None }));
+            rows.push(LockInfo::new(name, &Grant { owner, token: 0, terms, expires_ms: 0, at, since_ms: None }));
         }
         if let Some(first) = rows.first_mut() {
-            first.queue = self.waiting(name).map(|(_, waiter)| Arc::clone(&waiter.owner)).collect();
+            first.queue = self.waiters(name).map(|(_, waiter)| Arc::clone(&waiter.owner)).collect();
         }
         rows
     }
 
     /// The oldest grant of a lock, without the queue.
     pub(super) fn oldest(&self, name: &Arc<str>) -> Option<LockInfo> {
-        self.holders(name).next().map(|grant| LockInfo::of(name, grant))
+        self.holders(name).next().map(|grant| LockInfo::new(name, grant))
     }
 
     /// The owner of the grant with this token, if it holds this lock.
@@ -535,7 +535,7 @@ impl Locks {
     }
 
     /// The lock that a token holds.
-    pub(super) fn held_by(&self, token: u64) -> Option<&Arc<str>> {
+    pub(super) fn lock_of_token(&self, token: u64) -> Option<&Arc<str>> {
         self.index.tokens.get(&token)
     }
 
@@ -568,7 +568,7 @@ impl Locks {
 }
 
 impl LockInfo {
-    fn of(name: &Arc<str>, Grant { owner, token, terms, expires_ms, at, since_ms }: &Grant) -> Self {
+    fn new(name: &Arc<str>, Grant { owner, token, terms, expires_ms, at, since_ms }: &Grant) -> Self {
         Self {
             name: Arc::clone(name),
             share: terms.share,
@@ -591,8 +591,8 @@ impl SharedState {
 }
 
 impl Waiter {
-    fn settled(self, name: &Arc<str>, standing: LockStatus) -> Settled {
-        Settled { name: Arc::clone(name), owner: self.owner, request: self.request, standing }
+    fn end_wait(self, name: &Arc<str>, standing: LockStatus) -> EndedWait {
+        EndedWait { name: Arc::clone(name), owner: self.owner, request: self.request, standing }
     }
 }
 
@@ -606,7 +606,7 @@ fn group_size(share: Share) -> u64 {
 impl Locks {
     /// FIFO order: a new request is granted at once only if no client waits. A barrier's participants always queue first.
     fn may_grant_at_once(&self, name: &Arc<str>, share: Share) -> bool {
-        let is_first = self.waiting(name).next().is_none() || mutant!(QueueOvertaken);
+        let is_first = self.waiters(name).next().is_none() || mutant!(QueueOvertaken);
         is_first && !matches!(share, Share::Together(_)) && self.has_capacity(name, share)
     }
 
@@ -645,30 +645,30 @@ impl Locks {
     }
 
     /// Ends a grant, whose token is never reused, and grants the lock to the next waiters.
-    fn end(&mut self, now: Now, name: &Arc<str>, token: u64, settled: &mut Vec<Settled>) {
+    fn end_grant(&mut self, now: Now, name: &Arc<str>, token: u64, ended: &mut Vec<EndedWait>) {
         if self.remove_grant(name, token) && mutant!(TokenUsedAgain) {
             self.last_token -= 1;
         }
-        self.admit(now, name, settled);
+        self.grant_waiters(now, name, ended);
     }
 
     /// Ends these waits without a grant, and grants the locks to the waiters that they blocked.
-    fn give_up(&mut self, now: Now, waits: &[(u64, Arc<str>)], settled: &mut Vec<Settled>) {
+    fn cancel_waits(&mut self, now: Now, waits: &[(u64, Arc<str>)], ended: &mut Vec<EndedWait>) {
         for (ticket, name) in waits {
-            settled.extend(self.leave(name, *ticket).map(|waiter| waiter.settled(name, LockStatus::Without)));
+            ended.extend(self.remove_waiter(name, *ticket).map(|waiter| waiter.end_wait(name, LockStatus::Without)));
         }
         if !mutant!(LeaverHoldsUp) {
-            waits.iter().for_each(|(_, name)| self.admit(now, name, settled));
+            waits.iter().for_each(|(_, name)| self.grant_waiters(now, name, ended));
         }
     }
 
     /// Ending a session ends its waits, and then its grants.
-    pub(super) fn end_session(&mut self, now: Now, id: u64, settled: &mut Vec<Settled>) {
+    pub(super) fn end_session(&mut self, now: Now, id: u64, ended: &mut Vec<EndedWait>) {
         let (waits, grants) = self.index.of_session(id);
         if !mutant!(SessionLeavesPlaces) {
-            self.give_up(now, &waits, settled);
+            self.cancel_waits(now, &waits, ended);
         }
-        grants.iter().for_each(|(token, name)| self.end(now, name, *token, settled));
+        grants.iter().for_each(|(token, name)| self.end_grant(now, name, *token, ended));
     }
 
     /// The indexes are not part of a snapshot, so a restore rebuilds them from all grants and waiters.

@@ -54,7 +54,7 @@ impl From<Outcome> for OutcomeAnswer {
     fn from(outcome: Outcome) -> Self {
         let none = Self { applied: false, answer: None, fault_code: None, fault_string: None, last: None };
         match outcome {
-            Outcome::Applied { reply, .. } => match AnyWrote::of(reply) {
+            Outcome::Applied { reply, .. } => match AnyWrote::from_reply(reply) {
                 Ok(answer) => Self { applied: true, answer: Some(answer), ..none },
                 Err(Fault { code, string }) => {
                     Self { applied: true, fault_code: Some(code), fault_string: Some(string), ..none }

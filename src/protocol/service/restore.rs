@@ -12,14 +12,15 @@ use super::kv::Gap;
 use super::learners::Learners;
 use super::locks::Now;
 
-/// More numbers than a cluster hands out per millisecond, on average.
+/// An upper bound on the revisions, tokens or IDs that a cluster issues per millisecond, on average.
 const NUMBERS_PER_MS: u64 = 250;
 /// The minimum skip. It covers a clock that is an hour behind the one that dated the backup.
 const MIN_SKIP: u64 = 1_000_000_000;
-/// Session IDs must fit into 48 bits. At [`NUMBERS_PER_MS`] this is reached after 33 years.
+/// The highest starting number, because session IDs must fit into 48 bits. At [`NUMBERS_PER_MS`] it is reached after 33
+/// years.
 const HIGHEST: u64 = (1 << 48) - (1 << 44);
 
-/// The time at which the number is 0: 2026-01-01, in milliseconds since 1970.
+/// The time from which starting numbers are counted: 2026-01-01, in milliseconds since 1970.
 const ORIGIN_MS: u64 = 1_767_225_600_000;
 
 impl Services {
@@ -36,7 +37,8 @@ impl Services {
         state.applied.counter.max(state.kv.highest_version()).max(state.locks.last_token).max(state.board.last_id)
     }
 
-    /// A number that no cluster with this state, `age_ms` ago, can have reached by `now_ms` (milliseconds since 1970).
+    /// A number above all that the original cluster can have issued by `now_ms` (milliseconds since 1970), if this
+    /// state is a backup of age `age_ms`.
     #[doc(hidden)]
     #[must_use]
     pub fn unreached_number(&self, age_ms: u64, now_ms: u64) -> u64 {
@@ -62,9 +64,9 @@ impl Services {
         self.state.ext.learners = Learners::default();
         self.state.ext.acceptors = Acceptors::default();
         self.state.ext.sessions.clear_marks();
-        let mut settled = Vec::new();
-        self.state.locks.expire(Now { time_ms: u64::MAX, ..self.now() }, u64::MAX, &mut settled);
-        self.settle(&mut settled, &mut Vec::new());
+        let mut ended = Vec::new();
+        self.state.locks.expire(Now { time_ms: u64::MAX, ..self.now() }, u64::MAX, &mut ended);
+        self.complete_waits(&mut ended, &mut Vec::new());
         self.skip_to(number);
     }
 

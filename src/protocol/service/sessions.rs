@@ -81,15 +81,16 @@ pub struct SessionInfo {
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Sessions {
     open: Table<u64, Session>,
-    /// Encoded after the parts of earlier versions.
+    /// In a snapshot, encoded after the state of earlier command versions.
     #[serde(skip)]
     pub(super) idle: Idle,
 }
 
-/// The idle marks. A session is idle from the first mark after the entry that opened or last renewed it.
+/// Tracks which sessions are idle. Each new leader logs an idle *mark*; a session is idle from the first mark after its
+/// opening or last logged renewal.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(super) struct Idle {
-    /// The log time of each mark, by its entry.
+    /// The log time of each idle mark, by its log index.
     marks: Table<u64, u64>,
     /// The log index of each session's last logged renewal.
     renewals: Table<u64, u64>,

@@ -41,7 +41,7 @@ use super::{Extensions, Services, State};
 /// The first bytes of a single-string snapshot: its type and version.
 const MAGIC: [u8; 4] = *b"SYS\x01";
 
-/// The tag of a part of the head. Tables that later versions add have the numbers after it.
+/// The row tag of a fragment of the head (the state outside the tables). Tables of later versions have higher tags.
 const HEAD: u8 = 7;
 /// The tag of sessions.
 const SESSIONS: u8 = 8;
@@ -57,15 +57,16 @@ const HISTORY: u8 = 16;
 const MARKS: u8 = 17;
 /// The tag of the logged renewals of sessions.
 const RENEWALS: u8 = 18;
-/// The tag of the clients' runs of applied requests.
+/// The tag of the table of each client's consecutive applied requests.
 const RUNS: u8 = 19;
 /// The tag of the tombstones of clients.
 const TOMBSTONES: u8 = 20;
-/// The first command version that adds parts to the state. Version 2 changed only the limits of keys and values.
-const WITH_PARTS: u8 = 3;
+/// The first command version that extends the snapshot with new state. Version 2 changed only the limits of keys and
+/// values.
+const FIRST_EXTENDED: u8 = 3;
 /// The first command version with non-exclusive locks.
-const WITH_SHARED: u8 = 4;
-/// The size of the parts in which a file stores the head.
+const FIRST_SHARED: u8 = 4;
+/// The size of the fragments in which a file stores the head (the state outside the tables).
 const HEAD_BYTES: usize = 64 << 10;
 
 /// The data encoded after the rest of the state: the limits of keys and values, and the additions of later versions.
@@ -123,13 +124,13 @@ impl State {
         match (self.ext.version, self.kv.custom_limits()) {
             (0, None) => Trailer::Empty,
             (0, Some(limits)) => Trailer::Limits(limits),
-            (version @ ..WITH_PARTS, _) => Trailer::Version(self.kv.usage().limits, version),
+            (version @ ..FIRST_EXTENDED, _) => Trailer::Version(self.kv.usage().limits, version),
             (version, _) => {
                 let (limits, parts) = (self.kv.usage().limits, (&self.ext, &self.kv.lifetimes, &self.kv.history));
                 let added = (&self.ext.sessions.idle, &self.dedup.evicted, &self.kv.gaps[..]);
                 match version {
-                    ..WITH_SHARED => Trailer::Parts(limits, parts),
-                    WITH_SHARED..V6 => Trailer::Shared(limits, parts, &self.locks.shared),
+                    ..FIRST_SHARED => Trailer::Parts(limits, parts),
+                    FIRST_SHARED..V6 => Trailer::Shared(limits, parts, &self.locks.shared),
                     V6 => Trailer::V6(limits, parts, &self.locks.shared, added),
                     V7.. => {
                         let (shared, acceptors) = (&self.locks.shared, &self.ext.acceptors);
@@ -201,13 +202,13 @@ impl Services {
         if ext.version > 0 {
             hash.update(&[ext.version]);
         }
-        if ext.version >= WITH_PARTS {
+        if ext.version >= FIRST_EXTENDED {
             ext.learners.digest(&mut hash);
             ext.sessions.digest(&mut hash);
             kv.lifetimes.digest(&mut hash);
             kv.history.digest(&mut hash);
         }
-        if ext.version >= WITH_SHARED {
+        if ext.version >= FIRST_SHARED {
             locks.shared.digest(&mut hash);
         }
         if ext.version >= V6 {
@@ -345,24 +346,25 @@ impl Services {
         Self::decode(bytes.strip_prefix(&MAGIC).ok_or(RestoreError::Version)?, None, limits)
     }
 
-    /// Decodes the state after its hash. If the bytes are only the head, the tables are in `rows`.
+    /// Decodes a state that begins with its hash. If `rows` is given, it supplies the tables, and the bytes hold only
+    /// the rest.
     fn decode(bytes: &[u8], rows: Option<&State>, limits: Limits) -> Result<Self, RestoreError> {
         let (expected, rest) = bytes.split_first_chunk().ok_or(postcard::Error::DeserializeUnexpectedEnd)?;
         let (mut state, trailer): (State, _) = postcard::take_from_bytes(rest)?;
         if !trailer.is_empty() {
             let (limits, trailer) = postcard::take_from_bytes(trailer)?;
             state.kv.limits = limits;
-            // The first byte of the later parts is their version, which determines whether this release can decode the
-            // rest.
+            // The trailer's first byte after the limits is its version, which determines whether this release can
+            // decode the rest.
             if trailer.first().is_some_and(|version| !(2..=VERSION).contains(version)) {
                 return Err(RestoreError::Version);
             }
-            if let [version @ ..WITH_PARTS] = trailer {
+            if let [version @ ..FIRST_EXTENDED] = trailer {
                 state.ext.version = *version;
             } else if !trailer.is_empty() {
                 let ((mut ext, lifetimes, history), mut rest) =
                     postcard::take_from_bytes::<(Extensions, _, _)>(trailer)?;
-                if ext.version >= WITH_SHARED {
+                if ext.version >= FIRST_SHARED {
                     (state.locks.shared, rest) = postcard::take_from_bytes(rest)?;
                 }
                 if ext.version >= V6 {
@@ -400,7 +402,7 @@ impl Services {
 /// Rebuilds a state from its rows.
 #[derive(Debug, Clone, Default)]
 pub struct Builder {
-    /// Only its tables are used.
+    /// The rows received so far; only the tables of this state are used.
     rows: Services,
     head: Vec<u8>,
 }

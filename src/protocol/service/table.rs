@@ -35,7 +35,7 @@ struct Row<V> {
     digest: u64,
 }
 
-/// Equal digests mean equal rows, as in the sum.
+/// Rows are compared by their hashes.
 impl<V> PartialEq for Row<V> {
     fn eq(&self, other: &Self) -> bool {
         self.digest == other.digest
@@ -122,13 +122,13 @@ pub(super) fn digest(what: &impl Serialize) -> u64 {
         return xxh64(bytes, 0);
     }
     // Hashing cannot fail, nor can encoding the plain types in a table.
-    postcard::serialize_with_flavor(what, Hashing(Xxh64::new(0))).unwrap_or_default()
+    postcard::serialize_with_flavor(what, HashSink(Xxh64::new(0))).unwrap_or_default()
 }
 
 /// Feeds postcard's output into a hash.
-struct Hashing(Xxh64);
+struct HashSink(Xxh64);
 
-impl postcard::ser_flavors::Flavor for Hashing {
+impl postcard::ser_flavors::Flavor for HashSink {
     type Output = u64;
 
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {

@@ -16,7 +16,7 @@ use super::reply::{Notice, Position, Refusal, Reply};
 use super::snapshot::RestoreError;
 use super::txn::{Comparison, Operation, Txn};
 
-/// Services with a log of their own.
+/// A state machine under test, with the position of its last entry.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Node {
     pub(super) services: Services,
@@ -101,7 +101,7 @@ pub(super) fn check_journal<E: Clone + PartialEq + std::fmt::Debug>(
     watch: impl Fn(u64, usize) -> Result<super::journal::Watched<E>, Refusal>,
 ) {
     let limits = node.services.limits();
-    let kept = kept(all, bytes_of, limits);
+    let kept = trim(all, bytes_of, limits);
     let dropped = (all.len() - kept.len()).checked_sub(1).map_or(0, |last| all[last].0.counter);
     for since in 0..=node.counter + 1 {
         let expected: Vec<_> = kept.iter().filter(|(at, _)| at.counter > since).cloned().collect();
@@ -124,7 +124,7 @@ pub(super) fn check_journal<E: Clone + PartialEq + std::fmt::Debug>(
 }
 
 /// The events that a journal keeps: with each new one, the oldest are dropped until the rest fit.
-fn kept<E: Clone>(all: &[(Position, E)], bytes_of: impl Fn(&E) -> usize, limits: &Limits) -> Vec<(Position, E)> {
+fn trim<E: Clone>(all: &[(Position, E)], bytes_of: impl Fn(&E) -> usize, limits: &Limits) -> Vec<(Position, E)> {
     let mut kept: Vec<(Position, E)> = Vec::new();
     for event in all {
         kept.push(event.clone());
@@ -209,7 +209,7 @@ fn any_entry() -> impl Strategy<Value = Vec<u8>> {
     )
 }
 
-/// With times like a leader's: most entries are only a little later than the previous one.
+/// Any log, with realistic log times: most entries are only a little later than the previous one.
 fn any_log() -> impl Strategy<Value = Vec<Vec<u8>>> {
     proptest::collection::vec((any_entry(), 0..20_u64), 0..60).prop_map(|entries| {
         let mut time_ms = 0;
@@ -345,7 +345,7 @@ fn other_versions_are_refused() {
     assert_eq!(Services::restore(&snapshot).unwrap_err(), RestoreError::Version);
 }
 
-/// An empty entry, as at the beginning of an epoch, only has a position.
+/// An empty entry, such as the first of an epoch, changes nothing but the applied position.
 #[test]
 fn empty_entry_only_advances_position() {
     let mut node = Node::default();

@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::chunks::encode;
 use super::command::{Action, Command, Fence, SessionKey, V8};
 use super::limits::Limits;
-use super::locks::Settled;
+use super::locks::EndedWait;
 use super::reply::{Notice, Refusal, Reply, Resource};
 use super::{Board, Files, Kv, Services};
 
@@ -100,7 +100,7 @@ impl<'a> Txn<'a> {
         body
     }
 
-    /// The oldest action that can carry the encoded transaction, so that it waits for no upgrade that it does not need.
+    /// The oldest action that can carry the encoded transaction, so that it waits for an upgrade only if it must.
     #[must_use]
     pub fn action(&self, body: &'a [u8], fence: Option<Fence<'a>>) -> Action<'a> {
         let session = self.sessions().next();
@@ -189,7 +189,7 @@ impl<'a> Operation<'a> {
                 | Action::FileAppend { fence: None, .. }
                 | Action::BoardPost { .. }),
             ) => action.check(limits),
-            // Not allowed in `Action::Txn`: earlier releases apply that action too, and refuse this put in it.
+            // A put with a lease is not allowed in `Action::Txn`, because earlier releases would refuse it there.
             Self::Write(action @ Action::KvPutFor { version: None, fence: None, .. })
                 if matches!(whole, Action::TxnFor { .. } | Action::TxnV8 { .. })
                     && action.session().is_none_or(|named| Some(named) == whole.session()) =>
@@ -211,7 +211,7 @@ impl Services {
         &mut self,
         command: &Command<'_>,
         body: &[u8],
-        settled: &mut Vec<Settled>,
+        ended: &mut Vec<EndedWait>,
         notices: &mut Vec<Notice>,
     ) -> Result<Reply, Refusal> {
         let txn = Txn::decode(body)?;
@@ -227,8 +227,8 @@ impl Services {
         let (mut results, mut read, mut deleted) = (Vec::with_capacity(operations.len()), 0, 0);
         for operation in operations {
             let mut result = match operation {
-                Operation::Get { key } => self.read_within(key, &mut read),
-                Operation::Write(action) => self.execute_checked(&Command { action, ..*command }, settled, notices),
+                Operation::Get { key } => self.read_bounded(key, &mut read),
+                Operation::Write(action) => self.execute_checked(&Command { action, ..*command }, ended, notices),
             };
             if let Ok(Reply::DeletedPrefix { count, .. }) = result {
                 deleted += count;
@@ -258,7 +258,7 @@ impl Services {
         operations.iter().all(is_plain) && self.state.kv.has_capacity_for(puts)
     }
 
-    fn holds(&self, comparison: &Comparison<'_>) -> bool {
+    fn evaluate(&self, comparison: &Comparison<'_>) -> bool {
         let kv = &self.state.kv;
         match *comparison {
             Comparison::Value { key, value } => kv.entry(key).is_some_and(|entry| entry.value.as_str() == value),
@@ -269,7 +269,7 @@ impl Services {
     }
 
     /// Reads a key; `read` counts the bytes of all values read, which must fit into a response.
-    fn read_within(&self, key: &str, read: &mut usize) -> Result<Reply, Refusal> {
+    fn read_bounded(&self, key: &str, read: &mut usize) -> Result<Reply, Refusal> {
         let entry = self.state.kv.entry(key);
         *read += entry.as_ref().map_or(0, |entry| entry.value.as_str().len());
         if *read > Limits::PAGE_BYTES {
@@ -290,7 +290,7 @@ fn branch<T>(succeeded: bool, then: T, otherwise: T) -> T {
 impl Services {
     /// A transaction succeeds if and only if all its comparisons hold.
     fn all_hold(&self, comparisons: &[Comparison<'_>]) -> bool {
-        comparisons.iter().all(|comparison| self.holds(comparison)) || mutant!(TxnComparesNothing)
+        comparisons.iter().all(|comparison| self.evaluate(comparison)) || mutant!(TxnComparesNothing)
     }
 
     /// Atomicity: a refused transaction has no effect. `undo` has the tables and the number of notices before it.

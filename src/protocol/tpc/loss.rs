@@ -1,4 +1,4 @@
-//! Continues after state loss: lost accounts, new transaction IDs and orphaned transactions. [`super`] has the rules.
+//! Recovery from state loss: lost accounts, new transaction IDs and orphaned transactions. [`super`] has the rules.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub struct Lost {
 }
 
 impl Lost {
-    pub(super) fn of(rows: &Rows) -> Self {
+    pub(super) fn from_rows(rows: &Rows) -> Self {
         let accounts =
             rows.iter().filter_map(|(key, text)| Some((key.strip_prefix("lost/")?.into(), text.parse().ok()?)));
         Self { state_lost: rows.contains_key("lost"), accounts: accounts.collect() }
@@ -44,8 +44,8 @@ impl Tpc {
         is_intact.then(|| Self::to_save(Change { protocol: super::NAME, rows }))
     }
 
-    /// Sets the stale balances aside, and begins a new range of IDs. Commit records and other coordinators' decisions
-    /// remain true, and may be the last copies, so they stay.
+    /// Closes all accounts, records their stale balances as lost, and begins a new range of IDs. Commit records and
+    /// other coordinators' decisions are kept, because they remain true and may be the only copies.
     pub(super) fn close_accounts(&mut self, incarnation: u64) {
         let DurableState { accounts, prepared, committed, ended, .. } = std::mem::take(&mut self.durable);
         self.durable = DurableState { committed, ended, incarnation, ..DurableState::default() };
@@ -60,7 +60,7 @@ impl Tpc {
             self.lost.accounts.insert(account, balance);
         }
         prepared.keys().for_each(|id| self.remove_row(format!("prepared/{id}")));
-        self.disowned.clear();
+        self.outcome_lost.clear();
         // Between a rollback and its detection, this node may have reused IDs.
         self.clear_ended(self.id);
         self.remove_row("opened");
@@ -81,8 +81,8 @@ impl Tpc {
         }
     }
 
-    /// After a forced recovery, a node may join with lower transaction numbers than its predecessor with the same ID
-    /// used. A full window of ended transactions would make each of its Prepares look late.
+    /// Clears the ended transactions of a newly added member. After a forced recovery it may use lower transaction
+    /// numbers than an earlier node with its ID, and its Prepares would be mistaken for late ones.
     pub(super) fn on_member_added(&mut self, node: NodeId, out: &mut Out) {
         let full = self.durable.ended.get(&node).filter(|ended| node != self.id && ended.len() >= MAX_ENDED);
         if full.and_then(BTreeMap::first_key_value).is_some_and(|(&oldest, _)| oldest > IDS_PER_INCARNATION) {
@@ -101,7 +101,7 @@ impl Tpc {
         let is_gone = if id.coordinator == self.id {
             self.is_from_lost_history(id) && !self.voting.contains_key(&id) && !self.durable.committed.contains_key(&id)
         } else {
-            self.disowned.contains(&id) || !self.members.contains(id.coordinator)
+            self.outcome_lost.contains(&id) || !self.members.contains(id.coordinator)
         };
         is_gone && self.durable.prepared.contains_key(&id)
     }
@@ -111,7 +111,7 @@ impl Tpc {
         match self.outcome(id) {
             Outcome::Committed => out.send(from, Message::Commit { id }),
             Outcome::Aborted => out.send(from, Message::Abort { id }),
-            Outcome::Undecided if from == id.coordinator => _ = self.disowned.insert(id),
+            Outcome::Undecided if from == id.coordinator => _ = self.outcome_lost.insert(id),
             Outcome::Undecided | Outcome::Unknown => out.ignore(from, "this node does not know the outcome either"),
         }
     }
@@ -121,7 +121,7 @@ impl Tpc {
         if !self.is_orphaned(id) {
             return Err("its coordinator is a member and may still know the outcome; start or remove the coordinator");
         }
-        self.disowned.remove(&id);
+        self.outcome_lost.remove(&id);
         self.deferred.extend(self.durable.resolve(id, commits).rows);
         out.save(self.take_deferred());
         Ok(())
@@ -142,10 +142,11 @@ impl Tpc {
     }
 }
 
-/// The transaction numbers issued from this state are above the result.
+/// The base of this incarnation's transaction numbers: all that it issues are higher.
 ///
-/// The incarnation's count selects a range. Counts can repeat after a forced recovery, so its random bits select an offset
-/// in the lower half of that range. Release 0.2.0 used no offset, which shows in a reservation below it.
+/// The incarnation's count selects a range. Counts can repeat after a forced recovery, so the incarnation's random bits
+/// select an offset in the lower half of that range. A reservation below the offset comes from release 0.2.0, which
+/// used none.
 pub(super) const fn sequence_base(durable: &DurableState) -> u64 {
     let range = (durable.incarnation >> 32) * IDS_PER_INCARNATION;
     let first = range + ((durable.incarnation & 0xff_ffff) << 15);

@@ -19,8 +19,8 @@ pub struct TransactionId {
 
 as_numbered!(TransactionId { counter, coordinator }, "a transaction ID: expected counter.node, such as 3.8000");
 
-/// The messages of two-phase commit; the table in [`super`] lists their senders, receivers and occasions. `changes` has
-/// the participant's balance changes by account; debits are negative. A vote without a refusal means yes.
+/// The messages of two-phase commit; the table in [`super`] lists who sends each, and when. `changes` has the
+/// participant's balance changes by account; debits are negative. A vote without a refusal means yes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[allow(missing_docs, reason = "documented in the module's message table")]
 pub enum Message {

@@ -33,7 +33,7 @@ impl Method for Open {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<u64>, Fault> {
         Ok(Plan::act(node_info.id, move |host, out| {
-            let tpc = host.protocol_mut::<Tpc>().ok_or_else(none)?;
+            let tpc = host.protocol_mut::<Tpc>().ok_or_else(no_tpc)?;
             let opened = tpc.open(&self.account, i64::try_from(self.balance).unwrap_or(-1), out);
             opened.map(|()| self.balance).map_err(|why| BAD_OPTION.fault(format!("{why}; nothing was opened")))
         }))
@@ -122,7 +122,7 @@ impl Method for Resolve {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<bool>, Fault> {
         let id: TransactionId = self.id.parse().map_err(|error| BAD_OPTION.fault(format!("{error}")))?;
         Ok(Plan::act(node_info.id, move |host, out| {
-            let tpc = host.protocol_mut::<Tpc>().ok_or_else(none)?;
+            let tpc = host.protocol_mut::<Tpc>().ok_or_else(no_tpc)?;
             if !tpc.memory().prepared.contains_key(&id) {
                 return Err(NOT_FOUND.fault(format!("transaction {id} is not in doubt on this node")));
             }
@@ -140,7 +140,7 @@ macro_rules! read_only_methods {
 
             fn start(self, _: &NodeInfo, _: &Caller<'_>) -> Result<Plan<$Answer>, Fault> {
                 let look: fn(Self, &Tpc) -> Result<$Answer, Fault> = $look;
-                Ok(Plan::Look(Box::new(move |host| look(self, host.protocol::<Tpc>().ok_or_else(none)?))))
+                Ok(Plan::Look(Box::new(move |host| look(self, host.protocol::<Tpc>().ok_or_else(no_tpc)?))))
             }
         }
     )+};
@@ -167,6 +167,6 @@ read_only_methods! {
     Status -> Vec<Pending>: |_, tpc| Ok(tpc.pending());
 }
 
-fn none() -> Fault {
+fn no_tpc() -> Fault {
     NOT_FOUND.fault("this node has no accounts")
 }

@@ -113,7 +113,7 @@ impl DurableState {
             }
             Record::Ended { id, commits } => {
                 self.unlock(*id, *commits, &mut rows);
-                self.end(*id, *commits, &mut rows);
+                self.record_ended(*id, *commits, &mut rows);
             }
             Record::Reserved { counter } => {
                 rows.put("reserved", counter);
@@ -130,7 +130,7 @@ impl DurableState {
                     if silent.is_empty() {
                         self.committed.remove(id);
                         rows.remove(format!("committed/{id}"));
-                        self.end(*id, true, &mut rows);
+                        self.record_ended(*id, true, &mut rows);
                     }
                 }
             }
@@ -154,7 +154,7 @@ impl DurableState {
         rows.remove(format!("prepared/{id}"));
     }
 
-    fn end(&mut self, id: TransactionId, commits: bool, rows: &mut Writer) {
+    fn record_ended(&mut self, id: TransactionId, commits: bool, rows: &mut Writer) {
         let ended = self.ended.entry(id.coordinator).or_default();
         ended.insert(id.counter, commits);
         rows.put(format!("ended/{id}"), &commits);
@@ -165,7 +165,8 @@ impl DurableState {
         }
     }
 
-    /// Whether a transaction may have ended here: it is recorded as ended, or is older than a full window of records.
+    /// Whether a transaction may have ended here: it is recorded as ended, or is older than all retained records after
+    /// the limit on them was reached.
     #[must_use]
     pub fn has_ended(&self, id: TransactionId) -> bool {
         self.ended.get(&id.coordinator).is_some_and(|ended| {

@@ -17,7 +17,7 @@ type TpcCluster = Cluster<TpcAdapter>;
 
 struct TpcAdapter {
     members: Members,
-    /// A defect: rows with this prefix are never saved.
+    /// An injected defect: rows with this prefix are never saved.
     unsaved: Option<&'static str>,
     /// Whether each transaction that has ended on some disk was committed.
     known: BTreeMap<TransactionId, bool>,
@@ -27,7 +27,7 @@ struct TpcAdapter {
 
 impl Node for Tpc {
     fn receive(&mut self, sender: Sender, message: AnyMessage, out: &mut Out) {
-        self.on_message(sender.from, own(&message).clone(), out);
+        self.on_message(sender.from, tpc_message(&message).clone(), out);
     }
 
     fn tick(&mut self, out: &mut Out) {
@@ -53,12 +53,12 @@ impl Adapter for TpcAdapter {
     }
 
     fn kind(message: &AnyMessage) -> &'static str {
-        wire::name(own(message)).trim_start_matches("tpc.")
+        wire::name(tpc_message(message)).trim_start_matches("tpc.")
     }
 
     fn save(cluster: &mut TpcCluster, id: NodeId, record: AnyRecord, sync: bool) {
         let mut change = Tpc::saved(&record).unwrap().clone();
-        // The incarnation is in every change.
+        // Every record contains the incarnation, so the output omits it.
         let mut shown = change.clone();
         shown.rows.remove("incarnation");
         let verb = if sync { "saves" } else { "notes" };
@@ -70,7 +70,7 @@ impl Adapter for TpcAdapter {
     }
 
     fn send(cluster: &mut TpcCluster, envelope: Envelope) {
-        let (from, to, message) = (envelope.sender.from, envelope.to, own(&envelope.message));
+        let (from, to, message) = (envelope.sender.from, envelope.to, tpc_message(&envelope.message));
         let suffix = match () {
             () if cluster.is_held(&envelope) => ", held",
             () if !cluster.is_up(to) => ", lost",
@@ -104,7 +104,7 @@ impl Adapter for TpcAdapter {
 }
 
 impl TpcCluster {
-    fn of(count: u32) -> Self {
+    fn with_nodes(count: u32) -> Self {
         let adapter =
             TpcAdapter { members: members(count), unsaved: None, known: BTreeMap::new(), results: Vec::new() };
         let mut cluster = Self::new(adapter, members(count).iter(), 0);
@@ -124,7 +124,7 @@ impl TpcCluster {
     }
 }
 
-fn own(message: &AnyMessage) -> &Message {
+fn tpc_message(message: &AnyMessage) -> &Message {
     let AnyMessage::Registered(registry::Message::Tpc(message)) = message else { panic!("{message:?}") };
     message
 }
@@ -148,7 +148,7 @@ fn transfer(amount: i64, from: (NodeId, &str), to: (NodeId, &str)) -> Ask {
 
 #[test]
 fn invalid_accounts_transactions_and_senders_are_rejected() {
-    let mut cluster = TpcCluster::of(2);
+    let mut cluster = TpcCluster::with_nodes(2);
     let [one, other, non_member] = [8000, 8001, 9000].map(|id| NodeId::new(id).unwrap());
     let mut open = |account: &str, balance| cluster.step(one, |node, out| node.open(account, balance, out)).unwrap();
     assert_eq!((open("A", 5), open("A", 5).is_ok()), (Ok(()), false));
@@ -167,10 +167,10 @@ fn invalid_accounts_transactions_and_senders_are_rejected() {
     assert!(cluster.in_flight.is_empty() && cluster.nodes[&one].memory().prepared.is_empty());
 }
 
-/// Corruption elsewhere also begins a new incarnation, but leaves the accounts intact.
+/// Corruption of another protocol's state also begins a new incarnation, but leaves the accounts intact.
 #[test]
 fn only_total_state_loss_closes_the_accounts() {
-    let mut cluster = TpcCluster::of(1);
+    let mut cluster = TpcCluster::with_nodes(1);
     let id = NodeId::new(8000).unwrap();
     cluster.step(id, |node, out| node.open("A", 5, out)).unwrap().unwrap();
     let start = |incarnation, rows: &Rows| start(id, &cluster.adapter.members, incarnation, rows, 1);
@@ -181,7 +181,7 @@ fn only_total_state_loss_closes_the_accounts() {
 }
 
 #[test]
-fn transactions_older_than_the_window_count_as_ended() {
+fn transactions_older_than_all_retained_records_count_as_ended() {
     let mut durable = DurableState::default();
     let id = |counter| TransactionId { coordinator: NodeId::new(8000).unwrap(), counter };
     for counter in 10..5000 {

@@ -10,7 +10,7 @@ use crate::types::NodeId;
 impl Message {
     pub(crate) fn about(&self, name: &'static str) -> Description {
         let what = match self {
-            Self::Prepare { id, changes } => format!("{id}: {}", listed(changes)),
+            Self::Prepare { id, changes } => format!("{id}: {}", format_changes(changes)),
             Self::Vote { id, refusal: Some(refusal) } => format!("{id}: no, {refusal}"),
             Self::Vote { id, refusal: None } => format!("{id}: yes"),
             Self::Commit { id } | Self::Abort { id } => id.to_string(),
@@ -21,7 +21,7 @@ impl Message {
 }
 
 /// Formats changes as `A -20, B +20`.
-pub(super) fn listed(changes: &BTreeMap<Arc<str>, i64>) -> String {
+pub(super) fn format_changes(changes: &BTreeMap<Arc<str>, i64>) -> String {
     let each: Vec<String> = changes.iter().map(|(account, change)| format!("{account} {change:+}")).collect();
     each.join(", ")
 }

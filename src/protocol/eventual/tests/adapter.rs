@@ -66,7 +66,7 @@ impl Adapter for BoardAdapter {
 
     fn notify(cluster: &mut BoardCluster, id: NodeId, event: Event) {
         match event {
-            Event::Done { done, .. } => cluster.print(&format!("{id}: {}", outcome(&done.of::<Register>().unwrap()))),
+            Event::Done { done, .. } => cluster.print(&format!("{id}: {}", show_done(&done.of::<Register>().unwrap()))),
             Event::Ignored { from, reason } => cluster.print(&format!("{id} ignores {from}: {reason}")),
             _ => {}
         }
@@ -74,7 +74,7 @@ impl Adapter for BoardAdapter {
 }
 
 impl BoardCluster {
-    pub(crate) fn of(count: u32, board: eventual::Options) -> Self {
+    pub(crate) fn with_nodes(count: u32, board: eventual::Options) -> Self {
         let registry =
             registry::Options { eventual: Some(board), register: Some(Default::default()), ..Default::default() };
         let options = Options { registry, lab: true, ..Options::default() };
@@ -128,7 +128,7 @@ impl BoardCluster {
     }
 }
 
-fn operation(Operation { id, stamp, text }: &Operation) -> String {
+fn show_operation(Operation { id, stamp, text }: &Operation) -> String {
     match text {
         Some(text) if id == stamp => format!("{id} {text:?}"),
         Some(text) => format!("{id} {text:?} by {stamp}"),
@@ -136,7 +136,7 @@ fn operation(Operation { id, stamp, text }: &Operation) -> String {
     }
 }
 
-fn held(held: Option<&Timestamped>) -> String {
+fn show_copy(held: Option<&Timestamped>) -> String {
     held.map_or_else(|| "nothing".to_owned(), |held| format!("{} of {}", held.value, held.timestamp))
 }
 
@@ -144,7 +144,7 @@ fn held(held: Option<&Timestamped>) -> String {
 fn describe(message: &Message) -> (String, bool) {
     let Message::Registered(message) = message else { return (format!("{message:?}"), false) };
     match message {
-        Any::Eventual(Eve::Spread(spread)) => (format!("Spread {}", operation(&spread.operation)), true),
+        Any::Eventual(Eve::Spread(spread)) => (format!("Spread {}", show_operation(&spread.operation)), true),
         Any::Eventual(Eve::Have(have)) => (format!("Have {}", have.versions), false),
         Any::Eventual(Eve::Ask(ask)) => {
             let whole = if ask.whole { ", everything" } else { "" };
@@ -152,23 +152,23 @@ fn describe(message: &Message) -> (String, bool) {
             (format!("Ask beyond {}{whole}{after}", ask.have.versions), ask.whole || ask.after.is_some())
         }
         Any::Eventual(Eve::Tell(tell)) => {
-            let operations: Vec<String> = tell.operations.iter().map(operation).collect();
+            let operations: Vec<String> = tell.operations.iter().map(show_operation).collect();
             let (whole, more) =
                 (if tell.whole { "everything: " } else { "" }, if tell.more { ", and more" } else { "" });
             (format!("Tell {whole}{}{more}", operations.join(", ")), tell.whole || !operations.is_empty())
         }
         Any::Register(Reg::Query(query)) => (format!("Query {}", query.name), true),
-        Any::Register(Reg::Held(answer)) => (format!("Held {}", held(answer.held.as_ref())), true),
-        Any::Register(Reg::Store(store)) => (format!("Store {} = {}", store.name, held(Some(&store.held))), true),
+        Any::Register(Reg::Held(answer)) => (format!("Held {}", show_copy(answer.held.as_ref())), true),
+        Any::Register(Reg::Store(store)) => (format!("Store {} = {}", store.name, show_copy(Some(&store.held))), true),
         Any::Register(Reg::Stored(stored)) => (format!("Stored {}", stored.timestamp), true),
         message => (format!("{message:?}"), false),
     }
 }
 
-fn outcome(result: &Result<Done, Failure>) -> String {
+fn show_done(result: &Result<Done, Failure>) -> String {
     match result {
         Ok(Done::Written(timestamp)) => format!("written, {timestamp}"),
-        Ok(Done::Read(found)) => format!("read {}", held(found.as_ref())),
+        Ok(Done::Read(found)) => format!("read {}", show_copy(found.as_ref())),
         Err(Failure::Unavailable { heard, needed }) => format!("unavailable, {} of {needed}", heard.len()),
         Err(Failure::Unknown { timestamp, stored, needed }) => {
             format!("unknown, {timestamp} is held by {} of {needed}", stored.len())

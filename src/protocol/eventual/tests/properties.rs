@@ -19,8 +19,8 @@ fn node(number: u8) -> NodeId {
     NodeId::new(8000 + u32::from(number)).unwrap()
 }
 
-/// Operations as servers create them: each on an earlier entry, with a higher clock.
-fn history(choices: &[(u8, u8, u8)]) -> Vec<Operation> {
+/// Generates a valid history: each operation is a post or targets an earlier entry, and clocks never decrease.
+fn build_history(choices: &[(u8, u8, u8)]) -> Vec<Operation> {
     let mut operations: Vec<Operation> = Vec::new();
     for (number, &(server, target, kind)) in choices.iter().enumerate() {
         // Some operations are concurrent, so their clocks are equal.
@@ -34,7 +34,7 @@ fn history(choices: &[(u8, u8, u8)]) -> Vec<Operation> {
     operations
 }
 
-fn merged<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> DurableState {
+fn merge_all<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> DurableState {
     let mut board = Board::new(DurableState::default());
     operations.into_iter().for_each(|operation| board.put(operation, false));
     let record = board.take_record();
@@ -53,22 +53,22 @@ proptest! {
         order in prop::collection::vec(any::<u8>(), 30),
         split in 0..30_usize,
     ) {
-        let operations = history(&choices);
-        let all = merged(&operations);
+        let operations = build_history(&choices);
+        let all = merge_all(&operations);
         let mut shuffled: Vec<(u8, &Operation)> = order.iter().copied().zip(&operations).collect();
         shuffled.sort_by_key(|(key, _)| *key);
         let shuffled: Vec<&Operation> = shuffled.into_iter().map(|(_, operation)| operation).collect();
-        prop_assert_eq!(&merged(shuffled.iter().copied()), &all, "commutes");
-        prop_assert_eq!(&merged(shuffled.iter().chain(&shuffled).copied()), &all, "repeats");
+        prop_assert_eq!(&merge_all(shuffled.iter().copied()), &all, "commutes");
+        prop_assert_eq!(&merge_all(shuffled.iter().chain(&shuffled).copied()), &all, "repeats");
         // Merges two results that were merged separately; only winning operations are sent.
         let (one, other) = shuffled.split_at(split.min(shuffled.len()));
         let received = |part: &[&Operation]| -> Vec<Operation> {
-            let entries = merged(part.iter().copied()).entries;
+            let entries = merge_all(part.iter().copied()).entries;
             entries.into_iter().map(|(id, entry)| Operation { id, stamp: entry.stamp, text: entry.text }).collect()
         };
         let (one, other) = (received(one), received(other));
-        prop_assert_eq!(&merged(one.iter().chain(&other)), &all, "associates");
-        prop_assert_eq!(&merged(other.iter().chain(&one)), &all, "in the other order");
+        prop_assert_eq!(&merge_all(one.iter().chain(&other)), &all, "associates");
+        prop_assert_eq!(&merge_all(other.iter().chain(&one)), &all, "in the other order");
         // A delete wins, even against higher stamps.
         for operation in operations.iter().filter(|operation| operation.text.is_none()) {
             prop_assert!(all.entries[&operation.id].text.is_none());
@@ -84,7 +84,7 @@ proptest! {
 }
 
 /// Applies a random fault or operation: `kind` selects the action, `at` the node, and `what` its argument.
-fn disturb(world: &mut BoardCluster, deleted: &mut BTreeSet<Stamp>, (kind, at, what): (u8, u8, u8)) {
+fn apply_random_step(world: &mut BoardCluster, deleted: &mut BTreeSet<Stamp>, (kind, at, what): (u8, u8, u8)) {
     let ids = world.ids();
     let (at, other) = (ids[usize::from(at) % ids.len()], ids[usize::from(what) % ids.len()]);
     let seen: Vec<Stamp> = match world.is_up(at) {
@@ -103,7 +103,7 @@ fn disturb(world: &mut BoardCluster, deleted: &mut BTreeSet<Stamp>, (kind, at, w
             deleted.extend(done.is_ok().then_some(id));
         }
         (6, Some(id)) => _ = world.act(at, |board, out| board.modify(id, &what.to_string(), out)),
-        // One node's log changes its members by one; the others may not know yet.
+        // Adds or removes one member in one node's log; the other nodes may not know yet.
         (9.., _) => {
             let mut members: BTreeSet<NodeId> = world.members_of(at).iter().collect();
             if !members.remove(&other) {
@@ -116,8 +116,8 @@ fn disturb(world: &mut BoardCluster, deleted: &mut BTreeSet<Stamp>, (kind, at, w
     }
 }
 
-/// All nodes are up, connected, and members again: their boards must become equal, and contain no deleted entry.
-fn settles(world: &mut BoardCluster, deleted: &BTreeSet<Stamp>) -> Result<(), TestCaseError> {
+/// Heals all faults and restores the membership, then checks that all boards converge and contain no deleted entry.
+fn check_convergence(world: &mut BoardCluster, deleted: &BTreeSet<Stamp>) -> Result<(), TestCaseError> {
     let ids = world.ids();
     world.heal();
     let all = Members::new(ids.iter().copied()).unwrap();
@@ -145,27 +145,27 @@ fn settles(world: &mut BoardCluster, deleted: &BTreeSet<Stamp>) -> Result<(), Te
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
     #[test]
-    fn clusters_converge(
+    fn boards_converge_after_random_faults(
         choices in prop::collection::vec((0..9_u8, any::<u8>(), any::<u8>()), 1..60),
         tombstones in prop_oneof![Just(0_usize), Just(2), Just(1000)],
         page in 1..4_usize,
     ) {
-        let mut world = BoardCluster::of(4, Options { tombstones, page, ..Options::default() });
+        let mut world = BoardCluster::with_nodes(4, Options { tombstones, page, ..Options::default() });
         let mut deleted = BTreeSet::new();
-        choices.into_iter().for_each(|choice| disturb(&mut world, &mut deleted, choice));
-        settles(&mut world, &deleted)?;
+        choices.into_iter().for_each(|choice| apply_random_step(&mut world, &mut deleted, choice));
+        check_convergence(&mut world, &deleted)?;
     }
 
     #[test]
-    fn clusters_whose_members_change_converge(
+    fn boards_converge_despite_membership_changes(
         choices in prop::collection::vec((0..13_u8, any::<u8>(), any::<u8>()), 1..80),
         tombstones in prop_oneof![Just(0_usize), Just(2), Just(1000)],
         page in 1..4_usize,
     ) {
-        let mut world = BoardCluster::of(3, Options { tombstones, page, ..Options::default() });
+        let mut world = BoardCluster::with_nodes(3, Options { tombstones, page, ..Options::default() });
         (8003..8005).filter_map(NodeId::new).for_each(|id| world.add_node(id));
         let mut deleted = BTreeSet::new();
-        choices.into_iter().for_each(|choice| disturb(&mut world, &mut deleted, choice));
-        settles(&mut world, &deleted)?;
+        choices.into_iter().for_each(|choice| apply_random_step(&mut world, &mut deleted, choice));
+        check_convergence(&mut world, &deleted)?;
     }
 }

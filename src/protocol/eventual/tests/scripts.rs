@@ -1,4 +1,4 @@
-//! Scenarios, one script each in `tests/data/scripts/eventual` and `tests/data/scripts/register`, which describes what it shows.
+//! Runs the golden scripts in `tests/data/scripts/eventual` and `tests/data/scripts/register`.
 
 use synod_testkit::scripts::{Args, Fallible, Interpreter, key, pos, separated, word};
 
@@ -12,7 +12,7 @@ use crate::quorum::Members;
 use crate::register::QuorumSizes;
 use crate::types::{NodeId, Value};
 
-synod_testkit::scripts! { BoardCluster::of(3, Options::default()), "eventual":
+synod_testkit::scripts! { BoardCluster::with_nodes(3, Options::default()), "eventual":
     away_for_too_long
     both_sides_modify_and_delete
     delete_stamped_lower_between_pages
@@ -47,7 +47,7 @@ impl Interpreter for BoardCluster {
                 let mut options = Options::default();
                 options.page = key(args, "page")?.unwrap_or(options.page);
                 options.tombstones = key(args, "tombstones")?.unwrap_or(options.tombstones);
-                *self = Self::of(key(args, "nodes")?.unwrap_or(3), options);
+                *self = Self::with_nodes(key(args, "nodes")?.unwrap_or(3), options);
                 self.adapter.prints_all = key(args, "all")?.unwrap_or(false);
             }
             "wipe" => self.replace_disk(pos(args)?, Durable::default()),

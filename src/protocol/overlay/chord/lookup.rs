@@ -4,15 +4,15 @@ use rand::seq::SliceRandom;
 use synod_base::debug;
 
 use super::table::{MAX_LIST, VirtualNode};
-use super::{ANSWER_TICKS, Chord, Message, Phase};
+use super::{Chord, Message, Phase, TIMEOUT_TICKS};
 use crate::Out;
 use crate::overlay::MAX_HOPS;
 use crate::overlay::ring::{Point, Position};
 use crate::types::NodeId;
 
 /// The number of closer points per response, so that a failed one costs no extra step.
-const NEARER: usize = 3;
-/// How many entry nodes a lookup from outside the ring tries, if the node has fewer contacts than this.
+const NEXT_HOPS: usize = 3;
+/// The limit on the nodes at which a lookup from outside the ring tries to start; higher if there are more contacts.
 const ENTRY_NODES: usize = 8;
 /// The maximum number of suspected nodes listed in a `Find`.
 const MAX_SILENT: usize = 64;
@@ -30,7 +30,7 @@ pub(super) enum Purpose {
     Confirm { index: usize, exponent: u32 },
     /// Finds the positions of a joining node.
     Join,
-    /// Checks whether the ring looks the same from outside.
+    /// Detects a split ring, by looking up a virtual node's own position through another member.
     Outside { index: usize },
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Lookup {
 
 impl Lookup {
     /// The deadline for the next response.
-    pub(super) fn until(&self) -> Option<u64> {
+    pub(super) fn deadline(&self) -> Option<u64> {
         self.asked.map(|(_, until)| until)
     }
 
@@ -62,7 +62,7 @@ impl Lookup {
         self.asked.is_some_and(|(point, _)| point.node == node)
     }
 
-    fn offer(&mut self, points: impl IntoIterator<Item = Point>) {
+    fn add_candidates(&mut self, points: impl IntoIterator<Item = Point>) {
         for point in points.into_iter().take(MAX_LIST) {
             let way = point.at.way_to(self.target);
             let closer = self.way.is_none_or(|last| way < last);
@@ -85,21 +85,21 @@ impl Lookup {
 /// The points closest before a position, on distinct nodes.
 struct Nearest {
     target: Position,
-    /// Only points closer than this are of interest.
+    /// The distance to the target that a point must be below to be kept.
     way: u64,
     /// Each point with its distance, the closest first.
     points: Vec<(u64, Point)>,
 }
 
 impl Nearest {
-    /// Keeps the closest of these points, which are in descending ring order.
-    fn offer(&mut self, me: NodeId, points: impl Iterator<Item = Point>) {
+    /// Keeps the points closest to the target. The input must be in descending ring order.
+    fn add_candidates(&mut self, me: NodeId, points: impl Iterator<Item = Point>) {
         for point in points {
             let left = point.at.way_to(self.target);
             if left == 0 || left >= self.way || point.node == me {
                 continue;
             }
-            if self.points.get(NEARER - 1).is_some_and(|(other, _)| *other <= left) {
+            if self.points.get(NEXT_HOPS - 1).is_some_and(|(other, _)| *other <= left) {
                 // All further points are farther away.
                 break;
             }
@@ -107,14 +107,14 @@ impl Nearest {
             if self.points.iter().all(|(_, held)| held.node != point.node) {
                 self.points.push((left, point));
                 self.points.sort_unstable();
-                self.points.truncate(NEARER);
+                self.points.truncate(NEXT_HOPS);
             }
         }
     }
 }
 
-/// A node's knowledge of a position.
-enum Known {
+/// The result of resolving a position from the local tables: its owners, or closer points to query.
+enum Resolution {
     Owners(Vec<Point>),
     Nearer(Vec<Point>),
 }
@@ -127,11 +127,11 @@ impl Chord {
         }
         let route = vec![self.me];
         match self.resolve_locally(target, &[]) {
-            Known::Owners(owners) => self.found(purpose, owners, route, out),
-            Known::Nearer(points) => {
-                let mut lookup = self.lookup(target, purpose);
+            Resolution::Owners(owners) => self.on_lookup_done(purpose, owners, route, out),
+            Resolution::Nearer(points) => {
+                let mut lookup = self.new_lookup(target, purpose);
                 lookup.way = Some(u64::MAX);
-                lookup.offer(points);
+                lookup.add_candidates(points);
                 self.begin_lookup(lookup, out);
             }
         }
@@ -156,10 +156,10 @@ impl Chord {
 
     /// Looks up the owners of a position, starting from another node.
     pub(super) fn look_up_from_outside(&mut self, target: Position, purpose: Purpose, out: &mut Out) {
-        let mut lookup = self.lookup(target, purpose);
+        let mut lookup = self.new_lookup(target, purpose);
         let mut entry_nodes = self.contacts.clone();
         if self.phase != Phase::Joined {
-            entry_nodes.extend(self.known().into_iter().filter(|node| !self.contacts.contains(node)));
+            entry_nodes.extend(self.known_nodes().into_iter().filter(|node| !self.contacts.contains(node)));
         }
         entry_nodes.retain(|node| !self.suspects.contains_key(node));
         if entry_nodes.is_empty() {
@@ -172,14 +172,14 @@ impl Chord {
         self.begin_lookup(lookup, out);
     }
 
-    /// Looks up a virtual node's own position from outside. The node's own ring names it as the owner, followed by its
-    /// successors.
+    /// Checks for a split ring by looking up a virtual node's own position through another member. If both are in one
+    /// ring, the result is the virtual node itself, followed by its successors.
     pub(super) fn check_from_outside(&mut self, index: usize, out: &mut Out) {
         let target = self.virtuals[index].at;
         self.look_up_from_outside(target, Purpose::Outside { index }, out);
     }
 
-    fn lookup(&self, target: Position, purpose: Purpose) -> Lookup {
+    fn new_lookup(&self, target: Position, purpose: Purpose) -> Lookup {
         Lookup {
             purpose,
             target,
@@ -194,7 +194,7 @@ impl Chord {
 
     /// The owners, if this node knows them, or else the closest preceding points. `silent` lists the nodes that did not
     /// respond to the initiator; this node may not have detected their failure yet.
-    fn resolve_locally(&self, target: Position, silent: &[NodeId]) -> Known {
+    fn resolve_locally(&self, target: Position, silent: &[NodeId]) -> Resolution {
         let count = self.options.successors;
         // The last local virtual node before the target, and the first one at or after it.
         let last = self.virtuals.iter().min_by_key(|table| table.at.plus(1).way_to(target));
@@ -203,22 +203,22 @@ impl Chord {
             && let Some((before, _)) = table.predecessor
             && target.is_within(before.at, table.at)
         {
-            return Known::Owners(table.own(self.me, count));
+            return Resolution::Owners(table.own(self.me, count));
         }
-        let Some(table) = last else { return Known::Nearer(Vec::new()) };
+        let Some(table) = last else { return Resolution::Nearer(Vec::new()) };
         let silent = nodes_to_avoid(table, silent);
         let answers = |point: &Point| !silent.contains(&point.node);
         let successor = table.successors.iter().copied().find(answers);
         if successor.is_none_or(|successor| target.is_within(table.at, successor.at)) {
-            return Known::Owners(table.owners(self.me, count, silent));
+            return Resolution::Owners(table.owners(self.me, count, silent));
         }
         // Closer to the target than any local point, so that no node is queried twice.
-        let mut nearest = Nearest { target, way: table.at.way_to(target), points: Vec::with_capacity(NEARER + 1) };
+        let mut nearest = Nearest { target, way: table.at.way_to(target), points: Vec::with_capacity(NEXT_HOPS + 1) };
         for table in &self.virtuals {
-            nearest.offer(self.me, fingers_farthest_first(table).filter(answers));
-            nearest.offer(self.me, table.successors.iter().rev().copied().filter(answers));
+            nearest.add_candidates(self.me, fingers_farthest_first(table).filter(answers));
+            nearest.add_candidates(self.me, table.successors.iter().rev().copied().filter(answers));
         }
-        Known::Nearer(nearest.points.into_iter().map(|(_, point)| point).collect())
+        Resolution::Nearer(nearest.points.into_iter().map(|(_, point)| point).collect())
     }
 
     pub(super) fn on_find(
@@ -237,8 +237,8 @@ impl Chord {
             return out.ignore(from, "too many unresponsive nodes listed");
         }
         match self.resolve_locally(target, silent) {
-            Known::Owners(owners) => out.send(from, Message::Found { id, owners, upkeep }),
-            Known::Nearer(nearer) => out.send(from, Message::Next { id, nearer, upkeep }),
+            Resolution::Owners(owners) => out.send(from, Message::Found { id, owners, upkeep }),
+            Resolution::Nearer(nearer) => out.send(from, Message::Next { id, nearer, upkeep }),
         }
     }
 
@@ -248,7 +248,7 @@ impl Chord {
         };
         if matches!(lookup.purpose, Purpose::Confirm { .. }) {
             // Another node has joined in between.
-            return self.give_up(id, out);
+            return self.fail_lookup(id, out);
         }
         lookup.route.push(from);
         if let Some((point, _)) = lookup.asked.take()
@@ -256,13 +256,13 @@ impl Chord {
         {
             lookup.way = Some(point.at.way_to(lookup.target));
         }
-        // The first nodes may be anywhere; from the first point in the ring on, the lookup only comes closer.
+        // An entry node may be anywhere on the ring. After the first response, every hop must come closer.
         lookup.entry_nodes.clear();
         if lookup.way.is_none() {
             lookup.way =
                 nearer.iter().map(|point| point.at.way_to(lookup.target)).max().map(|way| way.saturating_add(1));
         }
-        lookup.offer(nearer);
+        lookup.add_candidates(nearer);
         self.query_next(id, out);
     }
 
@@ -272,7 +272,7 @@ impl Chord {
         };
         lookup.route.push(from);
         if let Some(lookup) = self.lookups.remove(&id) {
-            self.found(lookup.purpose, owners, lookup.route, out);
+            self.on_lookup_done(lookup.purpose, owners, lookup.route, out);
         }
     }
 
@@ -304,7 +304,7 @@ impl Chord {
         match point {
             Some(point) => {
                 lookup.tried.push(point.node);
-                let until = self.now + ANSWER_TICKS;
+                let until = self.now + TIMEOUT_TICKS;
                 lookup.asked = Some((point, until));
                 let upkeep = !matches!(lookup.purpose, Purpose::Operation(_) | Purpose::Join);
                 let silent =
@@ -312,17 +312,17 @@ impl Chord {
                 out.send(point.node, Message::Find { id, target: lookup.target, upkeep, silent });
                 self.due_at(until);
             }
-            None => self.give_up(id, out),
+            None => self.fail_lookup(id, out),
         }
     }
 
-    fn give_up(&mut self, id: u64, out: &mut Out) {
+    fn fail_lookup(&mut self, id: u64, out: &mut Out) {
         if let Some(lookup) = self.lookups.remove(&id) {
             self.on_lookup_failed(lookup.purpose, lookup.route.len() > 1, out);
         }
     }
 
-    fn found(&mut self, purpose: Purpose, mut owners: Vec<Point>, route: Vec<NodeId>, out: &mut Out) {
+    fn on_lookup_done(&mut self, purpose: Purpose, mut owners: Vec<Point>, route: Vec<NodeId>, out: &mut Out) {
         owners.truncate(MAX_LIST);
         let leaves = self.phase != Phase::Joined;
         owners.retain(|owner| !(self.suspects.contains_key(&owner.node) || leaves && owner.node == self.me));
@@ -334,7 +334,7 @@ impl Chord {
                 }
             }
             Purpose::Join => self.on_successors_found(owners, out),
-            Purpose::Outside { index } => self.found_outside(index, owners, out),
+            Purpose::Outside { index } => self.on_ring_checked(index, owners, out),
         }
     }
 
@@ -355,7 +355,7 @@ impl Chord {
                 if is_ring || std::mem::replace(defers, false) {
                     *pause = self.now + PAUSE_TICKS;
                 } else {
-                    self.enter(out);
+                    self.enter_ring(out);
                 }
             }
         }
@@ -378,14 +378,14 @@ impl Chord {
     pub(super) fn join_next_position(&mut self, out: &mut Out) {
         match self.virtuals.iter().position(|table| table.successors.is_empty()) {
             Some(next) => self.look_up_from_outside(self.virtuals[next].at.plus(1), Purpose::Join, out),
-            None => self.enter(out),
+            None => self.enter_ring(out),
         }
     }
 
-    /// Handles the result of a ring check from outside. A point between the virtual node and its successor becomes the
-    /// new successor. If the ring omits the virtual node, the node announces its position to the next point, which then
-    /// has a new predecessor and notifies the previous one.
-    fn found_outside(&mut self, index: usize, owners: Vec<Point>, out: &mut Out) {
+    /// Handles the result of a check for a split ring. A point between the virtual node and its successor becomes the
+    /// new successor. If the result omits the virtual node, it announces itself to the next point, which adopts it as
+    /// predecessor and notifies its previous one.
+    fn on_ring_checked(&mut self, index: usize, owners: Vec<Point>, out: &mut Out) {
         if !self.merges_rings() {
             return;
         }
@@ -406,8 +406,8 @@ impl Chord {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// A lookup routes around the nodes that its initiator suspects. If it suspects all successors, however, the initiator
-/// is the one that is cut off.
+/// The nodes that a lookup routes around: those that its initiator suspects. If that would exclude all successors, the
+/// initiator is probably cut off itself, and none is excluded.
 fn nodes_to_avoid<'a>(table: &VirtualNode, silent: &'a [NodeId]) -> &'a [NodeId] {
     let is_cut_off = table.successors.iter().all(|point| silent.contains(&point.node));
     if is_cut_off || mutant!(DhtRoutesToTheDead) { &[] } else { silent }
@@ -422,25 +422,26 @@ impl Chord {
     /// `fix_fingers` (§4.4): every finger is refreshed periodically, starting with a query to its own node.
     fn confirm_finger(&mut self, finger: Point, target: Position, purpose: Purpose, out: &mut Out) {
         if !mutant!(DhtFingersStay) {
-            self.begin_lookup(Lookup { candidates: vec![finger], ..self.lookup(target, purpose) }, out);
+            self.begin_lookup(Lookup { candidates: vec![finger], ..self.new_lookup(target, purpose) }, out);
         }
     }
 
-    /// While a ring exists, a node enters only after locating all its positions; failed nodes on the route will be
-    /// detected. Otherwise it would mistake arbitrary nodes for its neighbours, and claim all positions in between.
+    /// Whether a ring is known to exist. A joining node must then locate all its positions before it enters; otherwise
+    /// it would mistake arbitrary nodes for its neighbours, and claim all positions in between. Failed nodes on the
+    /// route only delay it until they are detected.
     fn knows_of_ring(&self, is_answered: bool) -> bool {
-        (is_answered || !self.known().is_empty()) && !mutant!(DhtEntersUnplaced)
+        (is_answered || !self.known_nodes().is_empty()) && !mutant!(DhtEntersUnplaced)
     }
 
-    /// Every node in a ring acts on its checks from outside, so that separate rings merge.
+    /// Whether this node acts on checks for a split ring. Every ring member must, so that separate rings merge.
     fn merges_rings(&self) -> bool {
         self.phase == Phase::Joined && !mutant!(DhtRingsStayApart)
     }
 
-    /// A virtual node that a ring omits notifies its successor in that ring.
+    /// Announces a virtual node to its successor in a ring that does not know it.
     fn announce_position(&mut self, own: Point, successor: Point, out: &mut Out) {
         if !mutant!(DhtSaysNothingOutside) {
-            self.pass(successor.node, Message::Stabilise { of: successor.at, by: own }, out);
+            self.send_to(successor.node, Message::Stabilise { of: successor.at, by: own }, out);
         }
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::lookup::Purpose;
-use super::{ANSWER_TICKS, COMPARE_ROUNDS, Chord, Digest, Message, PERIOD_TICKS, Phase};
+use super::{COMPARE_ROUNDS, Chord, Digest, Message, PERIOD_TICKS, Phase, TIMEOUT_TICKS};
 use crate::Out;
 use crate::overlay::ring::{Point, Position};
 use crate::overlay::{Answer, Call, Failure, Item, Key, Namespace, Record, Stamp, Version, done};
@@ -20,8 +20,8 @@ const HAND_OVER_TICKS: u64 = 500;
 /// How long a node counts as a replica after an owner's last message.
 pub(super) const LEASE_TICKS: u64 = 3 * COMPARE_ROUNDS * PERIOD_TICKS;
 
-/// The maximum number of keys per `Holding`; the others follow once these are equal.
-const MAX_HAVE: usize = 512;
+/// The maximum number of keys per `Holding` message; further keys are compared once these are in sync.
+const MAX_COMPARED: usize = 512;
 
 /// The maximum number of copies per message.
 const MAX_ITEMS: usize = 64;
@@ -29,7 +29,7 @@ const MAX_ITEMS: usize = 64;
 /// The maximum size of the values in one message, unless a single one is larger.
 const MAX_BATCH_BYTES: usize = 256 << 10;
 
-/// How many incomplete comparisons may continue at once in a round.
+/// How many partial replica comparisons may continue immediately per stabilisation round.
 pub(super) const FOLLOW_UPS: usize = 64;
 
 /// The maximum number of arcs that this node tracks as a replica.
@@ -86,7 +86,7 @@ impl Operation {
     }
 
     /// The key, if the operation is a handoff.
-    pub(super) fn handed_over(&self) -> Option<&Key> {
+    pub(super) fn handoff_key(&self) -> Option<&Key> {
         match &self.task {
             Task::HandOver { item } => Some(&item.key),
             Task::Client { .. } => None,
@@ -105,11 +105,11 @@ impl Operation {
 impl Chord {
     /// Handles a client's call.
     pub fn call(&mut self, request: RequestId, call: Call, deadline_ticks: u64, out: &mut Out) {
-        self.begin(Task::Client { request, call }, deadline_ticks, out);
+        self.add_operation(Task::Client { request, call }, deadline_ticks, out);
         self.deliver_local(out);
     }
 
-    fn begin(&mut self, task: Task, deadline_ticks: u64, out: &mut Out) {
+    fn add_operation(&mut self, task: Task, deadline_ticks: u64, out: &mut Out) {
         let id = self.new_id();
         let operation = Operation {
             task,
@@ -123,10 +123,10 @@ impl Chord {
         let target = operation.key().position();
         self.operations.insert(id, operation);
         self.due_at(self.now);
-        self.start(id, target, out);
+        self.start_attempt(id, target, out);
     }
 
-    fn start(&mut self, id: u64, target: Position, out: &mut Out) {
+    fn start_attempt(&mut self, id: u64, target: Position, out: &mut Out) {
         if matches!(self.phase, Phase::Joining { .. }) {
             // The node could only query others that are joining too. It will soon be part of the ring.
             return self.pause_operation(id);
@@ -163,7 +163,7 @@ impl Chord {
         route.truncate(route.iter().position(|&node| node == owner).unwrap_or(route.len()));
         route.push(owner);
         operation.route = route;
-        let until = self.now + ANSWER_TICKS;
+        let until = self.now + TIMEOUT_TICKS;
         match &operation.task {
             Task::Client { call, .. } => {
                 for &owner in &owners {
@@ -177,19 +177,19 @@ impl Chord {
                     self.operations.remove(&id);
                     return;
                 }
-                self.write(id, owners, item, out);
+                self.write_to_owners(id, owners, item, out);
             }
         }
     }
 
-    fn write(&mut self, id: u64, owners: Vec<NodeId>, item: Item, out: &mut Out) {
+    fn write_to_owners(&mut self, id: u64, owners: Vec<NodeId>, item: Item, out: &mut Out) {
         let Some(operation) = self.operations.get_mut(&id) else { return };
         operation.written = true;
         operation.messages += 2 * owners.len();
         for &owner in &owners {
             out.send(owner, Message::Copies { id: Some(id), items: vec![item.clone()] });
         }
-        let (copies, until) = (owners.len(), self.now + ANSWER_TICKS);
+        let (copies, until) = (owners.len(), self.now + TIMEOUT_TICKS);
         operation.state = State::Writing { owners: owners.into_iter().collect(), copies, until };
     }
 
@@ -242,13 +242,13 @@ impl Chord {
         owners: &[NodeId],
         newest: Option<Version>,
         stale: &[NodeId],
-        room: bool,
+        has_capacity: bool,
         out: &mut Out,
     ) {
         let Some(operation) = self.operations.get(&id) else { return };
         let Task::Client { call, .. } = &operation.task else { return };
         if self.recovering && !matches!(call, Call::Get { .. }) {
-            // The node may have used the next number before.
+            // A recovering node issues no stamps, because it may have used the next sequence number before.
             return self.pause_operation(id);
         }
         let value = match call {
@@ -266,7 +266,7 @@ impl Chord {
         if value.is_none() && !is_there && !operation.written {
             return self.finish(id, Err(Failure::NotFound), out);
         }
-        if value.is_some() && !room {
+        if value.is_some() && !has_capacity {
             return self.finish(id, Err(Failure::Full), out);
         }
         let key = call.key().clone();
@@ -274,7 +274,7 @@ impl Chord {
             return self.finish(id, Err(Failure::Full), out);
         };
         let item = Item { key, version: Version { stamp: Stamp { counter, node: self.me }, value } };
-        self.write(id, owners.to_vec(), item, out);
+        self.write_to_owners(id, owners.to_vec(), item, out);
     }
 
     pub(super) fn on_copied(&mut self, from: NodeId, id: u64, kept: bool, out: &mut Out) {
@@ -305,7 +305,7 @@ impl Chord {
             }
             Task::HandOver { item } => {
                 if result.is_ok() {
-                    self.handed_over(&item, out);
+                    self.finish_handoff(&item, out);
                 }
             }
         }
@@ -353,14 +353,14 @@ impl Chord {
             operation.state = State::Looking;
             let target = operation.key().position();
             self.operations.insert(id, operation);
-            self.start(id, target, out);
+            self.start_attempt(id, target, out);
         }
     }
 
     // Replication.
 
     /// Compares the keys of a virtual node with the other nodes that hold copies.
-    pub(super) fn compare(&mut self, index: usize, out: &mut Out) {
+    pub(super) fn compare_replicas(&mut self, index: usize, out: &mut Out) {
         let table = &self.virtuals[index];
         let Some((before, _)) = table.predecessor else { return };
         let (from, to) = (before.at, table.at);
@@ -383,9 +383,9 @@ impl Chord {
         }
         if self.items.digest(behind, to) != digest {
             let stamps = self.items.between(behind, to).map(|(at, _, version)| (at, version.stamp));
-            let have: Vec<(Position, Stamp)> = stamps.take(MAX_HAVE).collect();
-            // Keys that were not named are not compared.
-            let to = have.last().filter(|_| have.len() == MAX_HAVE).map_or(to, |(at, _)| *at);
+            let have: Vec<(Position, Stamp)> = stamps.take(MAX_COMPARED).collect();
+            // If the list is truncated, the compared range ends at its last key.
+            let to = have.last().filter(|_| have.len() == MAX_COMPARED).map_or(to, |(at, _)| *at);
             out.send(from, Message::Holding { from: behind, to, have });
         }
     }
@@ -398,13 +398,13 @@ impl Chord {
         have: &[(Position, Stamp)],
         out: &mut Out,
     ) {
-        if have.len() > MAX_HAVE {
+        if have.len() > MAX_COMPARED {
             return out.ignore(from, "too many keys listed");
         }
         // Two keys at the same position are compared as one, by the later stamp.
         let theirs: BTreeMap<Position, Stamp> = have.iter().copied().collect();
         let mut push = Vec::new();
-        let mut more = have.len() == MAX_HAVE;
+        let mut more = have.len() == MAX_COMPARED;
         let mut bytes = 0;
         let mut want: Vec<Position> = theirs.keys().copied().collect();
         for (at, key, version) in self.items.between(behind, to) {
@@ -433,7 +433,7 @@ impl Chord {
         if more && self.follow_ups > 0 {
             self.follow_ups -= 1;
             if let Some(index) = self.virtuals.iter().position(|table| table.owns(to)) {
-                self.compare(index, out);
+                self.compare_replicas(index, out);
             }
         }
     }
@@ -463,7 +463,7 @@ impl Chord {
         }
         let mut kept = true;
         for item in items {
-            kept &= self.keep(item, out);
+            kept &= self.store_if_newer(item, out);
         }
         if let Some(id) = id {
             out.send(from, Message::Copied { id, kept });
@@ -471,7 +471,7 @@ impl Chord {
     }
 
     /// Stores a version if it is newer than the stored one; returns whether it, or a newer one, is now stored.
-    fn keep(&mut self, item: Item, out: &mut Out) -> bool {
+    fn store_if_newer(&mut self, item: Item, out: &mut Out) -> bool {
         if item.version.stamp.counter > Stamp::MAX_COUNTER {
             return false;
         }
@@ -497,23 +497,23 @@ impl Chord {
         if !leaves && self.virtuals.iter().any(|table| table.predecessor.is_none()) {
             return;
         }
-        let under_way: Vec<&Key> = self.operations.values().filter_map(Operation::handed_over).collect();
-        let room = MAX_HANDOFFS.saturating_sub(under_way.len());
-        let foreign = self.items.iter().filter(|(key, _)| leaves || !self.holds(key.position()));
-        let batch = foreign.filter(|(key, _)| !under_way.contains(key)).take(room);
+        let under_way: Vec<&Key> = self.operations.values().filter_map(Operation::handoff_key).collect();
+        let free = MAX_HANDOFFS.saturating_sub(under_way.len());
+        let foreign = self.items.iter().filter(|(key, _)| leaves || !self.is_replica_for(key.position()));
+        let batch = foreign.filter(|(key, _)| !under_way.contains(key)).take(free);
         let items: Vec<Item> =
             batch.map(|(key, version)| Item { key: key.clone(), version: version.clone() }).collect();
-        items.into_iter().for_each(|item| self.begin(Task::HandOver { item }, HAND_OVER_TICKS, out));
+        items.into_iter().for_each(|item| self.add_operation(Task::HandOver { item }, HAND_OVER_TICKS, out));
     }
 
     /// Whether this node must hold keys at this position, as their first owner or under a lease.
-    fn holds(&self, at: Position) -> bool {
+    fn is_replica_for(&self, at: Position) -> bool {
         self.virtuals.iter().any(|table| table.owns(at))
             || self.leases.iter().any(|(&to, lease)| at.is_within(lease.behind, to))
     }
 
     /// Deletes a key that all owners have acknowledged, unless it has changed meanwhile.
-    pub(super) fn handed_over(&mut self, item: &Item, out: &mut Out) {
+    pub(super) fn finish_handoff(&mut self, item: &Item, out: &mut Out) {
         if self.items.stamp(&item.key) == Some(item.version.stamp) {
             out.save(Record::Release { shelf: Namespace::Dht, key: item.key.clone() }.into());
             self.items.forget(&item.key);

@@ -15,8 +15,8 @@ pub struct VirtualNode {
     pub predecessor: Option<(Point, u64)>,
     /// The next points in clockwise order; empty if this is the only point.
     pub successors: Vec<Point>,
-    /// The first point at or after `at + 2ᵉ`, by the exponent e, ascending. Exponents for which this is the successor
-    /// have no row.
+    /// The finger table, by ascending exponent e: the first point at or after `at + 2ᵉ`. Fingers that equal the
+    /// successor are omitted.
     pub fingers: Vec<(u32, Point)>,
     /// The last exponent looked up.
     pub(super) fixed: u32,
@@ -29,9 +29,9 @@ impl VirtualNode {
         Self { at, predecessor: None, successors: Vec::new(), fingers: Vec::new(), fixed: 63, asked: None }
     }
 
-    /// Takes these points as the new successors while they are in clockwise order and do not pass this point, up to
-    /// `others` distinct other nodes. Returns whether anything has changed.
-    pub(super) fn follow(&mut self, me: NodeId, points: impl IntoIterator<Item = Point>, others: usize) -> bool {
+    /// Replaces the successor list with these points, up to `others` distinct other nodes. Stops at a point that is out
+    /// of clockwise order or wraps past this one. Returns whether the list has changed.
+    pub(super) fn set_list(&mut self, me: NodeId, points: impl IntoIterator<Item = Point>, others: usize) -> bool {
         let mut next: Vec<Point> = Vec::with_capacity(self.successors.len());
         let (mut way, mut nodes) = (0, 0);
         for point in points {
@@ -55,7 +55,7 @@ impl VirtualNode {
     pub(super) fn merge(&mut self, me: NodeId, more: impl IntoIterator<Item = Point>, others: usize) {
         let mut points: Vec<Point> = self.successors.iter().copied().chain(more).collect();
         points.sort_unstable_by_key(|point| self.at.way_to(point.at));
-        self.follow(me, points, others);
+        self.set_list(me, points, others);
     }
 
     /// Removes a node from all tables.
@@ -69,7 +69,7 @@ impl VirtualNode {
     /// Stores the result of a lookup of `at + 2ᵉ`. It also applies to all larger exponents whose start is not after the
     /// point, so these need no lookup in this pass.
     pub(super) fn set_finger(&mut self, exponent: u32, point: Point) {
-        // Its own point, once around the ring, is after every start.
+        // If the lookup wrapped around to this virtual node itself, the result applies to all larger exponents.
         let last = self.at.way_to(point.at).checked_ilog2().unwrap_or(u64::BITS - 1).max(exponent);
         for exponent in exponent..=last {
             match self.fingers.binary_search_by_key(&exponent, |(exponent, _)| *exponent) {
@@ -100,18 +100,18 @@ impl VirtualNode {
         Some(self.fixed)
     }
 
-    /// The start of a finger.
+    /// The position `at + 2ᵉ`, which the finger with exponent e must be at or after.
     #[must_use]
     pub const fn start(&self, exponent: u32) -> Position {
         self.at.plus(1 << exponent)
     }
 
-    /// The first `count` distinct nodes after this point, with their first points and this node last; without the
-    /// silent ones.
+    /// The owners of the keys just after this point: the first `count` distinct successor nodes that are not `silent`,
+    /// followed by this node if there are too few.
     #[must_use]
     pub fn owners(&self, me: NodeId, count: usize, silent: &[NodeId]) -> Vec<Point> {
         let answers = |point: &Point| !silent.contains(&point.node);
-        distinct(self.successors.iter().copied().filter(answers), Point { at: self.at, node: me }, count)
+        distinct_nodes(self.successors.iter().copied().filter(answers), Point { at: self.at, node: me }, count)
     }
 
     /// Whether a position is in this virtual node's arc; `false` while its predecessor is unknown.
@@ -123,7 +123,7 @@ impl VirtualNode {
     #[must_use]
     pub fn own(&self, me: NodeId, count: usize) -> Vec<Point> {
         let own = Point { at: self.at, node: me };
-        distinct(std::iter::once(own).chain(self.successors.iter().copied()), own, count)
+        distinct_nodes(std::iter::once(own).chain(self.successors.iter().copied()), own, count)
     }
 
     /// The other nodes that must hold copies of this virtual node's keys.
@@ -133,7 +133,7 @@ impl VirtualNode {
     }
 }
 
-fn distinct(points: impl Iterator<Item = Point>, last: Point, count: usize) -> Vec<Point> {
+fn distinct_nodes(points: impl Iterator<Item = Point>, last: Point, count: usize) -> Vec<Point> {
     let mut owners: Vec<Point> = Vec::with_capacity(count);
     for point in points.chain([last]) {
         if owners.len() == count {
@@ -160,7 +160,7 @@ mod tests {
         let mut table = VirtualNode::new(Position(100));
         let points =
             [point(110, 2), point(105, 9), point(120, 1), point(130, 2), point(5, 3), point(50, 4), point(101, 5)];
-        table.follow(me, points, 3);
+        table.set_list(me, points, 3);
         assert_eq!(table.successors, [point(110, 2), point(120, 1), point(130, 2), point(5, 3), point(50, 4)]);
         assert_eq!(table.owners(me, 3, &[]), [point(110, 2), point(120, 1), point(5, 3)]);
         assert_eq!(table.own(me, 3), [point(100, 1), point(110, 2), point(5, 3)]);
@@ -177,7 +177,7 @@ mod tests {
         let me = NodeId::new(1).unwrap();
         let mut table = VirtualNode::new(Position(100));
         assert_eq!(table.next_finger(), None);
-        table.follow(me, [point(100 + (1 << 60), 2)], 3);
+        table.set_list(me, [point(100 + (1 << 60), 2)], 3);
         let exponents: Vec<u32> = (0..6).filter_map(|_| table.next_finger()).collect();
         assert_eq!(exponents, [61, 62, 63, 61, 62, 63]);
         table.set_finger(61, point(100 + (1 << 61), 4));
@@ -187,10 +187,10 @@ mod tests {
     }
 
     #[test]
-    fn one_lookup_sets_all_fingers_up_to_its_point() {
+    fn one_lookup_sets_all_fingers_that_start_before_its_result() {
         let me = NodeId::new(1).unwrap();
         let mut table = VirtualNode::new(Position(100));
-        table.follow(me, [point(100 + (1 << 50), 2)], 3);
+        table.set_list(me, [point(100 + (1 << 50), 2)], 3);
         assert_eq!(table.next_finger(), Some(51));
         let far = point(100 + (1 << 53), 3);
         table.set_finger(51, far);

@@ -76,7 +76,7 @@ fn ring_of(net: &Net<Chord>) -> Ring {
     ring
 }
 
-/// All differences from the ring in the sorted map.
+/// Describes every difference between the nodes' tables and the ideal ring.
 fn ring_errors(net: &Net<Chord>) -> Vec<String> {
     let ring = ring_of(net);
     let before: BTreeMap<Position, Position> =
@@ -97,7 +97,7 @@ fn ring_errors(net: &Net<Chord>) -> Vec<String> {
 }
 
 /// Advances time until the ring is correct.
-fn settle(net: &mut Net<Chord>) {
+fn await_stable_ring(net: &mut Net<Chord>) {
     for _ in 0..80 {
         net.run(50);
         if ring_errors(net).is_empty() {
@@ -114,7 +114,7 @@ fn holders(net: &Net<Chord>, name: &str) -> BTreeSet<NodeId> {
 
 pub(crate) fn every_node_finds_the_same_owners() {
     let mut net = cluster(12, 1);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     net.run(2000);
     let ring = ring_of(&net);
     for number in 0..40 {
@@ -133,7 +133,7 @@ pub(crate) fn every_node_finds_the_same_owners() {
 
 pub(crate) fn keys_are_set_and_removed() {
     let mut net = cluster(5, 7);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     assert_eq!(get(&mut net, 1, "color"), None);
     assert_eq!(net.ask(id(2), Call::Remove { key: key("color") }, 100), Err(Failure::NotFound));
     set(&mut net, 1, "color", "red").unwrap();
@@ -153,7 +153,7 @@ pub(crate) fn keys_are_set_and_removed() {
 pub(crate) fn keys_survive_the_crash_of_two_owners() {
     for seed in 0..4 {
         let mut net = cluster(7, seed);
-        settle(&mut net);
+        await_stable_ring(&mut net);
         for number in 0..10 {
             set(&mut net, 1, &format!("{number}"), "5").unwrap();
         }
@@ -164,7 +164,7 @@ pub(crate) fn keys_survive_the_crash_of_two_owners() {
             assert_eq!(get(&mut net, on, &format!("{number}")).unwrap(), "5", "{number}");
         }
         // Then two more may fail, once there are three copies again.
-        settle(&mut net);
+        await_stable_ring(&mut net);
         net.run(600);
         let owners = ring_of(&net).owners(Position::of_key("3"), COPIES);
         assert!(holders(&net, "3").is_superset(&owners.iter().copied().collect()), "{owners:?}");
@@ -179,20 +179,20 @@ pub(crate) fn keys_survive_the_crash_of_two_owners() {
 /// An acknowledged set is on disk, so all nodes may fail at once.
 pub(crate) fn keys_survive_a_restart_of_all_nodes() {
     let mut net = cluster(5, 3);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     set(&mut net, 1, "a", "1").unwrap();
     set(&mut net, 2, "b", "2").unwrap();
     net.ask(id(2), Call::Remove { key: key("b") }, 100).unwrap();
     (1..=5).for_each(|node| net.crash(id(node)));
     (1..=5).for_each(|node| net.start(id(node)));
-    settle(&mut net);
+    await_stable_ring(&mut net);
     assert_eq!(get(&mut net, 4, "a").unwrap(), "1");
     assert_eq!(get(&mut net, 4, "b"), None);
 }
 
 pub(crate) fn leaving_node_hands_off_its_keys() {
     let mut net = cluster(5, 9);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     for number in 0..60 {
         set(&mut net, 1, &format!("{number}"), &format!("{number}")).unwrap();
     }
@@ -205,7 +205,7 @@ pub(crate) fn leaving_node_hands_off_its_keys() {
     net.run(1);
     let asks_for_no_node = net.now();
     for number in 0..60 {
-        // Also through the node that left.
+        // Reads also work through the node that left.
         assert_eq!(get(&mut net, number % 5 + 1, &format!("{number}")).unwrap(), format!("{number}"));
         let name = format!("{number}");
         let owners = ring_of(&net).owners(Position::of_key(&name), COPIES);
@@ -218,7 +218,7 @@ pub(crate) fn leaving_node_hands_off_its_keys() {
     net.run(300);
     assert_eq!(*net.node(id(3)).unwrap().phase(), Phase::Left);
     join(&mut net, 3).unwrap();
-    settle(&mut net);
+    await_stable_ring(&mut net);
     for number in 0..60 {
         assert_eq!(get(&mut net, 3, &format!("{number}")).unwrap(), format!("{number}"));
     }
@@ -230,10 +230,10 @@ pub(crate) fn leaving_node_hands_off_its_keys() {
     }
 }
 
-/// A node that crashes while it hands over keys continues after its restart, and a command to join cancels the leave.
-pub(crate) fn leaving_survives_a_crash() {
+/// A node that crashes during the key handoff resumes it after its restart; a join request cancels the leave.
+pub(crate) fn key_handoff_resumes_after_a_crash() {
     let mut net = cluster(4, 3);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     for number in 0..40 {
         set(&mut net, 1, &format!("{number}"), "5").unwrap();
     }
@@ -261,7 +261,7 @@ pub(crate) fn leaving_survives_a_crash() {
 #[test]
 fn leave_fails_a_pending_join() {
     let mut net = cluster(2, 3);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     leave(&mut net, 2).unwrap();
     let (joins, leaves) = (net.name(), net.name());
     net.step(id(2), |node, out| node.join(joins, 1000, out));
@@ -274,7 +274,7 @@ fn leave_fails_a_pending_join() {
 #[test]
 fn last_node_with_keys_cannot_leave() {
     let mut net = cluster(1, 1);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     set(&mut net, 1, "a", "1").unwrap();
     assert!(matches!(leave(&mut net, 1), Err(Failure::Refused(_))));
     assert_eq!(get(&mut net, 1, "a").unwrap(), "1");
@@ -285,7 +285,7 @@ pub(crate) fn get_repairs_stale_owners() {
     let mut stale = 0;
     for seed in 0..8 {
         let mut net = cluster(6, seed);
-        settle(&mut net);
+        await_stable_ring(&mut net);
         set(&mut net, 1, "a", "old").unwrap();
         let owners = ring_of(&net).owners(Position::of_key("a"), COPIES);
         let others: Vec<u32> = (1..=6).filter(|&node| !owners.contains(&id(node))).collect();
@@ -311,11 +311,11 @@ pub(crate) fn get_repairs_stale_owners() {
 
 /// Compares the keys with a map: nodes join, leave and restart, one at a time, and every acknowledged set can be read
 /// on every node.
-pub(crate) fn nothing_is_lost_while_nodes_come_and_go() {
+pub(crate) fn no_acknowledged_key_is_lost_under_churn() {
     for seed in 0..6 {
         let mut rng = Pcg64Mcg::seed_from_u64(seed);
         let mut net = cluster(8, seed);
-        settle(&mut net);
+        await_stable_ring(&mut net);
         let mut model: BTreeMap<String, String> = BTreeMap::new();
         for round in 0..12 {
             for _ in 0..6 {
@@ -356,7 +356,7 @@ pub(crate) fn nothing_is_lost_while_nodes_come_and_go() {
                 }
             }
             // The others notice the missing node, and there are three copies again.
-            settle(&mut net);
+            await_stable_ring(&mut net);
             net.run(700);
             let up: Vec<NodeId> = net.running().map(|(id, _)| id).collect();
             for number in 0..30 {
@@ -371,7 +371,7 @@ pub(crate) fn nothing_is_lost_while_nodes_come_and_go() {
 #[test]
 fn set_is_unavailable_without_a_ring() {
     let mut net = cluster(3, 5);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     leave(&mut net, 1).unwrap();
     net.crash(id(2));
     net.crash(id(3));
@@ -379,10 +379,10 @@ fn set_is_unavailable_without_a_ring() {
     assert!(matches!(outcome, Err(Failure::Unavailable(_))), "{outcome:?}");
 }
 
-/// A confirmation for an earlier attempt of a write does not count for the present one.
-pub(crate) fn a_late_confirmation_does_not_count() {
+/// An acknowledgement of an earlier attempt of a write does not count for the current attempt.
+pub(crate) fn ack_of_an_earlier_write_attempt_is_ignored() {
     let mut net = cluster(3, 5);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     net.watch = Some(|_, _, message| {
         matches!(message, Any::Dht(Message::Copies { id: Some(_), .. })).then(|| "writes".to_owned())
     });
@@ -390,7 +390,7 @@ pub(crate) fn a_late_confirmation_does_not_count() {
     while net.shown.is_empty() {
         net.tick();
     }
-    // The confirmations are delayed; a node seems to be silent, so the write starts again.
+    // The acknowledgements are delayed and an owner is suspected, so the write is retried.
     for other in [2, 3] {
         net.cut(id(1), id(other));
         net.cut(id(other), id(1));
@@ -416,11 +416,11 @@ pub(crate) fn a_late_confirmation_does_not_count() {
     assert!(net.take(request).is_some_and(|outcome| outcome.is_ok()));
 }
 
-/// If the owners fall silent during a set, it may have taken effect.
+/// If the owners stop responding during a set, it may have taken effect.
 #[test]
 fn unconfirmed_write_is_an_indefinite_failure() {
     let mut net = cluster(3, 5);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     let request = net.call(id(1), Call::Set { key: key("a"), value: value("1") }, 40);
     while net.node(id(1)).unwrap().items().version(&key("a")).is_none() {
         net.tick();
@@ -437,7 +437,7 @@ fn unconfirmed_write_is_an_indefinite_failure() {
 /// that only the initiator has detected does not delay it.
 pub(crate) fn lookups_route_around_suspected_nodes() {
     let mut net = cluster(30, 12);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     net.run(1500);
     let ring = ring_of(&net);
     for number in 0..40 {
@@ -483,14 +483,14 @@ fn wrong_fingers(net: &Net<Chord>) -> Vec<String> {
 }
 
 /// After one pass over the finger tables, new nodes are in them and former ones are not.
-pub(crate) fn fingers_follow_the_ring() {
+pub(crate) fn fingers_converge_after_joins_and_leaves() {
     let mut net = cluster(20, 8);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     net.run(1500);
     assert_eq!(wrong_fingers(&net), Vec::<String>::new());
     (1..=10).for_each(|node| _ = net.add(vec![id(node)]));
     [13, 16, 19].into_iter().for_each(|node| net.crash(id(node)));
-    settle(&mut net);
+    await_stable_ring(&mut net);
     assert!(!wrong_fingers(&net).is_empty(), "nothing had to be looked up again");
     net.run(1500);
     assert_eq!(wrong_fingers(&net), Vec::<String>::new());
@@ -500,12 +500,12 @@ pub(crate) fn fingers_follow_the_ring() {
 #[test]
 fn correct_fingers_cost_one_query_per_round() {
     let mut net = cluster(40, 8);
-    settle(&mut net);
+    await_stable_ring(&mut net);
     net.run(2000);
     net.watch = Some(|_, _, message| matches!(message, Any::Dht(Message::Find { .. })).then(|| "Find".to_owned()));
     net.run(10 * PERIOD_TICKS);
-    // In ten rounds each node checks the ring from outside at most three times, in about three steps each; one finger
-    // in forty points to the node itself, and needs a full lookup.
+    // In ten stabilisation rounds each node checks for a split ring at most three times, at about three hops each. One
+    // finger in forty points to the node itself, and needs a full lookup.
     let virtual_nodes = 40 * Options::default().chord.virtual_nodes as usize;
     assert!(net.shown.len() <= 10 * virtual_nodes + 40 * 3 * 4 + 100, "{} questions", net.shown.len());
 }
@@ -520,7 +520,7 @@ pub(crate) fn routes_are_short() {
             net.run(400);
         }
     }
-    settle(&mut net);
+    await_stable_ring(&mut net);
     net.run(4000);
     let mut hops: Vec<usize> = (0..300)
         .map(|number| {
@@ -538,7 +538,7 @@ pub(crate) fn routes_are_short() {
 }
 
 use rings::{
-    node_announces_a_position_that_a_ring_omits, node_joins_only_after_locating_all_positions, two_rings_become_one,
+    node_announces_a_position_that_a_ring_omits, node_joins_only_after_locating_all_positions, split_rings_merge,
 };
 
 use crate::overlay::items::tests::stored_bytes_are_tracked;
@@ -548,16 +548,16 @@ crate::overlay::script::tables! {
     every_node_finds_the_same_owners
     keys_are_set_and_removed
     keys_survive_the_crash_of_two_owners
-    leaving_survives_a_crash
+    key_handoff_resumes_after_a_crash
     keys_survive_a_restart_of_all_nodes
     leaving_node_hands_off_its_keys
-    two_rings_become_one
+    split_rings_merge
     node_joins_only_after_locating_all_positions
     node_announces_a_position_that_a_ring_omits
     get_repairs_stale_owners
-    a_late_confirmation_does_not_count
+    ack_of_an_earlier_write_attempt_is_ignored
     lookups_route_around_suspected_nodes
-    fingers_follow_the_ring
-    nothing_is_lost_while_nodes_come_and_go
+    fingers_converge_after_joins_and_leaves
+    no_acknowledged_key_is_lost_under_churn
     routes_are_short
 }

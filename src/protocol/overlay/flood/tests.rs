@@ -78,7 +78,7 @@ pub(crate) fn flooding_matches_a_map_without_failures() {
 }
 
 /// Both sides of a partition set the key; afterwards every node returns the newer version.
-pub(crate) fn the_newest_version_wins() {
+pub(crate) fn newest_version_wins_after_a_partition() {
     for seed in 0..6 {
         let mut net = cluster(6, seed);
         for one in 1..=3 {
@@ -100,11 +100,11 @@ pub(crate) fn the_newest_version_wins() {
 }
 
 /// A query costs at most one message per link and direction, plus the hits.
-pub(crate) fn a_query_costs_no_more_than_the_links() {
+pub(crate) fn query_sends_at_most_one_message_per_link_direction() {
     let mut net = cluster(40, 3);
     set(&mut net, 1, "a", "1").unwrap();
     let links: usize = net.running().map(|(_, node)| node.neighbours().count()).sum();
-    net.watch = Some(|_, _, message| <Flood as Scripted>::shown(message));
+    net.watch = Some(|_, _, message| <Flood as Scripted>::describe_message(message));
     for on in [7, 20, 33] {
         net.shown.clear();
         let answer = net.ask(id(on), Call::Get { key: key("a") }, 500).unwrap();
@@ -157,8 +157,8 @@ pub(crate) fn a_later_set_replaces_an_earlier_one() {
 
 crate::overlay::script::tables! {
     flooding_matches_a_map_without_failures
-    the_newest_version_wins
-    a_query_costs_no_more_than_the_links
+    newest_version_wins_after_a_partition
+    query_sends_at_most_one_message_per_link_direction
     queries_stop_at_the_ttl
     holder_keeps_its_keys_across_restarts
     a_later_set_replaces_an_earlier_one

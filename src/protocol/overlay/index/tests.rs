@@ -74,8 +74,8 @@ pub(crate) fn index_matches_a_map_across_restarts() {
     }
 }
 
-/// Two hops, whatever the number of nodes.
-pub(crate) fn a_route_is_the_index_and_the_holder() {
+/// A lookup takes two hops, whatever the number of nodes.
+pub(crate) fn get_is_routed_via_the_index_to_the_holder() {
     let mut net = cluster(50, 1);
     set(&mut net, 30, "a", "1").unwrap();
     let hops = |net: &mut Net<Index>, on| net.ask(id(on), Call::Get { key: key("a") }, 200).unwrap().hops;
@@ -102,7 +102,7 @@ pub(crate) fn calls_fail_while_the_index_is_down() {
     assert_eq!(get(&mut net, 2, "a").unwrap(), "3", "and the one before is not asked any more");
 }
 
-/// An unconfirmed entry may exist.
+/// If the index does not confirm a set, it may still have registered the entry.
 pub(crate) fn unconfirmed_entry_is_an_indefinite_failure() {
     let mut net = cluster(3, 4);
     let request = net.call(id(2), Call::Set { key: key("a"), value: Value::new("1") }, 100);
@@ -116,7 +116,7 @@ pub(crate) fn unconfirmed_entry_is_an_indefinite_failure() {
 
 /// Two calls set a key on one node, and the one with the lower number gets its response last: the copy with the higher
 /// number stays, because it may be about to become the entry.
-pub(crate) fn an_earlier_number_does_not_replace_a_later_copy() {
+pub(crate) fn set_with_lower_serial_does_not_overwrite_newer_copy() {
     let mut net = cluster(3, 4);
     let requests = ["1", "2"].map(|text| net.call(id(2), Call::Set { key: key("a"), value: Value::new(text) }, 200));
     let calls: Vec<u64> = net.node(id(2)).unwrap().calls.keys().copied().collect();
@@ -140,7 +140,7 @@ pub(crate) fn an_earlier_number_does_not_replace_a_later_copy() {
 }
 
 /// A late `Drop` affects only the copy that it names, and only the index may send it.
-pub(crate) fn late_drop_spares_a_newer_copy() {
+pub(crate) fn late_drop_does_not_delete_a_newer_copy() {
     let mut net = cluster(3, 4);
     set(&mut net, 2, "a", "1").unwrap();
     let serial = |net: &Net<Index>| net.node(id(2)).unwrap().items().version(&key("a")).map(|held| held.stamp.counter);
@@ -154,7 +154,7 @@ pub(crate) fn late_drop_spares_a_newer_copy() {
     assert_eq!(get(&mut net, 3, "a").unwrap(), "2");
 }
 
-/// A duplicated message that arrives long after the key has had another holder changes nothing.
+/// A duplicated `Enter` that arrives after the key has moved to another holder changes nothing.
 pub(crate) fn serial_number_is_valid_for_one_entry() {
     let mut net = cluster(4, 4);
     set(&mut net, 2, "a", "1").unwrap();
@@ -180,10 +180,9 @@ pub(crate) fn serial_number_is_valid_for_one_entry() {
     assert!(again.counter > entry.counter, "{again:?} after {entry:?}");
 }
 
-/// Two calls on one node set a key at the same time, so the node has only the second copy. That is entered and
-/// superseded; then the first call's `Enter` arrives late, and must not create an entry, because its copy no longer
-/// exists.
-pub(crate) fn a_copy_that_was_replaced_is_not_entered() {
+/// Two concurrent calls on one node set a key, so the node keeps only the second copy. That copy is registered and
+/// later superseded. The first call's `Enter` then arrives late, and must not register a copy that no longer exists.
+pub(crate) fn late_registration_of_an_overwritten_copy_is_rejected() {
     let mut net = cluster(3, 7);
     let say = |net: &mut Net<Index>, message: Message| {
         net.step(id(1), |node, out| node.on_message(id(2), message, out));
@@ -191,7 +190,7 @@ pub(crate) fn a_copy_that_was_replaced_is_not_entered() {
     for asked in [1, 2] {
         say(&mut net, Message::Ask { id: asked, key: key("a"), sets: true });
     }
-    let serials: Vec<u64> = net.node(id(1)).unwrap().tickets.keys().copied().collect();
+    let serials: Vec<u64> = net.node(id(1)).unwrap().open_serials.keys().copied().collect();
     let [first, second] = serials[..] else { panic!("{serials:?}") };
     say(&mut net, Message::Enter { id: 2, key: key("a"), serial: second });
     set(&mut net, 3, "a", "3").unwrap();
@@ -199,8 +198,8 @@ pub(crate) fn a_copy_that_was_replaced_is_not_entered() {
     assert_eq!(get(&mut net, 2, "a").unwrap(), "3");
 }
 
-/// The `Drop` for a superseded copy may be lost; the holder then learns it by a claim. A copy without an entry stays,
-/// because the index may have lost its disk.
+/// If the `Drop` for a superseded copy is lost, the holder's next `Claim` triggers another. A copy without an index
+/// entry is kept, because the index may have lost its disk.
 pub(crate) fn superseded_copy_is_deleted_after_a_claim() {
     let mut net = cluster(3, 5);
     set(&mut net, 2, "a", "1").unwrap();
@@ -232,13 +231,13 @@ pub(crate) fn lost_copy_is_reported_before_the_deadline() {
 
 crate::overlay::script::tables! {
     index_matches_a_map_across_restarts
-    a_route_is_the_index_and_the_holder
+    get_is_routed_via_the_index_to_the_holder
     calls_fail_while_the_index_is_down
     unconfirmed_entry_is_an_indefinite_failure
-    an_earlier_number_does_not_replace_a_later_copy
-    late_drop_spares_a_newer_copy
+    set_with_lower_serial_does_not_overwrite_newer_copy
+    late_drop_does_not_delete_a_newer_copy
     serial_number_is_valid_for_one_entry
-    a_copy_that_was_replaced_is_not_entered
+    late_registration_of_an_overwritten_copy_is_rejected
     superseded_copy_is_deleted_after_a_claim
     lost_copy_is_reported_before_the_deadline
 }

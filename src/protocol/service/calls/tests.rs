@@ -97,13 +97,13 @@ fn refusals() -> Vec<(Refusal, FaultKind)> {
 fn each_refusal_maps_to_its_fault_and_message() {
     for (refusal, kind) in refusals() {
         assert_eq!(refusal.fault(), kind.fault(refusal.to_string()));
-        // A refused call had no effect. But an earlier attempt of a repeated one may have had.
+        // A refused call had no effect, but if it is a retry, an earlier attempt may have been applied.
         let is_retry = matches!(
             refusal,
             Refusal::Superseded { .. } | Refusal::RequestUnknown { .. } | Refusal::ResultEvicted { .. }
         );
         assert_eq!(kind.definite, !is_retry, "{refusal}");
-        assert_eq!(AnyWrote::of(Reply::Refused(refusal.clone())), Err(refusal.fault()));
+        assert_eq!(AnyWrote::from_reply(Reply::Refused(refusal.clone())), Err(refusal.fault()));
     }
 }
 

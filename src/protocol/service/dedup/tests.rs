@@ -141,10 +141,10 @@ fn retry_through_another_node_is_deduplicated() {
     assert_eq!(node.services.board_list(0, 10).entries.len(), 1);
 }
 
-/// A request is never applied twice while fewer than [`Limits::tombstones`] clients were evicted after its own, and
-/// `outcome` never denies one.
+/// A request is never applied twice while fewer than [`Limits::tombstones`] clients were evicted after its client, and
+/// `outcome` never reports an applied request as not applied.
 #[test]
-fn tombstones_are_bounded_and_an_outcome_is_never_denied() {
+fn tombstones_are_bounded_and_evicted_requests_never_count_as_unapplied() {
     let (mut node, limits) = (Node::new(small()), small());
     let mut first = Command { request: None, time_ms: 0, author: 1, action: Action::Expire }.encode();
     raise(&mut first);

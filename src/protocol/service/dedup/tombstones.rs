@@ -9,7 +9,7 @@ use xxhash_rust::xxh64::{Xxh64, xxh64};
 use crate::service::limits::Limits;
 use crate::service::table::{Rows, Table};
 
-/// The rows that one addition checks. The table then exceeds its limit by at most a third.
+/// The number of rows swept per added tombstone. With this, the table exceeds its limit by at most a third.
 const SWEEP_ROWS: usize = 4;
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -20,7 +20,7 @@ pub(super) struct Tombstones {
     added: u64,
     /// The hash at which the next sweep starts.
     cursor: u64,
-    /// Whether any has been dropped, so that a client without one may have made requests.
+    /// Whether any tombstone has been dropped. If so, an unknown client may still have made requests.
     has_dropped: bool,
 }
 

@@ -168,7 +168,7 @@ impl Method for AskHistory {
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<History>, Fault> {
         let since = self.since;
         self.options.read_host(node_info, move |host, options| {
-            let (strong, history) = (log_of(Some(host))?, HistoryId::of(host));
+            let (strong, history) = (log_of(Some(host))?, HistoryId::from_host(host));
             let asked = since.unwrap_or_default();
             match asked.relation(strong, history) {
                 Relation::Foreign => return Err(asked.fault(strong)),

@@ -30,13 +30,13 @@ struct Model {
     history: Vec<(Position, FileEvent)>,
 }
 
-fn counted(lines: &[String]) -> u64 {
+fn charged_bytes(lines: &[String]) -> u64 {
     lines.iter().map(|line| line.len() as u64 + 16).sum()
 }
 
 impl Model {
     /// Applies the operation, or returns why it is refused.
-    fn act(&mut self, op: &Op) -> Result<FileEvent, Refusal> {
+    fn apply(&mut self, op: &Op) -> Result<FileEvent, Refusal> {
         let limits = small();
         let (Op::Create(name) | Op::Append(name, _) | Op::Delete(name)) = op else { unreachable!() };
         if name.is_empty() || name == "\n" {
@@ -62,10 +62,10 @@ impl Model {
             (Op::Append(_, text), Some(index)) => {
                 let mut files = self.files.clone();
                 files[index].1.push(text.clone());
-                if counted(&files[index].1) > limits.file_bytes {
+                if charged_bytes(&files[index].1) > limits.file_bytes {
                     return Err(Refusal::Full { what: Resource::FileBytes, most: limits.file_bytes });
                 }
-                if files.iter().map(|(_, lines)| counted(lines)).sum::<u64>() > limits.files_bytes {
+                if files.iter().map(|(_, lines)| charged_bytes(lines)).sum::<u64>() > limits.files_bytes {
                     return Err(Refusal::Full { what: Resource::FilesBytes, most: limits.files_bytes });
                 }
                 self.files = files;
@@ -94,7 +94,7 @@ proptest! {
                     continue;
                 }
             };
-            let expected = match model.act(&op) {
+            let expected = match model.apply(&op) {
                 Ok(change) => {
                     model.history.push((node.at(), change.clone()));
                     Reply::File { at: node.at(), change }
@@ -110,7 +110,7 @@ proptest! {
                 let file = node.services.file_read(name).unwrap();
                 prop_assert_eq!(file.lines.iter().map(|line| &**line).collect::<Vec<_>>(), lines.clone());
                 prop_assert_eq!(file.text(), lines.join("\n"));
-                prop_assert_eq!((file.info.lines, file.info.counted()), (lines.len() as u64, counted(lines)));
+                prop_assert_eq!((file.info.lines, file.info.charged_bytes()), (lines.len() as u64, charged_bytes(lines)));
             }
         }
         check_journal(&model.history, FileEvent::bytes, &node, |since, limit| node.services.files_history(Some(since), limit));
@@ -123,7 +123,7 @@ proptest! {
 }
 
 #[test]
-fn messages_are_the_documented_ones() {
+fn file_change_messages_match_the_documentation() {
     let mut node = Node::default();
     let describe = |reply: Reply| match reply {
         Reply::File { change, .. } => (change.to_string(), change.command()),

@@ -146,15 +146,15 @@ impl Rows for Entries {
         let earlier: &dyn Any = earlier;
         let Some(earlier) = earlier.downcast_ref::<Self>() else { return Err(io::ErrorKind::InvalidInput.into()) };
         let rows = |side| {
-            let blocks = earlier.tree.unshared(&self.tree).filter(move |(of, ..)| *of == side);
+            let blocks = earlier.tree.unshared_blocks(&self.tree).filter(move |(of, ..)| *of == side);
             blocks.flat_map(|(_, low, block)| block.rows(low))
         };
         let mut old = rows(Side::This).peekable();
         for row in rows(Side::Other) {
-            while let Some(gone) = old.next_if(|old| old.order(&row).is_lt()) {
+            while let Some(gone) = old.next_if(|old| old.cmp_keys(&row).is_lt()) {
                 out.add(tag | REMOVED, &gone.key())?;
             }
-            if !old.next_if(|old| old.order(&row).is_eq()).is_some_and(|old| old.has_entry_of(&row)) {
+            if !old.next_if(|old| old.cmp_keys(&row).is_eq()).is_some_and(|old| old.has_same_entry(&row)) {
                 out.add_with(tag, |out| row.encode(out))?;
             }
         }

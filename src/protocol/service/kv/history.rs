@@ -145,7 +145,7 @@ struct Change {
 }
 
 impl Change {
-    fn seen(&self, with_value: bool) -> KvSeen {
+    fn to_event(&self, with_value: bool) -> KvSeen {
         let before = self.before.as_ref().map(|entry| KvBefore {
             value: Some(entry.value.clone()).filter(|_| with_value),
             version: entry.version,
@@ -299,7 +299,7 @@ impl History {
     }
 
     /// The last entry that wrote or deleted a key, if it is known.
-    fn latest(&self, key: &str, present: Option<Row<'_>>) -> u64 {
+    fn last_change(&self, key: &str, present: Option<Row<'_>>) -> u64 {
         present.map_or_else(|| self.deleted.get(key).copied().unwrap_or(0), |row| row.at().counter)
     }
 
@@ -311,7 +311,7 @@ impl History {
 
     /// A key's state at a retained revision; `present` is its current row.
     pub(super) fn at<'a>(&'a self, key: &str, present: Option<Row<'a>>, revision: u64) -> Option<Stored<'a>> {
-        let (mut state, mut counter) = (present.map(Stored::Present), self.latest(key, present));
+        let (mut state, mut counter) = (present.map(Stored::Present), self.last_change(key, present));
         while must_undo(counter, revision) {
             let first = self.changes_in(counter, key).last()?;
             (state, counter) = (self.state_before(counter, first).map(Stored::Replaced), first.previous());
@@ -326,14 +326,14 @@ impl History {
         present: Option<Row<'_>>,
         through: u64,
     ) -> impl Iterator<Item = (Position, KvSeen)> + use<'a> {
-        let latest = Some(self.latest(key, present)).filter(|counter| *counter > self.dropped);
+        let latest = Some(self.last_change(key, present)).filter(|counter| *counter > self.dropped);
         let entries = iter::successors(latest, move |counter| {
             let previous = self.changes_in(*counter, key).last()?.previous();
             Some(previous).filter(|counter| *counter > self.dropped)
         });
         let changes = entries.filter(move |counter| *counter <= through);
         changes.flat_map(move |counter| {
-            let seen = move |change: &Change| (Position { epoch: change.epoch, counter }, change.seen(true));
+            let seen = move |change: &Change| (Position { epoch: change.epoch, counter }, change.to_event(true));
             self.changes_in(counter, key).map(seen)
         })
     }
@@ -367,7 +367,7 @@ impl History {
             }
             // A transaction's changes stay together even if they overflow the response; previous values are then
             // omitted.
-            let seen = change.seen(with_values && page.fits(bytes));
+            let seen = change.to_event(with_values && page.fits(bytes));
             page.push(at, seen, bytes);
         }
         Ok(page.until(since.max(applied)))
@@ -390,7 +390,8 @@ impl History {
 
 // The rules. Each `mutant!` breaks one on purpose, to show that the tests notice; it is `false` in a real node.
 
-/// A history that starts in the entry `at` can reconstruct earlier states only if the journal has dropped no event.
+/// The oldest readable revision of a history that starts in the entry `at`. Earlier states can be reconstructed only if
+/// the journal has dropped no event.
 fn first_readable(dropped: u64, at: Position) -> u64 {
     if dropped == 0 || mutant!(PastBeginsTooEarly) { dropped } else { at.counter }
 }
@@ -432,13 +433,14 @@ impl History {
         }
     }
 
-    /// A transaction is atomic: a key's state before an entry is the one that the entry's first change of it replaced.
+    /// A key's state before an entry: the state that the entry's first change to the key replaced. States in the middle
+    /// of a transaction are never visible.
     fn state_before<'a>(&'a self, revision: u64, first: &'a Change) -> Option<&'a KvEntry> {
         let last = || self.changes_in(revision, &first.event.key).next();
         Some(first).filter(|_| !mutant!(PastWithinTxn)).or_else(last)?.before.as_ref()
     }
 
-    /// A list at an earlier revision must consider the keys deleted since. Returns those from a bound on, in order.
+    /// The deleted keys from a bound on, in order. A list at an earlier revision must consider them too.
     pub(super) fn deleted_from<'a>(&'a self, from: Bound<&str>) -> impl Iterator<Item = &'a str> {
         let deleted = self.deleted.range::<_, str>((from, Bound::Unbounded));
         deleted.map(|(key, _)| &**key).filter(|_| !mutant!(PastWithoutDeleted))

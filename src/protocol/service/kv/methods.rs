@@ -147,12 +147,12 @@ impl Method for Get {
         if let Some(revision) = options.at {
             return read_copy(options.read_options(), node_info, move |services, freshness| {
                 let entry = services.kv_get_at(&key, revision.number(services)).map_err(|refusal| refusal.fault())?;
-                Ok(Got::of(entry.as_ref(), freshness))
+                Ok(Got::new(entry.as_ref(), freshness))
             });
         }
         options.read_options().read(node_info, move |strong, options| {
             let services = strong.services();
-            let got = Got::of(services.kv_get(&key).as_ref(), options.freshness(strong));
+            let got = Got::new(services.kv_get(&key).as_ref(), options.freshness(strong));
             let (session, expires_in_ms) = lifetime(strong, &key);
             Ok(Got { session, expires_in_ms, ..got })
         })
@@ -169,7 +169,7 @@ fn lifetime(strong: &Strong, key: &str) -> (Option<u64>, Option<u64>) {
 }
 
 impl Got {
-    fn of(entry: Option<&KvEntry>, freshness: Freshness) -> Self {
+    fn new(entry: Option<&KvEntry>, freshness: Freshness) -> Self {
         Self {
             found: entry.is_some(),
             value: entry.map(|entry| entry.value.clone()),
@@ -242,13 +242,13 @@ impl Method for List {
         }
         if at.is_some() || scans || options.delimiter.is_some() {
             return read_copy(options.read_options(), node_info, move |services, freshness| {
-                Ok(Listed { freshness, ..listed_at(services, &prefix, &options)? })
+                Ok(Listed { freshness, ..list_at(services, &prefix, &options)? })
             });
         }
         options.read_options().read(node_info, move |strong, reading| {
             let (range, after) = (options.range(&prefix), options.after.as_deref());
             let page = strong.services().kv_list_now(&range, after, options.page_limit());
-            let mut listed = Listed { freshness: reading.freshness(strong), ..Listed::of(page, &options) };
+            let mut listed = Listed { freshness: reading.freshness(strong), ..Listed::new(page, &options) };
             for row in &mut listed.entries {
                 (row.session, row.expires_in_ms) = lifetime(strong, &row.key);
             }
@@ -257,8 +257,8 @@ impl Method for List {
     }
 }
 
-/// A list that may have to scan all keys.
-fn listed_at(services: &Services, prefix: &str, options: &KeyOptions) -> Result<Listed, Fault> {
+/// Lists keys at a revision or in another order than by key; this may scan all keys.
+fn list_at(services: &Services, prefix: &str, options: &KeyOptions) -> Result<Listed, Fault> {
     let revision = options.at.unwrap_or(Revision::Now).number(services);
     let (range, after, most) = (options.range(prefix), options.after.as_deref(), options.page_limit());
     let listed = if options.count == Some(true) {
@@ -272,7 +272,7 @@ fn listed_at(services: &Services, prefix: &str, options: &KeyOptions) -> Result<
         } else {
             services.kv_list_at(&range, after, revision, most)
         };
-        page.map(|page| Listed::of(page, options))
+        page.map(|page| Listed::new(page, options))
     };
     let listed = listed.map_err(|refusal| refusal.fault())?;
     Ok(Listed { revision: options.at.map(|_| revision), ..listed })
@@ -293,10 +293,10 @@ impl Listed {
                 Child::Prefix(prefix) => prefixes.push(prefix),
             }
         }
-        Self { prefixes: Some(prefixes), ..Self::of(Page { entries, more }, options) }
+        Self { prefixes: Some(prefixes), ..Self::new(Page { entries, more }, options) }
     }
 
-    fn of(page: Page<(Arc<str>, KvEntry)>, options: &KeyOptions) -> Self {
+    fn new(page: Page<(Arc<str>, KvEntry)>, options: &KeyOptions) -> Self {
         let (rows, more) = (page.entries.into_iter(), page.more);
         if options.keys == Some(true) {
             return Self { keys: Some(rows.map(|(key, _)| key.to_string()).collect()), more, ..Self::default() };
@@ -414,7 +414,7 @@ impl Method for Watch {
             let position = since.next(strong, history, watched.next);
             let of = |(at, seen): (Position, KvSeen)| {
                 let before = seen.before.filter(|_| with_previous);
-                EventRow::of(at, KvSeen { before, ..seen })
+                EventRow::new(at, KvSeen { before, ..seen })
             };
             Some(Ok(Watched { events: watched.events.into_iter().map(of).collect(), next: watched.next, position }))
         })
@@ -422,7 +422,7 @@ impl Method for Watch {
 }
 
 impl EventRow {
-    pub(super) fn of(at: Position, KvSeen { event, before }: KvSeen) -> Self {
+    pub(super) fn new(at: Position, KvSeen { event, before }: KvSeen) -> Self {
         let (what, value) = match event.change {
             KvChange::Put(value) => ("put", Some(value)),
             KvChange::Deleted => ("deleted", None),
@@ -526,7 +526,7 @@ impl Method for SetLimits {
         let NewLimits { keys, bytes, value_bytes, history_ms, history_bytes, instances, instance_bytes } = self.limits;
         let limits = KvLimitsChange { keys, bytes, value_bytes };
         let history = history_ms.or(history_bytes).map(|_| HistoryChange { history_ms, history_bytes, compact: None });
-        // The oldest command that expresses the change, so that it waits for no upgrade that it does not need.
+        // Uses the oldest command version that can express the change, so that it need not wait for an upgrade.
         let action = match (instances, history) {
             _ if let Some(bytes) = instance_bytes => Action::InstanceByteLimit { bytes, instances, limits, history },
             (None, None) => Action::KvLimit { change: limits },

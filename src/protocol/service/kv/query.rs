@@ -30,17 +30,17 @@ pub struct Range<'a> {
 
 impl Range<'_> {
     /// The range's lower bound, moved past the cursor key `after` if there is one.
-    fn begin<'a>(&'a self, after: Option<&'a str>) -> Bound<&'a str> {
+    fn lower_bound<'a>(&'a self, after: Option<&'a str>) -> Bound<&'a str> {
         let first = self.from.unwrap_or_default().max(self.prefix);
         after.filter(|after| *after >= first).map_or(Bound::Included(first), Bound::Excluded)
     }
 
-    fn has(&self, key: &str) -> bool {
+    fn contains(&self, key: &str) -> bool {
         key.starts_with(self.prefix) && self.until.is_none_or(|until| key < until)
     }
 }
 
-/// A row in a list of one level.
+/// A row in a listing with a delimiter: a key, or a common prefix as in a directory listing.
 pub(super) enum Child {
     Key((Arc<str>, KvEntry)),
     /// Represents all keys with this prefix, which ends with the delimiter.
@@ -68,7 +68,7 @@ impl Kv {
         after: Option<&'a str>,
         revision: u64,
     ) -> impl Iterator<Item = (SmolStr, Stored<'a>)> {
-        let begin = range.begin(after);
+        let begin = range.lower_bound(after);
         let mut present = self.rows_from(begin).peekable();
         let mut deleted = self.history.deleted_from(begin).peekable();
         // Merges the two sorted sequences; no key is in both.
@@ -77,7 +77,7 @@ impl Kv {
             (None, Some(_)) => deleted.next().map(|key| (key.into(), None)),
             _ => present.next().map(|(key, entry)| (key, Some(entry))),
         });
-        let keys = keys.take_while(|(key, _)| range.has(key));
+        let keys = keys.take_while(|(key, _)| range.contains(key));
         keys.filter_map(move |(key, entry)| self.history.at(&key, entry, revision).map(|stored| (key, stored)))
     }
 
@@ -91,38 +91,38 @@ impl Kv {
     ) -> Result<Page<(Arc<str>, KvEntry)>, Refusal> {
         let stored = |key| self.history.at(key, self.entries.get(key), revision).filter(|_| is_visible(key, range));
         let last = match after.map(|after| (after, stored(after))) {
-            Some((key, Some(entry))) => Some(order(&(key.into(), entry))),
+            Some((key, Some(entry))) => Some(newest_first_key(&(key.into(), entry))),
             Some((key, None)) => return Err(Refusal::NoKey { key: key.into() }),
             None => None,
         };
         let (mut best, mut count, limit) = (Vec::new(), 0, limit.max(1));
         for row in self.rows_at(range, None, revision) {
-            if last.as_ref().is_some_and(|last| order(&row) <= *last) {
+            if last.as_ref().is_some_and(|last| newest_first_key(&row) <= *last) {
                 continue;
             }
             count += 1;
             best.push(row);
             // Bounds memory use by the limit, instead of the number of keys.
             if best.len() >= 2 * limit + 1000 {
-                best.sort_by_cached_key(order);
+                best.sort_by_cached_key(newest_first_key);
                 best.truncate(limit);
             }
         }
-        best.sort_by_cached_key(order);
+        best.sort_by_cached_key(newest_first_key);
         best.truncate(limit);
         let found = best.len();
-        let mut newest = page(best.into_iter().map(owned), bytes, limit);
+        let mut newest = page(best.into_iter().map(to_owned_row), bytes, limit);
         newest.more |= count > found;
         Ok(newest)
     }
 }
 
 /// The sort key for newest first.
-fn order((key, stored): &(SmolStr, Stored<'_>)) -> (Reverse<u64>, SmolStr) {
+fn newest_first_key((key, stored): &(SmolStr, Stored<'_>)) -> (Reverse<u64>, SmolStr) {
     (Reverse(stored.at().counter), key.clone())
 }
 
-fn owned((key, stored): (SmolStr, Stored<'_>)) -> (Arc<str>, KvEntry) {
+fn to_owned_row((key, stored): (SmolStr, Stored<'_>)) -> (Arc<str>, KvEntry) {
     (key.into(), stored.entry())
 }
 
@@ -182,7 +182,7 @@ impl Services {
         limit: usize,
     ) -> Result<Page<(Arc<str>, KvEntry)>, Refusal> {
         self.check_revision(revision)?;
-        Ok(page(self.state.kv.rows_at(range, after, revision).map(owned), bytes, limit))
+        Ok(page(self.state.kv.rows_at(range, after, revision).map(to_owned_row), bytes, limit))
     }
 
     /// The keys that begin with `prefix` and follow the key `after`, in order: at most `limit`, and as many as one
@@ -199,8 +199,8 @@ impl Services {
         after: Option<&str>,
         limit: usize,
     ) -> Page<(Arc<str>, KvEntry)> {
-        let rows = self.state.kv.rows_from(range.begin(after));
-        page(rows.take_while(|(key, _)| range.has(key)).map(|(key, row)| (key.into(), row.entry())), bytes, limit)
+        let rows = self.state.kv.rows_from(range.lower_bound(after));
+        page(rows.take_while(|(key, _)| range.contains(key)).map(|(key, row)| (key.into(), row.entry())), bytes, limit)
     }
 
     /// Like [`Services::kv_list_at`], ordered by last write, newest first.
@@ -215,7 +215,8 @@ impl Services {
         self.state.kv.newest(range, after, revision, limit)
     }
 
-    /// One level of a range at a revision. Each row costs one search, however many keys it represents.
+    /// Lists a range at a revision like a directory, grouping keys by the delimiter. Each row costs one search, however
+    /// many keys it represents.
     pub(super) fn kv_level(
         &self,
         range: &Range<'_>,
@@ -237,7 +238,7 @@ impl Services {
             };
             let rest = Range { from: range.from.max(past.as_deref()), ..*range };
             let (key, stored) = self.state.kv.rows_at(&rest, last.as_deref(), revision).next()?;
-            let child = group(&key).map_or_else(|| Child::Key(owned((key.clone(), stored))), Child::Prefix);
+            let child = group(&key).map_or_else(|| Child::Key(to_owned_row((key.clone(), stored))), Child::Prefix);
             last = Some(key);
             Some(child)
         });

@@ -84,7 +84,7 @@ impl Model {
         Reply::Put { at, version }
     }
 
-    /// Any value that this function did not write is a string.
+    /// Increments a key. Any value that an increment did not write is a string, and is refused.
     fn incr(&mut self, at: Position, key: &str, by: i64) -> Reply {
         let held = self.rows.iter().find(|row| row.0 == key).map(|row| {
             row.1.strip_prefix("<int>").and_then(|text| text.strip_suffix("</int>")).map(|text| text.parse().unwrap())
@@ -191,7 +191,7 @@ proptest! {
         for prefix in ["", "a", "b", "ab", "c"] {
             let rows: Vec<_> = model.rows.iter().filter(|row| row.0.starts_with(prefix)).map(|row| row.0.clone()).collect();
             for limit in [1, 2, 100] {
-                prop_assert_eq!(&paged(&node, prefix, limit), &rows);
+                prop_assert_eq!(&list_all_pages(&node, prefix, limit), &rows);
             }
             let of_prefix = |events: &[(Position, KvEvent)]| -> Vec<_> {
                 events.iter().filter(|(_, event)| event.key.starts_with(prefix)).cloned().collect()
@@ -207,7 +207,7 @@ proptest! {
 }
 
 /// All keys, fetched page by page.
-fn paged(node: &Node, prefix: &str, limit: usize) -> Vec<String> {
+fn list_all_pages(node: &Node, prefix: &str, limit: usize) -> Vec<String> {
     let mut keys: Vec<String> = Vec::new();
     loop {
         let page = node.services.kv_list(prefix, keys.last().map(String::as_str), limit);
@@ -229,5 +229,5 @@ fn pages_are_bounded_in_bytes() {
     }
     assert_eq!(node.services.kv_list("", None, 100).entries.len(), 2);
     assert_eq!(node.services.kv_watch("", 0, 100).unwrap().events.len(), 2);
-    assert_eq!(paged(&node, "", 100), ["a", "b", "c", "d", "e"]);
+    assert_eq!(list_all_pages(&node, "", 100), ["a", "b", "c", "d", "e"]);
 }

@@ -30,7 +30,7 @@ enum Binding {
 }
 
 /// Tickets or tokens, each with its lock.
-type Numbers = Vec<(u64, Arc<str>)>;
+type LockRefs = Vec<(u64, Arc<str>)>;
 
 impl Index {
     pub(super) fn add_grant(&mut self, name: &Arc<str>, grant: &Grant) {
@@ -78,7 +78,7 @@ impl Index {
     }
 
     /// The waits and the grants that are bound to a session.
-    pub(super) fn of_session(&self, id: u64) -> (Numbers, Numbers) {
+    pub(super) fn of_session(&self, id: u64) -> (LockRefs, LockRefs) {
         let (mut waits, mut grants) = (Vec::new(), Vec::new());
         for ((_, binding), name) in self.sessions.range((id, Binding::Wait(0))..=(id, Binding::Grant(u64::MAX))) {
             match binding {

@@ -158,7 +158,7 @@ impl From<LockStatus> for LockAnswer {
 }
 
 pub(super) fn lock_answer(reply: Reply) -> Result<LockAnswer, Fault> {
-    match AnyWrote::of(reply)? {
+    match AnyWrote::from_reply(reply)? {
         AnyWrote::Lock(answer) => Ok(answer),
         // Unreachable: a lock action has no such reply.
         AnyWrote::Txn(_) | AnyWrote::Wrote(_) => Ok(LockStatus::Without.into()),
@@ -297,13 +297,13 @@ impl Method for List {
 
     fn start(self, node_info: &NodeInfo, _: &Caller<'_>) -> Result<Plan<Vec<LockRow>>, Fault> {
         self.options.read(node_info, |strong, _| {
-            Ok(strong.services().locks_list().into_iter().map(|lock| LockRow::of(strong, &lock)).collect())
+            Ok(strong.services().locks_list().into_iter().map(|lock| LockRow::new(strong, &lock)).collect())
         })
     }
 }
 
 impl LockRow {
-    fn of(strong: &Strong, lock: &LockInfo) -> Self {
+    fn new(strong: &Strong, lock: &LockInfo) -> Self {
         let services = strong.services();
         let expires_in_ms = match lock.session {
             Some(id) => services.sessions().ttl_ms(id),

@@ -6,9 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::service::reply::{Refusal, Resource};
 
-/// The terms of a grant or a waiter. They are stored as one number, as in earlier versions, which had only TTLs. The
-/// highest bit marks the low bits as a session ID, the next two hold the lock mode, and the next 13 its number of
-/// holders.
+/// The lifetime and lock mode of a grant or a waiter, stored as one number for compatibility with versions that had
+/// only TTLs. The highest bit marks the low bits as a session ID instead of a TTL. The next two bits hold the lock
+/// mode, and the next 13 its number of holders.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "u64", into = "u64")]
 pub(in crate::service) struct Terms {
@@ -80,7 +80,7 @@ impl fmt::Display for Share {
 
 impl Span {
     /// The deadline of a grant that begins at `time_ms`; `u64::MAX` if it is bound to a session.
-    pub(super) const fn end(self, time_ms: u64) -> u64 {
+    pub(super) const fn deadline(self, time_ms: u64) -> u64 {
         match self {
             Self::Time(ms) => time_ms.saturating_add(ms),
             Self::Session(_) => u64::MAX,

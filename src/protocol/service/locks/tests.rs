@@ -113,7 +113,7 @@ impl Model {
         LockStatus::Held { token, expires_ms }
     }
 
-    fn settle(&mut self, at: Position, waiter: &ModelWaiter, standing: LockStatus) {
+    fn end_wait(&mut self, at: Position, waiter: &ModelWaiter, standing: LockStatus) {
         let cached = self
             .replies
             .iter_mut()
@@ -125,12 +125,12 @@ impl Model {
         self.notices.push(Notice::Lock { name, owner, standing });
     }
 
-    fn end(&mut self, at: Position, name: &str) {
+    fn end_grant(&mut self, at: Position, name: &str) {
         self.holders.retain(|holder| holder.name != name);
         if let Some(next) = self.waiters.iter().position(|waiter| waiter.name == name) {
             let waiter = self.waiters.remove(next);
             let standing = self.grant(waiter.name, waiter.owner, waiter.ttl_ms);
-            self.settle(at, &waiter, standing);
+            self.end_wait(at, &waiter, standing);
         }
     }
 
@@ -139,7 +139,7 @@ impl Model {
         for time_ms in 0..=self.time_ms {
             while let Some(index) = self.waiters.iter().position(|waiter| waiter.until_ms == time_ms) {
                 let waiter = self.waiters.remove(index);
-                self.settle(at, &waiter, LockStatus::Without);
+                self.end_wait(at, &waiter, LockStatus::Without);
             }
         }
         for time_ms in 0..=self.time_ms {
@@ -147,7 +147,7 @@ impl Model {
                 self.holders.iter().filter(|holder| holder.expires_ms == time_ms).cloned().collect();
             over.sort_by_key(|holder| holder.token);
             for holder in over {
-                self.end(at, holder.name);
+                self.end_grant(at, holder.name);
             }
         }
     }
@@ -173,7 +173,7 @@ impl Model {
         match (index, wait_ms) {
             (Some(index), 0) => {
                 let waiter = self.waiters.remove(index);
-                self.settle(at, &waiter, LockStatus::Without);
+                self.end_wait(at, &waiter, LockStatus::Without);
                 return Ok(LockStatus::Without);
             }
             (None, 0) => return Ok(LockStatus::Without),
@@ -200,7 +200,7 @@ impl Model {
     }
 
     /// Why this owner, with this token, is not the holder; `None` if it is.
-    fn not_holder(&self, name: &str, owner: &str, token: Option<u64>) -> Option<Refusal> {
+    fn holder_refusal(&self, name: &str, owner: &str, token: Option<u64>) -> Option<Refusal> {
         let holder = self.holder(name);
         let holds =
             holder.is_some_and(|holder| holder.owner == owner && token.is_none_or(|token| token == holder.token));
@@ -216,7 +216,7 @@ impl Model {
         ttl_ms: Option<u64>,
     ) -> Result<LockStatus, Refusal> {
         ttl_ms.map_or(Ok(()), check_ttl)?;
-        if let Some(refusal) = self.not_holder(name, owner, token) {
+        if let Some(refusal) = self.holder_refusal(name, owner, token) {
             return Err(refusal);
         }
         let time_ms = self.time_ms;
@@ -228,15 +228,15 @@ impl Model {
 
     fn release(&mut self, at: Position, name: &str, owner: &str, token: Option<u64>) -> Reply {
         let index = self.waiters.iter().position(|waiter| waiter.name == name && waiter.owner == owner);
-        match (index, self.not_holder(name, owner, token)) {
+        match (index, self.holder_refusal(name, owner, token)) {
             (Some(index), Some(_)) if token.is_none() => {
                 let waiter = self.waiters.remove(index);
-                self.settle(at, &waiter, LockStatus::Without);
+                self.end_wait(at, &waiter, LockStatus::Without);
                 Reply::Released { at }
             }
             (_, Some(refusal)) => Reply::Refused(refusal),
             (_, None) => {
-                self.end(at, name);
+                self.end_grant(at, name);
                 Reply::Released { at }
             }
         }
@@ -258,7 +258,7 @@ fn check_ttl(ms: u64) -> Result<(), Refusal> {
     if ms == 0 || ms > most { Err(Refusal::BadTime { what: Resource::Ttl, ms, least: 1, most }) } else { Ok(()) }
 }
 
-fn answer(at: Position, standing: Result<LockStatus, Refusal>) -> Reply {
+fn to_reply(at: Position, standing: Result<LockStatus, Refusal>) -> Reply {
     standing.map_or_else(Reply::Refused, |standing| Reply::Lock { at, standing })
 }
 
@@ -309,7 +309,7 @@ proptest! {
                 Op::Acquire(call) => {
                     let got = node.command(Some((call.owner, sequence)), time_ms, call.action());
                     model.advance_time(node.at(), later_ms);
-                    let expected = answer(node.at(), model.acquire(node.at(), call, sequence));
+                    let expected = to_reply(node.at(), model.acquire(node.at(), call, sequence));
                     model.replies.retain(|(other, _, _)| other.owner != call.owner);
                     model.replies.push((call, sequence, expected.clone()));
                     (got, expected)
@@ -325,7 +325,7 @@ proptest! {
                 Op::Renew { name, owner, token, ttl_ms } => {
                     let got = node.command(None, time_ms, Action::LockRenew { name, owner, token, ttl_ms });
                     model.advance_time(node.at(), later_ms);
-                    (got, answer(node.at(), model.renew(name, owner, token, ttl_ms)))
+                    (got, to_reply(node.at(), model.renew(name, owner, token, ttl_ms)))
                 }
                 Op::Release { name, owner, token } => {
                     let got = node.command(None, time_ms, Action::LockRelease { name, owner, token });
@@ -336,7 +336,7 @@ proptest! {
                     let Acquisition { name, owner, ttl_ms, .. } = call;
                     let got = node.command(None, time_ms, Action::LockSteal { name, owner, ttl_ms });
                     model.advance_time(node.at(), later_ms);
-                    (got, answer(node.at(), model.steal(call)))
+                    (got, to_reply(node.at(), model.steal(call)))
                 }
                 Op::Write { token, lock } => {
                     let fence = Some(Fence { token, lock });
@@ -369,9 +369,9 @@ pub(crate) fn stealing_a_lock_fences_the_former_holder() {
     let mut node = Node::default();
     let acquire = |owner, wait_ms| Action::LockAcquire { name: "l", owner, ttl_ms: 100, wait_ms };
     let write = |token| Action::KvPut { key: "k", value: "v", fence: Some(Fence { token, lock: Some("l") }) };
-    assert_eq!(held(&node.run(acquire("a", 0))), Some(1));
+    assert_eq!(token_of(&node.run(acquire("a", 0))), Some(1));
     assert_eq!(queue_position(&node.run(acquire("b", 50))), Some(1));
-    assert_eq!(held(&node.run(Action::LockSteal { name: "l", owner: "c", ttl_ms: 100 })), Some(2));
+    assert_eq!(token_of(&node.run(Action::LockSteal { name: "l", owner: "c", ttl_ms: 100 })), Some(2));
     assert!(matches!(node.run(write(1)), Reply::Refused(Refusal::TokenOld { newest: Some(2), .. })));
     assert!(matches!(node.run(write(2)), Reply::Put { .. }));
     // The waiter stays in the queue.
@@ -387,10 +387,10 @@ pub(crate) fn waiting_writer_blocks_later_readers() {
         let lease = Lease::Time(100);
         Action::LockShare { name: "l", owner, wait_ms, lease, share }
     };
-    assert_eq!(held(&node.run(take("first", 0, Share::Shared))), Some(1));
-    assert_eq!(held(&node.run(take("second", 0, Share::Shared))), Some(2));
+    assert_eq!(token_of(&node.run(take("first", 0, Share::Shared))), Some(1));
+    assert_eq!(token_of(&node.run(take("second", 0, Share::Shared))), Some(2));
     assert_eq!(queue_position(&node.run(take("writer", 50, Share::Alone))), Some(1));
-    assert_eq!(held(&node.run(take("hasty", 0, Share::Shared))), None);
+    assert_eq!(token_of(&node.run(take("hasty", 0, Share::Shared))), None);
     assert_eq!(queue_position(&node.run(take("third", 60, Share::Shared))), Some(2));
     assert_eq!(queue_position(&node.run(take("fourth", 60, Share::Shared))), Some(3));
     node.command(None, 50, Action::Expire);
@@ -417,7 +417,7 @@ fn take(node: &mut Node, client: &'static str, sequence: u64, token: Option<u64>
     node.command(Some((client, sequence)), 0, action)
 }
 
-fn held(reply: &Reply) -> Option<u64> {
+fn token_of(reply: &Reply) -> Option<u64> {
     match reply {
         Reply::Lock { standing: LockStatus::Held { token, .. }, .. } => Some(*token),
         _ => None,
@@ -435,10 +435,10 @@ fn queue_position(reply: &Reply) -> Option<u64> {
 #[test]
 fn clients_with_same_owner_name_are_distinguished() {
     let mut node = Node::default();
-    assert_eq!(held(&take(&mut node, "a", 1, None)), Some(1));
-    // The client whose response was lost knows the token; so does any client that sends it.
-    assert_eq!(held(&take(&mut node, "a", 2, None)), Some(1));
-    assert_eq!(held(&take(&mut node, "z", 1, Some(1))), Some(1));
+    assert_eq!(token_of(&take(&mut node, "a", 1, None)), Some(1));
+    // A client whose response was lost is recognized as the holder, and so is any client that sends the token.
+    assert_eq!(token_of(&take(&mut node, "a", 2, None)), Some(1));
+    assert_eq!(token_of(&take(&mut node, "z", 1, Some(1))), Some(1));
     assert!(matches!(take(&mut node, "z", 2, Some(2)), Reply::Refused(Refusal::NotHolder { .. })));
     // Other clients with the same owner wait, each in its own position; a client that retries keeps its position.
     assert_eq!(queue_position(&take(&mut node, "b", 1, None)), Some(1));
@@ -456,8 +456,8 @@ fn clients_with_same_owner_name_are_distinguished() {
     let list = node.services.locks_list();
     assert_eq!((list[0].token, list[0].queue.len()), (2, 0));
     let cached = node.services.outcome(&RequestKey { client: "c", sequence: 2 });
-    assert!(matches!(cached, Outcome::Applied { reply, .. } if held(&reply) == Some(2)));
-    assert_eq!(held(&take(&mut node, "c", 3, None)), Some(2), "the cached reply gave it the token");
+    assert!(matches!(cached, Outcome::Applied { reply, .. } if token_of(&reply) == Some(2)));
+    assert_eq!(token_of(&take(&mut node, "c", 3, None)), Some(2), "the cached reply gave it the token");
 }
 
 /// Entries from older nodes keep their meaning.
@@ -465,12 +465,12 @@ fn clients_with_same_owner_name_are_distinguished() {
 fn legacy_lock_entries_keep_encoding_and_semantics() {
     let acquire = |owner| Action::LockAcquire { name: "l", owner, ttl_ms: 100, wait_ms: 0 };
     let command = |action| crate::service::command::Command { request: None, time_ms: 0, author: 1, action };
-    // `LockAcquire` is the tenth action and `Expire` the thirteenth; the new one follows them.
+    // `LockAcquire` is the tenth action and `Expire` the thirteenth; `LockTake` follows them.
     let tag = |action| command(action).encode()[11];
     assert_eq!((tag(acquire("o")), tag(Action::Expire)), (9, 12));
     let taken = Action::LockTake { name: "l", owner: "o", ttl_ms: 100, wait_ms: 0, token: None };
     assert_eq!(tag(taken), 13);
     let mut node = Node::default();
     let first = node.command(None, 0, acquire("o"));
-    assert_eq!(held(&node.command(None, 0, acquire("o"))), held(&first), "the name was enough");
+    assert_eq!(token_of(&node.command(None, 0, acquire("o"))), token_of(&first), "the name was enough");
 }

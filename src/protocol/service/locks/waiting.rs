@@ -73,7 +73,7 @@ impl LockRequest {
             let action = Action::LockTake { name, owner, ttl_ms: *ttl_ms, wait_ms, token };
             return options.write(node_info, caller, action, lock_answer);
         }
-        // Taking a queue item needs the watcher, which reads the item from the state.
+        // A queue take always continues to the watcher, which reads the leased item from the state.
         if wait_ms == 0 && self.share != Share::Items {
             return self.take_at_once(&options, session, node_info, caller);
         }
@@ -143,7 +143,8 @@ struct Waiting {
 enum Requester {
     /// The client with this request ID, which may resume the wait in a later call.
     Client(String),
-    /// This call; the position ends with it.
+    /// A call without a request ID, which borrows a client name (`slot`) from the node; the position ends with the
+    /// call.
     Call { slot: Slot, request: String },
 }
 
@@ -174,12 +175,12 @@ impl Waiting {
             Ok(Reply::Lock { at, standing: LockStatus::Held { .. } }) if self.wanted.share == Share::Items => {
                 self.wait(at, None)
             }
-            Ok(reply) => Plan::or_fault(lock_answer(reply).map(|answer| self.answer(answer))),
+            Ok(reply) => Plan::or_fault(lock_answer(reply).map(|answer| self.respond(answer))),
             Err(failure) => {
                 let answer = Plan::Answer(Err(failed(&self.node_info, &failure, "nothing was written")));
                 // The call may have been queued nevertheless, and no later call would resume that position.
                 let may_wait = failure == Failure::Unknown && matches!(self.requester, Requester::Call { .. });
-                if may_wait { Plan::Beside(Box::new(self.leave()), Box::new(answer)) } else { answer }
+                if may_wait { Plan::Beside(Box::new(self.leave_queue()), Box::new(answer)) } else { answer }
             }
         }
     }
@@ -197,13 +198,13 @@ impl Waiting {
         Plan::Watch { topic, ticks, watcher: Box::new(watcher) }
     }
 
-    /// Completes the call. After a grant, the slot counts as the holder until it writes another command, so it writes a
-    /// no-op. Otherwise the next call in the slot would be mistaken for the holder.
-    fn answer(self, answer: LockAnswer) -> Plan<LockAnswer> {
+    /// Completes the call. A borrowed client name (`Slot`) counts as the lock's holder until its next command, so after
+    /// a grant this writes a no-op. Otherwise the next call that borrows the name would be mistaken for the holder.
+    fn respond(self, answer: LockAnswer) -> Plan<LockAnswer> {
         let (granted, answer) = (answer.granted, Plan::Answer(Ok(answer)));
         match self.requester {
             Requester::Call { mut slot, .. } if granted => {
-                let no_op = command_in(&mut slot, &self.node_info, Action::Expire);
+                let no_op = slot_command(&mut slot, &self.node_info, Action::Expire);
                 Plan::Beside(Box::new(finish_slot(slot, no_op)), Box::new(answer))
             }
             _ => answer,
@@ -211,17 +212,17 @@ impl Waiting {
     }
 
     /// Gives up the call's queue position, and releases the lock if it was granted meanwhile.
-    fn leave(self) -> Plan<()> {
+    fn leave_queue(self) -> Plan<()> {
         let Self { node_info, wanted, requester, .. } = self;
         let Requester::Call { mut slot, .. } = requester else { return Plan::Answer(Ok(())) };
         // An acquire that does not wait gives up the position. If it is granted instead, the grant is released.
         let wanted = LockRequest { ttl_ms: 1000, ..wanted };
-        let ask = command_in(&mut slot, &node_info, wanted.action(0, None));
+        let ask = slot_command(&mut slot, &node_info, wanted.action(0, None));
         let then = move |done: Done| match done.applied() {
             Ok(Reply::Lock { standing: LockStatus::Held { token, .. }, .. }) => {
                 let LockRequest { name, owner, .. } = &wanted;
                 let release = Action::LockRelease { name, owner, token: Some(token) };
-                let release = command_in(&mut slot, &node_info, release);
+                let release = slot_command(&mut slot, &node_info, release);
                 finish_slot(slot, release)
             }
             Ok(_) => Plan::Answer(Ok(())),
@@ -234,12 +235,13 @@ impl Waiting {
     }
 }
 
-/// A command with the next request ID of a slot.
-fn command_in(slot: &mut Slot, node_info: &NodeInfo, action: Action<'_>) -> Result<Ask, Fault> {
+/// Encodes a command under the next request ID of a borrowed client name (`slot`).
+fn slot_command(slot: &mut Slot, node_info: &NodeInfo, action: Action<'_>) -> Result<Ask, Fault> {
     command(node_info, Some(&slot.next_id(node_info.id, node_info.process)), action)
 }
 
-/// Writes a slot's last command, and then frees the slot. If the outcome is unknown, the slot is retired instead.
+/// Writes a last command under a borrowed client name, and then frees the name. If the outcome is unknown, the name is
+/// never reused.
 fn finish_slot(slot: Slot, ask: Result<Ask, Fault>) -> Plan<()> {
     let then = move |done: Done| {
         if done.applied().is_err() {
@@ -256,7 +258,7 @@ struct QueueWatcher {
     is_granted: bool,
     owner: String,
     rules: Rules,
-    /// Taken when the wait ends or the caller disconnects, whichever is first.
+    /// The waiting call; taken when the wait ends or the caller disconnects, whichever is first.
     call: Option<Waiting>,
 }
 
@@ -274,10 +276,10 @@ impl Watcher<LockAnswer> for QueueWatcher {
         Some(match self.call.take() {
             // The call has timed out but is still queued, for example because there was no leader.
             Some(call) if must_leave => Plan::Beside(
-                Box::new(call.leave()),
+                Box::new(call.leave_queue()),
                 Box::new(Plan::Answer(Ok(LockAnswer { position: None, ..answer }))),
             ),
-            Some(call) => call.answer(answer),
+            Some(call) => call.respond(answer),
             None => Plan::Answer(Ok(answer)),
         })
     }
@@ -287,7 +289,7 @@ impl Watcher<LockAnswer> for QueueWatcher {
     }
 
     fn cancel(&mut self) -> Plan<()> {
-        self.call.take().map_or(Plan::Answer(Ok(())), Waiting::leave)
+        self.call.take().map_or(Plan::Answer(Ok(())), Waiting::leave_queue)
     }
 }
 
@@ -327,7 +329,7 @@ fn wait_result(services: &Services, queued: &Queued, last: bool) -> Option<LockA
 fn with_details(strong: &Strong, name: &str, answer: LockAnswer) -> LockAnswer {
     let services = strong.services();
     if let Some(token) = answer.token {
-        return LockAnswer { item: services.queue_taken(token).map(|(id, item)| ItemRow::of(id, item)), ..answer };
+        return LockAnswer { item: services.queue_taken(token).map(|(id, item)| ItemRow::new(id, item)), ..answer };
     }
     // A client that waits for a queue item does not wait for a holder.
     let Some(lock) = services.lock_holder(name).filter(|lock| lock.share != Share::Items) else { return answer };

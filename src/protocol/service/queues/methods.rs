@@ -109,7 +109,7 @@ pub struct ItemRow {
 }
 
 impl ItemRow {
-    pub(in crate::service) fn of(id: u64, item: &Item) -> Self {
+    pub(in crate::service) fn new(id: u64, item: &Item) -> Self {
         Self { id, value: item.value.clone(), deliveries: item.deliveries, owner: None, token: None }
     }
 }
@@ -128,7 +128,7 @@ impl Method for List {
             let page = services.queue_list(&name, after, limit);
             let row = |(id, item): (u64, Item)| {
                 let owner = item.token.and_then(|token| services.lock_owner(&name, token)).map(str::to_owned);
-                ItemRow { owner, token: item.token, ..ItemRow::of(id, &item) }
+                ItemRow { owner, token: item.token, ..ItemRow::new(id, &item) }
             };
             let entries = page.entries.into_iter().map(row).collect();
             Ok(ListedItems { entries, more: page.more, freshness: options.freshness(strong) })

@@ -110,7 +110,7 @@ pub enum Refusal {
         sequence: u64,
     },
     /// A name or text is too long.
-    #[error("{what} of {bytes} bytes is larger than {most}; nothing was written{}", .what.raise())]
+    #[error("{what} of {bytes} bytes is larger than {most}; nothing was written{}", .what.how_to_raise())]
     TooLarge {
         /// Its kind.
         what: Resource,
@@ -138,7 +138,7 @@ pub enum Refusal {
         most: u64,
     },
     /// A limit on the total is reached.
-    #[error("limit of {most} {what} would be exceeded; nothing was written; delete something first{}", .what.raise())]
+    #[error("limit of {most} {what} would be exceeded; nothing was written; delete something first{}", .what.how_to_raise())]
     Full {
         /// The kind of object.
         what: Resource,
@@ -322,7 +322,7 @@ pub enum Resource {
 
 impl Resource {
     /// How to raise the limit, if the cluster sets it.
-    const fn raise(self) -> &'static str {
+    const fn how_to_raise(self) -> &'static str {
         match self {
             Self::Keys => "; an administrator can raise the limit: kv.set_limits({keys: ...})",
             Self::KvBytes => "; an administrator can raise the limit: kv.set_limits({bytes: ...})",

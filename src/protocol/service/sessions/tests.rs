@@ -18,11 +18,11 @@ fn put(node: &mut Node, key: &str, lease: Lease<'_>) -> Reply {
     node.run(Action::KvPutFor { key, value: "<int>1</int>", version: None, lease, fence: None })
 }
 
-fn of(id: u64) -> SessionKey<'static> {
+fn by_id(id: u64) -> SessionKey<'static> {
     SessionKey { id, caller: None }
 }
 
-fn refused(reply: &Reply) -> bool {
+fn is_no_session(reply: &Reply) -> bool {
     matches!(reply, Reply::Refused(Refusal::NoSession { .. }))
 }
 
@@ -32,14 +32,14 @@ fn keys(node: &Node) -> Vec<String> {
 
 #[test]
 pub(crate) fn session_end_removes_its_keys_and_locks_atomically() {
-    for expires in [false, true] {
+    for is_due in [false, true] {
         let mut node = Node::default();
         let (one, other) = (open(&mut node, None), open(&mut node, None));
-        ["a", "b", "stays"].into_iter().for_each(|key| _ = put(&mut node, key, Lease::Session(of(one))));
-        put(&mut node, "other's", Lease::Session(of(other)));
+        ["a", "b", "stays"].into_iter().for_each(|key| _ = put(&mut node, key, Lease::Session(by_id(one))));
+        put(&mut node, "other's", Lease::Session(by_id(other)));
         node.run(Action::KvPut { key: "stays", value: "<int>2</int>", fence: None });
         node.run(Action::KvIncr { key: "a", by: 1, fence: None });
-        let take = |name, owner, wait_ms, id| Action::LockTakeFor { name, owner, wait_ms, session: of(id) };
+        let take = |name, owner, wait_ms, id| Action::LockTakeFor { name, owner, wait_ms, session: by_id(id) };
         let Reply::Lock { standing: LockStatus::Held { token, .. }, .. } = node.run(take("l", "one", 0, one)) else {
             panic!("it was free");
         };
@@ -58,7 +58,7 @@ pub(crate) fn session_end_removes_its_keys_and_locks_atomically() {
         );
 
         let before = node.at().counter;
-        node.run(if expires { Action::SessionExpire { id: one } } else { Action::SessionClose { session: of(one) } });
+        node.run(if is_due { Action::SessionExpire { id: one } } else { Action::SessionClose { session: by_id(one) } });
         assert_eq!(keys(&node), ["other's", "stays"]);
         let locks = node.services.locks_list();
         let held: Vec<_> = locks.iter().map(|lock| (&*lock.name, &*lock.owner, lock.queue.len())).collect();
@@ -70,9 +70,9 @@ pub(crate) fn session_end_removes_its_keys_and_locks_atomically() {
         assert!(watched.events.iter().all(|(_, event)| event.change == KvChange::Deleted));
         assert_eq!(node.services.kv_watch("", before + 1, 1).unwrap().events, []);
         node.restore_snapshot();
-        assert!(refused(&put(&mut node, "a", Lease::Session(of(one)))));
-        assert!(refused(&node.run(Action::SessionClose { session: of(one) })));
-        assert!(refused(&node.run(take("n", "one", 0, one))));
+        assert!(is_no_session(&put(&mut node, "a", Lease::Session(by_id(one)))));
+        assert!(is_no_session(&node.run(Action::SessionClose { session: by_id(one) })));
+        assert!(is_no_session(&node.run(take("n", "one", 0, one))));
     }
 }
 
@@ -82,9 +82,9 @@ fn session_is_usable_only_by_its_user() {
     let id = open(&mut node, Some("ann"));
     for caller in [None, Some("bob")] {
         let session = SessionKey { id, caller };
-        assert!(refused(&put(&mut node, "a", Lease::Session(session))));
-        assert!(refused(&node.run(Action::SessionClose { session })));
-        assert!(refused(&node.run(Action::LockTakeFor { name: "l", owner: "o", wait_ms: 0, session })));
+        assert!(is_no_session(&put(&mut node, "a", Lease::Session(session))));
+        assert!(is_no_session(&node.run(Action::SessionClose { session })));
+        assert!(is_no_session(&node.run(Action::LockTakeFor { name: "l", owner: "o", wait_ms: 0, session })));
     }
     let session = SessionKey { id, caller: Some("ann") };
     assert!(matches!(put(&mut node, "a", Lease::Session(session)), Reply::Put { .. }));
@@ -111,7 +111,7 @@ fn key_ttl_expires_by_log_time() {
 }
 
 #[test]
-fn keys_expired_per_entry_and_keys_per_session_are_bounded() {
+fn expirations_per_log_entry_and_keys_per_session_are_bounded() {
     let mut node = Node::default();
     let count = Limits::PAGE + 5;
     (0..count).for_each(|key| _ = put(&mut node, &format!("k{key}"), Lease::Time(10)));
@@ -124,8 +124,8 @@ fn keys_expired_per_entry_and_keys_per_session_are_bounded() {
     let id = open(&mut node, None);
     let full = Refusal::Full { what: Resource::SessionKeys, most: Limits::PAGE as u64 };
     for key in 0..count {
-        let reply = put(&mut node, &format!("k{key}"), Lease::Session(of(id)));
+        let reply = put(&mut node, &format!("k{key}"), Lease::Session(by_id(id)));
         assert_eq!(reply == Reply::Refused(full.clone()), key >= Limits::PAGE, "{key}: {reply:?}");
     }
-    assert!(matches!(put(&mut node, "k1", Lease::Session(of(id))), Reply::Put { .. }), "it has that key already");
+    assert!(matches!(put(&mut node, "k1", Lease::Session(by_id(id))), Reply::Put { .. }), "it has that key already");
 }

@@ -1,4 +1,4 @@
-//! Scenarios, one script each in `tests/data/scripts/service`, which describes what it shows.
+//! Runs the golden scripts in `tests/data/scripts/service`.
 //!
 //! Two nodes apply every entry, and one of them restores itself from a snapshot after each: both must reach the same
 //! state.
@@ -50,7 +50,7 @@ impl Interpreter for Replicas {
 }
 
 impl Replicas {
-    /// Runs a command about the test's environment; `false` if it is none.
+    /// Runs a script command that configures the test; returns `false` for any other command.
     fn configure(&mut self, name: &str, args: &mut Args<'_>) -> Fallible<bool> {
         match name {
             // limits [clients=N] [events=N]: starts again with these limits
@@ -72,7 +72,7 @@ impl Replicas {
         Ok(true)
     }
 
-    /// Runs a command that needs no entry; `false` if it is none.
+    /// Runs a script command that only reads; returns `false` for any other command.
     fn read(&mut self, name: &str, args: &mut Args<'_>) -> Fallible<bool> {
         match name {
             // get KEY
@@ -88,12 +88,12 @@ impl Replicas {
                 for (key, entry) in page.entries {
                     writeln!(self.output, "{key} = {} version {}", entry.value, entry.version)?;
                 }
-                self.more(page.more)?;
+                self.print_more(page.more)?;
             }
             // watch PREFIX SINCE [limit=N]
             "watch" => {
                 let watched = self.node.services.kv_watch(word(args)?, pos(args)?, limit(args)?);
-                self.watched(watched, |event| match &event.change {
+                self.print_events(watched, |event| match &event.change {
                     KvChange::Put(value) => format!("{} = {value} version {}", event.key, event.version),
                     KvChange::Deleted => format!("{} deleted, version {}", event.key, event.version),
                 })?;
@@ -104,12 +104,12 @@ impl Replicas {
                 for (id, post) in page.entries {
                     writeln!(self.output, "{id}: '{}' by {} at {}", post.text, post.author, post.at)?;
                 }
-                self.more(page.more)?;
+                self.print_more(page.more)?;
             }
             // board-watch SINCE [limit=N]
             "board-watch" => {
                 let watched = self.node.services.board_watch(pos(args)?, limit(args)?);
-                self.watched(watched, |event| match &event.change {
+                self.print_events(watched, |event| match &event.change {
                     BoardChange::Posted(text) => format!("{} posted '{text}' by {}", event.id, event.author),
                     BoardChange::Modified(text) => format!("{} modified '{text}' by {}", event.id, event.author),
                     BoardChange::Deleted => format!("{} deleted by {}", event.id, event.author),
@@ -132,7 +132,7 @@ impl Replicas {
                 match self.node.services.files_history(since, limit(args)?) {
                     Ok(history) => {
                         for (at, event) in history.events {
-                            writeln!(self.output, "{} {at}", escaped(&event.command()))?;
+                            writeln!(self.output, "{} {at}", escape(&event.command()))?;
                         }
                     }
                     Err(refusal) => writeln!(self.output, "refused: {refusal}")?,
@@ -154,7 +154,7 @@ impl Replicas {
             "outcome" => {
                 let (client, sequence) = request(word(args)?)?;
                 let text = match self.node.services.outcome(&RequestKey { client, sequence }) {
-                    Outcome::Applied { at, reply } => format!("applied at {at}: {}", shown(&reply)),
+                    Outcome::Applied { at, reply } => format!("applied at {at}: {}", show_reply(&reply)),
                     Outcome::Superseded { last } => format!("superseded by {last}"),
                     Outcome::NotApplied { last: Some(last) } => format!("not applied; {last} was"),
                     Outcome::NotApplied { last: None } => "not applied".to_owned(),
@@ -168,14 +168,14 @@ impl Replicas {
         Ok(true)
     }
 
-    /// An entry: COMMAND [request=CLIENT/SEQUENCE] [token=N [lock=NAME]]
+    /// Applies a write as a log entry: COMMAND [request=CLIENT/SEQUENCE] [token=N [lock=NAME]]
     fn write(&mut self, name: &str, args: &mut Args<'_>) -> Fallible {
         let request = args.take_key("request").map(request).transpose()?;
         let request = request.map(|(client, sequence)| RequestKey { client, sequence });
         let action = action(name, args)?;
         let bytes = Command { request, time_ms: self.time_ms, author: self.author, action }.encode();
         let reply = self.node.apply(&bytes);
-        writeln!(self.output, "{}", shown(&reply))?;
+        writeln!(self.output, "{}", show_reply(&reply))?;
         for notice in &self.node.notices {
             match notice {
                 Notice::Kv { key } => writeln!(self.output, "→ kv {key}")?,
@@ -197,14 +197,14 @@ impl Replicas {
         Ok(())
     }
 
-    fn more(&mut self, more: bool) -> Fallible {
+    fn print_more(&mut self, more: bool) -> Fallible {
         if more {
             writeln!(self.output, "…")?;
         }
         Ok(())
     }
 
-    fn watched<E>(
+    fn print_events<E>(
         &mut self,
         watched: Result<crate::service::journal::Watched<E>, Refusal>,
         describe: impl Fn(&E) -> String,
@@ -269,7 +269,7 @@ fn action<'a>(name: &str, args: &mut Args<'a>) -> Fallible<Action<'a>> {
     })
 }
 
-fn shown(reply: &Reply) -> String {
+fn show_reply(reply: &Reply) -> String {
     match reply {
         Reply::Ticked => "time passes".to_owned(),
         Reply::Put { at, version } => format!("version {version} at {at}"),
@@ -278,14 +278,14 @@ fn shown(reply: &Reply) -> String {
         Reply::Deleted { at, version: None } => format!("nothing to delete at {at}"),
         Reply::DeletedPrefix { at, count } => format!("{count} deleted at {at}"),
         Reply::Board { at, id } => format!("post {id} at {at}"),
-        Reply::File { at, change } => format!("{} at {at}", escaped(&change.to_string())),
+        Reply::File { at, change } => format!("{} at {at}", escape(&change.to_string())),
         Reply::Lock { at, standing } => format!("{} at {at}", show_status(*standing)),
         Reply::Released { at } => format!("released at {at}"),
         Reply::Limited { at } => format!("limited at {at}"),
         Reply::Opened { at } => format!("opened at {at}"),
         Reply::Members { at } | Reply::MemberUnaware { at } => format!("members at {at}"),
         Reply::Txn { at, succeeded, results } => {
-            format!("{succeeded} at {at}: {}", results.iter().map(shown).collect::<Vec<_>>().join("; "))
+            format!("{succeeded} at {at}: {}", results.iter().map(show_reply).collect::<Vec<_>>().join("; "))
         }
         Reply::Got { entry } => format!("got {entry:?}"),
         Reply::Refused(refusal) => format!("refused: {refusal}"),
@@ -293,7 +293,7 @@ fn shown(reply: &Reply) -> String {
 }
 
 /// Escapes control characters, so that a string fits on one line.
-fn escaped(text: &str) -> String {
+fn escape(text: &str) -> String {
     text.chars()
         .map(|char| if char.is_control() { char.escape_debug().to_string() } else { char.to_string() })
         .collect()

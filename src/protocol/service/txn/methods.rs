@@ -185,7 +185,7 @@ impl Method for Transact {
             return Err(malformed("the puts of a transaction may name only one session"));
         }
         txn.check(&action, &Limits::default()).map_err(|refusal| refusal.fault())?;
-        self.options.command(node_info, caller, action, TxnAnswer::of)
+        self.options.command(node_info, caller, action, TxnAnswer::from_reply)
     }
 }
 
@@ -286,19 +286,19 @@ impl Concerns for Option<Vec<OperationRow>> {
 }
 
 impl TxnAnswer {
-    pub(in crate::service) fn of(reply: Reply) -> Result<Self, Fault> {
+    pub(in crate::service) fn from_reply(reply: Reply) -> Result<Self, Fault> {
         let Reply::Txn { at: Position { epoch, counter }, succeeded, results } = reply else {
             // A refusal, the only other reply to a transaction.
             let wrote = reply.wrote()?;
             return Ok(Self { succeeded: false, results: Vec::new(), epoch: wrote.epoch, counter: wrote.counter });
         };
-        let results = results.into_iter().map(TxnResult::of).collect::<Result<_, _>>()?;
+        let results = results.into_iter().map(TxnResult::from_reply).collect::<Result<_, _>>()?;
         Ok(Self { succeeded, results, epoch, counter })
     }
 }
 
 impl TxnResult {
-    fn of(reply: Reply) -> Result<Self, Fault> {
+    fn from_reply(reply: Reply) -> Result<Self, Fault> {
         let none = Self::default();
         Ok(match reply {
             Reply::Got { entry: None } => Self { found: Some(false), ..none },

@@ -33,7 +33,7 @@ fn operation() -> impl Strategy<Value = (u8, u8, i64)> {
 }
 
 /// The operation of this kind, with the arguments that it needs.
-fn built(kind: u8, name: &'static str, value: &'static str, by: i64) -> Operation<'static> {
+fn build_operation(kind: u8, name: &'static str, value: &'static str, by: i64) -> Operation<'static> {
     Operation::Write(match kind {
         0 | 1 => Action::KvPut { key: name, value, fence: None },
         2 => Action::KvDelete { key: name, fence: None },
@@ -86,7 +86,7 @@ proptest! {
         node.run(Action::KvLimit { change });
         node.run(Action::FileCreate { name: "a", fence: None });
         let built = |(kind, name, by): &(u8, u8, i64)| {
-            built(*kind, NAMES[usize::from(*name)], VALUES[by.rem_euclid(4) as usize], *by)
+            build_operation(*kind, NAMES[usize::from(*name)], VALUES[by.rem_euclid(4) as usize], *by)
         };
         for operation in before.iter().map(built) {
             if let Operation::Write(action) = operation {
@@ -153,9 +153,10 @@ fn comparisons_choose_the_branch() {
     }
 }
 
-/// Otherwise nodes of different versions would disagree, or the put's session would not be renewed.
+/// A put with a TTL or session needs `Action::TxnFor`. Otherwise nodes of different versions would disagree, or the
+/// put's session would not be renewed.
 #[test]
-fn a_put_with_a_lease_needs_the_action_that_names_its_session() {
+fn leased_put_requires_txn_for_with_matching_session() {
     let mut node = Node::default();
     for _ in 0..2 {
         node.run(Action::SessionOpen { name: None, caller: None, ttl_ms: 50 });
@@ -177,7 +178,7 @@ fn a_put_with_a_lease_needs_the_action_that_names_its_session() {
             "{action:?}: {reply:?}"
         );
     }
-    // The version makes a command wait for members that do not know it.
+    // A newer command version makes the command wait until all members support it.
     let plain = Txn { then: vec![put("a", "1")], ..Txn::default() };
     let command =
         |txn: Txn<'_>| Command { request: None, time_ms: 0, author: 0, action: txn.action(&[], None) }.encode();
@@ -206,7 +207,7 @@ fn refused_session_put_rolls_back_transaction() {
 
 /// A watcher gets all changes of an entry in one response, whatever the size of its pages, and none twice.
 #[test]
-pub(crate) fn events_of_a_transaction_stay_together() {
+pub(crate) fn watch_returns_a_transactions_events_in_one_response() {
     let mut node = Node::default();
     let keys = ["a/1", "b/1", "a/2", "a/3"];
     for round in 0..3 {
@@ -250,7 +251,7 @@ pub(crate) fn oversized_transactions_are_refused() {
     let bytes = refused(run(&mut node, &[], &[put("d", &large), put("e", &large)], &[]));
     assert!(matches!(bytes, Refusal::TooLarge { what: Resource::Txn, .. }), "{bytes}");
     assert!(matches!(run(&mut node, &[], &[put("d", &large)], &[]), Reply::Txn { .. }));
-    // No client can send these.
+    // No client can send these malformed transactions.
     let nested = Txn::default().encode();
     for action in [Action::Expire, Action::Txn { body: &nested, fence: None }] {
         assert_eq!(refused(run(&mut node, &[], &[Operation::Write(action)], &[])), Refusal::Malformed);

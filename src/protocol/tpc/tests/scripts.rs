@@ -1,4 +1,4 @@
-//! Scenarios, one script each in `tests/data/scripts/two_phase_commit`, which describes what it shows.
+//! Runs the golden scripts in `tests/data/scripts/two_phase_commit`.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,7 @@ use super::TpcCluster;
 use crate::testing::cluster::node;
 use crate::tpc::Pending;
 
-synod_testkit::scripts! { TpcCluster::of(3), "two_phase_commit":
+synod_testkit::scripts! { TpcCluster::with_nodes(3), "two_phase_commit":
     coordinator_crashes_after_the_decision
     coordinator_crashes_before_the_decision
     late_messages
@@ -48,7 +48,7 @@ impl Interpreter for TpcCluster {
                     }
                 }
             }
-            // outcome 1.8000: what each node knows of it
+            // outcome 1.8000: the transaction's outcome as each node knows it
             "outcome" => {
                 let transaction = pos(args)?;
                 for (id, node) in &self.nodes {

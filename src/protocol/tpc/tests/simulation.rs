@@ -5,7 +5,7 @@ use super::*;
 /// Runs a seed. Returns the numbers of aborted and committed transfers, or the violation.
 fn simulate(seed: u64, unsaved: Option<&'static str>) -> Result<[usize; 2], String> {
     let mut rng = Pcg64Mcg::seed_from_u64(seed);
-    let mut cluster = TpcCluster::of(4);
+    let mut cluster = TpcCluster::with_nodes(4);
     let ids = cluster.ids();
     for &id in &ids {
         for account in ["A", "B"] {

@@ -5,8 +5,8 @@ use crate::testing::cluster::node;
 
 impl TpcCluster {
     /// Three nodes, each with 100 in account A.
-    fn funded() -> (Self, [NodeId; 3]) {
-        let (mut cluster, ids) = (Self::of(3), [8000, 8001, 8002].map(node));
+    fn with_accounts() -> (Self, [NodeId; 3]) {
+        let (mut cluster, ids) = (Self::with_nodes(3), [8000, 8001, 8002].map(node));
         for id in ids {
             cluster.open(id);
         }
@@ -21,12 +21,13 @@ impl TpcCluster {
     fn pay(&mut self, kind: &str, cut: &[NodeId]) -> TransactionId {
         let coordinator = node(8000);
         self.ask(coordinator, transfer(20, (node(8001), "A"), (node(8002), "A")), 1000);
-        self.exchange(kind, cut);
+        self.deliver_except(kind, cut);
         TransactionId { coordinator, counter: self.nodes[&coordinator].last_sequence }
     }
 
-    /// Skips the invariants, since state loss does not conserve money.
-    fn exchange(&mut self, kind: &str, cut: &[NodeId]) {
+    /// Delivers all messages, except those of this kind to the `cut` nodes. Does not check the invariants, because
+    /// state loss does not conserve money.
+    fn deliver_except(&mut self, kind: &str, cut: &[NodeId]) {
         while let Some(envelope) = self.in_flight.pop_front() {
             if TpcAdapter::kind(&envelope.message) != kind || !cut.contains(&envelope.to) {
                 self.receive(envelope, None);
@@ -37,7 +38,7 @@ impl TpcCluster {
     fn retry(&mut self) {
         for _ in 0..3 * RESEND_TICKS {
             self.tick_nodes();
-            self.exchange("", &[]);
+            self.deliver_except("", &[]);
         }
     }
 
@@ -56,9 +57,9 @@ impl TpcCluster {
 }
 
 #[test]
-fn stale_accounts_are_reported_until_reopened() {
+fn rolled_back_accounts_are_reported_as_lost_until_reopened() {
     for is_detected_at_start in [true, false] {
-        let (mut cluster, [_, payer, payee]) = TpcCluster::funded();
+        let (mut cluster, [_, payer, payee]) = TpcCluster::with_accounts();
         if is_detected_at_start {
             cluster.restore(payer, cluster.disks[&payer].registered.tpc.clone(), 7);
         } else {
@@ -77,9 +78,9 @@ fn stale_accounts_are_reported_until_reopened() {
 }
 
 #[test]
-fn an_orphan_learns_the_decision_from_another_participant() {
+fn orphaned_transaction_is_resolved_by_another_participant() {
     for is_removed in [true, false] {
-        let (mut cluster, [coordinator, payer, payee]) = TpcCluster::funded();
+        let (mut cluster, [coordinator, payer, payee]) = TpcCluster::with_accounts();
         cluster.pay("commit", &[payee]);
         if is_removed {
             cluster.crash(coordinator);
@@ -94,9 +95,9 @@ fn an_orphan_learns_the_decision_from_another_participant() {
 
 /// The incarnation's count repeats here, as it can after a forced recovery.
 #[test]
-fn an_unknown_outcome_waits_for_an_operator() {
+fn transaction_with_lost_outcome_blocks_until_an_operator_resolves_it() {
     for random in [6, 8] {
-        let (mut cluster, [coordinator, payer, payee]) = TpcCluster::funded();
+        let (mut cluster, [coordinator, payer, payee]) = TpcCluster::with_accounts();
         cluster.restore(coordinator, Rows::new(), 7);
         let id = cluster.pay("commit", &[payer, payee]);
         assert!(cluster.step(payer, |tpc, out| tpc.resolve(id, false, out)).unwrap().is_err());
@@ -115,7 +116,7 @@ fn an_unknown_outcome_waits_for_an_operator() {
 
 #[test]
 fn a_vote_from_before_a_wipe_does_not_count() {
-    let (mut cluster, [coordinator, payer, payee]) = TpcCluster::funded();
+    let (mut cluster, [coordinator, payer, payee]) = TpcCluster::with_accounts();
     let id = cluster.pay("prepare", &[payer]);
     cluster.restore(payee, Rows::new(), 7);
     cluster.step(coordinator, |tpc, _| tpc.renewed(payee));
@@ -124,8 +125,8 @@ fn a_vote_from_before_a_wipe_does_not_count() {
 }
 
 #[test]
-fn new_member_may_use_lower_ids_than_its_predecessor() {
-    let (mut cluster, [coordinator, payer, _]) = TpcCluster::funded();
+fn replacement_member_may_restart_with_lower_transaction_ids() {
+    let (mut cluster, [coordinator, payer, _]) = TpcCluster::with_accounts();
     cluster.step(payer, |tpc, out| {
         for counter in (5 << 40..).take(state::MAX_ENDED) {
             tpc.save(&Record::Ended { id: TransactionId { coordinator, counter }, commits: true }, out);
@@ -139,7 +140,7 @@ fn new_member_may_use_lower_ids_than_its_predecessor() {
 
 #[test]
 fn a_forced_recovery_keeps_only_intact_accounts() {
-    let (mut cluster, [survivor, ..]) = TpcCluster::funded();
+    let (mut cluster, [survivor, ..]) = TpcCluster::with_accounts();
     let (mut rows, renewed) = (cluster.disks[&survivor].registered.tpc.clone(), BootId::renewed(0, 7, true));
     assert_eq!(Tpc::carry_over(&rows, renewed, BootId::renewed(renewed, 7, true)), None);
     let record = Tpc::carry_over(&rows, 0, renewed).unwrap();

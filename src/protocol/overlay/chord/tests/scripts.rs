@@ -1,13 +1,13 @@
-//! Scenarios, one script each in `tests/data/scripts/dht`, which describes what it shows.
+//! Runs the golden scripts in `tests/data/scripts/dht`.
 
 use crate::Out;
 use crate::overlay::Message as Any;
 use crate::overlay::chord::{Chord, Message};
-use crate::overlay::script::{Scripted, empty, listed};
+use crate::overlay::script::{Scripted, empty, format_items};
 use crate::types::RequestId;
 
 impl Scripted for Chord {
-    fn shown(message: &Any) -> Option<String> {
+    fn describe_message(message: &Any) -> Option<String> {
         let Any::Dht(message) = message else { return None };
         if message.is_upkeep() {
             return None;
@@ -35,8 +35,8 @@ impl Scripted for Chord {
         })
     }
 
-    fn holds(&self) -> String {
-        listed(self.items())
+    fn describe_keys(&self) -> String {
+        format_items(self.items())
     }
 
     fn show(&self) -> String {
@@ -48,7 +48,7 @@ impl Scripted for Chord {
         rows.collect::<Vec<_>>().join("\n")
     }
 
-    fn moves(&mut self, name: &str, request: RequestId, deadline_ticks: u64, out: &mut Out) -> bool {
+    fn join_or_leave(&mut self, name: &str, request: RequestId, deadline_ticks: u64, out: &mut Out) -> bool {
         match name {
             "leave" => self.leave(request, deadline_ticks, out),
             _ => self.join(request, deadline_ticks, out),

@@ -1,13 +1,13 @@
-//! Scenarios, one script each in `tests/data/scripts/flood`, which describes what it shows.
+//! Runs the golden scripts in `tests/data/scripts/flood`.
 
 use crate::Out;
 use crate::overlay::Message as Any;
 use crate::overlay::flood::{Flood, Message};
-use crate::overlay::script::{Scripted, empty, listed};
+use crate::overlay::script::{Scripted, empty, format_items};
 use crate::types::RequestId;
 
 impl Scripted for Flood {
-    fn shown(message: &Any) -> Option<String> {
+    fn describe_message(message: &Any) -> Option<String> {
         let Any::Flood(message) = message else { return None };
         Some(match message {
             Message::Hello {} | Message::Welcome { .. } => return None,
@@ -18,8 +18,8 @@ impl Scripted for Flood {
         })
     }
 
-    fn holds(&self) -> String {
-        listed(self.items())
+    fn describe_keys(&self) -> String {
+        format_items(self.items())
     }
 
     fn show(&self) -> String {
@@ -27,7 +27,7 @@ impl Scripted for Flood {
         format!("neighbours {}", neighbours.join(" "))
     }
 
-    fn moves(&mut self, _: &str, _: RequestId, _: u64, _: &mut Out) -> bool {
+    fn join_or_leave(&mut self, _: &str, _: RequestId, _: u64, _: &mut Out) -> bool {
         false
     }
 }

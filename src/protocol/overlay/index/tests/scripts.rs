@@ -1,13 +1,13 @@
-//! Scenarios, one script each in `tests/data/scripts/index`, which describes what it shows.
+//! Runs the golden scripts in `tests/data/scripts/index`.
 
 use crate::Out;
 use crate::overlay::Message as Any;
 use crate::overlay::index::{Index, Message};
-use crate::overlay::script::{Scripted, empty, listed};
+use crate::overlay::script::{Scripted, empty, format_items};
 use crate::types::RequestId;
 
 impl Scripted for Index {
-    fn shown(message: &Any) -> Option<String> {
+    fn describe_message(message: &Any) -> Option<String> {
         let Any::Index(message) = message else { return None };
         Some(match message {
             Message::Claim { .. } => return None,
@@ -26,9 +26,9 @@ impl Scripted for Index {
     }
 
     /// Serial numbers begin at a random value, so they are not shown.
-    fn holds(&self) -> String {
+    fn describe_keys(&self) -> String {
         let bare = |items: &crate::overlay::items::Items| {
-            let all = listed(items);
+            let all = format_items(items);
             all.split(", ").map(|item| item.split(" (").next().unwrap_or_default().to_owned()).collect::<Vec<_>>()
         };
         let entries: Vec<String> =
@@ -41,7 +41,7 @@ impl Scripted for Index {
         format!("the index is {}", self.server())
     }
 
-    fn moves(&mut self, _: &str, _: RequestId, _: u64, _: &mut Out) -> bool {
+    fn join_or_leave(&mut self, _: &str, _: RequestId, _: u64, _: &mut Out) -> bool {
         false
     }
 }

@@ -31,22 +31,22 @@ const MAX_BYTES: usize = if crate::config::TESTING { 256 } else { 2048 };
 const INLINE_BYTES: usize = MAX_BYTES / 4;
 /// The maximum size of a *short* value, whose row stores no hash: recomputing it is cheaper than eight bytes.
 const SHORT_BYTES: usize = INLINE_BYTES / 4;
-/// The size that a large value adds to its block. Copying a block increments the reference count of each.
+/// The size that a large value counts towards its block, because copying the block clones its reference.
 const LARGE_BYTES: usize = MAX_BYTES / 8;
 
-/// The maximum size of the details: a form, three numbers of at most ten bytes each, and a hash.
+/// The maximum size of a row's encoded details: the value's form, three numbers of at most ten bytes each, and a hash.
 const DETAILS_BYTES: usize = 1 + 3 * 10 + 8;
 
-/// The XML tags around the text, by form. The last pair matches any value.
+/// The XML tags stripped from a stored value, indexed by the row's form byte. The last pair matches any value.
 const TAGS: [(&str, &str); 3] = [("<string>", "</string>"), ("<int>", "</int>"), ("", "")];
-/// The form of a large value.
+/// The form byte of a value that is too large to be stored inline.
 const LARGE: u8 = TAGS.len() as u8;
 
 /// The rows, in the order of their keys.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Block {
     bytes: Arc<[u8]>,
-    /// The offset at which the heads end and the texts begin.
+    /// The offset at which the row headers end and the value texts begin.
     heads: usize,
     /// The large values, in the order of their rows.
     large: Option<Arc<Vec<Value>>>,
@@ -97,7 +97,7 @@ impl Block {
         Arc::ptr_eq(&self.bytes, &other.bytes)
     }
 
-    /// Reads the first and the last byte of the heads, to load them into the CPU cache.
+    /// Reads the first and the last byte of the row headers, to load them into the CPU cache.
     pub(super) fn touch(&self) {
         let heads = &self.bytes[..self.heads];
         black_box((heads.first().copied(), heads.last().copied()));
@@ -129,11 +129,11 @@ impl Block {
         })
     }
 
-    /// Looks for a key that is not below the low key.
+    /// Searches for a key, which must not be below the block's lower bound `low`.
     pub(super) fn find<'a>(&'a self, low: &'a str, key: &str) -> Found<'a> {
         let (common, rest) = split_prefix(low, key);
         for (row, span) in self.rows_with_spans(low) {
-            // No key is below the low key, so the key that shares the longer prefix with it is lower.
+            // Both keys are at or above the block's low key, so the one that shares the longer prefix with it is lower.
             match common.cmp(&row.common.len()).then_with(|| row.rest.iter().cmp(rest)) {
                 Ordering::Less => {}
                 Ordering::Equal => return Found { row: Some(row), span },
@@ -168,7 +168,7 @@ impl Block {
             own[span.text].copy_from_slice(text);
         } else {
             let (old, between) = (&self.bytes, span.head.end..span.text.start);
-            self.bytes = joined(&[&old[..span.head.start], &head, &old[between], text, &old[span.text.end..]]);
+            self.bytes = concat(&[&old[..span.head.start], &head, &old[between], text, &old[span.text.end..]]);
             self.heads = self.heads - span.head.len() + head.len();
         }
     }
@@ -185,7 +185,7 @@ impl Block {
             push_head(&middle, &row.key(), row.text.len(), row.details, &mut heads);
         }
         let block = |heads: &[u8], texts: &[u8], large: &[Value]| Self {
-            bytes: joined(&[heads, texts]),
+            bytes: concat(&[heads, texts]),
             heads: heads.len(),
             large: (!large.is_empty()).then(|| Arc::new(large.to_vec())),
         };
@@ -197,7 +197,7 @@ impl Block {
 }
 
 /// Concatenates the parts in one allocation, without an intermediate vector.
-fn joined(parts: &[&[u8]]) -> Arc<[u8]> {
+fn concat(parts: &[&[u8]]) -> Arc<[u8]> {
     let mut bytes: Arc<[u8]> = iter::repeat_n(0, parts.iter().map(|part| part.len()).sum()).collect();
     let mut rest = Arc::make_mut(&mut bytes);
     for part in parts {
@@ -219,7 +219,7 @@ pub(super) fn common_bytes(one: &str, other: &str) -> usize {
     iter::zip(one.bytes(), other.bytes()).take_while(|(one, other)| one == other).count()
 }
 
-/// The form of a value that is not large, and its text.
+/// Strips the XML tags from an inline value. Returns their index in [`TAGS`], and the remaining text.
 fn without_tags(value: &str) -> (u8, &[u8]) {
     let strip =
         |(form, (open, close)): (u8, (&str, &str))| Some((form, value.strip_prefix(open)?.strip_suffix(close)?));
@@ -271,12 +271,12 @@ impl<'a> Row<'a> {
     }
 
     pub(in crate::service) fn version(&self) -> u64 {
-        self.parts().0
+        self.decode_details().0
     }
 
     /// The entry of the log that wrote it.
     pub(in crate::service) fn at(&self) -> Position {
-        self.parts().1
+        self.decode_details().1
     }
 
     /// The total size of the key and the value.
@@ -286,12 +286,12 @@ impl<'a> Row<'a> {
 
     pub(in crate::service) fn entry(&self) -> KvEntry {
         let joined = || Value::new(str::from_utf8(&self.value().concat()).unwrap_or_default());
-        let (version, at, _) = self.parts();
+        let (version, at, _) = self.decode_details();
         KvEntry { value: self.large.map_or_else(joined, Value::clone), version, at }
     }
 
     /// Version, position, and the hash if the row has it.
-    fn parts(&self) -> (u64, Position, Option<u64>) {
+    fn decode_details(&self) -> (u64, Position, Option<u64>) {
         let ((_, version, at), rest): ((u8, _, _), _) = postcard::take_from_bytes(self.details).unwrap_or_default();
         (version, at, rest.first_chunk().copied().map(u64::from_le_bytes))
     }
@@ -306,7 +306,7 @@ impl<'a> Row<'a> {
 
     /// Appends the key and the entry in postcard, as in a snapshot.
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
-        let (version, at, _) = self.parts();
+        let (version, at, _) = self.decode_details();
         push_bytes(&[self.common, self.rest], out);
         push_bytes(&self.value(), out);
         encode(&(version, at), out);
@@ -314,7 +314,7 @@ impl<'a> Row<'a> {
 
     /// The hash of what [`Row::encode`] writes.
     pub(super) fn digest(self) -> u64 {
-        self.parts().2.unwrap_or_else(|| {
+        self.decode_details().2.unwrap_or_else(|| {
             let mut bytes = Vec::with_capacity(self.bytes() + DETAILS_BYTES);
             self.encode(&mut bytes);
             xxh64(&bytes, 0)
@@ -322,15 +322,15 @@ impl<'a> Row<'a> {
     }
 
     /// Compares the keys of two rows, which may be in different blocks.
-    pub(super) fn order(&self, other: &Self) -> Ordering {
+    pub(super) fn cmp_keys(&self, other: &Self) -> Ordering {
         if self.common == other.common {
             return self.rest.cmp(other.rest);
         }
         self.common.iter().chain(self.rest).cmp(other.common.iter().chain(other.rest))
     }
 
-    /// Whether two rows of one key are equal. Equal hashes mean equal large values, as in the sum of the table.
-    pub(super) fn has_entry_of(&self, other: &Self) -> bool {
+    /// Whether two rows of one key have equal entries. Large values are compared by their hashes.
+    pub(super) fn has_same_entry(&self, other: &Self) -> bool {
         (self.details, self.text) == (other.details, other.text)
     }
 }

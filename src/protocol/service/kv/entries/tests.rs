@@ -27,7 +27,7 @@ impl Differential {
     }
 }
 
-/// Keys with common prefixes (which may end within a character), keys with equal hints, and long keys.
+/// Keys with common prefixes (which may end within a character), keys whose search hints collide, and long keys.
 fn key() -> impl Strategy<Value = String> {
     prop_oneof![8 => "[abäö]{0,4}", 2 => "[ab]\0{0,5}[ab]?", 1 => "a{30,34}[aä]?", 1 => "b{200}[ab]"]
 }
@@ -42,7 +42,7 @@ fn entry() -> impl Strategy<Value = KvEntry> {
     })
 }
 
-fn written(rows: &dyn Rows, earlier: &dyn Rows) -> Vec<u8> {
+fn encode_diff(rows: &dyn Rows, earlier: &dyn Rows) -> Vec<u8> {
     let mut file = Vec::new();
     let mut writer = ChunkWriter::after(FilePosition::default(), &mut file);
     rows.changes(earlier, 3, &mut writer).unwrap();
@@ -89,13 +89,13 @@ proptest! {
             let after = postcard::to_stdvec(&from).unwrap();
             prop_assert_eq!(page(entries, &after, most), page(table, &after, most));
             for other in copies.iter().chain([&read]) {
-                prop_assert_eq!(written(entries, &other.entries), written(table, &other.table));
+                prop_assert_eq!(encode_diff(entries, &other.entries), encode_diff(table, &other.table));
             }
         }
     }
 }
 
-fn numbered(keys: std::ops::Range<u64>) -> impl Iterator<Item = (String, KvEntry)> {
+fn numbered_rows(keys: std::ops::Range<u64>) -> impl Iterator<Item = (String, KvEntry)> {
     let entry = |version| KvEntry { value: Value::new("<int>1</int>"), version, at: Position::default() };
     keys.map(move |number| (format!("key/{number:06}"), entry(number)))
 }
@@ -103,17 +103,17 @@ fn numbered(keys: std::ops::Range<u64>) -> impl Iterator<Item = (String, KvEntry
 #[test]
 fn diff_against_copy_visits_only_changed_blocks() {
     let mut entries = Entries::default();
-    numbered(0..5000).for_each(|(key, entry)| entries.insert(&key, entry));
+    numbered_rows(0..5000).for_each(|(key, entry)| entries.insert(&key, entry));
     let earlier = entries.clone();
     entries.remove("key/002500");
-    assert_eq!(earlier.tree.unshared(&entries.tree).count(), 2);
+    assert_eq!(earlier.tree.unshared_blocks(&entries.tree).count(), 2);
 }
 
 /// This is the access pattern of keys that contain a timestamp.
 #[test]
 fn sliding_key_window_leaves_no_empty_blocks() {
     let mut entries = Entries::default();
-    for ((key, entry), (old, _)) in numbered(100..20_000).zip(numbered(0..20_000)) {
+    for ((key, entry), (old, _)) in numbered_rows(100..20_000).zip(numbered_rows(0..20_000)) {
         entries.insert(&key, entry);
         entries.remove(&old);
     }

@@ -32,16 +32,16 @@ pub(super) enum Tree {
 /// close together: "poor man's normalized keys" in Graefe, "Modern B-tree techniques", 2011, section 3.4.
 #[derive(Debug, Clone)]
 pub(super) struct Branch {
-    /// At least one, each with its low key.
+    /// The children, each with the lower bound of its keys; never empty.
     children: Vec<(SmolStr, Tree)>,
     /// The common prefix of all low keys but the first.
     prefix: SmolStr,
-    /// The [`hint`] of what follows the prefix in each of these keys, padded with `u32::MAX`.
+    /// For each low key but the first, the [`hint`] of its bytes after `prefix`; padded with `u32::MAX`.
     hints: [u32; MAX_CHILDREN],
 }
 
 impl Branch {
-    fn of(children: Vec<(SmolStr, Tree)>) -> Self {
+    fn new(children: Vec<(SmolStr, Tree)>) -> Self {
         let mut lows = children.iter().skip(1).map(|(low, _)| low.as_str());
         let (first, last) = (lows.clone().next().unwrap_or_default(), lows.clone().next_back().unwrap_or_default());
         let prefix = &first[..first.floor_char_boundary(common_bytes(first, last))];
@@ -77,7 +77,7 @@ impl Default for Tree {
     }
 }
 
-/// One of two trees.
+/// Identifies one of the two trees that are being compared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Side {
     This,
@@ -94,7 +94,7 @@ impl Tree {
         loop {
             match node {
                 Self::Block(block) => return (low, block),
-                Self::Branch(branch) => (low, node) = borrowed(&branch.children[branch.child_for(key)]),
+                Self::Branch(branch) => (low, node) = as_refs(&branch.children[branch.child_for(key)]),
             }
         }
     }
@@ -134,12 +134,12 @@ impl Tree {
     pub(super) fn edit<T>(&mut self, key: &str, edit: impl FnOnce(&str, &mut Block) -> T) -> T {
         let (result, second) = self.edit_below("", key, edit);
         if let Some(second) = second {
-            *self = Self::Branch(Arc::new(Branch::of(vec![(SmolStr::default(), mem::take(self)), second])));
+            *self = Self::Branch(Arc::new(Branch::new(vec![(SmolStr::default(), mem::take(self)), second])));
         }
         result
     }
 
-    /// Also returns the second half of this node, if it was split.
+    /// Like [`Tree::edit`], for a subtree. Also returns the second half of this node, if it was split.
     fn edit_below<T>(
         &mut self,
         low: &str,
@@ -169,9 +169,9 @@ impl Tree {
         let second = (children.len() > MAX_CHILDREN).then(|| {
             let second = children.split_off(children.len() / 2);
             children.shrink_to_fit();
-            (second[0].0.clone(), Self::Branch(Arc::new(Branch::of(second))))
+            (second[0].0.clone(), Self::Branch(Arc::new(Branch::new(second))))
         });
-        *branch = Branch::of(mem::take(children));
+        *branch = Branch::new(mem::take(children));
         (result, second)
     }
 
@@ -189,7 +189,7 @@ impl Tree {
             loop {
                 match stack.pop()? {
                     (low, Self::Block(block)) => return Some((low, block)),
-                    (_, Self::Branch(branch)) => enter(&branch.children[branch.child_for(key)..], &mut stack),
+                    (_, Self::Branch(branch)) => push_children(&branch.children[branch.child_for(key)..], &mut stack),
                 }
             }
         })
@@ -197,7 +197,7 @@ impl Tree {
 
     /// The blocks of both trees, each tree's in order, skipping most shared blocks. A shared block is skipped on both
     /// sides or on neither.
-    pub(super) fn unshared<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (Side, &'a str, &'a Block)> {
+    pub(super) fn unshared_blocks<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (Side, &'a str, &'a Block)> {
         let (mut these, mut others): (Stack<'a>, Stack<'a>) = (vec![("", self)], vec![("", other)]);
         iter::from_fn(move || {
             loop {
@@ -210,8 +210,8 @@ impl Tree {
                         (Self::Branch(this), Self::Branch(other)) => {
                             _ = (these.pop(), others.pop());
                             if !Arc::ptr_eq(this, other) {
-                                enter(&this.children, &mut these);
-                                enter(&other.children, &mut others);
+                                push_children(&this.children, &mut these);
+                                push_children(&other.children, &mut others);
                             }
                             continue;
                         }
@@ -225,17 +225,17 @@ impl Tree {
                 let stack = if side == Side::This { &mut these } else { &mut others };
                 match stack.pop()? {
                     (low, Self::Block(block)) => return Some((side, low, block)),
-                    (_, Self::Branch(branch)) => enter(&branch.children, stack),
+                    (_, Self::Branch(branch)) => push_children(&branch.children, stack),
                 }
             }
         })
     }
 }
 
-fn enter<'a>(children: &'a [(SmolStr, Tree)], stack: &mut Stack<'a>) {
-    stack.extend(children.iter().rev().map(borrowed));
+fn push_children<'a>(children: &'a [(SmolStr, Tree)], stack: &mut Stack<'a>) {
+    stack.extend(children.iter().rev().map(as_refs));
 }
 
-fn borrowed((low, node): &(SmolStr, Tree)) -> (&str, &Tree) {
+fn as_refs((low, node): &(SmolStr, Tree)) -> (&str, &Tree) {
     (low, node)
 }

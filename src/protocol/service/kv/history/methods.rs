@@ -191,7 +191,7 @@ impl Method for Look {
             let oldest = services.check_changes(requested).map_err(|refusal| refusal.fault())?;
             let through = options.at.unwrap_or(Revision::Now).number(services);
             let page = services.kv_history(&key, through, options.page_limit());
-            let row = |(at, seen): (Position, KvSeen)| EventRow::of(at, KvSeen { before: None, ..seen });
+            let row = |(at, seen): (Position, KvSeen)| EventRow::new(at, KvSeen { before: None, ..seen });
             Ok(KeyHistory { changes: page.entries.into_iter().map(row).collect(), more: page.more, oldest })
         })
     }
@@ -248,7 +248,7 @@ pub(in crate::service) fn read_copy<A: Send + 'static>(
             read.take().map(|read| Plan::or_fault(log_of(Some(host)).and_then(read)))
         })
     };
-    // The empty background plan keeps the read off the protocol thread, which would complete a plan that begins with an
-    // `Ask`.
+    // A plan that begins with an `Ask` would complete on the protocol thread. Wrapping it with an empty background plan
+    // keeps the read on the caller's thread.
     Ok(Plan::Beside(Box::new(Plan::Answer(Ok(()))), Box::new(start)))
 }

@@ -193,9 +193,9 @@ fn changes_are_compacted_by_log_time() {
     assert_eq!((changes(&node, 100), changes(&node, 7)), (2, 1));
 }
 
-/// The journal's events do not always show which state they replaced.
+/// A history that starts late takes over the journal's events, which do not always show the state that they replaced.
 #[test]
-pub(crate) fn late_history_refuses_earlier_revisions() {
+pub(crate) fn history_enabled_late_refuses_earlier_revisions() {
     let mut node = Node::new(small());
     for value in ["1", "2", "3", "4", "5", "6", "7", "8"] {
         node.run(write("a", Some(value)));

@@ -93,7 +93,7 @@ struct ModelItem {
     token: Option<u64>,
 }
 
-/// Each owner is a client of its own.
+/// A model of the locks and queues as plain lists. Each owner is a separate client.
 #[derive(Debug, Default)]
 struct ListModel {
     time_ms: u64,
@@ -138,7 +138,7 @@ impl ListModel {
             }
     }
 
-    fn admit(&mut self, name: &str) {
+    fn grant_waiters(&mut self, name: &str) {
         while let Some(first) = self.queue(name).first().map(|waits| waits.acquisition) {
             let count = if let Share::Together(count) = first.share { usize::try_from(count).unwrap() } else { 1 };
             let next: Vec<ModelWaiter> = self.queue(name).into_iter().take(count).cloned().collect();
@@ -149,13 +149,13 @@ impl ListModel {
             for waits in next {
                 self.waits.retain(|other| other.sequence != waits.sequence);
                 let standing = self.grant(waits.acquisition);
-                self.settle(&waits, standing);
+                self.end_wait(&waits, standing);
             }
         }
     }
 
-    /// The response to a request changes when its wait ends, if it is still the client's last one.
-    fn settle(&mut self, waits: &ModelWaiter, standing: LockStatus) {
+    /// Updates a waiter's cached reply when its wait ends, if the request is still the client's last one.
+    fn end_wait(&mut self, waits: &ModelWaiter, standing: LockStatus) {
         if let Some((sequence, cached)) = self.cached.get_mut(waits.acquisition.owner)
             && *sequence == waits.sequence
         {
@@ -163,28 +163,28 @@ impl ListModel {
         }
     }
 
-    fn give_up(&mut self, is_over: impl Fn(&ModelWaiter) -> bool) {
+    fn cancel_waits(&mut self, is_over: impl Fn(&ModelWaiter) -> bool) {
         let (mut over, stay): (Vec<_>, Vec<_>) = self.waits.drain(..).partition(is_over);
         self.waits = stay;
         over.sort_by_key(|waits| waits.until_ms);
-        over.iter().for_each(|waits| self.settle(waits, LockStatus::Without));
-        over.iter().for_each(|waits| self.admit(waits.acquisition.name));
+        over.iter().for_each(|waits| self.end_wait(waits, LockStatus::Without));
+        over.iter().for_each(|waits| self.grant_waiters(waits.acquisition.name));
     }
 
-    fn end(&mut self, token: u64) {
+    fn end_grant(&mut self, token: u64) {
         let index = self.held.iter().position(|held| held.token == token).unwrap();
         let name = self.held.remove(index).acquisition.name;
         self.items.iter_mut().filter(|item| item.token == Some(token)).for_each(|item| item.token = None);
-        self.admit(name);
+        self.grant_waiters(name);
     }
 
     fn advance_time(&mut self, later_ms: u64) {
         self.time_ms += later_ms;
         let now = self.time_ms;
-        self.give_up(|waits| waits.until_ms <= now);
+        self.cancel_waits(|waits| waits.until_ms <= now);
         let first = |held: &[Held]| held.iter().map(|held| (held.ends_ms, held.token)).min();
         while let Some((_, token)) = first(&self.held).filter(|(ends_ms, _)| *ends_ms <= now) {
-            self.end(token);
+            self.end_grant(token);
         }
     }
 
@@ -215,7 +215,7 @@ impl ListModel {
         }
         let is_own = |waits: &ModelWaiter| (waits.acquisition.name, waits.acquisition.owner) == (name, owner);
         if wait_ms == 0 {
-            self.give_up(is_own);
+            self.cancel_waits(is_own);
             return Ok(LockStatus::Without);
         }
         let waits = ModelWaiter { acquisition, until_ms: self.time_ms + wait_ms, sequence };
@@ -257,7 +257,7 @@ impl ListModel {
         rows.collect()
     }
 
-    /// Compares the state of a node with this one.
+    /// Compares the state of a node with the model.
     fn check(&self, node: &Node) {
         let timeless = |row| LockInfo { at: Position::default(), since_ms: None, ..row };
         assert_eq!(node.services.locks_list().into_iter().map(timeless).collect::<Vec<_>>(), self.rows());
@@ -286,7 +286,7 @@ impl ListModel {
 }
 
 /// Applies an action, and returns its refusal, if any.
-fn refused(node: &mut Node, time_ms: u64, action: Action<'_>) -> Option<Refusal> {
+fn refusal_of(node: &mut Node, time_ms: u64, action: Action<'_>) -> Option<Refusal> {
     if let Reply::Refused(refusal) = node.command(None, time_ms, action) { Some(refusal) } else { None }
 }
 
@@ -320,32 +320,32 @@ proptest! {
                         cached.clone().map_or_else(Reply::Refused, |standing| Reply::Lock { at: node.at(), standing });
                     prop_assert_eq!(reply, expected);
                     lists.cached.insert(owner, (sequence, cached));
-                    lists.admit(name);
+                    lists.grant_waiters(name);
                 }
                 Step::Release(at) => {
                     let Held { acquisition: Acquisition { name, owner, .. }, token, .. } = lists.held[at];
                     let release = Action::LockRelease { name, owner, token: Some(token) };
-                    prop_assert_eq!(refused(&mut node, time_ms, release), None);
-                    lists.end(token);
+                    prop_assert_eq!(refusal_of(&mut node, time_ms, release), None);
+                    lists.end_grant(token);
                 }
                 Step::Renew(at) => {
                     let Held { acquisition: Acquisition { name, owner, .. }, token, .. } = lists.held[at];
                     let renew = Action::LockRenew { name, owner, token: Some(token), ttl_ms: None };
-                    prop_assert_eq!(refused(&mut node, time_ms, renew), None);
+                    prop_assert_eq!(refusal_of(&mut node, time_ms, renew), None);
                     lists.held[at].ends_ms = time_ms + lists.held[at].acquisition.ttl_ms;
                 }
                 Step::Leave(name, owner) => {
-                    let is_refused = refused(&mut node, time_ms, Action::LockRelease { name, owner, token: None }).is_some();
+                    let is_refused = refusal_of(&mut node, time_ms, Action::LockRelease { name, owner, token: None }).is_some();
                     let is_own = |acquisition: &Acquisition| (acquisition.name, acquisition.owner) == (name, owner);
                     let own = lists.held.iter().find(|held| is_own(&held.acquisition)).map(|held| held.token);
                     prop_assert_eq!(is_refused, own.is_none() && !lists.waits.iter().any(|waits| is_own(&waits.acquisition)));
                     match own {
-                        Some(token) => lists.end(token),
-                        None => lists.give_up(|waits| is_own(&waits.acquisition)),
+                        Some(token) => lists.end_grant(token),
+                        None => lists.cancel_waits(|waits| is_own(&waits.acquisition)),
                     }
                 }
                 Step::Steal(Acquisition { name, owner, ttl_ms, .. }) => {
-                    prop_assert_eq!(refused(&mut node, time_ms, Action::LockSteal { name, owner, ttl_ms }), None);
+                    prop_assert_eq!(refusal_of(&mut node, time_ms, Action::LockSteal { name, owner, ttl_ms }), None);
                     let gone: Vec<u64> = lists.holders(name).into_iter().map(|held| held.token).collect();
                     lists.held.retain(|held| held.acquisition.name != name);
                     let taken = lists.items.iter_mut().filter(|item| item.token.is_some_and(|token| gone.contains(&token)));
@@ -354,17 +354,17 @@ proptest! {
                 }
                 Step::Put(name) => {
                     let put = Action::QueuePut { name, value: "<int>1</int>", fence: None };
-                    prop_assert_eq!(refused(&mut node, time_ms, put), None);
+                    prop_assert_eq!(refusal_of(&mut node, time_ms, put), None);
                     lists.items.push(ModelItem { name, id: node.at().counter, deliveries: 0, token: None });
-                    lists.admit(name);
+                    lists.grant_waiters(name);
                 }
                 Step::Acknowledge(at) => {
                     let Held { acquisition: Acquisition { name, share, .. }, token, .. } = lists.held[at];
-                    let refusal = refused(&mut node, time_ms, Action::QueueAck { name, token });
+                    let refusal = refusal_of(&mut node, time_ms, Action::QueueAck { name, token });
                     if share == Share::Items {
                         prop_assert_eq!(refusal, None);
                         lists.items.retain(|item| item.token != Some(token));
-                        lists.end(token);
+                        lists.end_grant(token);
                     } else {
                         prop_assert_eq!(refusal, Some(Refusal::NotTaken { name: name.into(), token }));
                     }

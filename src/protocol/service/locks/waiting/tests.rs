@@ -94,7 +94,7 @@ fn lagging_node_does_not_report_stale_grant() {
     assert_eq!(wait_result(&services([]), &bob(1, 1), false), None, "an empty lagging state does not end the wait");
 }
 
-/// A call waits for at most a minute, but the limit applies to the wait that it requested.
+/// The limit applies to the requested wait, although a single call waits for at most a minute.
 #[test]
 fn wait_beyond_lock_time_limit_is_refused() {
     let most = Limits::default().lock_ms;
