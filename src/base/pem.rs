@@ -57,7 +57,7 @@ pub fn encrypted(bytes: &[u8]) -> Option<&'static str> {
     )
 }
 
-/// The advice for a file that holds one of the unsuitable forms.
+/// The advice for a file that has one of the PEM headers in `forms`, which TLS cannot use.
 fn other_form(bytes: &[u8], forms: Forms) -> Option<&'static str> {
     let text = String::from_utf8_lossy(bytes);
     let found = forms.iter().find(|(begins, _)| text.lines().any(|line| line.trim().ends_with(begins)));
@@ -70,13 +70,13 @@ fn other_form(bytes: &[u8], forms: Forms) -> Option<&'static str> {
     found.map(|(_, what)| *what)
 }
 
-/// The advice for a file without a certificate in PEM, if it holds one of the unsuitable forms.
+/// The advice for a file without a PEM certificate, if it holds a known format that TLS cannot use.
 #[must_use]
 pub fn not_a_certificate(bytes: &[u8]) -> Option<&'static str> {
     other_form(bytes, CERTIFICATES)
 }
 
-/// The advice for a file without a private key in PEM, if it holds one of the unsuitable forms.
+/// The advice for a file without a PEM private key, if it holds a known format that TLS cannot use.
 #[must_use]
 pub fn not_a_key(bytes: &[u8]) -> Option<&'static str> {
     other_form(bytes, KEYS)

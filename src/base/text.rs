@@ -78,7 +78,7 @@ fn open(path: &Path, max_bytes: u64) -> io::Result<File> {
 fn read_bytes(source: impl Read, max_bytes: u64) -> io::Result<Vec<u8>> {
     let (mut source, mut bytes) = (source.take(max_bytes.saturating_add(1)), Vec::new());
     let read = stream(BufReader::new(&mut source)).read_to_end(&mut bytes);
-    // This comes first, because the limit may have cut a character.
+    // The size is checked before the encoding, because the limit may have cut a character in two.
     if source.limit() == 0 {
         return Err(too_large(max_bytes));
     }

@@ -186,7 +186,8 @@ impl Caller {
         keep_waiting: KeepWaiting<'_>,
     ) -> Result<M::Answer> {
         let written = self.run(|failover| failover.write(M::NAME, params, attempt, keep_waiting));
-        // The cluster records only the last request of a sequence, and the user may ask for the outcome of this one.
+        // After an indefinite error the sequence is not reused: the user may query this request's outcome, and the
+        // cluster keeps only the last request of each sequence.
         self.is_reusable &= written.as_ref().err().is_none_or(Error::is_definite);
         written.map_err(|error| error.with_request_id(self.failover().request()))
     }

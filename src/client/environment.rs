@@ -4,11 +4,11 @@ use std::env;
 
 /// The user's secret.
 pub const SECRET: &str = "SYNOD_SECRET";
-/// A file with that secret.
+/// The variable with the path of a file that holds the user's secret.
 pub const SECRET_FILE: &str = "SYNOD_SECRET_FILE";
 /// The fencing token of a program that runs under a lock.
 pub const TOKEN: &str = "SYNOD_LOCK_TOKEN";
-/// The name of that lock.
+/// The variable with the name of the lock under which a program runs.
 pub const LOCK: &str = "SYNOD_LOCK";
 
 /// A fencing token, and the lock that it must belong to.
@@ -37,7 +37,7 @@ pub fn fence() -> Result<Option<Fence>, String> {
 /// The user's secret, if there is one.
 pub fn secret() -> Result<Option<String>, String> {
     if let Some(secret) = variable(SECRET)?.filter(|secret| !secret.is_empty()) {
-        // A secret that was injected from a file keeps its line end.
+        // A secret that was copied from a file into the variable may still have the file's line end.
         return Ok(Some(secret.trim_end_matches(['\r', '\n']).to_owned()));
     }
     let Some(file) = env::var_os(SECRET_FILE).filter(|file| !file.is_empty()) else { return Ok(None) };

@@ -98,7 +98,7 @@ pub struct Attempt {
 /// Why a call has no result.
 #[derive(Debug)]
 pub enum Failure {
-    /// Another attempt would end in the same way, or must not be made.
+    /// The call failed, and a retry would fail in the same way or is unsafe.
     Final(Attempt),
     /// Definite: no node could serve the call. The attempt is a node's last refusal; `None` if none has responded.
     Unavailable(Option<Attempt>),
@@ -219,7 +219,8 @@ impl Failover {
     /// is cut off reports no changes.
     pub fn find_current_node(&mut self, keep_waiting: KeepWaiting<'_>) -> Result<(), Failure> {
         self.read::<_, IgnoredAny>(hedge::PROBE, |options| (options,), keep_waiting)?;
-        // The poll must go to that node, even if the Unix socket leads to another one.
+        // The watch must poll the node that served this read, so stop preferring the Unix socket if it was another
+        // node.
         self.prefers_first &= self.at.is_multiple_of(self.count());
         Ok(())
     }
@@ -260,7 +261,8 @@ impl Failover {
         let is_responsive = |endpoint: &Endpoint| !endpoint.monitor.as_ref().is_some_and(Monitored::is_hung);
         self.at += self.rotation().iter().position(is_responsive).unwrap_or(0);
         let (mut in_doubt, mut refusal): (Option<Attempt>, Option<Attempt>) = (None, None);
-        // In this round: a rejection by another cluster's node, and whether a node of the expected cluster may be up.
+        // For this pass over the endpoints: a rejection by another cluster's node, and whether a node of the expected
+        // cluster may be up.
         let (mut foreign, mut is_up): (Option<Attempt>, bool) = (None, false);
         for tried in 1.. {
             let endpoints = self.rotation();

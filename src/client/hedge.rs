@@ -142,7 +142,8 @@ impl Watchdog {
     }
 }
 
-/// A node that responds at least `lead` before the first one. After an election all respond at about the same time.
+/// The index of a node that responds at least `lead` before the current node (index 0). The margin is needed because
+/// after an election all nodes respond at about the same time.
 fn faster_node(mut probes: Hedged<IgnoredAny>, lead: Duration) -> Option<usize> {
     let (winner, _) =
         probes.find(|(index, response)| *index == 0 || response.is_ok()).filter(|(index, _)| *index > 0)?;

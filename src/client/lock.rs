@@ -31,7 +31,7 @@ struct Grant {
     ttl: Duration,
 }
 
-/// A pending lock request. Its token is that of the last response.
+/// A pending lock request, with the fencing token from the latest response.
 struct Pending {
     caller: Caller,
     grant: Grant,
@@ -70,7 +70,7 @@ impl Waiter for Pending {
         match self.grant.renew(&mut self.caller, attempt, &mut |_| true) {
             Ok(()) => Ok(true),
             Err(error) if error.kind() == ErrorKind::Expired => Ok(false),
-            // The grant exists until it expires.
+            // The lock stays granted until its TTL expires.
             Err(error) if error.kind() == ErrorKind::Unavailable => {
                 Err(Error::new(ErrorKind::OutcomeUnknown, format_args!("cannot confirm the grant: {error}")))
             }

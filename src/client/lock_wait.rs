@@ -57,7 +57,8 @@ pub fn acquire<W: Waiter>(waiter: &mut W, ttl: Duration, wait: Duration) -> Resu
 mod tests {
     use super::*;
 
-    /// Grants the listed tokens in turn, of which the odd ones have expired. It gives up after the last one.
+    /// A fake [`Waiter`] that is granted the listed tokens in turn, and then gives up. Grants with odd tokens have
+    /// expired.
     struct Script(Vec<Option<u64>>, Vec<(Duration, Duration)>);
 
     impl Waiter for Script {

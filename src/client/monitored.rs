@@ -20,7 +20,7 @@ const PING: &str = "synod.version";
 /// How long a ping may take, in addition to a few round trips.
 const PING_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// A client of one node. Clones share the ping state.
+/// A client of one node that detects by pings whether the node is hung. Clones share the ping state.
 #[derive(Debug, Clone)]
 pub struct Monitored {
     client: Client,

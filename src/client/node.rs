@@ -102,7 +102,7 @@ impl Calling {
         Self { timeout, authorization: None, authorities: None, identity: None }
     }
 
-    /// The same TLS settings for peer connections; `None` without TLS.
+    /// These TLS settings as a rustls configuration, for peer connections; `None` without TLS.
     #[doc(hidden)]
     pub fn tls_config(&self) -> io::Result<Option<Arc<ClientConfig>>> {
         let Some(authorities) = &self.authorities else { return Ok(None) };
@@ -493,7 +493,7 @@ fn read(mut response: Response<Body>) -> Result<Result<Vec<u8>, u16>, Error> {
 fn transport_error(error: Error) -> CallError {
     let never_sent = match &error {
         _ if Misdirected::of(&error).is_some() => true,
-        // The last two kinds concern the file of a Unix socket.
+        // `NotFound` and `PermissionDenied` come from opening a Unix socket.
         Error::Io(error) => {
             use io::ErrorKind::{ConnectionRefused, NotFound, PermissionDenied};
             matches!(error.kind(), ConnectionRefused | NotFound | PermissionDenied)
@@ -522,7 +522,7 @@ pub fn status_hint(status: u16) -> String {
     format!("HTTP status {status}{hint}")
 }
 
-/// The most addresses of a name that ureq accepts.
+/// The most IP addresses per host name that ureq accepts.
 const MAX_ADDRESSES: usize = 16;
 
 /// The resolver of a client that calls a Unix socket.
@@ -554,7 +554,7 @@ mod tests {
 
     use super::*;
 
-    /// A client with such an identity would panic at its first call.
+    /// The HTTP client would panic at its first call with an unusable certificate or key.
     #[test]
     fn an_unusable_identity_is_refused_with_the_reason() {
         let directory = tempfile::tempdir().unwrap();

@@ -18,7 +18,7 @@ pub const MISDIRECTED: u16 = 421;
 
 /// With nine nodes behind a random balancer, all attempts miss the target once in 130,000 requests.
 const MAX_ATTEMPTS: usize = 100;
-/// No attempt starts after this.
+/// The time after which a misdirected request is no longer resent.
 const DEADLINE: Duration = Duration::from_secs(3);
 
 /// Definite: only other nodes have received the request.

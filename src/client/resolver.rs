@@ -76,7 +76,8 @@ impl AddressCache {
         &self.0.name
     }
 
-    /// All addresses: `localhost` may be IPv6 first, while the node listens on IPv4. Fails only if no lookup has ever succeeded.
+    /// Returns all resolved addresses, because `localhost` may resolve to IPv6 first while the node listens on IPv4.
+    /// Fails only if no lookup has ever succeeded.
     pub fn addresses(&self) -> io::Result<Vec<SocketAddr>> {
         if let Ok(address) = self.0.name.parse() {
             return Ok(vec![address]);

@@ -1,4 +1,4 @@
-//! Changes as an iterator.
+//! A blocking iterator over the changes of keys or posts, by long polling.
 
 use std::collections::VecDeque;
 use std::fmt;

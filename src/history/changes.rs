@@ -48,7 +48,7 @@ pub(super) struct Contradiction<'a> {
 pub(super) type Checked<'a, T = ()> = Result<T, Contradiction<'a>>;
 
 impl Contradiction<'_> {
-    /// Converts it into the counterexample for an object with `of` operations.
+    /// Converts the contradiction into a counterexample; `of` is the object's number of operations.
     pub(super) fn witness(self, object: &Object, of: usize) -> Witness {
         let Self { culprit, with, instead } = self;
         let mut operations: Vec<Operation> = with.into_iter().chain([culprit]).cloned().collect();
@@ -199,7 +199,7 @@ impl<'a> Writes<'a> {
         lists.sort_by_key(|(revision, ..)| *revision);
         let mut known: BTreeMap<&str, (ExpectedChange<'_>, &Operation)> = BTreeMap::new();
         let mut writes = self.by_revision.iter().peekable();
-        // For each revision, the first write to end among those from that revision on.
+        // For each revision, the earliest-completed write with that revision or a higher one.
         let mut first_ended: BTreeMap<u64, &Operation> = BTreeMap::new();
         for (revision, Written { by, .. }) in self.by_revision.iter().rev() {
             let later = first_ended.values().next().copied();

@@ -521,9 +521,9 @@ impl Op {
         matches!(self, Self::DeleteFile { .. } | Self::DeletePost { .. } | Self::Modify { .. })
     }
 
-    /// Whether, when this operation directly follows another one, both of unknown outcome, it is enough to consider
-    /// orders in which only one of the two takes effect: this one, because it overwrites the first; or the first,
-    /// because a proposal has no effect once a value is chosen.
+    /// Whether the search may skip orders in which this operation directly follows `earlier`, if both have an unknown
+    /// outcome. The pair then has the same effect as one of them alone: this operation overwrites `earlier`, or it is a
+    /// proposal, which has no effect once a value is chosen.
     #[must_use]
     pub(super) fn collapses_with(&self, earlier: &Self) -> bool {
         match self {

@@ -3,7 +3,8 @@
 use std::iter;
 use std::ops::Range;
 
-/// The runs are ascending, not empty, and never adjacent, so equal sets have equal representations.
+/// A set of indices as ranges, which are ascending, not empty and never adjacent, so equal sets have equal
+/// representations.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub(super) struct IndexSet(Vec<Range<usize>>);
 
@@ -12,7 +13,7 @@ impl IndexSet {
         self.0.iter().map(|run| run.end - run.start).sum()
     }
 
-    /// This set with an index that it does not contain yet.
+    /// A copy of this set with `index` added, which must not be in it yet.
     pub(super) fn with(&self, index: usize) -> Self {
         let (before, after) = self.0.split_at(self.0.partition_point(|run| run.end <= index));
         let (before, start) = match before {

@@ -140,7 +140,7 @@ pub enum EventError {
         /// The time of this event.
         after: u64,
     },
-    /// An element is appended to a list a second time: then no read would tell which of the two it shows.
+    /// An element is appended to a list twice, so a read could not show which of the two appends it observed.
     #[error("element {element:?} is appended to list {list:?} twice; each append needs a unique element")]
     Again {
         /// The list.
@@ -257,7 +257,7 @@ impl Builder {
         Ok(())
     }
 
-    /// Operations still running may take effect at any time.
+    /// Completes the history. Operations that are still running get an unknown outcome.
     fn finish(self) -> History {
         let mut all: Vec<Operation> = self.ended.into_iter().chain(self.running.into_values()).collect();
         all.sort_by_key(|operation| operation.invoked);

@@ -34,9 +34,9 @@ struct Lists<'a> {
     operations: &'a [Operation],
     /// The writer of each element that was read.
     writers: BTreeMap<(&'a str, &'a str), usize>,
-    /// By list: the authors of its elements, in order, as the longest read shows them.
+    /// For each list, the operations that appended its elements, in the order that the longest read shows.
     orders: BTreeMap<&'a str, Vec<usize>>,
-    /// By list: the operations that certainly appended to it, but after all reads.
+    /// For each list, the operations that certainly appended to it, but whose elements no read shows.
     later: BTreeMap<&'a str, BTreeSet<usize>>,
 }
 
@@ -121,7 +121,8 @@ impl<'a> Lists<'a> {
         Ok(lists)
     }
 
-    /// An operation of unknown outcome took effect if any of its elements was read.
+    /// Finds the appends that took effect after all reads of their list. An operation of unknown outcome took effect if
+    /// any of its elements was read.
     fn find_later(&mut self, appenders: &BTreeMap<(&'a str, &'a str), usize>) {
         let seen: BTreeSet<usize> = self.writers.values().copied().collect();
         for ((list, element), &at) in appenders {

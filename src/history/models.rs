@@ -74,9 +74,9 @@ impl<'a> Call<'a> {
         self.operation.returned.as_ref().filter(|_| !self.open)
     }
 
-    /// Whether a call that leaves the state unchanged now would do so at any later time too, apart from what its result
-    /// reveals: it only reads, was refused, or proposes where a value is already chosen. `not_held` is excluded,
-    /// because later it may prove that a grant has ended.
+    /// Whether the call, if it leaves the state unchanged now, would also do so at any later time (apart from what its
+    /// result reveals). This holds for reads, refused calls, and proposals after a value is chosen. It does not hold
+    /// for `not_held`, which later may prove that a grant has ended.
     #[must_use]
     pub(super) fn is_always_noop(&self) -> bool {
         let is_refused = |answer: &Answer| answer.is_refusal() && *answer != Answer::NotHeld;
@@ -118,7 +118,7 @@ pub trait Model: Sync {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Monotonic {
     Is(u64),
-    /// An operation of unknown outcome set it to a value above this one.
+    /// The number is unknown but above this bound, because an operation of unknown outcome has raised it.
     Above(u64),
 }
 

@@ -23,7 +23,7 @@ pub(super) fn by_object(operations: Vec<Operation>) -> BTreeMap<Object, Vec<Oper
         }
     }
     for (group, operations) in grouped {
-        // Two groups have the same name if a key contains the separator.
+        // Two groups of keys can get the same object name if a key contains the separator.
         let all = objects.entry(object_of(members[group].iter().map(String::as_str))).or_default();
         all.extend(operations);
         all.sort_by_key(|operation| operation.invoked);
@@ -45,7 +45,7 @@ pub(super) fn object_of<'a>(keys: impl Iterator<Item = &'a str>) -> Object {
 /// The connected components of keys and sessions.
 #[derive(Default)]
 struct Groups {
-    /// A group that was merged into another one is empty.
+    /// The keys and sessions of each group; empty for a group that was merged into another one.
     members: Vec<BTreeSet<String>>,
     group_of: HashMap<String, usize>,
 }

@@ -1,4 +1,5 @@
-//! The values that a list of calls observes, and the writes that are interchangeable because it observes none of theirs.
+//! Finds the values that calls have observed. Writes whose values no call has observed are interchangeable in the
+//! search.
 
 use std::collections::HashSet;
 
@@ -9,11 +10,11 @@ use super::{Answer, Op};
 #[derive(Debug, Default)]
 pub(super) struct Observed<'a> {
     values: HashSet<&'a str>,
-    /// The contents of files, which show every substring.
+    /// The file contents that were read. Each of their substrings counts as observed.
     contents: Vec<&'a str>,
 }
 
-/// Writes of unknown outcome that have the same class differ only in when they began.
+/// A class of interchangeable writes of unknown outcome: they differ only in when they began.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum WriteClass<'a> {
     /// Writes an unobserved value to this key.
@@ -31,7 +32,7 @@ impl<'a> Observed<'a> {
         observed
     }
 
-    /// Includes the values that transactions compare with, whatever their outcome.
+    /// The values in the results of these calls, and those that transactions compare with, whatever their outcome.
     pub(super) fn by_calls(calls: &[Call<'a>]) -> Self {
         let mut observed = Self::in_results(calls.iter().filter_map(Call::answer));
         for call in calls {
@@ -51,7 +52,7 @@ impl<'a> Observed<'a> {
         op.texts().into_iter().any(|text| self.contains(text))
     }
 
-    /// The class of a write; `None` if the calls can tell it from every other one.
+    /// The class of a write; `None` if it is not interchangeable with any other write.
     pub(super) fn class_of<'o>(&self, op: &'o Op) -> Option<WriteClass<'o>> {
         match op {
             Op::Put { key, value } if !self.contains(value) => Some(WriteClass::Put(key)),

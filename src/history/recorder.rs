@@ -94,9 +94,9 @@ impl Recorder {
         }
     }
 
-    /// Reads the clock under the lock, so that events are in the order of their times. The begin of an operation is
-    /// recorded before its call, and its end after it, so waiting for the lock can only make it look longer: a history
-    /// that is found invalid is invalid.
+    /// Records an event. The clock is read under the lock, so events are ordered by time. Waiting for the lock can only
+    /// make an operation look longer, because its start is recorded before the call and its end after it. So the
+    /// recorder never makes a valid history look invalid.
     fn note(&self, event: impl FnOnce(u64) -> Event) {
         let mut kept = self.kept.lock();
         let Recording { events, file, failed } = &mut *kept;

@@ -57,7 +57,7 @@ impl Budget {
         self.0
     }
 
-    /// Runs a search with one part in `parts` of the remaining steps.
+    /// Runs a search that may use `1 / parts` of the remaining steps.
     pub(super) fn lend<T>(&mut self, parts: u64, use_it: impl FnOnce(&mut Self) -> T) -> T {
         let lent = self.0.div_ceil(parts);
         let mut part = Self(lent);
@@ -90,8 +90,8 @@ pub(super) fn search_with_progress<M: Model>(
     Calls::of(model, calls, |op| observed.class_of(op)).explore(budget, |_| false)
 }
 
-/// Passes the states in which orders of these calls can end to `more`, each at least once, until `more` returns
-/// `false`. Returns `false` if that or the budget stopped the search.
+/// Calls `more` with every final state that an order of these calls can reach, possibly repeatedly, until `more`
+/// returns `false`. Returns `false` if `more` or the budget stopped the search.
 pub(super) fn ends<M: Model>(
     model: &M,
     calls: &[Call<'_>],
@@ -107,7 +107,7 @@ struct Calls<'m, 'a, M> {
     model: &'m M,
     answered: Vec<Call<'a>>,
     open: Vec<Call<'a>>,
-    /// The open calls that are interchangeable, by class; and the other open calls.
+    /// The calls of unknown outcome: the interchangeable ones by class, and all others in `distinct`.
     classes: Vec<Vec<usize>>,
     distinct: Vec<usize>,
     /// The answered calls that only read.
@@ -207,7 +207,7 @@ impl<'m, 'a, M: Model> Calls<'m, 'a, M> {
             return true;
         };
         let can_precede = |call: &Call<'_>| call.invoked().position < end_of(read);
-        // If the earliest one cannot, none can.
+        // Only the earliest remaining removal is checked: if it cannot precede the read, no later one can.
         ordered.missing_of(&self.removals).next().is_some_and(|at| can_precede(&self.answered[at]))
             || used.missing_of(&self.open_removals).next().is_some_and(|at| can_precede(&self.open[at]))
             || self.model.leads_to(state, read)
@@ -231,8 +231,8 @@ impl<S: Clone> Configuration<S> {
         Self { ordered: IndexSet::default(), used: IndexSet::default(), last_open: None, state }
     }
 
-    /// The answered calls that may come next, by the time of their end; and the deadline: the position before which every
-    /// next call must have begun.
+    /// The completed calls that may be ordered next, sorted by their end; and the deadline: the event position before
+    /// which the next call must have begun.
     fn next(&self, answered: &[Call<'_>]) -> (Vec<usize>, usize) {
         let mut deadline = usize::MAX;
         let mut next = Vec::new();

@@ -84,7 +84,7 @@ pub(super) fn of<M: Model>(
 #[derive(Debug, Clone, Copy)]
 struct Line<'a> {
     operation: &'a Operation,
-    /// Whether its end and answer count; if not, its outcome is treated as unknown.
+    /// Whether the operation's end and result are used; if not, its outcome is treated as unknown.
     counts: bool,
 }
 
@@ -176,8 +176,8 @@ fn shrink<M: Model>(model: &M, lines: &mut [Line<'_>], culprit: &Operation, budg
     count_only(lines, &needed);
 }
 
-/// Whether there is certainly no order. A single search may use only one part in `parts` of the remaining budget, so that a
-/// hard one does not use up all of it.
+/// Whether there is certainly no valid order. The search may use only `1 / parts` of the remaining budget, so that one
+/// hard search does not exhaust it.
 fn is_impossible<M: Model>(model: &M, lines: &[Line<'_>], parts: u64, budget: &mut Budget) -> bool {
     budget.take(lines.len() / OPERATIONS_PER_STEP).is_some()
         && budget.lend(parts, |part| search(model, &calls_of(lines), part)) == SearchResult::None

@@ -107,7 +107,7 @@ impl BufferedSocket {
         self.has_buffered_input() || is_readable(&self.socket.stream)
     }
 
-    /// Whether there is input that the socket no longer reports.
+    /// Whether input is buffered here or in the TLS session, where polling the socket does not detect it.
     pub(super) fn has_buffered_input(&self) -> bool {
         !self.arrived().is_empty() || self.session.as_ref().is_some_and(|session| session.is_readable())
     }

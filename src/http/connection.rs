@@ -104,7 +104,7 @@ pub(super) struct Connection {
     slot: ConnectionSlot,
 }
 
-/// The reason why a thread leaves the normal sequence of phases.
+/// The reason why a thread stops advancing a connection through its phases.
 enum Halt {
     /// The connection would block, and must be parked.
     Wait,
@@ -455,7 +455,7 @@ impl Connection {
         let (mut reply, survived) = self.call_service(head, is_direct);
         self.reply_options.keep_alive &= survived && (!is_reserved || self.is_node);
         self.reply_options.gzip = gzip::is_accepted(head.headers());
-        // Also if the service has panicked after it had deferred its reply.
+        // The deferred reply is also awaited if the service panicked after deferring it.
         if reply.is_deferred || !survived && self.reply_sender.has_deferred() {
             self.shrink();
             self.enter(Phase::Deferred);
@@ -509,8 +509,8 @@ impl Connection {
             && self.reply_sender.is_pending()
             && !self.socket.has_buffered_input()
         {
-            // The next call comes only after the reply, so this thread wakes once a call instead of twice. If the client
-            // is gone, the next read finds the same.
+            // Wait on the socket: the next request follows the reply, so this thread wakes once per call instead of
+            // twice. If the client has disconnected, the next read reports that again.
             if self.socket.fill(INLINE_WAIT).is_err() {
                 self.dedicated_thread = None;
             }
@@ -531,7 +531,7 @@ impl Connection {
                 self.enter(Phase::Reply);
                 Ok(())
             }
-            // Nothing was deferred only if the service has returned the placeholder of another request.
+            // `NotDeferred` occurs only if the service has returned the placeholder of another request.
             Some(ReplyState::Failed | ReplyState::NotDeferred | ReplyState::Deferred(_)) => Err(Halt::Gone),
         }
     }

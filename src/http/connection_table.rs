@@ -12,8 +12,8 @@ use crate::sync::{Condvar, Instant, Mutex, TcpStream};
 const MAX_RESERVED: usize = 64;
 /// The number of general slots per reserved slot, and per closing slot.
 const RESERVED_SHARE: usize = 16;
-/// At least and at most this many connections above the cap stay open until they have read their last reply, such as a
-/// 503. The server closes further ones at once.
+/// The bounds on the number of closing slots: connections above the limit that stay open until the client has read its
+/// last reply, such as a 503. The server closes further ones at once.
 const MIN_CLOSING: usize = 8;
 const MAX_CLOSING: usize = 64;
 

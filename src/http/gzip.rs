@@ -9,7 +9,7 @@ use flate2::write::GzEncoder;
 use super::headers::Headers;
 use super::reply::Refusal;
 
-/// Replies up to this size, in bytes, are not compressed: they fit into one packet anyway.
+/// The size in bytes up to which replies are not compressed, because they fit into one packet anyway.
 pub(super) const WORTHWHILE_BYTES: usize = 1_400;
 
 /// Whether the body is gzipped. The coding `identity` is ignored.

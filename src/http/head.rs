@@ -148,9 +148,9 @@ fn guard_against_browsers(
             theirs.name.eq_ignore_ascii_case(own.name)
                 && theirs.port.unwrap_or(usual_port) == own.port.unwrap_or(usual_port)
         };
-        // Without a name there is nothing to compare with.
+        // A request that names no host matches no `Origin`.
         let matches_host = own().next().is_some() && own().all(is_same);
-        // A proxy may have replaced the `Host`. Then only the default port is known to be its own.
+        // A proxy may have replaced the `Host`. Then an `Origin` is accepted only with the default port.
         is_proxied && (matches_host || theirs.port.is_none()) || scheme.eq_ignore_ascii_case(own_scheme) && matches_host
     };
     if *method == Method::Post && !headers.all("origin").all(is_ours) {

@@ -191,9 +191,10 @@ pub struct Options {
     /// Host names by which clients may call, besides `localhost` and every IP literal. The server refuses any other
     /// `Host` with 403. Otherwise a page whose name was rebound to the server's address could call it from a browser.
     pub allowed_hosts: Vec<String>,
-    /// Further such names, at which a reverse proxy may terminate TLS: their pages may post with an `https` origin.
+    /// Further allowed host names, at which a reverse proxy may terminate TLS: their pages may post with an `https`
+    /// origin.
     pub proxy_hosts: Vec<String>,
-    /// Further names, which may change while the server runs.
+    /// Further allowed host names, which may change while the server runs.
     pub names: Option<Names>,
     /// Serve only loopback addresses among the IP literals: for a server that listens on loopback.
     pub loopback_only: bool,

@@ -10,8 +10,8 @@ use crate::sync::Instant;
 pub(super) enum EvictionRank {
     /// The server half-closed the connection at this time, and waits for the client to close it.
     Ended(Instant),
-    /// The connection has been idle, or in a long poll, since this time. During a transfer it is the time up to which
-    /// the client has kept the minimum rate: the slower the client, the earlier.
+    /// The connection has been idle, or in a long poll, since this time. During a transfer, this is the time until
+    /// which the client kept up the minimum rate, so slower clients are evicted first.
     Idle(Instant),
 }
 

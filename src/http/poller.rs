@@ -23,7 +23,7 @@ use crate::sync::{AtomicBool, Instant, Mutex, race, thread};
 
 /// How often the poller checks whether the threads keep up with their jobs.
 const TICK: Duration = Duration::from_millis(1);
-/// How often it checks during a shutdown whether all connections have ended.
+/// How often the poller checks during a shutdown whether all connections have ended.
 const TICK_AT_CLOSING: Duration = Duration::from_millis(10);
 
 /// The parked connections, and the thread pool for the active ones.
@@ -265,7 +265,7 @@ impl Poller {
             None
         };
         let until = due.into_iter().chain(tick).min();
-        // Without any deadline, every new one is earlier.
+        // Without a deadline, store the latest possible time, so that any new deadline wakes the poller.
         state.sleeps_until = Some(until.unwrap_or_else(|| super::buffered::deadline(Duration::MAX)));
         until.map(|until| until.saturating_duration_since(now))
     }

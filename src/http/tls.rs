@@ -194,7 +194,7 @@ impl ServerCertificate {
     ///
     /// Also if they would reject the new certificate.
     pub fn reload_for_peers(&self, authorities: &[&[u8]], host: Option<&str>) -> Result<(), TlsError> {
-        // If the current certificate lacks the name too, the peers use another one.
+        // The host name is checked only if the current certificate has it; otherwise the peers connect by another name.
         let name = host.filter(|host| self.names(host)).and_then(|host| ServerName::try_from(host).ok());
         self.reload_if(|new| {
             let own = ParsedCertificate::try_from(&new.certificate)?;
@@ -316,7 +316,7 @@ fn expiry(certificate: &CertificateDer<'_>) -> Option<i64> {
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
     let bytes = read(path)?;
     let form = |what| TlsError::Form { path: path.to_owned(), what };
-    // First, because an encrypted key in the old format would look malformed below.
+    // Encryption is checked first, because an encrypted key in the old format would look malformed below.
     if let Some(what) = encrypted(&bytes) {
         return Err(form(what));
     }

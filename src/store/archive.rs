@@ -34,7 +34,8 @@ pub(super) const NAMES: &str = "archive_names";
 /// The most names that are only in memory. Adding them to `archive_names` writes at most as many pages.
 const MAX_UNINDEXED: u64 = 2048;
 
-/// Archives a value, after those of the table `decided`. The fields are instance, ballot, value and time.
+/// Archives a value, after first moving any rows of the table `decided` to the archive. The fields are instance,
+/// ballot, value and time.
 pub(super) fn write(writer: &mut Writer<'_>, changes: &mut Changes, fields: [&str; 4]) -> rusqlite::Result<()> {
     if writer.digests.of(Table::Decided) != 0 {
         let (connection, mut moved) = (writer.connection, Ok(()));
@@ -68,7 +69,7 @@ fn append(writer: &mut Writer<'_>, changes: &mut Changes, fields: [&str; 4]) -> 
     remove_votes(writer, instance)
 }
 
-/// Deletes the promise and the acceptance of an instance. The digest of an empty table saves the search.
+/// Deletes the promise and the acceptance of an instance. A table whose digest is 0 is empty, and is skipped.
 pub(super) fn remove_votes(writer: &mut Writer<'_>, instance: &str) -> rusqlite::Result<()> {
     for table in [Table::Promised, Table::Accepted] {
         if writer.digests.of(table) != 0 {
@@ -143,7 +144,7 @@ pub(super) fn read_names(connection: &Connection) -> rusqlite::Result<Catalog> {
     let (mut rows, mut previous, mut catalog) = (statement.query([])?, Vec::new(), Catalog::default());
     while let Some(row) = rows.next()? {
         match (row.get_ref(0)?, as_bits(row.get_ref(1)?)) {
-            // A search relies on the order.
+            // Lookups by name need the rows in ascending order.
             (ValueRef::Text(name), Some(number)) if name > &previous[..] => {
                 name.clone_into(&mut previous);
                 catalog.expect(number, name);

@@ -71,8 +71,8 @@ pub(super) fn owner(old: &Connection) -> rusqlite::Result<Option<u32>> {
     Ok(row.filter(is_intact).map(|row| row.0))
 }
 
-/// The older format of a database, 5 or later: the one with which the checksum of the `batches` row matches. The header
-/// is ignored.
+/// Detects an older format (5 or later) without the file header, by finding the format for which the checksum of the
+/// `batches` row is correct.
 pub(super) fn format_from_counts(connection: &Connection) -> Option<i64> {
     (5..FORMAT).find(|format| Counts::read_of(connection, *format).is_ok_and(|counts| counts.is_some()))
 }
@@ -107,7 +107,7 @@ fn convert_table(old: &Connection, writer: &mut Writer<'_>, table: Table, found:
     let columns = match table {
         Table::Protocol(table) if table.name == LEFT => "only, 0".to_owned(),
         Table::LogEpoch => {
-            // The floor is the present end of the log: only later entries must be of the accepted epoch.
+            // The floor is set to the present end of the log, so only later entries must belong to the accepted epoch.
             let (floor, hash) = log_tables::end(writer.connection)?;
             let (floor, hash, batch) =
                 (floor.cast_signed(), hash.cast_signed(), if found == 2 { "0" } else { "batch" });

@@ -1,5 +1,5 @@
-//! The decided files: one file per Paxos instance, with its learned value: `data/8000/decided/default.txt` holds the
-//! one line `2026-11-20 09:44:00 - Set value to: 5`.
+//! Writes each learned value to a text file, one per Paxos instance: `data/8000/decided/default.txt` holds the one line
+//! `2026-11-20 09:44:00 - Set value to: 5`.
 //!
 //! The files are derived from the database, so they are never synced: a [`Rebuild`] after each start repairs what a
 //! power failure has left. A file is written under a temporary name and renamed, so a reader finds either no file or

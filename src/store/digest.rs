@@ -221,12 +221,12 @@ pub(super) fn scan(
 /// The row of `batches`: the batch counts, except the log's, and the table digests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Counts {
-    /// Synced batches with records other than the log's.
+    /// The number of synced batches with records that do not belong to the replicated log.
     pub(super) single: u64,
-    /// Other batches that changed a digest.
+    /// The number of batches that changed a digest but are not counted as synced batches, such as unsynced ones.
     pub(super) noted: u64,
-    /// A copy of the generation in the `node` row, which may be corrupt: peers would make a node with an earlier
-    /// generation discard all its state.
+    /// A copy of the generation, in case the `node` row is corrupt. A node that fell back to an earlier generation
+    /// would be made to discard all its state by its peers.
     pub(super) generation: u64,
     /// A copy of `followed` in the node's own row.
     pub(super) followed: bool,

@@ -74,7 +74,7 @@ pub(super) fn runs(bytes: &[u8], start: Link, end: Link, accepted: Option<Ballot
     runs
 }
 
-/// The prefix, unless it may be from a stale page.
+/// Returns the entries before a gap, unless they may come from a stale page.
 fn confirmed_prefix(mut prefix: Run, suffix: &Run, accepted: Option<Ballot>) -> Option<Run> {
     if prefix.end().0 >= suffix.start.0 {
         prefix.entries.truncate(usize::try_from(suffix.start.0.checked_sub(prefix.start.0)?).ok()?);
@@ -184,7 +184,8 @@ impl<'a> Scanner<'a> {
         candidates.find(|&next| self.verified(next, header.hash).is_some())
     }
 
-    /// The entry between two offsets, if it follows this hash with another length field or one other bit in its epoch.
+    /// The entry between two offsets, if it continues the hash chain from `previous` once its length field or one bit
+    /// of its epoch is corrected.
     fn with_restored_header(&mut self, offset: usize, end: usize, previous: u64) -> Option<Entry> {
         let mut bytes = self.bytes.get(offset..end)?.to_vec();
         let stored: [u8; HEADER_BYTES] = *bytes.first_chunk()?;

@@ -1,4 +1,4 @@
-//! The disk space and inodes that derived files leave to the database.
+//! Reserves disk space and inodes for the database: decided files and the journal may not use them up.
 
 use std::fs;
 use std::io::{self, ErrorKind};

@@ -15,7 +15,7 @@ use super::{ArchiveReader, Decision};
 
 /// The name of the current file.
 const FILE: &str = "journal.log";
-/// An empty file that shows that a directory uses the journal, even while that is moved away.
+/// An empty file that marks a directory as using the journal, even while `journal.log` is moved away.
 pub const MARKER: &str = ".journal";
 /// A file is rotated once it has this size.
 const FILE_BYTES: u64 = if cfg!(test) { 40 } else { 16 << 20 };
@@ -67,7 +67,7 @@ impl Journal {
 
     /// Appends the lines of all these values, or of none.
     pub fn append<'a>(&self, decisions: impl IntoIterator<Item = &'a Decision>) -> io::Result<()> {
-        // Its few files need no reserve of inodes.
+        // The journal has only a few files, so the inode reserve is not checked.
         let headroom = Headroom::of(&self.dir)?;
         headroom.check(0, 0)?;
         let mut text = String::new();

@@ -75,7 +75,8 @@ pub(super) struct Inspection {
     pub(super) parts: BTreeSet<Part>,
     pub(super) tables: Vec<TableScan>,
     pub(super) log: log_scan::LogScan,
-    /// The log's batch count: the maximum of the database's and the seal's. The same holds for `counts`.
+    /// The number of synced log batches, from the database or the seal, whichever is higher. `counts` is merged
+    /// likewise.
     pub(super) batches: u64,
     pub(super) counts: Counts,
     epochs: Epochs,
@@ -97,7 +98,7 @@ struct Expected {
     log_end: Option<(u64, u64)>,
     /// The reason why no part of the state can be trusted, if so.
     all_lost_reason: Option<String>,
-    /// How many batches of the log are missing, if they may have held more than entries.
+    /// How many synced log batches are missing that may have held more than entries, such as a promise.
     missing_log_batches: u64,
     is_row_wrong: bool,
 }
@@ -399,7 +400,8 @@ impl Inspection {
         }
     }
 
-    /// Whether the cursors must be discarded: each claims that this node has certain values.
+    /// Whether the cursors (how far this node has read each peer's archive) must be discarded, because they or the
+    /// values that they cover may be lost.
     fn has_invalid_cursors(&self) -> bool {
         self.parts.contains(&Part::Single) || self.is_corrupt(Table::Cursors)
     }
@@ -407,7 +409,7 @@ impl Inspection {
     /// Adds the corruption that was found while opening.
     pub(super) fn add(&mut self, notes: Vec<Finding>) {
         if notes.iter().any(|note| note.needs_peer) {
-            // Unrepaired corruption found that early may affect the whole database, and so all parts.
+            // Unrepaired corruption found while opening may affect the whole database, and so every part of the state.
             self.parts.extend(Part::ALL);
             self.mark_lost();
         }

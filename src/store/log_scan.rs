@@ -19,7 +19,7 @@ use super::entry_salvage::{self, Link, Run};
 use super::log_tables::{Epochs, gap_report, row_checksum, slots_of};
 use super::schema::{as_bits, as_blob, as_int};
 
-/// The information about the log outside its rows.
+/// The facts about the log that are stored outside its rows, against which the rows are checked.
 #[derive(Debug, Default)]
 pub(super) struct Evidence<'a> {
     pub(super) snapshot: Option<&'a Snapshot>,
@@ -162,7 +162,8 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
                 first if is_chained && first.wrapping_sub(1) <= covered.0 => (first - 1, row.before),
                 first if is_chained || first.wrapping_sub(1) > covered.0 => covered,
                 first => {
-                    // The snapshot covers the entries up to its slot; the next row shows how far this one went beyond.
+                    // The snapshot covers the start of this corrupt row. The next row shows how far it extended beyond
+                    // the snapshot.
                     found.repaired.push(format!("the row of entry {first}"));
                     found.bad.push(row.key);
                     is_end_unknown = true;
@@ -300,7 +301,7 @@ impl LogScan {
         }
     }
 
-    /// Drops stale entries: after the floor only entries of the accepted epoch are valid.
+    /// Drops stale entries: after [`Epochs::floor`], only entries of the accepted epoch are valid.
     fn drop_stale(&mut self, epochs: &Epochs) {
         if self.newest > epochs.accepted {
             // `log_epoch` itself is stale.
@@ -331,13 +332,13 @@ impl LogScan {
         self.truncate(slot);
     }
 
-    /// Compares the end of the rows with the three other sources.
+    /// Compares the end of the rows with the ends that `log_epoch`, `log_lost` and the seal record.
     fn check_end(&mut self, evidence: &Evidence<'_>) {
         let floor = Some(evidence.epochs.floor).filter(|floor| floor.0 > 0 && evidence.is_epoch_intact);
         if let Some((slot, hash)) = floor
             && self.hash_at(slot).is_some_and(|found| found != hash)
         {
-            // The entries up to there are stale, or belong to another log.
+            // The entries up to `slot` are stale, or belong to another log.
             self.notes.push(format!("stale entries up to {slot}"));
             self.cut(evidence.committed.min(slot));
             self.is_in_doubt = true;

@@ -27,7 +27,7 @@ pub(super) struct Epochs {
     /// The length of the log when the epoch was accepted, and the hash of the chain up to there. The log is at least
     /// this long, and all later entries are of that epoch.
     pub(super) floor: (u64, u64),
-    /// The batch of the log that wrote this row.
+    /// The number of the log batch that wrote this row.
     pub(super) batch: u64,
 }
 
@@ -140,7 +140,8 @@ pub(super) fn write(
         }
         Record::Fill { after, entries } => {
             let end = splice(writer.connection, *after, entries, batch)?;
-            // A compaction may delete the new row first, and with it the number of this batch.
+            // The batch number is also stored in `log_epoch`, because a compaction may delete the new row that holds
+            // it.
             Epochs { batch, ..epochs(writer)? }.write(writer)?;
             delete_gap_reports(writer.connection, end.0)?;
             if lost(writer.connection)? == Some(end) {
@@ -233,7 +234,7 @@ pub(super) fn gap_report(first: u64, last: u64) -> String {
     format!("entries {first} to {last}")
 }
 
-/// The slots that such a report names.
+/// The first and the last slot that a [`gap_report`] names.
 pub(super) fn slots_of(note: &str) -> Option<(u64, u64)> {
     let (first, last) = note.strip_prefix("entries ")?.split_once(" to ")?;
     Some((first.parse().ok()?, last.parse().ok()?))

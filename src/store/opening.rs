@@ -53,7 +53,7 @@ pub(super) enum Kind {
 /// that commit.
 const CACHE_KIB: i64 = 4 << 10;
 
-/// Enough rounds for a second check, a salvage and then a conversion.
+/// Enough attempts at opening for a second check, a salvage and then a conversion.
 const ATTEMPTS: usize = 5;
 
 impl Opening {
@@ -182,7 +182,8 @@ fn salvage_from(dir: &Path, id: NodeId, why: &str, if_corrupt: IfCorrupt) -> Res
     let what = if is_read { "rebuilt from the readable rows" } else { "no row was readable" };
     let what = format!("{why}; {what}; the original is kept as {aside}");
     warn!("{}: {what}", file.display());
-    // The digests show which rows could not be read, unless not even those were readable, or the format had none.
+    // The table digests will reveal which rows were lost. If no row was readable, or the old format has no digests, any
+    // state may be lost.
     Ok(Finding { table: DATABASE, what, needs_peer: !is_read || is_old })
 }
 

@@ -76,7 +76,7 @@ impl Reserve {
         let mut file = File::create(&self.path)?;
         let allocated = retry_on_intr(|| fallocate(&file, FallocateFlags::empty(), 0, WANTED));
         match allocated {
-            // On macOS the first two differ.
+            // `NOTSUP` and `OPNOTSUPP` are different codes on macOS.
             Err(errno) if [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOSYS].contains(&errno) => {
                 // Random bytes, because some file systems store zeros without using space.
                 let mut chunk = vec![0; CHUNK];

@@ -144,7 +144,7 @@ impl Reader<'_> {
         found
     }
 
-    /// All columns, and the key columns. The description of the tables was already verified.
+    /// The names of all columns, and of the key columns. The schema was already verified.
     fn shape(&self) -> (Vec<String>, Vec<String>) {
         let read = || -> rusqlite::Result<Vec<(String, i64)>> {
             let mut statement = self.connection.prepare(&format!("PRAGMA table_info({})", self.table))?;

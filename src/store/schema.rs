@@ -14,14 +14,14 @@ use synod_protocol::recovery::state::Part;
 use synod_protocol::registry;
 use synod_protocol::registry::state::Field;
 
-/// Format 8 added the archive, 7 moved the state of the snapshot to a file of its own, 6 added a table, 5 digests and a
-/// checksum per row, 4 the eventual board and the registers, 3 the number of batches of the log.
+/// The current database format. Format 8 added the archive; 7 moved the snapshot's state to its own file; 6 added a
+/// table; 5 added digests and a checksum per row; 4 the eventual board and the registers; 3 the log's batch count.
 pub const FORMAT: i64 = 8;
 /// The oldest format that can be migrated.
 pub const OLDEST_FORMAT: i64 = 2;
 
-/// The tables that come first. Numbers of 64 bits are stored as text, or as signed integers with the same bits, because
-/// SQLite's integers are signed.
+/// The SQL for the tables that precede those of the registered protocols. Numbers of 64 bits are stored as text, or as
+/// signed integers with the same bits, because SQLite's integers are signed.
 const FIRST: &str = "
     CREATE TABLE node (
         id INTEGER PRIMARY KEY, generation INTEGER NOT NULL, followed INTEGER NOT NULL, crc INTEGER NOT NULL
@@ -137,7 +137,7 @@ impl Table {
     /// The tables before those of the registered protocols.
     const FIRST: [Self; 7] =
         [Self::Node, Self::Promised, Self::Accepted, Self::Decided, Self::LogEpoch, Self::LogLost, Self::Snapshot];
-    /// The tables after them.
+    /// The tables after those of the registered protocols.
     const LAST: [Self; 6] =
         [Self::Life, Self::Heard, Self::Forgotten, Self::ProtocolRows, Self::Archive, Self::Cursors];
     pub(super) const COUNT: usize = Self::FIRST.len() + registry::TABLE_COUNT + Self::LAST.len();
@@ -194,9 +194,9 @@ impl Table {
         self.columns().2
     }
 
-    /// The parts of the state that count as lost if this table is corrupt. None for a snapshot, which peers can send
-    /// again, and for `node`, which `batches` duplicates. All for the incarnations, without which nothing can be
-    /// trusted.
+    /// The parts of the state that count as lost if this table is corrupt. A corrupt snapshot loses none, because peers
+    /// can send it again; nor does `node`, which `batches` duplicates. Corrupt incarnations lose all parts, because
+    /// nothing can be trusted without them.
     pub(super) const fn parts(self) -> &'static [Part] {
         match self {
             Self::Promised | Self::Accepted | Self::Decided | Self::Archive => &[Part::Single],

@@ -46,9 +46,9 @@ use super::schema::{self, bits, int, text};
 /// The content of the seal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SealRecord {
-    /// Synced batches with records of the replicated log.
+    /// The number of synced batches with records of the replicated log.
     pub(super) log: u64,
-    /// Synced batches with other records.
+    /// The number of synced batches with records that do not belong to the replicated log.
     pub(super) single: u64,
     /// `None` in a seal of an older format.
     pub(super) state: Option<SealState>,
@@ -56,10 +56,10 @@ pub(super) struct SealRecord {
     pub(super) origin: Option<(u64, u64)>,
 }
 
-/// The state after these batches.
+/// The state of the database after the batches that the seal counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SealState {
-    /// Batches that changed a digest and belong to no other count.
+    /// The number of batches that changed a digest but are not counted as synced batches, such as unsynced ones.
     pub(super) noted: u64,
     /// The last slot of the log, and the hash of the chain up to it.
     pub(super) end: (u64, u64),
@@ -123,7 +123,7 @@ impl SealContent {
     }
 }
 
-/// The open file.
+/// The open seal file.
 #[derive(Debug)]
 pub(super) struct Seal {
     file: File,
@@ -140,7 +140,7 @@ impl Seal {
             let io = |source| StoreError::Io { path: elsewhere.to_owned(), source };
             super::create_directory(elsewhere).map_err(io)?;
             if found == SealContent::Missing {
-                // Before this directory was configured, the seal was in the node's own directory.
+                // Until a separate seal directory was configured, the seal was in the node's own directory.
                 found = read(&dir.join("seal"), dir, id)?;
             }
         }

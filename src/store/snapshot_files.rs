@@ -24,7 +24,7 @@ use super::StoreError;
 use super::files::sync_directory;
 use super::reserve::is_out_of_space;
 
-/// The length below which no new file is begun.
+/// The file length below which a new state is always appended, instead of starting a new file.
 const MIN_ROTATION_BYTES: u64 = if cfg!(test) { 4 << 10 } else { 16 << 20 };
 /// The sync interval. A sync of the database may have to wait for this file's dirty pages, so they are kept few.
 const UNSYNCED_BYTES: usize = 4 << 20;
@@ -87,7 +87,7 @@ pub(super) fn files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
     Ok(files)
 }
 
-/// Writes states, from any thread.
+/// Writes the states of snapshots to their files, from any thread.
 #[derive(Debug)]
 pub(super) struct SnapshotFiles {
     dir: PathBuf,

@@ -84,8 +84,8 @@ pub struct Sqlite {
     id: NodeId,
     /// Records in the write-ahead log since the last checkpoint was begun.
     since_checkpoint: usize,
-    /// Set by an incomplete checkpoint, until the write-ahead log is truncated: the number of records that the other
-    /// thread has to copy. That may take long, so the store does not wait for it.
+    /// The number of WAL records that the checkpoint thread still has to copy; set by an incomplete checkpoint, until
+    /// the WAL is truncated. The copying may take long, so the store does not wait for it.
     backlog: Option<usize>,
     seal: Seal,
     /// The content of the seal.
@@ -94,7 +94,7 @@ pub struct Sqlite {
     incarnation: u64,
     /// The number of synced batches with records of the log.
     log: u64,
-    /// The other batch counts, and the digests.
+    /// The counts of the batches that do not belong to the log, and the table digests.
     counts: Counts,
     /// The last slot of the log, and the hash of the chain up to there.
     end: (u64, u64),
@@ -141,7 +141,7 @@ impl Sqlite {
         super::create_directory(dir).map_err(io_error(dir))?;
         let lock = lock(dir, LOCK_TIMEOUT)?;
         super::headroom::reclaim_inodes(dir);
-        // First of all: on a full disk this frees the reserve, and SQLite needs space for its own files.
+        // The reserve is opened first: on a full disk that frees it, and SQLite needs space for its own files.
         let reserve = Reserve::open(dir);
         let (seal, found) = Seal::open(dir, id, seal_dir)?;
         let sealed = found.record();
@@ -446,7 +446,8 @@ impl Sqlite {
             self.write_seal()?;
             self.seal.sync()?;
         }
-        // The last rows may be deleted, but the file writer relies on numbers that never go back while a node runs.
+        // The archive's last rows may have been deleted, but the writer of decided files relies on row numbers that
+        // never decrease while a node runs.
         inspection.catalog.summary.last = inspection.catalog.summary.last.max(self.archive.last());
         inspection.durable.archive = Archive { loaded: inspection.catalog.summary, source: Some(self.archive()) };
         self.archive.load(self.counts.generation, std::mem::take(&mut inspection.catalog));
@@ -459,7 +460,7 @@ impl Sqlite {
         let repaired = inspection.repair(&self.connection, at)?;
         let file = match quarantine::keep(self.dir(), &self.connection, inspection.is_snapshot_bad) {
             Ok(file) => file,
-            // Unwrapped, so that a full disk is recognized.
+            // Returns SQLite's own error, so that the caller recognizes a full disk.
             Err(StoreError::Sqlite { source, .. }) => return Err(source),
             Err(error) => return Err(rusqlite::Error::ToSqlConversionFailure(error.into())),
         };
@@ -528,7 +529,7 @@ impl Sqlite {
     fn drain_backlog(&mut self, retry: bool) -> rusqlite::Result<()> {
         let Some(mut backlog) = self.backlog else { return Ok(()) };
         if self.checkpointer.has_ended() && self.checkpointer.finish()? {
-            // The store copies the rest itself once that is short, or once further rounds would not catch up.
+            // The store checkpoints the rest itself once it is short, or once the background thread cannot catch up.
             if self.since_checkpoint < CHECKPOINT_RECORDS || self.since_checkpoint > backlog / 2 {
                 return self.truncate_wal();
             }
@@ -772,8 +773,8 @@ const fn is_vote(record: &Record) -> bool {
 /// The warning for a full disk.
 const DISK_LOW: &str = "disk space is low; this node rejects client writes until space is freed";
 
-/// Whether a synced batch adds to the log's batch count, and whether to the other count. Snapshots and commit indexes
-/// do not count: losing them does no harm.
+/// Whether a synced batch counts as a batch of the log, and whether as a batch of other records. Snapshots and commit
+/// indexes count as neither: losing them does no harm.
 fn batch_kinds(records: &[Record]) -> (bool, bool) {
     let counts = |record: &Record| match record {
         Record::Log(Append { entries, .. }) => !entries.is_empty(),

@@ -112,7 +112,7 @@ impl<'a, 'de> Members<'a, 'de> {
         }
     }
 
-    /// The value of the last name.
+    /// The value of the member whose name was read last.
     fn value(&mut self) -> Result<Opened<'_, 'de>, DecodeError> {
         match self {
             Self::Tokens(MemberTokens { early: Some(value), .. }) => Ok(Opened::Held(value)),
@@ -172,7 +172,7 @@ pub(super) struct MemberTokens<'a, 'de> {
     pull: &'a mut Pull<'de>,
     /// The index of this struct's first name in [`Pull::names`].
     first: usize,
-    /// The index of its last name. A nested struct that fails leaves its own names after that.
+    /// The index of this struct's last name. A nested struct that fails leaves its own names behind it.
     last: usize,
     /// All names, once there are more than [`MAX_LINEAR_NAMES`].
     many: Option<HashSet<Cow<'de, str>>>,

@@ -108,7 +108,8 @@ impl<'a, 'de> Opened<'a, 'de> {
         }
     }
 
-    /// The canonical text. A date is a newtype around it: serde's own buffers distinguish no other form from a string.
+    /// Reads a date as its canonical text. The caller passes it on as a newtype, the only form that serde's buffers
+    /// distinguish from a string.
     fn date(self) -> Result<Self, DecodeError> {
         let text = match self {
             Self::Typed(pull, Type::DateTime) => content(pull)?.parse::<DateTime>()?.to_string(),
@@ -160,7 +161,7 @@ fn content<'de>(pull: &mut Pull<'de>) -> Result<Cow<'de, str>, DecodeError> {
     Ok(text)
 }
 
-/// Methods of a deserializer that read a scalar, or do the same as another method.
+/// Generates the `Deserializer` methods that read a scalar, or forward to another method.
 macro_rules! methods {
     ($read:ident => $visit:ident: $($method:ident)+) => {
         $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DecodeError> {
@@ -259,7 +260,7 @@ impl<'de> Deserializer<'de> for Opened<'_, 'de> {
     }
 }
 
-/// Methods of a [`Value`] as a deserializer.
+/// Generates the `Deserializer` methods of [`Value`], which forward to [`Opened::Held`].
 macro_rules! held {
     ($($method:ident($($name:ident: $type:ty),*))+) => {
         $(fn $method<V: Visitor<'de>>(mut self, $($name: $type,)* visitor: V) -> Result<V::Value, DecodeError> {

@@ -53,7 +53,7 @@ const SPECIAL: [bool; 256] = {
     table
 };
 
-/// The first special byte.
+/// The index of the first byte for which [`is_special`] holds.
 #[inline]
 fn special(bytes: &[u8]) -> Option<usize> {
     let start = skip_clean_chunks::<16>(bytes, is_special);

@@ -9,7 +9,7 @@ use std::marker::PhantomData;
 
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 
-/// The name by which a [`Probe`](super::Probe) recognizes such a struct.
+/// The serde name by which a [`Probe`](super::Probe) recognizes a struct defined by [`flattened`].
 pub(super) const FLATTENED: &str = "$synod::xmlrpc::flattened";
 
 /// Defines a struct with a `flat` member, whose own members count as members of the struct.
@@ -84,7 +84,7 @@ pub trait Flattened<'de>: Sized {
     fn whole<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error>;
 }
 
-/// Reads such a struct: from a map, or from the two values that a [`Probe`](super::Probe) gives.
+/// Reads a struct defined by [`flattened`]: from a map, or from the two values that a [`Probe`](super::Probe) gives.
 #[doc(hidden)]
 pub fn read<'de, T: Flattened<'de>, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
     struct Parts<T>(PhantomData<T>);

@@ -21,7 +21,8 @@ use super::wide::whole;
 /// The names of the types that JSON lacks. A value of such a type is an object with this one member.
 const BASE64: &str = "base64";
 const DATE_TIME: &str = "dateTime.iso8601";
-/// An additional member, always null, that marks such an object as a plain struct. No stored value contains null.
+/// An extra member, always null, that marks an object as a plain struct although it looks like bytes or a date. No
+/// stored value contains null.
 const STRUCT: &str = "struct";
 
 /// The JSON form of a value:
@@ -79,7 +80,7 @@ struct JsonView<'a> {
     value: &'a Value,
     /// The names of the members whose content is written exactly.
     preserved: &'a [&'a str],
-    /// Whether `value` is inside such a member.
+    /// Whether `value` is inside one of the `preserved` members.
     is_exact: bool,
 }
 

@@ -17,7 +17,8 @@ struct Report<'a> {
 }
 
 impl<'a> Writes<'a> {
-    /// Adds the revealed revisions, and removes the writes that are certain to have made them from the open ones.
+    /// Assigns each revision that only watches have reported to a write of unknown outcome, and removes from `open` the
+    /// writes that have certainly taken effect.
     pub(super) fn attribute(&mut self, queries: &'a [Operation]) -> Checked<'a> {
         let reports = self.reports(queries);
         let (mut matching, mut fitting) = (Matching::default(), Vec::new());
@@ -32,7 +33,8 @@ impl<'a> Writes<'a> {
         let identified: Vec<usize> = fitting.iter().filter(|all| all.len() == 1).map(|all| all[0].0).collect();
         for ((revision, reports), mut candidates) in reports.into_iter().zip(fitting) {
             if candidates.len() > 1 {
-                // Any candidate may be the true one. Lists must show the reported changes, and may show the unwatched ones.
+                // Any candidate may have made this revision. Key listings must show the changes that watches reported,
+                // and may show changes of unwatched keys.
                 let reported = || reports.iter().flat_map(|report| report.changes);
                 let prefixes = || reports.iter().flat_map(|report| report.prefixes);
                 for (index, Written { made, .. }) in &mut candidates {
@@ -52,7 +54,8 @@ impl<'a> Writes<'a> {
         Ok(())
     }
 
-    /// The reports of each revision that no response to a write has named. The first is the earliest with changes.
+    /// The watch reports for each revision that appears in no write's response. Each list begins with the earliest
+    /// report that has changes.
     fn reports(&self, queries: &'a [Operation]) -> BTreeMap<u64, Vec<Report<'a>>> {
         let mut watches = Vec::new();
         for watch in queries {
@@ -81,7 +84,8 @@ impl<'a> Writes<'a> {
         reports
     }
 
-    /// The open writes that fit all reports of a revision, by index. A transaction may fit with either branch.
+    /// The writes of unknown outcome that fit all reports of a revision, with their indices in `open`. A transaction
+    /// may fit with either branch.
     fn candidates(&self, revision: u64, reports: &[Report<'a>]) -> Checked<'a, Vec<(usize, Written<'a>)>> {
         let mut candidates = Vec::new();
         for (index, &by) in self.open.iter().enumerate() {
@@ -106,7 +110,7 @@ impl Report<'_> {
     }
 }
 
-/// A matching in which every row has one of its columns to itself.
+/// A bipartite matching that assigns each row (a revision) a distinct column (a candidate write).
 #[derive(Default)]
 struct Matching {
     columns: Vec<Vec<usize>>,
@@ -116,7 +120,7 @@ struct Matching {
 impl Matching {
     /// Adds a row, and returns whether a breadth-first search finds an augmenting path for it.
     fn add(&mut self, columns: Vec<usize>) -> bool {
-        // Each row that is reached, with the column that it would give up.
+        // The search queue: each row reached, with the matched column that it would give up.
         let mut queue = VecDeque::from([(self.columns.len(), None)]);
         let mut reached_from = BTreeMap::new();
         self.columns.push(columns);
@@ -140,7 +144,7 @@ impl Matching {
         false
     }
 
-    /// The columns that every such matching uses: no alternating path leads from them to a free column.
+    /// The columns that every complete matching of the rows uses: no alternating path leads from them to a free column.
     fn indispensable(&self) -> BTreeSet<usize> {
         let mut columns: BTreeSet<usize> = self.row_of.keys().copied().collect();
         loop {

@@ -79,7 +79,7 @@ impl Model for Board {
 }
 
 impl LivePost {
-    /// Whether this can be the post that a list shows.
+    /// Whether this post may be the one that a listing of the board shows as `shown`.
     fn is_like(&self, shown: &Post) -> bool {
         *self.text == *shown.text && self.id.as_ref().is_none_or(|id| **id == *shown.id)
     }
@@ -96,7 +96,8 @@ impl Posts {
         (!self.used.contains(id)).then(|| _ = Arc::make_mut(&mut self.used).insert(id.to_owned()))
     }
 
-    /// The state after a list with these posts, which reveals unknown ids; `None` if the board cannot look like this.
+    /// The state after a listing has returned these posts, and so revealed their ids; `None` if the listing contradicts
+    /// the state.
     fn listed(&self, shown: &[Post]) -> Option<Self> {
         if shown.len() != self.posts.len() {
             return None;

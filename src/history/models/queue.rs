@@ -24,7 +24,7 @@ pub struct Items {
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 struct Item {
-    /// `None` if its call had no answer and no client has got the item.
+    /// The item's id; `None` if the enqueue has an unknown outcome and no client has taken the item.
     id: Option<String>,
     value: String,
     taken: Option<Taken>,

@@ -70,7 +70,7 @@ fn written_history_round_trips() {
     let history = History::read(Cursor::new(format!("{FIRST}{}\n", lines.join("\n")))).unwrap();
     assert_eq!(history, History::from_events(events).unwrap());
     assert_eq!((history.count(), history.failed(), history.open()), (93, 31, 62));
-    // Among them the sessions without a known id.
+    // This count includes the sessions whose id is unknown.
     assert_eq!(history.objects().len(), 11);
 }
 

@@ -8,7 +8,8 @@ use parking_lot::Mutex;
 
 use super::*;
 
-/// Clients of one cell behind a lock, which is linearizable; some give up before or after their write.
+/// Records concurrent clients of a value behind a mutex, which is linearizable. Some give up before or after their
+/// write.
 fn record(recorder: &Recorder) {
     let cell = Mutex::new(None);
     thread::scope(|scope| {

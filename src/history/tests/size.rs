@@ -49,7 +49,7 @@ fn appended(rounds: usize, clients: usize) -> Vec<Operation> {
             let answer = Some((position + clients + client, Answer::Done)).filter(|_| client + 1 < clients);
             operations.push(operation(client as u64, Op::Append { name: name(), text }, position + client, answer));
         }
-        // The appends took effect in reverse order, and the abandoned ones only in every other round.
+        // The appends took effect in reverse order, and the abandoned ones only in even rounds.
         let kept = if round % 2 == 0 { clients } else { clients - 1 };
         (0..kept).rev().for_each(|client| content += &format!("{round}-{client}\n"));
         position += 2 * clients;
@@ -102,7 +102,7 @@ fn a_witness_is_found_among_many_operations() {
     operations[index].returned.as_mut().unwrap().1 = found("17-2");
     let report = check(&history(operations), Options::default()).unwrap();
     let Verdict::Invalid(witness) = &only(&report).verdict else { panic!("{report:?}") };
-    // The read value, and one read or write in between that excludes it.
+    // The counterexample has the stale read, and one earlier read or write that rules out its value.
     assert_eq!(witness.culprit.answer(), Some(&found("17-2")), "{witness}");
     assert!((2..=3).contains(&witness.operations.len()), "{witness}");
     assert_eq!(witness.of, 200);

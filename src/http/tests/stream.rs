@@ -3,7 +3,7 @@
 use super::super::Stream;
 use super::*;
 
-/// Counts from 1 to `last`, or without end. Every other chunk is empty.
+/// A stream that counts from 1 to `last`, or without end. Empty chunks alternate with the numbers.
 struct Count {
     next: u32,
     last: Option<u32>,

@@ -10,7 +10,8 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::{ArchiveReader, MAX_UNINDEXED};
 
-/// 8 MiB. Of the lookups of new instances, about one in a hundred reads the disk when the archive has a million values.
+/// The size of the Bloom filter: 8 MiB. With a million archived values, about 1% of the lookups of new instances read
+/// the disk.
 const FILTER_WORDS: usize = 1 << 19;
 /// The value at which a four-bit cell of the filter saturates.
 const SATURATED: u128 = 15;
@@ -23,16 +24,17 @@ pub(crate) struct Catalog {
     /// The digest and the size of the loaded values.
     pub(super) values: u64,
     pub(super) bytes: u64,
-    /// `archive_names` has the rows up to this number.
+    /// The highest row number that `archive_names` covers.
     indexed: u64,
-    /// The numbers of the later rows, by name.
+    /// The numbers of the rows that `archive_names` still lacks, by instance name.
     pub(super) unindexed: BTreeMap<String, u64>,
-    /// The sum of hashes over the loaded rows of `archive_names`, less that over the same rows of `archive`.
+    /// The sum of the row hashes of `archive_names` minus that of the corresponding rows of `archive`; 0 if the tables
+    /// agree.
     difference: u64,
     pub(super) has_bad_name: bool,
-    /// Earlier summaries, in order.
+    /// Summaries of ever longer prefixes of the archive, about [`VALUES_PER_DIGEST`] values apart.
     digests: Vec<Summary>,
-    /// Empty until the first row.
+    /// The counting Bloom filter of instance names; empty until the first row is added.
     filter: Vec<u128>,
 }
 
@@ -63,7 +65,7 @@ impl Catalog {
         Some(())
     }
 
-    /// Whether the loaded rows of the two tables agree.
+    /// Whether `archive_names` agrees with the loaded rows of `archive`.
     pub(crate) const fn has_consistent_names(&self) -> bool {
         self.difference == 0 && !self.has_bad_name
     }
@@ -176,7 +178,7 @@ impl Changes {
     }
 
     pub(super) fn remove(&mut self, number: u64, name: &str) {
-        // The catalog never sees a row of this same transaction.
+        // A row that this transaction has both added and removed never reaches the catalog.
         if self.added.remove(name).is_none() {
             self.removed.insert(number, name.to_owned());
         }

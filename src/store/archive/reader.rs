@@ -195,7 +195,8 @@ impl Source for ArchiveReader {
         if summary.last >= number {
             return summary.digest;
         }
-        // Only the names: they precede the values in a row. A corrupt one gives a digest that matches nothing.
+        // Reads only the names, which precede the large values in a row. A corrupt name gives a digest that matches
+        // nothing.
         self.query(|connection| {
             let mut names = connection.prepare_cached("SELECT instance FROM archive WHERE seq > ?1 AND seq <= ?2")?;
             let mut names = names.query([summary.last, number].map(|end| i64::try_from(end).unwrap_or(i64::MAX)))?;
@@ -223,7 +224,8 @@ impl Source for ArchiveReader {
     }
 }
 
-/// The store's handle of its reader. Dropping it closes the connection, so that the store's own is the last one.
+/// The store's handle of its archive reader. Dropping it closes the reader's connection, so that the store's own
+/// connection is closed last.
 #[derive(Debug)]
 pub(crate) struct OwnedReader(Arc<ArchiveReader>);
 

@@ -32,7 +32,8 @@ use crate::files::{create_directory, missing_ancestors, sync_directory};
 use crate::recovery_tables::DATABASE;
 use crate::sqlite::Sqlite;
 
-/// The records of the learned values, by time of learning; the backup's time is the default.
+/// The records of the learned values, by the time at which they were learned, or by the backup's time if that is
+/// unknown.
 type Decisions = BTreeMap<String, Vec<Record>>;
 
 /// The options of a restore.
@@ -41,7 +42,7 @@ type Decisions = BTreeMap<String, Vec<Record>>;
 pub struct RestoreOptions {
     /// All members of the new cluster; empty if they are the nodes whose directories are restored.
     pub members: BTreeSet<NodeId>,
-    /// The highest number that was ever issued, if the operator knows it.
+    /// The highest revision, fencing token or ID that the old cluster issued, if the operator knows it.
     pub highest: Option<u64>,
 }
 
@@ -132,7 +133,7 @@ pub fn restore_with(
     let snapshot = first_snapshot(state, head.time, options.highest).map_err(BackupError::Directories)?;
     let leaderless = leaderless::records(leaderless, first)
         .ok_or_else(|| BackupError::Damaged { file: path.to_owned(), what: "invalid instance name".to_owned() })?;
-    // Short enough to type. Differs from the generation of a cluster that began empty, and from the old cluster's.
+    // The generation is short enough to type, and differs from that of a fresh cluster and from the old cluster's.
     let mut generation = 2 + random % 1_000_000;
     if generation == head.generation {
         generation = if generation == 2 { 3 } else { generation - 1 };

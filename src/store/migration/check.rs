@@ -14,7 +14,7 @@ use crate::{log_tables, schema};
 
 /// The last format of the first release.
 const FIRST_RELEASE: i64 = 4;
-/// That release refused writes beyond these limits, which are lower than today's.
+/// The first release refused writes beyond these limits, which are lower than the current ones.
 const FIRST_LIMITS: KvUsed = KvUsed { keys: 1_000_000, bytes: 256 << 20 };
 
 /// The first table of the source whose rows are not exactly those of the copy.
@@ -67,7 +67,7 @@ pub(super) fn mismatch(source: &Connection, copy: &Connection, of: &Migration<'_
     }))
 }
 
-/// The first entry after the snapshot that takes the keys beyond these limits.
+/// The slot of the first entry after the snapshot with which the key-value store exceeds the limits `most`.
 fn refused_write(log: &DurableState, most: KvUsed) -> Option<u64> {
     let (mut services, after) =
         log.snapshot.as_ref().map_or_else(|| (Services::default(), 0), |it| (it.state.clone(), it.slot));

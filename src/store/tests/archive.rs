@@ -8,7 +8,7 @@ use synod_protocol::paxos::learner::Known;
 
 use super::*;
 
-/// The order of the names differs from that of the numbers.
+/// The learned value with this number. Instance names sort in another order than the numbers.
 fn known(number: u64) -> Known {
     let instance = format!("i{}", number * 7919 % 10_007).parse().unwrap();
     Known {
@@ -306,7 +306,7 @@ fn corrupt_decided_rows_do_not_move_to_the_archive() {
     }
 }
 
-/// A lab node on the directory of a production node writes such records.
+/// A lab node that runs on a production node's directory writes records for archived instances.
 #[test]
 fn an_archived_value_supersedes_later_records_of_its_instance() {
     let dir = directory(1..3);

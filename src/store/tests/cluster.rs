@@ -328,7 +328,7 @@ impl ClusterFixture {
             let mut cluster = Cluster::start(&now, time == 1, paxos).unwrap();
             assert_eq!(cluster.settle(), Vec::<String>::new());
             write(&mut cluster, &mut written, time);
-            // Until every replica is on its owner.
+            // Waits until every replica in the hash table has reached its owner.
             (0..1500).for_each(|_| cluster.tick());
             // An idle store indexes its archive; the names of the last period stay in memory.
             cluster.nodes.iter_mut().filter(|_| time < 3).for_each(|node| node.store.idle().unwrap());

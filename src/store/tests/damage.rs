@@ -29,12 +29,12 @@ fn entry(previous: u64, epoch: Ballot, text: &str) -> Entry {
     Entry::after(previous, epoch, Command::Service(text.as_bytes().into()))
 }
 
-/// Records for each table, for the first, second or third period.
+/// Batches of records for every table. The fixture is written in three periods, and `time` is the period's number.
 fn records(time: u64) -> Vec<Vec<Record>> {
     let ballot = Ballot { round: time, node: id(8000) };
     let value = |name: &str| Value::new(&format!("<string>{name} {time} {}</string>", "x".repeat(300)));
     let mut batches = Vec::new();
-    // These also move the decision of the previous period to the archive.
+    // These records also move the previous period's decision to the archive.
     for at in 0..12 {
         let instance: Instance = format!("archived {at}.{time}").parse().unwrap();
         batches.push(vec![Record::Accept { instance: instance.clone(), ballot, value: value("archived") }]);
@@ -202,7 +202,7 @@ impl Fixture {
         if knows(Part::Overlay) {
             let (mine, theirs) = (&found.registered.overlay, &expected.registered.overlay);
             assert_eq!((mine.left, &mine.reserved), (theirs.left, &theirs.reserved), "{what}");
-            // A copy may be missing, but never wrong.
+            // An overlay replica may be missing, but never wrong.
             for at in 0..8 {
                 let key = Key::new(&format!("key {at}")).unwrap();
                 assert!(mine.dht.version(&key).is_none_or(|it| Some(it) == theirs.dht.version(&key)), "{what}");
@@ -469,7 +469,7 @@ fn rolled_back_log_does_not_vote() {
     drop(connection);
     let found = fixture.load(dir.path(), "the log as it was");
     assert!(!found.log.votes() && !found.recovery.damages.is_empty());
-    // The same without the seal: `log_epoch` records the length of the log.
+    // The rollback is also detected without the seal: `log_epoch` records the length of the log.
     let dir = fixture.fresh_copy();
     fs::remove_file(dir.path().join("seal")).unwrap();
     let connection = Connection::open(dir.path().join("node.db")).unwrap();

@@ -12,7 +12,7 @@ use super::cluster::{ClusterFixture, End, NODES, run_with_fault};
 
 const PAGE: usize = 4096;
 
-/// The nodes to corrupt, and the distance of each one's page or row from the first one's.
+/// The corruption patterns: a name, and for each node to corrupt its index and an offset to the page or row number.
 const PATTERNS: [(&str, &[(usize, usize)]); 3] =
     [("one node", &[(0, 0)]), ("two nodes", &[(0, 0), (1, 0)]), ("another on each", &[(0, 0), (1, 1), (2, 2)])];
 

@@ -78,8 +78,8 @@ fn records(format: i64) -> Vec<Record> {
     records
 }
 
-/// Writes a database with rows in all tables. One table describes a lost entry at the end of the log, so the test loses
-/// one.
+/// Writes a database with rows in all tables. To fill the table that records a lost entry at the end of the log, it
+/// makes the store lose that entry.
 fn write(dir: &Path, records: &[Record]) {
     let (mut memory, mut store) = (MemoryStore::default(), Sqlite::open(dir, id(8000)).unwrap());
     memory.write(records, AT, true).unwrap();

@@ -43,7 +43,7 @@ fn found(dir: &Path) -> Option<Snapshot> {
     durable.log.snapshot
 }
 
-/// The record makes a state valid, whether another thread has written it before or not.
+/// A state file becomes valid only with its snapshot record, even if another thread has written it earlier.
 #[test]
 fn a_crash_leaves_the_old_state_or_the_new_one() {
     let dir = TempDir::new().unwrap();
@@ -71,7 +71,7 @@ fn a_crash_leaves_the_old_state_or_the_new_one() {
     assert!(newest > 2, "no file was replaced");
 }
 
-/// A transaction that deleted all at once would make clients wait.
+/// Deleting all compacted rows in one transaction would make clients wait.
 #[test]
 fn compacted_rows_are_deleted_incrementally() {
     let dir = TempDir::new().unwrap();

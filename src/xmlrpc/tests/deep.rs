@@ -87,7 +87,7 @@ fn deep_values_drop_and_are_not_written() {
             let error = to_fragment(&value).unwrap_err();
             assert_eq!(error.to_string(), "nesting depth exceeds the limit of 64");
             assert_eq!(out, b"");
-            // Skipped, and read in part.
+            // Skipping a deep value must not overflow the stack either.
             IgnoredAny::deserialize(value).unwrap();
         }
         assert!(Vec::<i32>::deserialize(arrays(LEVELS)).is_err());
