@@ -58,7 +58,7 @@ pub fn encrypted(bytes: &[u8]) -> Option<&'static str> {
 }
 
 /// The advice for a file that has one of the PEM headers in `forms`, which TLS cannot use.
-fn other_form(bytes: &[u8], forms: Forms) -> Option<&'static str> {
+fn advice_for(bytes: &[u8], forms: Forms) -> Option<&'static str> {
     let text = String::from_utf8_lossy(bytes);
     let found = forms.iter().find(|(begins, _)| text.lines().any(|line| line.trim().ends_with(begins)));
     if found.is_none() && bytes.first() == Some(&0x30) {
@@ -73,11 +73,11 @@ fn other_form(bytes: &[u8], forms: Forms) -> Option<&'static str> {
 /// The advice for a file without a PEM certificate, if it holds a known format that TLS cannot use.
 #[must_use]
 pub fn not_a_certificate(bytes: &[u8]) -> Option<&'static str> {
-    other_form(bytes, CERTIFICATES)
+    advice_for(bytes, CERTIFICATES)
 }
 
 /// The advice for a file without a PEM private key, if it holds a known format that TLS cannot use.
 #[must_use]
 pub fn not_a_key(bytes: &[u8]) -> Option<&'static str> {
-    other_form(bytes, KEYS)
+    advice_for(bytes, KEYS)
 }

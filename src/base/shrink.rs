@@ -47,7 +47,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_shrink_a_long_list_in_few_tests() {
+    fn removing_chunks_shrinks_a_long_list_in_few_attempts() {
         let mut tests = 0;
         let shrunk = shrink((0..1000).collect(), 1000, &mut |items| {
             tests += 1;
@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn the_test_may_shorten_a_candidate() {
+    fn shrinking_continues_with_the_list_that_the_callback_returns() {
         let mut tests = 0;
         let shrunk = shrink((0..1000).collect(), 1, &mut |items| {
             tests += 1;

@@ -43,7 +43,7 @@ pub fn read_from(source: impl Read) -> io::Result<String> {
 pub fn read_from_up_to(source: impl Read, max_bytes: u64) -> io::Result<String> {
     String::from_utf8(read_bytes(source, max_bytes)?).map_err(|error| {
         let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        invalid(line_feeds(valid) + 1, "UTF-8")
+        encoding_error(count_line_feeds(valid) + 1, "UTF-8")
     })
 }
 
@@ -145,7 +145,7 @@ impl<R: BufRead> BufRead for Decoder<R> {
             match self.state {
                 State::Open => self.decode_chunk()?,
                 State::Ended => break,
-                State::InvalidUtf16 => return Err(invalid(self.line, "UTF-16")),
+                State::InvalidUtf16 => return Err(encoding_error(self.line, "UTF-16")),
             }
         }
         Ok(&self.text[self.consumed..])
@@ -179,7 +179,7 @@ impl<R: BufRead> Decoder<R> {
             self.normalize_line_ends();
         }
         if let Some(Encoding::Utf16(_)) = self.encoding {
-            self.line += line_feeds(&self.text);
+            self.line += count_line_feeds(&self.text);
         }
         Ok(())
     }
@@ -234,11 +234,11 @@ impl<R: BufRead> Decoder<R> {
     }
 }
 
-fn line_feeds(text: &[u8]) -> usize {
+fn count_line_feeds(text: &[u8]) -> usize {
     text.split(|byte| *byte == b'\n').count() - 1
 }
 
-fn invalid(line: usize, encoding: &str) -> io::Error {
+fn encoding_error(line: usize, encoding: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, format!("line {line} is not valid {encoding}; save the file as UTF-8"))
 }
 
@@ -255,7 +255,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_form_gives_the_same_text_however_it_is_split() {
+    fn all_encodings_and_line_ends_decode_alike_for_any_read_size() {
         let plain = "a é\n\n𝄞\n";
         for (mark, end) in ["", "\u{feff}"].into_iter().flat_map(|mark| ["\n", "\r\n", "\r"].map(|end| (mark, end))) {
             let text = format!("{mark}{}", plain.replace('\n', end));

@@ -72,7 +72,7 @@ impl Client {
         let mut cluster = Cluster { seeds, calling, expected, clients, root: Mutex::new(root), idle };
         let first = hedge::first::<Status>(&cluster.seeds, |address| cluster.client(address), "status", deadline);
         let First { address, response, .. } = first.map_err(|failures| {
-            let kinds = failures.iter().map(|(_, error)| Error::of_call(error).kind());
+            let kinds = failures.iter().map(|(_, error)| Error::from_call(error).kind());
             let kind = kinds.into_iter().find(|kind| *kind == ErrorKind::PermissionDenied);
             let reasons: Vec<String> = failures.iter().map(|(address, error)| format!("{address}: {error}")).collect();
             Error::new(
@@ -169,7 +169,7 @@ impl Caller {
     pub(crate) fn run<T>(&mut self, call: impl FnOnce(&mut Failover) -> Response<T>) -> Result<T> {
         let failover = self.failover();
         let failed_before = failover.failed_attempts();
-        let (_, result) = call(failover).map_err(Error::of_failure)?;
+        let (_, result) = call(failover).map_err(Error::from_failure)?;
         if failover.failed_attempts() > failed_before {
             let status = failover.call("status", &(Instance::default(),), Effect::Read, ATTEMPT, &mut |_| false);
             if let Ok((_, Status { members })) = status {

@@ -95,7 +95,7 @@ impl Error {
     }
 
     /// Converts the error of one attempt. The result is definite unless the error is an indefinite fault.
-    pub(crate) fn of_call(error: &CallError) -> Self {
+    pub(crate) fn from_call(error: &CallError) -> Self {
         let (kind, fault_code) = match error {
             CallError::Fault(fault) => (kind_of(fault.code), Some(fault.code)),
             CallError::Arguments(_) => (ErrorKind::InvalidInput, None),
@@ -105,19 +105,19 @@ impl Error {
         Self { fault_code, ..Self::new(kind, error) }
     }
 
-    pub(crate) fn of_failure(failure: Failure) -> Self {
+    pub(crate) fn from_failure(failure: Failure) -> Self {
         let in_doubt = |Attempt { error, .. }: Attempt| {
             let cause = error.to_string().replacen("outcome unknown: ", "", 1);
             let cause = cause.split("; ").next().unwrap_or_default();
             let message = format!("outcome unknown: {cause}; the call takes effect at most once");
-            Self { kind: ErrorKind::OutcomeUnknown, message, ..Self::of_call(&error) }
+            Self { kind: ErrorKind::OutcomeUnknown, message, ..Self::from_call(&error) }
         };
         match failure {
             Failure::InDoubt(attempt) => in_doubt(attempt),
             Failure::Replaced { in_doubt: Some(attempt), .. } => in_doubt(*attempt),
-            Failure::Final(attempt) | Failure::Replaced { refusal: attempt, .. } => Self::of_call(&attempt.error),
+            Failure::Final(attempt) | Failure::Replaced { refusal: attempt, .. } => Self::from_call(&attempt.error),
             Failure::Unavailable(Some(attempt)) => {
-                Self { kind: ErrorKind::Unavailable, ..Self::of_call(&attempt.error) }
+                Self { kind: ErrorKind::Unavailable, ..Self::from_call(&attempt.error) }
             }
             Failure::Interrupted { is_in_doubt: true } => {
                 Self::new(ErrorKind::OutcomeUnknown, "outcome unknown: cancelled")
@@ -171,14 +171,14 @@ mod tests {
     #[test]
     fn an_error_is_definite_exactly_if_its_fault_is() {
         for kind in FAULTS {
-            let error = Error::of_failure(Failure::Final(attempt(kind)));
+            let error = Error::from_failure(Failure::Final(attempt(kind)));
             assert_eq!((error.is_definite(), error.fault_code()), (kind.definite, Some(kind.code)), "{}", kind.name);
         }
     }
 
     #[test]
     fn write_stays_in_doubt_after_other_cluster_fault() {
-        let replaced = |in_doubt| Error::of_failure(Failure::Replaced { refusal: attempt(OTHER_CLUSTER), in_doubt });
+        let replaced = |in_doubt| Error::from_failure(Failure::Replaced { refusal: attempt(OTHER_CLUSTER), in_doubt });
         assert_eq!(replaced(None).kind(), ErrorKind::OtherCluster);
         assert_eq!(replaced(Some(Box::new(attempt(UNKNOWN)))).kind(), ErrorKind::OutcomeUnknown);
     }

@@ -115,17 +115,17 @@ impl Lock {
     /// # Errors
     /// [`ErrorKind::Expired`] if it was lost before. After any other error it expires within its TTL.
     pub fn release(mut self) -> Result<()> {
-        self.end()
+        self.stop_and_release()
     }
 
-    fn end(&mut self) -> Result<()> {
+    fn stop_and_release(&mut self) -> Result<()> {
         if self.renewer.stop() { self.grant.release(&mut self.fenced.caller()) } else { Ok(()) }
     }
 }
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        _ = self.end();
+        _ = self.stop_and_release();
     }
 }
 

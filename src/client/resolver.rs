@@ -121,7 +121,7 @@ impl AddressCache {
 mod tests {
     use super::*;
 
-    fn found() -> Vec<SocketAddr> {
+    fn test_addresses() -> Vec<SocketAddr> {
         vec![SocketAddr::from(([127, 0, 0, 1], 1))]
     }
 
@@ -133,12 +133,12 @@ mod tests {
             Err(io::Error::other("SERVFAIL"))
         });
         assert_eq!(cache.addresses().unwrap_err().to_string(), "SERVFAIL");
-        *cache.0.state.lock() = State { addresses: found(), ..State::default() };
+        *cache.0.state.lock() = State { addresses: test_addresses(), ..State::default() };
         let silence = SILENCE.lock();
-        assert_eq!(cache.addresses().unwrap(), found());
+        assert_eq!(cache.addresses().unwrap(), test_addresses());
         drop(silence);
         cache.0.lookup_ended.wait_while(&mut cache.0.state.lock(), |state| state.is_looking_up);
-        assert_eq!(cache.addresses().unwrap(), found());
+        assert_eq!(cache.addresses().unwrap(), test_addresses());
     }
 
     #[test]
@@ -147,7 +147,7 @@ mod tests {
         for ms in (0..8000).step_by(10) {
             let now = start + Duration::from_millis(ms);
             if state.is_due(now) {
-                state.end_lookup(Ok(found()), now);
+                state.end_lookup(Ok(test_addresses()), now);
                 lookups.push(ms);
             }
         }

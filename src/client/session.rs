@@ -62,16 +62,16 @@ impl Session {
 
     /// Closes the session.
     pub fn close(mut self) -> Result<()> {
-        self.end()
+        self.stop_and_close()
     }
 
-    fn end(&mut self) -> Result<()> {
+    fn stop_and_close(&mut self) -> Result<()> {
         if self.renewer.stop() { self.client.write::<Close, _>(|options| (self.id, options)).map(drop) } else { Ok(()) }
     }
 }
 
 impl Drop for Session {
     fn drop(&mut self) {
-        _ = self.end();
+        _ = self.stop_and_close();
     }
 }

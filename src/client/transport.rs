@@ -34,7 +34,7 @@ impl Connector for PlainConnector {
     type Out = Plain;
 
     fn connect(&self, details: &ConnectionDetails<'_>, _: Option<()>) -> Result<Option<Plain>, Error> {
-        let timeout = rounded(details.timeout).unwrap_or(Duration::from_secs(1));
+        let timeout = round_up(details.timeout).unwrap_or(Duration::from_secs(1));
         let mut last = Error::HostNotFound;
         for address in &details.addrs {
             match open(address, timeout) {
@@ -94,7 +94,7 @@ impl Plain {
     }
 
     fn send(&mut self, timeout: NextTimeout) -> Result<(), Error> {
-        let wanted = rounded(timeout);
+        let wanted = round_up(timeout);
         if wanted != self.write_timeout {
             self.stream.set_write_timeout(wanted)?;
             self.write_timeout = wanted;
@@ -121,7 +121,7 @@ impl Transport for Plain {
         if !self.pending.is_empty() {
             self.send(timeout)?;
         }
-        let wanted = rounded(timeout);
+        let wanted = round_up(timeout);
         if wanted != self.read_timeout {
             self.stream.set_read_timeout(wanted)?;
             self.read_timeout = wanted;
@@ -152,7 +152,7 @@ impl Transport for Plain {
 }
 
 /// The remaining time, rounded up; `None` for no timeout.
-fn rounded(timeout: NextTimeout) -> Option<Duration> {
+fn round_up(timeout: NextTimeout) -> Option<Duration> {
     let left: Duration = *timeout.not_zero()?;
     let steps = u32::try_from(left.as_millis().div_ceil(STEP.as_millis())).ok()?;
     Some(STEP * steps.max(1))

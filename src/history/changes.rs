@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Bound;
 
-use super::display::separated;
+use super::display::write_list;
 use super::{Answer, Change, History, Kind, Object, Op, Operation, Row, Witness};
 
 /// A change that a write makes, as far as its client knows.
@@ -69,20 +69,20 @@ impl Contradiction<'_> {
 
 /// Checks the watches and lists of a history; the result is the first contradiction.
 pub(super) fn check(history: &History, object: &Object, queries: &[Operation]) -> Option<Witness> {
-    let ephemeral: BTreeSet<&str> = of_keys(history)
+    let ephemeral: BTreeSet<&str> = key_operations(history)
         .filter(|operation| matches!(operation.op, Op::PutFor { .. }))
         .flat_map(|operation| operation.op.keys())
         .collect();
-    let queries = &*without(queries, &ephemeral);
+    let queries = &*without_keys(queries, &ephemeral);
     let checked = Writes::of(history, queries, ephemeral).and_then(|writes| {
         queries.iter().try_for_each(|query| writes.check_watch(query))?;
         writes.check_lists(queries)
     });
-    checked.err().map(|contradiction| contradiction.witness(object, of_keys(history).count() + queries.len()))
+    checked.err().map(|contradiction| contradiction.witness(object, key_operations(history).count() + queries.len()))
 }
 
 /// Removes `keys` from the responses.
-fn without<'a>(queries: &'a [Operation], keys: &BTreeSet<&str>) -> Cow<'a, [Operation]> {
+fn without_keys<'a>(queries: &'a [Operation], keys: &BTreeSet<&str>) -> Cow<'a, [Operation]> {
     if keys.is_empty() {
         return Cow::Borrowed(queries);
     }
@@ -100,7 +100,7 @@ fn without<'a>(queries: &'a [Operation], keys: &BTreeSet<&str>) -> Cow<'a, [Oper
 }
 
 /// The operations on single keys, and transactions.
-fn of_keys(history: &History) -> impl Iterator<Item = &Operation> {
+fn key_operations(history: &History) -> impl Iterator<Item = &Operation> {
     let objects = history.objects.iter().filter(|(object, _)| matches!(object.kind, Kind::Key | Kind::Keys));
     objects.flat_map(|(_, operations)| operations)
 }
@@ -117,8 +117,8 @@ struct Writes<'a> {
 impl<'a> Writes<'a> {
     fn of(history: &'a History, queries: &'a [Operation], ephemeral: BTreeSet<&'a str>) -> Checked<'a, Self> {
         let mut writes = Self { by_revision: BTreeMap::new(), open: Vec::new(), ephemeral };
-        for operation in of_keys(history) {
-            let made = operation.answer().map(|answer| writes.non_ephemeral(made(&operation.op, answer)));
+        for operation in key_operations(history) {
+            let made = operation.answer().map(|answer| writes.non_ephemeral(changes_of(&operation.op, answer)));
             match (made, operation.revision) {
                 (Some(made), _) if made.is_empty() => {}
                 (Some(made), Some(revision)) => {
@@ -241,7 +241,7 @@ impl<'a> Writes<'a> {
         for key in rows.keys().copied().chain(ours).collect::<BTreeSet<&str>>() {
             let (row, last) = (rows.get(key).copied(), known.get(key));
             let is_last = match (row, last) {
-                (Some(row), Some((made, by))) => made.is(row) && by.invoked < list.ended(),
+                (Some(row), Some((made, by))) => made.matches(row) && by.invoked < list.ended(),
                 (None, Some((made, _))) => made.value.is_none(),
                 (_, None) => false,
             };
@@ -264,7 +264,7 @@ impl<'a> Writes<'a> {
 }
 
 /// The changes that an operation with this answer has made.
-fn made<'a>(op: &'a Op, answer: &Answer) -> Vec<ExpectedChange<'a>> {
+fn changes_of<'a>(op: &'a Op, answer: &Answer) -> Vec<ExpectedChange<'a>> {
     match (op, answer) {
         (Op::Put { key, value } | Op::Cas { key, value, .. }, Answer::Written { version }) => {
             vec![ExpectedChange { key, value: Some(value), version: Some(*version) }]
@@ -277,7 +277,7 @@ fn made<'a>(op: &'a Op, answer: &Answer) -> Vec<ExpectedChange<'a>> {
         }
         (Op::Txn { then, otherwise, .. }, Answer::Transacted { succeeded, results }) => {
             let operations = if *succeeded { then } else { otherwise };
-            operations.iter().zip(results).flat_map(|(op, answer)| made(op, answer)).collect()
+            operations.iter().zip(results).flat_map(|(op, answer)| changes_of(op, answer)).collect()
         }
         _ => Vec::new(),
     }
@@ -285,7 +285,7 @@ fn made<'a>(op: &'a Op, answer: &Answer) -> Vec<ExpectedChange<'a>> {
 
 /// The possible effects of an operation of unknown outcome: one per branch for a transaction.
 fn branches_of(op: &Op) -> Vec<Vec<ExpectedChange<'_>>> {
-    let done = |op| made(op, &Answer::Done);
+    let done = |op| changes_of(op, &Answer::Done);
     match op {
         Op::Txn { then, otherwise, .. } => [then, otherwise].map(|list| list.iter().flat_map(done).collect()).to_vec(),
         op => vec![done(op)],
@@ -298,7 +298,7 @@ fn matches_events(reported: &[Change], made: &[ExpectedChange<'_>], prefixes: &[
     let mut reported = reported.iter().peekable();
     let watched = made.iter().filter(|made| prefixes.iter().any(|prefix| made.key.starts_with(prefix.as_str())));
     for made in watched {
-        if reported.next_if(|change| made.is(&change.row)).is_none() && !(is_open && made.value.is_none()) {
+        if reported.next_if(|change| made.matches(&change.row)).is_none() && !(is_open && made.value.is_none()) {
             return false;
         }
     }
@@ -306,7 +306,7 @@ fn matches_events(reported: &[Change], made: &[ExpectedChange<'_>], prefixes: &[
 }
 
 impl ExpectedChange<'_> {
-    fn is(&self, row: &Row) -> bool {
+    fn matches(&self, row: &Row) -> bool {
         self.key == row.key && self.value == row.value.as_deref() && self.version.is_none_or(|own| own == row.version)
     }
 }
@@ -323,7 +323,7 @@ impl fmt::Display for ExpectedChange<'_> {
 impl fmt::Display for Written<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "[")?;
-        separated(f, &self.made, |f, made| made.fmt(f))?;
+        write_list(f, &self.made, |f, made| made.fmt(f))?;
         write!(f, "]")
     }
 }

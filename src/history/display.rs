@@ -5,7 +5,7 @@ use std::fmt;
 use super::{Answer, Change, Element, Kind, Object, Op, Post, Row};
 
 /// Writes the elements of a list with commas between them.
-pub(super) fn separated<T>(
+pub(super) fn write_list<T>(
     f: &mut fmt::Formatter<'_>,
     list: &[T],
     write: impl Fn(&mut fmt::Formatter<'_>, &T) -> fmt::Result,
@@ -28,14 +28,14 @@ impl fmt::Display for Op {
             Self::Cas { key, version, value } => write!(f, "kv.cas {key:?} {version} {value:?}"),
             Self::Txn { compare, then, otherwise } => {
                 write!(f, "kv.txn if [")?;
-                separated(f, compare, |f, held| match &held.value {
+                write_list(f, compare, |f, held| match &held.value {
                     Some(value) => write!(f, "{:?} is {value:?}", held.key),
                     None => write!(f, "no {:?}", held.key),
                 })?;
                 write!(f, "] then [")?;
-                separated(f, then, |f, op| op.fmt(f))?;
+                write_list(f, then, |f, op| op.fmt(f))?;
                 write!(f, "] else [")?;
-                separated(f, otherwise, |f, op| op.fmt(f))?;
+                write_list(f, otherwise, |f, op| op.fmt(f))?;
                 write!(f, "]")
             }
             Self::OpenSession { ttl_ms, .. } => write!(f, "session.open, {ttl_ms} ms"),
@@ -96,29 +96,29 @@ impl fmt::Display for Answer {
             Self::Posted { id } => write!(f, "posted as {id:?}"),
             Self::Listed { posts } => {
                 write!(f, "listed [")?;
-                separated(f, posts, |f, Post { id, text }| write!(f, "{id:?}: {text:?}"))?;
+                write_list(f, posts, |f, Post { id, text }| write!(f, "{id:?}: {text:?}"))?;
                 write!(f, "]")
             }
             Self::Transacted { succeeded, results } => {
                 write!(f, "{} [", if *succeeded { "succeeded:" } else { "comparison failed:" })?;
-                separated(f, results, |f, result| result.fmt(f))?;
+                write_list(f, results, |f, result| result.fmt(f))?;
                 write!(f, "]")
             }
             Self::Lists { lists, refused } => {
-                let mut said: Vec<String> = lists.iter().map(|(list, has)| format!("{list:?} has {has:?}")).collect();
-                if *refused || said.is_empty() {
-                    said.push(if *refused { "nothing appended" } else { "done" }.to_owned());
+                let mut parts: Vec<String> = lists.iter().map(|(list, has)| format!("{list:?} has {has:?}")).collect();
+                if *refused || parts.is_empty() {
+                    parts.push(if *refused { "nothing appended" } else { "done" }.to_owned());
                 }
-                f.write_str(&said.join(", "))
+                f.write_str(&parts.join(", "))
             }
             Self::Changed { changes, next } => {
                 write!(f, "up to {next} [")?;
-                separated(f, changes, |f, Change { revision, row }| write!(f, "{revision}: {row}"))?;
+                write_list(f, changes, |f, Change { revision, row }| write!(f, "{revision}: {row}"))?;
                 write!(f, "]")
             }
             Self::Keys { keys } => {
                 write!(f, "[")?;
-                separated(f, keys, |f, row| row.fmt(f))?;
+                write_list(f, keys, |f, row| row.fmt(f))?;
                 write!(f, "]")
             }
             Self::Forgotten { oldest } => write!(f, "compacted before {oldest}"),

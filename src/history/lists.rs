@@ -117,13 +117,13 @@ impl<'a> Lists<'a> {
             .map(|(list, (_, order))| (list, order.iter().map(|element| writers[&(list, element.as_str())]).collect()))
             .collect();
         let mut lists = Self { operations, writers, orders, later: BTreeMap::new() };
-        lists.find_later(&appenders);
+        lists.find_unread_appends(&appenders);
         Ok(lists)
     }
 
     /// Finds the appends that took effect after all reads of their list. An operation of unknown outcome took effect if
     /// any of its elements was read.
-    fn find_later(&mut self, appenders: &BTreeMap<(&'a str, &'a str), usize>) {
+    fn find_unread_appends(&mut self, appenders: &BTreeMap<(&'a str, &'a str), usize>) {
         let seen: BTreeSet<usize> = self.writers.values().copied().collect();
         for ((list, element), &at) in appenders {
             let took_effect = self.operations[at].returned.is_some() || seen.contains(&at);
@@ -196,7 +196,7 @@ impl<'a> Lists<'a> {
             let next = operations[(index + 1) % operations.len()].process;
             dependency.describe(operations[index].process, next)
         });
-        let why = format!("dependency cycle, {}: {}", name(cycle), reasons.collect::<Vec<_>>().join("; "));
+        let why = format!("dependency cycle, {}: {}", anomaly_name(cycle), reasons.collect::<Vec<_>>().join("; "));
         operations.sort_by_key(|operation| operation.invoked);
         let answered = operations.iter().filter(|operation| operation.returned.is_some());
         // A cycle has a completed operation, because appends of unknown outcome are ordered only by reads.
@@ -269,7 +269,7 @@ fn cycle_from<'a>(
 }
 
 /// Adya's name for a cycle.
-fn name(cycle: &[(usize, Dependency<'_>)]) -> String {
+fn anomaly_name(cycle: &[(usize, Dependency<'_>)]) -> String {
     let count = |is_so: fn(&Dependency<'_>) -> bool| cycle.iter().filter(|(_, dependency)| is_so(dependency)).count();
     let name = match count(|dependency| matches!(dependency, Dependency::Read(_))) {
         0 if count(|dependency| matches!(dependency, Dependency::WasRead(_))) == 0 => "G0",

@@ -97,7 +97,7 @@ impl Recorder {
     /// Records an event. The clock is read under the lock, so events are ordered by time. Waiting for the lock can only
     /// make an operation look longer, because its start is recorded before the call and its end after it. So the
     /// recorder never makes a valid history look invalid.
-    fn note(&self, event: impl FnOnce(u64) -> Event) {
+    fn record(&self, event: impl FnOnce(u64) -> Event) {
         let mut kept = self.kept.lock();
         let Recording { events, file, failed } = &mut *kept;
         let time_ns = u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX);
@@ -131,7 +131,7 @@ impl<'a> Process<'a> {
     /// Records that an operation begins now. Call this before sending the request.
     pub fn invoke(&mut self, op: Op) -> Pending<'_, 'a> {
         let process = self.number;
-        self.recorder.note(|time_ns| Event::Invoke { process, time_ns, op });
+        self.recorder.record(|time_ns| Event::Invoke { process, time_ns, op });
         Pending { process: self, ended: false }
     }
 }
@@ -167,7 +167,7 @@ impl Pending<'_, '_> {
 
     fn end(mut self, event: impl FnOnce(u64, u64) -> Event) {
         self.ended = true;
-        self.process.recorder.note(|time_ns| event(self.process.number, time_ns));
+        self.process.recorder.record(|time_ns| event(self.process.number, time_ns));
     }
 }
 
@@ -176,7 +176,7 @@ impl Drop for Pending<'_, '_> {
         if !self.ended {
             let process = self.process.number;
             let reason = "the client recorded no outcome".to_owned();
-            self.process.recorder.note(|time_ns| Event::Unknown { process, time_ns, reason });
+            self.process.recorder.record(|time_ns| Event::Unknown { process, time_ns, reason });
         }
     }
 }

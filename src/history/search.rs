@@ -58,7 +58,7 @@ impl Budget {
     }
 
     /// Runs a search that may use `1 / parts` of the remaining steps.
-    pub(super) fn lend<T>(&mut self, parts: u64, use_it: impl FnOnce(&mut Self) -> T) -> T {
+    pub(super) fn with_share<T>(&mut self, parts: u64, use_it: impl FnOnce(&mut Self) -> T) -> T {
         let lent = self.0.div_ceil(parts);
         let mut part = Self(lent);
         let result = use_it(&mut part);
@@ -92,7 +92,7 @@ pub(super) fn search_with_progress<M: Model>(
 
 /// Calls `more` with every final state that an order of these calls can reach, possibly repeatedly, until `more`
 /// returns `false`. Returns `false` if `more` or the budget stopped the search.
-pub(super) fn ends<M: Model>(
+pub(super) fn final_states<M: Model>(
     model: &M,
     calls: &[Call<'_>],
     budget: &mut Budget,
@@ -152,7 +152,7 @@ impl<'m, 'a, M: Model> Calls<'m, 'a, M> {
             if next.is_empty() && !more(&now.state) {
                 return (SearchResult::Order, progress);
             }
-            let Some(after) = self.after(&now, &next, deadline, budget) else {
+            let Some(after) = self.successors(&now, &next, deadline, budget) else {
                 return (SearchResult::GaveUp, progress);
             };
             // The stack takes the last one first: the call with the earliest end.
@@ -162,7 +162,7 @@ impl<'m, 'a, M: Model> Calls<'m, 'a, M> {
     }
 
     /// The configurations that one more call leads to; `None` if the budget is used up.
-    fn after(
+    fn successors(
         &self,
         now: &Configuration<M::State>,
         next: &[usize],

@@ -11,7 +11,7 @@ use std::fmt;
 
 use super::models::{Call, Model};
 use super::observed::Observed;
-use super::search::{Budget, SearchResult, ends, search};
+use super::search::{Budget, SearchResult, final_states, search};
 use super::{Answer, Object, Op, Operation};
 
 /// Operations of one object that no order explains.
@@ -58,7 +58,7 @@ pub(super) fn of<M: Model>(
 ) -> Witness {
     let culprit = find_culprit(model, operations, progress, &mut budget);
     let mut lines = prefix(operations, culprit);
-    let (instead, is_all) = budget.lend(4, |part| possible_states(model, &lines, culprit, part));
+    let (instead, is_all) = budget.with_share(4, |part| possible_states(model, &lines, culprit, part));
     shrink(model, &mut lines, culprit, &mut budget);
     let (kept, others): (Vec<Line<'_>>, Vec<Line<'_>>) = lines.iter().partition(|line| line.counts);
     let observed = Observed::in_results(kept.iter().filter_map(|line| line.operation.answer()));
@@ -180,7 +180,7 @@ fn shrink<M: Model>(model: &M, lines: &mut [Line<'_>], culprit: &Operation, budg
 /// hard search does not exhaust it.
 fn is_impossible<M: Model>(model: &M, lines: &[Line<'_>], parts: u64, budget: &mut Budget) -> bool {
     budget.take(lines.len() / OPERATIONS_PER_STEP).is_some()
-        && budget.lend(parts, |part| search(model, &calls_of(lines), part)) == SearchResult::None
+        && budget.with_share(parts, |part| search(model, &calls_of(lines), part)) == SearchResult::None
 }
 
 /// The states that the object can have had when the culprit took effect, ignoring its answer; and whether the list is
@@ -192,7 +192,7 @@ fn possible_states<M: Model>(
     budget: &mut Budget,
 ) -> (BTreeSet<String>, bool) {
     let mut seen = BTreeSet::new();
-    let is_all = ends(&Marking { model, culprit }, &calls_of(lines), budget, |state| {
+    let is_all = final_states(&Marking { model, culprit }, &calls_of(lines), budget, |state| {
         seen.extend(state.mark.clone());
         seen.len() <= MAX_STATES
     });
@@ -246,19 +246,19 @@ impl fmt::Display for Witness {
         let Self { object, of, operations, sources, culprit, .. } = self;
         writeln!(f, "{object}: not linearizable. Counterexample, {} of {of} operations:", operations.len())?;
         for operation in operations {
-            writeln!(f, "  {}", shortened(&operation.to_string()))?;
+            writeln!(f, "  {}", truncate(&operation.to_string()))?;
         }
         if !sources.is_empty() {
             writeln!(f, "Writes of the observed values (their completion times are irrelevant):")?;
         }
         for operation in sources {
-            writeln!(f, "  {}", shortened(&operation.to_string()))?;
+            writeln!(f, "  {}", truncate(&operation.to_string()))?;
         }
         if let Some(circle) = &self.circle {
-            return write!(f, "Why: {}.", shortened(circle));
+            return write!(f, "Why: {}.", truncate(circle));
         }
         let answer = culprit.answer().map(ToString::to_string).unwrap_or_default();
-        let answer = shortened(&answer);
+        let answer = truncate(&answer);
         write!(f, "Why: process {} cannot have received '{answer}' from {}.", culprit.process, culprit.op)?;
         if self.is_unwritten {
             write!(f, " No client had requested that write before.")?;
@@ -276,10 +276,10 @@ impl Witness {
         match &states[..] {
             [] => write!(f, " Other operations observed its effect at a time when it cannot have had this result."),
             ["or another state"] => Ok(()),
-            [only] => write!(f, " In every order of the other operations, at that time {}.", shortened(only)),
+            [only] => write!(f, " In every order of the other operations, at that time {}.", truncate(only)),
             [first, rest @ ..] => {
-                write!(f, " Depending on the order of the other operations, at that time {}", shortened(first))?;
-                rest.iter().try_for_each(|state| write!(f, "; {}", shortened(state)))?;
+                write!(f, " Depending on the order of the other operations, at that time {}", truncate(first))?;
+                rest.iter().try_for_each(|state| write!(f, "; {}", truncate(state)))?;
                 write!(f, ".")
             }
         }
@@ -287,7 +287,7 @@ impl Witness {
 }
 
 /// Truncates a long string for the report.
-fn shortened(text: &str) -> String {
+fn truncate(text: &str) -> String {
     const MAX_CHARS: usize = 400;
     match text.char_indices().nth(MAX_CHARS) {
         Some((at, _)) => format!("{} ...", text.get(..at).unwrap_or(text)),

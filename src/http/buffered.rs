@@ -98,7 +98,7 @@ impl BufferedSocket {
     }
 
     /// The received bytes that are not consumed yet.
-    pub(super) fn arrived(&self) -> &[u8] {
+    pub(super) fn unread(&self) -> &[u8] {
         &self.buffer[self.start..self.end]
     }
 
@@ -109,7 +109,7 @@ impl BufferedSocket {
 
     /// Whether input is buffered here or in the TLS session, where polling the socket does not detect it.
     pub(super) fn has_buffered_input(&self) -> bool {
-        !self.arrived().is_empty() || self.session.as_ref().is_some_and(|session| session.is_readable())
+        !self.unread().is_empty() || self.session.as_ref().is_some_and(|session| session.is_readable())
     }
 
     /// Whether all received bytes are consumed, so that further input causes a poller event.
@@ -117,7 +117,7 @@ impl BufferedSocket {
         self.socket.is_drained && !self.has_buffered_input()
     }
 
-    /// Consumes the first `count` bytes of [`BufferedSocket::arrived`].
+    /// Consumes the first `count` bytes of [`BufferedSocket::unread`].
     pub(super) fn consume(&mut self, count: usize) {
         debug_assert!(count <= self.end - self.start);
         self.start += count;

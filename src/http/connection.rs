@@ -309,7 +309,7 @@ impl Connection {
         match self.phase {
             Phase::Handshake => self.handshake(),
             Phase::Idle => {
-                if self.socket.arrived().is_empty() {
+                if self.socket.unread().is_empty() {
                     self.fill()?;
                 }
                 self.reply_options.head_only = false;
@@ -409,7 +409,7 @@ impl Connection {
     }
 
     fn read_head(&mut self) -> Result<(), Halt> {
-        let Some(head) = Head::parse(self.socket.arrived(), &self.options)? else { return self.fill() };
+        let Some(head) = Head::parse(self.socket.unread(), &self.options)? else { return self.fill() };
         self.socket.consume(head.len());
         self.calls += 1;
         self.reply_options.head_only = head.method == Method::Head;
@@ -417,7 +417,7 @@ impl Connection {
         let plan = head.plan(&self.options, |path| self.service.takes(path))?;
         let decoder = BodyDecoder::new(plan.framing, self.options.max_body_bytes);
         self.body.clear();
-        if plan.expects_continue && !decoder.done() && self.socket.arrived().is_empty() {
+        if plan.expects_continue && !decoder.done() && self.socket.unread().is_empty() {
             self.socket.queue(|out| out.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n"));
         }
         self.incoming = Some(Incoming { head, plan, decoder });
@@ -428,7 +428,7 @@ impl Connection {
     fn read_body(&mut self) -> Result<(), Halt> {
         // In this phase there is always a request.
         let Some(incoming) = &mut self.incoming else { return Err(Halt::Gone) };
-        let used = incoming.decoder.feed(self.socket.arrived(), &mut self.body)?;
+        let used = incoming.decoder.feed(self.socket.unread(), &mut self.body)?;
         self.socket.consume(used);
         if !incoming.decoder.done() {
             return self.fill();

@@ -314,7 +314,7 @@ impl DeferredReply {
             deferral.hurry = Some(hurry);
         }
         reply_sender.can_hurry.store(true, Ordering::SeqCst);
-        reply_sender.poller.reconsider(reply_sender.id);
+        reply_sender.poller.update_rank(reply_sender.id);
     }
 }
 

@@ -58,7 +58,7 @@ mod tests {
     }
 
     #[test]
-    fn the_connections_follow_from_the_limit() {
+    fn connection_limit_is_derived_from_the_descriptor_limit() {
         let rows = [(64, 22), (256, 168), (1024, 784), (4096, 3456), (20_000, 18_848), (usize::MAX, 32_768), (1, 1)];
         for (limit, connections) in rows {
             assert_eq!(connections_within(limit), connections, "{limit}");

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn content_encodings() {
+    fn content_encoding_must_be_gzip_or_identity() {
         for (headers, expected) in [
             ("", Ok(false)),
             ("Content-Encoding: identity\r\n", Ok(false)),
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn accepted_encodings() {
+    fn accept_encoding_header_decides_whether_gzip_is_used() {
         for (value, expected) in [
             ("gzip", true),
             ("deflate, GZIP", true),

@@ -303,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn only_own_hosts_are_served() {
+    fn requests_for_foreign_host_names_are_refused() {
         for host in ["localhost", "LOCALHOST:80", "127.0.0.1:7001", "[::1]", "[::1]:7001", "node1.example:1"] {
             assert_eq!(post(&format!("Host: {host}\r\n")), 0, "{host}");
         }
@@ -410,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn connections_stay_open_by_the_rules_of_their_version() {
+    fn keep_alive_follows_the_http_version_and_connection_header() {
         let keep_alive = |line: &str, header: &str| {
             plan(&format!("GET / {line}\r\nHost: localhost\r\n{header}\r\n")).unwrap().keep_alive
         };
@@ -440,7 +440,7 @@ mod tests {
 
     /// A foreign name in either the target or `Host` is refused, whatever the other one is.
     #[test]
-    fn both_the_target_and_the_host_must_be_own() {
+    fn foreign_name_in_request_target_or_host_header_is_refused() {
         let head = |target: &str, rest: &str| format!("POST {target} HTTP/1.1\r\nContent-Length: 1\r\n{rest}\r\n");
         let own = ["localhost:1", "127.0.0.1:1", "[::1]:1", "node1.example:1", "LOCALHOST.:1"];
         let foreign = ["evil.example", "evil.example:1", "localhost@evil.example", "localhost.evil.example", "", ":1"];

@@ -218,7 +218,7 @@ impl Poller {
     }
 
     /// Recomputes the eviction rank of a connection, if it is parked.
-    pub(super) fn reconsider(&self, id: u64) {
+    pub(super) fn update_rank(&self, id: u64) {
         let mut state = self.state.lock();
         if let Some(connection) = state.parked.remove(id) {
             state.insert(connection);

@@ -226,7 +226,7 @@ mod tests {
     use super::*;
 
     /// The lines of the head without `Date`, and the body.
-    fn printed(reply: Reply, connection: Option<&str>, with_body: bool) -> (Vec<String>, String) {
+    fn serialize(reply: Reply, connection: Option<&str>, with_body: bool) -> (Vec<String>, String) {
         let mut out = Vec::new();
         reply.print(HTTPVersion(1, 1), connection, with_body, &mut out);
         let text = String::from_utf8(out).unwrap();
@@ -237,7 +237,7 @@ mod tests {
 
     #[test]
     fn a_reply_has_its_length_however_large() {
-        let (head, body) = printed(Reply::xml("x".repeat(100_000)), Some("close"), true);
+        let (head, body) = serialize(Reply::xml("x".repeat(100_000)), Some("close"), true);
         let server = format!("Server: {SERVER}");
         let expected = [
             "HTTP/1.1 200 OK",
@@ -251,14 +251,14 @@ mod tests {
 
     #[test]
     fn the_reply_to_a_head_keeps_the_length_and_drops_the_body() {
-        let (head, body) = printed(Reply::text(200_u16, "four"), None, false);
+        let (head, body) = serialize(Reply::text(200_u16, "four"), None, false);
         assert!(head.contains(&"Content-Length: 4".to_owned()), "{head:?}");
         assert_eq!(body, "");
     }
 
     #[test]
     fn a_204_has_neither_length_nor_body() {
-        let (head, body) = printed(Reply::new(204_u16, "", "ignored"), None, true);
+        let (head, body) = serialize(Reply::new(204_u16, "", "ignored"), None, true);
         assert_eq!(head.len(), 2, "{head:?}");
         assert_eq!(body, "");
     }
@@ -266,7 +266,7 @@ mod tests {
     #[test]
     fn no_header_value_can_end_its_line_or_change_the_framing() {
         let reply = Reply::xml("four").with_header("X-A", "a\r\nSet-Cookie: é").with_header("content-length", "1");
-        let (head, _) = printed(reply, None, true);
+        let (head, _) = serialize(reply, None, true);
         assert!(head.contains(&"X-A: a??Set-Cookie: ?".to_owned()), "{head:?}");
         assert!(head.contains(&"Content-Length: 4".to_owned()), "{head:?}");
     }

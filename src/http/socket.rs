@@ -103,7 +103,7 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(60);
 
     /// The server's end and the client's end of a connection.
-    fn accepted() -> (TcpStream, TcpStream) {
+    fn socket_pair() -> (TcpStream, TcpStream) {
         let listener = Listener::from(TcpListener::bind("127.0.0.1:0").unwrap());
         let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         let (server, _) = listener.accept().unwrap();
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn a_send_to_a_full_socket_returns_and_resumes_when_the_peer_reads() {
-        let (server, mut client) = accepted();
+        let (server, mut client) = socket_pair();
         let chunk = vec![7; 1 << 20];
         let mut total = 0;
         while let sent @ 1.. = send_now(&server, &chunk).unwrap() {
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_receive_returns_a_timeout_bytes_or_the_end() {
-        let (server, mut client) = accepted();
+        let (server, mut client) = socket_pair();
         let mut buffer = [0; 8];
         assert!(!is_readable(&server));
         assert_eq!(receive_within(&server, &mut buffer, INLINE_WAIT).unwrap_err().kind(), ErrorKind::WouldBlock);

@@ -157,7 +157,7 @@ impl Client {
     }
 
     /// Reads more bytes; returns `false` at the end of the connection.
-    fn more(&mut self) -> io::Result<bool> {
+    fn fill(&mut self) -> io::Result<bool> {
         let mut chunk = [0; 4096];
         let count = self.stream.read(&mut chunk)?;
         self.unread.extend_from_slice(&chunk[..count]);
@@ -176,21 +176,21 @@ impl Client {
         let end = loop {
             match self.unread.windows(4).position(|window| window == b"\r\n\r\n") {
                 Some(end) => break end + 4,
-                None => assert!(self.more().unwrap(), "closed in a head: {:?}", String::from_utf8_lossy(&self.unread)),
+                None => assert!(self.fill().unwrap(), "closed in a head: {:?}", String::from_utf8_lossy(&self.unread)),
             }
         };
         let head = String::from_utf8(self.unread.drain(..end).collect()).unwrap();
         let length = head.lines().find_map(|line| line.strip_prefix("Content-Length: "));
         let length = if with_body { length.map_or(0, |length| length.parse().unwrap()) } else { 0 };
         while self.unread.len() < length {
-            assert!(self.more().unwrap(), "closed in a body");
+            assert!(self.fill().unwrap(), "closed in a body");
         }
         (head, self.unread.drain(..length).collect())
     }
 
     /// Waits for the end of the connection, which may be a reset. Fails if any bytes come before.
     fn assert_closed(&mut self) {
-        match self.more() {
+        match self.fill() {
             Ok(more) => assert!(!more, "open, and says {:?}", String::from_utf8_lossy(&self.unread)),
             Err(error) => assert_eq!(error.kind(), ErrorKind::ConnectionReset),
         }
@@ -223,7 +223,7 @@ const OPEN: bool = true;
 const CLOSED: bool = false;
 
 #[test]
-fn methods_and_paths() {
+fn each_method_and_path_gets_its_status() {
     check(&[
         ("GET / HTTP/1.1\nHost: localhost\n\n", 200, OPEN),
         ("GET /nowhere HTTP/1.1\nHost: localhost\n\n", 404, OPEN),
@@ -245,7 +245,7 @@ fn methods_and_paths() {
 }
 
 #[test]
-fn lengths_and_encodings() {
+fn body_length_and_encoding_headers_are_validated() {
     check(&[
         ("POST / HTTP/1.1\nHost: localhost\n\n", 411, CLOSED),
         ("POST / HTTP/1.1\nHost: localhost\nContent-Length: 0\n\n", 200, OPEN),
@@ -382,7 +382,7 @@ fn a_trickled_head_is_408_at_the_deadline() {
     client.stream.set_read_timeout(Some(Duration::from_millis(5))).unwrap();
     client.send("GET / HTTP/1.1\r\nX: ");
     // Each read waits 5 ms. It succeeds with the first bytes of the response.
-    wait_until("an answer to an endless head", || client.stream.write_all(b"a").is_err() || client.more().is_ok());
+    wait_until("an answer to an endless head", || client.stream.write_all(b"a").is_err() || client.fill().is_ok());
     client.stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     assert_eq!(client.response(true).status, 408);
     drop(client);
@@ -411,7 +411,7 @@ fn a_client_that_reads_a_little_now_and_then_is_dropped() {
     let mut client = fixture.connect_and_call();
     client.send(post("large"));
     wait_until("the write deadline", || {
-        let _ = client.more();
+        let _ = client.fill();
         fixture.server.connections() == 0
     });
 }
@@ -445,7 +445,7 @@ fn eight_connects_at_once_are_all_answered() {
 }
 
 #[test]
-fn idle_connections_do_not_keep_others_out() {
+fn idle_connections_do_not_block_new_clients() {
     let fixture = open(long_deadlines());
     let idle: Vec<Client> = (0..1_000).map(|_| fixture.connect()).collect();
     let mut client = fixture.connect_and_call();

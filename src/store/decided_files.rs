@@ -1,4 +1,4 @@
-//! Writes each learned value to a text file, one per Paxos instance: `data/8000/decided/default.txt` holds the one line
+//! Writes each learned value to a file, one per Paxos instance: `data/8000/decided/default.txt` holds the one line
 //! `2026-11-20 09:44:00 - Set value to: 5`.
 //!
 //! The files are derived from the database, so they are never synced: a [`Rebuild`] after each start repairs what a
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn the_file_system_determines_the_names() {
+    fn file_names_depend_on_case_sensitivity_of_the_file_system() {
         let dir = tempfile::TempDir::new().unwrap();
         let names = || -> BTreeSet<String> {
             fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rebuild_keeps_changes_that_are_made_at_any_of_its_steps() {
+    fn rebuild_keeps_files_that_change_between_its_steps() {
         for steps_before in 0..8 {
             let dir = tempfile::TempDir::new().unwrap();
             let files = DecidedFiles::open(dir.path()).unwrap();

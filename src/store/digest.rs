@@ -157,16 +157,16 @@ impl registry::state::Writer for Writer<'_> {
 
     fn put(&mut self, table: &str, row: &[Field<'_>]) -> rusqlite::Result<()> {
         let row: Vec<ValueRef<'_>> = row.iter().copied().map(super::schema::from_field).collect();
-        self.put(Table::named(table)?, &row)
+        self.put(Table::by_name(table)?, &row)
     }
 
     fn remove(&mut self, table: &str, key: &[Field<'_>]) -> rusqlite::Result<()> {
         let key: Vec<ValueRef<'_>> = key.iter().copied().map(super::schema::from_field).collect();
-        self.remove(Table::named(table)?, &key)
+        self.remove(Table::by_name(table)?, &key)
     }
 
     fn clear(&mut self, table: &str) -> rusqlite::Result<()> {
-        self.clear(Table::named(table)?)
+        self.clear(Table::by_name(table)?)
     }
 }
 

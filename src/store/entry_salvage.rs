@@ -62,11 +62,11 @@ impl Run {
 
 /// The verified runs of a row that leads from `start` to `end`, in order. The last run ends at `end`; only it may be
 /// empty. `accepted` is the epoch that the node accepted last, if that is known.
-pub(super) fn runs(bytes: &[u8], start: Link, end: Link, accepted: Option<Ballot>) -> Vec<Run> {
-    let (mut runs, mut last) = Scanner::new(bytes, end).forward(start);
+pub(super) fn intact_runs(bytes: &[u8], start: Link, end: Link, accepted: Option<Ballot>) -> Vec<Run> {
+    let (mut runs, mut last) = Scanner::new(bytes, end).scan_forward(start);
     if last.end() != end {
         let prefix = runs.into_iter().next().unwrap_or(last);
-        last = Scanner::new(bytes, end).backward(start);
+        last = Scanner::new(bytes, end).scan_backward(start);
         runs = Vec::from_iter(confirmed_prefix(prefix, &last, accepted));
     }
     runs.retain(|run| !run.entries.is_empty());
@@ -106,12 +106,12 @@ impl<'a> Scanner<'a> {
 
     /// Follows the chain from the row's start across isolated corrupt entries. Returns the runs that end at such an
     /// entry, and the run in which the scan stopped.
-    fn forward(mut self, start: Link) -> (Vec<Run>, Run) {
+    fn scan_forward(mut self, start: Link) -> (Vec<Run>, Run) {
         let (mut runs, mut run, mut offset) = (Vec::new(), Run::empty(start), 0);
         while run.end().0 < self.end.0 {
             let (slot, previous) = run.end();
             let Some(header) = self.header(offset) else { break };
-            if let Some(entry) = self.verified(offset, previous) {
+            if let Some(entry) = self.verified_entry(offset, previous) {
                 run.entries.push(entry);
                 offset = header.end;
                 continue;
@@ -131,7 +131,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Follows the chain back from the row's end, as far as it holds.
-    fn backward(mut self, start: Link) -> Run {
+    fn scan_backward(mut self, start: Link) -> Run {
         let mut run = Run::empty(self.end);
         // The entry that stores the hash of `run.start`, with its offset. Its predecessor's hash verifies it.
         let mut pending: Option<(usize, Entry)> = None;
@@ -161,7 +161,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// The entry at an offset, if it follows this hash. Its own stored hash may be corrupt if a later one confirms it.
-    fn verified(&mut self, mut offset: usize, mut previous: u64) -> Option<Entry> {
+    fn verified_entry(&mut self, mut offset: usize, mut previous: u64) -> Option<Entry> {
         let mut first = None;
         for _ in 0..LOOKAHEAD {
             let (stored, next) = self.entry(offset)?;
@@ -181,7 +181,7 @@ impl<'a> Scanner<'a> {
             return Some(self.bytes.len());
         }
         let mut candidates = iter::once(header.end).chain(offset + HEADER_BYTES..self.bytes.len());
-        candidates.find(|&next| self.verified(next, header.hash).is_some())
+        candidates.find(|&next| self.verified_entry(next, header.hash).is_some())
     }
 
     /// The entry between two offsets, if it continues the hash chain from `previous` once its length field or one bit

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_may_not_reach_into_either_reserve() {
+    fn write_is_refused_if_it_would_use_reserved_bytes_or_inodes() {
         let disk = Headroom { bytes: 20 << 30, free_bytes: (512 << 20) + 100, inodes: 1000, free_inodes: 129 };
         assert!(disk.check(1, 100).is_ok());
         assert!(disk.check(1, 101).unwrap_err().to_string().contains("bytes"));

@@ -135,7 +135,7 @@ impl Expected {
         }
         let Some(line) = line else { return expected };
         if line.single > row.single {
-            expected.all_lost_reason = Some(missing(line.single - row.single));
+            expected.all_lost_reason = Some(batches_lost(line.single - row.single));
         } else if state.is_some_and(|state| (line.log, line.single, state.noted) == (log, row.single, row.noted)) {
             expected.all_lost_reason = Some("the batch counts match the seal, but the digest does not".to_owned());
         }
@@ -145,7 +145,7 @@ impl Expected {
 }
 
 /// The message for a database that counts fewer batches than the seal.
-fn missing(batches: u64) -> String {
+fn batches_lost(batches: u64) -> String {
     format!("{batches} synced batches are gone: the database was rolled back, or the end of its WAL is corrupt")
 }
 
@@ -293,7 +293,7 @@ impl Inspection {
             self.parts.extend(Part::ALL);
         }
         if expected.missing_log_batches > 0 {
-            self.notes.push(Finding::unrepaired(Table::LogEpoch.name(), missing(expected.missing_log_batches)));
+            self.notes.push(Finding::unrepaired(Table::LogEpoch.name(), batches_lost(expected.missing_log_batches)));
             self.parts.insert(Part::Log);
         }
     }
@@ -459,7 +459,7 @@ impl Inspection {
             connection.execute("DELETE FROM damage WHERE seq = ?1", [key])?;
         }
         for note in self.notes.iter().filter(|note| note.needs_peer) {
-            recovery_tables::note(connection, &note.to_corruption(at))?;
+            recovery_tables::add_report(connection, &note.to_corruption(at))?;
         }
         let counts = Counts { noted: self.counts.noted + 1, digests: writer.digests, ..self.counts };
         counts.write(connection)?;
@@ -503,7 +503,7 @@ impl Inspection {
     }
 
     /// Describes the missing entries, one string per gap.
-    pub(super) fn missing(&self) -> Vec<String> {
+    pub(super) fn gap_reports(&self) -> Vec<String> {
         let mut next = self.durable.log.entries.length() + 1;
         let mut missing = Vec::new();
         for gap in &self.durable.log.gaps {
@@ -571,13 +571,13 @@ fn read_node_row(row: &[ValueRef<'_>], id: NodeId) -> Option<(u64, bool)> {
     Some((as_bits(generation)?, as_flag(followed)?))
 }
 
-fn parsed(field: ValueRef<'_>) -> Option<Ballot> {
+fn parse_ballot(field: ValueRef<'_>) -> Option<Ballot> {
     as_text(field)?.parse().ok()
 }
 
 fn read_promised(row: &[ValueRef<'_>], durable: &mut Durable) -> Option<()> {
     let &[instance, ballot] = row else { return None };
-    durable.apply(&Record::Promise { instance: as_text(instance)?.parse().ok()?, ballot: parsed(ballot)? });
+    durable.apply(&Record::Promise { instance: as_text(instance)?.parse().ok()?, ballot: parse_ballot(ballot)? });
     Some(())
 }
 
@@ -601,7 +601,7 @@ fn read_accepted(row: &[ValueRef<'_>], durable: &mut Durable) -> Option<()> {
 
 fn read_decided(row: &[ValueRef<'_>], durable: &mut Durable) -> Option<()> {
     let &[_, instance, ballot, value, _] = row else { return None };
-    let (instance, ballot) = (as_text(instance)?.parse().ok()?, parsed(ballot)?);
+    let (instance, ballot) = (as_text(instance)?.parse().ok()?, parse_ballot(ballot)?);
     durable.apply(&Record::Decide { instance, ballot, value: Value::new(as_text(value)?) });
     Some(())
 }

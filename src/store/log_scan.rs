@@ -196,7 +196,7 @@ pub(super) fn read(connection: &Connection, evidence: &Evidence<'_>) -> rusqlite
                 None => {
                     let bytes = salvageable_bytes(stored.get_ref(6)?);
                     let accepted = evidence.epochs.accepted.filter(|_| evidence.is_epoch_intact);
-                    let runs = entry_salvage::runs(bytes, (start, row.before), (row.last, row.hash), accepted);
+                    let runs = entry_salvage::intact_runs(bytes, (start, row.before), (row.last, row.hash), accepted);
                     found.replace_row(row.key, runs);
                 }
             }

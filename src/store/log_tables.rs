@@ -144,7 +144,7 @@ pub(super) fn write(
             // it.
             Epochs { batch, ..epochs(writer)? }.write(writer)?;
             delete_gap_reports(writer.connection, end.0)?;
-            if lost(writer.connection)? == Some(end) {
+            if lost_end(writer.connection)? == Some(end) {
                 writer.clear(Table::LogLost)?;
             }
         }
@@ -190,7 +190,7 @@ pub(super) fn delete_compacted(connection: &Connection, through: u64) -> rusqlit
 
 /// The end of the log, corrupt entries included, and the hash of the chain up to there.
 pub(super) fn end(connection: &Connection) -> rusqlite::Result<(u64, u64)> {
-    if let Some(lost) = lost(connection)? {
+    if let Some(lost) = lost_end(connection)? {
         return Ok(lost);
     }
     if let Some(row) = last_row(connection)? {
@@ -204,7 +204,7 @@ pub(super) fn end(connection: &Connection) -> rusqlite::Result<(u64, u64)> {
 }
 
 /// The end of the gap at the log's end, if there is one.
-fn lost(connection: &Connection) -> rusqlite::Result<Option<(u64, u64)>> {
+fn lost_end(connection: &Connection) -> rusqlite::Result<Option<(u64, u64)>> {
     let lost: Option<(i64, i64)> = connection
         .prepare_cached("SELECT through, hash FROM log_lost")?
         .query_row([], |row| Ok((row.get(0)?, row.get(1)?)))

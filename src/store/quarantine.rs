@@ -16,7 +16,7 @@ use super::files::{build_database, io_error, link_or_copy, remove, sync_director
 use super::{StoreError, schema, snapshot_files};
 
 /// Saves the committed rows of `dir/node.db` that the open transaction of `repairing` no longer has. Returns the file.
-pub(super) fn keep(dir: &Path, repairing: &Connection, with_states: bool) -> Result<PathBuf, StoreError> {
+pub(super) fn save_removed(dir: &Path, repairing: &Connection, with_states: bool) -> Result<PathBuf, StoreError> {
     let names = (1_u64..).map(|number| dir.join(format!("quarantine-{number}.db")));
     let file = names.into_iter().find(|file| !file.exists()).unwrap_or_default();
     let fill = |quarantine: &Connection| {

@@ -27,7 +27,7 @@ pub(super) fn write(writer: &mut Writer<'_>, record: &Record) -> rusqlite::Resul
         }
         Record::Mark { what, at } => {
             let table = Corruption::BY_HAND.to_owned();
-            note(writer.connection, &Corruption { table, what: what.clone(), at: at.clone() })
+            add_report(writer.connection, &Corruption { table, what: what.clone(), at: at.clone() })
         }
         Record::Hear { node, heard: PeerState { life, progress } } => {
             let (life, progress) = (life.to_string(), progress.to_string());
@@ -110,7 +110,7 @@ pub(super) fn read_peer_state(row: &[ValueRef<'_>], state: &mut DurableState) ->
 }
 
 /// Records a corruption report, unless the same one exists.
-pub(super) fn note(connection: &Connection, damage: &Corruption) -> rusqlite::Result<()> {
+pub(super) fn add_report(connection: &Connection, damage: &Corruption) -> rusqlite::Result<()> {
     let Corruption { table, what, at } = damage;
     let known: i64 =
         connection

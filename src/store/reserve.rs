@@ -37,7 +37,7 @@ impl Reserve {
         if is_held && reserve.probe(0).is_some() {
             reserve.release();
         } else {
-            reserve.make();
+            reserve.create();
         }
         reserve
     }
@@ -56,7 +56,7 @@ impl Reserve {
     }
 
     /// Creates the reserve if there is none; `false` if that fails, most likely because the disk is full.
-    pub(super) fn make(&mut self) -> bool {
+    pub(super) fn create(&mut self) -> bool {
         if let Err(error) = self.write() {
             _ = fs::remove_file(&self.path);
             if !is_out_of_space(&error) {

@@ -131,7 +131,7 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn rows(&self) -> Vec<Vec<Cell>> {
-        let (columns, keys) = self.shape();
+        let (columns, keys) = self.columns();
         if columns.is_empty() {
             return Vec::new();
         }
@@ -140,12 +140,12 @@ impl Reader<'_> {
         };
         let mut found = Vec::new();
         let mut probes = MAX_PROBES;
-        self.between(key, (i64::MIN, i64::MAX), &mut found, &mut probes);
+        self.read_range(key, (i64::MIN, i64::MAX), &mut found, &mut probes);
         found
     }
 
     /// The names of all columns, and of the key columns. The schema was already verified.
-    fn shape(&self) -> (Vec<String>, Vec<String>) {
+    fn columns(&self) -> (Vec<String>, Vec<String>) {
         let read = || -> rusqlite::Result<Vec<(String, i64)>> {
             let mut statement = self.connection.prepare(&format!("PRAGMA table_info({})", self.table))?;
             statement.query_map([], |row| Ok((row.get(1)?, row.get(5)?)))?.collect()
@@ -197,7 +197,7 @@ impl Reader<'_> {
     }
 
     /// Reads the rows with keys in this range, both ends included.
-    fn between(&self, key: &str, (low, high): (i64, i64), found: &mut Vec<Vec<Cell>>, probes: &mut usize) {
+    fn read_range(&self, key: &str, (low, high): (i64, i64), found: &mut Vec<Vec<Cell>>, probes: &mut usize) {
         if low > high || *probes == 0 {
             return;
         }
@@ -223,8 +223,8 @@ impl Reader<'_> {
         } else {
             low + (high - low) / 2
         };
-        self.between(key, (low, middle), found, probes);
-        self.between(key, (middle + 1, high), found, probes);
+        self.read_range(key, (low, middle), found, probes);
+        self.read_range(key, (middle + 1, high), found, probes);
     }
 }
 

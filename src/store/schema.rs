@@ -152,7 +152,7 @@ impl Table {
     }
 
     /// The table of this name.
-    pub(super) fn named(name: &str) -> rusqlite::Result<Self> {
+    pub(super) fn by_name(name: &str) -> rusqlite::Result<Self> {
         Self::all()
             .find(|table| table.name() == name)
             .ok_or_else(|| rusqlite::Error::InvalidParameterName(name.to_owned()))

@@ -69,7 +69,7 @@ pub(super) struct SealState {
 
 impl SealRecord {
     /// Formats a line of constant length, so that it can be overwritten in place.
-    fn shown(&self, id: NodeId) -> String {
+    fn to_line(&self, id: NodeId) -> String {
         let Self { log, single, state, origin } = *self;
         let Some(SealState { noted, end: (length, hash), digest }) = state else {
             let crc = schema::checksum("seal", &[text(&log.to_string()), text(&single.to_string())]);
@@ -98,7 +98,7 @@ impl SealRecord {
             _ => return None,
         };
         // For a line of an older format the id is irrelevant.
-        let as_written = line.shown(id.or_else(|| NodeId::new(1))?);
+        let as_written = line.to_line(id.or_else(|| NodeId::new(1))?);
         (as_written == text).then_some((id, line))
     }
 
@@ -150,20 +150,20 @@ impl Seal {
         let seal = Self { file, path, id };
         if found == SealContent::Unreadable {
             warn!("{} is unreadable, so a rollback of node.db cannot be detected", seal.path.display());
-            seal.file.set_len(0).map_err(|source| seal.failed(source))?;
+            seal.file.set_len(0).map_err(|source| seal.io_failure(source))?;
         }
         Ok((seal, found))
     }
 
     pub(super) fn write(&self, line: &SealRecord) -> Result<(), StoreError> {
-        self.file.write_all_at(line.shown(self.id).as_bytes(), 0).map_err(|source| self.failed(source))
+        self.file.write_all_at(line.to_line(self.id).as_bytes(), 0).map_err(|source| self.io_failure(source))
     }
 
     pub(super) fn sync(&self) -> Result<(), StoreError> {
-        self.file.sync_data().map_err(|source| self.failed(source))
+        self.file.sync_data().map_err(|source| self.io_failure(source))
     }
 
-    fn failed(&self, source: io::Error) -> StoreError {
+    fn io_failure(&self, source: io::Error) -> StoreError {
         StoreError::Io { path: self.path.clone(), source }
     }
 }

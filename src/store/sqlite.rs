@@ -209,7 +209,7 @@ impl Sqlite {
     /// As for [`Store::load`].
     pub fn unarchived_decisions(&self) -> Result<Vec<Decision>, StoreError> {
         let decisions =
-            loading::decisions(&self.connection, self.counts.generation).map_err(|source| self.failed(source))?;
+            loading::decisions(&self.connection, self.counts.generation).map_err(|source| self.store_error(source))?;
         let read = |[instance, value, at]: [String; 3]| {
             // Corrupt rows were reported when the store was loaded.
             Some(Decision { instance: instance.parse().ok()?, value: Value::new(&value), at })
@@ -221,7 +221,7 @@ impl Sqlite {
         self.file.parent().unwrap_or_else(|| Path::new("."))
     }
 
-    fn failed(&self, source: rusqlite::Error) -> StoreError {
+    fn store_error(&self, source: rusqlite::Error) -> StoreError {
         StoreError::Sqlite { file: self.file.clone(), source }
     }
 
@@ -403,7 +403,7 @@ impl Sqlite {
     /// Loads everything, and records the corruption found for the next start.
     fn load_and_repair(&mut self) -> Result<Durable, StoreError> {
         let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref());
-        let mut inspection = inspected.map_err(|source| self.failed(source))?;
+        let mut inspection = inspected.map_err(|source| self.store_error(source))?;
         let is_lost = cluster_file::is_lost(self.dir(), &inspection.durable);
         let cluster = cluster_file::read(self.dir())?.filter(|_| !is_lost);
         if cluster.is_none() {
@@ -436,8 +436,8 @@ impl Sqlite {
             }
         }
         inspection.durable.recovery.cluster.enter(inspection.durable.generation);
-        self.end = log_tables::end(&self.connection).map_err(|source| self.failed(source))?;
-        let location = log_tables::state_location(&self.connection).map_err(|source| self.failed(source))?;
+        self.end = log_tables::end(&self.connection).map_err(|source| self.store_error(source))?;
+        let location = log_tables::state_location(&self.connection).map_err(|source| self.store_error(source))?;
         if let (Some(location), Some(snapshot)) = (location, &inspection.durable.log.snapshot) {
             self.states.resume(location, &snapshot.state);
         }
@@ -458,7 +458,7 @@ impl Sqlite {
     /// Repairs the database inside a transaction, and quarantines the removed rows.
     fn repair(&self, inspection: &Inspection, at: &str) -> rusqlite::Result<(Counts, Catalog)> {
         let repaired = inspection.repair(&self.connection, at)?;
-        let file = match quarantine::keep(self.dir(), &self.connection, inspection.is_snapshot_bad) {
+        let file = match quarantine::save_removed(self.dir(), &self.connection, inspection.is_snapshot_bad) {
             Ok(file) => file,
             // Returns SQLite's own error, so that the caller recognizes a full disk.
             Err(StoreError::Sqlite { source, .. }) => return Err(source),
@@ -474,7 +474,7 @@ impl Sqlite {
         if self.has_original && records.iter().any(is_vote) {
             let query = "SELECT EXISTS (SELECT * FROM log_epoch WHERE proven)
                          AND NOT EXISTS (SELECT * FROM forgotten) AND NOT EXISTS (SELECT * FROM damage)";
-            if self.connection.query_row(query, [], |row| row.get(0)).map_err(|source| self.failed(source))? {
+            if self.connection.query_row(query, [], |row| row.get(0)).map_err(|source| self.store_error(source))? {
                 migration::discard_original(self.dir());
                 self.has_original = false;
             }
@@ -565,7 +565,7 @@ impl Sqlite {
     fn with_reserve(&mut self, mut run: impl FnMut(&mut Self) -> rusqlite::Result<()>) -> Result<(), StoreError> {
         loop {
             let Err(source) = run(self) else { return Ok(()) };
-            let Some(why) = self.out_of_space_reason(&source) else { return Err(self.failed(source)) };
+            let Some(why) = self.out_of_space_reason(&source) else { return Err(self.store_error(source)) };
             self.is_disk_low = true;
             if !self.reserve.release() {
                 return Err(StoreError::NoRoom { file: self.file.clone(), why });
@@ -647,7 +647,7 @@ impl Store for Sqlite {
             connection.prepare_cached(&format!("PRAGMA synchronous={mode}"))?.execute([]).map(|_| ())
         };
         if !sync {
-            mode(&self.connection, "NORMAL").map_err(|source| self.failed(source))?;
+            mode(&self.connection, "NORMAL").map_err(|source| self.store_error(source))?;
         }
         let was_disk_low = self.is_disk_low;
         let written = self.write_cluster_file(records).and_then(|()| self.write_state(records)).and_then(|location| {
@@ -663,7 +663,7 @@ impl Store for Sqlite {
             return written;
         }
         if !sync {
-            mode(&self.connection, "FULL").map_err(|source| self.failed(source))?;
+            mode(&self.connection, "FULL").map_err(|source| self.store_error(source))?;
         }
         written?;
         if sync {
@@ -712,7 +712,7 @@ impl Store for Sqlite {
     fn find_room(&mut self) -> Result<bool, StoreError> {
         // The backlog may be what fills the disk.
         self.checkpoint_with(|store| store.drain_backlog(true))?;
-        if !self.reserve.make() {
+        if !self.reserve.create() {
             return Ok(false);
         }
         match self.try_to_write() {
@@ -723,7 +723,7 @@ impl Store for Sqlite {
             Err(source) if self.out_of_space_reason(&source).is_some() => Ok(false),
             Err(source) => {
                 self.disable_checkpoint_on_close();
-                Err(self.failed(source))
+                Err(self.store_error(source))
             }
         }
     }

@@ -164,7 +164,7 @@ fn overlay_state_persists_and_corrupt_replicas_are_dropped() {
 }
 
 #[test]
-fn the_second_opener_is_refused() {
+fn opening_a_directory_that_is_in_use_is_refused() {
     let dir = TempDir::new().unwrap();
     let first = Sqlite::open(dir.path(), id(8000)).unwrap();
     assert!(matches!(Sqlite::open(dir.path(), id(8000)), Err(StoreError::InUse { .. })));
@@ -222,7 +222,7 @@ fn leaderless_records() -> Vec<Record> {
 }
 
 #[test]
-fn the_board_and_the_registers_are_kept() {
+fn eventual_board_and_registers_persist() {
     let dir = TempDir::new().unwrap();
     let (mut memory, mut sqlite) = (MemoryStore::default(), Sqlite::open(dir.path(), id(8000)).unwrap());
     for record in leaderless_records() {
@@ -251,12 +251,12 @@ fn protocol_rows_persist_and_their_corruption_marks_all_parts_lost() {
     store.write(&[Record::Recovery(Recovery::Found)], "now", true).unwrap();
     store.write(&[change(&[("account/A", Some("5")), ("account/B", Some("6"))])], "now", true).unwrap();
     store.write(&[change(&[("account/A", None), ("account/B", Some("7"))])], "now", true).unwrap();
-    let copy = killed(dir.path());
+    let copy = crash_copy(dir.path());
     let durable = Sqlite::open(copy.path(), id(8000)).unwrap().load().unwrap();
     assert_eq!(durable.registered.tpc, [("account/B".into(), "7".into())].into());
     assert!(durable.recovery.forgotten.is_empty(), "{durable:?}");
     for damage in ["UPDATE protocol_rows SET text = '8'", "DELETE FROM protocol_rows"] {
-        let dir = killed(dir.path());
+        let dir = crash_copy(dir.path());
         Connection::open(dir.path().join("node.db")).unwrap().execute(damage, []).unwrap();
         let durable = Sqlite::open(dir.path(), id(8000)).unwrap().load().unwrap();
         assert_eq!(durable.recovery.forgotten, Part::ALL.into(), "{damage}");
@@ -316,7 +316,7 @@ fn altered_snapshot_members_are_detected() {
 }
 
 /// Copies the files of an open store into another directory, as SIGKILL would leave them.
-fn killed(dir: &Path) -> TempDir {
+fn crash_copy(dir: &Path) -> TempDir {
     let copy = TempDir::new().unwrap();
     self::copy(dir, copy.path(), &["node.db", "node.db-wal", "seal"]);
     copy
@@ -352,11 +352,11 @@ fn corruption_that_looks_like_the_end_of_the_wal_is_detected() {
         let mut store = Sqlite::open(dir.path(), id(8000)).unwrap();
         store.write(&[log_promise(1), Record::Log(log::state::Record::Prove)], "now", true).unwrap();
         store.write(&[log_promise(2)], "now", true).unwrap();
-        let whole = killed(dir.path());
+        let whole = crash_copy(dir.path());
         let whole = Sqlite::open(whole.path(), id(8000)).unwrap().load().unwrap();
         assert!(whole.log.votes() && whole.recovery.damages.is_empty() && whole.log.promised.unwrap().round == 2);
 
-        let corrupted = killed(dir.path());
+        let corrupted = crash_copy(dir.path());
         let wal = corrupted.path().join("node.db-wal");
         let mut bytes = std::fs::read(&wal).unwrap();
         let end = end_of_frames(&bytes);
@@ -445,7 +445,7 @@ fn a_long_wal_is_checkpointed_in_the_background_and_restarted() {
         store.write(&records, "now", true).unwrap();
         if store.is_checkpointing() {
             // A process may be killed at any time.
-            let killed = killed(dir.path());
+            let killed = crash_copy(dir.path());
             assert_eq!(Sqlite::open(killed.path(), id(8000)).unwrap().load().unwrap(), written);
             beside += 1;
         }
@@ -485,7 +485,7 @@ fn a_batch_that_hits_a_full_disk_leaves_nothing_behind() {
         assert!(!reserve.exists() && store.is_short());
         assert_eq!(store.load().unwrap(), before);
         // A process killed now has not stored it either.
-        let killed = killed(dir.path());
+        let killed = crash_copy(dir.path());
         assert_eq!(Sqlite::open(killed.path(), id(8000)).unwrap().load().unwrap(), before);
         // Small records still fit, with a sync and without one.
         store.write(&[single_promise(1)], "now", true).unwrap();

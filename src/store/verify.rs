@@ -196,7 +196,7 @@ fn fill(report: &mut Report, inspection: &Inspection) {
     report.tables.push(Table { name: "log", rows: inspection.log.rows, damaged, is_digest_right: None });
     let log = &inspection.durable.log;
     let (base, length, (end, _)) = (log.entries.base(), log.entries.length(), log.end());
-    report.log = Some(Log { base, length, end, missing: inspection.missing() });
+    report.log = Some(Log { base, length, end, missing: inspection.gap_reports() });
     report.damages.extend(inspection.notes.iter().map(|note| format!("{}: {}", note.table, note.what)));
     report.noted.clone_from(&inspection.durable.recovery.damages);
     report.forgotten = inspection.durable.recovery.forgotten.iter().map(ToString::to_string).collect();

@@ -77,7 +77,7 @@ fn canonical(text: &[u8]) -> Option<String> {
     // Second 60 is a leap second.
     let valid = (1..=9999).contains(&year)
         && (1..=12).contains(&month)
-        && (1..=days(year, month)).contains(&day)
+        && (1..=days_in_month(year, month)).contains(&day)
         && hour <= 23
         && minute <= 59
         && second <= 60;
@@ -93,7 +93,7 @@ fn canonical(text: &[u8]) -> Option<String> {
     Some(out)
 }
 
-fn days(year: u32, month: u32) -> u32 {
+fn days_in_month(year: u32, month: u32) -> u32 {
     let leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
     match month {
         2 if leap => 29,
@@ -107,7 +107,7 @@ fn days(year: u32, month: u32) -> u32 {
 fn next_day(year: u32, month: u32, day: u32) -> (u32, u32, u32) {
     match (month, day) {
         (12, 31) => (year + 1, 1, 1),
-        (_, day) if day == days(year, month) => (year, month + 1, 1),
+        (_, day) if day == days_in_month(year, month) => (year, month + 1, 1),
         _ => (year, month, day + 1),
     }
 }

@@ -55,7 +55,7 @@ const SPECIAL: [bool; 256] = {
 
 /// The index of the first byte for which [`is_special`] holds.
 #[inline]
-fn special(bytes: &[u8]) -> Option<usize> {
+fn find_special(bytes: &[u8]) -> Option<usize> {
     let start = skip_clean_chunks::<16>(bytes, is_special);
     let start = start + skip_clean_chunks::<8>(&bytes[start..], is_special);
     bytes[start..].iter().position(|&byte| SPECIAL[usize::from(byte)]).map(|at| start + at)
@@ -66,7 +66,7 @@ fn special(bytes: &[u8]) -> Option<usize> {
 /// `>` is escaped for the sake of `]]>`, and `\r` because a reader would take it for a line end.
 #[inline]
 pub(super) fn push_text(out: &mut Vec<u8>, text: &str, replacement: Option<&str>) -> Result<(), EncodeError> {
-    if special(text.as_bytes()).is_some() {
+    if find_special(text.as_bytes()).is_some() {
         return push_escaped(out, text, replacement);
     }
     out.extend_from_slice(text.as_bytes());
@@ -76,7 +76,7 @@ pub(super) fn push_text(out: &mut Vec<u8>, text: &str, replacement: Option<&str>
 #[cold]
 fn push_escaped(out: &mut Vec<u8>, text: &str, replacement: Option<&str>) -> Result<(), EncodeError> {
     let mut rest = text;
-    while let Some(at) = special(rest.as_bytes()) {
+    while let Some(at) = find_special(rest.as_bytes()) {
         out.extend_from_slice(&rest.as_bytes()[..at]);
         // Every special byte begins a character, so `at` is a boundary and a character follows.
         let Some(c) = rest[at..].chars().next() else { break };

@@ -195,7 +195,7 @@ impl<'de> Visitor<'de> for Nested<'_> {
                 }
             }
         }
-        if self.depth == 0 { Ok(Value::Struct(map)) } else { typed(map) }
+        if self.depth == 0 { Ok(Value::Struct(map)) } else { from_object(map) }
     }
 }
 
@@ -211,7 +211,7 @@ impl<'de> DeserializeSeed<'de> for Inner<'_> {
 }
 
 /// Converts an object to a struct, unless it has the form of a type that JSON lacks.
-fn typed<E: de::Error>(mut members: BTreeMap<String, Value>) -> Result<Value, E> {
+fn from_object<E: de::Error>(mut members: BTreeMap<String, Value>) -> Result<Value, E> {
     match (type_tag(&members), members.len()) {
         (Some((BASE64, text)), 1) => {
             let bytes = STANDARD.decode(text);

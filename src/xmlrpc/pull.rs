@@ -183,18 +183,18 @@ impl<'de> Pull<'de> {
     fn any_token(&mut self) -> Result<Token<'de>, DecodeError> {
         if self.empty {
             self.empty = false;
-            return Ok(self.closed());
+            return Ok(self.close_element());
         }
         loop {
             self.at = self.next;
             let rest = &self.text[self.at..];
             match rest.as_bytes() {
-                [] => return self.ended(),
-                [b'<', b'/', ..] if self.closes(&rest[2..]) => return Ok(self.closed()),
+                [] => return self.end_of_input(),
+                [b'<', b'/', ..] if self.closes(&rest[2..]) => return Ok(self.close_element()),
                 [b'<', ..] => {
                     if let Some((name, empty)) = plain_tag(&rest[1..]) {
                         self.next = self.at + name.len() + if empty { 3 } else { 2 };
-                        return self.opened(name, empty);
+                        return self.open_element(name, empty);
                     }
                     if let Some(token) = self.slow_token()? {
                         return Ok(token);
@@ -234,12 +234,12 @@ impl<'de> Pull<'de> {
         closes
     }
 
-    fn closed(&mut self) -> Token<'de> {
+    fn close_element(&mut self) -> Token<'de> {
         self.open.pop();
         Token::Close
     }
 
-    fn opened(&mut self, name: &'de str, empty: bool) -> Result<Token<'de>, DecodeError> {
+    fn open_element(&mut self, name: &'de str, empty: bool) -> Result<Token<'de>, DecodeError> {
         if self.open.is_empty() {
             if self.has_root {
                 return Err(DecodeError::not_well_formed("a second root element"));
@@ -267,10 +267,10 @@ impl<'de> Pull<'de> {
         match &event {
             Event::Start(start) | Event::Empty(start) => {
                 let name = &self.text[self.at + 1..][..start.name().0.len()];
-                self.opened(name, matches!(event, Event::Empty(_))).map(Some)
+                self.open_element(name, matches!(event, Event::Empty(_))).map(Some)
             }
             Event::End(end) if self.open.last().is_some_and(|open| open.name == end.name().0.as_bytes()) => {
-                Ok(Some(self.closed()))
+                Ok(Some(self.close_element()))
             }
             Event::End(_) => Err(DecodeError::not_well_formed("unmatched end tag")),
             Event::CData(text) if inside => {
@@ -286,7 +286,7 @@ impl<'de> Pull<'de> {
         }
     }
 
-    fn ended(&self) -> Result<Token<'de>, DecodeError> {
+    fn end_of_input(&self) -> Result<Token<'de>, DecodeError> {
         if !self.has_root {
             return Err(DecodeError::not_well_formed("the document is empty"));
         }
@@ -323,7 +323,7 @@ impl<'de> Pull<'de> {
                 }
                 Token::Char(c) => text.to_mut().push(c),
                 Token::Open(tag) => return Ok((text, Some(tag))),
-                // Within an element `End` cannot occur; `ended` checks that.
+                // Within an element `End` cannot occur; `end_of_input` checks that.
                 Token::Close | Token::End => return Ok((text, None)),
             }
         }
@@ -460,13 +460,13 @@ impl<'de> Pull<'de> {
 /// comparison.
 #[inline]
 fn short_name(rest: &[u8]) -> Option<Element<'_>> {
-    const fn each(byte: u8) -> u64 {
+    const fn repeat_byte(byte: u8) -> u64 {
         u64::from_le_bytes([byte; 8])
     }
     let word = u64::from_le_bytes(*rest.first_chunk()?);
     // The lowest set bit of `ends` is the top bit of the first `>`: the subtraction borrows only from a zero byte.
-    let others = word ^ each(b'>');
-    let ends = others.wrapping_sub(each(1)) & !others & each(0x80);
+    let others = word ^ repeat_byte(b'>');
+    let ends = others.wrapping_sub(repeat_byte(1)) & !others & repeat_byte(0x80);
     let through = ends ^ ends.checked_sub(1)?;
     Some(Element { name: &rest[..ends.trailing_zeros() as usize / 8], word: word & through })
 }

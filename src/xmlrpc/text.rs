@@ -31,9 +31,9 @@ pub fn text<'a>(body: &'a [u8], limits: &Limits) -> Result<Cow<'a, str>, DecodeE
         [0xff, 0xfe, rest @ ..] => Cow::Owned(utf16(rest, u16::from_le_bytes)?),
         [0xfe, 0xff, rest @ ..] => Cow::Owned(utf16(rest, u16::from_be_bytes)?),
         [0, b'<', ..] | [b'<', 0, ..] => {
-            return Err(encoding("UTF-16 needs a byte order mark"));
+            return Err(encoding_error("UTF-16 needs a byte order mark"));
         }
-        _ => declared(body)?,
+        _ => decode_as_declared(body)?,
     };
     match illegal_char(&text) {
         None => Ok(text),
@@ -43,11 +43,11 @@ pub fn text<'a>(body: &'a [u8], limits: &Limits) -> Result<Cow<'a, str>, DecodeE
     }
 }
 
-fn encoding(message: impl Into<String>) -> DecodeError {
+fn encoding_error(message: impl Into<String>) -> DecodeError {
     DecodeError::new(DecodeErrorKind::Encoding, message)
 }
 
-fn declared(body: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
+fn decode_as_declared(body: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
     let Some(name) = declared_name(body) else { return utf8(body) };
     match name.to_ascii_lowercase().as_str() {
         "utf-8" | "utf8" => utf8(body),
@@ -57,8 +57,8 @@ fn declared(body: &[u8]) -> Result<Cow<'_, str>, DecodeError> {
         },
         "iso-8859-1" | "iso8859-1" | "iso_8859-1" | "latin1" => Ok(latin1(body)),
         // In real UTF-16 this declaration could not have been read byte by byte.
-        "utf-16" | "utf-16le" | "utf-16be" => Err(encoding("UTF-16 needs a byte order mark")),
-        _ => Err(encoding("unsupported encoding; use UTF-8")),
+        "utf-16" | "utf-16le" | "utf-16be" => Err(encoding_error("UTF-16 needs a byte order mark")),
+        _ => Err(encoding_error("unsupported encoding; use UTF-8")),
     }
 }
 

@@ -41,7 +41,7 @@ impl<'a> Writes<'a> {
                     if !made.iter().all(|made| prefixes().any(|prefix| made.key.starts_with(prefix.as_str()))) {
                         closed.remove(index);
                     }
-                    made.retain(|made| reported().any(|change| made.is(&change.row)));
+                    made.retain(|made| reported().any(|change| made.matches(&change.row)));
                 }
             }
             let earliest = candidates.into_iter().map(|(_, written)| written).min_by_key(|written| written.by.invoked);

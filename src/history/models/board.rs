@@ -46,11 +46,11 @@ impl Model for Board {
                 let mut after = state.clone();
                 after.posts.push(LivePost { id: id.map(Arc::from), text: text.as_str().into() });
                 if let Some(id) = id {
-                    after.uses(id)?;
+                    after.claim_id(id)?;
                 }
                 Some(after)
             }
-            (Op::List, Some(Answer::Listed { posts })) => state.listed(posts),
+            (Op::List, Some(Answer::Listed { posts })) => state.after_listing(posts),
             (Op::List, _) => Some(state.clone()),
             (Op::Modify { id, .. } | Op::DeletePost { id }, Some(Answer::Absent)) => {
                 state.index_of(id).is_none().then(|| state.clone())
@@ -92,13 +92,13 @@ impl Posts {
     }
 
     /// Marks an id as used; `None` if it already is.
-    fn uses(&mut self, id: &str) -> Option<()> {
+    fn claim_id(&mut self, id: &str) -> Option<()> {
         (!self.used.contains(id)).then(|| _ = Arc::make_mut(&mut self.used).insert(id.to_owned()))
     }
 
     /// The state after a listing has returned these posts, and so revealed their ids; `None` if the listing contradicts
     /// the state.
-    fn listed(&self, shown: &[Post]) -> Option<Self> {
+    fn after_listing(&self, shown: &[Post]) -> Option<Self> {
         if shown.len() != self.posts.len() {
             return None;
         }
@@ -107,7 +107,7 @@ impl Posts {
             let live = after.posts.get_mut(at).filter(|live| live.is_like(shown))?;
             if live.id.is_none() {
                 live.id = Some(shown.id.as_str().into());
-                after.uses(&shown.id)?;
+                after.claim_id(&shown.id)?;
             }
         }
         Some(after)

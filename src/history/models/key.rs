@@ -47,8 +47,8 @@ impl Entry {
             Op::Cas { version, value, .. } => self.compare_and_set(*version, value, answer),
             Op::Remove { .. } => self.remove(answer),
             _ => match answer {
-                Some(Answer::Found { value, version }) => self.find(value, *version),
-                Some(Answer::Absent) => self.absent(),
+                Some(Answer::Found { value, version }) => self.after_read(value, *version),
+                Some(Answer::Absent) => self.if_absent(),
                 _ => Some(self.clone()),
             },
         }
@@ -60,51 +60,51 @@ impl Entry {
     }
 
     fn write(&self, value: &str, answer: Option<&Answer>) -> Option<Self> {
-        Some(Self { value: Some(value.to_owned()), version: self.version.next(reported(answer))? })
+        Some(Self { value: Some(value.to_owned()), version: self.version.next(written_version(answer))? })
     }
 
     fn compare_and_set(&self, expected: u64, value: &str, answer: Option<&Answer>) -> Option<Self> {
         match answer {
             Some(Answer::Conflict { version }) if *version == expected => None,
-            Some(Answer::Conflict { version: 0 }) => self.absent(),
-            Some(Answer::Conflict { version }) => self.at(*version),
+            Some(Answer::Conflict { version: 0 }) => self.if_absent(),
+            Some(Answer::Conflict { version }) => self.with_version(*version),
             Some(Answer::Absent) if expected == 0 => None,
-            Some(Answer::Absent) => self.absent(),
-            _ if expected == 0 => self.absent()?.write(value, answer),
-            _ => self.at(expected)?.write(value, answer),
+            Some(Answer::Absent) => self.if_absent(),
+            _ if expected == 0 => self.if_absent()?.write(value, answer),
+            _ => self.with_version(expected)?.write(value, answer),
         }
     }
 
     fn remove(&self, answer: Option<&Answer>) -> Option<Self> {
-        let version = match (answer, reported(answer)) {
-            (Some(Answer::Absent), _) => return self.absent(),
+        let version = match (answer, written_version(answer)) {
+            (Some(Answer::Absent), _) => return self.if_absent(),
             (_, None) => self.version,
             (_, reported) => self.version.next(reported)?,
         };
         Some(Self { value: None, version })
     }
 
-    fn find(&self, value: &str, version: Option<u64>) -> Option<Self> {
+    fn after_read(&self, value: &str, version: Option<u64>) -> Option<Self> {
         let found = self.value.as_deref() == Some(value);
         if !found {
             return None;
         }
-        version.map_or_else(|| Some(self.clone()), |version| self.at(version))
+        version.map_or_else(|| Some(self.clone()), |version| self.with_version(version))
     }
 
     /// The state with this version, if the key exists and can have it.
-    fn at(&self, version: u64) -> Option<Self> {
+    fn with_version(&self, version: u64) -> Option<Self> {
         let value = Some(self.value.clone()?);
         Some(Self { value, version: self.version.read(version)? })
     }
 
     /// The state, if the key does not exist.
-    fn absent(&self) -> Option<Self> {
+    fn if_absent(&self) -> Option<Self> {
         self.value.is_none().then(|| self.clone())
     }
 }
 
-const fn reported(answer: Option<&Answer>) -> Option<u64> {
+const fn written_version(answer: Option<&Answer>) -> Option<u64> {
     match answer {
         Some(Answer::Written { version }) => Some(*version),
         _ => None,

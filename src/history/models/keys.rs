@@ -99,11 +99,11 @@ impl Entries {
             Op::OpenSession { ttl_ms, .. } => *ttl_ms,
             Op::EndSession { .. } => {
                 after.time_ns = self.time_ns.max(lifetime?.until_ns);
-                return after.without(session);
+                return after.end_session(session);
             }
             Op::CloseSession { .. } => {
                 lifetime?;
-                return after.without(session);
+                return after.end_session(session);
             }
             _ => lifetime?.ttl_ms,
         };
@@ -118,7 +118,7 @@ impl Entries {
     }
 
     /// The state without a session, and without its keys.
-    fn without(mut self, session: &str) -> Option<Self> {
+    fn end_session(mut self, session: &str) -> Option<Self> {
         self.sessions.remove(session);
         let keys: Vec<String> =
             self.bound.iter().filter(|(_, of)| *of == session).map(|(key, _)| key.clone()).collect();

@@ -60,7 +60,7 @@ impl Model for Lock {
             }
             (Op::Renew { owner, token, .. } | Op::Release { owner, token, .. }, Some(Answer::NotHeld)) => {
                 match state.held_by(owner, *token) {
-                    Some((at, _)) => state.without(call, |other, _| other == at),
+                    Some((at, _)) => state.expire_grants(call, |other, _| other == at),
                     None => Some(state.clone()),
                 }
             }
@@ -100,7 +100,7 @@ impl LockState {
         // Exclusive grants and those with another limit must have ended. A holder that gets a new token has lost the
         // old one.
         let is_gone = |grant: &Grant| grant.limit != limit || limit == 1;
-        let mut after = self.without(call, |_, grant| is_gone(grant) && grant.owner != owner)?;
+        let mut after = self.expire_grants(call, |_, grant| is_gone(grant) && grant.owner != owner)?;
         let is_received = reported.is_some() || after.grants.iter().any(|grant| is_gone(grant) && grant.is_received);
         after.grants.retain(|grant| !is_gone(grant));
         // Any other grant may have expired too, if its TTL has passed.
@@ -129,7 +129,7 @@ impl LockState {
     }
 
     /// The state without these grants, if they can have expired when this call takes effect.
-    fn without(&self, call: &Call<'_>, is_gone: impl Fn(usize, &Grant) -> bool) -> Option<Self> {
+    fn expire_grants(&self, call: &Call<'_>, is_gone: impl Fn(usize, &Grant) -> bool) -> Option<Self> {
         let (gone, stay): (Vec<_>, Vec<_>) =
             self.grants.iter().enumerate().partition(|(at, grant)| is_gone(*at, grant));
         let grants = stay.into_iter().map(|(_, grant)| grant.clone()).collect();

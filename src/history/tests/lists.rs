@@ -57,14 +57,14 @@ impl Model for Serial {
 /// An operation, how long before and after its effect it began and ended, and whether it completed.
 type Planned = ((Vec<String>, Vec<String>, bool), (usize, usize, bool));
 
-fn planned() -> impl Strategy<Value = Planned> {
+fn planned_op() -> impl Strategy<Value = Planned> {
     let lists = || prop::sample::subsequence(vec!["x".to_owned(), "y".to_owned()], 0..=2);
     let times = (0..12_usize, 0..12_usize, prop::bool::weighted(0.8));
     ((lists(), lists(), prop::bool::weighted(0.1)), times)
 }
 
 /// Runs the operations in order. They overlap, but each takes effect between its events, so some order explains them.
-fn executed(plan: Vec<Planned>) -> Vec<Operation> {
+fn execute(plan: Vec<Planned>) -> Vec<Operation> {
     let mut contents = Contents::default();
     let position_of = |time: usize, at: usize| time * 16 + at;
     let mut operations = Vec::new();
@@ -113,17 +113,17 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1000, ..ProptestConfig::default() })]
 
     #[test]
-    fn sequential_list_executions_are_valid(plan in vec(planned(), 1..40)) {
-        let operations = executed(plan);
+    fn sequential_list_executions_are_valid(plan in vec(planned_op(), 1..40)) {
+        let operations = execute(plan);
         prop_assert!(!is_invalid(&operations), "{operations:#?}");
     }
 
     #[test]
     fn cycle_detection_agrees_with_exhaustive_checker(
-        plan in vec(planned(), 2..7),
+        plan in vec(planned_op(), 2..7),
         (at, which) in (any::<prop::sample::Index>(), 0..4_u8),
     ) {
-        let mut operations = executed(plan);
+        let mut operations = execute(plan);
         falsify(&mut operations, at, which);
         prop_assert_eq!(is_invalid(&operations), !exhaustive(&Serial, &operations));
     }

@@ -33,7 +33,7 @@ fn key_op() -> impl Strategy<Value = Op> {
     ]
 }
 
-fn planned(op: impl Strategy<Value = Op>) -> impl Strategy<Value = Planned> {
+fn planned_op(op: impl Strategy<Value = Op>) -> impl Strategy<Value = Planned> {
     let inputs = (op, 0..12_usize, 0..12_usize, prop::bool::weighted(0.75));
     inputs.prop_map(|(op, before, after, returns)| Planned { op, before, after, returns })
 }
@@ -70,7 +70,7 @@ impl Plain {
 
 /// Runs the planned operations in order and builds their history. They overlap, but each takes effect between its
 /// events, so the history is valid by construction.
-fn executed(plan: &[Planned]) -> Vec<Operation> {
+fn execute(plan: &[Planned]) -> Vec<Operation> {
     let mut plain = Plain::default();
     let mut events = Vec::new();
     let mut answers = Vec::new();
@@ -119,7 +119,7 @@ pub(super) fn exhaustive<M: Model>(model: &M, operations: &[Operation]) -> bool 
     extend(model, &operations.iter().collect::<Vec<_>>(), &model.initial())
 }
 
-fn searched<M: Model>(model: &M, operations: &[Operation]) -> bool {
+fn has_order<M: Model>(model: &M, operations: &[Operation]) -> bool {
     let calls: Vec<Call<'_>> = operations.iter().map(Call::of).collect();
     match search(model, &calls, &mut Budget::new(1_000_000)) {
         SearchResult::Order => true,
@@ -130,7 +130,7 @@ fn searched<M: Model>(model: &M, operations: &[Operation]) -> bool {
 
 /// Asserts that both checkers agree, and that the counterexample of an invalid history is invalid by itself.
 fn assert_checkers_agree<M: Model>(model: &M, operations: &[Operation]) -> bool {
-    let is_valid = searched(model, &with_expiries(operations));
+    let is_valid = has_order(model, &with_expiries(operations));
     assert_eq!(is_valid, exhaustive(model, &with_expiries(operations)));
     let report = check(&history(operations.to_vec()), Options::default()).unwrap();
     assert_eq!(report.is_valid(), is_valid);
@@ -142,10 +142,10 @@ fn assert_checkers_agree<M: Model>(model: &M, operations: &[Operation]) -> bool 
 }
 
 /// Tiny histories with random results, most of them invalid.
-fn tiny(op: impl Strategy<Value = (Op, Answer)>) -> impl Strategy<Value = Vec<Operation>> {
+fn tiny_history(op: impl Strategy<Value = (Op, Answer)>) -> impl Strategy<Value = Vec<Operation>> {
     let event = (op, 0..10_usize, 1..8_usize, prop::bool::weighted(0.7));
-    vec(event, 1..7).prop_map(|drawn| {
-        let mut operations: Vec<Operation> = drawn
+    vec(event, 1..7).prop_map(|events| {
+        let mut operations: Vec<Operation> = events
             .into_iter()
             .enumerate()
             .map(|(at, ((op, answer), began, length, returns))| {
@@ -272,18 +272,18 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 600, ..ProptestConfig::default() })]
 
     #[test]
-    fn sequential_key_executions_are_valid(plan in vec(planned(key_op()), 1..60)) {
-        let operations = executed(&plan);
-        prop_assert!(searched(&Key, &operations), "{operations:#?}");
+    fn sequential_key_executions_are_valid(plan in vec(planned_op(key_op()), 1..60)) {
+        let operations = execute(&plan);
+        prop_assert!(has_order(&Key, &operations), "{operations:#?}");
     }
 
     #[test]
     fn verdict_on_falsified_read_agrees_with_exhaustive_checker(
-        plan in vec(planned(key_op()), 2..7),
+        plan in vec(planned_op(key_op()), 2..7),
         index in any::<prop::sample::Index>(),
         (falsify, version) in (value(), prop::option::of(1..4_u64)),
     ) {
-        let mut operations = executed(&plan);
+        let mut operations = execute(&plan);
         let reads: Vec<usize> =
             (0..operations.len()).filter(|&at| operations[at].op == get() && operations[at].returned.is_some()).collect();
         if !reads.is_empty() {
@@ -294,44 +294,44 @@ proptest! {
     }
 
     #[test]
-    fn tiny_keys(operations in tiny(key_pair())) {
+    fn checkers_agree_on_keys(operations in tiny_history(key_pair())) {
         assert_checkers_agree(&Key, &operations);
     }
 
     #[test]
-    fn tiny_registers(operations in tiny(register_pair())) {
+    fn checkers_agree_on_registers(operations in tiny_history(register_pair())) {
         assert_checkers_agree(&Register, &operations);
     }
 
     #[test]
-    fn tiny_decisions(operations in tiny(decision_pair())) {
+    fn checkers_agree_on_decisions(operations in tiny_history(decision_pair())) {
         assert_checkers_agree(&Decision, &operations);
     }
 
     #[test]
-    fn tiny_files(operations in tiny(file_pair())) {
+    fn checkers_agree_on_files(operations in tiny_history(file_pair())) {
         assert_checkers_agree(&TextFile, &operations);
     }
 
     #[test]
-    fn tiny_boards(operations in tiny(board_pair())) {
+    fn checkers_agree_on_boards(operations in tiny_history(board_pair())) {
         assert_checkers_agree(&Board, &operations);
     }
 
     #[test]
-    fn tiny_locks(operations in tiny(lock_pair())) {
+    fn checkers_agree_on_locks(operations in tiny_history(lock_pair())) {
         assert_checkers_agree(&Lock, &operations);
     }
 
     #[test]
-    fn tiny_sessions(operations in tiny(session_pair())) {
+    fn checkers_agree_on_sessions(operations in tiny_history(session_pair())) {
         // Otherwise the key is an object of its own.
         prop_assume!(operations.iter().any(|operation| matches!(operation.op, Op::PutFor { .. })));
         assert_checkers_agree(&Keys, &operations);
     }
 
     #[test]
-    fn tiny_queues(operations in tiny(queue_pair())) {
+    fn checkers_agree_on_queues(operations in tiny_history(queue_pair())) {
         assert_checkers_agree(&Queue, &operations);
     }
 }
@@ -343,7 +343,7 @@ fn tiny_histories_include_valid_and_invalid_ones() {
     use proptest::test_runner::TestRunner;
 
     let mut runner = TestRunner::deterministic();
-    let strategy = tiny(register_pair());
-    let valid = (0..200).filter(|_| searched(&Register, &strategy.new_tree(&mut runner).unwrap().current())).count();
+    let strategy = tiny_history(register_pair());
+    let valid = (0..200).filter(|_| has_order(&Register, &strategy.new_tree(&mut runner).unwrap().current())).count();
     assert!((20..180).contains(&valid), "{valid} of 200 are valid");
 }

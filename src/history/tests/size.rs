@@ -3,7 +3,7 @@
 use super::*;
 
 /// This many clients write and read in turn, and each write overlaps those of all others.
-fn busy(rounds: usize, clients: usize) -> Vec<Operation> {
+fn concurrent_writes(rounds: usize, clients: usize) -> Vec<Operation> {
     let mut operations = Vec::new();
     let mut position = 0;
     for round in 0..rounds {
@@ -37,7 +37,7 @@ fn abandoned_writes(count: usize) -> Vec<Operation> {
 }
 
 /// Clients append concurrently all the time, and one read at the very end returns the result.
-fn appended(rounds: usize, clients: usize) -> Vec<Operation> {
+fn concurrent_appends(rounds: usize, clients: usize) -> Vec<Operation> {
     let name = || "f".to_owned();
     let mut operations = vec![operation(0, Op::Create { name: name() }, 0, Some((1, Answer::Done)))];
     let mut content = String::new();
@@ -59,50 +59,50 @@ fn appended(rounds: usize, clients: usize) -> Vec<Operation> {
     operations
 }
 
-fn only(report: &Report) -> &ObjectReport {
+fn sole_report(report: &Report) -> &ObjectReport {
     assert_eq!(report.trials.len(), 1);
     &report.trials[0]
 }
 
 #[test]
 fn large_histories_take_few_steps() {
-    let report = check(&history(busy(300, 8)), Options::default()).unwrap();
+    let report = check(&history(concurrent_writes(300, 8)), Options::default()).unwrap();
     assert!(report.is_valid(), "{report:?}");
     let report = check(&history(abandoned_writes(300)), Options::default()).unwrap();
     assert!(report.is_valid(), "{report:?}");
-    let report = check(&history(appended(100, 6)), Options::default()).unwrap();
+    let report = check(&history(concurrent_appends(100, 6)), Options::default()).unwrap();
     assert!(report.is_valid(), "{report:?}");
 }
 
 #[test]
 fn lost_append_is_found_in_long_history() {
-    let mut operations = appended(30, 4);
+    let mut operations = concurrent_appends(30, 4);
     let Some((_, Answer::Content { text })) = &mut operations.last_mut().unwrap().returned else { panic!("no read") };
     *text = text.replace("17-1\n", "");
     let report = check(&history(operations), Options::default()).unwrap();
-    let Verdict::Invalid(witness) = &only(&report).verdict else { panic!("{report:?}") };
+    let Verdict::Invalid(witness) = &sole_report(&report).verdict else { panic!("{report:?}") };
     // The appended line and the read contradict each other, wherever all others are ordered.
     assert_eq!(witness.operations.len(), 2, "{witness}");
     assert_eq!(witness.operations[0].op.texts(), ["17-1\n"], "{witness}");
 }
 
 #[test]
-fn the_budget_ends_a_search() {
+fn search_is_undecided_when_its_budget_runs_out() {
     let options = Options { budget: 100, ..Options::default() };
-    let report = check(&history(busy(300, 8)), options).unwrap();
-    assert_eq!(only(&report).verdict, Verdict::Undecided);
-    assert_eq!(only(&report).steps, 100);
+    let report = check(&history(concurrent_writes(300, 8)), options).unwrap();
+    assert_eq!(sole_report(&report).verdict, Verdict::Undecided);
+    assert_eq!(sole_report(&report).steps, 100);
     assert_eq!(report.undecided().count(), 1);
 }
 
 #[test]
-fn a_witness_is_found_among_many_operations() {
-    let mut operations = busy(40, 4);
+fn small_counterexample_is_found_among_many_operations() {
+    let mut operations = concurrent_writes(40, 4);
     let index = operations.iter().position(|operation| operation.answer() == Some(&found("30-0"))).unwrap();
     operations[index].returned.as_mut().unwrap().1 = found("17-2");
     let report = check(&history(operations), Options::default()).unwrap();
-    let Verdict::Invalid(witness) = &only(&report).verdict else { panic!("{report:?}") };
-    // The counterexample has the stale read, and one earlier read or write that rules out its value.
+    let Verdict::Invalid(witness) = &sole_report(&report).verdict else { panic!("{report:?}") };
+    // The counterexample has the stale read, and a read or write in between that rules out its value.
     assert_eq!(witness.culprit.answer(), Some(&found("17-2")), "{witness}");
     assert!((2..=3).contains(&witness.operations.len()), "{witness}");
     assert_eq!(witness.of, 200);

@@ -112,11 +112,11 @@ fn request_racing_with_shutdown_gets_no_reset() {
     let mut client = fixture.connect_and_call();
     thread::scope(|scope| {
         let closing = scope.spawn(|| fixture.server.close(TIMEOUT));
-        assert!(!client.more().unwrap(), "the end is an end");
+        assert!(!client.fill().unwrap(), "the end is an end");
         // Like a call that was on its way when the server ended the connection.
         client.send(post("late"));
         client.send(post("later"));
-        assert!(!client.more().unwrap(), "and still is");
+        assert!(!client.fill().unwrap(), "and still is");
         closing.join().unwrap();
     });
 }
@@ -135,7 +135,7 @@ fn under_load_every_call_is_answered_in_full_or_not_at_all() {
                     for n in 0_u64.. {
                         client.send(post(&n.to_string()));
                         // The server may have ended its side just before this call arrived.
-                        if client.unread.is_empty() && !client.more().unwrap() {
+                        if client.unread.is_empty() && !client.fill().unwrap() {
                             break;
                         }
                         let answer = client.response(true);
@@ -144,7 +144,7 @@ fn under_load_every_call_is_answered_in_full_or_not_at_all() {
                             started.send(()).unwrap();
                         }
                         if answer.head.contains("Connection: close") {
-                            assert!(!client.more().unwrap(), "nothing follows the last answer");
+                            assert!(!client.fill().unwrap(), "nothing follows the last answer");
                             break;
                         }
                     }

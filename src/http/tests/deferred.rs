@@ -91,7 +91,7 @@ fn a_call_can_learn_that_its_client_is_gone() {
 }
 
 #[test]
-fn the_time_until_a_deferred_reply_is_not_idle() {
+fn idle_timeout_does_not_apply_while_a_reply_is_deferred() {
     let fixture = open(Options { idle_timeout: IDLE, ..long_deadlines() });
     let mut client = fixture.connect();
     client.send(post("later"));

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn small(max_connections: usize) -> Options {
+fn limited_to(max_connections: usize) -> Options {
     Options { max_connections, ..long_deadlines() }
 }
 
@@ -34,8 +34,8 @@ impl Fixture {
 }
 
 #[test]
-fn the_longest_idle_is_evicted() {
-    let fixture = open(small(3));
+fn longest_idle_connection_is_evicted() {
+    let fixture = open(limited_to(3));
     let [mut first, mut second, mut third] = [1, 2, 3].map(|count| {
         let client = fixture.connect_and_call();
         fixture.wait_for_parked(count);
@@ -51,8 +51,8 @@ fn the_longest_idle_is_evicted() {
 }
 
 #[test]
-fn the_slowest_is_evicted_when_none_is_idle() {
-    let fixture = open(small(2));
+fn slowest_connection_is_evicted_when_none_is_idle() {
+    let fixture = open(limited_to(2));
     let head = "POST / HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n";
     let [mut slow, mut fast] = [1, 2].map(|count| {
         let mut client = fixture.connect();
@@ -68,8 +68,8 @@ fn the_slowest_is_evicted_when_none_is_idle() {
 }
 
 #[test]
-fn running_calls_are_not_evicted_and_the_rest_is_503() {
-    let fixture = open(small(2));
+fn new_client_gets_503_when_all_connections_have_running_calls() {
+    let fixture = open(limited_to(2));
     let (mut first, deferred) = fixture.connect_and_wait();
     let (mut second, other) = fixture.connect_and_wait();
     for _ in 0..100 {
@@ -88,7 +88,7 @@ fn running_calls_are_not_evicted_and_the_rest_is_503() {
 
 #[test]
 fn an_evicted_watch_gets_an_early_reply() {
-    let fixture = open(small(2));
+    let fixture = open(limited_to(2));
     let (mut first, deferred) = fixture.connect_and_wait();
     let (hurry, is_hurried) = channel();
     deferred.if_hurried(Box::new(move || hurry.send(()).unwrap()));
@@ -105,7 +105,7 @@ fn an_evicted_watch_gets_an_early_reply() {
 /// A server with 32 slots reserves two more for peers.
 #[test]
 fn peers_get_reserved_slots_and_keep_them() {
-    let fixture = open(small(32));
+    let fixture = open(limited_to(32));
     let running: Vec<_> = (0..32).map(|_| fixture.connect_and_wait()).collect();
     let mut node = fixture.connect();
     assert_eq!(node.call("from a node").0, 200);

@@ -20,7 +20,7 @@ fn coded_post(coding: &str, body: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn gzipped_calls() {
+fn gzipped_request_bodies_are_decoded_or_refused() {
     let good = gzipped(b"hello");
     let mut corrupt = good.clone();
     corrupt[12] ^= 0xff;
@@ -55,7 +55,7 @@ fn gzipped_calls() {
 }
 
 #[test]
-fn gzip_in_chunks_and_up_to_the_limit() {
+fn gzipped_body_may_be_chunked_and_is_limited_in_size() {
     let fixture = open(long_deadlines());
     let mut client = fixture.connect();
     let coded = gzipped(b"hello");

@@ -47,7 +47,7 @@ impl Client {
 
     fn read_until(&mut self, text: &str) {
         while !String::from_utf8_lossy(&self.unread).contains(text) {
-            assert!(self.more().unwrap(), "ended before {text:?}: {:?}", String::from_utf8_lossy(&self.unread));
+            assert!(self.fill().unwrap(), "ended before {text:?}: {:?}", String::from_utf8_lossy(&self.unread));
         }
     }
 }
@@ -86,7 +86,7 @@ fn a_stream_ends_when_the_server_closes() {
     client.read_until("2\n");
     fixture.server.close(TIMEOUT);
     assert_eq!(fixture.server.connections(), 0);
-    while client.more().unwrap() {}
+    while client.fill().unwrap() {}
 }
 
 #[test]

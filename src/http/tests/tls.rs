@@ -71,7 +71,7 @@ fn connect(addr: SocketAddr, config: ClientConfig) -> Stream {
 }
 
 /// Reads one response: its status and its body.
-fn answer(stream: &mut Stream) -> (u16, String) {
+fn read_response(stream: &mut Stream) -> (u16, String) {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         let mut byte = [0];
@@ -94,7 +94,7 @@ fn tls_serves_large_and_pipelined_calls() {
         let large = "x".repeat(3_000_000);
         for body in ["hello", large.as_str(), "again"] {
             stream.write_all(post(body).as_bytes()).unwrap();
-            assert!(answer(&mut stream) == (200, body.to_owned()));
+            assert!(read_response(&mut stream) == (200, body.to_owned()));
         }
         let calls: String = (0..1_000).map(|n| post(&n.to_string())).collect();
         let mut sent = calls.as_bytes();
@@ -103,13 +103,13 @@ fn tls_serves_large_and_pipelined_calls() {
                 stream.write_all(chunk).unwrap();
                 sent = rest;
             }
-            assert_eq!(answer(&mut stream), (200, n.to_string()));
+            assert_eq!(read_response(&mut stream), (200, n.to_string()));
         }
         let own = "POST / HTTP/1.1\r\nHost: localhost\r\nOrigin: https://localhost\r\nContent-Length: 2\r\n\r\nhi";
         stream.write_all(own.as_bytes()).unwrap();
-        assert_eq!(answer(&mut stream).0, 200);
+        assert_eq!(read_response(&mut stream).0, 200);
         stream.write_all(own.replace("https", "http").as_bytes()).unwrap();
-        assert_eq!(answer(&mut stream).0, 403, "a page in the clear is not ours");
+        assert_eq!(read_response(&mut stream).0, 403, "a page in the clear is not ours");
         // Without a `close_notify` this would be an error.
         assert_eq!(stream.read(&mut [0]).unwrap(), 0);
     }
@@ -127,8 +127,8 @@ fn deferred_replies_of_any_size_stay_in_order_across_key_updates() {
         stream.conn.refresh_traffic_keys().unwrap();
         stream.write_all(post("next").as_bytes()).unwrap();
         deferred.send(Reply::xml("x".repeat(bytes)));
-        assert!(answer(&mut stream) == (200, "x".repeat(bytes)));
-        assert_eq!(answer(&mut stream), (200, "next".to_owned()));
+        assert!(read_response(&mut stream) == (200, "x".repeat(bytes)));
+        assert_eq!(read_response(&mut stream), (200, "next".to_owned()));
     }
 }
 
@@ -140,7 +140,7 @@ fn shutdown_sends_close_notify() {
     let mut idle = connect(addr, files.client(&rustls::version::TLS13, false));
     let mut busy = connect(addr, files.client(&rustls::version::TLS12, false));
     idle.write_all(post("hello").as_bytes()).unwrap();
-    assert_eq!(answer(&mut idle).0, 200);
+    assert_eq!(read_response(&mut idle).0, 200);
     busy.write_all(post("wait").as_bytes()).unwrap();
     fixture.entered.recv().unwrap();
     // In one TLS record, which the session already holds when the server reads the first call.
@@ -150,7 +150,7 @@ fn shutdown_sends_close_notify() {
         assert_eq!(idle.read(&mut [0]).unwrap(), 0);
         fixture.resume.send(()).unwrap();
         for body in ["waited", "second", "third"] {
-            assert_eq!(answer(&mut busy), (200, body.to_owned()));
+            assert_eq!(read_response(&mut busy), (200, body.to_owned()));
         }
         assert_eq!(busy.read(&mut [0]).unwrap(), 0);
         closing.join().unwrap();
@@ -162,7 +162,7 @@ fn plaintext_client_gets_a_tls_alert_and_eof() {
     let fixture = open(Files::make().options());
     let mut client = fixture.connect();
     client.send(post(&"x".repeat(100_000)));
-    while client.more().unwrap() {}
+    while client.fill().unwrap() {}
     assert_eq!(client.unread.first(), Some(&21), "an alert: {:?}", client.unread);
     drop(client);
     fixture.wait_for_connections(0);
@@ -197,10 +197,10 @@ fn clients_may_show_a_certificate() {
     let addr = fixture.server.local_addr();
     let mut known = connect(addr, files.client(&rustls::version::TLS13, true));
     known.write_all(post("hello").as_bytes()).unwrap();
-    assert_eq!(answer(&mut known).0, 200);
+    assert_eq!(read_response(&mut known).0, 200);
     let mut unknown = connect(addr, files.client(&rustls::version::TLS13, false));
     unknown.write_all(post("hello").as_bytes()).unwrap();
-    assert_eq!(answer(&mut unknown).0, 200);
+    assert_eq!(read_response(&mut unknown).0, 200);
 }
 
 #[test]
@@ -209,14 +209,14 @@ fn tls_file_errors_name_the_file_and_the_cause() {
     let (certificate, key, client_key) = (files.path("server.pem"), files.path("server.key"), files.path("client.key"));
     fs::write(files.path("empty"), "").unwrap();
     fs::write(files.path("damaged"), "-----BEGIN CERTIFICATE-----\nMII!\n-----END CERTIFICATE-----\n").unwrap();
-    let (missing, empty, damaged) = (files.path("missing"), files.path("empty"), files.path("damaged"));
+    let (missing, empty, corrupt) = (files.path("missing"), files.path("empty"), files.path("damaged"));
     type Kind = fn(&TlsError) -> bool;
     let checks: [(_, _, _, Kind); 6] = [
         (&missing, &key, &missing, |e| matches!(e, TlsError::Unreadable { .. })),
         (&certificate, &missing, &missing, |e| matches!(e, TlsError::Unreadable { .. })),
         (&empty, &key, &empty, |e| matches!(e, TlsError::Missing { .. })),
         (&certificate, &certificate, &certificate, |e| matches!(e, TlsError::Form { .. })),
-        (&damaged, &key, &damaged, |e| matches!(e, TlsError::Damaged { .. })),
+        (&corrupt, &key, &corrupt, |e| matches!(e, TlsError::Damaged { .. })),
         (&certificate, &client_key, &client_key, |e| matches!(e, TlsError::Mismatch { .. })),
     ];
     for (certificate, key, named, is_kind) in checks {
@@ -238,7 +238,7 @@ fn version_1_certificate_is_refused_with_advice() {
 
 /// The files in `tests/data/certificates` are as OpenSSL writes them.
 #[test]
-fn all_kinds_of_keys_and_all_forms_of_files_are_served() {
+fn tls_works_with_all_supported_key_types_and_pem_formats() {
     let made =
         |name: &str| fs::read_to_string(synod_testkit::root().join("tests/data/certificates").join(name)).unwrap();
     let files = Files::make();
@@ -255,7 +255,7 @@ fn all_kinds_of_keys_and_all_forms_of_files_are_served() {
             let fixture = open(files.options());
             let mut stream = connect(fixture.server.local_addr(), files.client(&rustls::version::TLS13, false));
             stream.write_all(post("hello").as_bytes()).unwrap();
-            assert_eq!(answer(&mut stream), (200, "hello".to_owned()), "{key}");
+            assert_eq!(read_response(&mut stream), (200, "hello".to_owned()), "{key}");
         }
     }
 }
@@ -282,7 +282,7 @@ fn certificate_outside_its_validity_period_is_refused() {
 }
 
 #[test]
-fn new_connections_get_a_certificate_that_was_read_again() {
+fn new_connections_get_the_reloaded_certificate() {
     let (files, others) = (Files::make(), Files::make());
     let certified = files.certified();
     let fixture = open(Options { tls: Some(certified.clone()), ..long_deadlines() });
@@ -294,7 +294,7 @@ fn new_connections_get_a_certificate_that_was_read_again() {
     let connect_to = |files: &Files| connect(addr, files.client(&rustls::version::TLS13, false));
     let mut old = connect_to(&files);
     old.write_all(post("hello").as_bytes()).unwrap();
-    assert_eq!(answer(&mut old).0, 200);
+    assert_eq!(read_response(&mut old).0, 200);
 
     fs::copy(others.path("server.pem"), files.path("server.pem")).unwrap();
     assert!(matches!(certified.reload(), Err(TlsError::Mismatch { .. })), "the key is still the old one");
@@ -303,11 +303,11 @@ fn new_connections_get_a_certificate_that_was_read_again() {
     certified.reload().unwrap();
     assert!(say(&mut connect_to(&others)).is_ok() && say(&mut connect_to(&files)).is_err());
     old.write_all(post("again").as_bytes()).unwrap();
-    assert_eq!(answer(&mut old), (200, "again".to_owned()));
+    assert_eq!(read_response(&mut old), (200, "again".to_owned()));
 }
 
 #[test]
-fn the_expiry_is_that_of_the_whole_chain() {
+fn expiry_is_the_earliest_in_the_certificate_chain() {
     let params = |name: &str, year, is_ca| {
         let mut params = CertificateParams::new(vec![name.to_owned()]).unwrap();
         params.distinguished_name.push(rcgen::DnType::CommonName, name);

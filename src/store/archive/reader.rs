@@ -107,7 +107,7 @@ impl ArchiveReader {
         i64::try_from(number).map_or_else(|_| Vec::new(), |number| self.read(BY_NUMBER, [number], most))
     }
 
-    fn numbered(&self, number: u64) -> Option<Known> {
+    fn by_number(&self, number: u64) -> Option<Known> {
         let found = self.numbered_after(number - 1, 1).pop().filter(|stored| stored.number == number);
         if found.is_none() {
             _ = self.failure.set(format!("row {number} of table archive is missing"));
@@ -122,7 +122,7 @@ impl ArchiveReader {
             let (mut rows, mut page, mut bytes) = (statement.query(params)?, Vec::new(), 0);
             while page.len() < most && bytes < PAGE_BYTES {
                 let Some(row) = rows.next()? else { break };
-                let stored = verified(row, generation).ok_or_else(|| corrupt_row(Table::Archive.name()))?;
+                let stored = verify_row(row, generation).ok_or_else(|| corrupt_row(Table::Archive.name()))?;
                 bytes += stored.known.value.as_str().len();
                 page.push(stored);
             }
@@ -137,7 +137,7 @@ impl ArchiveReader {
     }
 }
 
-fn verified(row: &Row<'_>, generation: u64) -> Option<Stored> {
+fn verify_row(row: &Row<'_>, generation: u64) -> Option<Stored> {
     let [number, instance, ballot, value, at, crc, name] =
         std::array::from_fn(|column| row.get_ref(column).unwrap_or(ValueRef::Null));
     let right = Table::Archive.checksum(generation, &[number, instance, ballot, value, at]);
@@ -157,7 +157,7 @@ impl Source for ArchiveReader {
         let unindexed = catalog.1.may_contain(name.as_bytes()).then(|| catalog.1.unindexed.get(name).copied())?;
         drop(catalog);
         match unindexed {
-            Some(number) => self.numbered(number),
+            Some(number) => self.by_number(number),
             None => self.read(by_name!("="), [name], 1).pop().map(|stored| stored.known),
         }
     }
@@ -178,7 +178,7 @@ impl Source for ArchiveReader {
         let unindexed = catalog.1.unindexed.range::<str, _>((first, Bound::Unbounded)).take(PAGE_ROWS);
         let unindexed: Vec<u64> = unindexed.map(|(_, number)| *number).collect();
         drop(catalog);
-        let mut unindexed = unindexed.into_iter().map_while(|number| self.numbered(number)).peekable();
+        let mut unindexed = unindexed.into_iter().map_while(|number| self.by_number(number)).peekable();
         let (mut page, mut bytes) = (Vec::new(), 0);
         // The merge ends with the last indexed row that was read, because others may follow it.
         while page.len() < PAGE_ROWS && bytes < PAGE_BYTES && has_indexed == indexed.peek().is_some() {

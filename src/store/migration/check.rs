@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_write_beyond_the_old_limits_is_found() {
+    fn log_entry_that_exceeds_the_first_release_limits_is_detected() {
         let (mut log, epoch) = (DurableState::default(), Ballot { round: 1, node: NodeId::new(1).unwrap() });
         for (key, value) in [("a", "1"), ("b", "2"), ("a", "long"), ("a", "3")] {
             let action = Action::KvPut { key, value, fence: None };

@@ -101,7 +101,7 @@ fn assert_reads(store: &Sqlite, rows: &[(u64, Known)]) {
 }
 
 #[test]
-fn the_reader_agrees_with_a_list() {
+fn archive_reader_agrees_with_an_in_memory_model() {
     let dir = TempDir::new().unwrap();
     let mut store = open(&dir);
     assert_reads(&store, &[]);
@@ -129,7 +129,7 @@ fn pages_are_bounded_in_bytes() {
 }
 
 #[test]
-fn corrupt_values_leave_holes_and_void_the_cursors() {
+fn corrupt_archived_values_are_dropped_and_peer_cursors_reset() {
     let lost = |number: &u64| [1, 255, 256, 599].contains(number) || (300..570).contains(number);
     for change in ["DELETE FROM archive", "UPDATE archive SET value = ''", "UPDATE archive SET seq = seq + 1000"] {
         let dir = directory(1..600);
@@ -202,7 +202,7 @@ fn names_and_cursors_are_repaired_without_a_peer() {
 }
 
 #[test]
-fn names_are_indexed_in_bulk_and_found_before_that() {
+fn instance_names_are_found_before_and_after_bulk_indexing() {
     let dir = directory(1..300);
     let mut store = open(&dir);
     store.write(&archive_all(298..900), "then", true).unwrap();
@@ -224,7 +224,7 @@ fn names_are_indexed_in_bulk_and_found_before_that() {
 }
 
 #[test]
-fn a_digest_reads_only_names() {
+fn computing_a_digest_reads_only_instance_names() {
     let dir = directory(1..10);
     let mut store = open(&dir);
     load_all(&mut store);
@@ -365,7 +365,7 @@ fn a_full_disk_leaves_the_catalog_unchanged() {
         assert!(matches!(refused, Err(StoreError::NoRoom { .. })), "{refused:?}");
         assert_reads(&store, &model(1..10));
     }
-    assert_eq!(load_dir(killed(dir.path()).path()), before);
+    assert_eq!(load_dir(crash_copy(dir.path()).path()), before);
     store.limit_pages(None);
     store.write(&archive_all(11..300), "now", true).unwrap();
     assert_reads(&store, &model(1..300));

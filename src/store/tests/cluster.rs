@@ -159,7 +159,7 @@ impl Cluster {
     }
 
     /// Advances time until all nodes have recovered or the limit is reached. Returns the parts that are still missing.
-    pub(super) fn settle(&mut self) -> Vec<String> {
+    pub(super) fn await_recovery(&mut self) -> Vec<String> {
         for _ in 0..SETTLE_TICKS {
             if self.is_settled() {
                 break;
@@ -168,11 +168,11 @@ impl Cluster {
         }
         // Time for state that spreads in the background.
         (0..120).for_each(|_| self.tick());
-        self.missing()
+        self.missing_parts()
     }
 
     /// The names of the parts that nodes report as missing.
-    fn missing(&self) -> Vec<String> {
+    fn missing_parts(&self) -> Vec<String> {
         let mut missing = Vec::new();
         for Node { id, host, .. } in &self.nodes {
             let status = host.memory_status();
@@ -311,22 +311,22 @@ fn subdirectories(root: &Path, name: &str) -> Vec<PathBuf> {
 impl ClusterFixture {
     /// Nodes that keep the state of all instances, as in a lab.
     pub(super) fn new() -> Self {
-        Self::with(paxos::Options::default())
+        Self::with_options(paxos::Options::default())
     }
 
     /// Nodes that use the fast ballot and the archive, as in production.
     pub(super) fn archiving() -> Self {
-        Self::with(paxos::Options::default().for_service())
+        Self::with_options(paxos::Options::default().for_service())
     }
 
-    fn with(paxos: paxos::Options) -> Self {
+    fn with_options(paxos: paxos::Options) -> Self {
         let root = TempDir::new().unwrap();
         let [now, earlier, last] = ["now", "earlier", "last"].map(|name| subdirectories(root.path(), name));
         now.iter().for_each(|dir| fs::create_dir_all(dir).unwrap());
         let mut written = Written::default();
         for time in 1..=3 {
             let mut cluster = Cluster::start(&now, time == 1, paxos).unwrap();
-            assert_eq!(cluster.settle(), Vec::<String>::new());
+            assert_eq!(cluster.await_recovery(), Vec::<String>::new());
             write(&mut cluster, &mut written, time);
             // Waits until every replica in the hash table has reached its owner.
             (0..1500).for_each(|_| cluster.tick());
@@ -471,7 +471,7 @@ pub(super) fn run_with_fault(
     }
     // A node that refuses to start gives its reason, and leaves its directory unchanged.
     let Ok(mut cluster) = Cluster::start(&dirs, false, fixture.paxos) else { return Some(Ok(End::Refused)) };
-    let missing = cluster.settle();
+    let missing = cluster.await_recovery();
     let ended = read_and_write(&mut cluster, fixture).and_then(|refused| match (refused.first(), missing.first()) {
         (None, None) => Ok(End::Repaired),
         (_, Some(_)) => Ok(End::Refused),

@@ -11,7 +11,7 @@ use super::super::sqlite::Sqlite;
 use super::*;
 
 /// The next record that a node in this state may write; `kind` and `size` select it.
-fn next(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
+fn next_record(durable: &Durable, kind: u8, size: u8) -> Option<Record> {
     let log = &durable.log;
     let round = log.promised.map_or(1, |epoch| epoch.round + u64::from(size % 3));
     let epoch = Ballot { round, node: id(8000 + u32::from(size % 3)) };
@@ -104,7 +104,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(96))]
     #[test]
     #[ignore = "slow"]
-    fn records_of_all_kinds_are_kept(
+    fn records_of_all_kinds_survive_restarts(
         choices in prop::collection::vec(any::<(u8, u8, bool)>(), 0..80), batch in 1..6_usize, restarts in any::<u16>()
     ) {
         let dir = TempDir::new().unwrap();
@@ -114,7 +114,7 @@ proptest! {
             let mut state = memory.load().unwrap();
             let mut records = Vec::new();
             for &(kind, size, _) in choices {
-                if let Some(record) = next(&state, kind, size) {
+                if let Some(record) = next_record(&state, kind, size) {
                     state.apply(&record);
                     records.push(record);
                 }
@@ -129,7 +129,7 @@ proptest! {
                 prop_assert_eq!(as_kept(load_all(&mut store), &expected), expected);
             } else if restarts >> (at % 16) & 3 == 2 {
                 // The files as SIGKILL leaves them.
-                let killed = killed(dir.path());
+                let killed = crash_copy(dir.path());
                 let expected = memory.load().unwrap();
                 let found = load_dir(killed.path());
                 prop_assert_eq!(as_kept(found, &expected), expected);
@@ -159,12 +159,12 @@ fn any_wal_truncation_recovers_consistent_state() {
     let mut states = vec![memory.load().unwrap()];
     let all = (0..60_u8).map(|at| (at.wrapping_mul(7), at.wrapping_mul(11)));
     for (kind, size) in all {
-        let Some(record) = next(&memory.load().unwrap(), kind, size) else { continue };
+        let Some(record) = next_record(&memory.load().unwrap(), kind, size) else { continue };
         memory.write(std::slice::from_ref(&record), "now", true).unwrap();
         store.write(&[record], "now", true).unwrap();
         states.push(memory.load().unwrap());
     }
-    let files = killed(dir.path());
+    let files = crash_copy(dir.path());
     let wal = std::fs::read(files.path().join("node.db-wal")).unwrap();
     let mut ends = vec![32];
     let end = end_of_frames(&wal);

@@ -76,7 +76,7 @@ const FAULTS: [Fault; 4] = [Fault::Flipped, Fault::Zeroed, Fault::RolledBack, Fa
 
 impl Fault {
     /// Corrupts a page; `false` if that changes nothing.
-    fn to_page(self, dir: &Path, page: usize, earlier: &Path) -> bool {
+    fn corrupt_page(self, dir: &Path, page: usize, earlier: &Path) -> bool {
         let path = dir.join("node.db");
         let before = fs::read(&path).unwrap();
         let mut bytes = before.clone();
@@ -105,7 +105,7 @@ fn pages(fixture: &ClusterFixture, faults: &[Fault]) -> Tally {
                 let ended = run_with_fault(fixture, |dirs| {
                     let fault = |&(node, further): &(usize, usize)| {
                         let page = (page + further) % count(node);
-                        fault.to_page(&dirs[node], page, &fixture.databases(node).1)
+                        fault.corrupt_page(&dirs[node], page, &fixture.databases(node).1)
                     };
                     targets.iter().map(fault).fold(false, |some, one| some | one)
                 });
@@ -192,7 +192,7 @@ impl Table {
         statement.query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect()
     }
 
-    fn fault(&self, fault: Fault, dir: &Path, row: &str, earlier: &Path) -> bool {
+    fn corrupt_row(&self, fault: Fault, dir: &Path, row: &str, earlier: &Path) -> bool {
         let connection = Connection::open(dir.join("node.db")).unwrap();
         let name = &self.name;
         let first = &self.others[0];
@@ -238,7 +238,7 @@ fn rows(fixture: &ClusterFixture, faults: &[Fault], is_wanted: fn(&str) -> bool)
                             let Some(row) = rows[node].get((number + further) % rows[node].len().max(1)) else {
                                 return false;
                             };
-                            table.fault(*fault, &dirs[node], row, &fixture.databases(node).1)
+                            table.corrupt_row(*fault, &dirs[node], row, &fixture.databases(node).1)
                         };
                         targets.iter().map(fault).fold(false, |some, one| some | one)
                     });

@@ -186,11 +186,11 @@ fn databases_are_written_and_read_as_recorded() {
     for format in 5..=FORMAT {
         let written = TempDir::new().unwrap();
         write(written.path(), &records(format));
-        assert_eq!(load(restored(format).path()), load(written.path()), "format {format}");
+        assert_eq!(load(restore_format(format).path()), load(written.path()), "format {format}");
     }
 }
 
-fn restored(format: i64) -> TempDir {
+fn restore_format(format: i64) -> TempDir {
     let (dir, file) = (TempDir::new().unwrap(), format!("tests/data/record/node_{format}.sql"));
     restore(dir.path(), &fs::read_to_string(synod_testkit::root().join(file)).unwrap());
     dir
@@ -198,7 +198,7 @@ fn restored(format: i64) -> TempDir {
 
 #[test]
 fn the_seal_of_format_7_still_matches_after_the_migration() {
-    let dir = restored(7);
+    let dir = restore_format(7);
     let seal = fs::read(dir.path().join("seal")).unwrap();
     let expected = load_dir(dir.path()).recovery.forgotten;
     // The present format has two more numbers before the checksum.
@@ -209,8 +209,8 @@ fn the_seal_of_format_7_still_matches_after_the_migration() {
 }
 
 #[test]
-fn the_original_of_format_7_is_a_complete_directory() {
-    let dir = restored(7);
+fn migration_from_format_7_keeps_a_complete_copy_of_the_original() {
+    let dir = restore_format(7);
     cluster_file::write(dir.path(), &Default::default()).unwrap();
     let expected = load(dir.path());
     let original = dir.path().join("before-upgrade");
@@ -225,10 +225,10 @@ fn a_corrupt_directory_of_format_7_is_not_migrated() {
         let error = Sqlite::open(dir, id(8000)).unwrap_err();
         assert!(matches!(&error, StoreError::Migration { found: 7, why, .. } if why.contains(reason)), "{error}");
     };
-    let dir = restored(7);
+    let dir = restore_format(7);
     Connection::open(dir.path().join("node.db")).unwrap().execute("DELETE FROM decided", []).unwrap();
     assert_refused(dir.path(), "decided: rows are missing");
-    let dir = restored(7);
+    let dir = restore_format(7);
     fs::write(dir.path().join("state-1"), "").unwrap();
     assert_refused(dir.path(), "snapshot");
 }

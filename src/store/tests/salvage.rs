@@ -73,10 +73,10 @@ impl Row {
 
     /// The slots that are lost from these bytes. Every surviving entry must be the original of its slot.
     #[track_caller]
-    fn lost(&self, bytes: &[u8], accepted: Option<Ballot>) -> Vec<u64> {
+    fn lost_slots(&self, bytes: &[u8], accepted: Option<Ballot>) -> Vec<u64> {
         let link = |slot| (slot, self.log.hash_at(slot).unwrap());
         let (mut lost, mut end) = (Vec::new(), BASE);
-        for Run { start, entries } in entry_salvage::runs(bytes, link(BASE), link(self.log.length()), accepted) {
+        for Run { start, entries } in entry_salvage::intact_runs(bytes, link(BASE), link(self.log.length()), accepted) {
             assert!(start.0 >= end && start == link(start.0), "a run after slot {}", start.0);
             assert_eq!(entries, self.log.page(start.0, entries.len(), usize::MAX));
             lost.extend(end + 1..=start.0);
@@ -88,7 +88,7 @@ impl Row {
 }
 
 #[test]
-fn a_flipped_bit_loses_only_a_corrupt_command() {
+fn flipped_bit_loses_an_entry_only_if_it_is_in_the_command() {
     let row = Row::mixed();
     for slot in row.slots() {
         for offset in 0..row.offset(slot + 1) - row.offset(slot) {
@@ -96,7 +96,7 @@ fn a_flipped_bit_loses_only_a_corrupt_command() {
                 let mut bytes = row.bytes.clone();
                 bytes[row.offset(slot) + offset] ^= 1 << bit;
                 let expected = if offset < LENGTH.end { vec![] } else { vec![slot] };
-                assert_eq!(row.lost(&bytes, None), expected, "slot {slot}, byte {offset}, bit {bit}");
+                assert_eq!(row.lost_slots(&bytes, None), expected, "slot {slot}, byte {offset}, bit {bit}");
             }
         }
     }
@@ -106,7 +106,7 @@ fn a_flipped_bit_loses_only_a_corrupt_command() {
 fn several_corrupt_entries_lose_only_themselves() {
     let row = Row::uniform();
     let (command, hash, length) = (LENGTH.end, HASH.start, LENGTH.start);
-    let lost = |flips: &[(u64, usize)]| row.lost(&row.flipped(flips), None);
+    let lost = |flips: &[(u64, usize)]| row.lost_slots(&row.flipped(flips), None);
     assert_eq!(
         lost(&[(3, command), (5, EPOCH.start), (5, EPOCH.end - 1), (12, command), (22, command)]),
         [3, 5, 12, 22]
@@ -123,7 +123,7 @@ fn a_zeroed_range_keeps_the_prefix_and_the_suffix() {
     let zeroed = |range: Range<usize>| {
         let mut bytes = row.bytes.clone();
         bytes[range].fill(0);
-        row.lost(&bytes, Some(epoch(1)))
+        row.lost_slots(&bytes, Some(epoch(1)))
     };
     assert_eq!(zeroed(row.offset(7) + 30..row.offset(10) + EPOCH.end), [7, 8, 9, 10]);
     assert_eq!(zeroed(row.offset(7)..row.offset(10) + 30), [7, 8, 9, 10, 11]);
@@ -136,13 +136,13 @@ fn a_zeroed_range_keeps_the_prefix_and_the_suffix() {
 fn removed_repeated_and_foreign_entries_shift_no_slot() {
     let row = Row::uniform();
     let part = |slots: Range<u64>| &row.bytes[row.offset(slots.start)..row.offset(slots.end)];
-    assert_eq!(row.lost(&[part(3..8), part(11..23)].concat(), None), [8, 9, 10, 11]);
-    assert!(row.lost(&[part(3..12), part(6..23)].concat(), None).is_empty());
+    assert_eq!(row.lost_slots(&[part(3..8), part(11..23)].concat(), None), [8, 9, 10, 11]);
+    assert!(row.lost_slots(&[part(3..12), part(6..23)].concat(), None).is_empty());
     // A misdirected page from a row of the same shape.
     let other = Row::of((0..20).map(|number| (1, service(format!("foreign {number:02}").as_bytes()))));
     let (mut bytes, page) = (row.bytes.clone(), row.offset(8) + 5..row.offset(14) + 28);
     bytes[page.clone()].copy_from_slice(&other.bytes[page]);
-    assert_eq!(row.lost(&bytes, None), Vec::from_iter(8..=15));
+    assert_eq!(row.lost_slots(&bytes, None), Vec::from_iter(8..=15));
 }
 
 #[test]
@@ -151,17 +151,17 @@ fn a_stale_page_does_not_revive_replaced_entries() {
     let (stale, row) = (branch(1), branch(2));
     for end in [row.offset(15) + 28, row.bytes.len()] {
         let bytes = [&stale.bytes[..end], &row.bytes[end..]].concat();
-        assert!(row.lost(&bytes, Some(epoch(2))).contains(&8));
+        assert!(row.lost_slots(&bytes, Some(epoch(2))).contains(&8));
     }
 }
 
 #[test]
-fn a_command_full_of_plausible_headers_exhausts_only_the_budget() {
+fn salvage_work_is_bounded_for_a_command_full_of_fake_headers() {
     // At every fourth offset, a header with a length of 256 KiB: 16 GiB to hash without a budget.
     let headers = (1_u32 << 18).to_le_bytes().repeat(1 << 17);
     let row =
         Row::of([service(b"a"), service(&headers), service(b"b"), service(b"c"), service(b"d")].map(|it| (1, it)));
-    let lost = row.lost(&row.flipped(&[(4, LENGTH.start)]), None);
+    let lost = row.lost_slots(&row.flipped(&[(4, LENGTH.start)]), None);
     assert!(lost.iter().all(|slot| (4..=5).contains(slot)), "{lost:?}");
 }
 
@@ -178,7 +178,7 @@ proptest! {
                 bytes[offset..].iter_mut().zip(garbage).for_each(|(byte, garbage)| *byte = *garbage);
             }
             bytes.truncate(cut.map_or(usize::MAX, |cut| cut.index(bytes.len())));
-            row.lost(&bytes, Some(epoch(2)));
+            row.lost_slots(&bytes, Some(epoch(2)));
         }
     }
 }
@@ -318,7 +318,7 @@ fn replaced_entries_are_not_committed_if_the_epoch_is_stale_too() {
 }
 
 #[test]
-fn the_batch_of_a_repair_still_counts_after_its_row_is_compacted() {
+fn batch_count_includes_a_gap_fill_after_its_row_is_compacted() {
     let (dir, row) = (TempDir::new().unwrap(), Row::uniform());
     let entry = |slot: u64| row.log.page(slot - 1, 1, usize::MAX);
     let write = |record| open(dir.path()).0.write(&[Record::Log(record)], "now", true).unwrap();

@@ -18,7 +18,7 @@ fn write(store: &mut Sqlite, record: LogRecord) {
 }
 
 /// A store with a row for each entry.
-fn filled(dir: &Path) -> (Sqlite, Entries) {
+fn store_with_log(dir: &Path) -> (Sqlite, Entries) {
     let mut store = Sqlite::open(dir, id(8000)).unwrap();
     let epoch = Ballot { round: 1, node: id(8000) };
     let mut entries = Entries::default();
@@ -35,8 +35,8 @@ fn snapshot(entries: &Entries, slot: u64, text: &str) -> Snapshot {
     Snapshot { slot, hash: entries.hash_at(slot).unwrap(), state: state(text), members: None }
 }
 
-fn found(dir: &Path) -> Option<Snapshot> {
-    let copy = killed(dir);
+fn load_snapshot(dir: &Path) -> Option<Snapshot> {
+    let copy = crash_copy(dir);
     let durable = Sqlite::open(copy.path(), id(8000)).unwrap().load().unwrap();
     assert!(durable.recovery.damages.is_empty(), "{:?}", durable.recovery);
     assert_eq!(durable.log.length(), ENTRIES);
@@ -47,17 +47,17 @@ fn found(dir: &Path) -> Option<Snapshot> {
 #[test]
 fn a_crash_leaves_the_old_state_or_the_new_one() {
     let dir = TempDir::new().unwrap();
-    let (mut store, entries) = filled(dir.path());
+    let (mut store, entries) = store_with_log(dir.path());
     let mut last = None;
     for slot in 1..=30 {
         let snapshot = snapshot(&entries, slot, &slot.to_string().repeat(500));
         if slot % 3 > 0 {
             store.state_writer()(&snapshot.state).unwrap();
-            assert_eq!(found(dir.path()), last, "there is no record yet");
+            assert_eq!(load_snapshot(dir.path()), last, "there is no record yet");
         }
         write(&mut store, LogRecord::Compact { snapshot: snapshot.clone(), through: 0 });
         last = Some(snapshot);
-        assert_eq!(found(dir.path()), last);
+        assert_eq!(load_snapshot(dir.path()), last);
         if slot % 7 == 0 {
             drop(store);
             store = Sqlite::open(dir.path(), id(8000)).unwrap();
@@ -75,7 +75,7 @@ fn a_crash_leaves_the_old_state_or_the_new_one() {
 #[test]
 fn compacted_rows_are_deleted_incrementally() {
     let dir = TempDir::new().unwrap();
-    let (mut store, entries) = filled(dir.path());
+    let (mut store, entries) = store_with_log(dir.path());
     let reader = Connection::open(dir.path().join("node.db")).unwrap();
     let rows = || reader.query_row("SELECT count(*) FROM log", [], |row| row.get::<_, i64>(0)).unwrap();
     assert_eq!(rows(), ENTRIES.cast_signed());
@@ -138,7 +138,7 @@ fn large_state(keys: u64) -> Services {
 #[test]
 fn installing_a_streamed_snapshot_writes_only_the_remainder() {
     let dir = TempDir::new().unwrap();
-    let (mut store, entries) = filled(dir.path());
+    let (mut store, entries) = store_with_log(dir.path());
     write(&mut store, LogRecord::Compact { snapshot: snapshot(&entries, 9, &"old".repeat(500)), through: 0 });
     let newest = || snapshot_files::files(dir.path()).unwrap().into_iter().max().unwrap();
     let (before, _) = newest();
@@ -153,7 +153,7 @@ fn installing_a_streamed_snapshot_writes_only_the_remainder() {
         lengths.push(std::fs::metadata(file).unwrap().len());
         next = page.next;
     }
-    assert_eq!(found(dir.path()).unwrap().slot, 9, "there is no record yet");
+    assert_eq!(load_snapshot(dir.path()).unwrap().slot, 9, "there is no record yet");
     let (parts, epoch) = (*lengths.last().unwrap(), Ballot { round: 2, node: id(8001) });
     let snapshot = Snapshot { slot: 5000, hash: 7, state: builder.finish().unwrap(), members: None };
     write(&mut store, LogRecord::Install { epoch, snapshot: snapshot.clone(), entries: Vec::new() });
@@ -162,7 +162,7 @@ fn installing_a_streamed_snapshot_writes_only_the_remainder() {
     state.write(&Services::default(), FilePosition::default(), &mut whole).unwrap();
     let (whole, rest) = (whole.len() as u64, all - parts);
     assert!(lengths.len() > 10 && all < 2 * whole && rest + parts / 2 < whole, "{lengths:?}, {rest} of {whole}");
-    let copy = killed(dir.path());
+    let copy = crash_copy(dir.path());
     let durable = Sqlite::open(copy.path(), id(8000)).unwrap().load().unwrap();
     assert_eq!((durable.log.length(), durable.log.snapshot), (5000, Some(snapshot)));
 }

@@ -9,7 +9,7 @@ fn check(rows: &[(&str, Value)]) {
 }
 
 #[test]
-fn ints() {
+fn integer_forms_are_accepted() {
     check(&[
         ("<int>5</int>", Value::Int(5)),
         ("<i1>-5</i1>", Value::Int(-5)),
@@ -34,7 +34,7 @@ fn ints() {
 }
 
 #[test]
-fn booleans_and_doubles() {
+fn boolean_and_double_forms_are_accepted() {
     check(&[
         ("<boolean>0</boolean>", Value::Boolean(false)),
         ("<boolean>1</boolean>", Value::Boolean(true)),
@@ -52,7 +52,7 @@ fn booleans_and_doubles() {
 }
 
 #[test]
-fn strings() {
+fn string_forms_are_accepted() {
     check(&[
         ("<string>x</string>", string("x")),
         ("<string/>", string("")),
@@ -86,7 +86,7 @@ fn untyped_values_are_strings() {
 }
 
 #[test]
-fn dates() {
+fn date_forms_are_accepted_and_canonicalized() {
     let rows = [
         ("19980717T14:08:55", "19980717T14:08:55"),
         ("1998-07-17T14:08:55", "19980717T14:08:55"),
@@ -166,7 +166,7 @@ fn vendor_types_are_accepted_or_named_in_the_fault() {
 }
 
 #[test]
-fn base64() {
+fn base64_forms_are_accepted() {
     let bytes = |text: &str| Value::Base64(text.into());
     check(&[
         ("<base64>aGVsbG8=</base64>", bytes("hello")),
@@ -178,7 +178,7 @@ fn base64() {
 }
 
 #[test]
-fn arrays() {
+fn array_forms_are_accepted() {
     let numbers = Value::Array(vec![Value::Int(1), Value::Int(2)]);
     check(&[
         ("<array/>", Value::Array(vec![])),
@@ -194,7 +194,7 @@ fn arrays() {
 }
 
 #[test]
-fn structs() {
+fn struct_forms_are_accepted() {
     let one = Value::Struct([("a".to_owned(), Value::Int(1))].into());
     check(&[
         ("<struct/>", Value::Struct([].into())),
@@ -211,7 +211,7 @@ fn structs() {
 }
 
 #[test]
-fn nil() {
+fn nil_forms_are_accepted() {
     check(&[
         ("<nil/>", Value::Nil),
         ("<nil></nil>", Value::Nil),
@@ -221,7 +221,7 @@ fn nil() {
 }
 
 #[test]
-fn names_and_params() {
+fn method_name_and_params_forms_are_accepted() {
     for (name, expected) in [("a.b_c:d/9", "a.b_c:d/9"), ("\n m \t", "m"), ("&#109;", "m")] {
         let body = format!("<methodCall><methodName>{name}</methodName></methodCall>");
         let call = Call::parse(&body, &Limits::default()).unwrap();
@@ -249,7 +249,7 @@ fn prolog_and_trailing_comments_are_accepted() {
 }
 
 #[test]
-fn encodings() {
+fn supported_character_encodings_are_decoded() {
     let declared = |name: &str, value: &str| {
         format!("<?xml version=\"1.0\" encoding=\"{name}\"?>{}", call_with(&format!("<value>{value}</value>")))
     };

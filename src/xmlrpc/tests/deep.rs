@@ -76,7 +76,7 @@ fn value_at_the_depth_limit_round_trips() {
 }
 
 #[test]
-fn deep_values_drop_and_are_not_written() {
+fn deeply_nested_values_drop_safely_and_cannot_be_encoded() {
     on_a_small_stack(|| {
         for value in [arrays(LEVELS), structs(LEVELS)] {
             let mut out = Vec::new();

@@ -25,7 +25,7 @@ fn check<T: Serialize>(value: T, expected: &str) {
 }
 
 #[test]
-fn scalars() {
+fn scalars_are_written_in_canonical_form() {
     check(0, "<int>0</int>");
     check(-1i8, "<int>-1</int>");
     check(u8::MAX, "<int>255</int>");
@@ -74,7 +74,7 @@ enum Kind {
 }
 
 #[test]
-fn compounds() {
+fn arrays_and_structs_are_written_in_canonical_form() {
     check([1, 2], "<array><data><value><int>1</int></value><value><int>2</int></value></data></array>");
     check(Vec::<i32>::new(), "<array><data></data></array>");
     check((1, "a"), "<array><data><value><int>1</int></value><value><string>a</string></value></data></array>");
@@ -101,7 +101,7 @@ fn compounds() {
 }
 
 #[test]
-fn refused() {
+fn unrepresentable_values_are_refused() {
     fn check<T: Serialize>(value: T, expected: EncodeError) {
         assert_eq!(inner(value).unwrap_err(), expected);
     }
@@ -121,7 +121,7 @@ fn refused() {
 }
 
 #[test]
-fn nil_where_allowed() {
+fn nil_is_written_if_the_response_allows_it() {
     let mut out = Vec::new();
     to_response_with_nil(&(Value::Nil, None::<i32>, BTreeMap::from([("a", None::<i32>)])), &mut out).unwrap();
     assert!(
@@ -132,7 +132,7 @@ fn nil_where_allowed() {
 }
 
 #[test]
-fn calls() {
+fn calls_are_written_in_canonical_form() {
     fn check<P: Serialize + ?Sized>(params: &P, expected: &str) {
         let mut out = Vec::new();
         to_call("a.b", params, &mut out).unwrap();
@@ -160,7 +160,7 @@ fn calls() {
 }
 
 #[test]
-fn faults() {
+fn faults_are_written_in_canonical_form() {
     let mut out = Vec::new();
     to_fault(&Fault { code: -32602, string: "a<\u{0}\u{ffff}".into() }, &mut out);
     assert_eq!(
@@ -175,7 +175,7 @@ fn faults() {
 }
 
 #[test]
-fn fragments() {
+fn fragments_are_written_in_canonical_form() {
     for (value, text) in [
         (Value::Int(5), "<int>5</int>"),
         (Value::Nil, "<nil/>"),

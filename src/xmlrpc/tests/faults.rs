@@ -25,7 +25,7 @@ fn check_values(expected: i32, inners: &[&str]) {
 const M: &str = "<methodCall><methodName>m</methodName></methodCall>";
 
 #[test]
-fn not_well_formed() {
+fn malformed_xml_is_a_parse_error() {
     check(
         -32700,
         &[
@@ -89,7 +89,7 @@ fn document_errors_take_precedence_over_type_errors() {
 }
 
 #[test]
-fn encodings_and_characters() {
+fn unsupported_encodings_and_illegal_characters_are_refused() {
     let declared = |name: &str| format!("<?xml version=\"1.0\" encoding=\"{name}\"?>{M}");
     check(-32701, &[&declared("windows-1252"), &declared("EBCDIC"), &declared("UTF-16"), &declared("")]);
     let utf16: Vec<u8> = M.encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -120,7 +120,7 @@ fn encodings_and_characters() {
 }
 
 #[test]
-fn not_xml_rpc() {
+fn xml_that_is_not_xml_rpc_is_an_invalid_request() {
     check(
         -32600,
         &[
@@ -176,7 +176,7 @@ fn not_xml_rpc() {
 }
 
 #[test]
-fn duplicate_members() {
+fn duplicate_struct_members_are_refused() {
     let member = |name: &str| format!("<member><name>{name}</name><value/></member>");
     for count in [1, 2, 15, 16, 17, 40] {
         let names: String = (0..count).map(|i| member(&format!("n{i}"))).collect();
@@ -196,7 +196,7 @@ fn duplicate_members() {
 }
 
 #[test]
-fn wrong_values() {
+fn invalid_scalar_values_are_refused() {
     check_values(
         -32602,
         &[
@@ -251,7 +251,7 @@ fn wrong_values() {
 }
 
 #[test]
-fn limits_have_their_own_texts() {
+fn each_exceeded_limit_has_its_own_fault_message() {
     let limits = Limits { body_bytes: 2000, depth: 3, values: 5 };
     let fault = |body: &str| {
         let fault = Fault::from(decode_bytes::<Vec<Value>>(body.as_bytes(), &limits).unwrap_err());
@@ -270,7 +270,7 @@ fn limits_have_their_own_texts() {
 }
 
 #[test]
-fn skipping_checks_the_document() {
+fn skipping_parameters_still_validates_the_document() {
     for (value, expected) in [
         ("<value><int>not checked</int></value>", None),
         ("<value><foo/></value>", Some(-32600)),

@@ -31,7 +31,7 @@ struct Wrapped(Option<i32>);
 const ONE: &str = "<int>1</int>";
 
 #[test]
-fn missing_and_extra() {
+fn missing_and_surplus_parameters_are_checked() {
     check::<(i32, String)>(&[ONE, "x"], Ok((1, "x".into())));
     check::<(i32, Option<String>)>(&[ONE], Ok((1, None)));
     check::<(i32, Option<String>)>(&[ONE, "x"], Ok((1, Some("x".into()))));

@@ -62,7 +62,7 @@ fn reference_text(document: &str) -> String {
 
 proptest! {
     #[test]
-    fn values(value in any_value()) {
+    fn any_value_round_trips(value in any_value()) {
         let mut out = Vec::new();
         to_response_with_nil(&value, &mut out).unwrap();
         prop_assert!(!out.contains(&b'\r'));
@@ -108,7 +108,7 @@ proptest! {
     }
 
     #[test]
-    fn noise_never_panics(body in vec(any::<u8>(), 0..200), at in any::<prop::sample::Index>(), cut in any::<prop::sample::Index>()) {
+    fn garbage_never_panics(body in vec(any::<u8>(), 0..200), at in any::<prop::sample::Index>(), cut in any::<prop::sample::Index>()) {
         let limits = Limits::default();
         let _ = decode_bytes::<Vec<Value>>(&body, &limits);
         // A valid call with garbage in the middle, and a truncated one.

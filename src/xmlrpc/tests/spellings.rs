@@ -195,7 +195,7 @@ fn encoded(document: &str, choice: u8) -> Vec<u8> {
 }
 
 /// Checks that reading `document` as a `T` gives the same as reading a [`Value`] first. `None` if it fails.
-fn agree<T: DeserializeOwned + PartialEq + Debug>(document: &str) -> Option<T> {
+fn read_both_ways<T: DeserializeOwned + PartialEq + Debug>(document: &str) -> Option<T> {
     let at_once = decode::<(T,)>(document);
     let in_two = decode::<(Value,)>(document).and_then(|(value,)| T::deserialize(value));
     match (at_once, in_two) {
@@ -245,36 +245,36 @@ enum Either {
 
 /// Reads a document as each of several types.
 fn agree_on_all_types(document: &str) {
-    agree::<Value>(document);
-    agree::<i8>(document);
-    agree::<u8>(document);
-    agree::<i32>(document);
-    agree::<u32>(document);
-    agree::<i64>(document);
-    agree::<u64>(document);
-    agree::<f32>(document);
-    agree::<f64>(document);
-    agree::<bool>(document);
-    agree::<char>(document);
-    agree::<String>(document);
-    agree::<Bytes>(document);
-    agree::<DateTime>(document);
-    agree::<()>(document);
-    agree::<Option<i64>>(document);
-    agree::<Option<Option<String>>>(document);
-    agree::<Vec<Value>>(document);
-    agree::<Vec<Option<i64>>>(document);
-    agree::<Vec<Either>>(document);
-    agree::<(i64, Option<String>)>(document);
-    agree::<(Value,)>(document);
-    agree::<BTreeMap<String, Value>>(document);
-    agree::<BTreeMap<String, i64>>(document);
-    agree::<BTreeMap<Option<String>, f64>>(document);
-    agree::<Point>(document);
-    agree::<Strict>(document);
-    agree::<Word>(document);
-    agree::<Either>(document);
-    agree::<Box<Either>>(document);
+    read_both_ways::<Value>(document);
+    read_both_ways::<i8>(document);
+    read_both_ways::<u8>(document);
+    read_both_ways::<i32>(document);
+    read_both_ways::<u32>(document);
+    read_both_ways::<i64>(document);
+    read_both_ways::<u64>(document);
+    read_both_ways::<f32>(document);
+    read_both_ways::<f64>(document);
+    read_both_ways::<bool>(document);
+    read_both_ways::<char>(document);
+    read_both_ways::<String>(document);
+    read_both_ways::<Bytes>(document);
+    read_both_ways::<DateTime>(document);
+    read_both_ways::<()>(document);
+    read_both_ways::<Option<i64>>(document);
+    read_both_ways::<Option<Option<String>>>(document);
+    read_both_ways::<Vec<Value>>(document);
+    read_both_ways::<Vec<Option<i64>>>(document);
+    read_both_ways::<Vec<Either>>(document);
+    read_both_ways::<(i64, Option<String>)>(document);
+    read_both_ways::<(Value,)>(document);
+    read_both_ways::<BTreeMap<String, Value>>(document);
+    read_both_ways::<BTreeMap<String, i64>>(document);
+    read_both_ways::<BTreeMap<Option<String>, f64>>(document);
+    read_both_ways::<Point>(document);
+    read_both_ways::<Strict>(document);
+    read_both_ways::<Word>(document);
+    read_both_ways::<Either>(document);
+    read_both_ways::<Box<Either>>(document);
 }
 
 /// Values that fit the types above, which random values would seldom do.
@@ -318,7 +318,7 @@ const EDGE_CASES: [&str; 16] = [
 
 proptest! {
     #[test]
-    fn every_spelling_means_the_same(
+    fn every_spelling_decodes_to_the_same_value(
         params in vec(any_value(), 0..4), choices in vec(any::<u8>(), 1..60), encoding in any::<u8>(),
     ) {
         let limits = Limits::default();
@@ -334,7 +334,7 @@ proptest! {
     }
 
     #[test]
-    fn every_value_passes_through_a_call(params in vec(any_value(), 0..4)) {
+    fn every_value_round_trips_through_a_call(params in vec(any_value(), 0..4)) {
         let mut out = Vec::new();
         match to_call("m", &params, &mut out) {
             Ok(()) => prop_assert_eq!(decode_bytes::<Vec<Value>>(&out, &Limits::default()).unwrap(), params),
@@ -347,7 +347,7 @@ proptest! {
     }
 
     #[test]
-    fn types_agree_with_values(value in likely_value(), choices in vec(any::<u8>(), 1..60)) {
+    fn typed_and_untyped_reads_agree(value in likely_value(), choices in vec(any::<u8>(), 1..60)) {
         agree_on_all_types(&call_with(&Speller::new(&choices).value(&value)));
     }
 }
@@ -367,7 +367,7 @@ fn typed_and_untyped_reads_agree_on_invalid_input() {
 fn typed_and_untyped_reads_both_accept_valid_input() {
     let point = "<struct><member><value>5</value><name>x</name></member></struct>";
     let body = call_with(&format!("<value>{point}</value>"));
-    assert_eq!(agree::<Point>(&body), Some(Point { x: 5, y: None, z: 0 }));
-    assert_eq!(agree::<Word>(&call_with("<value>A</value>")), Some(Word::A));
-    assert_eq!(agree::<Either>(&call_with("<value><nil/></value>")), Some(Either::Any(Value::Nil)));
+    assert_eq!(read_both_ways::<Point>(&body), Some(Point { x: 5, y: None, z: 0 }));
+    assert_eq!(read_both_ways::<Word>(&call_with("<value>A</value>")), Some(Word::A));
+    assert_eq!(read_both_ways::<Either>(&call_with("<value><nil/></value>")), Some(Either::Any(Value::Nil)));
 }

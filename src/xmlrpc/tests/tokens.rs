@@ -27,7 +27,7 @@ fn push_text(items: &mut Vec<Item>, more: &str) {
 }
 
 /// The tokens of `pull.rs`, and whether the document is well formed.
-fn ours(document: &str) -> (Vec<Item>, bool) {
+fn own_tokens(document: &str) -> (Vec<Item>, bool) {
     let mut pull = Pull::new(document, &Limits::default());
     let mut items = Vec::new();
     loop {
@@ -44,7 +44,7 @@ fn ours(document: &str) -> (Vec<Item>, bool) {
 
 /// The tokens of quick-xml alone, with all its checks and the rules about the root. `None` for documents that it does
 /// not check: with declarations, document types or references.
-fn theirs(document: &str) -> Option<(Vec<Item>, bool)> {
+fn quick_xml_tokens(document: &str) -> Option<(Vec<Item>, bool)> {
     let mut reader = Reader::from_str(document);
     reader.config_mut().check_comments = true;
     let mut items = Vec::new();
@@ -92,8 +92,8 @@ proptest! {
         "<int>", "</int>", "<int></int>", "<int/>", "</int >", "</in>", "<boolean>", "</boolean>", "</booleans>", "<i4>?</i8>",
     ]), 0..14)) {
         for document in [items.concat(), format!("<params>{}</params> ", items.concat())] {
-            if let Some(theirs) = theirs(&document) {
-                prop_assert_eq!(ours(&document), theirs, "{}", document);
+            if let Some(theirs) = quick_xml_tokens(&document) {
+                prop_assert_eq!(own_tokens(&document), theirs, "{}", document);
             }
         }
     }
@@ -150,5 +150,5 @@ proptest! {
 #[test]
 fn tag_name_containing_a_closing_bracket_never_matches() {
     let document = "<a'><a x='>'></a'><a>";
-    assert_eq!(Some(ours(document)), theirs(document));
+    assert_eq!(Some(own_tokens(document)), quick_xml_tokens(document));
 }

@@ -118,7 +118,7 @@ fn unknown_struct_members_are_skipped() {
 }
 
 #[test]
-fn value_before_name_reads_typed() {
+fn typed_read_accepts_member_value_before_its_name() {
     let inner = "<struct><member><value><int>5</int></value><name>k</name></member></struct>";
     let body = call_with(&format!("<value>{inner}</value>"));
     assert_eq!(decode::<(BTreeMap<String, i32>,)>(&body).unwrap().0, [("k".to_owned(), 5)].into());
@@ -127,14 +127,14 @@ fn value_before_name_reads_typed() {
 }
 
 #[test]
-fn enums() {
+fn unit_enum_variants_are_read_from_strings() {
     assert_eq!(decode::<(Color,)>(&call_with("<value>red</value>")).unwrap().0, Color::Red);
     let error = decode::<(Color,)>(&call_with("<value>blue</value>")).unwrap_err();
     assert_eq!(error.message(), "parameter 1: unknown variant `blue`, expected `red` or `green`");
 }
 
 #[test]
-fn responses() {
+fn responses_decode_to_a_result_or_a_fault() {
     let limits = Limits::default();
     let read = |body: &str| from_response::<i32>(body.as_bytes(), &limits);
     let result = "<methodResponse><params><param><value><int>5</int></value></param></params></methodResponse>";

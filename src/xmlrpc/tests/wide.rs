@@ -15,7 +15,7 @@ fn written(i8: I8, value: impl Serialize) -> String {
 }
 
 #[test]
-fn integers_beyond_32_bits() {
+fn integers_beyond_32_bits_are_written_as_the_i8_setting_allows() {
     let exact = 1_i64 << 53;
     for (number, narrow) in [
         (i64::from(i32::MAX), "<int>2147483647</int>"),

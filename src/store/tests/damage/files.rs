@@ -101,7 +101,7 @@ fn missing_database_or_seal_is_detected() {
     assert_eq!(found.recovery.damages[0].table, "seal");
     found.recovery.damages.clear();
     assert_eq!(found, fixture.expected);
-    // A missing database is also detected without the seal, but then the length of the log is unknown.
+    // Without the seal the length of the log is unknown, so a corrupt last row marks the log as lost.
     let dir = fixture.fresh_copy();
     fs::remove_file(dir.path().join("seal")).unwrap();
     change(dir.path(), "UPDATE log SET entries = x'', hash = 0 WHERE first = (SELECT max(first) FROM log)");
