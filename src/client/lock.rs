@@ -31,7 +31,7 @@ struct Grant {
     ttl: Duration,
 }
 
-/// A pending lock request. Its token is that of the last response.
+/// A pending lock request, with the fencing token from the latest response.
 struct Pending {
     caller: Caller,
     grant: Grant,
@@ -70,7 +70,7 @@ impl Waiter for Pending {
         match self.grant.renew(&mut self.caller, attempt, &mut |_| true) {
             Ok(()) => Ok(true),
             Err(error) if error.kind() == ErrorKind::Expired => Ok(false),
-            // The grant exists until it expires.
+            // The lock stays granted until its TTL expires.
             Err(error) if error.kind() == ErrorKind::Unavailable => {
                 Err(Error::new(ErrorKind::OutcomeUnknown, format_args!("cannot confirm the grant: {error}")))
             }
@@ -115,17 +115,17 @@ impl Lock {
     /// # Errors
     /// [`ErrorKind::Expired`] if it was lost before. After any other error it expires within its TTL.
     pub fn release(mut self) -> Result<()> {
-        self.end()
+        self.stop_and_release()
     }
 
-    fn end(&mut self) -> Result<()> {
+    fn stop_and_release(&mut self) -> Result<()> {
         if self.renewer.stop() { self.grant.release(&mut self.fenced.caller()) } else { Ok(()) }
     }
 }
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        _ = self.end();
+        _ = self.stop_and_release();
     }
 }
 

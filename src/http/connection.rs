@@ -104,7 +104,7 @@ pub(super) struct Connection {
     slot: ConnectionSlot,
 }
 
-/// The reason why a thread leaves the normal sequence of phases.
+/// The reason why a thread stops advancing a connection through its phases.
 enum Halt {
     /// The connection would block, and must be parked.
     Wait,
@@ -309,7 +309,7 @@ impl Connection {
         match self.phase {
             Phase::Handshake => self.handshake(),
             Phase::Idle => {
-                if self.socket.arrived().is_empty() {
+                if self.socket.unread().is_empty() {
                     self.fill()?;
                 }
                 self.reply_options.head_only = false;
@@ -409,7 +409,7 @@ impl Connection {
     }
 
     fn read_head(&mut self) -> Result<(), Halt> {
-        let Some(head) = Head::parse(self.socket.arrived(), &self.options)? else { return self.fill() };
+        let Some(head) = Head::parse(self.socket.unread(), &self.options)? else { return self.fill() };
         self.socket.consume(head.len());
         self.calls += 1;
         self.reply_options.head_only = head.method == Method::Head;
@@ -417,7 +417,7 @@ impl Connection {
         let plan = head.plan(&self.options, |path| self.service.takes(path))?;
         let decoder = BodyDecoder::new(plan.framing, self.options.max_body_bytes);
         self.body.clear();
-        if plan.expects_continue && !decoder.done() && self.socket.arrived().is_empty() {
+        if plan.expects_continue && !decoder.done() && self.socket.unread().is_empty() {
             self.socket.queue(|out| out.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n"));
         }
         self.incoming = Some(Incoming { head, plan, decoder });
@@ -428,7 +428,7 @@ impl Connection {
     fn read_body(&mut self) -> Result<(), Halt> {
         // In this phase there is always a request.
         let Some(incoming) = &mut self.incoming else { return Err(Halt::Gone) };
-        let used = incoming.decoder.feed(self.socket.arrived(), &mut self.body)?;
+        let used = incoming.decoder.feed(self.socket.unread(), &mut self.body)?;
         self.socket.consume(used);
         if !incoming.decoder.done() {
             return self.fill();
@@ -455,7 +455,7 @@ impl Connection {
         let (mut reply, survived) = self.call_service(head, is_direct);
         self.reply_options.keep_alive &= survived && (!is_reserved || self.is_node);
         self.reply_options.gzip = gzip::is_accepted(head.headers());
-        // Also if the service has panicked after it had deferred its reply.
+        // The deferred reply is also awaited if the service panicked after deferring it.
         if reply.is_deferred || !survived && self.reply_sender.has_deferred() {
             self.shrink();
             self.enter(Phase::Deferred);
@@ -509,8 +509,8 @@ impl Connection {
             && self.reply_sender.is_pending()
             && !self.socket.has_buffered_input()
         {
-            // The next call comes only after the reply, so this thread wakes once a call instead of twice. If the client
-            // is gone, the next read finds the same.
+            // Wait on the socket: the next request follows the reply, so this thread wakes once per call instead of
+            // twice. If the client has disconnected, the next read reports that again.
             if self.socket.fill(INLINE_WAIT).is_err() {
                 self.dedicated_thread = None;
             }
@@ -531,7 +531,7 @@ impl Connection {
                 self.enter(Phase::Reply);
                 Ok(())
             }
-            // Nothing was deferred only if the service has returned the placeholder of another request.
+            // `NotDeferred` occurs only if the service has returned the placeholder of another request.
             Some(ReplyState::Failed | ReplyState::NotDeferred | ReplyState::Deferred(_)) => Err(Halt::Gone),
         }
     }

@@ -9,7 +9,7 @@ use flate2::write::GzEncoder;
 use super::headers::Headers;
 use super::reply::Refusal;
 
-/// Replies up to this size, in bytes, are not compressed: they fit into one packet anyway.
+/// The size in bytes up to which replies are not compressed, because they fit into one packet anyway.
 pub(super) const WORTHWHILE_BYTES: usize = 1_400;
 
 /// Whether the body is gzipped. The coding `identity` is ignored.
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn content_encodings() {
+    fn content_encoding_must_be_gzip_or_identity() {
         for (headers, expected) in [
             ("", Ok(false)),
             ("Content-Encoding: identity\r\n", Ok(false)),
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn accepted_encodings() {
+    fn accept_encoding_header_decides_whether_gzip_is_used() {
         for (value, expected) in [
             ("gzip", true),
             ("deflate, GZIP", true),

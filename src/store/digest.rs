@@ -157,16 +157,16 @@ impl registry::state::Writer for Writer<'_> {
 
     fn put(&mut self, table: &str, row: &[Field<'_>]) -> rusqlite::Result<()> {
         let row: Vec<ValueRef<'_>> = row.iter().copied().map(super::schema::from_field).collect();
-        self.put(Table::named(table)?, &row)
+        self.put(Table::by_name(table)?, &row)
     }
 
     fn remove(&mut self, table: &str, key: &[Field<'_>]) -> rusqlite::Result<()> {
         let key: Vec<ValueRef<'_>> = key.iter().copied().map(super::schema::from_field).collect();
-        self.remove(Table::named(table)?, &key)
+        self.remove(Table::by_name(table)?, &key)
     }
 
     fn clear(&mut self, table: &str) -> rusqlite::Result<()> {
-        self.clear(Table::named(table)?)
+        self.clear(Table::by_name(table)?)
     }
 }
 
@@ -221,12 +221,12 @@ pub(super) fn scan(
 /// The row of `batches`: the batch counts, except the log's, and the table digests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Counts {
-    /// Synced batches with records other than the log's.
+    /// The number of synced batches with records that do not belong to the replicated log.
     pub(super) single: u64,
-    /// Other batches that changed a digest.
+    /// The number of batches that changed a digest but are not counted as synced batches, such as unsynced ones.
     pub(super) noted: u64,
-    /// A copy of the generation in the `node` row, which may be corrupt: peers would make a node with an earlier
-    /// generation discard all its state.
+    /// A copy of the generation, in case the `node` row is corrupt. A node that fell back to an earlier generation
+    /// would be made to discard all its state by its peers.
     pub(super) generation: u64,
     /// A copy of `followed` in the node's own row.
     pub(super) followed: bool,

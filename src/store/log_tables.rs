@@ -27,7 +27,7 @@ pub(super) struct Epochs {
     /// The length of the log when the epoch was accepted, and the hash of the chain up to there. The log is at least
     /// this long, and all later entries are of that epoch.
     pub(super) floor: (u64, u64),
-    /// The batch of the log that wrote this row.
+    /// The number of the log batch that wrote this row.
     pub(super) batch: u64,
 }
 
@@ -140,10 +140,11 @@ pub(super) fn write(
         }
         Record::Fill { after, entries } => {
             let end = splice(writer.connection, *after, entries, batch)?;
-            // A compaction may delete the new row first, and with it the number of this batch.
+            // The batch number is also stored in `log_epoch`, because a compaction may delete the new row that holds
+            // it.
             Epochs { batch, ..epochs(writer)? }.write(writer)?;
             delete_gap_reports(writer.connection, end.0)?;
-            if lost(writer.connection)? == Some(end) {
+            if lost_end(writer.connection)? == Some(end) {
                 writer.clear(Table::LogLost)?;
             }
         }
@@ -189,7 +190,7 @@ pub(super) fn delete_compacted(connection: &Connection, through: u64) -> rusqlit
 
 /// The end of the log, corrupt entries included, and the hash of the chain up to there.
 pub(super) fn end(connection: &Connection) -> rusqlite::Result<(u64, u64)> {
-    if let Some(lost) = lost(connection)? {
+    if let Some(lost) = lost_end(connection)? {
         return Ok(lost);
     }
     if let Some(row) = last_row(connection)? {
@@ -203,7 +204,7 @@ pub(super) fn end(connection: &Connection) -> rusqlite::Result<(u64, u64)> {
 }
 
 /// The end of the gap at the log's end, if there is one.
-fn lost(connection: &Connection) -> rusqlite::Result<Option<(u64, u64)>> {
+fn lost_end(connection: &Connection) -> rusqlite::Result<Option<(u64, u64)>> {
     let lost: Option<(i64, i64)> = connection
         .prepare_cached("SELECT through, hash FROM log_lost")?
         .query_row([], |row| Ok((row.get(0)?, row.get(1)?)))
@@ -233,7 +234,7 @@ pub(super) fn gap_report(first: u64, last: u64) -> String {
     format!("entries {first} to {last}")
 }
 
-/// The slots that such a report names.
+/// The first and the last slot that a [`gap_report`] names.
 pub(super) fn slots_of(note: &str) -> Option<(u64, u64)> {
     let (first, last) = note.strip_prefix("entries ")?.split_once(" to ")?;
     Some((first.parse().ok()?, last.parse().ok()?))

@@ -37,7 +37,7 @@ impl Reserve {
         if is_held && reserve.probe(0).is_some() {
             reserve.release();
         } else {
-            reserve.make();
+            reserve.create();
         }
         reserve
     }
@@ -56,7 +56,7 @@ impl Reserve {
     }
 
     /// Creates the reserve if there is none; `false` if that fails, most likely because the disk is full.
-    pub(super) fn make(&mut self) -> bool {
+    pub(super) fn create(&mut self) -> bool {
         if let Err(error) = self.write() {
             _ = fs::remove_file(&self.path);
             if !is_out_of_space(&error) {
@@ -76,7 +76,7 @@ impl Reserve {
         let mut file = File::create(&self.path)?;
         let allocated = retry_on_intr(|| fallocate(&file, FallocateFlags::empty(), 0, WANTED));
         match allocated {
-            // On macOS the first two differ.
+            // `NOTSUP` and `OPNOTSUPP` are different codes on macOS.
             Err(errno) if [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOSYS].contains(&errno) => {
                 // Random bytes, because some file systems store zeros without using space.
                 let mut chunk = vec![0; CHUNK];

@@ -46,9 +46,9 @@ use super::schema::{self, bits, int, text};
 /// The content of the seal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SealRecord {
-    /// Synced batches with records of the replicated log.
+    /// The number of synced batches with records of the replicated log.
     pub(super) log: u64,
-    /// Synced batches with other records.
+    /// The number of synced batches with records that do not belong to the replicated log.
     pub(super) single: u64,
     /// `None` in a seal of an older format.
     pub(super) state: Option<SealState>,
@@ -56,10 +56,10 @@ pub(super) struct SealRecord {
     pub(super) origin: Option<(u64, u64)>,
 }
 
-/// The state after these batches.
+/// The state of the database after the batches that the seal counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SealState {
-    /// Batches that changed a digest and belong to no other count.
+    /// The number of batches that changed a digest but are not counted as synced batches, such as unsynced ones.
     pub(super) noted: u64,
     /// The last slot of the log, and the hash of the chain up to it.
     pub(super) end: (u64, u64),
@@ -69,7 +69,7 @@ pub(super) struct SealState {
 
 impl SealRecord {
     /// Formats a line of constant length, so that it can be overwritten in place.
-    fn shown(&self, id: NodeId) -> String {
+    fn to_line(&self, id: NodeId) -> String {
         let Self { log, single, state, origin } = *self;
         let Some(SealState { noted, end: (length, hash), digest }) = state else {
             let crc = schema::checksum("seal", &[text(&log.to_string()), text(&single.to_string())]);
@@ -98,7 +98,7 @@ impl SealRecord {
             _ => return None,
         };
         // For a line of an older format the id is irrelevant.
-        let as_written = line.shown(id.or_else(|| NodeId::new(1))?);
+        let as_written = line.to_line(id.or_else(|| NodeId::new(1))?);
         (as_written == text).then_some((id, line))
     }
 
@@ -123,7 +123,7 @@ impl SealContent {
     }
 }
 
-/// The open file.
+/// The open seal file.
 #[derive(Debug)]
 pub(super) struct Seal {
     file: File,
@@ -140,7 +140,7 @@ impl Seal {
             let io = |source| StoreError::Io { path: elsewhere.to_owned(), source };
             super::create_directory(elsewhere).map_err(io)?;
             if found == SealContent::Missing {
-                // Before this directory was configured, the seal was in the node's own directory.
+                // Until a separate seal directory was configured, the seal was in the node's own directory.
                 found = read(&dir.join("seal"), dir, id)?;
             }
         }
@@ -150,20 +150,20 @@ impl Seal {
         let seal = Self { file, path, id };
         if found == SealContent::Unreadable {
             warn!("{} is unreadable, so a rollback of node.db cannot be detected", seal.path.display());
-            seal.file.set_len(0).map_err(|source| seal.failed(source))?;
+            seal.file.set_len(0).map_err(|source| seal.io_failure(source))?;
         }
         Ok((seal, found))
     }
 
     pub(super) fn write(&self, line: &SealRecord) -> Result<(), StoreError> {
-        self.file.write_all_at(line.shown(self.id).as_bytes(), 0).map_err(|source| self.failed(source))
+        self.file.write_all_at(line.to_line(self.id).as_bytes(), 0).map_err(|source| self.io_failure(source))
     }
 
     pub(super) fn sync(&self) -> Result<(), StoreError> {
-        self.file.sync_data().map_err(|source| self.failed(source))
+        self.file.sync_data().map_err(|source| self.io_failure(source))
     }
 
-    fn failed(&self, source: io::Error) -> StoreError {
+    fn io_failure(&self, source: io::Error) -> StoreError {
         StoreError::Io { path: self.path.clone(), source }
     }
 }

@@ -84,8 +84,8 @@ pub struct Sqlite {
     id: NodeId,
     /// Records in the write-ahead log since the last checkpoint was begun.
     since_checkpoint: usize,
-    /// Set by an incomplete checkpoint, until the write-ahead log is truncated: the number of records that the other
-    /// thread has to copy. That may take long, so the store does not wait for it.
+    /// The number of WAL records that the checkpoint thread still has to copy; set by an incomplete checkpoint, until
+    /// the WAL is truncated. The copying may take long, so the store does not wait for it.
     backlog: Option<usize>,
     seal: Seal,
     /// The content of the seal.
@@ -94,7 +94,7 @@ pub struct Sqlite {
     incarnation: u64,
     /// The number of synced batches with records of the log.
     log: u64,
-    /// The other batch counts, and the digests.
+    /// The counts of the batches that do not belong to the log, and the table digests.
     counts: Counts,
     /// The last slot of the log, and the hash of the chain up to there.
     end: (u64, u64),
@@ -141,7 +141,7 @@ impl Sqlite {
         super::create_directory(dir).map_err(io_error(dir))?;
         let lock = lock(dir, LOCK_TIMEOUT)?;
         super::headroom::reclaim_inodes(dir);
-        // First of all: on a full disk this frees the reserve, and SQLite needs space for its own files.
+        // The reserve is opened first: on a full disk that frees it, and SQLite needs space for its own files.
         let reserve = Reserve::open(dir);
         let (seal, found) = Seal::open(dir, id, seal_dir)?;
         let sealed = found.record();
@@ -209,7 +209,7 @@ impl Sqlite {
     /// As for [`Store::load`].
     pub fn unarchived_decisions(&self) -> Result<Vec<Decision>, StoreError> {
         let decisions =
-            loading::decisions(&self.connection, self.counts.generation).map_err(|source| self.failed(source))?;
+            loading::decisions(&self.connection, self.counts.generation).map_err(|source| self.store_error(source))?;
         let read = |[instance, value, at]: [String; 3]| {
             // Corrupt rows were reported when the store was loaded.
             Some(Decision { instance: instance.parse().ok()?, value: Value::new(&value), at })
@@ -221,7 +221,7 @@ impl Sqlite {
         self.file.parent().unwrap_or_else(|| Path::new("."))
     }
 
-    fn failed(&self, source: rusqlite::Error) -> StoreError {
+    fn store_error(&self, source: rusqlite::Error) -> StoreError {
         StoreError::Sqlite { file: self.file.clone(), source }
     }
 
@@ -403,7 +403,7 @@ impl Sqlite {
     /// Loads everything, and records the corruption found for the next start.
     fn load_and_repair(&mut self) -> Result<Durable, StoreError> {
         let inspected = Inspection::of(&self.connection, self.dir(), self.id, self.sealed.as_ref());
-        let mut inspection = inspected.map_err(|source| self.failed(source))?;
+        let mut inspection = inspected.map_err(|source| self.store_error(source))?;
         let is_lost = cluster_file::is_lost(self.dir(), &inspection.durable);
         let cluster = cluster_file::read(self.dir())?.filter(|_| !is_lost);
         if cluster.is_none() {
@@ -436,8 +436,8 @@ impl Sqlite {
             }
         }
         inspection.durable.recovery.cluster.enter(inspection.durable.generation);
-        self.end = log_tables::end(&self.connection).map_err(|source| self.failed(source))?;
-        let location = log_tables::state_location(&self.connection).map_err(|source| self.failed(source))?;
+        self.end = log_tables::end(&self.connection).map_err(|source| self.store_error(source))?;
+        let location = log_tables::state_location(&self.connection).map_err(|source| self.store_error(source))?;
         if let (Some(location), Some(snapshot)) = (location, &inspection.durable.log.snapshot) {
             self.states.resume(location, &snapshot.state);
         }
@@ -446,7 +446,8 @@ impl Sqlite {
             self.write_seal()?;
             self.seal.sync()?;
         }
-        // The last rows may be deleted, but the file writer relies on numbers that never go back while a node runs.
+        // The archive's last rows may have been deleted, but the writer of decided files relies on row numbers that
+        // never decrease while a node runs.
         inspection.catalog.summary.last = inspection.catalog.summary.last.max(self.archive.last());
         inspection.durable.archive = Archive { loaded: inspection.catalog.summary, source: Some(self.archive()) };
         self.archive.load(self.counts.generation, std::mem::take(&mut inspection.catalog));
@@ -457,9 +458,9 @@ impl Sqlite {
     /// Repairs the database inside a transaction, and quarantines the removed rows.
     fn repair(&self, inspection: &Inspection, at: &str) -> rusqlite::Result<(Counts, Catalog)> {
         let repaired = inspection.repair(&self.connection, at)?;
-        let file = match quarantine::keep(self.dir(), &self.connection, inspection.is_snapshot_bad) {
+        let file = match quarantine::save_removed(self.dir(), &self.connection, inspection.is_snapshot_bad) {
             Ok(file) => file,
-            // Unwrapped, so that a full disk is recognized.
+            // Returns SQLite's own error, so that the caller recognizes a full disk.
             Err(StoreError::Sqlite { source, .. }) => return Err(source),
             Err(error) => return Err(rusqlite::Error::ToSqlConversionFailure(error.into())),
         };
@@ -473,7 +474,7 @@ impl Sqlite {
         if self.has_original && records.iter().any(is_vote) {
             let query = "SELECT EXISTS (SELECT * FROM log_epoch WHERE proven)
                          AND NOT EXISTS (SELECT * FROM forgotten) AND NOT EXISTS (SELECT * FROM damage)";
-            if self.connection.query_row(query, [], |row| row.get(0)).map_err(|source| self.failed(source))? {
+            if self.connection.query_row(query, [], |row| row.get(0)).map_err(|source| self.store_error(source))? {
                 migration::discard_original(self.dir());
                 self.has_original = false;
             }
@@ -528,7 +529,7 @@ impl Sqlite {
     fn drain_backlog(&mut self, retry: bool) -> rusqlite::Result<()> {
         let Some(mut backlog) = self.backlog else { return Ok(()) };
         if self.checkpointer.has_ended() && self.checkpointer.finish()? {
-            // The store copies the rest itself once that is short, or once further rounds would not catch up.
+            // The store checkpoints the rest itself once it is short, or once the background thread cannot catch up.
             if self.since_checkpoint < CHECKPOINT_RECORDS || self.since_checkpoint > backlog / 2 {
                 return self.truncate_wal();
             }
@@ -564,7 +565,7 @@ impl Sqlite {
     fn with_reserve(&mut self, mut run: impl FnMut(&mut Self) -> rusqlite::Result<()>) -> Result<(), StoreError> {
         loop {
             let Err(source) = run(self) else { return Ok(()) };
-            let Some(why) = self.out_of_space_reason(&source) else { return Err(self.failed(source)) };
+            let Some(why) = self.out_of_space_reason(&source) else { return Err(self.store_error(source)) };
             self.is_disk_low = true;
             if !self.reserve.release() {
                 return Err(StoreError::NoRoom { file: self.file.clone(), why });
@@ -646,7 +647,7 @@ impl Store for Sqlite {
             connection.prepare_cached(&format!("PRAGMA synchronous={mode}"))?.execute([]).map(|_| ())
         };
         if !sync {
-            mode(&self.connection, "NORMAL").map_err(|source| self.failed(source))?;
+            mode(&self.connection, "NORMAL").map_err(|source| self.store_error(source))?;
         }
         let was_disk_low = self.is_disk_low;
         let written = self.write_cluster_file(records).and_then(|()| self.write_state(records)).and_then(|location| {
@@ -662,7 +663,7 @@ impl Store for Sqlite {
             return written;
         }
         if !sync {
-            mode(&self.connection, "FULL").map_err(|source| self.failed(source))?;
+            mode(&self.connection, "FULL").map_err(|source| self.store_error(source))?;
         }
         written?;
         if sync {
@@ -711,7 +712,7 @@ impl Store for Sqlite {
     fn find_room(&mut self) -> Result<bool, StoreError> {
         // The backlog may be what fills the disk.
         self.checkpoint_with(|store| store.drain_backlog(true))?;
-        if !self.reserve.make() {
+        if !self.reserve.create() {
             return Ok(false);
         }
         match self.try_to_write() {
@@ -722,7 +723,7 @@ impl Store for Sqlite {
             Err(source) if self.out_of_space_reason(&source).is_some() => Ok(false),
             Err(source) => {
                 self.disable_checkpoint_on_close();
-                Err(self.failed(source))
+                Err(self.store_error(source))
             }
         }
     }
@@ -772,8 +773,8 @@ const fn is_vote(record: &Record) -> bool {
 /// The warning for a full disk.
 const DISK_LOW: &str = "disk space is low; this node rejects client writes until space is freed";
 
-/// Whether a synced batch adds to the log's batch count, and whether to the other count. Snapshots and commit indexes
-/// do not count: losing them does no harm.
+/// Whether a synced batch counts as a batch of the log, and whether as a batch of other records. Snapshots and commit
+/// indexes count as neither: losing them does no harm.
 fn batch_kinds(records: &[Record]) -> (bool, bool) {
     let counts = |record: &Record| match record {
         Record::Log(Append { entries, .. }) => !entries.is_empty(),

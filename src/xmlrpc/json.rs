@@ -21,7 +21,8 @@ use super::wide::whole;
 /// The names of the types that JSON lacks. A value of such a type is an object with this one member.
 const BASE64: &str = "base64";
 const DATE_TIME: &str = "dateTime.iso8601";
-/// An additional member, always null, that marks such an object as a plain struct. No stored value contains null.
+/// An extra member, always null, that marks an object as a plain struct although it looks like bytes or a date. No
+/// stored value contains null.
 const STRUCT: &str = "struct";
 
 /// The JSON form of a value:
@@ -79,7 +80,7 @@ struct JsonView<'a> {
     value: &'a Value,
     /// The names of the members whose content is written exactly.
     preserved: &'a [&'a str],
-    /// Whether `value` is inside such a member.
+    /// Whether `value` is inside one of the `preserved` members.
     is_exact: bool,
 }
 
@@ -194,7 +195,7 @@ impl<'de> Visitor<'de> for Nested<'_> {
                 }
             }
         }
-        if self.depth == 0 { Ok(Value::Struct(map)) } else { typed(map) }
+        if self.depth == 0 { Ok(Value::Struct(map)) } else { from_object(map) }
     }
 }
 
@@ -210,7 +211,7 @@ impl<'de> DeserializeSeed<'de> for Inner<'_> {
 }
 
 /// Converts an object to a struct, unless it has the form of a type that JSON lacks.
-fn typed<E: de::Error>(mut members: BTreeMap<String, Value>) -> Result<Value, E> {
+fn from_object<E: de::Error>(mut members: BTreeMap<String, Value>) -> Result<Value, E> {
     match (type_tag(&members), members.len()) {
         (Some((BASE64, text)), 1) => {
             let bytes = STANDARD.decode(text);

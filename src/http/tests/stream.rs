@@ -3,7 +3,7 @@
 use super::super::Stream;
 use super::*;
 
-/// Counts from 1 to `last`, or without end. Every other chunk is empty.
+/// A stream that counts from 1 to `last`, or without end. Empty chunks alternate with the numbers.
 struct Count {
     next: u32,
     last: Option<u32>,
@@ -47,7 +47,7 @@ impl Client {
 
     fn read_until(&mut self, text: &str) {
         while !String::from_utf8_lossy(&self.unread).contains(text) {
-            assert!(self.more().unwrap(), "ended before {text:?}: {:?}", String::from_utf8_lossy(&self.unread));
+            assert!(self.fill().unwrap(), "ended before {text:?}: {:?}", String::from_utf8_lossy(&self.unread));
         }
     }
 }
@@ -86,7 +86,7 @@ fn a_stream_ends_when_the_server_closes() {
     client.read_until("2\n");
     fixture.server.close(TIMEOUT);
     assert_eq!(fixture.server.connections(), 0);
-    while client.more().unwrap() {}
+    while client.fill().unwrap() {}
 }
 
 #[test]

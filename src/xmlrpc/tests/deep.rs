@@ -76,7 +76,7 @@ fn value_at_the_depth_limit_round_trips() {
 }
 
 #[test]
-fn deep_values_drop_and_are_not_written() {
+fn deeply_nested_values_drop_safely_and_cannot_be_encoded() {
     on_a_small_stack(|| {
         for value in [arrays(LEVELS), structs(LEVELS)] {
             let mut out = Vec::new();
@@ -87,7 +87,7 @@ fn deep_values_drop_and_are_not_written() {
             let error = to_fragment(&value).unwrap_err();
             assert_eq!(error.to_string(), "nesting depth exceeds the limit of 64");
             assert_eq!(out, b"");
-            // Skipped, and read in part.
+            // Skipping a deep value must not overflow the stack either.
             IgnoredAny::deserialize(value).unwrap();
         }
         assert!(Vec::<i32>::deserialize(arrays(LEVELS)).is_err());
