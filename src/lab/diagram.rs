@@ -184,9 +184,9 @@ impl Picture {
     pub fn until_answered(mut self) -> Self {
         let is_late = |row: &&Row| matches!(row.shape, Shape::Arrows(_) | Shape::Marks(Mark::Knows, _));
         let late = self.rows.iter().rev().take_while(is_late).count();
-        let count = |wanted: Mark| -> usize { self.rows.iter().map(|row| row.marked(wanted).len()).sum() };
+        let count = |wanted: Mark| -> usize { self.rows.iter().map(|row| row.lanes_with(wanted).len()).sum() };
         let end = self.rows.len() - late;
-        let is_answer = self.rows[..end].last().is_some_and(|row| !row.marked(Mark::Answers).is_empty());
+        let is_answer = self.rows[..end].last().is_some_and(|row| !row.lanes_with(Mark::Answers).is_empty());
         if is_answer && count(Mark::Answers) >= count(Mark::Asked) {
             self.rows.truncate(end);
             self.later += late;
@@ -226,15 +226,15 @@ impl Row {
         }
     }
 
-    /// The lanes that have this mark.
-    fn marked(&self, wanted: Mark) -> &[usize] {
+    /// The lanes at which this row shows the mark `wanted`.
+    fn lanes_with(&self, wanted: Mark) -> &[usize] {
         match &self.shape {
             Shape::Marks(mark, lanes) if *mark == wanted => lanes,
             _ => &[],
         }
     }
 
-    /// The lane of a proposer whose own acceptor votes: it accepts, or its vote is in the majority.
+    /// The proposer's lane, if this row shows its own acceptor's vote: as an acceptance, or as part of a majority.
     fn own_vote(&self) -> Option<usize> {
         let to_itself = self.arrows().iter().find(|arrow| arrow.from == arrow.to);
         let counts = |arrow: &&Arrow| self.quorum.as_ref().is_some_and(|quorum| quorum.lanes.contains(&arrow.to));

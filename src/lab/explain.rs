@@ -57,15 +57,15 @@ pub fn paragraphs(trace: &Trace) -> Option<Vec<String>> {
         return subject.tell(&subject.select(trace, trace), trace);
     }
     let other = trace.events.iter().rposition(|event| event.about.instance.is_some() || event.about.entry.is_some());
-    let decision = || decision(trace).or_else(|| board::tell(trace));
-    let election = || election(trace);
+    let decision = || explain_decision(trace).or_else(|| board::tell(trace));
+    let election = || explain_election(trace);
     let explanation =
         if leader::lost_at(trace) > other { election().or_else(decision) } else { decision().or_else(election) };
     explanation.or_else(|| entry::tell(trace))
 }
 
-/// Explains a shell's last run, which is the end of the trace that `whole` fetches. The first write after a leader loss
-/// is explained together with that election. If the run shows nothing, the earlier events are explained.
+/// Explains a shell's last operation, `run`, which is the end of the trace that `whole` fetches. The first write after
+/// a leader loss is explained together with that election. If `run` shows nothing, the earlier events are explained.
 #[must_use]
 pub fn last_run(run: &Trace, whole: impl FnOnce() -> Option<Trace>) -> Option<Vec<String>> {
     if Story::of(run).is_some() || board::tell(run).is_some() {
@@ -80,18 +80,18 @@ pub fn last_run(run: &Trace, whole: impl FnOnce() -> Option<Trace>) -> Option<Ve
         && explanation.is_some()
         && textbook::Election::last(&whole).is_none()
     {
-        return election(&whole).or(explanation);
+        return explain_election(&whole).or(explanation);
     }
     explanation.or_else(|| paragraphs(&whole))
 }
 
-fn decision(trace: &Trace) -> Option<Vec<String>> {
+fn explain_decision(trace: &Trace) -> Option<Vec<String>> {
     let declined = || story::has_production_rules(trace).then(|| vec![PRODUCTION_RULES.to_owned()]);
     Story::of(trace).map(|story| single::tell(&story)).or_else(declined)
 }
 
 /// Explains the last leader change, and the new leader's last write.
-fn election(trace: &Trace) -> Option<Vec<String>> {
+fn explain_election(trace: &Trace) -> Option<Vec<String>> {
     if let Some(election) = textbook::Election::last(trace) {
         return Some(election.explain());
     }

@@ -148,7 +148,7 @@ struct Context<'a> {
     story: &'a Story,
     /// The ballot of the event.
     ballot: Option<&'a Ballot>,
-    /// The nodes before the row.
+    /// The acceptors' states before the row.
     before: BTreeMap<u32, Acceptor>,
     /// The senders, and the receivers or the nodes of a local event.
     from: Vec<u32>,
@@ -239,7 +239,7 @@ impl<'a> StepBuilder<'a> {
             self.offered.clear();
         }
         if event.kind == Kind::Crash || event.is(Kind::Tell, "Restarted") {
-            // A gate is part of the sender's process.
+            // Held messages are lost with their sender's process.
             self.held.retain(|_, message| !nodes.contains(&message.from));
             self.leader.take_if(|leader| nodes.contains(leader));
         }

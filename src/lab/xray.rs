@@ -78,13 +78,13 @@ pub struct Finding {
     pub protocol: Protocol,
     /// The nodes that reach a quorum.
     pub deciders: Vec<u32>,
-    /// The nodes whose crash alone leaves this side without a decider.
+    /// The nodes whose crash alone leaves no node on this side with a quorum.
     pub critical: Vec<u32>,
     /// The finding as a sentence.
     pub text: String,
 }
 
-/// Nodes that are up and connected, directly or through each other.
+/// One side of a partition: nodes that are up and connected, directly or through each other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Side {
     /// The nodes, ascending.
@@ -144,17 +144,17 @@ impl Cluster {
         if protocol == Protocol::Log { &self.members } else { &self.founders }
     }
 
-    fn votes(&self, protocol: Protocol, node: u32) -> bool {
+    fn can_vote(&self, protocol: Protocol, node: u32) -> bool {
         self.voters(protocol).contains(&node) && self.up.get(&node).is_some_and(|up| !up.abstains.contains(&protocol))
     }
 
     /// The voters that a node can reach and its quorum size; `None` if the node does not vote.
     fn reach(&self, protocol: Protocol, node: u32) -> Option<Reach> {
         let all = self.voters(protocol);
-        let voters = all.iter().copied().filter(|&other| self.votes(protocol, other) && self.is_linked(node, other));
+        let voters = all.iter().copied().filter(|&other| self.can_vote(protocol, other) && self.is_linked(node, other));
         let own = self.up.get(&node)?.register_quorum.filter(|_| protocol == Protocol::Registers);
         let needs = own.unwrap_or(all.len() / 2 + 1);
-        self.votes(protocol, node).then(|| Reach { node, voters: voters.collect(), needs })
+        self.can_vote(protocol, node).then(|| Reach { node, voters: voters.collect(), needs })
     }
 
     fn finding(&self, protocol: Protocol, side: &[u32]) -> Finding {

@@ -4,7 +4,7 @@
 use maud::{DOCTYPE, Markup, PreEscaped, Render, html};
 
 use super::Picture;
-use super::svg::{self, Theme, escaped};
+use super::svg::{self, Theme, escape_xml};
 use crate::steps::{self, Cells, LECTURE, Step};
 use crate::trace::Trace;
 
@@ -21,7 +21,7 @@ pub fn draw(trace: &Trace, picture: &Picture, title: &str) -> String {
 /// Like [`draw`], but always dark.
 #[must_use]
 pub fn draw_dark(trace: &Trace, picture: &Picture, title: &str) -> String {
-    page(trace, picture, title, Some("dark"), &svg::fixed(Theme::Dark))
+    page(trace, picture, title, Some("dark"), &svg::theme_css(Theme::Dark))
 }
 
 /// Text from a trace, escaped as in the diagram beside it: control characters become visible.
@@ -29,7 +29,7 @@ struct Text<'a>(&'a str);
 
 impl Render for Text<'_> {
     fn render_to(&self, buffer: &mut String) {
-        buffer.push_str(&escaped(self.0));
+        buffer.push_str(&escape_xml(self.0));
     }
 }
 

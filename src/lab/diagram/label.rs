@@ -85,6 +85,7 @@ fn vote<'a>(event: &'a Event, what: &'static str) -> Option<(&'static str, &'a s
     Some((what, event.about.instance.as_deref().unwrap_or("the log"), event.about.ballot.as_deref()?))
 }
 
+/// Describes the event of a message: its send, receipt, loss or hold.
 fn message<'a>(event: &'a Event, names: &Names, ballot: &str, value: &str) -> Description<'a> {
     let name = event.name.as_deref().unwrap_or_default();
     let facts = &event.about;
@@ -109,12 +110,12 @@ fn message<'a>(event: &'a Event, names: &Names, ballot: &str, value: &str) -> De
         "Commit" => described(format!("Commit {ballot} {value}").trim_end().to_owned(), Tone::Commit),
         // No node waits for these responses, and no result depends on them.
         "Committed" | "Learn" | "Learned" => Description { is_noise: true, ..bare(Tone::Plain) },
-        _ => other(event, names, ballot, value),
+        _ => describe_other_message(event, names, ballot, value),
     }
 }
 
-/// Messages of the election and the log, and of protocols added later.
-fn other<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Description<'a> {
+/// Describes a message of any protocol but single-decree Paxos, such as the election or the log.
+fn describe_other_message<'a>(event: &'a Event, names: &Names, epoch: &str, value: &str) -> Description<'a> {
     let (facts, name) = (&event.about, event.name.as_deref().unwrap_or_default());
     let last = facts.counter.unwrap_or_default();
     let note = facts.note.as_deref().unwrap_or_default();

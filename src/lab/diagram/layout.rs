@@ -36,7 +36,7 @@ pub(super) fn rows(trace: &Trace, scope: Scope, names: &Names) -> Vec<Row> {
         if let Some(instance) = event.about.instance.as_ref().filter(|_| instances > 1) {
             description.label.push_str(&format!(" [{instance}]"));
         }
-        layout.event(at, &description);
+        layout.add_event(at, &description);
     }
     let mut down = BTreeSet::new();
     for row in &mut layout.rows {
@@ -83,7 +83,7 @@ impl<'a> Layout<'a> {
         self.nodes.iter().position(|&known| Some(known) == node)
     }
 
-    fn event(&mut self, at: usize, description: &Description<'a>) {
+    fn add_event(&mut self, at: usize, description: &Description<'a>) {
         if (self.is_single_decree && !description.is_single_decree) || (description.is_noise && !self.all) {
             return;
         }
@@ -91,38 +91,38 @@ impl<'a> Layout<'a> {
         let event = &events[at];
         let sent = event.message.as_deref().and_then(|id| self.sends.get(id)).copied();
         let ends = (sent.unwrap_or(at), at);
-        let drawn = match event.kind {
+        let drawn_row = match event.kind {
             Kind::Send => {
                 let Some(id) = event.message.as_deref() else { return };
                 self.sends.insert(id, at);
                 if !self.settled.contains(id) {
-                    self.arrow((event.node, event.peer), Delivery::Open, (at, at), description);
+                    self.add_arrow((event.node, event.peer), Delivery::Open, (at, at), description);
                 }
                 None
             }
             Kind::Lose | Kind::Hold => {
                 let fate = if event.kind == Kind::Lose { Delivery::Lost } else { Delivery::Held };
                 // Whichever node recorded the loss, the arrow goes from the sender to the receiver.
-                if let Some(row) = self.arrow((events[ends.0].node, events[ends.0].peer), fate, ends, description) {
+                if let Some(row) = self.add_arrow((events[ends.0].node, events[ends.0].peer), fate, ends, description) {
                     self.rows[row].events.push(at);
                 }
                 return;
             }
             Kind::Receive => {
-                let row = self.arrow((event.peer, event.node), Delivery::Arrives, ends, description);
+                let row = self.add_arrow((event.peer, event.node), Delivery::Arrives, ends, description);
                 self.received.extend(row.map(|_| (event.node, at)));
                 row
             }
-            Kind::Save | Kind::Note => return self.record(at, description),
-            _ => description.mark.map(|mark| self.mark(at, mark, description)),
+            Kind::Save | Kind::Note => return self.add_record(at, description),
+            _ => description.mark.map(|mark| self.add_mark(at, mark, description)),
         };
-        self.assign(at, drawn);
+        self.assign(at, drawn_row);
     }
 
     /// Adds an event to the row that draws it, or else to the current row of its node.
-    fn assign(&mut self, at: usize, drawn: Option<usize>) -> Option<usize> {
+    fn assign(&mut self, at: usize, drawn_row: Option<usize>) -> Option<usize> {
         let lane = self.lane(self.events[at].node);
-        let row = drawn.or_else(|| self.current.get(&lane?).copied())?;
+        let row = drawn_row.or_else(|| self.current.get(&lane?).copied())?;
         if let Some(lane) = lane {
             self.current.insert(lane, row);
             self.rows[row].events.extend(self.own_promises.remove(&lane));
@@ -132,7 +132,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Assigns a disk record to a row. The proposer's own promise and acceptance need no message, but count as votes.
-    fn record(&mut self, at: usize, description: &Description<'a>) {
+    fn add_record(&mut self, at: usize, description: &Description<'a>) {
         let event = &self.events[at];
         let Some(lane) = self.lane(event.node) else { return };
         let is_own = event.ballot().map(|(_, node)| node) == event.node;
@@ -144,13 +144,13 @@ impl<'a> Layout<'a> {
         let request = self.received.get(&event.node).map(|&at| &self.events[at].about);
         let is_drawn =
             request.is_some_and(|it| (&it.instance, &it.ballot) == (&event.about.instance, &event.about.ballot));
-        let drawn = match description.mark {
-            Some(_) if is_own => self.arrow((event.node, event.node), Delivery::Arrives, (at, at), description),
+        let drawn_row = match description.mark {
+            Some(_) if is_own => self.add_arrow((event.node, event.node), Delivery::Arrives, (at, at), description),
             Some(_) if is_drawn => None,
             // The request came from outside the cluster, so no arrow shows it.
-            mark => mark.map(|mark| self.mark(at, mark, description)),
+            mark => mark.map(|mark| self.add_mark(at, mark, description)),
         };
-        let row = self.assign(at, drawn);
+        let row = self.assign(at, drawn_row);
         if is_own
             && !self.unsynced.contains(&at)
             && let (Some(quorum), Some(row)) = (self.count(description, lane), row)
@@ -168,7 +168,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Draws a local event, and returns its row.
-    fn mark(&mut self, at: usize, mark: Mark, description: &Description<'_>) -> usize {
+    fn add_mark(&mut self, at: usize, mark: Mark, description: &Description<'_>) -> usize {
         let lane = self.lane(self.events[at].node);
         if self.events[at].is(Kind::Tell, "Restarted") {
             // After a restart the ballots begin at round 1 again.
@@ -207,7 +207,7 @@ impl<'a> Layout<'a> {
     }
 
     /// Draws a message between two nodes, and returns its row.
-    fn arrow(
+    fn add_arrow(
         &mut self,
         (from, to): (Option<u32>, Option<u32>),
         fate: Delivery,
@@ -228,7 +228,7 @@ impl<'a> Layout<'a> {
         }
         let arrow = Arrow { from, to, fate, times: 1, title: event.text.clone(), ends };
         let row = self
-            .joinable(&arrow, description)
+            .find_row_to_join(&arrow, description)
             .unwrap_or_else(|| self.push(Shape::Arrows(Vec::new()), description, ends.1));
         if let Shape::Arrows(arrows) = &mut self.rows[row].shape {
             arrows.push(arrow);
@@ -248,7 +248,7 @@ impl<'a> Layout<'a> {
 
     /// Finds a row for an arrow: one with the same label and the same sender or receiver, with no row below it that
     /// must stay above the arrow.
-    fn joinable(&self, arrow: &Arrow, description: &Description<'_>) -> Option<usize> {
+    fn find_row_to_join(&self, arrow: &Arrow, description: &Description<'_>) -> Option<usize> {
         for at in (0..self.rows.len()).rev().take(LOOKBACK) {
             let row = &self.rows[at];
             if let Shape::Arrows(arrows) = &row.shape
@@ -261,7 +261,7 @@ impl<'a> Layout<'a> {
                     return Some(at);
                 }
             }
-            // The held or lost part of the same broadcast has no effect that the arrow could depend on.
+            // A held or lost message of the same broadcast has no effect that the arrow could depend on.
             let is_sibling =
                 |other: &Arrow| other.fate != Delivery::Arrives && other.from == arrow.from && other.to != arrow.to;
             let is_same_broadcast =

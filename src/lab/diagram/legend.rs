@@ -38,8 +38,8 @@ pub(super) fn of(picture: &Picture) -> Vec<(Symbol, &'static str)> {
 
 fn uses(row: &Row, symbol: Symbol) -> bool {
     match symbol {
-        Symbol::Mark(mark) => !row.marked(mark).is_empty(),
-        Symbol::Message(fate) => row.arrows().iter().any(|arrow| arrow.fate == fate),
+        Symbol::Mark(mark) => !row.lanes_with(mark).is_empty(),
+        Symbol::Message(delivery) => row.arrows().iter().any(|arrow| arrow.fate == delivery),
         Symbol::Own => row.own_vote().is_some(),
         Symbol::ExtraVote => row.arrows().iter().any(|arrow| row.is_extra_vote(arrow)),
         Symbol::Majority => row.quorum.is_some(),

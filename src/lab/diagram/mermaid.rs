@@ -10,11 +10,11 @@ pub fn draw(picture: &Picture) -> String {
     let mut out = String::from("sequenceDiagram\n");
     // Writing to a String cannot fail, here and below.
     for node in &picture.nodes {
-        _ = writeln!(out, "    participant n{node} as {}", escaped(&picture.names.node(*node)));
+        _ = writeln!(out, "    participant n{node} as {}", escape(&picture.names.node(*node)));
     }
     let name = |lane: usize| picture.nodes.get(lane).map_or_else(String::new, |node| format!("n{node}"));
     for row in &picture.rows {
-        let label = escaped(&row.label);
+        let label = escape(&row.label);
         match &row.shape {
             Shape::Marks(_, lanes) if lanes.is_empty() => {
                 if let (Some(first), Some(last)) = (picture.nodes.first(), picture.nodes.last()) {
@@ -33,13 +33,13 @@ pub fn draw(picture: &Picture) -> String {
                         Delivery::Lost => "-x",
                         Delivery::Held | Delivery::Open => "--)",
                     };
-                    let more = row.delivery_note().map(|fate| format!(" ({fate})")).unwrap_or_default();
+                    let more = row.delivery_note().map(|delivery| format!(" ({delivery})")).unwrap_or_default();
                     _ = writeln!(out, "    {}{line}{}: {label}{more}", name(arrow.from), name(arrow.to));
                 }
                 if let Some(quorum) = &row.quorum
                     && let (Some(&first), Some(&last)) = (quorum.lanes.first(), quorum.lanes.last())
                 {
-                    let nodes: Vec<String> = quorum.lanes.iter().map(|&lane| escaped(&picture.name(lane))).collect();
+                    let nodes: Vec<String> = quorum.lanes.iter().map(|&lane| escape(&picture.name(lane))).collect();
                     let over = format!("{},{}", name(first), name(last));
                     _ = writeln!(out, "    Note over {over}: a majority {}: {}", quorum.what, nodes.join(" "));
                 }
@@ -50,7 +50,7 @@ pub fn draw(picture: &Picture) -> String {
 }
 
 /// Replaces the characters that end a label or begin an escape sequence with their character codes.
-fn escaped(text: &str) -> String {
+fn escape(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match c {

@@ -17,7 +17,7 @@ pub fn draw(trace: &Trace) -> String {
     let mut out = format!("{EXPRESSION}\n\n");
     let mut clocks: BTreeMap<u32, BTreeMap<u32, u64>> = BTreeMap::new();
     let mut sent: BTreeMap<&str, BTreeMap<u32, u64>> = BTreeMap::new();
-    for event in trace.events.iter().filter(|event| is_of_a_node(event)) {
+    for event in trace.events.iter().filter(|event| is_node_event(event)) {
         let Some(node) = event.node else { continue };
         let carried = event.message.as_deref().filter(|_| event.kind == Kind::Receive).and_then(|id| sent.get(id));
         let clock = clocks.entry(node).or_default();
@@ -30,7 +30,7 @@ pub fn draw(trace: &Trace) -> String {
             sent.insert(id, clock.clone());
         }
         let entries: Vec<String> = clock.iter().map(|(node, count)| format!("\"{node}\":{count}")).collect();
-        let text: String = words(event).chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
+        let text: String = describe_event(event).chars().map(|c| if c.is_control() { ' ' } else { c }).collect();
         // Writing to a String cannot fail.
         _ = write!(out, "{node} {{{}}}\n{text}\n", entries.join(","));
     }
@@ -38,11 +38,11 @@ pub fn draw(trace: &Trace) -> String {
 }
 
 /// Whether the event happened at a node; events of a message in transit have no clock of their own.
-const fn is_of_a_node(event: &Event) -> bool {
+const fn is_node_event(event: &Event) -> bool {
     !matches!(event.kind, Kind::Lose | Kind::Double | Kind::Hold | Kind::Release)
 }
 
-fn words(event: &Event) -> String {
+fn describe_event(event: &Event) -> String {
     match (event.kind, event.peer) {
         (Kind::Send, Some(peer)) => format!("to {peer}: {}", event.text),
         (Kind::Receive, Some(peer)) => format!("from {peer}: {}", event.text),

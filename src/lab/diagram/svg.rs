@@ -9,7 +9,7 @@ mod symbols;
 use std::ops::Range;
 
 use column::{Column, HEADER};
-pub(super) use style::fixed;
+pub(super) use style::theme_css;
 pub use style::{Theme, stylesheet};
 
 use super::{Picture, legend};
@@ -42,7 +42,7 @@ pub fn draw(picture: &Picture) -> String {
 /// Like [`draw`], with a theme.
 #[must_use]
 pub fn themed(picture: &Picture, theme: Theme) -> String {
-    long(picture, Column::new(picture, LANE), Some(theme))
+    draw_single_column(picture, Column::new(picture, LANE), Some(theme))
 }
 
 /// Renders a picture for a page that has [`stylesheet`]. The element has no inline style and no ids.
@@ -50,7 +50,7 @@ pub fn themed(picture: &Picture, theme: Theme) -> String {
 /// Row `i`, counted from 0, is `<g class="r" data-step="i">`. The class `now` highlights a row, and `later` hides it.
 #[must_use]
 pub fn embedded(picture: &Picture) -> String {
-    long(picture, Column::new(picture, LANE), None)
+    draw_single_column(picture, Column::new(picture, LANE), None)
 }
 
 /// [`lane_names`] and [`embedded`] for a phone: the lanes share a fixed width, and each label is above its row.
@@ -58,36 +58,36 @@ pub fn embedded(picture: &Picture) -> String {
 #[must_use]
 pub fn narrow(picture: &Picture) -> (String, String) {
     let column = Column::narrow(picture);
-    (strip((column.width(), HEADER), &column.names()), long(picture, column, None))
+    (svg_strip((column.width(), HEADER), &column.names()), draw_single_column(picture, column, None))
 }
 
 /// Only the top of [`embedded`], with the names of the lanes. A page keeps it in view while the rows scroll.
 #[must_use]
 pub fn lane_names(picture: &Picture) -> String {
     let column = Column::new(picture, LANE);
-    strip((column.width(), HEADER), &column.names())
+    svg_strip((column.width(), HEADER), &column.names())
 }
 
 /// Only the bottom of [`embedded`], with the legend. A page keeps it in view while the rows scroll.
 pub(super) fn legend(picture: &Picture) -> String {
     let width = Column::new(picture, LANE).width();
     let (legend, height) = draw_legend(picture, width);
-    strip((width, height), &(symbols::rect("paper", (0.0, 0.0), (width, height), 0.0) + &legend))
+    svg_strip((width, height), &(symbols::rect("paper", (0.0, 0.0), (width, height), 0.0) + &legend))
 }
 
-fn strip((width, height): (f64, f64), body: &str) -> String {
+fn svg_strip((width, height): (f64, f64), body: &str) -> String {
     format!(
         "<svg class=\"spacetime\" width=\"{width}\" height=\"{height}\" viewBox=\"0 0 {width} {height}\" \
          aria-hidden=\"true\">{body}</svg>"
     )
 }
 
-fn long(picture: &Picture, column: Column<'_>, theme: Option<Theme>) -> String {
+fn draw_single_column(picture: &Picture, column: Column<'_>, theme: Option<Theme>) -> String {
     let rows = 0..picture.rows.len();
     let (legend, legend_height) = draw_legend(picture, column.width());
     let bottom = column.height(rows.clone());
     let size = (column.width(), bottom + legend_height);
-    element(size, size, theme, &(column.draw(rows) + &translated((0.0, bottom), &legend)))
+    element(size, size, theme, &(column.draw(rows) + &translate((0.0, bottom), &legend)))
 }
 
 /// Renders a picture with this width and height in pixels, in the number of columns that makes its text largest.
@@ -99,7 +99,7 @@ pub fn slide(picture: &Picture, theme: Theme, (width, height): (u32, u32)) -> Sl
     let tallest = |column: &Column<'_>, parts: &[Range<usize>]| {
         parts.iter().map(|rows| column.height(rows.clone())).fold(HEADER, f64::max)
     };
-    // The width, in the picture's units, of the smallest slide that holds these columns.
+    // The width, in the picture's units, of the smallest slide that fits a given split into columns.
     let needed = |parts: &[Range<usize>]| {
         let (wide, high) = (column.width() * parts.len() as f64 + 2.0 * MARGIN, tallest(&column, parts) + 2.0 * MARGIN);
         wide.max((high + draw_legend(picture, wide.max(high * aspect)).1) * aspect)
@@ -114,9 +114,9 @@ pub fn slide(picture: &Picture, theme: Theme, (width, height): (u32, u32)) -> Sl
     let top = MARGIN + (space.1 - tallest(&column, &parts)) / 2.0;
     let mut body = String::new();
     for (at, rows) in parts.into_iter().enumerate() {
-        body += &translated((MARGIN + space.0 * (at as f64 + 0.5) - column.width() / 2.0, top), &column.draw(rows));
+        body += &translate((MARGIN + space.0 * (at as f64 + 0.5) - column.width() / 2.0, top), &column.draw(rows));
     }
-    body += &translated((0.0, MARGIN + space.1), &legend);
+    body += &translate((0.0, MARGIN + space.1), &legend);
     Slide { svg: element(size, view, Some(theme), &body), is_crowded: view.0.min(view.1) > 80.0 * 15.0 }
 }
 
@@ -151,18 +151,18 @@ fn draw_legend(picture: &Picture, width: f64) -> (String, f64) {
     lines.push((line, x));
     let mut out = String::from("<g class=\"plain key\">");
     for (at, (line, length)) in lines.iter().enumerate() {
-        out += &translated(((width - length + SPACE) / 2.0, LEGEND * (at + 1) as f64), line);
+        out += &translate(((width - length + SPACE) / 2.0, LEGEND * (at + 1) as f64), line);
     }
     (out + "</g>", LEGEND * lines.len() as f64 + 16.0)
 }
 
-fn translated((x, y): (f64, f64), content: &str) -> String {
+fn translate((x, y): (f64, f64), content: &str) -> String {
     format!("<g transform=\"translate({x:.1} {y:.1})\">{content}</g>\n")
 }
 
 /// The `svg` element, which shows an area of the size `view`. With a theme it carries its own style sheet.
 fn element((width, height): (f64, f64), view: (f64, f64), theme: Option<Theme>, body: &str) -> String {
-    let style = theme.map(|theme| format!("<style>{}</style>\n", fixed(theme))).unwrap_or_default();
+    let style = theme.map(|theme| format!("<style>{}</style>\n", theme_css(theme))).unwrap_or_default();
     // The background is a little larger, so that rounding leaves no transparent edge.
     let paper = symbols::rect("paper", (-1.0, -1.0), (view.0 + 2.0, view.1 + 2.0), 0.0);
     format!(
@@ -187,7 +187,7 @@ fn width_of(text: &str, size: f64) -> f64 {
 }
 
 /// Escapes text for XML and drops control characters, which XML forbids.
-pub(super) fn escaped(text: &str) -> String {
+pub(super) fn escape_xml(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
         match c {

@@ -33,7 +33,7 @@ pub fn draw(picture: &Picture, width: usize) -> String {
     push(&mut out, (0..lanes).map(|at| centred(picture.name(at))).collect());
     let blank = vec![' '; lanes * lane];
     if picture.cut {
-        grid.lines(&mut out, &blank, &blank, "…  (earlier rows omitted)");
+        grid.write_label(&mut out, &blank, &blank, "…  (earlier rows omitted)");
     }
     for row in &picture.rows {
         grid.row(&mut out, picture, row);
@@ -47,8 +47,8 @@ pub fn legend(picture: &Picture, width: usize) -> Vec<String> {
     let mut entries = Vec::new();
     for (symbol, meaning) in legend::of(picture) {
         let sign = match symbol {
-            Symbol::Mark(mark) => sign(mark).to_string(),
-            Symbol::Message(fate) => String::from_iter(['●', shaft(fate), head(fate, true)]),
+            Symbol::Mark(mark) => mark_symbol(mark).to_string(),
+            Symbol::Message(delivery) => String::from_iter(['●', shaft(delivery), head(delivery, true)]),
             Symbol::Own => OWN.to_string(),
             Symbol::ExtraVote => EXTRA_VOTE.to_string(),
             Symbol::Majority => MAJORITY.to_string(),
@@ -82,11 +82,11 @@ impl Grid {
         if let Some(quorum) = &row.quorum {
             label.push_str(&format!(" {MAJORITY} {} of {}", quorum.lanes.len(), picture.nodes.len()));
         }
-        label.extend(row.delivery_note().map(|fate| format!("  {fate}")));
+        label.extend(row.delivery_note().map(|delivery| format!("  {delivery}")));
         let lanes = self.lanes(picture, row);
         let mut cells = lanes.clone();
         if let Shape::Marks(mark, lanes) = &row.shape {
-            lanes.iter().for_each(|&lane| cells[self.x(lane)] = sign(*mark));
+            lanes.iter().for_each(|&lane| cells[self.x(lane)] = mark_symbol(*mark));
         }
         let arrows = || row.arrows().iter().filter(|arrow| arrow.from != arrow.to);
         arrows().for_each(|arrow| self.stroke(&mut cells, arrow));
@@ -100,7 +100,7 @@ impl Grid {
         if let Some(lane) = row.own_vote() {
             cells[self.x(lane)] = OWN;
         }
-        self.lines(out, &cells, &lanes, &label);
+        self.write_label(out, &cells, &lanes, &label);
     }
 
     /// The lanes of a row; those of crashed nodes are empty.
@@ -113,7 +113,7 @@ impl Grid {
     }
 
     /// Writes a label beside the `first` cells; a long one continues beside the `further` ones.
-    fn lines(&self, out: &mut String, first: &[char], further: &[char], label: &str) {
+    fn write_label(&self, out: &mut String, first: &[char], further: &[char], label: &str) {
         let space = self.width.saturating_sub(first.len() + 1);
         let parts = if label.chars().count() <= space { vec![label.to_owned()] } else { wrap(label, space) };
         for (at, part) in parts.iter().enumerate() {
@@ -123,19 +123,19 @@ impl Grid {
 
     /// Draws an arrow's shaft.
     fn stroke(&self, cells: &mut [char], arrow: &Arrow) {
-        let (left, right) = order(self.x(arrow.from), self.x(arrow.to));
+        let (left, right) = min_max(self.x(arrow.from), self.x(arrow.to));
         for cell in &mut cells[left + 1..right] {
             *cell = if matches!(*cell, '│' | '┼') { '┼' } else { shaft(arrow.fate) };
         }
     }
 }
 
-const fn shaft(fate: Delivery) -> char {
-    if matches!(fate, Delivery::Arrives | Delivery::Lost) { '─' } else { '┄' }
+const fn shaft(delivery: Delivery) -> char {
+    if matches!(delivery, Delivery::Arrives | Delivery::Lost) { '─' } else { '┄' }
 }
 
-const fn head(fate: Delivery, points_right: bool) -> char {
-    match (fate, points_right) {
+const fn head(delivery: Delivery, points_right: bool) -> char {
+    match (delivery, points_right) {
         (Delivery::Lost, _) => '✗',
         (Delivery::Held, _) => '▯',
         (_, true) => '▶',
@@ -143,11 +143,11 @@ const fn head(fate: Delivery, points_right: bool) -> char {
     }
 }
 
-const fn order(one: usize, other: usize) -> (usize, usize) {
+const fn min_max(one: usize, other: usize) -> (usize, usize) {
     if one < other { (one, other) } else { (other, one) }
 }
 
-const fn sign(mark: Mark) -> char {
+const fn mark_symbol(mark: Mark) -> char {
     match mark {
         Mark::Begins => '◎',
         Mark::Knows => '★',

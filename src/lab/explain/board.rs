@@ -47,7 +47,7 @@ pub fn tell(trace: &Trace) -> Option<Vec<String>> {
     let mut paragraphs =
         vec![format!("Entry {entry} of the eventual board had {}:", plural(its.len(), "operation", "operations"))];
     paragraphs.extend(its.iter().map(|op| format!("  {} (submitted to {}).", op.what, op.stamp.1)));
-    paragraphs.extend(its.iter().filter(|op| op.stamp != winner.stamp).map(|op| verdict(&winner, op)));
+    paragraphs.extend(its.iter().filter(|op| op.stamp != winner.stamp).map(|op| explain_win(&winner, op)));
     paragraphs.push(format!(
         "So {} wins on every node that has received it, regardless of the order in which the operations arrive.",
         winner.shown
@@ -69,7 +69,7 @@ fn client_operation(event: &Event) -> Option<(&str, Operation<'_>)> {
 }
 
 /// Why one operation wins against another.
-fn verdict(winner: &Operation<'_>, other: &Operation<'_>) -> String {
+fn explain_win(winner: &Operation<'_>, other: &Operation<'_>) -> String {
     let (one, two) = (winner.shown, other.shown);
     if !winner.is_concurrent(other) {
         return format!("{two} happened before {one}, so every node orders {one} last.");

@@ -50,7 +50,8 @@ pub fn find(story: &Story) -> Option<Counterfactual> {
     let is_recorded = |number: Number| story.ballot(number).is_some_and(Ballot::is_recorded);
     let mut states = story.nodes.iter().flat_map(|&node| story.states(node));
     if states.any(|(_, state)| state.accepted.as_ref().is_some_and(|(number, _)| !is_recorded(*number))) {
-        // The trace begins after that ballot, so a node that seems to have accepted nothing may have accepted it.
+        // The trace begins after the start of a ballot, so a node that seems to have accepted nothing may have accepted
+        // it.
         return None;
     }
     let losers = story.ballots.iter().filter(|ballot| ballot.wish.as_ref().is_some_and(|wish| *wish != chosen.value));
@@ -66,7 +67,8 @@ pub fn find(story: &Story) -> Option<Counterfactual> {
     candidates.find(|candidate| candidate.holds(story))
 }
 
-/// Looks for a majority with the proposer that is up and has accepted nothing; prefers the nodes that did promise.
+/// Looks for a majority that includes the proposer, and whose nodes are up and have accepted nothing. Prefers the nodes
+/// that promised in the recorded run.
 fn candidate(story: &Story, ballot: &Ballot, at: usize, branch: Branch) -> Option<Counterfactual> {
     let is_free = |&node: &u32| {
         let state = story.acceptor_before(node, at);
@@ -100,7 +102,7 @@ impl Counterfactual {
         nodes.values().all(has_won)
     }
 
-    /// The nodes as they were at the branch.
+    /// The nodes' Paxos states at the point where the simulated run diverges from the recorded one.
     fn nodes(&self, story: &Story) -> Option<BTreeMap<u32, Paxos>> {
         let members = Members::new(story.nodes.iter().copied().filter_map(NodeId::new))?;
         let ballot = |(round, node): Number| types::Ballot { round, node: NodeId::new(node).unwrap_or(NodeId::GUEST) };

@@ -44,7 +44,7 @@ pub(super) fn describe_epoch(trace: &Trace, epoch: Option<Number>) -> Option<Vec
         .iter()
         .filter(of_epoch)
         .any(|event| event.is(Kind::Send, "log.accept") && event.about.committed.is_some_and(|last| last >= counter));
-    // Only a call that the leader got since it sent its previous entry can have become this one.
+    // This entry can only stem from a client call that the leader received after sending its previous entry.
     let first_sent = |counter| {
         events.iter().position(|event| has_entries(&event) && of_epoch(&event) && event.about.counter >= Some(counter))
     };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::story::grouped;
+use super::story::group_nodes;
 use super::{entry, list, plural};
 use crate::trace::{Event, Kind, Trace, parse_ballot};
 
@@ -147,7 +147,7 @@ fn describe_win(events: &[Event], leader: u32) -> String {
             format!("{} had a higher rank, but {leader} established its epoch first", list(&nodes))
         }
     };
-    let others = grouped(ranks.values().map(|&rank| (RankComparison::of(rank, best), rank.2)));
+    let others = group_nodes(ranks.values().map(|&rank| (RankComparison::of(rank, best), rank.2)));
     let why: Vec<String> = others.into_iter().map(reason).collect();
     let why = if why.is_empty() { "there was no other candidate".to_owned() } else { why.join("; ") };
     format!("{candidates} stood for election. {leader} won: {why}.")
@@ -175,7 +175,7 @@ impl RankComparison {
 }
 
 fn describe_promises(events: &[Event], leader: u32, epoch: &str, nodes: usize) -> String {
-    // The promise of a node that does not vote has a note.
+    // A promise with a note comes from a non-voting node, and does not count.
     let counts = |event: &&Event| {
         let is_for_epoch = event.node == Some(leader) && event.about.ballot.as_deref() == Some(epoch);
         event.is(Kind::Receive, "log.promise") && is_for_epoch && event.about.note.is_none()
@@ -208,7 +208,7 @@ fn describe_repair(events: &[Event], leader: u32, epoch: &str) -> Option<String>
     }
     lines.sort_unstable();
     lines.dedup();
-    for ((entries, last), nodes) in grouped(given.into_iter()) {
+    for ((entries, last), nodes) in group_nodes(given.into_iter()) {
         lines.push(format!(
             "{} received {} of the leader's log, up to entry {last}",
             list(&nodes),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::story::grouped;
+use super::story::group_nodes;
 use super::{list, quoted};
 use crate::trace::{Event, Kind, Trace};
 
@@ -16,7 +16,7 @@ pub(super) fn is_call(event: &Event) -> bool {
 }
 
 /// The events of the last call's instance since each node's last reset.
-fn of_instance(events: &[Event]) -> Vec<&Event> {
+fn instance_events(events: &[Event]) -> Vec<&Event> {
     let Some(call) = events.iter().rfind(|event| is_call(event)) else { return Vec::new() };
     let mut selected: Vec<&Event> = Vec::new();
     for event in events {
@@ -29,18 +29,18 @@ fn of_instance(events: &[Event]) -> Vec<&Event> {
     selected
 }
 
-/// The events to draw. A client has no lane, so a response that no record shows becomes a local event.
+/// The events to draw. A client has no lane, so a response that no disk record reflects is drawn as a local event.
 pub(super) fn select(events: &[Event]) -> Vec<Event> {
-    let drawn = |event: &Event| {
+    let to_drawable = |event: &Event| {
         let is_own = event.ballot().map(|(_, node)| node) == event.node;
         let is_hidden = event.is(Kind::Send, "Reject") || (is_own && event.is(Kind::Send, "Promise"));
         Event { kind: if is_hidden && event.peer == CLIENT { Kind::Tell } else { event.kind }, ..event.clone() }
     };
-    of_instance(events).into_iter().skip_while(|event| !is_call(event)).map(drawn).collect()
+    instance_events(events).into_iter().skip_while(|event| !is_call(event)).map(to_drawable).collect()
 }
 
 pub(super) fn explain(trace: &Trace) -> Option<Vec<String>> {
-    let events = of_instance(&trace.events);
+    let events = instance_events(&trace.events);
     let mut responses: Vec<(String, Vec<u32>)> = Vec::new();
     for (at, event) in events.iter().enumerate().filter(|(_, event)| event.kind == Kind::Send && event.peer == CLIENT) {
         let call = events[..at].iter().rfind(|call| call.node == event.node && is_call(call));
@@ -54,7 +54,7 @@ pub(super) fn explain(trace: &Trace) -> Option<Vec<String>> {
     let instance = quoted(events.first()?.about.instance.as_ref()?);
     let mut calls = format!("A client acted as the proposer in instance {instance}, calling the acceptors directly.");
     calls.extend(recent.iter().map(|(what, nodes)| format!(" {} {what}.", list(nodes))));
-    Some(vec![calls, verdict(&events, trace.header.nodes.len())])
+    Some(vec![calls, describe_outcome(&events, trace.header.nodes.len())])
 }
 
 fn response(call: &Event, response: &Event) -> Option<String> {
@@ -72,11 +72,12 @@ fn response(call: &Event, response: &Event) -> Option<String> {
     })
 }
 
-/// A client may send different values in one ballot, so votes count by ballot and value.
-fn verdict(events: &[&Event], all: usize) -> String {
+/// States whether a value is chosen. A client may send different values in one ballot, so votes count by ballot and
+/// value.
+fn describe_outcome(events: &[&Event], all: usize) -> String {
     let saves = events.iter().filter(|event| event.is(Kind::Save, "Accept"));
     let votes = saves.filter_map(|save| Some(((save.about.ballot.as_ref()?, save.about.value.as_ref()?), save.node?)));
-    let mut chosen = grouped(BTreeSet::from_iter(votes).into_iter());
+    let mut chosen = group_nodes(BTreeSet::from_iter(votes).into_iter());
     chosen.retain(|_, nodes| 2 * nodes.len() > all);
     let mut sentences = Vec::from_iter(chosen.iter().map(|((ballot, value), nodes)| {
         format!("{} is chosen: {} of {all}, a majority, accepted it in {ballot}.", quoted(value), nodes.len())

@@ -67,13 +67,13 @@ impl Subject {
         })
     }
 
-    /// Whether the events of such an operation look like those of `seen`.
+    /// Whether an operation of this kind produces events that look like those of the kind `seen`.
     #[must_use]
     pub fn appears_as(self, seen: Self) -> bool {
         self == seen || (self, seen) == (Self::Lock, Self::Write)
     }
 
-    /// The events of the last such operation in `run`. `whole` also has the events before the run.
+    /// The events of the last operation of this kind in `run`. `whole` also has the events before the run.
     #[must_use]
     pub fn select(self, run: &Trace, whole: &Trace) -> Trace {
         let events = &run.events;
@@ -87,15 +87,15 @@ impl Subject {
             Self::Paxos if run.instances().is_empty() => Vec::new(),
             Self::Paxos => events.clone(),
             Self::Manual => manual::select(&whole.events),
-            Self::Election => election(run),
-            Self::Write => write(events, entries.next_back().or(bundled)),
+            Self::Election => election_events(run),
+            Self::Write => write_events(events, entries.next_back().or(bundled)),
             // A later entry may be the lock's expiry.
-            Self::Lock => write(events, entries.next().or(bundled)),
-            Self::Read => named(events, &["log.read", "log.confirm"]),
-            Self::Board => update(events, &whole.events),
+            Self::Lock => write_events(events, entries.next().or(bundled)),
+            Self::Read => events_with_prefix(events, &["log.read", "log.confirm"]),
+            Self::Board => board_events(events, &whole.events),
             Self::Register => register::select(events),
             Self::Transfer => transfer::select(events),
-            Self::Overlay => lookup(events),
+            Self::Overlay => lookup_events(events),
             Self::Untraced => Vec::new(),
         };
         Trace { header: run.header.clone(), events }
@@ -106,14 +106,14 @@ impl Subject {
     pub fn tell(self, selected: &Trace, whole: &Trace) -> Option<Vec<String>> {
         let events = &selected.events;
         match self {
-            Self::Paxos => super::decision(selected).or_else(|| known_value(events)),
+            Self::Paxos => super::explain_decision(selected).or_else(|| explain_known_value(events)),
 
             Self::Manual => manual::explain(whole),
-            Self::Election if has_election(selected) || is_electing(whole) => super::election(whole),
-            Self::Election => Some(vec![unchanged(events)]),
+            Self::Election if has_election(selected) || is_electing(whole) => super::explain_election(whole),
+            Self::Election => Some(vec![describe_no_leader_change(events)]),
             Self::Write => entry::tell(selected).and_then(|_| super::last_run(selected, || Some(whole.clone()))),
             Self::Lock => Some([vec![LOCKS.to_owned()], entry::tell(selected)?].concat()),
-            Self::Read => read(events),
+            Self::Read => explain_read(events),
             Self::Board => board::tell(selected),
             Self::Register => register::explain(events),
             Self::Transfer => transfer::explain(events),
@@ -142,7 +142,7 @@ fn has_prefix(event: &Event, prefixes: &[&str]) -> bool {
     prefixes.iter().any(|prefix| name(event).starts_with(prefix))
 }
 
-fn named(events: &[Event], prefixes: &[&str]) -> Vec<Event> {
+fn events_with_prefix(events: &[Event], prefixes: &[&str]) -> Vec<Event> {
     events.iter().filter(|event| has_prefix(event, prefixes)).cloned().collect()
 }
 
@@ -159,7 +159,7 @@ fn is_new_entry(event: &Event) -> bool {
         && facts.note.is_none()
 }
 
-fn election(run: &Trace) -> Vec<Event> {
+fn election_events(run: &Trace) -> Vec<Event> {
     let crash = run.events.iter().rposition(|event| event.kind == Kind::Crash);
     let is_textbook = Election::last(run).is_some();
     // In the textbook's election, a node may send before any node has detected the leader's loss.
@@ -179,7 +179,7 @@ fn election(run: &Trace) -> Vec<Event> {
         .collect()
 }
 
-fn unchanged(events: &[Event]) -> String {
+fn describe_no_leader_change(events: &[Event]) -> String {
     let mut text = String::new();
     for (kind, wanted, what) in [
         (Kind::Crash, "", "crashed"),
@@ -195,8 +195,8 @@ fn unchanged(events: &[Event]) -> String {
 }
 
 /// The messages that forward, replicate and commit the entry that `sent` carries.
-fn write(events: &[Event], sent: Option<&Event>) -> Vec<Event> {
-    let Some(sent) = sent else { return named(events, &["log.forward", "log.answer"]) };
+fn write_events(events: &[Event], sent: Option<&Event>) -> Vec<Event> {
+    let Some(sent) = sent else { return events_with_prefix(events, &["log.forward", "log.answer"]) };
     let is_of_entry = |event: &Event| {
         name(event).starts_with("log.accept")
             && (&event.about.ballot, event.about.counter) == (&sent.about.ballot, sent.about.counter)
@@ -207,8 +207,8 @@ fn write(events: &[Event], sent: Option<&Event>) -> Vec<Event> {
     events.iter().filter(|event| is_of_entry(event) || is_of_call(event)).cloned().collect()
 }
 
-/// All updates of the entry that the run updated last, and the repairs since then.
-fn update(run: &[Event], whole: &[Event]) -> Vec<Event> {
+/// All updates of the eventual board's entry that `run` updated last, and the anti-entropy repairs since then.
+fn board_events(run: &[Event], whole: &[Event]) -> Vec<Event> {
     let Some(last) = run.iter().rfind(|event| board::is_update(event)) else { return Vec::new() };
     let is_of_entry = |event: &Event| event.about.entry == last.about.entry;
     let since = whole.iter().skip_while(|event| !is_of_entry(event));
@@ -216,29 +216,29 @@ fn update(run: &[Event], whole: &[Event]) -> Vec<Event> {
 }
 
 /// The messages of one overlay. Other nodes may repair the ring of the hash table at the same time.
-fn lookup(events: &[Event]) -> Vec<Event> {
+fn lookup_events(events: &[Event]) -> Vec<Event> {
     let is_request = |event: &&Event| event.kind == Kind::Send && has_prefix(event, &["dht.fetch", "flood.", "index."]);
     match events.iter().rfind(is_request) {
         Some(fetch) if name(fetch) == "dht.fetch" => {
-            let mut events = named(events, &["dht."]);
+            let mut events = events_with_prefix(events, &["dht."]);
             events.retain(|event| {
                 let is_request = has_prefix(event, &["dht.find", "dht.fetch", "dht.copies"]);
                 fetch.node == if is_request == (event.kind == Kind::Receive) { event.peer } else { event.node }
             });
             events
         }
-        Some(_) => named(events, &["flood.", "index."]),
-        None => named(events, &["dht."]),
+        Some(_) => events_with_prefix(events, &["flood.", "index."]),
+        None => events_with_prefix(events, &["dht."]),
     }
 }
 
-fn known_value(events: &[Event]) -> Option<Vec<String>> {
+fn explain_known_value(events: &[Event]) -> Option<Vec<String>> {
     let answer = events.iter().rfind(|event| event.is(Kind::Tell, "Answered"))?;
     let (node, value) = (answer.node?, quoted(answer.about.value.as_ref()?));
     Some(vec![format!("{node} needed no ballot: it had already learned that {value} is chosen, and returned that.")])
 }
 
-fn read(events: &[Event]) -> Option<Vec<String>> {
+fn explain_read(events: &[Event]) -> Option<Vec<String>> {
     let leader = events.iter().rfind(|event| event.is(Kind::Send, "log.confirm"))?.node?;
     let confirmed =
         events.iter().filter(|event| event.is(Kind::Receive, "log.confirmed") && event.node == Some(leader));

@@ -43,11 +43,11 @@ impl Question {
 pub fn answer(question: Question, story: Option<&Story>) -> Vec<String> {
     let own = match story {
         Some(story) => match question {
-            Question::Roles => roles(story),
-            Question::Adopt => adopt(story),
-            Question::Ballots => ballots(story),
-            Question::Majority => majority(story),
-            Question::Livelock => livelock(story),
+            Question::Roles => roles_example(story),
+            Question::Adopt => adoption_example(story),
+            Question::Ballots => ballots_example(story),
+            Question::Majority => majority_example(story),
+            Question::Livelock => livelock_example(story),
         },
         None => vec!["No value has been proposed since this shell started; run 'B_wins' and try again.".to_owned()],
     };
@@ -85,7 +85,7 @@ const fn general_rule(question: Question) -> &'static str {
     }
 }
 
-fn roles(story: &Story) -> Vec<String> {
+fn roles_example(story: &Story) -> Vec<String> {
     let proposers: BTreeSet<u32> = story.ballots.iter().map(|ballot| ballot.proposer()).collect();
     let acceptors = story.nodes.iter().copied().filter(|&node| story.acceptor(node).promised.is_some()).collect();
     let vec = |set: BTreeSet<u32>| set.into_iter().collect::<Vec<_>>();
@@ -98,7 +98,7 @@ fn roles(story: &Story) -> Vec<String> {
     )]
 }
 
-fn adopt(story: &Story) -> Vec<String> {
+fn adoption_example(story: &Story) -> Vec<String> {
     let adopted = |ballot: &&Ballot| matches!(story.reason(ballot), Reason::Adopted(_)) && ballot.wish != ballot.value;
     match story.ballots.iter().find(adopted) {
         Some(ballot) => std::iter::once(format!("In your last run: {}", tell_ballot(story, ballot)))
@@ -111,7 +111,7 @@ fn adopt(story: &Story) -> Vec<String> {
     }
 }
 
-fn ballots(story: &Story) -> Vec<String> {
+fn ballots_example(story: &Story) -> Vec<String> {
     let line = |ballot: &Ballot| {
         let value = ballot.value.as_ref().map_or_else(|| "proposed no value".to_owned(), |value| quoted(value));
         let end = match &story.chosen {
@@ -128,7 +128,7 @@ fn ballots(story: &Story) -> Vec<String> {
     paragraphs
 }
 
-fn majority(story: &Story) -> Vec<String> {
+fn majority_example(story: &Story) -> Vec<String> {
     let needed = story.majority();
     let mut paragraphs = vec![format!(
         "With {} nodes, a majority is {needed}, so {} may be down.",
@@ -172,7 +172,7 @@ fn majority(story: &Story) -> Vec<String> {
     paragraphs
 }
 
-fn livelock(story: &Story) -> Vec<String> {
+fn livelock_example(story: &Story) -> Vec<String> {
     let lost = |ballot: &&Ballot| {
         ballot.value.is_some() && !ballot.refused.is_empty() && ballot.accepted.len() < story.majority()
     };

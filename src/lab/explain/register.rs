@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::story::grouped;
+use super::story::group_nodes;
 use super::{list, quoted};
 use crate::trace::{Event, Kind};
 
@@ -39,7 +39,7 @@ pub(super) fn explain(events: &[Event]) -> Option<Vec<String>> {
     let own = |kind, name| events.iter().filter(move |event| event.node == Some(node) && event.is(kind, name));
     let peers = |kind, name| list(&Vec::from_iter(own(kind, name).filter_map(|event| event.peer)));
     let mut paragraphs = Vec::new();
-    let copies = grouped(own(Kind::Receive, "register.held").filter_map(|held| Some((copy(held), held.peer?))));
+    let copies = group_nodes(own(Kind::Receive, "register.held").filter_map(|it| Some((copy_text(it), it.peer?))));
     if first.is(Kind::Send, "register.query") {
         let reports = copies.iter().map(|(copy, nodes)| format!("{} reported {copy}", list(nodes)));
         let reports = if copies.is_empty() { "None responded".to_owned() } else { Vec::from_iter(reports).join("; ") };
@@ -52,9 +52,9 @@ pub(super) fn explain(events: &[Event]) -> Option<Vec<String>> {
     }
     paragraphs.push(match own(Kind::Send, "register.store").next_back() {
         Some(store) => {
-            let stored = copy(store);
+            let stored = copy_text(store);
             let is_new = stored.ends_with(&format!(".{node}"))
-                && own(Kind::Save, "register.holds").any(|save| copy(save) == stored);
+                && own(Kind::Save, "register.holds").any(|save| copy_text(save) == stored);
             let why = if is_new {
                 "A write takes a timestamp above all those in its read quorum."
             } else {
@@ -78,7 +78,7 @@ pub(super) fn explain(events: &[Event]) -> Option<Vec<String>> {
 }
 
 /// Describes a replica's copy: `'red' with timestamp 3.8000`.
-fn copy(event: &Event) -> String {
+fn copy_text(event: &Event) -> String {
     match (&event.about.value, event.about.note.as_ref().and_then(|note| note.strip_prefix("at "))) {
         (Some(value), Some(timestamp)) => format!("{} with timestamp {timestamp}", quoted(value)),
         _ => "no value".to_owned(),

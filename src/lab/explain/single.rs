@@ -1,7 +1,7 @@
 //! Explains one Paxos instance: each ballot, the reason for its value, the choosing majority, and alternative outcomes.
 
 use super::counterfactual::{self, Branch};
-use super::story::{Ballot, Reason, Story, grouped, shown};
+use super::story::{Ballot, Reason, Story, group_nodes, shown};
 use super::{list, plural, quoted};
 use crate::names::Names;
 
@@ -65,7 +65,7 @@ pub fn tell_ballot(story: &Story, ballot: &Ballot) -> String {
         parts.push(format!("{} crashed while writing the acceptance, which may be lost.", list(&ballot.interrupted)));
     }
     if ballot.accepted.len() < story.majority() {
-        for (promised, nodes) in grouped(ballot.refused.iter().map(|(&node, &promised)| (promised, node))) {
+        for (promised, nodes) in group_nodes(ballot.refused.iter().map(|(&node, &promised)| (promised, node))) {
             let whose =
                 if promised.1 == proposer { format!(", a later ballot of {proposer} itself") } else { String::new() };
             parts.push(format!("{} rejected it, having promised {}{whose}.", list(&nodes), shown(promised)));
@@ -155,7 +155,7 @@ fn describe_acceptances(story: &Story, ballot: &Ballot, value: &str) -> String {
 
 fn describe_outcome(story: &Story) -> String {
     let Some(chosen) = &story.chosen else {
-        let learned = grouped(story.knows.iter().filter_map(|&node| Some((story.acceptor(node).decided?, node))));
+        let learned = group_nodes(story.knows.iter().filter_map(|&node| Some((story.acceptor(node).decided?, node))));
         let learned = learned.iter().map(|(value, nodes)| format!(" Yet {} learned {}.", list(nodes), quoted(value)));
         return "The trace shows no ballot accepted by a majority.".to_owned() + &learned.collect::<String>();
     };

@@ -25,7 +25,7 @@ pub struct Story {
     /// The nodes that detected disk corruption.
     pub damaged: Vec<u32>,
     /// Whether a simulation restarted the lab. It does so while ballots run, and the trace does not record whether a
-    /// message belongs before or after the restart.
+    /// message was sent before or after the restart.
     pub is_mixed: bool,
     /// Each node's states, with the index of the event that led to each.
     states: BTreeMap<u32, Vec<(usize, Acceptor)>>,
@@ -139,7 +139,7 @@ impl Ballot {
     /// The acceptances that its promises report, each with the nodes that report it.
     #[must_use]
     pub fn reports(&self) -> BTreeMap<&(Number, String), Vec<u32>> {
-        grouped(self.promises.iter().filter_map(|promise| Some((promise.accepted.as_ref()?, promise.node))))
+        group_nodes(self.promises.iter().filter_map(|promise| Some((promise.accepted.as_ref()?, promise.node))))
     }
 }
 
@@ -243,12 +243,12 @@ impl Story {
                     self.ballot_mut(at, number).interrupted.push(node);
                 }
             }
-            (Kind::Save, "Promise") => self.promised(at, node, number),
+            (Kind::Save, "Promise") => self.record_promise(at, node, number),
             (Kind::Save, "Accept") => {
                 let accepted = Some((number, value.clone().unwrap_or_default()));
                 self.change(at, node, |state| (state.promised, state.accepted) = (Some(number), accepted));
                 self.ballot_mut(at, number).value = value;
-                self.accepted(at, node, number);
+                self.record_acceptance(at, node, number);
             }
             (Kind::Save, "Inherit") => self.change(at, node, |state| state.accepted = Some(number).zip(value)),
             (Kind::Send, "Prepare") => _ = self.ballot_mut(at, number),
@@ -258,9 +258,9 @@ impl Story {
             (Kind::Send, "Accepted") if peer != node => {
                 let accepted = Some(number).zip(self.ballot_mut(at, number).value.clone());
                 self.merge_revealed(at, node, number, accepted);
-                self.accepted(at, node, number);
+                self.record_acceptance(at, node, number);
             }
-            (Kind::Receive, "Accepted") if peer != node => self.accepted(at, peer, number),
+            (Kind::Receive, "Accepted") if peer != node => self.record_acceptance(at, peer, number),
             (Kind::Receive, "Promise") => {
                 let majority = self.majority();
                 let ballot = self.ballot_mut(at, number);
@@ -285,7 +285,7 @@ impl Story {
         }
     }
 
-    fn promised(&mut self, at: usize, node: u32, number: Number) {
+    fn record_promise(&mut self, at: usize, node: u32, number: Number) {
         let Acceptor { accepted, is_uncertain, .. } = self.acceptor(node);
         self.change(at, node, |state| state.promised = Some(number));
         let ballot = self.ballot_mut(at, number);
@@ -303,7 +303,7 @@ impl Story {
         });
     }
 
-    fn accepted(&mut self, at: usize, node: u32, number: Number) {
+    fn record_acceptance(&mut self, at: usize, node: u32, number: Number) {
         let (majority, is_open) = (self.majority(), self.chosen.is_none());
         let ballot = self.ballot_mut(at, number);
         ballot.interrupted.retain(|&other| other != node);
@@ -331,7 +331,7 @@ impl Story {
     }
 }
 
-/// Whether the nodes use fast ballots or batches. A story follows the textbook's rules, and would be false for them.
+/// Whether the nodes use fast ballots or batches. A [`Story`] assumes textbook Paxos, and would be wrong for them.
 pub(crate) fn has_production_rules(trace: &Trace) -> bool {
     trace.events.iter().any(|event| {
         matches!(event.name.as_deref(), Some("Offer" | "Vote" | "Batch"))
@@ -340,7 +340,7 @@ pub(crate) fn has_production_rules(trace: &Trace) -> bool {
 }
 
 /// Collects the nodes that have the same key.
-pub(crate) fn grouped<K: Ord>(pairs: impl Iterator<Item = (K, u32)>) -> BTreeMap<K, Vec<u32>> {
+pub(crate) fn group_nodes<K: Ord>(pairs: impl Iterator<Item = (K, u32)>) -> BTreeMap<K, Vec<u32>> {
     let mut groups: BTreeMap<K, Vec<u32>> = BTreeMap::new();
     pairs.for_each(|(key, node)| groups.entry(key).or_default().push(node));
     groups

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::story::grouped;
+use super::story::group_nodes;
 use super::{list, plural};
 use crate::trace::{Event, Kind, Trace};
 
@@ -28,15 +28,15 @@ impl<'a> Election<'a> {
     /// `None` unless the last election of the trace is the textbook's.
     pub(super) fn last(trace: &'a Trace) -> Option<Self> {
         let mut election = Self::default();
-        trace.events.iter().for_each(|event| election.follow(event));
+        trace.events.iter().for_each(|event| election.apply_event(event));
         (!election.sent.is_empty()).then_some(election)
     }
 
-    fn follow(&mut self, event: &'a Event) {
+    fn apply_event(&mut self, event: &'a Event) {
         let Some(node) = event.node else { return };
         let (name, peer) = (event.name.as_deref().unwrap_or_default(), event.peer.unwrap_or(node));
         if event.kind == Kind::Send && name.starts_with("textbook.") {
-            if self.is_over_at(event, node, peer) {
+            if self.begins_next_election(event, node, peer) {
                 self.sent.clear();
                 self.settled.clear();
             }
@@ -63,8 +63,9 @@ impl<'a> Election<'a> {
         self.roles.insert(node, role);
     }
 
-    /// Whether a message begins the next election. The highest ID sends nothing before its *I won*.
-    fn is_over_at(&self, send: &Event, from: u32, to: u32) -> bool {
+    /// Whether a message begins the next election. That may be an *I won*, since the node with the highest ID sends
+    /// nothing before it.
+    fn begins_next_election(&self, send: &Event, from: u32, to: u32) -> bool {
         if !send.is(Kind::Send, "textbook.won") {
             return self.settled.contains(&from) || self.settled.contains(&to);
         }
@@ -105,7 +106,7 @@ impl<'a> Election<'a> {
             }
             Role::DroppedOut => format!("{} dropped out, to wait for \"I won\".", list(&nodes)),
         };
-        let groups = grouped(self.roles.iter().map(|(&node, &role)| (role, node)));
+        let groups = group_nodes(self.roles.iter().map(|(&node, &role)| (role, node)));
         let mut paragraphs = vec![steps.join(" "), count, Vec::from_iter(groups.into_iter().map(outcome)).join(" ")];
         let coordinators = self.roles.iter().filter(|&(&node, &role)| role == Role::Settled(node)).count();
         if coordinators > 1 {

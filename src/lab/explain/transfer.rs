@@ -1,28 +1,28 @@
 //! Explains a transaction of two-phase commit.
 
 use super::list;
-use super::story::grouped;
+use super::story::group_nodes;
 use crate::trace::{Event, Kind};
 
 /// The transaction ID of a message, and the rest of its note.
-fn parts(event: &Event) -> Option<(&str, &str)> {
+fn split_note(event: &Event) -> Option<(&str, &str)> {
     let note = event.name.as_ref().filter(|name| name.starts_with("tpc.")).and(event.about.note.as_deref())?;
     Some(note.split_once(": ").unwrap_or((note, "")))
 }
 
 /// The messages of the last transaction.
 pub(super) fn select(events: &[Event]) -> Vec<Event> {
-    let id = |event| parts(event).map(|(id, _)| id);
+    let id = |event| split_note(event).map(|(id, _)| id);
     let last = events.iter().rfind(|event| event.is(Kind::Send, "tpc.prepare")).and_then(id);
     events.iter().filter(|&event| last.is_some() && id(event) == last).cloned().collect()
 }
 
 /// Explains the messages of one transaction.
 pub(super) fn explain(events: &[Event]) -> Option<Vec<String>> {
-    let (node, (id, _)) = (events.first()?.node?, parts(events.first()?)?);
+    let (node, (id, _)) = (events.first()?.node?, split_note(events.first()?)?);
     let own = |kind, name| events.iter().filter(move |event| event.node == Some(node) && event.is(kind, name));
     let peers = |kind, name| Vec::from_iter(own(kind, name).filter_map(|event| event.peer));
-    let votes = grouped(own(Kind::Receive, "tpc.vote").filter_map(|vote| Some((parts(vote)?.1, vote.peer?))));
+    let votes = group_nodes(own(Kind::Receive, "tpc.vote").filter_map(|vote| Some((split_note(vote)?.1, vote.peer?))));
     let mut first = format!(
         "Transaction {id} used two-phase commit. Phase 1: the coordinator {node} sent Prepare to {}.",
         list(&peers(Kind::Send, "tpc.prepare"))

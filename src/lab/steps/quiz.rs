@@ -10,7 +10,7 @@ use crate::explain::single::{describe_reports, describe_value};
 use crate::explain::story::{Reason, is_overruled};
 use crate::trace::Kind;
 
-/// The lesson of a question.
+/// The concept that a quiz question tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Topic {
     OwnValue,
@@ -21,19 +21,19 @@ pub(super) enum Topic {
 }
 
 /// A question with its topic and the proposer that it is about.
-type Keyed = ((Topic, u32), Question);
+type KeyedQuestion = ((Topic, u32), Question);
 
 impl Context<'_> {
-    pub(super) fn question(&self) -> Option<Keyed> {
+    pub(super) fn question(&self) -> Option<KeyedQuestion> {
         match (self.event.kind, self.name()) {
-            _ if self.shows_value => self.which_value(),
-            (Kind::Receive | Kind::Save, "Accept") => self.late_accept(),
-            (Kind::Tell, "Answered") => self.which_answer(),
+            _ if self.shows_value => self.value_question(),
+            (Kind::Receive | Kind::Save, "Accept") => self.late_accept_question(),
+            (Kind::Tell, "Answered") => self.response_question(),
             _ => None,
         }
     }
 
-    fn which_value(&self) -> Option<Keyed> {
+    fn value_question(&self) -> Option<KeyedQuestion> {
         let ballot = self.ballot?;
         let (topic, reports) = match self.story.reason(ballot) {
             Reason::Free => (Topic::OwnValue, "None of them had accepted a value.".to_owned()),
@@ -52,7 +52,7 @@ impl Context<'_> {
     }
 
     /// The question for an Accept that arrives after a higher ballot has begun.
-    fn late_accept(&self) -> Option<Keyed> {
+    fn late_accept_question(&self) -> Option<KeyedQuestion> {
         let ballot = self.ballot?;
         self.story.ballots.iter().find(|other| other.number > ballot.number)?;
         let node = *self.to.iter().find(|&&node| node != ballot.proposer())?;
@@ -79,22 +79,22 @@ impl Context<'_> {
         Some(((topic, ballot.proposer()), Question { text, choices, right, explanation }))
     }
 
-    fn which_answer(&self) -> Option<Keyed> {
+    fn response_question(&self) -> Option<KeyedQuestion> {
         let node = self.event.node.filter(|_| is_overruled(self.event))?;
         let ballot = self.story.ballots.iter().rfind(|ballot| ballot.proposer() == node)?;
-        let wish = ballot.wish.as_ref().filter(|_| ballot.wish != self.event.about.value)?;
+        let proposed = ballot.wish.as_ref().filter(|_| ballot.wish != self.event.about.value)?;
         let text = format!(
             "A client called {} to propose {}. Which response will it receive?",
             self.names.node(node),
-            quoted(wish)
+            quoted(proposed)
         );
         let (choices, right) = self.values("An error: it must retry")?;
         let explanation = format!("{} is chosen, and every client receives the chosen value.", self.value());
         Some(((Topic::Answer, node), Question { text, choices, right, explanation }))
     }
 
-    /// The values so far and one wrong answer, and the index of the row's value. The values are sorted, so that their
-    /// order gives no hint.
+    /// The answer choices, which are the values proposed so far and the distractor `wrong`, and the index of the
+    /// correct one. The values are sorted, so that their order gives no hint.
     fn values(&self, wrong: &str) -> Option<(Vec<String>, usize)> {
         let values = self.story.ballots.iter().flat_map(|ballot| [&ballot.wish, &ballot.value]).flatten();
         let values: BTreeSet<String> = values.map(|value| quoted(value)).collect();

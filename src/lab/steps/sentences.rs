@@ -4,7 +4,7 @@ use super::Context;
 use crate::diagram::{Delivery, Tone};
 use crate::explain::quoted;
 use crate::explain::single::describe_value;
-use crate::explain::story::{Acceptor, Number, grouped, is_overruled};
+use crate::explain::story::{Acceptor, Number, group_nodes, is_overruled};
 use crate::trace::Kind;
 
 /// An acceptor's reaction to a Prepare or an Accept.
@@ -22,9 +22,9 @@ impl Context<'_> {
     /// What happens, why, and which steps of the lecture it is.
     pub(super) fn sentences(&self) -> (String, String, Vec<u8>) {
         let (what, why) = match self.row.arrows().first() {
-            None => self.local(),
-            Some(arrow) if arrow.fate == Delivery::Arrives => self.arrival(),
-            Some(arrow) => (self.undelivered(arrow.fate), self.own_vote()),
+            None => self.describe_local_event(),
+            Some(arrow) if arrow.fate == Delivery::Arrives => self.describe_arrival(),
+            Some(arrow) => (self.describe_undelivered(arrow.fate), self.own_vote_note()),
         };
         let value =
             self.ballot.filter(|_| self.shows_value).map(|ballot| describe_value(self.story, ballot, self.names));
@@ -36,10 +36,10 @@ impl Context<'_> {
             )
         });
         let why: Vec<String> = value.into_iter().chain([why]).chain(chosen).filter(|text| !text.is_empty()).collect();
-        (what, why.join(" "), self.lecture())
+        (what, why.join(" "), self.lecture_steps())
     }
 
-    fn lecture(&self) -> Vec<u8> {
+    fn lecture_steps(&self) -> Vec<u8> {
         let completes = self.row.quorum.is_some();
         match self.name() {
             "Proposing" => vec![1],
@@ -78,12 +78,12 @@ impl Context<'_> {
         }
     }
 
-    /// Nodes with a regular verb: `8000 accepts`, `8000 and 8001 accept`.
+    /// The nodes' names followed by the conjugated verb: `8000 accepts`, `8000 and 8001 accept`.
     pub(super) fn subject(&self, nodes: &[u32], verb: &str) -> String {
         format!("{} {verb}{}", self.names.list(nodes), if nodes.len() == 1 { "s" } else { "" })
     }
 
-    fn local(&self) -> (String, String) {
+    fn describe_local_event(&self) -> (String, String) {
         let (nodes, value, number) = (self.names.list(&self.to), self.value(), self.number());
         let does = |verb| self.subject(&self.to, verb);
         let (what, why) = match (self.event.kind, self.name()) {
@@ -140,8 +140,9 @@ impl Context<'_> {
         }
     }
 
-    /// A gate also holds a proposer's Accept to itself, which no arrow shows.
-    fn own_vote(&self) -> String {
+    /// A sentence noting that the proposer has not accepted its own ballot yet, or else an empty string. A gate also
+    /// holds a proposer's Accept to itself, which no arrow shows.
+    fn own_vote_note(&self) -> String {
         let waiting = self
             .ballot
             .filter(|ballot| self.event.is(Kind::Hold, "Accept") && !ballot.accepted.contains(&ballot.proposer()));
@@ -150,8 +151,8 @@ impl Context<'_> {
             .unwrap_or_default()
     }
 
-    fn undelivered(&self, fate: Delivery) -> String {
-        let end = match fate {
+    fn describe_undelivered(&self, delivery: Delivery) -> String {
+        let end = match delivery {
             Delivery::Held => "is held back",
             Delivery::Lost if self.row.arrows().iter().all(|arrow| arrow.times > 1) => "is lost, more than once",
             Delivery::Lost => "is lost",
@@ -160,7 +161,7 @@ impl Context<'_> {
         format!("{} from {} to {} {end}.", self.message(), self.names.list(&self.from), self.names.list(&self.to))
     }
 
-    fn arrival(&self) -> (String, String) {
+    fn describe_arrival(&self) -> (String, String) {
         let (from, to, number) = (self.names.list(&self.from), self.names.list(&self.to), self.number());
         let facts = &self.event.about;
         let (caption, reason) = self.caption().unzip();
@@ -205,7 +206,7 @@ impl Context<'_> {
             Tone::Accept => ("accept", format!("{}, having promised no higher ballot", self.value())),
             _ => ("promise", "to reject lower ballots".to_owned()),
         };
-        let groups = grouped(self.to.iter().filter_map(|&node| Some((self.reaction(node)?, node))));
+        let groups = group_nodes(self.to.iter().filter_map(|&node| Some((self.reaction(node)?, node))));
         let sentence = |(reaction, nodes): (Reaction, Vec<u32>)| match reaction {
             Reaction::Votes if nodes.len() > 1 && nodes == self.to => format!("Each receiver {verb}s {object}."),
             Reaction::Votes => format!("{} {object}.", self.subject(&nodes, verb)),

@@ -1,4 +1,4 @@
-//! The sentences of a scenario, as events of its trace.
+//! A scenario's narration, stored as events in its trace.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Records a lab node's state changes and last scenarios, for the topics.
+//! Records a lab node's state changes, and keeps the trace of the last scenario of each teaching topic.
 //!
 //! Comparing the state after every input is too slow for normal operation. So a node does that only while a scenario
 //! requests it, and otherwise only when its election role changes.
@@ -72,7 +72,7 @@ impl Recorder {
         changes.range(changes.partition_point(|change| change.seq <= seq).saturating_sub(1)..).cloned().collect()
     }
 
-    /// `seq` is the number of the next event in the node's own trace.
+    /// Stores the trace of a topic's last scenario. `seq` is the number of the next event in the node's own trace.
     pub fn keep_replay(&self, topic: Topic, trace: Trace, seq: u64) {
         let (mut inner, trace) = (self.inner.lock(), Arc::new(trace));
         inner.replays.insert(topic, (Instant::now(), Arc::clone(&trace)));
@@ -97,7 +97,7 @@ impl Recorder {
     }
 }
 
-/// Inserts changes into the events of a node that end before the number `next`. `now_us` is the node's time.
+/// Inserts state changes among a node's events, whose numbers are all below `next`. `now_us` is the node's time.
 pub fn interleave(rows: &mut Vec<Row>, changes: &[Change], next: u64, now_us: u64) {
     for &Change { seq, ref state } in changes.iter().rev().filter(|change| change.seq <= next) {
         let at = rows.partition_point(|row| row.seq < seq);

@@ -79,7 +79,7 @@ fn is_relevant(event: &Event, topic: Topic) -> bool {
         }
 }
 
-/// One moment for each row of a trace's picture.
+/// The cluster's state after each row of a trace's diagram.
 #[must_use]
 pub fn moments(trace: &Trace, picture: &Picture, topic: Topic) -> Vec<Moment> {
     let rows = || picture.rows.iter().enumerate();
@@ -131,7 +131,7 @@ pub fn explain(trace: &Trace) -> Option<Vec<String>> {
     Some([captions.first()?.topic.purpose().to_owned()].into_iter().chain(paragraphs).collect())
 }
 
-/// The captions of a scenario. One for the whole cluster is followed by the nodes' states, if they have changed.
+/// The captions of a scenario. A cluster-wide caption is followed by the nodes' states, if they have changed.
 #[must_use]
 pub fn narrate(trace: &Trace) -> Vec<String> {
     let (mut lines, mut states, mut printed) = (Vec::new(), BTreeMap::new(), Vec::new());

@@ -90,7 +90,7 @@ pub struct Lock {
     pub queue: Vec<String>,
 }
 
-/// One item of a field.
+/// One line of a node's displayed state, such as a post or a log entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Line {
     /// The item's sort key; may be empty.
@@ -106,7 +106,7 @@ impl NodeState {
 
     #[must_use]
     pub fn of(host: &Host) -> Self {
-        let mut state = host.strong().map(Self::replicated).unwrap_or_default();
+        let mut state = host.strong().map(Self::from_log_state).unwrap_or_default();
         if let Some(eventual) = host.protocol::<Eventual>() {
             let newest = eventual.board().posts(None).rev().take(MAX_ITEMS);
             state.eventual = newest.map(|(id, _, text)| Post { id: id.to_string(), text: short(text) }).collect();
@@ -117,7 +117,7 @@ impl NodeState {
         state
     }
 
-    fn replicated(strong: &Strong) -> Self {
+    fn from_log_state(strong: &Strong) -> Self {
         let (bully, services) = (strong.bully(), strong.services());
         let status = bully.status();
         let posts = services.board_newest(MAX_ITEMS).into_iter();
@@ -187,11 +187,11 @@ impl NodeState {
                 ("epoch", lines(&self.epoch)),
             ],
             Topic::Board => vec![("posts", posts(|id| format!("#{id}")))],
-            Topic::Eventual => vec![("posts", posts(pair))],
+            Topic::Eventual => vec![("posts", posts(format_stamp))],
             Topic::Log => vec![("log", self.entries.iter().map(Entry::line).collect()), ("file", lines(&self.file))],
             Topic::Quorum => vec![
                 ("value", lines(register.map(|(value, _)| value))),
-                ("timestamp", lines(register.map(|(_, timestamp)| pair(timestamp)))),
+                ("timestamp", lines(register.map(|(_, timestamp)| format_stamp(timestamp)))),
             ],
             Topic::Mutex => vec![
                 ("holder", lines(lock.map(|lock| &lock.holder))),
@@ -241,7 +241,7 @@ fn lines(texts: impl IntoIterator<Item = impl ToString>) -> Vec<Line> {
 }
 
 /// Formats `7.8000` as `(7, 8000)`.
-fn pair(stamp: &str) -> String {
+fn format_stamp(stamp: &str) -> String {
     format!("({})", stamp.replace('.', ", "))
 }
 

@@ -43,10 +43,10 @@ pub struct Verdict {
 }
 
 pub(super) fn verdict(cluster: &Cluster) -> Verdict {
-    known(cluster).or_else(|| chosen(cluster)).unwrap_or_else(|| undecided(cluster))
+    verdict_if_learned(cluster).or_else(|| verdict_if_chosen(cluster)).unwrap_or_else(|| undecided_verdict(cluster))
 }
 
-fn known(cluster: &Cluster) -> Option<Verdict> {
+fn verdict_if_learned(cluster: &Cluster) -> Option<Verdict> {
     let value = shown(cluster.up.values().find_map(|node| node.acceptor.decided.as_ref())?);
     let learners: Vec<u32> =
         cluster.up.iter().filter(|(_, up)| up.acceptor.decided.is_some()).map(|(id, _)| *id).collect();
@@ -55,7 +55,7 @@ fn known(cluster: &Cluster) -> Option<Verdict> {
     Some(Verdict { outcome: Outcome::Known, what: format!("'{value}' is chosen."), why })
 }
 
-fn chosen(cluster: &Cluster) -> Option<Verdict> {
+fn verdict_if_chosen(cluster: &Cluster) -> Option<Verdict> {
     let (ballot, (value, nodes)) =
         proposals(cluster).into_iter().find(|(_, (_, nodes))| nodes.len() >= majority(cluster))?;
     let value = shown(value);
@@ -70,18 +70,18 @@ fn chosen(cluster: &Cluster) -> Option<Verdict> {
     })
 }
 
-fn undecided(cluster: &Cluster) -> Verdict {
+fn undecided_verdict(cluster: &Cluster) -> Verdict {
     let reaches: Vec<Reach> =
         cluster.founders.iter().filter_map(|&node| cluster.reach(Protocol::Paxos, node)).collect();
     let unseen: Vec<u32> =
-        cluster.founders.iter().copied().filter(|&node| !cluster.votes(Protocol::Paxos, node)).collect();
+        cluster.founders.iter().copied().filter(|&node| !cluster.can_vote(Protocol::Paxos, node)).collect();
     let proposals = proposals(cluster);
     let mut why: Vec<String> = Vec::new();
     for (ballot, (value, nodes)) in &proposals {
         why.push(format!("{} accepted {} in {ballot}.", list(nodes), quoted(cluster, value)));
     }
-    // All ballots above a chosen one have its value. So only the value of the highest ballots may be chosen, with votes
-    // that cannot be seen, or that a later ballot has replaced.
+    // All ballots above a chosen one have its value. So only the value of the highest ballot may already be chosen,
+    // through votes on unreachable nodes or votes that a later ballot has replaced.
     let highest = proposals.values().next_back().map(|(value, _)| *value);
     let holders = proposals.values().rev().take_while(|(value, _)| Some(*value) == highest);
     let may_be_chosen = holders.map(|(_, nodes)| nodes.len()).sum::<usize>() + unseen.len() >= majority(cluster);
@@ -112,7 +112,7 @@ fn next_values(cluster: &Cluster, reach: &Reach) -> Vec<String> {
     let voters = reach.voters.iter().filter_map(|node| cluster.up.get(node));
     let mut accepted: Vec<_> = voters.map(|node| node.acceptor.accepted.as_ref()).collect();
     accepted.sort_by_key(|proposal| proposal.map(|(ballot, _)| *ballot));
-    // A proposal is the highest of some majority if enough others are not above it.
+    // A proposal is the highest in some majority if enough other acceptors have accepted none that is higher.
     let highest = accepted.into_iter().skip(reach.needs - 1);
     highest.map(|one| one.map_or_else(|| "its own value".to_owned(), |(_, value)| quoted(cluster, value))).collect()
 }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::style::class_of;
 use super::symbols::{self, path, rect, text};
-use super::{escaped, width_of};
+use super::{escape_xml, width_of};
 use crate::diagram::{Arrow, Delivery, Mark, Picture, Row, Shape};
 use crate::explain::wrap;
 
@@ -66,11 +66,11 @@ impl<'a> Column<'a> {
 
     /// Moves the lanes apart towards this width, but at most to twice their distance.
     pub(super) fn widen(&mut self, width: f64) {
-        self.lane += ((width - self.width()) / self.gaps()).clamp(0.0, self.lane);
+        self.lane += ((width - self.width()) / self.gap_count()).clamp(0.0, self.lane);
     }
 
     pub(super) fn width(&self) -> f64 {
-        (self.labels() + self.label_width + 10.0).ceil()
+        (self.label_x() + self.label_width + 10.0).ceil()
     }
 
     pub(super) fn height(&self, rows: Range<usize>) -> f64 {
@@ -90,7 +90,7 @@ impl<'a> Column<'a> {
         if self.is_narrow { LINE * self.heading_lines(row).len() as f64 } else { 0.0 }
     }
 
-    fn gaps(&self) -> f64 {
+    fn gap_count(&self) -> f64 {
         self.picture.nodes.len().saturating_sub(1).max(1) as f64
     }
 
@@ -98,12 +98,12 @@ impl<'a> Column<'a> {
         self.left + self.lane * lane as f64
     }
 
-    fn labels(&self) -> f64 {
-        if self.is_narrow { NARROW_LABELS } else { self.left + self.lane * self.gaps() + GAP }
+    fn label_x(&self) -> f64 {
+        if self.is_narrow { NARROW_LABELS } else { self.left + self.lane * self.gap_count() + GAP }
     }
 
     pub(super) fn names(&self) -> String {
-        let name = |lane| fitted("name", 19.0, (self.x(lane), HEADER - 10.0), self.lane, &self.picture.name(lane));
+        let name = |lane| fit_text("name", 19.0, (self.x(lane), HEADER - 10.0), self.lane, &self.picture.name(lane));
         let names: String = (0..self.picture.nodes.len()).map(name).collect();
         format!("<g class=\"heads\">{}{names}</g>\n", rect("paper", (0.0, 0.0), (self.width(), HEADER), 0.0))
     }
@@ -112,7 +112,7 @@ impl<'a> Column<'a> {
     pub(super) fn draw(&self, rows: Range<usize>) -> String {
         let mut out = self.names();
         if self.picture.cut && rows.start == 0 && !self.is_narrow {
-            out += &text("remark", (self.labels() + 8.0, HEADER - 10.0), "earlier rows omitted");
+            out += &text("remark", (self.label_x() + 8.0, HEADER - 10.0), "earlier rows omitted");
         }
         (0..self.picture.nodes.len()).for_each(|lane| out += &self.lane(lane, rows.clone()));
         let mut top = HEADER;
@@ -147,7 +147,7 @@ impl<'a> Column<'a> {
         let mut parts: Vec<(bool, f64)> = Vec::new();
         for row in &self.picture.rows[rows] {
             let is_up = !row.down.contains(&lane);
-            let changes = [Mark::Crashes, Mark::Starts].iter().any(|&mark| row.marked(mark).contains(&lane));
+            let changes = [Mark::Crashes, Mark::Starts].iter().any(|&mark| row.lanes_with(mark).contains(&lane));
             let below = (self.height_of(row) - self.heading_height(row)) / 2.0;
             for (is_drawn, height) in [(is_up != changes, self.height_of(row) - below), (is_up, below)] {
                 match parts.last_mut().filter(|(last, _)| *last == is_drawn) {
@@ -160,8 +160,9 @@ impl<'a> Column<'a> {
         path("lane", (self.x(lane), HEADER), &parts.into_iter().map(part).collect::<String>())
     }
 
-    /// The messages of a row share one node, the hub. Those on one side of it lie on one line, which has a dot at each
-    /// sender and a head at each receiver. So no arrow hides another, however low the row is.
+    /// Draws a row's messages, which all share one sender or one receiver. The arrows on each side of that node merge
+    /// into one line, with a dot at each sender and a head at each receiver. So no arrow hides another, however flat
+    /// the row is.
     fn arrows(&self, row: &Row, middle: f64) -> String {
         let arrows = row.arrows();
         let Some(first) = arrows.first() else { return String::new() };
@@ -171,7 +172,7 @@ impl<'a> Column<'a> {
         let reach = arrows.iter().map(length).max().unwrap_or(0) as f64;
         let point = |x: f64| {
             let lanes = (x - self.x(hub)).abs() / self.lane;
-            (x, middle + direction * (lanes - reach / 2.0) * DESCENT / self.gaps().max(3.0))
+            (x, middle + direction * (lanes - reach / 2.0) * DESCENT / self.gap_count().max(3.0))
         };
         let (mut shafts, mut ends) = (String::new(), String::new());
         for arrow in arrows.iter().filter(|arrow| arrow.from != arrow.to) {
@@ -188,18 +189,18 @@ impl<'a> Column<'a> {
             }
             let (dot, head) =
                 (symbols::sender(from, row.is_extra_vote(arrow)), symbols::head(from, before(short), arrow.fate));
-            ends += &format!("<g><title>{}</title>{dot}{head}</g>", escaped(&arrow.title));
+            ends += &format!("<g><title>{}</title>{dot}{head}</g>", escape_xml(&arrow.title));
         }
-        ends.extend(row.own_vote().map(|lane| symbols::own(point(self.x(lane)))));
+        ends.extend(row.own_vote().map(|lane| symbols::own_vote(point(self.x(lane)))));
         shafts + &ends
     }
 
     fn label(&self, row: &Row, middle: f64) -> String {
-        let mut label = escaped(&row.label);
+        let mut label = escape_xml(&row.label);
         label.extend(row.delivery_note().map(|fate| format!(r#" <tspan class="remark" dx="3">{fate}</tspan>"#)));
         let class = if row.is_key { "words bold" } else { "words" };
-        let Some(remark) = self.majority(row) else { return text(class, (self.labels(), middle + 5.0), &label) };
-        text(class, (self.labels(), middle - 2.0), &label) + &text("remark", (self.labels(), middle + 14.0), &remark)
+        let Some(remark) = self.majority(row) else { return text(class, (self.label_x(), middle + 5.0), &label) };
+        text(class, (self.label_x(), middle - 2.0), &label) + &text("remark", (self.label_x(), middle + 14.0), &remark)
     }
 
     fn majority(&self, row: &Row) -> Option<String> {
@@ -210,12 +211,12 @@ impl<'a> Column<'a> {
     /// The label of a row in a narrow column.
     fn heading(&self, row: &Row, baseline: f64) -> String {
         let lines = self.heading_lines(row).into_iter().enumerate().map(|(at, (class, size, line))| {
-            fitted(class, size, (self.labels(), baseline + LINE * at as f64), self.label_width, &line)
+            fit_text(class, size, (self.label_x(), baseline + LINE * at as f64), self.label_width, &line)
         });
         lines.collect()
     }
 
-    /// Each line with its class and font size.
+    /// The lines of a row's label in a narrow column, each with its CSS class and font size.
     fn heading_lines(&self, row: &Row) -> Vec<(&'static str, f64, String)> {
         let (class, size) = if row.is_key { ("words bold", 17.0) } else { ("words", 15.0) };
         let label = row.delivery_note().map_or_else(|| row.label.clone(), |fate| format!("{} ({fate})", row.label));
@@ -225,8 +226,8 @@ impl<'a> Column<'a> {
 }
 
 /// An SVG `text` element, scaled down if it would exceed `width`.
-fn fitted(class: &str, size: f64, (x, y): (f64, f64), width: f64, words: &str) -> String {
-    let (scale, words) = (width / width_of(words, size), escaped(words));
+fn fit_text(class: &str, size: f64, (x, y): (f64, f64), width: f64, words: &str) -> String {
+    let (scale, words) = (width / width_of(words, size), escape_xml(words));
     if scale >= 1.0 {
         return text(class, (x, y), &words);
     }

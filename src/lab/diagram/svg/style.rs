@@ -54,11 +54,11 @@ const COLOURS: [(&[&str], &str, [&str; 2]); 13] = [
 /// element of class `spacetime`.
 #[must_use]
 pub fn stylesheet() -> String {
-    format!("{}@media screen and (prefers-color-scheme:dark){{{}}}", fixed(Theme::Light), colours(Theme::Dark))
+    format!("{}@media screen and (prefers-color-scheme:dark){{{}}}", theme_css(Theme::Light), colours(Theme::Dark))
 }
 
 /// The style sheet of one theme.
-pub(in crate::diagram) fn fixed(theme: Theme) -> String {
+pub(in crate::diagram) fn theme_css(theme: Theme) -> String {
     SHAPES.map(|(selector, rules)| format!(".spacetime {selector}{{{rules}}}")).concat() + &colours(theme)
 }
 

@@ -43,22 +43,22 @@ pub(super) fn sender(at: Point, is_extra_vote: bool) -> String {
     if is_extra_vote { circle("hollow", at, 3.5) } else { circle("solid", at, 4.5) }
 }
 
-/// The radius of [`own`].
+/// The radius of [`own_vote`].
 pub(super) const OWN: f64 = 9.0;
 
-/// A proposer's own vote.
-pub(super) fn own(at: Point) -> String {
+/// The ring that marks a proposer's own vote.
+pub(super) fn own_vote(at: Point) -> String {
     circle("solid", at, OWN) + &path("line inverse", at, "m-4.5 0l3 3.5l6 -7")
 }
 
-pub(super) fn shaft(from: Point, (x, y): Point, fate: Delivery) -> String {
-    let class = if matches!(fate, Delivery::Held | Delivery::Open) { "line waits" } else { "line shaft" };
+pub(super) fn shaft(from: Point, (x, y): Point, delivery: Delivery) -> String {
+    let class = if matches!(delivery, Delivery::Held | Delivery::Open) { "line waits" } else { "line shaft" };
     path(class, from, &format!("L{x:.1} {y:.1}"))
 }
 
 /// The arrowhead at `at` of a message from `from`.
-pub(super) fn head(from: Point, at: Point, fate: Delivery) -> String {
-    let class = match fate {
+pub(super) fn head(from: Point, at: Point, delivery: Delivery) -> String {
+    let class = match delivery {
         Delivery::Lost => return path("line cross", at, "m-5 -5l10 10m0 -10l-10 10"),
         Delivery::Held => return path("hollow gate", at, "m-3.5 -7h7v14h-7z"),
         Delivery::Arrives => "solid",
@@ -74,12 +74,12 @@ pub(super) fn sample(symbol: Symbol, (x, y): Point) -> (String, f64) {
     let centre = (x + 10.0, y);
     match symbol {
         Symbol::Mark(kind) => (mark(kind, centre), 20.0),
-        Symbol::Own => (own(centre), 20.0),
+        Symbol::Own => (own_vote(centre), 20.0),
         Symbol::ExtraVote => (sender(centre, true), 16.0),
         Symbol::Majority => (rect("voter", (x + 2.0, y - 10.0), (16.0, 20.0), 8.0), 20.0),
-        Symbol::Message(fate) => {
+        Symbol::Message(delivery) => {
             let (from, to) = ((x + 5.0, y), (x + 32.0, y));
-            (shaft(from, to, fate) + &sender(from, false) + &head(from, to, fate), 37.0)
+            (shaft(from, to, delivery) + &sender(from, false) + &head(from, to, delivery), 37.0)
         }
     }
 }
