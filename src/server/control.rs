@@ -78,7 +78,7 @@ pub fn restart(nodes: &impl Nodes, scope: Scope) -> Result<Vec<String>, Error> {
     if restarted.is_empty() {
         return Err(Error::Unavailable("unavailable: no node is reachable; nothing was reset".to_owned()));
     }
-    settled(nodes)?;
+    agreed_statuses(nodes)?;
     if scope == Scope::Agreement {
         // The restart succeeds even if no leader is elected.
         poll(BRIEF_TIMEOUT, || Ok(has_elected(&statuses(nodes)?).then_some(())))?;
@@ -125,7 +125,7 @@ pub fn crashed(node: NodeId) -> String {
 /// missed, because until then it returns the old chosen value.
 #[must_use]
 pub fn started(nodes: &impl Nodes, node: NodeId) -> String {
-    // A partitioned node never learns of it, but is still up.
+    // A partitioned node never learns of the restart, but is still up.
     _ = poll(BRIEF_TIMEOUT, || Ok(have_same_restart(&statuses(nodes)?).then_some(())));
     format!("Node {node} is up again.")
 }
@@ -169,7 +169,7 @@ fn statuses(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
 }
 
 /// Like [`statuses`], but waits until the acceptors agree on the last restart and reset.
-fn settled(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
+fn agreed_statuses(nodes: &impl Nodes) -> Result<BTreeMap<NodeId, Status>, Error> {
     let text = "timed out waiting for the last restart or reset to reach all nodes; run 'restart'";
     poll(STEP_TIMEOUT, || Ok(Some(statuses(nodes)?).filter(have_same_restart)))?
         .ok_or_else(|| Error::Unknown(text.to_owned()))

@@ -153,7 +153,7 @@ impl Chapter {
 }
 
 /// The chapter that a link points to, if any.
-pub(crate) fn linked(address: &str) -> Option<&'static Chapter> {
+pub(crate) fn linked_chapter(address: &str) -> Option<&'static Chapter> {
     let path = address.strip_suffix(".md").filter(|path| !path.contains("://"))?;
     chapter(path.rsplit('/').next()?)
 }

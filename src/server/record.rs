@@ -15,8 +15,8 @@
 //! The tests use the transport only through [`crate::rpc::exchange`], and name messages only in [`samples`]. A
 //! refactoring adapts these two and leaves the files unchanged.
 //!
-//! After an intended change, this command regenerates all files in a few minutes. Without its last two words it takes
-//! seconds and skips the two simulation files:
+//! After an intended change, this command regenerates all files in a few minutes. Without `-- --include-ignored` it
+//! takes seconds and skips the two simulation files:
 //!
 //! ```text
 //! UPDATE_GOLDENFILES=1 cargo test --lib --bins record:: -- --include-ignored

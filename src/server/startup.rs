@@ -149,7 +149,7 @@ impl Node {
         Self::start_with_lessons(settings, listener, None)
     }
 
-    /// Like [`Node::start`], with further pages.
+    /// Like [`Node::start`], and also serves the lesson pages: the tour, the explorer and the museum.
     #[doc(hidden)]
     pub fn start_with_lessons(
         settings: Settings,

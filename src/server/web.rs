@@ -92,7 +92,7 @@ use crate::rpc::client::Calling;
 use crate::rpc::cluster_id;
 use crate::rpc::handle::Handle;
 use crate::rpc::http::{self, RefusalForm, Reply, Request, is_for_calls, is_rpc2};
-use crate::rpc::json::{OPENAPI, method_of, unread};
+use crate::rpc::json::{OPENAPI, early_refusal, method_of};
 use crate::rpc::openapi;
 use crate::rpc::problem::{problem, status_of};
 use crate::rpc::service::Service;
@@ -151,7 +151,7 @@ impl http::Service for Web {
     }
 
     fn refusal_form(&self, path: &str) -> RefusalForm {
-        if method_of(path).is_some() { unread } else { Reply::line }
+        if method_of(path).is_some() { early_refusal } else { Reply::line }
     }
 }
 
@@ -260,7 +260,7 @@ impl Web {
             OPENAPI => Reply::new(200_u16, "application/json", openapi::DOCUMENT.as_str()),
             path if method_of(path).is_some() => {
                 let why = format!("Use POST with a JSON body; see {OPENAPI}.");
-                unread(405, &why).with_header("Allow", "POST")
+                early_refusal(405, &why).with_header("Allow", "POST")
             }
             path if is_rpc2(path) => html::reply(200, methods::page(&self.nodes.handle)),
             path => self
@@ -304,7 +304,7 @@ impl Web {
         }
     }
 
-    /// The run for the stage, unless the client has this version of it.
+    /// Responds with the last operation's replay for the stage page, or with 204 if the client has this version.
     fn run(&self, request: &Request<'_>, caller: &Caller, query: &Form) -> Reply {
         if !caller.principal.grant.includes(Panel::Stage.role()) {
             return refusal(request, 403, "Only administrators can see the nodes' messages.");
@@ -481,7 +481,7 @@ mod tests {
             (Denied::PutOff(Duration::from_secs(2)), 429, Some("2")),
             (Denied::PutOff(Duration::from_millis(2001)), 429, Some("3")),
         ] {
-            for form in [Reply::line, unread] {
+            for form in [Reply::line, early_refusal] {
                 let reply = denial(denied, false, form);
                 assert_eq!((reply.status.0, reply.header("Retry-After")), (status, retry_after), "{denied:?}");
             }

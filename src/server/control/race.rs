@@ -28,7 +28,7 @@ use synod_lab::trace::Trace;
 use synod_protocol::types::{Instance, NodeId, Value};
 use synod_protocol::values::shown;
 
-use super::{Error, Nodes, STEP_TIMEOUT, call_all, poll, settled, statuses};
+use super::{Error, Nodes, STEP_TIMEOUT, agreed_statuses, call_all, poll, statuses};
 use crate::api::{GateRow, InstanceRow, LinkRow, Status};
 use crate::rpc::xray;
 
@@ -181,7 +181,7 @@ impl Race {
         let acceptors = self.acceptors(nodes)?;
         check_network(nodes, |_| true)?;
         reset_if_used(nodes, self.proposers[0], &voting_statuses(nodes, &acceptors)?, observer)?;
-        let mut schedule = Schedule::begin(nodes, observer, self.running(), &acceptors)?;
+        let mut schedule = Schedule::begin(nodes, observer, self.active_proposers(), &acceptors)?;
         let chosen = cases::play(self, &acceptors, &mut schedule)?;
         schedule.deliver_the_rest()?;
         wait_until_all_learned(nodes, &acceptors, chosen)?;
@@ -213,8 +213,8 @@ impl Race {
         reset_if_used(nodes, self.proposers[0], &voting_statuses(nodes, &acceptors)?, observer)
     }
 
-    /// The proposers that take part.
-    fn running(&self) -> &[NodeId] {
+    /// The proposers that take part in the race.
+    fn active_proposers(&self) -> &[NodeId] {
         if self.case == Case::Single { &self.proposers[..1] } else { &self.proposers }
     }
 
@@ -225,7 +225,7 @@ impl Race {
 
     /// The acceptors of the race, if its proposers can propose and a majority is up.
     fn acceptors(&self, nodes: &impl Nodes) -> Result<Acceptors, Error> {
-        if matches!(self.running(), [first, second] if first == second) {
+        if matches!(self.active_proposers(), [first, second] if first == second) {
             return Err(Error::Usage("a race needs two different nodes".to_owned()));
         }
         if matches!(self.case, Case::Livelock(Rounds::Count(count)) if !(1..=MAX_ROUNDS).contains(&count)) {
@@ -233,7 +233,7 @@ impl Race {
         }
         let statuses = statuses(nodes)?;
         let all = xray::acceptors(statuses.values()).to_vec();
-        for node in self.running() {
+        for node in self.active_proposers() {
             if !nodes.all().contains(node) {
                 return Err(Error::Usage(format!("unknown node {node}; the nodes are {}", list(&nodes.all()))));
             }
@@ -289,7 +289,7 @@ fn voting_statuses(nodes: &impl Nodes, acceptors: &Acceptors) -> Result<BTreeMap
     // A node that has just started may still be checking with its peers whether it has lost state.
     let votes = |status: &Status| status.memory.forgotten.is_empty() && status.memory.blank_until.is_empty();
     let all_vote = |all: &BTreeMap<NodeId, Status>| acceptors.up.iter().filter_map(|node| all.get(node)).all(votes);
-    let mut statuses = poll(STEP_TIMEOUT, || Ok(Some(settled(nodes)?).filter(all_vote)))?.ok_or_else(|| {
+    let mut statuses = poll(STEP_TIMEOUT, || Ok(Some(agreed_statuses(nodes)?).filter(all_vote)))?.ok_or_else(|| {
         Error::Unavailable("a node is recovering lost state and cannot vote yet; see 'status'".to_owned())
     })?;
     statuses.retain(|node, _| acceptors.up.contains(node));
@@ -306,7 +306,7 @@ fn reset_if_used(
     statuses: &BTreeMap<NodeId, Status>,
     observer: &mut dyn Observer,
 ) -> Result<(), Error> {
-    let rows = || statuses.iter().filter_map(|(node, status)| Some((node, row(status)?)));
+    let rows = || statuses.iter().filter_map(|(node, status)| Some((node, default_instance_row(status)?)));
     let decided = rows().find_map(|(_, row)| row.value.as_ref());
     let promised = rows().find_map(|(node, row)| Some((node, row.promised_ballot?)));
     let why = match (decided, promised) {
@@ -319,7 +319,7 @@ fn reset_if_used(
         return Err(Error::Refused(format!("{text}; run 'restart' first")));
     }
     let _: IgnoredAny = nodes.call(via, "lab.reset", &()).map_err(|error| Error::Call(via, error))?;
-    settled(nodes)?;
+    agreed_statuses(nodes)?;
     observer.instance_reset(&format!("Reset the instance 'default' ({why}); all other data is kept."));
     Ok(())
 }
@@ -330,7 +330,7 @@ fn wait_until_all_learned(nodes: &impl Nodes, acceptors: &Acceptors, chosen: &Va
             let status = nodes.call(node, "status", &(Instance::default(),));
             let status: Status = status.map_err(|error| Error::Call(node, error))?;
             let has_written = status.counters.get("files_pending") == Some(&0);
-            Ok(row(&status).and_then(|row| row.value.clone()).filter(|_| has_written))
+            Ok(default_instance_row(&status).and_then(|row| row.value.clone()).filter(|_| has_written))
         })?;
         let decided =
             decided.ok_or_else(|| timed_out(&format!("node {node} to learn the value and write its decided file")))?;
@@ -343,7 +343,7 @@ fn wait_until_all_learned(nodes: &impl Nodes, acceptors: &Acceptors, chosen: &Va
     Ok(())
 }
 
-fn row(status: &Status) -> Option<&InstanceRow> {
+fn default_instance_row(status: &Status) -> Option<&InstanceRow> {
     status.instances.first().filter(|row| row.instance == Instance::default())
 }
 

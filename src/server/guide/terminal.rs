@@ -77,7 +77,7 @@ impl Renderer {
             }
             Tag::TableHead | Tag::TableRow => self.is_row = true,
             Tag::Link { dest_url, .. } if !dest_url.starts_with('#') => {
-                self.link = Some(match super::linked(&dest_url) {
+                self.link = Some(match super::linked_chapter(&dest_url) {
                     Some(chapter) => format!("help {}", chapter.name),
                     None => super::linked_source(&dest_url).unwrap_or(&*dest_url).to_owned(),
                 });

@@ -50,7 +50,7 @@ fn chapters_use_only_what_every_renderer_supports() {
                 }
                 Event::Start(Tag::Link { dest_url, id, .. }) => {
                     // Rustdoc finds the target by the label.
-                    let is_chapter = linked(&dest_url).is_some_and(|target| target.name == &*id);
+                    let is_chapter = linked_chapter(&dest_url).is_some_and(|target| target.name == &*id);
                     let is_source = linked_source(&dest_url).is_some();
                     let is_supported =
                         is_chapter || is_source || dest_url.starts_with("http") || dest_url.starts_with('#');

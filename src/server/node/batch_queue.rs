@@ -77,7 +77,7 @@ pub(crate) struct BatchQueues {
     pub(crate) cluster_id: Mutex<Option<Arc<str>>>,
 }
 
-/// The kinds of calls that the driver can use at the moment.
+/// The kinds of client calls that the driver is ready to process.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Demand {
     pub(crate) commands: bool,
@@ -86,22 +86,22 @@ pub(crate) struct Demand {
 }
 
 impl BatchQueues {
-    fn demanded(&self, demand: Demand) -> impl Iterator<Item = &BatchQueue> {
+    fn queues_for(&self, demand: Demand) -> impl Iterator<Item = &BatchQueue> {
         let all = [(demand.commands, &self.commands), (demand.reads, &self.reads), (demand.proposals, &self.proposals)];
         all.into_iter().filter_map(|(is_demanded, queue)| is_demanded.then_some(queue))
     }
 
-    /// Moves the calls that the driver can use to the end of `batch`.
+    /// Moves the calls of the kinds in `demand` to the end of `batch`.
     pub(crate) fn take(&self, demand: Demand, batch: &mut impl Extend<Input>) {
-        self.demanded(demand).for_each(|queue| queue.take(batch));
+        self.queues_for(demand).for_each(|queue| queue.take(batch));
     }
 
-    /// Makes the next call that the driver can use wake it. Returns `false` if such a call is already waiting.
+    /// Makes the next call of a kind in `demand` wake the driver. Returns `false` if one is already queued.
     pub(crate) fn listen(&self, demand: Demand) -> bool {
-        self.demanded(demand).all(BatchQueue::listen)
+        self.queues_for(demand).all(BatchQueue::listen)
     }
 
     pub(crate) fn close(&self) {
-        self.demanded(Demand { commands: true, reads: true, proposals: true }).for_each(BatchQueue::close);
+        self.queues_for(Demand { commands: true, reads: true, proposals: true }).for_each(BatchQueue::close);
     }
 }

@@ -20,7 +20,8 @@ use crate::sync::{Condvar, Mutex, race, thread_local};
 
 /// The maximum number of inputs per turn, which bounds the latency of the first.
 const MAX_BATCH: usize = 1024;
-/// The maximum number of turns that a sender runs: one for its input, and one for inputs that arrived meanwhile.
+/// The maximum number of driver turns that a sending thread runs: one for its input, and one for inputs that arrived
+/// meanwhile.
 const TURNS: usize = 2;
 
 thread_local! {

@@ -6,8 +6,8 @@
 //! the node started with. A stop abandons the remaining work, and a failed write delays no response: the files are
 //! derived from the database, and the next start rebuilds them.
 //!
-//! Nothing slows a proposer down for the writers of the other nodes, and a node that catches up learns values faster
-//! than it can write files. So the queue is bounded: beyond that, the thread reads the values from the archive later.
+//! Other nodes' proposers do not wait for this thread, and a node that catches up learns values faster than it can
+//! write files. So the queue is bounded: values that do not fit are read from the archive later.
 //!
 //! With a [`Journal`], only the instance `default` has a file. The lines keep the order of the archive, and a proposal
 //! does not wait for its line.
@@ -37,7 +37,8 @@ const RETRY: Duration = Duration::from_millis(200);
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// How many files the rebuild handles after each job, so that it finishes under load.
 const REBUILD_STEPS: usize = 8;
-/// The queue limit for files whose values are also in the archive. A value counts once more per [`FILE_BYTES`].
+/// The queue limit for files whose values are also in the archive. Each file counts 1, plus 1 per [`FILE_BYTES`] of its
+/// value.
 const MAX_QUEUED: usize = 8192;
 const FILE_BYTES: usize = 1024;
 
@@ -50,7 +51,7 @@ pub(crate) struct Job {
 }
 
 /// A job, and the archive sequence numbers of its values.
-type Numbered = (Job, Range<u64>);
+type NumberedJob = (Job, Range<u64>);
 
 pub(crate) enum Task {
     Write(Decision),
@@ -85,7 +86,7 @@ pub(crate) struct Stored {
 /// The driver's end of the queue of jobs. Dropping it ends the thread. The default writes no files.
 #[derive(Default)]
 pub(crate) struct FileWriter {
-    running: Option<(Sender<Numbered>, JoinHandle<()>)>,
+    running: Option<(Sender<NumberedJob>, JoinHandle<()>)>,
     shared: Arc<Shared>,
     /// The number of the next value in the archive.
     next_number: u64,
@@ -99,7 +100,7 @@ struct Shared {
     pending: AtomicUsize,
     /// How many retired instances may still have a file.
     retired: AtomicUsize,
-    /// The sequence numbers of the archived values whose files are still unchecked.
+    /// The sequence numbers of the archived values whose decided files may be missing.
     unchecked: Mutex<Range<u64>>,
     stop_at: OnceLock<Instant>,
     /// Whether the last write failed.
@@ -178,7 +179,7 @@ struct WriterThread {
     /// Decisions whose write failed.
     backlog: VecDeque<Decision>,
     rebuild: Option<Rebuild>,
-    /// The next unchecked values of the archive.
+    /// The next archived values whose decided files may be missing.
     page: VecDeque<(u64, Decision)>,
     shared: Arc<Shared>,
     journal: Option<Journal>,
@@ -201,7 +202,7 @@ impl WriterThread {
         }
     }
 
-    fn run(mut self, unarchived: &[Decision], queue: &Receiver<Numbered>) {
+    fn run(mut self, unarchived: &[Decision], queue: &Receiver<NumberedJob>) {
         self.resume_journal();
         self.begin_rebuild(unarchived);
         let mut has_advanced = true;
@@ -216,7 +217,7 @@ impl WriterThread {
             };
             match job {
                 Ok((job, numbers)) => {
-                    self.work(job, numbers);
+                    self.run_job(job, numbers);
                     has_advanced = true;
                 }
                 Err(RecvTimeoutError::Timeout) => has_advanced = self.step(),
@@ -236,7 +237,7 @@ impl WriterThread {
         let (Some(journal), Some(archive)) = (&self.journal, self.shared.archive.clone()) else { return };
         let end = self.shared.unchecked.lock().end;
         let last = journal.resume(&archive, end);
-        self.shared.unchecked.lock().start = self.succeeded(last).unwrap_or(0) + 1;
+        self.shared.unchecked.lock().start = self.ok_or_warn(last).unwrap_or(0) + 1;
         if let Some(default) = archive.decision(Instance::DEFAULT).filter(|default| !self.files.has(&line(default))) {
             self.write(default);
         }
@@ -248,12 +249,12 @@ impl WriterThread {
             Ok(rebuild) => self.rebuild = Some(rebuild),
             Err(error) => {
                 warn!("cannot rebuild the decided files: {error}");
-                self.finish(1);
+                self.reduce_pending(1);
             }
         }
     }
 
-    fn work(&mut self, job: Job, numbers: Range<u64>) {
+    fn run_job(&mut self, job: Job, numbers: Range<u64>) {
         let (weight, steps) = (1 + job.tasks.iter().map(Task::weight).sum::<usize>(), REBUILD_STEPS + job.tasks.len());
         let decisions =
             || job.tasks.iter().filter_map(|task| if let Task::Write(decision) = task { Some(decision) } else { None });
@@ -284,16 +285,16 @@ impl WriterThread {
                 Task::Clear => self.clear(),
             }
         }
-        self.finish(weight);
+        self.reduce_pending(weight);
         (job.then)();
-        // Removals keep up with writes.
+        // Remove files of retired instances after every job, so that removals keep up with writes.
         _ = (0..steps).all(|_| self.remove_retired());
         _ = (0..REBUILD_STEPS).all(|_| self.step());
     }
 
     fn append<'a>(&mut self, decisions: impl IntoIterator<Item = &'a Decision>) -> bool {
         let appended = self.journal.as_ref().map_or(Ok(()), |journal| journal.append(decisions));
-        self.succeeded(appended).is_some()
+        self.ok_or_warn(appended).is_some()
     }
 
     fn remove_retired(&mut self) -> bool {
@@ -311,7 +312,7 @@ impl WriterThread {
         self.page.clear();
         let queued = self.backlog_weight();
         self.backlog.retain(|decision| instances.binary_search(&decision.instance).is_err());
-        self.finish(queued - self.backlog_weight());
+        self.reduce_pending(queued - self.backlog_weight());
     }
 
     fn backlog_weight(&self) -> usize {
@@ -333,12 +334,12 @@ impl WriterThread {
         self.shared.retired.store(0, Ordering::Relaxed);
         let dropped = self.backlog_weight() + usize::from(self.rebuild.take().is_some());
         self.backlog.clear();
-        self.finish(dropped);
+        self.reduce_pending(dropped);
     }
 
     /// Writes a file or else appends it to the backlog, and returns whether it was written.
     fn write(&mut self, decision: Decision) -> bool {
-        let is_written = !self.must_stop() && self.succeeded(self.files.write(&[line(&decision)])).is_some();
+        let is_written = !self.must_stop() && self.ok_or_warn(self.files.write(&[line(&decision)])).is_some();
         if !is_written {
             self.shared.pending.fetch_add(weight(&decision), Ordering::Relaxed);
             self.backlog.push_back(decision);
@@ -349,7 +350,7 @@ impl WriterThread {
     fn retry_one(&mut self) -> bool {
         let Some(decision) = self.backlog.pop_front() else { return false };
         let (weight, is_written) = (weight(&decision), self.write(decision));
-        self.finish(weight);
+        self.reduce_pending(weight);
         is_written
     }
 
@@ -384,15 +385,15 @@ impl WriterThread {
     /// Advances the rebuild by one file. Returns whether it made progress.
     fn step_rebuild(&mut self) -> bool {
         let Some(stepped) = self.rebuild.as_mut().map(Rebuild::step) else { return false };
-        let has_stepped = self.succeeded(stepped);
+        let has_stepped = self.ok_or_warn(stepped);
         if has_stepped == Some(false) {
             self.rebuild = None;
-            self.finish(1);
+            self.reduce_pending(1);
         }
         has_stepped == Some(true)
     }
 
-    fn succeeded<T>(&mut self, result: io::Result<T>) -> Option<T> {
+    fn ok_or_warn<T>(&mut self, result: io::Result<T>) -> Option<T> {
         self.shared.is_failing.store(result.is_err(), Ordering::Relaxed);
         if let Err(error) = &result
             && self.warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL)
@@ -403,7 +404,7 @@ impl WriterThread {
         result.ok()
     }
 
-    fn finish(&self, tasks: usize) {
+    fn reduce_pending(&self, tasks: usize) {
         self.shared.pending.fetch_sub(tasks, Ordering::Relaxed);
     }
 
@@ -423,11 +424,11 @@ mod tests {
 
     use super::*;
 
-    fn learned(instance: &str) -> Decision {
-        Decision { at: "now".into(), ..stored(instance) }
+    fn new_decision(instance: &str) -> Decision {
+        Decision { at: "now".into(), ..old_decision(instance) }
     }
 
-    /// Hands over the tasks, and waits for the response.
+    /// Submits the tasks as one job, and waits until it is done.
     fn run(writer: &mut FileWriter, tasks: Vec<Task>) {
         let (respond, response) = channel();
         writer.hand_over(Job { tasks, then: Box::new(move || respond.send(()).unwrap()) });
@@ -442,7 +443,7 @@ mod tests {
         }
     }
 
-    fn stored(instance: &str) -> Decision {
+    fn old_decision(instance: &str) -> Decision {
         Decision { instance: instance.parse().unwrap(), value: Value::new("<int>5</int>"), at: "then".into() }
     }
 
@@ -452,9 +453,9 @@ mod tests {
         let path = |instance: &str| dir.path().join(format!("{instance}.txt"));
         ["a", "c"].into_iter().for_each(|blocked| fs::create_dir(path(blocked)).unwrap());
         let files = DecidedFiles::open(dir.path()).unwrap();
-        let stored = Stored { unarchived: vec![stored("a"), stored("b")], ..Stored::default() };
+        let stored = Stored { unarchived: vec![old_decision("a"), old_decision("b")], ..Stored::default() };
         let mut writer = FileWriter::start(files, stored, "files".into()).unwrap();
-        run(&mut writer, vec![Task::Write(learned("c")), Task::Write(learned("d"))]);
+        run(&mut writer, vec![Task::Write(new_decision("c")), Task::Write(new_decision("d"))]);
         assert!(path("d").exists());
         wait_until(|| path("b").exists());
         assert_eq!(writer.pending(), 2, "the rebuild, and c");
@@ -470,18 +471,18 @@ mod tests {
         let mut store = Sqlite::open(dir.path(), NodeId::new(1).unwrap()).unwrap();
         let archive = Some(store.archive());
         let mut learn = |instance: &str| {
-            let Decision { instance, value, at } = stored(instance);
+            let Decision { instance, value, at } = old_decision(instance);
             store.write(&[Record::Archive { instance, ballot: "1.1".parse().unwrap(), value }], &at, false).unwrap();
         };
         learn("old");
         let decided = dir.path().join("decided");
         let files = DecidedFiles::open(&decided).unwrap();
-        files.write(&["old", "stale"].map(|instance| line(&learned(instance)))).unwrap();
+        files.write(&["old", "stale"].map(|instance| line(&new_decision(instance)))).unwrap();
         let mut writer = FileWriter::start(files, Stored { archive, ..Stored::default() }, "files".into()).unwrap();
         writer.shared.pending.fetch_add(MAX_QUEUED + 1, Ordering::Relaxed);
         for instance in ["a", "b"] {
             learn(instance);
-            run(&mut writer, vec![Task::Write(learned(instance))]);
+            run(&mut writer, vec![Task::Write(new_decision(instance))]);
         }
         wait_until(|| writer.pending() == MAX_QUEUED + 1);
         for instance in ["old", "a", "b"] {
@@ -498,9 +499,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (files, shared) = (DecidedFiles::open(dir.path()).unwrap(), Arc::<Shared>::default());
         shared.stop_at.set(Instant::now()).unwrap();
-        let writer = WriterThread { backlog: [learned("a")].into(), ..WriterThread::new(files, shared) };
+        let writer = WriterThread { backlog: [new_decision("a")].into(), ..WriterThread::new(files, shared) };
         let (_, queue) = channel();
-        writer.run(&[stored("b")], &queue);
+        writer.run(&[old_decision("b")], &queue);
         assert_eq!(fs::read_dir(&dir).unwrap().count(), 0);
     }
 }

@@ -101,9 +101,9 @@ pub(crate) struct Driver {
     idle_ticks: u32,
     out: Out,
     actions: Vec<Action>,
-    /// Records for the next transaction, and the decided files to write after it. Notes (records that need no sync)
-    /// wait here for the next save or tick.
+    /// The records for the next transaction. Notes (records that need no sync) wait here for the next save or tick.
     records: Vec<Record>,
+    /// The changes to decided files, which the file writer gets after `records` are written.
     tasks: Vec<Task>,
     counters: Counters,
     commit_stall: CommitStall,
@@ -243,7 +243,7 @@ impl Driver {
         }
         let due = self.ticks_due();
         self.batch_queues.take(self.demand(due > 0), &mut batch);
-        // Again, because a TTL must not start before its call was sent.
+        // Set the clock again for the calls just taken, because a TTL must not start before its call was sent.
         self.set_clock();
         for input in batch.drain(..) {
             self.step(input);
@@ -270,7 +270,7 @@ impl Driver {
             self.reports.observe(&self.host);
             let problems = self.host.problems();
             let before = std::mem::replace(&mut *self.batch_queues.problems.lock(), problems.clone());
-            reports::problems(&before, &problems);
+            reports::log_problems(&before, &problems);
             self.commit_stall.observe(&self.host, due);
             self.peers.release_due();
             self.idle_ticks = self.idle_ticks.saturating_add(due);
@@ -296,7 +296,7 @@ impl Driver {
         self.host.strong_mut().into_iter().for_each(|strong| strong.set_clock(clock_ms));
     }
 
-    /// Passes the ticks to the protocols, and ends the batch.
+    /// Passes the ticks to the protocols, and then has them emit the messages and records that they have batched.
     fn advance(&mut self, ticks: u32) {
         if ticks > 0 {
             let (round_trips, sync) = (self.peers.round_trips(), self.syncs.typical());
@@ -318,8 +318,8 @@ impl Driver {
         }
     }
 
-    /// The queues to drain: commands unless the log is writing a batch, reads unless a confirmation round is running,
-    /// and proposals unless a batch of them is in flight. A tick drains all. See [`super::batch_queue`].
+    /// The queues to drain: commands unless the log is writing a batch, reads unless the leader is confirming its
+    /// leadership, and proposals unless a batch of them is in flight. A tick drains all. See [`super::batch_queue`].
     fn demand(&self, ticked: bool) -> Demand {
         let log = self.host.strong().map(Strong::log);
         let commands = ticked || !log.is_some_and(Log::is_writing);
@@ -363,7 +363,7 @@ impl Driver {
             Input::Restart { all, reply } => {
                 // Held and delayed messages belong to the experiment that ends here.
                 self.peers.clear_faults();
-                self.tracer.restarted(&mut self.clocks, all);
+                self.tracer.record_restart(&mut self.clocks, all);
                 let restart = if all { Host::restart } else { Host::restart_agreement };
                 restart(&mut self.host, &mut self.out);
                 self.collect(None);
@@ -433,7 +433,7 @@ impl Driver {
             Some(clock) => self.clocks.receive(clock),
             None => self.clocks.tick(),
         };
-        self.tracer.received(&self.clocks, sender.from, clock.as_ref(), &message);
+        self.tracer.record_receive(&self.clocks, sender.from, clock.as_ref(), &message);
         let concerns_leader = concerns_leader(&message);
         let from = sender.from;
         let handle = if reply.is_some() { Host::on_call } else { Host::on_message };
@@ -477,7 +477,7 @@ impl Driver {
                 match effect {
                     Effect::Save(record) => {
                         if !matches!(record, Record::Recovery(_)) {
-                            self.tracer.saves(&mut self.clocks, &record);
+                            self.tracer.record_save(&mut self.clocks, &record);
                         }
                         self.actions.push(Action::Save(record));
                     }
@@ -493,7 +493,7 @@ impl Driver {
                         let (generation, identity) = (self.host.generation(), self.host.identity().clone());
                         let outgoing = Outgoing { to, generation, identity, clock, message };
                         if to != me {
-                            self.tracer.sent(me, &outgoing.clock, to, &outgoing.message);
+                            self.tracer.record_send(me, &outgoing.clock, to, &outgoing.message);
                         }
                         if to == me {
                             loopback.extend(self.peers.admit(outgoing));
@@ -504,20 +504,20 @@ impl Driver {
                         }
                     }
                     Effect::Notify(event @ Event::Ignored { reason, .. }) => {
-                        self.tracer.notified(&mut self.clocks, &event);
+                        self.tracer.record_event(&mut self.clocks, &event);
                         response.ignored = Some(reason);
                     }
                     // Applied immediately, because messages of this step may go to the new peers.
                     Effect::Notify(event @ Event::Correspondents { .. }) => {
-                        self.tracer.notified(&mut self.clocks, &event);
+                        self.tracer.record_event(&mut self.clocks, &event);
                         if let Event::Correspondents { addresses } = event {
                             self.peers.set_peers(addresses);
                         }
                     }
                     Effect::Notify(event) => {
-                        self.tracer.notified(&mut self.clocks, &event);
+                        self.tracer.record_event(&mut self.clocks, &event);
                         if let Event::Decided { instance, .. } = &event {
-                            self.watches.decided(instance.as_str());
+                            self.watches.on_decided(instance.as_str());
                         }
                         Self::notify(event, &mut self.waiting, &mut self.counters, &mut self.actions);
                     }
@@ -571,66 +571,73 @@ impl Driver {
         }
     }
 
-    /// Carries out the actions of a batch, in this order:
+    /// Carries out the actions of a batch. **A record is durable before any message that depends on it leaves.**
     ///
-    /// 1. the messages, and then the results, that precede the first save;
-    /// 2. one transaction with all records;
-    /// 3. the remaining messages and responses;
-    /// 4. the decided files, and the responses that wait for them.
+    /// The protocols emit a save before everything that depends on it. So the batch's first save divides the actions:
     ///
-    /// Journal lines are buffered until the next tick.
+    /// 1. Messages that precede it leave at once, followed by the client results that precede it (`before_save`).
+    /// 2. All records are written in one transaction, which is synced if it contains a save.
+    /// 3. The other messages and responses leave (`after_save`).
+    /// 4. The file writer writes the decided files, and then sends the responses that wait for them (`after_files`).
+    ///
+    /// If step 2 fails, steps 3 and 4 do not happen. Notes (records that need no sync) and journal lines may stay
+    /// buffered until the next tick.
     fn perform(&mut self, ticked: bool) -> Result<(), StoreError> {
-        let is_time_for_notes = ticked && !(self.records.is_empty() && self.tasks.is_empty());
-        if self.actions.is_empty() && !is_time_for_notes {
+        let are_notes_due = ticked && !(self.records.is_empty() && self.tasks.is_empty());
+        if self.actions.is_empty() && !are_notes_due {
             return Ok(());
         }
-        let (mut saves, mut urgent) = (false, ticked);
-        let (mut early, mut later, mut last) = (Vec::new(), Vec::new(), Vec::new());
-        let mut has_file = self.tasks.iter().any(|task| self.file_writer.changes_file(task));
+        let (mut has_save, mut must_write_notes) = (false, ticked);
+        let (mut before_save, mut after_save, mut after_files) = (Vec::new(), Vec::new(), Vec::new());
+        let mut changes_file = self.tasks.iter().any(|task| self.file_writer.changes_file(task));
         let mut actions = std::mem::take(&mut self.actions);
         for action in actions.drain(..) {
-            urgent |= matches!(action, Action::End(_, Done::Chosen(_)) | Action::Then(_));
+            must_write_notes |= matches!(action, Action::End(_, Done::Chosen(_)) | Action::Then(_));
             match action {
                 Action::Save(record) => {
-                    saves = true;
+                    has_save = true;
                     self.records.push(record);
                 }
                 Action::Note(record) => self.records.push(record),
                 Action::Write(task) => {
-                    has_file |= self.file_writer.changes_file(&task);
+                    changes_file |= self.file_writer.changes_file(&task);
                     self.tasks.push(task);
                 }
-                // A read may continue as a watch, which the file writer's thread must not start. A restart ends the
-                // proposals before it is saved.
-                action @ Action::End(_, Done::Chosen(Outcome::Undecided | Outcome::Restarted)) => later.push(action),
-                action @ Action::End(_, Done::Chosen(_)) if has_file => last.push(action),
-                action @ Action::Then(_) => last.push(action),
-                Action::Send(outgoing) if !saves => self.send(outgoing),
-                // A status reports only state on disk, notes included, so that a crash never takes it back.
+                // These results never wait for the files. An undecided read may continue as a watch, which the file
+                // writer's thread must not start; and a restart ends the proposals before it is saved.
+                end @ Action::End(_, Done::Chosen(Outcome::Undecided | Outcome::Restarted)) => after_save.push(end),
+                end @ Action::End(_, Done::Chosen(_)) if changes_file => after_files.push(end),
+                action @ Action::Then(_) => after_files.push(action),
+                // Step 1: no save precedes this message, so it depends on none.
+                Action::Send(outgoing) if !has_save => self.send(outgoing),
+                // A status reports only state on disk, notes included, so that a crash never undoes what it has
+                // reported.
                 action @ Action::Status { .. } => {
-                    urgent = true;
-                    later.push(action);
+                    must_write_notes = true;
+                    after_save.push(action);
                 }
-                // A local read never runs early: it would expose the unsaved effects of the batch. A confirmed read
-                // waits for the save of the commands that were appended with it.
-                action @ Action::End(..) if !saves => early.push(action),
-                action => later.push(action),
+                // Only results that precede the first save may skip it; so a linearizable read waits for the commands
+                // that were appended with it. A local read always waits, or it would expose the batch's unsaved
+                // effects.
+                end @ Action::End(..) if !has_save => before_save.push(end),
+                action => after_save.push(action),
             }
         }
         self.actions = actions;
-        // A result depends on the peers' votes. Their progress must survive a crash, so that this node can detect a
-        // rollback.
-        let has_progress = !early.is_empty() && self.records.iter().any(is_progress);
-        urgent |= has_progress;
-        if self.has_applied_unsaved_entries() || has_progress && !(saves && self.write_progress()?) {
-            later.splice(0..0, early);
+        // Step 1, for the results. They depend on the peers' votes, so each voter's progress (its number of synced
+        // batches) must be on disk first: this node needs it after a crash to detect a peer's rollback. The results
+        // wait for step 2 if the progress cannot be written ahead, or if they would expose unsaved entries.
+        let has_progress = !before_save.is_empty() && self.records.iter().any(is_peer_progress);
+        must_write_notes |= has_progress;
+        if self.has_applied_unsaved_entries() || has_progress && !(has_save && self.write_progress()?) {
+            after_save.splice(0..0, before_save);
         } else {
-            early.into_iter().for_each(|action| self.act(action));
+            before_save.into_iter().for_each(|action| self.execute(action));
         }
-        // Notes alone wait for the next save, or for the next tick.
-        let writes = saves || urgent;
-        let records = if writes { std::mem::take(&mut self.records) } else { Vec::new() };
-        let mut took = Duration::ZERO;
+        // Step 2: write the records. Notes alone wait for the next save or tick, unless a response needs them.
+        let writes_now = has_save || must_write_notes;
+        let records = if writes_now { std::mem::take(&mut self.records) } else { Vec::new() };
+        let mut sync_time = Duration::ZERO;
         if !records.is_empty() {
             self.counters.batches += 1;
             self.counters.records += records.len() as u64;
@@ -642,11 +649,11 @@ impl Driver {
                     decision.at.clone_from(&at);
                 }
             }
-            match self.store.write(&records, &at, saves) {
+            match self.store.write(&records, &at, has_save) {
                 Ok(()) => {}
                 Err(error @ StoreError::NoRoom { .. }) => {
-                    later.extend(last);
-                    return self.reload_after_failed_save(later, &error);
+                    after_save.extend(after_files);
+                    return self.reload_after_failed_save(after_save, &error);
                 }
                 Err(error) => {
                     // Waiting clients see that the node stopped: an unwritten record is never acknowledged.
@@ -654,32 +661,34 @@ impl Driver {
                     return Err(error);
                 }
             }
-            if saves {
+            if has_save {
                 self.host.set_progress(self.store.progress());
-                took = clock::since(began);
-                self.counters.syncs.observe(took);
-                self.syncs.add(took);
+                sync_time = clock::since(began);
+                self.counters.syncs.observe(sync_time);
+                self.syncs.add(sync_time);
             }
         }
-        later.into_iter().for_each(|action| self.act(action));
-        // After the responses, because the diagnostic log may be slow.
-        self.reports.synced(took);
-        let hands_over = ticked || writes && has_file || !last.is_empty();
-        let tasks = if hands_over { std::mem::take(&mut self.tasks) } else { Vec::new() };
+        // Step 3: every save is durable now, so the messages and responses that depend on one may leave.
+        after_save.into_iter().for_each(|action| self.execute(action));
+        // Report a slow sync only after the responses, because the diagnostic log may be slow.
+        self.reports.log_slow_sync(sync_time);
+        // Step 4: the decided files, and then the responses that wait for them.
+        let submits_files = ticked || writes_now && changes_file || !after_files.is_empty();
+        let tasks = if submits_files { std::mem::take(&mut self.tasks) } else { Vec::new() };
         if tasks.is_empty() {
-            last.into_iter().for_each(|action| self.act(action));
+            after_files.into_iter().for_each(|action| self.execute(action));
         } else {
-            let answer = move || last.into_iter().for_each(respond_without_host);
-            self.file_writer.hand_over(Job { tasks, then: Box::new(answer) });
+            let respond = move || after_files.into_iter().for_each(respond_without_host);
+            self.file_writer.hand_over(Job { tasks, then: Box::new(respond) });
         }
         Ok(())
     }
 
-    /// Writes the peers' progress ahead of a batch, so that results need not wait for its sync. Returns whether it was
-    /// written.
+    /// Writes the records of the peers' progress ahead of the rest of the batch, so that client results need not wait
+    /// for the batch's sync. Returns whether they were written.
     fn write_progress(&mut self) -> Result<bool, StoreError> {
-        let leading = self.records.iter().take_while(|record| is_progress(record)).count();
-        if leading == self.records.len() || self.records[leading..].iter().any(is_progress) {
+        let leading = self.records.iter().take_while(|record| is_peer_progress(record)).count();
+        if leading == self.records.len() || self.records[leading..].iter().any(is_peer_progress) {
             return Ok(false);
         }
         match self.store.write(&self.records[..leading], "", false) {
@@ -706,21 +715,22 @@ impl Driver {
         }
     }
 
-    /// A sole member commits and applies its entries before they are saved, and a call that ends now would see them.
+    /// Whether the state machine has applied log entries that are not saved yet, so that a result would expose them.
+    /// This happens in a single-member cluster, which commits without waiting for a peer.
     fn has_applied_unsaved_entries(&self) -> bool {
         let applied = self.host.strong().map_or(0, Strong::applied);
         let is_applied = |record| matches!(record, &Record::Log(LogRecord::Append { after, .. }) if after < applied);
         self.records.iter().any(is_applied)
     }
 
-    /// Carries out an action that needs no transaction of its own.
-    fn act(&mut self, action: Action) {
+    /// Sends a message or a response, or runs a callback. [`Self::perform`] itself handles records and files.
+    fn execute(&mut self, action: Action) {
         match action {
             Action::Send(outgoing) => self.send(outgoing),
             Action::Respond(to, caller, response) => {
                 let link_fault = self.peers.link_fault(to);
                 if let (FaultAction::Lost, Some(message)) = (link_fault, &response.message) {
-                    self.tracer.lost(self.host.id(), &response.clock, to, message);
+                    self.tracer.record_loss(self.host.id(), &response.clock, to, message);
                 }
                 caller(PeerResponse { link_fault, identity: self.with_progress(response.identity), ..response });
             }
@@ -811,7 +821,7 @@ impl Driver {
         self.disk_space = DiskSpace::Exhausted { next_try: clock::now() + DISK_RETRY };
         self.collect(None);
         let pending = std::mem::take(&mut self.actions);
-        actions.into_iter().for_each(|action| self.withhold(action, reached));
+        actions.into_iter().for_each(|action| self.cancel_action(action, reached));
         for action in pending {
             match action {
                 Action::Send(outgoing) => self.send(outgoing),
@@ -823,9 +833,9 @@ impl Driver {
     }
 
     /// Cancels an action that depended on the failed save, and reports the known outcome to its client.
-    fn withhold(&self, action: Action, reached: u64) {
+    fn cancel_action(&self, action: Action, reached: u64) {
         match action {
-            Action::Respond(_, caller, _) => caller(self.ignored()),
+            Action::Respond(_, caller, _) => caller(self.disk_full_response()),
             Action::End(end, done) => end(Some(&self.host), done.withheld(&self.host, reached)),
             Action::Look(look) => look(&self.host),
             Action::Status { from, limit, reply } => self.send_status(from.as_ref(), limit, &reply),
@@ -842,14 +852,14 @@ impl Driver {
     }
 
     /// The response to a message that is ignored because the disk is full.
-    fn ignored(&self) -> PeerResponse {
+    fn disk_full_response(&self) -> PeerResponse {
         PeerResponse { ignored: Some(IGNORED), ..self.empty_response() }
     }
 
     /// Handles an input while nothing can be saved.
     fn step_with_full_disk(&mut self, input: Input) {
         match input {
-            Input::Call { reply, .. } => reply(self.ignored()),
+            Input::Call { reply, .. } => reply(self.disk_full_response()),
             Input::Ask { ask, end, .. } => end(Some(&self.host), ask.disk_full_result(self.host.id())),
             Input::Act(act) => act(None)(false),
             Input::Look(look) => look(&self.host),
@@ -886,8 +896,8 @@ impl Driver {
     }
 }
 
-/// Whether a record is about a peer's boot and progress.
-const fn is_progress(record: &Record) -> bool {
+/// Whether a record stores a peer's boot count and progress (its number of synced batches).
+const fn is_peer_progress(record: &Record) -> bool {
     matches!(record, Record::Recovery(RecoveryRecord::Hear { .. }))
 }
 

@@ -19,8 +19,8 @@ use super::status::Snapshot;
 
 /// Passes a response to the waiting thread or connection. It must not block.
 pub(crate) type Responder<T> = Box<dyn FnOnce(T) + Send>;
-/// Passes the result of an [`Ask`] to its client, with the current state. The host is absent for [`Done::Chosen`] if
-/// the response had to wait for the decided files.
+/// Passes the result of an [`Ask`] to its client, with the protocols' current state. The host is absent for
+/// [`Done::Chosen`] if the response had to wait for the decided files.
 pub(crate) type Completion = Box<dyn FnOnce(Option<&Host>, Done) + Send>;
 /// Reads the protocols' state once all of it is durable, and responds to the client.
 pub(crate) type ReadFn = Box<dyn FnOnce(&Host) + Send>;
@@ -45,7 +45,7 @@ pub(crate) enum Input {
     Disconnected(NodeId),
     /// The snapshot writer has finished; `None` if the disk was full.
     StateWritten(Option<Box<Due>>),
-    /// A peer's or a guest's message, whose sender waits for the response.
+    /// A message from a peer or a guest (a lab client that sends Paxos messages itself), which waits for the response.
     Call { sender: Sender, message: Message, clock: Option<Stamp>, reply: Responder<PeerResponse> },
     /// Messages that need no response: peers' responses, and loopback messages that a gate released.
     Arrived(Vec<Arrival>),
@@ -61,7 +61,7 @@ pub(crate) enum Input {
     Stop,
 }
 
-/// A node's response to a peer's or a guest's message.
+/// A node's response to a protocol message from a peer or a lab client.
 #[derive(Debug)]
 pub(crate) struct PeerResponse {
     /// The responding node.
@@ -82,18 +82,22 @@ pub(crate) struct PeerResponse {
 
 /// An effect that the driver carries out after stepping the protocols.
 pub(super) enum Action {
+    /// Writes and syncs a record, before any later message or response leaves.
     Save(Record),
+    /// Writes a record that needs no sync; later messages do not wait for it.
     Note(Record),
+    /// Sends a message to a peer.
     Send(Outgoing),
+    /// Responds to a protocol message from the given node.
     Respond(NodeId, Responder<PeerResponse>, PeerResponse),
+    /// Writes or removes decided files.
     Write(Task),
+    /// Completes a client's call with its result.
     End(Completion, Done),
+    /// Serves a client's local read.
     Look(ReadFn),
-    Status {
-        from: Option<Instance>,
-        limit: usize,
-        reply: SyncSender<Snapshot>,
-    },
+    /// Responds with the node's status.
+    Status { from: Option<Instance>, limit: usize, reply: SyncSender<Snapshot> },
     /// A callback that gets whether the batch was persisted. Runs after the batch's decided files are written.
     Then(Responder<bool>),
 }

@@ -68,7 +68,7 @@ impl Reports {
         if self.members.is_empty() {
             self.members.clone_from(members);
         } else if *members != self.members && self.members_changed.allows(now) {
-            info!("membership changed: {}", changes(&self.members, members));
+            info!("membership changed: {}", describe_changes(&self.members, members));
             self.members.clone_from(members);
         }
     }
@@ -81,7 +81,7 @@ impl Reports {
     }
 
     /// Logs a synced transaction if it was slow.
-    pub(super) fn synced(&mut self, took: Duration) {
+    pub(super) fn log_slow_sync(&mut self, took: Duration) {
         if took > SLOW_SYNC && self.slow_sync.allows(Instant::now()) {
             info!("slow disk: a synced write took {} ms and delayed clients", took.as_millis());
         }
@@ -89,7 +89,7 @@ impl Reports {
 }
 
 /// Logs new problems, and the return to normal service.
-pub(super) fn problems(before: &[Problem], now: &[Problem]) {
+pub(super) fn log_problems(before: &[Problem], now: &[Problem]) {
     for Problem { what, refuses, .. } in now.iter().filter(|problem| !before.contains(problem)) {
         if *refuses {
             error!("{what}; 'synod doctor' prints the repair");
@@ -129,7 +129,7 @@ fn leader_line(strong: &Strong, me: NodeId, before: Option<(NodeId, Ballot)>) ->
 }
 
 /// The differences between two memberships.
-fn changes(before: &Addresses, now: &Addresses) -> String {
+fn describe_changes(before: &Addresses, now: &Addresses) -> String {
     let added = now.iter().filter_map(|(node, address)| match before.get(node) {
         None => Some(format!("{} was added", describe_node(*node, now))),
         Some(old) if old != address => Some(format!("node {node} moved from {old} to {address}")),
@@ -163,7 +163,7 @@ mod tests {
             (members(&[(1, "a:1"), (2, "x:2"), (3, "c:3")]), "node 2 moved from b:2 to x:2"),
             (members(&[(1, "a:1"), (2, "b:2"), (4, "d:4")]), "node 4 at d:4 was added, node 3 at c:3 was removed"),
         ] {
-            assert_eq!(changes(&before, &now), expected);
+            assert_eq!(describe_changes(&before, &now), expected);
         }
     }
 }

@@ -47,7 +47,8 @@ impl SnapshotWriter {
                     warn!("cannot write a snapshot: {error}");
                     None
                 }
-                // After another error the store tries to write the state itself. If it fails too, the node stops.
+                // After any error but a full disk, the store tries to write the state itself. If it fails too, the node
+                // stops.
                 Ok(()) | Err(_) => Some(Box::new(own)),
             };
             // If the driver has ended, the snapshot is not needed.

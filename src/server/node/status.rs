@@ -27,7 +27,7 @@ pub(crate) const STATUS_BYTES: usize = 8 << 20;
 pub struct Snapshot {
     /// Counts how often the lab was wiped; the first generation is 1.
     pub generation: u64,
-    /// How often the lab has restarted the agreement in this generation.
+    /// How often the lab has deleted all Paxos instances with `restart` in this generation.
     pub restarts: u64,
     /// How often the lab has reset the instance `default` since the last restart.
     pub resets: u64,
@@ -59,9 +59,9 @@ pub struct Snapshot {
     pub founders: Vec<NodeId>,
     /// The node's view of its cluster.
     pub cluster: Cluster,
-    /// Whether the acceptors are still catching up with the members.
+    /// Whether a handoff is pending: the Paxos acceptors still differ from the members.
     pub handoff: bool,
-    /// The members whose start options name no other node.
+    /// The members that were started without the address of any other node.
     pub members_without_contacts: Vec<NodeId>,
     /// The replicated log; absent in a node that has none.
     pub strong: Option<StrongStatus>,

@@ -123,12 +123,12 @@ impl SingleNode {
         let driver = Driver::new(host, Box::new(store), channels, helpers, (1, ring));
         let drives = inputs.clone();
         let single = Self { mode, inputs, batch_queues, thread: thread::spawn(move || drives.run(driver)), _dir: dir };
-        wait_until("it to lead", || single.look(|strong| strong.log().leads().is_some()).recv().unwrap());
+        wait_until("it to lead", || single.inspect(|strong| strong.log().leads().is_some()).recv().unwrap());
         single
     }
 
     /// Reads the state of election, log and services.
-    fn look<T: Send + 'static>(&self, look: impl FnOnce(&Strong) -> T + Send + 'static) -> Receiver<T> {
+    fn inspect<T: Send + 'static>(&self, look: impl FnOnce(&Strong) -> T + Send + 'static) -> Receiver<T> {
         let (reply, answer) = sync_channel(1);
         let look = Box::new(move |host: &Host| _ = reply.send(look(host.strong().unwrap())));
         self.inputs.send(Input::Look(look)).unwrap();
@@ -136,7 +136,7 @@ impl SingleNode {
     }
 
     /// Blocks the driver until the test signals the returned channel, so that all inputs until then form one batch.
-    fn hold(&self) -> Sender<()> {
+    fn block_driver(&self) -> Sender<()> {
         let ((open, gate), (entered, entrance)) = (channel::<()>(), channel());
         let look = Box::new(move |_: &Host| {
             _ = entered.send(());
@@ -155,7 +155,7 @@ impl SingleNode {
     }
 
     fn has_key(&self) -> Receiver<bool> {
-        self.look(|strong| strong.services().kv_get("k").is_some())
+        self.inspect(|strong| strong.services().kv_get("k").is_some())
     }
 
     fn put(&self) -> Receiver<Result<Reply, Failure>> {
@@ -187,7 +187,7 @@ fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
 #[test]
 fn local_read_never_sees_unsaved_state() {
     let single = SingleNode::start();
-    let open = single.hold();
+    let open = single.block_driver();
     let (read, put) = (single.has_key(), single.put());
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
     let ask = Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
@@ -206,7 +206,7 @@ fn local_read_never_sees_unsaved_state() {
 fn bounded_stale_read_never_sees_unsaved_state() {
     let single = SingleNode::start();
     single.read().unwrap();
-    let (open, (reply, seen)) = (single.hold(), sync_channel(1));
+    let (open, (reply, seen)) = (single.block_driver(), sync_channel(1));
     let has_key = |host: &Host| host.strong().unwrap().services().kv_get("k").is_some();
     let end: Completion = Box::new(move |host, _| _ = reply.send(host.is_some_and(has_key)));
     single.inputs.send(Input::Ask { ask: Ask::ReadWithin(60_000), deadline_ticks: 500, end }).unwrap();
@@ -224,7 +224,7 @@ fn sending_thread_runs_the_driver() {
     let single = SingleNode::start();
     let me = thread::current().id();
     // The driver's own thread may run the turn instead, because a tick is due.
-    wait_until("a turn in this thread", || single.look(|_| thread::current().id()).recv().unwrap() == me);
+    wait_until("a turn in this thread", || single.inspect(|_| thread::current().id()).recv().unwrap() == me);
     single.inputs.send(Input::Stop).unwrap();
     single.thread.join().unwrap().unwrap();
     assert!(single.inputs.send(Input::Waiting).is_err());
@@ -252,8 +252,8 @@ fn inputs_sent_together_share_one_turn() {
 #[test]
 fn inputs_queued_while_driver_is_busy_are_processed() {
     let single = SingleNode::start();
-    let open = single.hold();
-    let answers: Vec<_> = (0..3000).map(|number| single.look(move |_| number)).collect();
+    let open = single.block_driver();
+    let answers: Vec<_> = (0..3000).map(|number| single.inspect(move |_| number)).collect();
     open.send(()).unwrap();
     // There are more inputs than one turn takes, and no input follows that could start another turn.
     for (number, answer) in answers.into_iter().enumerate() {
@@ -266,9 +266,9 @@ fn inputs_queued_while_driver_is_busy_are_processed() {
 #[test]
 fn driver_panic_on_any_thread_stops_the_node() {
     let single = SingleNode::start();
-    let open = single.hold();
+    let open = single.block_driver();
     let put = single.put();
-    drop(single.look(|_| panic!("on purpose")));
+    drop(single.inspect(|_| panic!("on purpose")));
     open.send(()).unwrap();
     assert!(matches!(single.thread.join().unwrap(), Err(NodeError::Panicked)));
     assert_eq!(put.recv_timeout(TIMEOUT), Err(RecvTimeoutError::Disconnected));
@@ -278,7 +278,7 @@ fn driver_panic_on_any_thread_stops_the_node() {
 #[test]
 fn decided_file_is_pending_once_decision_is_visible() {
     let single = SingleNode::start();
-    let open = single.hold();
+    let open = single.block_driver();
     let (instance, value) = (Instance::default(), Value::new("<int>5</int>"));
     let ask = Ask::Propose(Proposal { instance, value, impatient: 0, ballot_ticks: None });
     single.inputs.send(Input::Ask { ask, deadline_ticks: 500, end: Box::new(|_, _| ()) }).unwrap();
@@ -304,15 +304,15 @@ fn writes_fail_definitely_while_disk_is_full() {
     wait_until("room to be found", || single.put().recv().unwrap().is_ok());
     assert!(single.has_key().recv().unwrap());
     // Now the save fails before the driver knows that the disk is full, and the batch holds more than one call.
-    let open = single.hold();
+    let open = single.block_driver();
     let puts = [single.put(), single.put()];
-    let seen = single.look(|strong| strong.services().kv_get("k").map(|entry| entry.version));
+    let seen = single.inspect(|strong| strong.services().kv_get("k").map(|entry| entry.version));
     *single.mode.lock() = Mode::DiskFull;
     open.send(()).unwrap();
     for put in puts {
         assert_eq!(put.recv().unwrap(), Err(Failure::NoRoom { node }));
     }
-    let before = single.look(|strong| strong.services().kv_get("k").map(|entry| entry.version)).recv().unwrap();
+    let before = single.inspect(|strong| strong.services().kv_get("k").map(|entry| entry.version)).recv().unwrap();
     assert_eq!(seen.recv().unwrap(), before, "the state that is on disk");
     assert_eq!(single.read(), Err(Failure::NoRoom { node }));
     *single.mode.lock() = Mode::Works;

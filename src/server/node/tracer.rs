@@ -37,42 +37,42 @@ impl Tracer {
     }
 
     /// Records a save that must be synced.
-    pub(super) fn saves(&self, clocks: &mut Clocks, record: &Record) {
+    pub(super) fn record_save(&self, clocks: &mut Clocks, record: &Record) {
         self.record(clocks, Kind::Save, || record.about());
     }
 
     /// Records a protocol event. Completed client calls are too frequent to record, except for proposals.
-    pub(super) fn notified(&self, clocks: &mut Clocks, event: &Event) {
+    pub(super) fn record_event(&self, clocks: &mut Clocks, event: &Event) {
         if !matches!(event, Event::Done { done, .. } if !matches!(done, Done::Chosen(_))) {
             self.record(clocks, Kind::Tell, || event.about());
         }
     }
 
     /// Records the receipt of a message. The clocks already include it.
-    pub(super) fn received(&self, clocks: &Clocks, from: NodeId, clock: Option<&Stamp>, message: &Message) {
+    pub(super) fn record_receive(&self, clocks: &Clocks, from: NodeId, clock: Option<&Stamp>, message: &Message) {
         let id = clock.map(|clock| MessageId::of(from, clock));
         self.ring.message(Kind::Receive, clocks.now(), id, from, message);
     }
 
     /// Records the sending of a message.
-    pub(super) fn sent(&self, me: NodeId, stamp: &Stamp, to: NodeId, message: &Message) {
+    pub(super) fn record_send(&self, me: NodeId, stamp: &Stamp, to: NodeId, message: &Message) {
         self.ring.message(Kind::Send, stamp, Some(MessageId::of(me, stamp)), to, message);
     }
 
     /// Records a response dropped by a link fault.
-    pub(super) fn lost(&self, me: NodeId, stamp: &Stamp, to: NodeId, message: &Message) {
+    pub(super) fn record_loss(&self, me: NodeId, stamp: &Stamp, to: NodeId, message: &Message) {
         self.ring.message(Kind::Lose, stamp, Some(MessageId::of(me, stamp)), to, message);
     }
 
     /// Records a `restart`. With `all`, also clears the scenario replays.
-    pub(super) fn restarted(&self, clocks: &mut Clocks, all: bool) {
+    pub(super) fn record_restart(&self, clocks: &mut Clocks, all: bool) {
         self.record(clocks, Kind::Restart, || Description::text("restart requested"));
         if all {
             self.ring.topics().clear_replays();
         }
     }
 
-    /// Whether a scenario needs the node's state after every input.
+    /// Whether a running lab scenario needs the node's state recorded after every input.
     pub(super) fn is_watched(&self) -> bool {
         self.ring.topics().is_watched()
     }

@@ -16,7 +16,8 @@ use synod_protocol::strong::Strong;
 
 use super::input::Watch;
 
-/// A call is rechecked at this interval even without a notice, because installing a snapshot produces no notices.
+/// A waiting call is rechecked at this interval even if no change was reported, because installing a snapshot reports
+/// none.
 const RECHECK_TICKS: u64 = 100;
 /// How long one turn runs queued checks. The rest waits for the next turn, at the latest one tick later.
 const SLICE: Duration = Duration::from_millis(5);
@@ -36,7 +37,7 @@ pub(super) struct Watches {
 
 struct Waiting {
     topic: Topic,
-    /// The tick of the last check.
+    /// The call's deadline: the tick of its final check.
     last_tick: u64,
     /// The call's tick in [`Watches::due`]; `None` until the first check, which also adds the call to the topics.
     due: Option<u64>,
@@ -94,7 +95,7 @@ impl Topics {
     /// The IDs of the calls that these changes affect.
     fn affected(&self, notices: impl Iterator<Item = Notice>) -> BTreeSet<u64> {
         let (mut ids, mut added) = (BTreeSet::new(), BTreeSet::new());
-        // Each topic once, however many changes it has.
+        // Add each topic's calls only once, however often the topic has changed.
         let mut add = |topic: &BTreeSet<u64>| {
             if !topic.is_empty() && added.insert(ptr::from_ref(topic)) {
                 ids.extend(topic);
@@ -126,7 +127,7 @@ impl Watches {
     }
 
     /// Queues the checks of the calls that wait for an instance.
-    pub(super) fn decided(&mut self, instance: &str) {
+    pub(super) fn on_decided(&mut self, instance: &str) {
         for id in self.topics.instances.get(instance).into_iter().flatten() {
             if self.waiting.get_mut(id).is_some_and(|waiting| waiting.queued.replace(0).is_none()) {
                 self.queue.push_back(*id);

@@ -1,4 +1,5 @@
-//! Messages that this release never sends, but other releases and guests might: which are rejected, and which accepted.
+//! Messages that this release never sends, but other releases and lab clients might: which are rejected, and which
+//! accepted.
 
 use std::fmt::Write as _;
 
@@ -37,7 +38,7 @@ fn outcome(body: &str) -> String {
     }
 }
 
-/// The cases for single-decree Paxos, whose messages guests may send too.
+/// The unusual messages of single-decree Paxos, which lab clients may send too.
 fn paxos_cases() -> Vec<(&'static str, String)> {
     let (plain, instance) = (envelope(&[]), "<string>default</string>");
     let strange = envelope(&[("colour", "<string>red</string>")]);

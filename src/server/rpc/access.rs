@@ -427,7 +427,7 @@ mod tests {
 
     const HERE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
-    pub(super) fn added(path: &Path, name: &str, role: Role) -> Result<String, AccessError> {
+    pub(super) fn add_user(path: &Path, name: &str, role: Role) -> Result<String, AccessError> {
         let mut shown = String::new();
         add(path, name, Some(role), None, false, |secret| {
             shown = secret.to_owned();
@@ -455,7 +455,7 @@ mod tests {
     fn only_the_correct_secret_authenticates() {
         let dir = tempfile::TempDir::new().unwrap();
         let (file, cluster) = (dir.path().join("credentials.toml"), dir.path().join("cluster.secret"));
-        let secret = added(&file, "alice", Role::Client).unwrap();
+        let secret = add_user(&file, "alice", Role::Client).unwrap();
         make_cluster_secret(&cluster, || Ok(())).unwrap();
         assert!(make_cluster_secret(&cluster, || Ok(())).is_err(), "an existing secret is not replaced");
         let shared = Secret::read(&cluster).unwrap();
@@ -490,8 +490,8 @@ mod tests {
     fn certificate_authenticates_user_unless_a_secret_is_sent() {
         let dir = tempfile::TempDir::new().unwrap();
         let file = dir.path().join("credentials.toml");
-        let alice = added(&file, "alice", Role::Client).unwrap();
-        added(&file, "root", Role::Admin).unwrap();
+        let alice = add_user(&file, "alice", Role::Client).unwrap();
+        add_user(&file, "root", Role::Admin).unwrap();
         let text = fs::read_to_string(&file).unwrap();
         fs::write(&file, text.replace("[root]", "[synod-node]") + &text[text.find("[root]").unwrap()..]).unwrap();
         let access = Access::load(Some(&file), None).unwrap();
@@ -510,7 +510,7 @@ mod tests {
     fn a_node_may_call_for_a_user() {
         let dir = tempfile::TempDir::new().unwrap();
         let (file, cluster) = (dir.path().join("credentials.toml"), dir.path().join("cluster.secret"));
-        let secret = added(&file, "alice", Role::Reader).unwrap();
+        let secret = add_user(&file, "alice", Role::Reader).unwrap();
         make_cluster_secret(&cluster, || Ok(())).unwrap();
         let access = Access::load(Some(&file), Some(Secret::read(&cluster).unwrap())).unwrap();
         let grant = |header: &str| access.check(Some(header), None, HERE).map(|known| (known.grant, known.name));
@@ -525,7 +525,7 @@ mod tests {
     fn reload_applies_changes_and_rejects_invalid_files() {
         let dir = tempfile::TempDir::new().unwrap();
         let (file, cluster) = (dir.path().join("credentials.toml"), dir.path().join("cluster.secret"));
-        let [alice, bob] = ["alice", "bob"].map(|name| added(&file, name, Role::Client).unwrap());
+        let [alice, bob] = ["alice", "bob"].map(|name| add_user(&file, name, Role::Client).unwrap());
         make_cluster_secret(&cluster, || Ok(())).unwrap();
         let shared = Secret::read(&cluster).unwrap();
         let access = Access::load(Some(&file), Some(shared.clone())).unwrap();
@@ -534,7 +534,7 @@ mod tests {
         let hashes = access.counts().hashes;
 
         remove(&file, "bob", || Ok(())).unwrap();
-        let carol = added(&file, "carol", Role::Admin).unwrap();
+        let carol = add_user(&file, "carol", Role::Admin).unwrap();
         assert!(is_served("bob", &bob), "not before the file is read again");
         assert_eq!(access.reload().unwrap(), Some(2));
         assert!(is_served("alice", &alice) && access.check(Some(&shared.header()), None, HERE).is_ok());
@@ -543,7 +543,7 @@ mod tests {
 
         // The same name with another secret.
         remove(&file, "alice", || Ok(())).unwrap();
-        let new = added(&file, "alice", Role::Client).unwrap();
+        let new = add_user(&file, "alice", Role::Client).unwrap();
         assert_eq!(access.reload().unwrap(), Some(2));
         assert!(is_served("alice", &new) && !is_served("alice", &alice));
 
@@ -555,12 +555,12 @@ mod tests {
         assert_eq!(Access::open().reload().unwrap(), None);
     }
 
-    /// Both during a hash computation and from a throttled address.
+    /// They are served even while a hash is being computed, and even from a throttled address.
     #[test]
     fn cached_users_and_peers_never_wait_for_a_hash() {
         let dir = tempfile::TempDir::new().unwrap();
         let (file, cluster) = (dir.path().join("credentials.toml"), dir.path().join("cluster.secret"));
-        let secret = added(&file, "alice", Role::Client).unwrap();
+        let secret = add_user(&file, "alice", Role::Client).unwrap();
         make_cluster_secret(&cluster, || Ok(())).unwrap();
         let shared = Secret::read(&cluster).unwrap();
         let access = Access::load(Some(&file), Some(shared.clone())).unwrap();

@@ -1,5 +1,5 @@
-//! Collects the [leaderless state](synod_protocol::leaderless) for a backup. The node reads its peers itself, because the
-//! client may reach only this one, for example through its Unix socket.
+//! Collects the [leaderless state](synod_protocol::leaderless) for a backup. The node queries its peers itself, because
+//! the client may reach only this node, for example through its Unix socket.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
@@ -20,7 +20,8 @@ use super::client::{CallError, Client, PEER_TIMEOUT};
 use super::handle::Handle;
 use super::run::stopped;
 
-/// How long to wait for further nodes once a majority has responded. Only they may have their newest eventual posts.
+/// How long to wait for the remaining nodes once a majority has responded. Their newest posts on the eventual board may
+/// exist nowhere else.
 const STRAGGLER_WAIT: Duration = Duration::from_millis(400);
 const NO_METHOD: i32 = -32601;
 

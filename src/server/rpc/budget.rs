@@ -35,8 +35,8 @@ impl Budget {
         self.left.load(Ordering::Relaxed) == 0
     }
 
-    /// The fault in place of a result.
-    pub(super) fn omitted(&self) -> Fault {
+    /// The fault that replaces a result which exceeds the budget.
+    pub(super) fn omission_fault(&self) -> Fault {
         result_omitted(self.output_bytes)
     }
 }
@@ -59,6 +59,6 @@ impl Budget {
         let size = result.size_within(self.left.load(Ordering::Relaxed).max(SMALL_BYTES));
         let rest = |left: usize| Some(size.map_or(0, |size| left.saturating_sub(size)));
         _ = self.left.try_update(Ordering::Relaxed, Ordering::Relaxed, rest);
-        size.map(|_| result).ok_or_else(|| self.omitted())
+        size.map(|_| result).ok_or_else(|| self.omission_fault())
     }
 }

@@ -78,7 +78,7 @@ pub(super) struct PeerConnection {
 #[derive(Default)]
 struct State {
     messages: SendQueue,
-    /// Whether the queued messages must be sent now, although they are only Commits.
+    /// Whether the queue must be flushed now, even if it holds only Commits, which normally wait.
     due: bool,
     /// Whether the next request is a retry of one that got no response.
     is_retry: bool,
@@ -106,7 +106,7 @@ impl State {
     /// Whether a request for the same data is queued or in flight.
     fn has_pending(&self, Outgoing { message, generation, .. }: &Outgoing) -> bool {
         let mut pending = self.in_flight.iter().flat_map(|request| &request.messages).chain(self.messages.iter());
-        // The first test skips the search for messages that are never deduplicated.
+        // Only a message that counts as a duplicate of itself can be deduplicated; for the others, skip the search.
         message.repeats(message)
             && pending.any(|earlier| earlier.generation == *generation && message.repeats(&earlier.message))
     }
@@ -225,7 +225,7 @@ impl PeerConnection {
         Err(error.unwrap_or_else(|| ErrorKind::NotFound.into()))
     }
 
-    /// Whether a message about a forwarded call is queued, or not yet acknowledged.
+    /// Whether a message about a client call forwarded to the leader is queued, or not yet acknowledged.
     pub(super) fn has_unsent_results(&self) -> bool {
         let state = self.state.lock();
         let pending = state.in_flight.iter().flat_map(|request| &request.messages);
@@ -280,7 +280,7 @@ impl PeerConnection {
         }
         let identity = wire::identity(answer.life.take(), answer.cluster.take(), false, answer.progress, answer.lab);
         let late = answer.late_ms.map(|ms| Duration::from_millis(ms.into()));
-        self.peer.note_delay(late.unwrap_or_default());
+        self.peer.record_delay(late.unwrap_or_default());
         if let Some(reason) = &answer.ignored {
             debug!("{} ignored a message: {reason}", self.peer.peer());
         }
@@ -303,8 +303,8 @@ impl PeerConnection {
         None
     }
 
-    /// A peer refuses a new process until it has probed its address. The message, perhaps a client's write, is resent
-    /// after a delay.
+    /// Resends a message after a delay if the peer refused it, as a peer does until it has probed a new process's
+    /// address. The message may be a client's write.
     fn resend_if_refused(&self, request: &Outgoing, response: Option<&Message>) {
         if request.message.is_upkeep() || forbids_retry(std::slice::from_ref(request)) {
             return;
@@ -391,7 +391,7 @@ impl Thread<'_> {
         let (peer, round_trip) = (&self.connection.peer, clock::since(request.since));
         peer.traffic().received.fetch_add(body.len() as u64, Ordering::Relaxed);
         peer.traffic().round_trips.lock().observe(round_trip);
-        peer.note_round_trip(round_trip);
+        peer.record_round_trip(round_trip);
         match self.connection.decode(&request.messages, body) {
             Ok(arrived) => self.deliver(arrived),
             Err(error) => self.on_failure(&request.messages, &error),

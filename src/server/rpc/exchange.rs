@@ -1,8 +1,8 @@
 //! The interface between [`crate::record`] and the transport: the exact bytes that two nodes exchange for a message,
 //! without a network, and what a node reports about its methods.
 //!
-//! The tests of the record use nothing else of the transport. If you change the transport, adapt these functions so
-//! that they return the same as before.
+//! The golden-file tests use nothing else of the transport. If you change the transport, adapt these functions so that
+//! they return the same as before.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -77,7 +77,7 @@ impl EarlyEnd {
         Box::new(move |host, last| end.check(host, last))
     }
 
-    fn now(&self, host: &Host) {
+    fn end_now(&self, host: &Host) {
         self.0.lock().is_due = true;
         self.check(host, false);
     }
@@ -99,7 +99,7 @@ impl Handle {
         self.batch_queues.cluster_id.lock().clone()
     }
 
-    /// Submits a peer's or a guest's message. `reply` gets this node's response.
+    /// Submits a protocol message from a peer or a lab client. `reply` gets this node's response.
     pub(crate) fn message(&self, Arrival { sender, message, clock }: Arrival, reply: Responder<PeerResponse>) {
         _ = self.inputs.send(Input::Call { sender, message, clock, reply });
     }
@@ -143,7 +143,7 @@ impl Handle {
     }
 
     /// Runs `look` after every change of the topic until it returns a result, or until `deadline_ticks` have passed.
-    /// Its second argument marks the last run, which [`Handle::hurry`] with the same `end` triggers early.
+    /// Its second argument marks the last run, which [`Handle::end_watch_early`] with the same `end` triggers early.
     pub(crate) fn watch<T: Send + 'static>(
         &self,
         end: &Arc<EarlyEnd>,
@@ -167,8 +167,8 @@ impl Handle {
     }
 
     /// Runs the last check of a long poll now.
-    pub(crate) fn hurry(&self, end: Arc<EarlyEnd>) {
-        self.look(Box::new(move |host| end.now(host)));
+    pub(crate) fn end_watch_early(&self, end: Arc<EarlyEnd>) {
+        self.look(Box::new(move |host| end.end_now(host)));
     }
 
     /// Deletes the Paxos instances, or `all` state. `reply` gets the generation, or `None` if the disk is full.

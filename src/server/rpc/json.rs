@@ -37,11 +37,11 @@ pub(super) fn check_content_type(request: &Request<'_>) -> Option<Reply> {
 }
 
 fn unsupported_media_type() -> Reply {
-    unread(415, "a call needs the header Content-Type: application/json; nothing was done")
+    early_refusal(415, "a call needs the header Content-Type: application/json; nothing was done")
 }
 
 /// The reply to a call that is refused before parsing.
-pub(crate) fn unread(status: u16, why: &str) -> Reply {
+pub(crate) fn early_refusal(status: u16, why: &str) -> Reply {
     with_status(status, &Fault { code: -32600, string: why.to_owned() })
 }
 

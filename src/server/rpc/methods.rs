@@ -232,7 +232,7 @@ const fn parameter(name: &'static str, types: &'static [&'static str]) -> Parame
 pub(super) enum Request {
     /// A call of a method.
     Call(Call),
-    /// A peer's message, or a guest's, which has no envelope.
+    /// A protocol message. A peer's has an envelope; a lab client's has none.
     Message { message: Message, envelope: Option<Envelope> },
 }
 
@@ -300,7 +300,7 @@ impl Method {
     #[must_use]
     pub fn typed_signatures(&self) -> Vec<Vec<&'static str>> {
         let extend = |rows: Vec<Vec<&'static str>>, kind: &&'static str| -> Vec<Vec<&'static str>> {
-            // The string comes first: a client that uses only the first row can send that.
+            // List `string` first, because a client that uses only the first signature can always send a string.
             let types: &[&'static str] = match *kind {
                 ANY => &["string", "int", "boolean", "double", "dateTime.iso8601", "base64", "array", "struct"],
                 BALLOT => &["string", "int", "struct"],
@@ -451,7 +451,7 @@ fn read_message<'de, D: Deserializer<'de>>(name: &'static str, params: D) -> Res
     Ok(Request::Message { message, envelope })
 }
 
-/// Whether it is a message of single-decree Paxos, which has parameters of its own.
+/// Whether the method is a message of single-decree Paxos, which has parameters of its own.
 fn is_paxos_message(name: &str) -> bool {
     CALLS.iter().any(|entry| entry.name == name)
 }

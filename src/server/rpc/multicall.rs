@@ -46,16 +46,16 @@ pub(super) fn read(
     let Ok(calls) = call.params_seed(Calls) else {
         return from_values(Call::parse(text, limits)?.params()?, max_calls);
     };
-    at_most(max_calls, calls)
+    check_call_count(max_calls, calls)
 }
 
 /// Reads the calls of a multicall from its parameters.
 pub(super) fn from_values(params: Vec<Value>, max_calls: usize) -> Result<Vec<Result<OneCall, Fault>>, Fault> {
     let (calls,): (Vec<Value>,) = xmlrpc::from_params(params, PhantomData)?;
-    at_most(max_calls, calls.into_iter().map(call_from_value).collect())
+    check_call_count(max_calls, calls.into_iter().map(call_from_value).collect())
 }
 
-fn at_most<T>(max_calls: usize, calls: Vec<T>) -> Result<Vec<T>, Fault> {
+fn check_call_count<T>(max_calls: usize, calls: Vec<T>) -> Result<Vec<T>, Fault> {
     if calls.len() > max_calls {
         let string = format!("more than {max_calls} calls in a multicall; nothing was done");
         return Err(Fault { code: -32602, string });
@@ -125,7 +125,7 @@ pub(super) struct OneCall {
 }
 
 impl OneCall {
-    /// Whether other nodes may send stored values for the result. Those are allocated before any budget can count them.
+    /// Whether the call may fetch stored values from other nodes. These are allocated before any budget can count them.
     pub(super) fn fetches_values(&self) -> bool {
         match &self.request {
             Request::Call(methods::Call::TxnMethods(TxnMethods::Transact(txn))) => txn.has_gets(),
@@ -265,7 +265,7 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Padded<A> {
         let Some(left) = self.left.checked_sub(1) else { return Ok(None) };
         self.left = left;
         let mut seed = Some(seed);
-        let element = self.items.next_element_seed(Lent(&mut seed))?;
+        let element = self.items.next_element_seed(BorrowedSeed(&mut seed))?;
         match (element, seed) {
             (None, Some(seed)) => seed.deserialize(Missing(PhantomData)).map(Some),
             (element, _) => Ok(element),
@@ -274,9 +274,9 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for Padded<A> {
 }
 
 /// Lends a seed, so that its owner keeps it if the sequence has no further element.
-struct Lent<'a, S>(&'a mut Option<S>);
+struct BorrowedSeed<'a, S>(&'a mut Option<S>);
 
-impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for Lent<'_, S> {
+impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for BorrowedSeed<'_, S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, item: D) -> Result<S::Value, D::Error> {
@@ -329,7 +329,7 @@ mod tests {
         }
     }
 
-    fn good(value: Value) -> Value {
+    fn success(value: Value) -> Value {
         Value::Array(vec![value])
     }
 
@@ -341,10 +341,10 @@ mod tests {
         // A number takes about 70 bytes, the long string about 170.
         let found = written(results(), 450);
         let rest = [&found[0], &found[1], &found[2], &found[4]];
-        assert_eq!(rest, [&good(1.into()), &good(long()), &good(2.into()), &good(3.into())]);
+        assert_eq!(rest, [&success(1.into()), &success(long()), &success(2.into()), &success(3.into())]);
         assert_eq!(code(&found[3]), &Value::Int(-32603));
         let found = written(results(), 230);
-        assert_eq!([&found[0], &found[2], &found[4]], [&good(1.into()), &good(2.into()), &good(3.into())]);
+        assert_eq!([&found[0], &found[2], &found[4]], [&success(1.into()), &success(2.into()), &success(3.into())]);
         assert_eq!([code(&found[1]), code(&found[3])], [&Value::Int(-32603); 2]);
         assert_eq!(written(results(), 0).iter().map(code).collect::<Vec<_>>(), [&Value::Int(-32603); 5]);
     }
@@ -394,6 +394,6 @@ mod tests {
             [-32603, -32603, -32603, 7].map(Value::Int).each_ref()
         );
         assert!(matches!(&found[3], Value::Struct(fault) if fault["faultString"] == "a\u{fffd}b\u{fffd}".into()));
-        assert_eq!(found[4], good(1.into()));
+        assert_eq!(found[4], success(1.into()));
     }
 }

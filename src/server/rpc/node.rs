@@ -75,7 +75,7 @@ pub struct Status {
     /// them.
     #[serde(default)]
     pub founders: Vec<NodeId>,
-    /// Whether the acceptors are still catching up with the members.
+    /// Whether a handoff is pending: the Paxos acceptors still differ from the members.
     #[serde(default)]
     pub handoff: bool,
     /// The cluster's ID; absent until the node knows it.
@@ -84,14 +84,14 @@ pub struct Status {
     /// The members with which the cluster was bootstrapped; empty until the node knows them.
     #[serde(default)]
     pub initial_members: Vec<NodeId>,
-    /// The members whose start options name no other node, as far as this node knows.
+    /// The members that were started without the address of any other node, as far as this node knows.
     #[serde(default)]
     pub members_without_contacts: Vec<NodeId>,
     /// `lab` or `service`.
     pub mode: String,
     /// Counts how often the lab was wiped; the first generation is 1.
     pub generation: u64,
-    /// How often the lab has restarted the agreement in this generation.
+    /// How often the lab has deleted all Paxos instances with `restart` in this generation.
     #[serde(default)]
     pub restarts: u64,
     /// How often the lab has reset the instance `default` since the last restart. Absent before version 0.2.0.
@@ -284,7 +284,7 @@ fn status(handle: &Handle, snapshot: Snapshot) -> Status {
     }
 }
 
-/// `None` for a path that XML cannot carry.
+/// The absolute form of a path; `None` if XML cannot carry it.
 fn absolute(dir: &Path) -> Option<String> {
     let text = path::absolute(dir).ok()?.into_os_string().into_string().ok()?;
     (!text.contains(|c: char| c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}'))).then_some(text)

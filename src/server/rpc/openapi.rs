@@ -30,8 +30,8 @@ pub(crate) static DOCUMENT: LazyLock<String> = LazyLock::new(|| {
         "components": {
             "securitySchemes": { "basic": { "type": "http", "scheme": "basic" } },
             "schemas": {
-                "base64": only("base64", &json!({ "type": "string", "contentEncoding": "base64" })),
-                "dateTime": only("dateTime.iso8601", &json!({ "type": "string" })),
+                "base64": single_member_schema("base64", &json!({ "type": "string", "contentEncoding": "base64" })),
+                "dateTime": single_member_schema("dateTime.iso8601", &json!({ "type": "string" })),
                 "problem": problem(),
             },
             "responses": {
@@ -65,7 +65,7 @@ fn operation(method: &Method) -> Json {
         "x-role": method.role,
         "requestBody": {
             "required": has_required,
-            "content": { "application/json": { "schema": { "anyOf": [named(&slots), listed(&slots)] } } },
+            "content": { "application/json": { "schema": { "anyOf": [object_schema(&slots), array_schema(&slots)] } } },
         },
         "responses": {
             "200": { "description": "The result.", "content": { "application/json": { "schema": returns } } },
@@ -82,7 +82,7 @@ struct ParameterSlot {
 }
 
 /// The parameters as an object.
-fn named(slots: &[ParameterSlot]) -> Json {
+fn object_schema(slots: &[ParameterSlot]) -> Json {
     let properties: Map<String, Json> = slots.iter().map(|slot| (slot.name.to_owned(), slot.schema.clone())).collect();
     let required = slots.iter().filter(|slot| !slot.parameter.is_optional).map(|slot| slot.name);
     json!({
@@ -94,7 +94,7 @@ fn named(slots: &[ParameterSlot]) -> Json {
 }
 
 /// The parameters as an array.
-fn listed(slots: &[ParameterSlot]) -> Json {
+fn array_schema(slots: &[ParameterSlot]) -> Json {
     let required = slots.iter().filter(|slot| !slot.parameter.is_optional).count();
     let mut list = json!({ "type": "array", "minItems": required, "maxItems": slots.len() });
     // JSON Schema does not allow an empty list here.
@@ -162,7 +162,7 @@ fn reference(name: &str) -> Json {
 }
 
 /// An object with this one member.
-fn only(name: &str, schema: &Json) -> Json {
+fn single_member_schema(name: &str, schema: &Json) -> Json {
     json!({ "type": "object", "properties": { name: schema }, "required": [name], "additionalProperties": false })
 }
 

@@ -94,7 +94,7 @@ impl Peers {
     fn open(&self, peer: NodeId, address: &str) -> io::Result<Connections> {
         let peer = Arc::new(Reachability::new(peer, address));
         let elections = self.connect(&peer)?;
-        // Its thread must end if the other one cannot start.
+        // If the second connection cannot start, close the first, so that its thread ends.
         let others = self.connect(&peer).inspect_err(|_| elections.close())?;
         Ok(Connections { peer, elections, others })
     }
@@ -176,10 +176,10 @@ impl Peers {
             let sender = Sender { from: self.shared.me, generation: Some(generation), identity: Some(identity) };
             Arrival { sender, message, clock: Some(clock) }
         };
-        self.arrive(own.into_iter().map(to_arrival).collect());
+        self.deliver_to_driver(own.into_iter().map(to_arrival).collect());
     }
 
-    fn arrive(&self, messages: Vec<Arrival>) {
+    fn deliver_to_driver(&self, messages: Vec<Arrival>) {
         if !messages.is_empty() {
             // If the driver has ended, the node is stopping, and the messages are lost.
             _ = self.shared.inputs.send(Input::Arrived(messages));
@@ -260,7 +260,7 @@ impl Transport for Peers {
                 Late::Arrives(arrival) => arrived.push(arrival),
             }
         }
-        self.arrive(arrived);
+        self.deliver_to_driver(arrived);
         self.connections.read().values().for_each(|connections| connections.others.flush());
     }
 

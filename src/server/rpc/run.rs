@@ -58,7 +58,7 @@ impl<A: Serialize + Send> Answer for A {
     }
 
     fn size_within(&self, max: usize) -> Option<usize> {
-        size::within(self, max)
+        size::estimate_within(self, max)
     }
 }
 
@@ -75,13 +75,13 @@ pub(super) enum Started {
 
 /// The handle on which a thread waits for a result.
 pub(super) struct Waiter {
-    answer: Receiver<Sent>,
+    answer: Receiver<WaiterMessage>,
     /// The cancellation to run if the client disconnects; `None` if the thread does not check for that.
     on_disconnect: Option<Arc<Mutex<Option<OnDisconnect>>>>,
 }
 
 /// A message to a [`Waiter`].
-enum Sent {
+enum WaiterMessage {
     Answer(Outcome),
     /// The waiting thread must compute the result itself with this blocking function.
     Run(Box<dyn FnOnce() -> Outcome + Send>),
@@ -94,7 +94,7 @@ type OnDisconnect = Box<dyn FnOnce() -> Plan<()> + Send>;
 pub(super) struct Recipient {
     caller: Option<Destination>,
     /// Times the call. `None` for a long poll, which takes as long as the client wants.
-    call: Option<Timed>,
+    call: Option<CallTimer>,
     /// The audit record, if the call is audited. Boxed, because few calls are, and recipients are moved often.
     audit: Option<Box<AuditedCall>>,
     /// Checked again before the result is delivered.
@@ -115,18 +115,18 @@ pub(super) struct Share {
 impl Share {
     /// The fault that replaces the next step of a read, once the budget is spent.
     fn skip(&self) -> Option<Fault> {
-        (self.is_read && self.budget.is_spent()).then(|| self.budget.omitted())
+        (self.is_read && self.budget.is_spent()).then(|| self.budget.omission_fault())
     }
 }
 
 /// A client's call and its start time.
-struct Timed {
+struct CallTimer {
     method: &'static str,
     since: Instant,
     _admitted: Admitted,
 }
 
-impl Timed {
+impl CallTimer {
     /// Reports the call if it was slow.
     fn end(self, handle: &Handle) {
         let took = self.since.elapsed();
@@ -138,7 +138,7 @@ impl Timed {
 
 enum Destination {
     Connection(DeferredReply, I8),
-    Thread(Sender<Sent>, Option<Arc<Mutex<Option<OnDisconnect>>>>),
+    Thread(Sender<WaiterMessage>, Option<Arc<Mutex<Option<OnDisconnect>>>>),
     /// The result is discarded.
     NoCaller,
 }
@@ -179,7 +179,7 @@ impl Recipient {
         permit: Option<Box<Permit>>,
         share: Option<Share>,
     ) -> Self {
-        self.call = Some(Timed { method, since: Instant::now(), _admitted: admitted });
+        self.call = Some(CallTimer { method, since: Instant::now(), _admitted: admitted });
         self.audit = audit.map(Box::new);
         self.permit = permit;
         self.share = share;
@@ -188,7 +188,7 @@ impl Recipient {
 
     /// Runs the next step of a method, unless it is a read whose multicall has spent its budget.
     fn step(&self, step: impl FnOnce() -> Plan<Box<dyn Answer>>) -> Plan<Box<dyn Answer>> {
-        self.share.as_ref().and_then(Share::skip).map_or_else(|| guarded(step), |fault| Plan::Answer(Err(fault)))
+        self.share.as_ref().and_then(Share::skip).map_or_else(|| catch_panic(step), |fault| Plan::Answer(Err(fault)))
     }
 
     /// Delivers a result, without waiting for the client.
@@ -217,10 +217,10 @@ impl Recipient {
                 }
             }
             // The waiting thread may have given up.
-            Some(Destination::Thread(waiter, _)) => _ = waiter.send(Sent::Answer(answer)),
+            Some(Destination::Thread(waiter, _)) => _ = waiter.send(WaiterMessage::Answer(answer)),
             Some(Destination::NoCaller) | None => {}
         }
-        // Last, because the log may be slow.
+        // Report a slow call last, because the diagnostic log may be slow.
         if let Some(call) = self.call.take() {
             call.end(handle);
         }
@@ -398,7 +398,7 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
             let end = Arc::default();
             if let Some(Destination::Connection(deferred, _)) = to.caller.as_ref().filter(|_| topic.is_followed()) {
                 let (own, end) = (Arc::clone(handle), Arc::clone(&end));
-                deferred.if_hurried(Box::new(move || own.hurry(end)));
+                deferred.if_hurried(Box::new(move || own.end_watch_early(end)));
             }
             let share = to.share.clone();
             let look = move |host: &Host, last| match share.as_ref().and_then(Share::skip) {
@@ -422,7 +422,7 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
                         None => answer,
                     }
                 };
-                _ = waiter.send(Sent::Run(Box::new(run)));
+                _ = waiter.send(WaiterMessage::Run(Box::new(run)));
             }
             other => {
                 to.caller = other;
@@ -434,7 +434,7 @@ fn execute(handle: &Arc<Handle>, plan: Plan<Box<dyn Answer>>, mut to: Recipient)
 
 /// Turns a panic of a method in the driver into a fault, so that a bug costs only one call. Unwind safe: the method
 /// only reads the protocols' state.
-fn guarded<A>(run: impl FnOnce() -> Plan<A>) -> Plan<A> {
+fn catch_panic<A>(run: impl FnOnce() -> Plan<A>) -> Plan<A> {
     panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|cause| {
         error!("a call panicked: {}; this is a bug", panic_message(&*cause));
         let string = "internal error; outcome unknown; see the diagnostic log".to_owned();
@@ -468,8 +468,8 @@ impl Waiter {
             },
         };
         match sent {
-            Sent::Answer(answer) => answer,
-            Sent::Run(run) => run(),
+            WaiterMessage::Answer(answer) => answer,
+            WaiterMessage::Run(run) => run(),
         }
     }
 }
@@ -481,10 +481,10 @@ fn cancel(on_disconnect: &Mutex<Option<OnDisconnect>>, handle: &Arc<Handle>) {
 }
 
 fn wait_or_cancel(
-    answer: &Receiver<Sent>,
+    answer: &Receiver<WaiterMessage>,
     on_disconnect: &Mutex<Option<OnDisconnect>>,
     handle: &Arc<Handle>,
-) -> Result<Sent, Fault> {
+) -> Result<WaiterMessage, Fault> {
     loop {
         match answer.recv_timeout(DISCONNECT_POLL) {
             Ok(sent) => return Ok(sent),
@@ -498,7 +498,7 @@ fn wait_or_cancel(
     }
 }
 
-/// In a lab, silent peers may be up behind cut links. Then the remedy is `heal`.
+/// Adds advice about `heal` to a lab node's fault, because unresponsive peers may be up behind cut links.
 fn with_link_advice(handle: &Handle, fault: Fault) -> Fault {
     let timeouts = [UNAVAILABLE, UNKNOWN, HALF_WRITTEN, NOT_REACHED, NOT_CONFIRMED];
     if !handle.node_info.lab || timeouts.iter().all(|kind| kind.code != fault.code) {

@@ -64,29 +64,29 @@ enum Progress {
 }
 
 /// A request whose calls have started.
-enum Begun {
+enum Pending {
     One(I8, Started),
     Many(Vec<Progress>),
 }
 
 /// An XML-RPC request that has no response yet.
-pub struct PendingCall(Result<Begun, Fault>);
+pub struct PendingCall(Result<Pending, Fault>);
 
 impl PendingCall {
     /// Whether the response can be written without waiting for the driver.
     #[must_use]
     pub fn is_ready(&self) -> bool {
         match &self.0 {
-            Ok(Begun::One(_, Started::Waits(waiter))) => waiter.is_ready(),
-            Ok(Begun::Many(calls)) => {
+            Ok(Pending::One(_, Started::Waits(waiter))) => waiter.is_ready(),
+            Ok(Pending::Many(calls)) => {
                 !calls.iter().any(|call| matches!(call, Progress::Running(_, it) if !it.is_ready()))
             }
-            Ok(Begun::One(_, Started::Deferred(_))) | Err(_) => true,
+            Ok(Pending::One(_, Started::Deferred(_))) | Err(_) => true,
         }
     }
 
     pub(crate) fn abandon(self, handle: &Arc<Handle>) {
-        if let Ok(Begun::One(_, Started::Waits(waiter))) = self.0 {
+        if let Ok(Pending::One(_, Started::Waits(waiter))) = self.0 {
             waiter.abandon(handle);
         }
     }
@@ -111,13 +111,13 @@ impl Service {
 
     /// Parses a request and starts its calls.
     pub(crate) fn begin(&self, body: &[u8], auth: &Principal, cluster: Option<&str>, defer: Defer<'_>) -> PendingCall {
-        PendingCall(guarded(&self.panics, || self.try_begin(body, auth, cluster, defer)))
+        PendingCall(catch_panic(&self.panics, || self.try_begin(body, auth, cluster, defer)))
     }
 
     /// Waits for the results of a request, unless its reply is deferred.
     pub(crate) fn reply(&self, call: PendingCall) -> Reply {
         let mut out = Vec::with_capacity(512);
-        match guarded(&self.panics, || self.finish(call.0?, &mut out)) {
+        match catch_panic(&self.panics, || self.finish(call.0?, &mut out)) {
             Ok(Some(deferred)) => return deferred,
             Ok(None) => {}
             Err(fault) => {
@@ -134,7 +134,7 @@ impl Service {
             return refusal;
         }
         let (mut out, mut i8) = (Vec::new(), I8::InFragments);
-        let answered = guarded(&self.panics, || {
+        let answered = catch_panic(&self.panics, || {
             let method = Method::known(method)?;
             cluster_id::check(&self.handle, method.name, request.headers.value(cluster_id::HEADER))?;
             let guard = self.lock_decoder(request.body, auth);
@@ -151,7 +151,7 @@ impl Service {
             let started = self.start_and_unlock(guard, || {
                 self.start(method, arguments, auth, None, &|| Some(json::defer(request, i8)))
             })?;
-            self.finish(Begun::One(i8, started), &mut out)
+            self.finish(Pending::One(i8, started), &mut out)
         });
         match answered {
             Ok(Some(deferred)) => deferred,
@@ -189,7 +189,7 @@ impl Service {
         auth: &Principal,
         cluster: Option<&str>,
         defer: Defer<'_>,
-    ) -> Result<Begun, Fault> {
+    ) -> Result<Pending, Fault> {
         let text = xmlrpc::text(body, &self.limits)?;
         let call = Call::parse(&text, &self.limits)?;
         let method = match Method::known(call.method()) {
@@ -206,17 +206,17 @@ impl Service {
             return Ok(self.start_multicall(calls, auth, guard));
         }
         let request = method.arguments(call, &text, &self.limits)?;
-        Ok(Begun::One(request.i8(), self.start_and_unlock(guard, || self.start(method, request, auth, None, defer))?))
+        Ok(Pending::One(request.i8(), self.start_and_unlock(guard, || self.start(method, request, auth, None, defer))?))
     }
 
     /// Waits for the results and writes the response, or returns the placeholder of a deferred reply.
-    fn finish(&self, begun: Begun, out: &mut Vec<u8>) -> Result<Option<Reply>, Fault> {
+    fn finish(&self, begun: Pending, out: &mut Vec<u8>) -> Result<Option<Reply>, Fault> {
         match begun {
-            Begun::One(_, Started::Deferred(reply)) => return Ok(Some(reply)),
-            Begun::One(i8, Started::Waits(waiter)) => {
+            Pending::One(_, Started::Deferred(reply)) => return Ok(Some(reply)),
+            Pending::One(i8, Started::Waits(waiter)) => {
                 waiter.wait(&self.handle)?.respond(i8, out).map_err(cannot_encode)?
             }
-            Begun::Many(mut calls) => {
+            Pending::Many(mut calls) => {
                 // The driver completes the calls in order, so waiting for the last one first wakes this thread only
                 // once.
                 let last = calls.pop().map(|call| self.wait(call));
@@ -229,7 +229,7 @@ impl Service {
 
     fn wait(&self, call: Progress) -> (I8, Outcome) {
         match call {
-            Progress::Running(i8, waiter) => (i8, guarded(&self.panics, || waiter.wait(&self.handle))),
+            Progress::Running(i8, waiter) => (i8, catch_panic(&self.panics, || waiter.wait(&self.handle))),
             Progress::Done(i8, outcome) => (i8, outcome),
         }
     }
@@ -242,7 +242,7 @@ impl Service {
         calls: Vec<Result<OneCall, Fault>>,
         auth: &Principal,
         mut guard: DecoderGuard<'_>,
-    ) -> Begun {
+    ) -> Pending {
         let (budget, began) = (Arc::new(Budget::new(self.multicall.output_bytes)), clock::now());
         let start = |call: Result<OneCall, Fault>, fetches: bool| {
             let OneCall { method, request } = call?;
@@ -251,7 +251,7 @@ impl Service {
             }
             let (i8, share) =
                 (request.i8(), Share { budget: Arc::clone(&budget), is_read: method.role == Role::Reader });
-            match guarded(&self.panics, || self.start(method, request, auth, Some(share), &|| None))? {
+            match catch_panic(&self.panics, || self.start(method, request, auth, Some(share), &|| None))? {
                 Started::Waits(waiter) => Ok(Progress::Running(i8, waiter)),
                 // The calls of a multicall never defer their replies.
                 Started::Deferred(_) => Err(super::run::stopped()),
@@ -280,7 +280,7 @@ impl Service {
                 }
             }
         }
-        Begun::Many(started.into_iter().flatten().collect())
+        Pending::Many(started.into_iter().flatten().collect())
     }
 
     /// Checks that the caller may make this call, and that this node serves the method. Every call passes through here,
@@ -383,8 +383,8 @@ impl Service {
     }
 }
 
-/// Builds the wire response to a message. If the message was ignored, a guest gets a fault; a peer gets this node's
-/// generation, and continues.
+/// Builds the wire response to a message. If the message was ignored, a lab client gets a fault; a peer gets this
+/// node's generation, and continues.
 pub(super) fn wire_response(refusal: Refusal, is_peer: bool, response: PeerResponse) -> Result<Answer, Fault> {
     if let (None, Some(reason), false) = (&response.message, response.ignored, is_peer) {
         return Err(IGNORED.fault(format!("ignored: {reason}; nothing was changed")));
@@ -414,7 +414,7 @@ pub(super) fn wire_response(refusal: Refusal, is_peer: bool, response: PeerRespo
 /// Turns a panic into a fault, so that a bug fails only one call. The panic message goes only to the diagnostic log;
 /// the fault has an ID to search for. Unwind safe: calls share only the driver's queue and data behind locks, which a
 /// panic leaves consistent.
-fn guarded<T>(panics: &AtomicU64, run: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
+fn catch_panic<T>(panics: &AtomicU64, run: impl FnOnce() -> Result<T, Fault>) -> Result<T, Fault> {
     panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|cause| {
         let id = panics.fetch_add(1, Ordering::Relaxed) + 1;
         error!("a call panicked [panic-{id}]: {}; this is a bug", panic_message(&*cause));
@@ -440,11 +440,11 @@ mod tests {
     fn panic_becomes_fault_with_only_a_log_reference() {
         let panics = AtomicU64::new(0);
         for id in 1..3 {
-            let fault = guarded(&panics, || -> Result<(), Fault> { panic!("a secret") }).unwrap_err();
+            let fault = catch_panic(&panics, || -> Result<(), Fault> { panic!("a secret") }).unwrap_err();
             assert_eq!(fault.code, -32603);
             assert!(fault.string.contains(&format!("panic-{id}")) && !fault.string.contains("secret"), "{fault}");
         }
-        assert_eq!(guarded(&panics, || Ok(5)), Ok(5));
-        assert_eq!(guarded::<()>(&panics, || Err(BAD_OPTION.fault("x"))), Err(BAD_OPTION.fault("x")));
+        assert_eq!(catch_panic(&panics, || Ok(5)), Ok(5));
+        assert_eq!(catch_panic::<()>(&panics, || Err(BAD_OPTION.fault("x"))), Err(BAD_OPTION.fault("x")));
     }
 }

@@ -7,13 +7,13 @@ use std::fmt;
 use serde::Serialize;
 use serde::ser::{self, Serializer};
 
-/// The tags around a value, roughly.
+/// The approximate size of the XML tags around a value.
 const VALUE_BYTES: usize = 26;
-/// The tags around a member and its name.
+/// The approximate size of the XML tags around a struct member and its name.
 const MEMBER_BYTES: usize = 30;
 
 /// The approximate XML-RPC size of a value, without escapes; `None` if it is above `max`.
-pub(super) fn within(value: &impl Serialize, max: usize) -> Option<usize> {
+pub(super) fn estimate_within(value: &impl Serialize, max: usize) -> Option<usize> {
     let mut estimator = SizeEstimator { left: max };
     value.serialize(&mut estimator).ok().map(|()| max - estimator.left)
 }
@@ -23,10 +23,10 @@ struct SizeEstimator {
 }
 
 /// The error means that the bound is exceeded.
-type Counted = Result<(), fmt::Error>;
+type SizeResult = Result<(), fmt::Error>;
 
 impl SizeEstimator {
-    fn add(&mut self, bytes: usize) -> Counted {
+    fn add(&mut self, bytes: usize) -> SizeResult {
         self.left = self.left.checked_sub(bytes).ok_or(fmt::Error)?;
         Ok(())
     }
@@ -34,7 +34,7 @@ impl SizeEstimator {
 
 macro_rules! scalars {
     ($($method:ident($($type:ty),*);)+) => {$(
-        fn $method(self $(, _: $type)*) -> Counted {
+        fn $method(self $(, _: $type)*) -> SizeResult {
             self.add(VALUE_BYTES)
         }
     )+};
@@ -75,19 +75,19 @@ impl Serializer for &mut SizeEstimator {
         serialize_struct_variant(&'static str, u32, &'static str, usize);
     }
 
-    fn serialize_str(self, text: &str) -> Counted {
+    fn serialize_str(self, text: &str) -> SizeResult {
         self.add(VALUE_BYTES + text.len())
     }
 
-    fn serialize_bytes(self, bytes: &[u8]) -> Counted {
+    fn serialize_bytes(self, bytes: &[u8]) -> SizeResult {
         self.add(VALUE_BYTES + bytes.len() / 3 * 4)
     }
 
-    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Counted {
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> SizeResult {
         value.serialize(self)
     }
 
-    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Counted {
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> SizeResult {
         value.serialize(self)
     }
 
@@ -97,7 +97,7 @@ impl Serializer for &mut SizeEstimator {
         _: u32,
         _: &'static str,
         value: &T,
-    ) -> Counted {
+    ) -> SizeResult {
         value.serialize(self)
     }
 }
@@ -108,12 +108,12 @@ macro_rules! compounds {
             type Ok = ();
             type Error = fmt::Error;
 
-            $(fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Counted {
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> SizeResult {
                 $(self.add(MEMBER_BYTES + $name.len())?;)?
                 value.serialize(&mut **self)
             })+
 
-            fn end(self) -> Counted {
+            fn end(self) -> SizeResult {
                 Ok(())
             }
         }

@@ -1,4 +1,5 @@
-//! The lab's methods behind the views of the stage; see [`synod_lab::topics`].
+//! The RPC methods that supply the web page's teaching topics with node states and scenario traces; see
+//! [`synod_lab::topics`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use synod_xmlrpc::Fault;
 use super::handle::Handle;
 
 methods! {
-    /// The methods of the topics.
+    /// The methods for the teaching topics.
     TopicMethods for Arc<Handle>: State, Replay
 }
 

@@ -39,7 +39,7 @@ pub struct Envelope {
     /// The sender's view of its cluster. Earlier releases omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<Cluster>,
-    /// Whether the sender's start options name no other node.
+    /// Whether the sender was started without the address of any other node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub alone: bool,
     /// How many batches the sender has synced. A node of an earlier release leaves it out.

@@ -53,7 +53,7 @@ pub(super) fn assemble(
 ) -> Result<(Arc<Handle>, Driver), NodeError> {
     let Settings { id, members, join, new, generation, data, seal, lab, parent, .. } = settings;
     let Settings { trace, decided_files, access, tls, calling, paxos, strong, .. } = settings;
-    // A node with state uses the list only for addresses. An empty node needs `--join` to skip the bootstrap.
+    // A node with state uses the member list only for addresses. An empty node needs `--join` to skip the bootstrap.
     let join = join || !new && !members.contains_key(&id) && data.join("node.db").exists();
     let members: BTreeMap<NodeId, String> =
         members.into_iter().filter(|(member, _)| !(join && *member == id)).collect();
@@ -79,7 +79,7 @@ pub(super) fn assemble(
     boot_records.iter().for_each(|record| durable.apply(record));
     records.extend(boot_records);
     let start = identity::Start { contacts: &contacts, joins: join, was_empty };
-    records.extend(identity::at_start(&data, &durable, start)?.inspect(|record| durable.apply(record)));
+    records.extend(identity::startup_record(&data, &durable, start)?.inspect(|record| durable.apply(record)));
     records.extend(durable.archiving().filter(|_| paxos.archive && !lab).inspect(|record| durable.apply(record)));
     store.write(&records, "", true)?;
     let contacts = identity::without_self_if_joined(id, contacts, &durable);
@@ -139,7 +139,7 @@ pub(super) fn assemble(
     Ok((handle, driver))
 }
 
-/// The records that start a node without state in `generation`; none if it is already in it.
+/// The records that put a node without state into `generation`; none if it is already in that generation.
 fn generation_records(generation: Option<u64>, durable: &Durable, data: &Path) -> Result<Vec<Record>, NodeError> {
     let Some(generation) = generation.filter(|generation| *generation != durable.generation) else {
         return Ok(Vec::new());
@@ -154,7 +154,7 @@ fn generation_records(generation: Option<u64>, durable: &Durable, data: &Path) -
     })
 }
 
-/// The nodes in the start options.
+/// The node's contacts: the nodes listed in its start options.
 fn contacts(id: NodeId, members: &BTreeMap<NodeId, String>, join: bool) -> Result<Membership, NodeError> {
     if !join && !members.contains_key(&id) {
         return Err(NodeError::Settings(format!("node {id} is not in its member list; add it, or pass --join")));

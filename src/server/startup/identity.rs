@@ -27,7 +27,7 @@ pub(super) struct Start<'a> {
     pub(super) was_empty: bool,
 }
 
-/// Refuses the first start of a restored directory with contacts that are not its members. Each of them has probably been
+/// Refuses the first start of a restored directory whose contacts are not its members. Each node has then probably been
 /// restored as a cluster of its own.
 pub(super) fn check_restored(dir: &Path, durable: &Durable, contacts: &Membership) -> Result<(), NodeError> {
     let recovery = &durable.recovery;
@@ -42,7 +42,7 @@ pub(super) fn check_restored(dir: &Path, durable: &Durable, contacts: &Membershi
 }
 
 /// The record that updates the stored cluster identity, if needed. `durable` includes the other startup records.
-pub(super) fn at_start(dir: &Path, durable: &Durable, start: Start<'_>) -> Result<Option<Record>, NodeError> {
+pub(super) fn startup_record(dir: &Path, durable: &Durable, start: Start<'_>) -> Result<Option<Record>, NodeError> {
     let (recovery, listed) = (&durable.recovery, Some(start.contacts.members().clone()).filter(|_| !start.joins));
     // Ignore any identity left over from before the database was emptied.
     let mut stored = if start.was_empty { Stored::default() } else { recovery.cluster.clone() };
@@ -87,13 +87,13 @@ fn legacy_members(dir: &Path) -> Result<Option<Option<Members>>, NodeError> {
 mod tests {
     use super::*;
 
-    /// The initial members after a start with the list 1, 2.
+    /// The initial members after the node starts with the member list 1, 2.
     fn initial(mut durable: Durable, legacy: Option<&str>, joins: bool) -> String {
         let dir = tempfile::tempdir().unwrap();
         legacy.into_iter().for_each(|text| fs::write(dir.path().join(LEGACY_FILE), text).unwrap());
         let contacts = Members::new(["1", "2"].map(|id| id.parse().unwrap())).unwrap().into();
         let start = Start { contacts: &contacts, joins, was_empty: durable.recovery.is_empty() };
-        at_start(dir.path(), &durable, start).unwrap().iter().for_each(|record| durable.apply(record));
+        startup_record(dir.path(), &durable, start).unwrap().iter().for_each(|record| durable.apply(record));
         durable.recovery.cluster.cluster.to_string()
     }
 

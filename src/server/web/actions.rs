@@ -118,14 +118,14 @@ impl fmt::Display for PostId {
     }
 }
 
-/// The used members of the result of `board.*.post`.
+/// The members of the result of `board.*.post` that are used here.
 #[derive(Deserialize)]
 struct Posted {
     id: PostId,
     counter: Option<u64>,
 }
 
-/// The used members of the result of `board.*.modify` and `board.*.delete`.
+/// The members of the result of `board.*.modify` and `board.*.delete` that are used here.
 #[derive(Deserialize)]
 struct Changed {
     counter: Option<u64>,
@@ -215,7 +215,7 @@ pub(super) fn answer(web: &Web, request: &Request<'_>, caller: &Caller) -> Reply
     }
 }
 
-/// The view of the stage from which a form was sent. All views share the fault controls.
+/// The topic of the stage page from which a form was sent. All topics share the fault controls.
 fn referring_view(request: &Request<'_>) -> Option<Topic> {
     let name = request.headers.value("Referer")?.split(['?', '&']).find_map(|pair| pair.strip_prefix("show="))?;
     Topic::ALL.into_iter().find(|topic| topic.name() == name)
@@ -230,7 +230,7 @@ fn dispatch(web: &Web, request: &Request<'_>, caller: &Caller) -> Result<Success
     web.token.check(request.headers, &form).map_err(|why| Failure { status: 403, why: why.to_owned() })?;
     match Route::of(request.path) {
         Some(Route::Board(board)) => post(web, caller, board, &form),
-        Some(Route::Post(board, id)) => change(web, caller, (board, id), &form),
+        Some(Route::Post(board, id)) => change_post(web, caller, (board, id), &form),
         Some(Route::Propose) => web.expire_views(propose(web, caller, &form)),
         Some(Route::Lab) => web.expire_views(lab(&web.nodes, caller, &form)),
         Some(Route::Race) => web.expire_views(race(web, caller, &form)),
@@ -283,7 +283,7 @@ fn await_applied(web: &Web, caller: &Caller, form: &Form, counter: Option<u64>) 
         web.nodes.call_local(caller, "board.strong.watch", &(counter.saturating_sub(1), CATCH_UP_MS));
 }
 
-fn change(web: &Web, caller: &Caller, (board, id): (Board, &str), form: &Form) -> Result<Success, Failure> {
+fn change_post(web: &Web, caller: &Caller, (board, id): (Board, &str), form: &Form) -> Result<Success, Failure> {
     let id = PostId::read(board, id)?;
     let message = match form.value("delete").unwrap_or("0") {
         "0" => {
@@ -309,7 +309,7 @@ fn propose(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> 
         form.value("instance").filter(|name| !name.is_empty()).map_or_else(|| Ok(Instance::default()), str::parse);
     let instance = instance.map_err(|error| bad_request(&format!("{error}; nothing was proposed")))?;
     let proposed: Proposed = web.nodes.call_local(caller, "propose", &(&value, instance))?;
-    outcome(&value, proposed).map(on_stage)
+    outcome(&value, proposed).map(back_to_stage)
 }
 
 /// The node's message if the user's value was chosen. Otherwise a 409, because that message would read like a success.
@@ -405,7 +405,7 @@ fn race(web: &Web, caller: &Caller, form: &Form) -> Result<Success, Failure> {
         control::end_faults(&(nodes, caller))?;
         format!("The race chose '{}'.", race.play(&(nodes, caller), &mut notice)?.value)
     };
-    Ok(Success { back_to: "/stage?step=1".to_owned(), notice: notice.0, ..on_stage(message) })
+    Ok(Success { back_to: "/stage?step=1".to_owned(), notice: notice.0, ..back_to_stage(message) })
 }
 
 fn scenario(nodes: &Nodes, caller: &Caller, name: &str) -> Result<Success, Failure> {
@@ -413,7 +413,7 @@ fn scenario(nodes: &Nodes, caller: &Caller, name: &str) -> Result<Success, Failu
     let played = scenario.play(&(nodes, caller), Some(nodes.handle.node_info.id), &AtomicBool::new(false))?;
     let ending = played.trace.events.iter().rev().find_map(Caption::of).map(|caption| caption.what);
     let back_to = format!("{}&step=1", topic::path(scenario.topic));
-    Ok(Success { back_to, notice: Some(played.notices.join(" ")), ..on_stage(ending.unwrap_or_default()) })
+    Ok(Success { back_to, notice: Some(played.notices.join(" ")), ..back_to_stage(ending.unwrap_or_default()) })
 }
 
 /// Keeps the line in which a race reports a reset.
@@ -429,7 +429,7 @@ impl Observer for ResetNotice {
 fn lab(nodes: &Nodes, caller: &Caller, form: &Form) -> Result<Success, Failure> {
     require_lab_admin(nodes, caller)?;
     let lab = (nodes, caller);
-    Ok(on_stage(match form.value("do") {
+    Ok(back_to_stage(match form.value("do") {
         Some("restart") => control::restart(&lab, Scope::Agreement)?.pop().unwrap_or_default(),
         Some("start") => control::start(&lab, node(nodes, form, "node")?)?,
         Some("crash") => match node(nodes, form, "node")? {
@@ -441,7 +441,7 @@ fn lab(nodes: &Nodes, caller: &Caller, form: &Form) -> Result<Success, Failure> 
             node => control::crash(&lab, node)?,
         },
         _ => {
-            let (calls, message) = plan(nodes, form)?;
+            let (calls, message) = plan_lab_calls(nodes, form)?;
             call_all(nodes, caller, calls)?;
             message
         }
@@ -453,7 +453,7 @@ fn require_lab_admin(nodes: &Nodes, caller: &Caller) -> Result<IgnoredAny, Failu
     Ok(nodes.call_local(caller, "lab.link.list", &())?)
 }
 
-fn on_stage(message: String) -> Success {
+fn back_to_stage(message: String) -> Success {
     Success { status: 200, message, notice: None, location: None, back_to: page::STAGE.to_owned() }
 }
 
@@ -464,25 +464,25 @@ fn node(nodes: &Nodes, form: &Form, field: &str) -> Result<NodeId, Failure> {
 }
 
 /// The calls that a form about links or an election needs, and the sentence for the user.
-fn plan(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
+fn plan_lab_calls(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
     let members = Vec::from_iter(nodes.all());
     let link = |field: &str| node(nodes, form, field);
     Ok(match form.value("do") {
         Some("partition") => partition(&members, form)?,
         Some("isolate") => {
             let node = link("node")?;
-            (between("lab.link.cut", &[node], &members), format!("{node} is cut off."))
+            (link_calls("lab.link.cut", &[node], &members), format!("{node} is cut off."))
         }
         Some("rejoin") => {
             let node = link("node")?;
-            (between("lab.link.heal", &[node], &members), format!("The links of {node} are healed."))
+            (link_calls("lab.link.heal", &[node], &members), format!("The links of {node} are healed."))
         }
         Some("sever") => match (link("from")?, link("to")?) {
             (from, to) if from == to => {
                 return Err(bad_request("A link needs two different nodes; nothing was done."));
             }
             (from, to) => {
-                (between("lab.link.cut", &[from], &[to]), format!("The link between {from} and {to} is cut."))
+                (link_calls("lab.link.cut", &[from], &[to]), format!("The link between {from} and {to} is cut."))
             }
         },
         Some("heal") => {
@@ -524,7 +524,7 @@ fn plan(nodes: &Nodes, form: &Form) -> Result<(Vec<Call>, String), Failure> {
 }
 
 /// A call for each link between two groups of nodes, in both directions.
-fn between(method: &'static str, one: &[NodeId], other: &[NodeId]) -> Vec<Call> {
+fn link_calls(method: &'static str, one: &[NodeId], other: &[NodeId]) -> Vec<Call> {
     let pairs = one.iter().flat_map(|&a| other.iter().flat_map(move |&b| [(a, b), (b, a)]));
     pairs.filter(|(from, to)| from != to).map(|(from, to)| Call::new(from, method, [to.number()])).collect()
 }
@@ -537,7 +537,7 @@ fn partition(members: &[NodeId], form: &Form) -> Result<(Vec<Call>, String), Fai
     if one.is_empty() || other.is_empty() {
         return Err(bad_request("Select at least one node, but not all; nothing was done."));
     }
-    let calls = between("lab.link.cut", &one, &other);
+    let calls = link_calls("lab.link.cut", &one, &other);
     let names: Vec<String> = one.iter().map(ToString::to_string).collect();
     Ok((calls, format!("Cut off: {}.", names.join(", "))))
 }

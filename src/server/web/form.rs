@@ -30,7 +30,7 @@ impl Form {
         for pair in bytes.split(|&byte| byte == b'&').filter(|pair| !pair.is_empty()) {
             let at = pair.iter().position(|&byte| byte == b'=');
             let (name, value) = at.map_or((pair, &[][..]), |at| (&pair[..at], &pair[at + 1..]));
-            let (name, value) = (decoded(name)?, decoded(value)?);
+            let (name, value) = (decode(name)?, decode(value)?);
             if fields.iter().any(|(known, _)| *known == name) {
                 return Err(FormError::DuplicateField);
             }
@@ -48,7 +48,7 @@ impl Form {
     }
 }
 
-fn decoded(bytes: &[u8]) -> Result<String, FormError> {
+fn decode(bytes: &[u8]) -> Result<String, FormError> {
     let spaced: Vec<u8> = bytes.iter().map(|&byte| if byte == b'+' { b' ' } else { byte }).collect();
     let text = percent_decode(&spaced).decode_utf8().map_err(|_| FormError::NotUtf8)?;
     // Browsers send every newline of a `textarea` as CR LF.

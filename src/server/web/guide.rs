@@ -90,7 +90,7 @@ fn element(tag: &Tag<'_>, anchor: Option<String>, content: Markup, in_table_head
             Tag::TableRow => tr id=[anchor] { (content) },
             Tag::TableCell if in_table_head => th { (content) },
             Tag::TableCell => td { (content) },
-            Tag::Link { dest_url, .. } => @match guide::linked(dest_url) {
+            Tag::Link { dest_url, .. } => @match guide::linked_chapter(dest_url) {
                 Some(chapter) => a href={ "/guide/" (chapter.name) } { (content) },
                 None => {
                     // A node does not serve its source.

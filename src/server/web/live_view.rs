@@ -235,9 +235,9 @@ impl LiveView {
         state.at.insert(is_admin, Instant::now());
         // The panels that the caller may not see stay as they are, because their data was not requested.
         let visible = Panel::ALL.into_iter().filter(|panel| caller.principal.grant.includes(panel.role()));
-        let drawn: Vec<_> = visible.map(|panel| (panel, serialize(panels::draw(panel, &view, &self.token)))).collect();
+        let htmls: Vec<_> = visible.map(|panel| (panel, serialize(panels::draw(panel, &view, &self.token)))).collect();
         let mut panels = self.panels.lock();
-        for (panel, html) in drawn {
+        for (panel, html) in htmls {
             let is_same = panels.all.get(&panel).is_some_and(|(_, known)| **known == *html.as_str());
             if !is_same {
                 panels.version += 1;
@@ -261,7 +261,7 @@ impl LiveView {
         let eventual = state.eventual.clone();
         let rows = |status: &Status| (status.node, status.instances.clone());
         let rows = others.values().flatten().chain([&here]).map(rows).collect();
-        state.current = current(state.rows.as_ref(), &rows, &state.current);
+        state.current = last_changed(state.rows.as_ref(), &rows, &state.current);
         state.rows = Some(rows);
         let current = instance.unwrap_or_else(|| state.current.clone());
         let mut view = View { here, others, services, eventual, links, states, rings, current };
@@ -320,7 +320,7 @@ impl LiveView {
 }
 
 /// The instance that changed last. Before any change it is the default instance.
-fn current(
+fn last_changed(
     before: Option<&BTreeMap<NodeId, Vec<InstanceRow>>>,
     now: &BTreeMap<NodeId, Vec<InstanceRow>>,
     last: &Instance,
@@ -363,7 +363,7 @@ impl Stream for Events {
             out.push_str("retry: 1000\n\n");
         }
         let updates = self.live_view.updates(&self.caller, &self.after, self.with_trace);
-        // Again, because the updates may include changes that followed a reload.
+        // Check again, because the updates may include changes made after the credentials were reloaded.
         if self.is_revoked() {
             return None;
         }
@@ -417,12 +417,12 @@ mod tests {
         let node = |number: u32| NodeId::new(number).unwrap();
         let (a, b): (Instance, Instance) = ("a".parse().unwrap(), "b".parse().unwrap());
         let one = BTreeMap::from([(node(1), vec![row("a", false), row("b", false)])]);
-        assert_eq!(current(None, &one, &a), a, "nothing is known to have changed");
-        assert_eq!(current(Some(&one), &one, &a), a);
+        assert_eq!(last_changed(None, &one, &a), a, "nothing is known to have changed");
+        assert_eq!(last_changed(Some(&one), &one, &a), a);
         let decided = BTreeMap::from([(node(1), vec![row("a", false), row("b", true)])]);
-        assert_eq!(current(Some(&one), &decided, &a), b);
+        assert_eq!(last_changed(Some(&one), &decided, &a), b);
         let mut two = decided.clone();
         two.insert(node(2), vec![row("a", true)]);
-        assert_eq!(current(Some(&decided), &two, &b), b, "a node that was silent before tells nothing new");
+        assert_eq!(last_changed(Some(&decided), &two, &b), b, "a node that was silent before tells nothing new");
     }
 }

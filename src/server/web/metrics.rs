@@ -32,9 +32,9 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
     let snapshot = handle.status(None, 0).recv_timeout(DRIVER_TIMEOUT);
     let snapshot = snapshot.map_err(|_| "the node is stopping, or its driver is stuck")?;
     let mut out = Exposition(String::with_capacity(8 << 10));
-    out.one("synod_server_id", GAUGE, "Node ID, as a label; always 1.", &[("server_id", &handle.node_info.id)], 1);
+    out.metric("synod_server_id", GAUGE, "Node ID, as a label; always 1.", &[("server_id", &handle.node_info.id)], 1);
     let version = env!("CARGO_PKG_VERSION");
-    out.one(
+    out.metric(
         "synod_server_version",
         GAUGE,
         "Program version, as a label; always 1.",
@@ -50,12 +50,12 @@ pub(super) fn text(handle: &Handle, streams: usize) -> Result<String, &'static s
     access(&mut out, handle.access.counts());
     if let Some(certified) = &handle.tls {
         let help = "Seconds until the first certificate in the chain of this node expires.";
-        out.one("synod_certificate_expiry_seconds", GAUGE, help, &[], certified.expires_in());
+        out.metric("synod_certificate_expiry_seconds", GAUGE, help, &[], certified.expires_in());
     }
     paxos(&mut out, &snapshot);
     recovery(&mut out, &snapshot);
     let help = "Open event streams to web pages.";
-    out.one("synod_page_streams", GAUGE, help, &[], streams as u64);
+    out.metric("synod_page_streams", GAUGE, help, &[], streams as u64);
     process(&mut out, handle);
     Ok(out.0)
 }
@@ -72,7 +72,7 @@ fn server(out: &mut Exposition, handle: &Handle, log: &StrongStatus, counters: &
         ("proposals_failed_total", COUNTER, "Commands that failed.", counters.commands_failed),
         ("read_indexes_failed_total", COUNTER, "Reads that no leader confirmed.", counters.reads_failed),
     ] {
-        out.one(&format!("synod_server_{name}"), kind, help, &[], value);
+        out.metric(&format!("synod_server_{name}"), kind, help, &[], value);
     }
 }
 
@@ -83,20 +83,20 @@ fn keys(out: &mut Exposition, KvUsage { limits, used }: KvUsage) {
         ("bytes", "Bytes of all keys and values.", used.bytes),
         ("bytes_limit", "Maximum bytes of all keys and values.", limits.bytes),
     ] {
-        out.one(&format!("synod_kv_{name}"), GAUGE, help, &[], value);
+        out.metric(&format!("synod_kv_{name}"), GAUGE, help, &[], value);
     }
 }
 
 fn disk(out: &mut Exposition, handle: &Handle, snapshot: &Snapshot) {
     let help = "Whether clients' writes are refused because the disk is full.";
-    out.one("synod_disk_full", GAUGE, help, &[], u64::from(snapshot.disk.is_some()));
+    out.metric("synod_disk_full", GAUGE, help, &[], u64::from(snapshot.disk.is_some()));
     if let Ok(FreeSpace { free, size }) = FreeSpace::on_disk_of(&handle.data) {
-        out.one("synod_disk_free_bytes", GAUGE, "Free disk space in the data directory.", &[], free);
-        out.one("synod_disk_size_bytes", GAUGE, "Size of the data directory's disk.", &[], size);
+        out.metric("synod_disk_free_bytes", GAUGE, "Free disk space in the data directory.", &[], free);
+        out.metric("synod_disk_size_bytes", GAUGE, "Size of the data directory's disk.", &[], size);
     }
     if let Ok(Headroom { inodes, free_inodes, .. }) = Headroom::of(&handle.data) {
-        out.one("synod_disk_free_inodes", GAUGE, "Free inodes in the data directory.", &[], free_inodes);
-        out.one("synod_disk_inodes", GAUGE, "Inodes of the data directory's disk; 0 if unlimited.", &[], inodes);
+        out.metric("synod_disk_free_inodes", GAUGE, "Free inodes in the data directory.", &[], free_inodes);
+        out.metric("synod_disk_inodes", GAUGE, "Inodes of the data directory's disk; 0 if unlimited.", &[], inodes);
     }
     let help = "Latency of writing and syncing a batch of records.";
     out.family("synod_disk_wal_fsync_duration_seconds", HISTOGRAM, help);
@@ -141,7 +141,7 @@ fn access(out: &mut Exposition, counts: Counts) {
         ("put_off_total", "Calls refused because of wrong secrets from their address.", counts.put_off),
         ("wrong_secrets_total", "Calls with a wrong name or secret.", counts.wrong),
     ] {
-        out.one(&format!("synod_access_{name}"), COUNTER, help, &[], value);
+        out.metric(&format!("synod_access_{name}"), COUNTER, help, &[], value);
     }
 }
 
@@ -158,17 +158,17 @@ fn recovery(out: &mut Exposition, snapshot: &Snapshot) {
         ("starts_total", COUNTER, "Times the node was started on its current state.", memory.start),
         ("alarm", GAUGE, "Whether a leader lacks entries committed here.", u64::from(memory.alarm.is_some())),
     ] {
-        out.one(&format!("synod_memory_{name}"), kind, help, &[], value);
+        out.metric(&format!("synod_memory_{name}"), kind, help, &[], value);
     }
     let is_diverged = snapshot.problems.iter().any(|problem| problem.refuses);
-    out.one(
+    out.metric(
         "synod_diverged",
         GAUGE,
         "Whether the node refuses calls because it disagrees with its peers.",
         &[],
         u8::from(is_diverged),
     );
-    out.one(
+    out.metric(
         "synod_problems",
         GAUGE,
         "Problems in the node's status that an operator must solve.",
@@ -199,10 +199,10 @@ fn paxos(out: &mut Exposition, snapshot: &Snapshot) {
         ),
         ("ballots_running", GAUGE, "Ballots in progress.", snapshot.ballots_running as u64),
     ] {
-        out.one(&format!("synod_paxos_{name}"), kind, help, &[], value);
+        out.metric(&format!("synod_paxos_{name}"), kind, help, &[], value);
     }
     if let Some(limit) = snapshot.strong.as_ref().and_then(|log| log.instance_limit) {
-        out.one("synod_paxos_instances_limit", GAUGE, "Maximum number of instances.", &[], limit);
+        out.metric("synod_paxos_instances_limit", GAUGE, "Maximum number of instances.", &[], limit);
     }
 }
 
@@ -211,16 +211,16 @@ fn process(out: &mut Exposition, handle: &Handle) {
     let started = SystemTime::now().checked_sub(handle.since.elapsed());
     if let Some(started) = started.and_then(|started| started.duration_since(UNIX_EPOCH).ok()) {
         let help = "Start time of the process, in seconds since the Unix epoch.";
-        out.one("process_start_time_seconds", GAUGE, help, &[], started.as_secs_f64());
+        out.metric("process_start_time_seconds", GAUGE, help, &[], started.as_secs_f64());
     }
     let time = clock_gettime(ClockId::ProcessCPUTime);
     let seconds = time.tv_sec as f64 + time.tv_nsec as f64 / 1e9;
-    out.one("process_cpu_seconds_total", COUNTER, "User and system CPU time, in seconds.", &[], seconds);
+    out.metric("process_cpu_seconds_total", COUNTER, "User and system CPU time, in seconds.", &[], seconds);
     if let Some(kib) = fs::read_to_string("/proc/self/status").ok().as_deref().and_then(resident_kib) {
-        out.one("process_resident_memory_bytes", GAUGE, "Resident memory size, in bytes.", &[], kib << 10);
+        out.metric("process_resident_memory_bytes", GAUGE, "Resident memory size, in bytes.", &[], kib << 10);
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
-        out.one("process_open_fds", GAUGE, "Open file descriptors.", &[], open.count() as u64);
+        out.metric("process_open_fds", GAUGE, "Open file descriptors.", &[], open.count() as u64);
     }
 }
 
@@ -240,7 +240,7 @@ struct Exposition(String);
 
 impl Exposition {
     /// Appends a metric with a single sample.
-    fn one(&mut self, name: &str, kind: &str, help: &str, labels: Labels<'_>, value: impl Display) {
+    fn metric(&mut self, name: &str, kind: &str, help: &str, labels: Labels<'_>, value: impl Display) {
         self.family(name, kind, help);
         self.sample(name, labels, value);
     }
@@ -278,8 +278,8 @@ mod tests {
     #[test]
     fn samples_follow_the_text_format() {
         let mut out = Exposition(String::new());
-        out.one("a_total", COUNTER, "Help.", &[], 5);
-        out.one("b", GAUGE, "Help.", &[("x", &"q\"\\\n"), ("y", &1)], 0.5);
+        out.metric("a_total", COUNTER, "Help.", &[], 5);
+        out.metric("b", GAUGE, "Help.", &[("x", &"q\"\\\n"), ("y", &1)], 0.5);
         let expected = "# HELP a_total Help.\n# TYPE a_total counter\na_total 5\n\
                         # HELP b Help.\n# TYPE b gauge\nb{x=\"q\\\"\\\\\\n\",y=\"1\"} 0.5\n";
         assert_eq!(out.0, expected);

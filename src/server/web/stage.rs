@@ -25,7 +25,7 @@ use crate::control::race::Case;
 
 const PURPOSE: &str = "Paxos makes these servers agree on one value, even if some crash and messages get lost.";
 
-/// The run and the step that a user has selected.
+/// The replayed operation and the step of it that a user has selected.
 pub(super) struct Selection<'a> {
     pub(super) run: &'a Run,
     pub(super) topic: Topic,
@@ -136,7 +136,7 @@ fn race_form(view: &View, token: &str) -> Markup {
 
 /// The buttons under each node, and those for the whole lab.
 pub(super) fn controls(view: &View, token: &str) -> Markup {
-    let cluster = view.observed();
+    let cluster = view.xray_input();
     let here = view.here.node;
     let other = view.here.members.iter().find(|member| member.node != here && view.status(member.node).is_some());
     let node_fields = |node: u32| {

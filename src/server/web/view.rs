@@ -1,4 +1,4 @@
-//! The data of the page, as the methods return it.
+//! The data that the web page shows, as returned by the RPC methods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -203,7 +203,7 @@ impl View {
     }
 
     /// The cluster for the quorum x-ray of the current instance.
-    pub(super) fn observed(&self) -> Cluster {
+    pub(super) fn xray_input(&self) -> Cluster {
         let statuses = self.others.values().flatten().chain([&self.here]);
         let reports = statuses.map(|status| Report { status, links: self.links.get(&status.node).map(Vec::as_slice) });
         observe(&reports.collect::<Vec<_>>(), &self.current)

@@ -60,7 +60,7 @@ fn a_wins(race: &Race, acceptors: &Acceptors, run: &mut Schedule<'_, impl Nodes>
 /// first value before the second proposer's Prepare.
 fn b_wins(race: &Race, acceptors: &Acceptors, run: &mut Schedule<'_, impl Nodes>) -> Result<(), Error> {
     let ([p1, p2], [v1, v2], all) = (race.proposers, race.values.each_ref().map(shown), &acceptors.all);
-    // The first majority is a prefix of this row, and the second one a suffix.
+    // The first majority is a prefix of this list, and the second one a suffix.
     let row = [vec![p1], without(&acceptors.up, &[p1, p2]), vec![p2]].concat();
     let majority = acceptors.majority();
     let (only_first, shared) = row[..majority].split_at(row.len() - majority);
@@ -140,7 +140,7 @@ fn retry(
     run.deliver(proposer, Commit, &acceptors.all).map(drop)
 }
 
-/// The two pre-empt each other: each Prepare comes before the other's Accepts, until one of them is slow.
+/// The two proposers pre-empt each other: each Prepare comes before the other's Accepts, until one of them is slow.
 fn livelock<'a>(
     race: &'a Race,
     rounds: Rounds,
@@ -178,7 +178,7 @@ fn livelock<'a>(
     run.deliver(ahead, Commit, all).map(|_| chosen)
 }
 
-/// Whether the nodes that are up are the only majority.
+/// Whether a majority needs every acceptor that is up.
 const fn needs_all(acceptors: &Acceptors) -> bool {
     acceptors.up.len() == acceptors.majority()
 }

@@ -47,7 +47,7 @@ impl fmt::Display for Turn {
 }
 
 impl Turn {
-    fn begun_by(event: &Event) -> Option<Self> {
+    fn from_mark(event: &Event) -> Option<Self> {
         let note = event.about.note.as_ref().filter(|_| event.is(Kind::Note, "Mark"))?;
         let (race, number) = note.strip_prefix("race ")?.split_once(", turn ")?;
         Some(Self { race: race.parse().ok()?, number: number.parse().ok()? })
@@ -58,15 +58,15 @@ impl Turn {
 /// if there is none, or if a restart or another proposal followed it.
 #[must_use]
 pub fn trace_in(merged: &Trace) -> Option<Trace> {
-    let race = merged.events.iter().rev().find_map(Turn::begun_by)?.race;
+    let race = merged.events.iter().rev().find_map(Turn::from_mark)?.race;
     let mut in_turns = Vec::new();
     for &node in &merged.header.nodes {
         let own: Vec<&Event> = merged.events.iter().filter(|event| event.node == Some(node)).collect();
         let mut turn = None;
         for &event in own.rsplit(|event| is_restart(event)).next().unwrap_or_default() {
-            turn = Turn::begun_by(event).or(turn);
+            turn = Turn::from_mark(event).or(turn);
             // A node that is down has missed the restart after an earlier race.
-            if is_of_race(event) && turn.is_none_or(|turn| turn.race == race) {
+            if is_race_event(event) && turn.is_none_or(|turn| turn.race == race) {
                 in_turns.push((turn.map(|turn| turn.number), event));
             }
         }
@@ -84,8 +84,8 @@ pub fn trace_in(merged: &Trace) -> Option<Trace> {
     Some(arrange(nodes, &down, &recorded).0)
 }
 
-/// The trace, and the index in `recorded` of each event's cause. `recorded` must have the causes in their order, and the
-/// events of each node in theirs.
+/// Builds the race's trace, and returns it with the index in `recorded` of each event's cause. In `recorded`, the
+/// causes must be in order, and so must each node's events.
 pub(super) fn arrange(nodes: Vec<u32>, down: &[u32], recorded: &[Event]) -> (Trace, Vec<Option<usize>>) {
     let mut keyed = with_sort_keys(recorded);
     keyed.sort_by_key(|(sort_key, _)| *sort_key);
@@ -189,7 +189,7 @@ fn crash(node: u32) -> Event {
     }
 }
 
-pub(super) fn is_of_race(event: &Event) -> bool {
+pub(super) fn is_race_event(event: &Event) -> bool {
     // A learner saves a chosen value when a client reads it, which may be at any time.
     let is_for_reader = event.is(Kind::Save, "Decide") && event.ballot().map(|(_, owner)| owner) != event.node;
     is_answer(event) || event.about.instance.as_deref() == Some(Instance::default().as_str()) && !is_for_reader

@@ -36,7 +36,7 @@ pub(super) struct Schedule<'a, N: Nodes> {
     next: BTreeMap<NodeId, u64>,
     /// The nodes on which tracing was enabled only for this race.
     switched_on: Vec<NodeId>,
-    /// In the order in which they were read.
+    /// The nodes' trace events, in the order in which they were read.
     events: Vec<Event>,
     /// The narration; each line with the number of events that had been read.
     lines: Vec<(String, usize)>,
@@ -205,7 +205,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
         Ok(end)
     }
 
-    /// Reads the events of a node until one of them is wanted.
+    /// Reads a node's trace events until one satisfies the predicate.
     fn wait_for(
         &mut self,
         node: NodeId,
@@ -249,7 +249,7 @@ impl<'a, N: Nodes> Schedule<'a, N> {
                 if order::is_restart(&event) {
                     return Err(Error::Unknown(format!("node {node} was restarted during the race; try again")));
                 }
-                self.events.extend(Some(event).filter(order::is_of_race));
+                self.events.extend(Some(event).filter(order::is_race_event));
             }
             if is_last {
                 return Ok(());

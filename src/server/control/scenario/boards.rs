@@ -20,8 +20,8 @@ const AT_ONCE: &str = "The node applies it at once, and then sends it to the oth
 /// Deletes the visible posts of earlier scenarios, and no others. A deletion may bring an older one into view.
 pub(super) fn clear(run: &Run<'_>) -> Result<(), Error> {
     let board = if run.topic == Topic::Eventual { Topic::Eventual } else { Topic::Board };
-    run.lab.until("earlier posts to be deleted", || {
-        let settled = run.settle()?;
+    run.lab.poll("earlier posts to be deleted", || {
+        let settled = run.converge()?;
         let earlier = settled.state.posts(board).iter().find(|post| [PIZZA, PASTA, SUSHI].contains(&&*post.text));
         let Some(post) = earlier else { return Ok(Some(())) };
         match post.id.parse::<u64>() {
@@ -38,7 +38,7 @@ fn prepare(run: &mut Run<'_>) -> Result<(NodeId, Vec<NodeId>), Error> {
 }
 
 fn begin(run: &mut Run<'_>) -> Result<(), Error> {
-    let why = match (run.topic, run.settle()?.leader) {
+    let why = match (run.topic, run.converge()?.leader) {
         (Topic::Eventual, _) => "There is no leader. Posts are ordered by (clock, node).".to_owned(),
         (_, leader) => format!("The leader {leader} numbers the posts."),
     };
@@ -46,8 +46,8 @@ fn begin(run: &mut Run<'_>) -> Result<(), Error> {
 }
 
 /// Reports the scenario's posts, once all boards are equal.
-fn conclude(run: &mut Run<'_>, why: &str) -> Result<(), Error> {
-    let state = run.settle()?.state;
+fn narrate_end(run: &mut Run<'_>, why: &str) -> Result<(), Error> {
+    let state = run.converge()?.state;
     let own = state.posts(run.topic).iter().filter(|post| [PIZZA, PASTA, SUSHI].contains(&&*post.text));
     let what = match &Vec::from_iter(own.map(|post| format!("'{}'", post.text)))[..] {
         [] => "The post is deleted on all boards.".to_owned(),
@@ -59,7 +59,7 @@ fn conclude(run: &mut Run<'_>, why: &str) -> Result<(), Error> {
 /// A client's write to either board.
 struct Edit {
     node: NodeId,
-    /// The label and the sentence.
+    /// The caption's diagram label and its sentence.
     caption: (&'static str, String),
     /// The methods of the replicated and of the eventual board.
     methods: [&'static str; 2],
@@ -92,14 +92,14 @@ impl Edit {
         [modify, delete]
     }
 
-    /// Adds the caption, and returns the write for the replicated board.
-    fn announce(&self, run: &mut Run<'_>, why: &str) -> Result<Write, Error> {
+    /// Narrates the edit in a caption, and returns it as a write to the replicated board.
+    fn narrate(&self, run: &mut Run<'_>, why: &str) -> Result<Write, Error> {
         run.narrate_at(self.node, self.caption.0, &self.caption.1, why)?;
         Ok(Write::new(self.methods[0], self.arguments.clone()))
     }
 
     fn apply_eventually(&self, run: &mut Run<'_>) -> Result<(), Error> {
-        self.announce(run, AT_ONCE)?;
+        self.narrate(run, AT_ONCE)?;
         run.lab.rpc(self.node, self.methods[1], self.arguments.clone()).map(drop)
     }
 }
@@ -109,40 +109,40 @@ impl Edit {
 pub(super) fn replicated_concurrent(run: &mut Run<'_>) -> Result<(), Error> {
     let (leader, followers) = prepare(run)?;
     begin(run)?;
-    overtake(run, leader, Edit::posts([followers[0], followers[1]]))?;
-    conclude(run, "The order of arrival at the leader counts. No board ever showed another order.")
+    reorder_edits(run, leader, Edit::posts([followers[0], followers[1]]))?;
+    narrate_end(run, "The order of arrival at the leader counts. No board ever showed another order.")
 }
 
 pub(super) fn replicated_conflict(run: &mut Run<'_>) -> Result<(), Error> {
     let (leader, followers) = prepare(run)?;
     let posted = run.lab.write(followers[0], &Write::new("board.strong.post", json!([PIZZA])))?;
     begin(run)?;
-    if !overtake(run, leader, Edit::conflict([followers[0], followers[1]], &posted["id"]))? {
+    if !reorder_edits(run, leader, Edit::conflict([followers[0], followers[1]], &posted["id"]))? {
         let why = "In the leader's order, the post was already deleted.";
         run.narrate_at(followers[0], "Ann gets an error", "Ann's change is refused.", why)?;
     }
-    conclude(run, "All nodes apply both writes in the same order.")
+    narrate_end(run, "All nodes apply both writes in the same order.")
 }
 
 /// Delays Ann's write on its way to the leader until Bob's is applied. Returns whether hers succeeds.
-fn overtake(run: &mut Run<'_>, leader: NodeId, [ann, bob]: [Edit; 2]) -> Result<bool, Error> {
+fn reorder_edits(run: &mut Run<'_>, leader: NodeId, [ann, bob]: [Edit; 2]) -> Result<bool, Error> {
     let lab = run.lab.clone();
     lab.hold("log.forward", ann.node, &lab.members)?;
-    let first = ann.announce(run, "A follower forwards each write to the leader. This one is slow.")?;
+    let first = ann.narrate(run, "A follower forwards each write to the leader. This one is slow.")?;
     let no_thread = || Error::Unknown("cannot run a second client; play the scenario again".to_owned());
     let response = thread::scope(|scope| {
         let client = thread::Builder::new().spawn_scoped(scope, || lab.try_write(ann.node, &first));
         let mut second = || {
             lab.rpc(ann.node, "lab.gate.wait", json!(["log.forward", leader, 1, BRIEF_TIMEOUT.as_millis() as u32]))?;
-            lab.write(bob.node, &bob.announce(run, FORWARDS)?)?;
-            run.settle()?;
+            lab.write(bob.node, &bob.narrate(run, FORWARDS)?)?;
+            run.converge()?;
             run.narrate("Bob's write is applied", "Bob's write is on all boards.", "Ann's is no longer held back.")
         };
         let (result, released) = (second(), lab.release(ann.node));
         result.and(released)?;
         client.ok().and_then(|client| client.join().ok()).ok_or_else(no_thread)?
     })?;
-    run.settle().map(|_| response.is_some())
+    run.converge().map(|_| response.is_some())
 }
 
 pub(super) fn replicated_partition(run: &mut Run<'_>) -> Result<(), Error> {
@@ -151,7 +151,7 @@ pub(super) fn replicated_partition(run: &mut Run<'_>) -> Result<(), Error> {
     run.partition(&followers[..run.lab.minority()], "Only the other side has a majority.")?;
     post_on_both_sides(run, followers[0], leader)?;
     run.heal("The minority receives the entries that it has missed.")?;
-    conclude(run, "The strong board gives up availability to keep one order.")
+    narrate_end(run, "The strong board gives up availability to keep one order.")
 }
 
 /// Ann posts on the minority's side of a partition, and Bob on the majority's.
@@ -160,7 +160,7 @@ pub(super) fn post_on_both_sides(run: &mut Run<'_>, minority: NodeId, majority: 
     run.lab.wait("the minority to lose its leader", |cluster| {
         cluster.get(&minority).is_some_and(|state| state.epoch.is_none())
     })?;
-    let write = ann.announce(run, "That is the minority's side.")?.with("deadline_ms", SHORT_MS);
+    let write = ann.narrate(run, "That is the minority's side.")?.option("deadline_ms", SHORT_MS);
     let what = match run.lab.send_once(minority, &write) {
         Err(error) if is_unavailable(&error) => "Ann's post is refused.",
         Err(error) if is_indefinite(&error) => "Ann's post is not confirmed.",
@@ -168,9 +168,9 @@ pub(super) fn post_on_both_sides(run: &mut Run<'_>, minority: NodeId, majority: 
         Ok(_) => return Err(Error::Unknown("the partition has ended early; play the scenario again".to_owned())),
     };
     run.narrate_at(minority, "Ann gets an error", what, "A post needs a majority of all nodes.")?;
-    let write = bob.announce(run, "That is the majority's side.")?;
+    let write = bob.narrate(run, "That is the majority's side.")?;
     run.lab.write(majority, &write)?;
-    run.settle()?;
+    run.converge()?;
     run.narrate("Bob's post is committed", "Bob's post is committed.", "Only the majority's side can post.")
 }
 
@@ -179,20 +179,20 @@ pub(super) fn post_on_both_sides(run: &mut Run<'_>, minority: NodeId, majority: 
 pub(super) fn eventual_concurrent(run: &mut Run<'_>) -> Result<(), Error> {
     let (highest, others) = prepare(run)?;
     begin(run)?;
-    cross(run, Edit::posts([highest, others[0]]))?;
-    conclude(run, "Every node sorts by (clock, node), not by the time of posting or arrival.")
+    edit_concurrently(run, Edit::posts([highest, others[0]]))?;
+    narrate_end(run, "Every node sorts by (clock, node), not by the time of posting or arrival.")
 }
 
 pub(super) fn eventual_conflict(run: &mut Run<'_>) -> Result<(), Error> {
     let (highest, others) = prepare(run)?;
     let posted = run.lab.rpc(highest, "board.eventual.post", json!([PIZZA]))?;
     begin(run)?;
-    cross(run, Edit::conflict([highest, others[0]], &posted["id"]))?;
-    conclude(run, "A delete beats every change. Ann's change was confirmed, and is lost.")
+    edit_concurrently(run, Edit::conflict([highest, others[0]], &posted["id"]))?;
+    narrate_end(run, "A delete beats every change. Ann's change was confirmed, and is lost.")
 }
 
 /// Makes two edits before either node knows of the other's, and then lets them spread.
-fn cross(run: &mut Run<'_>, edits: [Edit; 2]) -> Result<(), Error> {
+fn edit_concurrently(run: &mut Run<'_>, edits: [Edit; 2]) -> Result<(), Error> {
     let (lab, authors) = (run.lab.clone(), edits.each_ref().map(|edit| edit.node));
     // Anti-entropy would fetch the edits.
     lab.members.iter().try_for_each(|&node| lab.hold("eventual.ask", node, &authors))?;
@@ -231,5 +231,5 @@ pub(super) fn eventual_partition(run: &mut Run<'_>) -> Result<(), Error> {
         "Neither knows the other's post.",
     )?;
     run.heal("Each node fetches what it has missed: anti-entropy.")?;
-    conclude(run, "The eventual board stays available, and its copies differ for a while.")
+    narrate_end(run, "The eventual board stays available, and its copies differ for a while.")
 }

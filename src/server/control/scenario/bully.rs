@@ -10,22 +10,22 @@ use crate::control::{self, Error};
 const HIGHEST_WINS: &str = "It has the highest ID of the running nodes.";
 
 pub(super) fn crash(run: &mut Run<'_>) -> Result<(), Error> {
-    let highest = victim(run)?;
+    let highest = node_to_crash(run)?;
     run.prepare()?;
     begin(run)?;
     let why = "A node that notices sends Election to all higher IDs.";
     run.crash(highest, &format!("The coordinator {highest} crashes."), why)?;
     run.notices.push(format!("{highest} stays down until you start it."));
-    conclude(run, "takes over")
+    narrate_end(run, "takes over")
 }
 
 pub(super) fn comeback(run: &mut Run<'_>) -> Result<(), Error> {
-    let highest = victim(run)?;
+    let highest = node_to_crash(run)?;
     run.prepare()?;
     control::crash(&run.lab, highest)?;
     begin(run)?;
     run.start(highest, &format!("{highest} recovers."), "A recovered node always starts an election.")?;
-    conclude(run, "takes over again")
+    narrate_end(run, "takes over again")
 }
 
 pub(super) fn partition(run: &mut Run<'_>) -> Result<(), Error> {
@@ -38,7 +38,7 @@ pub(super) fn partition(run: &mut Run<'_>) -> Result<(), Error> {
     run.lab.wait("the minority's election", |cluster| {
         minority.iter().filter_map(|node| cluster.get(node)).all(|state| state.coordinator == Some(rival.number()))
     })?;
-    run.settle()?;
+    run.converge()?;
     let why = "Bully cannot tell a partition from a crash. Only a majority grants an epoch.";
     run.narrate("two coordinators", &format!("There are two coordinators: {rival} and {highest}."), why)?;
     post_on_both_sides(run, rival, highest)?;
@@ -47,7 +47,7 @@ pub(super) fn partition(run: &mut Run<'_>) -> Result<(), Error> {
     run.narrate("one coordinator", &format!("{leader} is the only coordinator again."), why)
 }
 
-fn victim(run: &Run<'_>) -> Result<NodeId, Error> {
+fn node_to_crash(run: &Run<'_>) -> Result<NodeId, Error> {
     let highest = run.lab.highest();
     if run.page_node == Some(highest) {
         let text = format!("This scenario crashes {highest}: play it on another node's page; nothing was done.");
@@ -57,12 +57,12 @@ fn victim(run: &Run<'_>) -> Result<NodeId, Error> {
 }
 
 fn begin(run: &mut Run<'_>) -> Result<(), Error> {
-    let leader = run.settle()?.leader;
+    let leader = run.converge()?.leader;
     run.begin(&format!("{leader} is the coordinator."), HIGHEST_WINS)
 }
 
-fn conclude(run: &mut Run<'_>, verb: &str) -> Result<(), Error> {
-    let leader = run.settle()?.leader;
+fn narrate_end(run: &mut Run<'_>, verb: &str) -> Result<(), Error> {
+    let leader = run.converge()?.leader;
     run.collect()?;
     let what = format!("{leader} {verb}, after {} messages.", election_messages(&run.events));
     run.narrate("the election is over", &what, HIGHEST_WINS)

@@ -70,7 +70,7 @@ impl Write {
         Self { method, arguments, options: json!({ "request": request }) }
     }
 
-    pub(super) fn with(mut self, option: &str, value: impl Into<Value>) -> Self {
+    pub(super) fn option(mut self, option: &str, value: impl Into<Value>) -> Self {
         self.options[option] = value.into();
         self
     }
@@ -100,7 +100,7 @@ impl<'a> Lab<'a> {
 
     /// Like [`Self::try_write`], but a refusal is an error.
     pub(super) fn write(&self, node: NodeId, write: &Write) -> Result<Value, Error> {
-        self.until(write.method, || match self.send_once(node, write) {
+        self.poll(write.method, || match self.send_once(node, write) {
             Err(error) if is_unavailable(&error) || is_indefinite(&error) => Ok(None),
             result => result.map(Some),
         })
@@ -113,7 +113,7 @@ impl<'a> Lab<'a> {
 
     /// Waits until the nodes that are up satisfy a condition.
     pub(super) fn wait(&self, what: &str, holds: impl Fn(&Cluster) -> bool) -> Result<Cluster, Error> {
-        self.until(what, || Ok(Some(self.states()?).filter(&holds)))
+        self.poll(what, || Ok(Some(self.states()?).filter(&holds)))
     }
 
     /// Like [`Self::wait`], for a condition that an unplanned election can prevent.
@@ -122,7 +122,7 @@ impl<'a> Lab<'a> {
         self.wait("the nodes", |cluster| holds(cluster) || began.elapsed() > BRIEF_TIMEOUT)
     }
 
-    pub(super) fn until<T>(&self, what: &str, mut check: impl FnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
+    pub(super) fn poll<T>(&self, what: &str, mut check: impl FnMut() -> Result<Option<T>, Error>) -> Result<T, Error> {
         let began = Instant::now();
         while began.elapsed() < STEP_TIMEOUT {
             if self.interrupted.load(Ordering::Relaxed) {

@@ -11,9 +11,9 @@ use crate::control::{self, Error};
 
 pub(super) fn append(run: &mut Run<'_>) -> Result<(), Error> {
     let (_, followers) = begin(run)?;
-    let write = announce(run, followers[0], "milk", "A follower forwards each write to the leader.")?;
+    let write = narrate_append(run, followers[0], "milk", "A follower forwards each write to the leader.")?;
     run.lab.write(followers[0], &write)?;
-    conclude(run, "An entry is committed once a majority has accepted it. Then each node applies it.")
+    narrate_end(run, "An entry is committed once a majority has accepted it. Then each node applies it.")
 }
 
 pub(super) fn failover(run: &mut Run<'_>) -> Result<(), Error> {
@@ -24,8 +24,8 @@ pub(super) fn failover(run: &mut Run<'_>) -> Result<(), Error> {
         // Two of three are a majority, so the leader must not receive the acknowledgement.
         run.lab.cut(witness, leader)?;
     }
-    let write = announce(run, leader, "milk", &format!("Only the message to {witness} will arrive in time."))?;
-    let write = write.with("deadline_ms", SHORT_MS);
+    let write = narrate_append(run, leader, "milk", &format!("Only the message to {witness} will arrive in time."))?;
+    let write = write.option("deadline_ms", SHORT_MS);
     let is_confirmed = run.lab.send_once(leader, &write).is_ok();
     let has_entry = |state: &NodeState| {
         !state.file.is_empty() || state.entries.last().is_some_and(|entry| entry.progress != Progress::Applied)
@@ -36,7 +36,7 @@ pub(super) fn failover(run: &mut Run<'_>) -> Result<(), Error> {
     run.narrate("mid-write", &format!("The entry is accepted by {}.", list(&holders)), why)?;
     run.crash(leader, &format!("The leader {leader} crashes."), "The others elect the node with the newest log.")?;
     control::end_faults(&run.lab)?;
-    let settled = run.settle()?;
+    let settled = run.converge()?;
     let (verb, why) = match settled.state.file.is_empty() {
         true => ("has discarded", "No node of its majority had the entry, so it was not committed."),
         false => ("has committed", "The entry might have been committed, so a new leader must keep it."),
@@ -44,18 +44,18 @@ pub(super) fn failover(run: &mut Run<'_>) -> Result<(), Error> {
     run.narrate("a new leader", &format!("The new leader {} {verb} the entry.", settled.leader), why)?;
     let what = format!("The client retries at {}, with the same request ID.", settled.leader);
     run.narrate_at(settled.leader, "client retries", &what, "The ID lets the nodes recognise a duplicate.")?;
-    run.lab.write(settled.leader, &write.with("deadline_ms", 5000))?;
+    run.lab.write(settled.leader, &write.option("deadline_ms", 5000))?;
     run.notices.push(format!("{leader} stays down until you start it."));
-    conclude(run, "The line was sent twice, and is appended once.")
+    narrate_end(run, "The line was sent twice, and is appended once.")
 }
 
 pub(super) fn catch_up(run: &mut Run<'_>) -> Result<(), Error> {
     let (leader, followers) = begin(run)?;
     run.partition(&followers[..1], "The others are still a majority.")?;
     for line in ["milk", "eggs"] {
-        let write = announce(run, leader, line, "The leader needs a majority, not every node.")?;
+        let write = narrate_append(run, leader, line, "The leader needs a majority, not every node.")?;
         run.lab.write(leader, &write)?;
-        run.settle()?;
+        run.converge()?;
     }
     run.narrate(
         "a follower is behind",
@@ -63,7 +63,7 @@ pub(super) fn catch_up(run: &mut Run<'_>) -> Result<(), Error> {
         "Its log is shorter, but not wrong.",
     )?;
     run.heal("The follower receives the missing entries, in their order.")?;
-    conclude(run, "The same entries in the same order give the same file.")
+    narrate_end(run, "The same entries in the same order give the same file.")
 }
 
 /// Starts with an empty file. Returns the leader and the followers.
@@ -71,18 +71,18 @@ fn begin(run: &mut Run<'_>) -> Result<(NodeId, Vec<NodeId>), Error> {
     let (leader, followers) = run.prepare()?;
     run.lab.try_write(leader, &Write::new("files.delete", json!([NAME])))?;
     run.lab.write(leader, &Write::new("files.create", json!([NAME])))?;
-    run.settle()?;
+    run.converge()?;
     let why = "Each node has a log. An entry's position is (epoch, log index).";
     run.begin(&format!("{leader} leads, and the file '{NAME}' is empty."), why)?;
     Ok((leader, followers))
 }
 
-fn announce(run: &mut Run<'_>, node: NodeId, line: &str, why: &str) -> Result<Write, Error> {
+fn narrate_append(run: &mut Run<'_>, node: NodeId, line: &str, why: &str) -> Result<Write, Error> {
     run.narrate_at(node, &format!("client appends {line}"), &format!("A client appends '{line}' at {node}."), why)?;
     Ok(Write::new("files.append", json!([NAME, line])))
 }
 
-fn conclude(run: &mut Run<'_>, why: &str) -> Result<(), Error> {
-    let lines = run.settle()?.state.file.join("', '");
+fn narrate_end(run: &mut Run<'_>, why: &str) -> Result<(), Error> {
+    let lines = run.converge()?.state.file.join("', '");
     run.narrate("all files agree", &format!("On every running node, the file is '{lines}'."), why)
 }

@@ -8,7 +8,7 @@ use super::lab::{SHORT_MS, TTL_MS, Write};
 use super::run::Run;
 use crate::control::Error;
 
-/// The lease that the holder has left when it crashes.
+/// The remaining lease time of the lock holder when it crashes.
 const LAST_LEASE_MS: u32 = 1500;
 
 pub(super) fn queue(run: &mut Run<'_>) -> Result<(), Error> {
@@ -39,14 +39,14 @@ pub(super) fn crash(run: &mut Run<'_>) -> Result<(), Error> {
     })?;
     report_holder(run, "Ann's lease has expired.")?;
     run.start(ann, &format!("{ann} recovers."), "Ann still believes that she holds the lock.")?;
-    run.settle()?;
+    run.converge()?;
     run.narrate_at(
         ann,
         "Ann writes",
         &format!("Ann writes with her token {token}."),
         "The nodes check the token of each write.",
     )?;
-    let write = Write::new("kv.put", json!([NAME, "late"])).with("lock", NAME).with("token", token);
+    let write = Write::new("kv.put", json!([NAME, "late"])).option("lock", NAME).option("token", token);
     let outcome = if run.lab.try_write(ann, &write)?.is_some() { "applied" } else { "refused" };
     let Lock { holder, token, .. } = lock(run)?;
     let what = format!("Ann's write is {outcome}: {holder} holds the lock, with token {token}.");
@@ -65,8 +65,8 @@ fn begin(run: &mut Run<'_>) -> Result<Vec<NodeId>, Error> {
 
 /// Releases the lock for all its clients, outside the recording.
 fn free_lock(run: &Run<'_>) -> Result<(), Error> {
-    run.lab.until(&format!("the lock '{NAME}' to be free"), || {
-        let settled = run.settle()?;
+    run.lab.poll(&format!("the lock '{NAME}' to be free"), || {
+        let settled = run.converge()?;
         let Some(Lock { holder, token, .. }) = settled.state.lock else { return Ok(Some(())) };
         run.lab.try_write(settled.leader, &Write::new("lock.release", json!([NAME, holder, token]))).map(|_| None)
     })
@@ -76,7 +76,7 @@ fn request(run: &mut Run<'_>, client: &str, node: NodeId) -> Result<Lock, Error>
     let what = format!("{client} requests the lock at {node}.");
     run.narrate_at(node, &format!("{client} requests"), &what, "The request goes to the leader.")?;
     // The call returns by its deadline, and the client stays in the queue.
-    let write = Write::new("lock.acquire", json!([NAME, client, TTL_MS, TTL_MS])).with("deadline_ms", SHORT_MS);
+    let write = Write::new("lock.acquire", json!([NAME, client, TTL_MS, TTL_MS])).option("deadline_ms", SHORT_MS);
     run.lab.write(node, &write)?;
     let lock = lock(run)?;
     if lock.holder == client {
@@ -95,5 +95,5 @@ fn report_holder(run: &mut Run<'_>, why: &str) -> Result<(), Error> {
 
 fn lock(run: &Run<'_>) -> Result<Lock, Error> {
     let lost = || Error::Unknown(format!("the lock '{NAME}' was released unexpectedly; play the scenario again"));
-    run.settle()?.state.lock.ok_or_else(lost)
+    run.converge()?.state.lock.ok_or_else(lost)
 }

@@ -13,15 +13,15 @@ use crate::control::Error;
 
 pub(super) fn overlap(run: &mut Run<'_>) -> Result<(), Error> {
     let count = run.lab.members.len();
-    restoring_sizes(run, count.div_ceil(2), count / 2 + 1)
+    play_with_quorum_sizes(run, count.div_ceil(2), count / 2 + 1)
 }
 
 pub(super) fn stale(run: &mut Run<'_>) -> Result<(), Error> {
     let count = run.lab.members.len();
-    restoring_sizes(run, count / 2, count / 2)
+    play_with_quorum_sizes(run, count / 2, count / 2)
 }
 
-fn restoring_sizes(run: &mut Run<'_>, read: usize, write: usize) -> Result<(), Error> {
+fn play_with_quorum_sizes(run: &mut Run<'_>, read: usize, write: usize) -> Result<(), Error> {
     let (reader, others) = run.prepare()?;
     let (lab, clients) = (run.lab.clone(), [others[0], reader]);
     let before: Result<Vec<_>, _> = clients.iter().map(|&node| lab.rpc(node, "register.quorum", json!([]))).collect();

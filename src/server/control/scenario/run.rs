@@ -18,9 +18,9 @@ use crate::api::{MAX_EVENTS, TracePage};
 use crate::control::{self, Error, Nodes};
 use crate::rpc::topics::{States, text_of};
 
-/// The nodes after they have converged.
-pub(super) struct Settled {
-    /// The highest of the nodes if the topic has no leader.
+/// The cluster's leader and state after the nodes have converged.
+pub(super) struct Converged {
+    /// The leader, or the node with the highest ID if the topic has none.
     pub(super) leader: NodeId,
     pub(super) state: NodeState,
 }
@@ -80,12 +80,12 @@ impl<'a> Run<'a> {
             self.notices.push(notice.to_owned());
         }
         let wanted = self.lab.others(self.page_node.as_slice()).pop();
-        let leader = self.lab.until("the leadership transfer", || {
-            let leader = self.settle()?.leader;
+        let leader = self.lab.poll("the leadership transfer", || {
+            let leader = self.converge()?.leader;
             if is_textbook || !self.has_leader() || Some(leader) == wanted {
                 return Ok(Some(leader));
             }
-            // The next poll shows whether it has worked.
+            // The next poll shows whether the leadership transfer has succeeded.
             _ = self.lab.rpc(leader, "cluster.transfer", json!([wanted]));
             Ok(None)
         })?;
@@ -97,8 +97,8 @@ impl<'a> Run<'a> {
     }
 
     /// Waits until the nodes agree, apart from those that are down or cut off.
-    pub(super) fn settle(&self) -> Result<Settled, Error> {
-        self.lab.until("the nodes to converge", || {
+    pub(super) fn converge(&self) -> Result<Converged, Error> {
+        self.lab.poll("the nodes to converge", || {
             let mut cluster = self.lab.states()?;
             cluster.retain(|node, _| !self.setting.cut_off.contains(&node.number()));
             let is_highest = !self.has_leader() || self.topic == Topic::Bully;
@@ -117,13 +117,13 @@ impl<'a> Run<'a> {
                     }
                 })
             });
-            Ok(leader.map(|(&leader, state)| Settled { leader, state: state.clone() }))
+            Ok(leader.map(|(&leader, state)| Converged { leader, state: state.clone() }))
         })
     }
 
     /// Starts the recording, with a first caption.
     pub(super) fn begin(&mut self, what: &str, why: &str) -> Result<(), Error> {
-        // Before the cursors, so that each node's first state is current.
+        // Start recording states before reading the trace cursors, so that each node's first state is current.
         control::call_all::<IgnoredAny>(&self.lab, "lab.state", &(i32::MAX, TTL_MS))?;
         let pages: BTreeMap<NodeId, TracePage> = control::call_all(&self.lab, "lab.trace", &(0, 0))?;
         self.cursors = pages.into_iter().map(|(node, page)| (node, page.last)).collect();
@@ -196,11 +196,11 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    pub(super) fn heal(&mut self, why: &str) -> Result<Settled, Error> {
+    pub(super) fn heal(&mut self, why: &str) -> Result<Converged, Error> {
         self.setting.cut_off.clear();
         self.narrate("the partition heals", "The partition heals.", why)?;
         control::end_faults(&self.lab)?;
-        self.settle()
+        self.converge()
     }
 
     /// Ends the scenario's faults and the recording, also after an error.

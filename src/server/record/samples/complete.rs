@@ -18,7 +18,7 @@ macro_rules! kinds {
         fn kind(message: &Message) -> &'static str {
             match message {
                 $($kind => stringify!($kind),)+
-                // Other registered protocols have such a table in their own directories.
+                // Each registered protocol checks its own messages, in its own directory.
                 Message::Registered(_) => "a message of the registry's protocols",
             }
         }

@@ -261,7 +261,7 @@ impl AtomicFile {
         name.push(format!(".new-{}", std::process::id()));
         let temporary = self.target.with_file_name(name);
         let replaced = self.write(&temporary, &text).and_then(|()| {
-            // Before the new file takes effect, since `tell` can fail.
+            // Call `tell` before the new file takes effect, since it can fail.
             tell().map_err(AccessError::Untold)?;
             match fs::rename(&temporary, &self.target) {
                 // A file that is a mount point of its own, as in containers, can only be written in place.
@@ -288,7 +288,7 @@ impl AtomicFile {
                     fchown(&file, Some(old.uid()), Some(old.gid()))
                         .map_err(|source| AccessError::Owner { path: self.path.clone(), source })?;
                 }
-                // After the owner: changing the owner may clear bits of the mode.
+                // Set the mode after the owner, because changing the owner may clear mode bits.
                 file.set_permissions(old.permissions()).map_err(io)?;
             }
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -334,7 +334,7 @@ pub(super) fn hash(secret: &str) -> Result<String, AccessError> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::added;
+    use super::super::tests::add_user;
     use super::super::{Access, Secret};
     use super::*;
 
@@ -346,7 +346,7 @@ mod tests {
         let allow = |name: &str, texts: &[&str]| allow(&file, name, rules(texts), || Ok(()));
         let first = Some(rules(&["kv:app/* read,write"]));
         add(&file, "ann", None, first.clone(), false, |_| Ok(())).unwrap();
-        added(&file, "bob", Role::Client).unwrap();
+        add_user(&file, "bob", Role::Client).unwrap();
         add(&file, "eve", Some(Role::Reader), Some(Vec::new()), false, |_| Ok(())).unwrap();
         let hashes = || read_entries(&file).unwrap().into_values().map(|entry| entry.secret).collect::<Vec<_>>();
         let before = hashes();
@@ -390,17 +390,17 @@ mod tests {
         use std::os::unix::fs::PermissionsExt;
         let dir = tempfile::TempDir::new().unwrap();
         let file = dir.path().join("credentials.toml");
-        added(&file, "alice", Role::Admin).unwrap();
+        add_user(&file, "alice", Role::Admin).unwrap();
         assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
         let before = fs::read(&file).unwrap();
-        assert!(matches!(added(&file, "alice", Role::Client), Err(AccessError::Exists { .. })));
+        assert!(matches!(add_user(&file, "alice", Role::Client), Err(AccessError::Exists { .. })));
         assert_eq!(fs::read(&file).unwrap(), before);
         assert_eq!(list(&file).unwrap(), [("alice".to_owned(), Role::Admin, None)]);
         add(&file, "alice", Some(Role::Client), None, true, |_| Ok(())).unwrap();
         assert_eq!(list(&file).unwrap(), [("alice".to_owned(), Role::Client, None)]);
         assert!(remove(&file, "alice", || Ok(())).unwrap() && !remove(&file, "alice", || Ok(())).unwrap());
         for name in ["", "a:b", "a b", NODE_NAME, "é"] {
-            assert!(added(&file, name, Role::Client).is_err(), "{name}");
+            assert!(add_user(&file, name, Role::Client).is_err(), "{name}");
         }
         for text in [
             "[a]\nrole = \"client\"",

@@ -86,8 +86,8 @@ impl Queue {
     /// # Errors
     /// The queue is full, or the address already holds as many slots as are free, which limits it to half of them.
     fn add(&mut self, attempt: &Arc<Attempt>) -> Result<(), Denied> {
-        let wrong = self.failures.wrong(attempt.from);
-        let is_ahead = |other: &&Arc<Attempt>| self.failures.wrong(other.from) <= wrong;
+        let wrong = self.failures.count(attempt.from);
+        let is_ahead = |other: &&Arc<Attempt>| self.failures.count(other.from) <= wrong;
         let ahead = self.attempts.iter().skip(1).filter(is_ahead);
         let free = MAX_WAITING.saturating_sub(ahead.clone().count());
         if ahead.filter(|other| other.from == attempt.from).count() >= free {
@@ -95,7 +95,7 @@ impl Queue {
         }
         if self.attempts.len() > MAX_WAITING {
             let waiting = self.attempts.iter().enumerate().skip(1);
-            let last = waiting.max_by_key(|(at, other)| (self.failures.wrong(other.from), *at)).map(|(at, _)| at);
+            let last = waiting.max_by_key(|(at, other)| (self.failures.count(other.from), *at)).map(|(at, _)| at);
             if let Some(last) = last.and_then(|at| self.attempts.remove(at)) {
                 _ = last.verdict.set(Err(Denied::Busy));
             }
@@ -108,7 +108,7 @@ impl Queue {
     fn advance(&mut self) {
         self.attempts.pop_front();
         let waiting = self.attempts.iter().enumerate();
-        let next = waiting.min_by_key(|(at, other)| (self.failures.wrong(other.from), *at)).map(|(at, _)| at);
+        let next = waiting.min_by_key(|(at, other)| (self.failures.count(other.from), *at)).map(|(at, _)| at);
         if let Some(next) = next.and_then(|at| self.attempts.remove(at)) {
             self.attempts.push_front(next);
         }
@@ -131,8 +131,8 @@ impl fmt::Debug for Hashing {
 }
 
 impl Hashing {
-    /// Checks a secret with `verify`, which runs in this caller's turn and gets the Argon2 buffer. It does not run if
-    /// the caller shares another's computation, or is refused.
+    /// Checks a secret with `verify`, which runs once this attempt is first in the queue, and gets the Argon2 buffer.
+    /// It does not run if the caller shares another's computation, or is refused.
     pub(super) fn check(
         &self,
         from: IpAddr,
@@ -213,7 +213,8 @@ impl Attempt {
     }
 }
 
-/// The turn of the first attempt in the queue. Dropping it lets the next one begin, also after a panic.
+/// A guard held while the first attempt in the queue is verified. Dropping it lets the next attempt begin, also after a
+/// panic.
 struct Turn<'a> {
     hashing: &'a Hashing,
     attempt: &'a Attempt,
@@ -221,7 +222,7 @@ struct Turn<'a> {
 
 impl Turn<'_> {
     fn end(self, verdict: Result<(), Denied>) {
-        // Only the owner of the turn sets it, and only here.
+        // Only the holder of this guard sets the verdict, and only here.
         _ = self.attempt.verdict.set(verdict);
     }
 }
@@ -262,7 +263,7 @@ impl Guesses {
 
 impl FailedLogins {
     /// The number of wrong secrets recorded for this address.
-    fn wrong(&self, from: IpAddr) -> u32 {
+    fn count(&self, from: IpAddr) -> u32 {
         self.0.get(&from).map_or(0, |guesses| guesses.wrong)
     }
 
@@ -360,7 +361,7 @@ mod tests {
     }
 
     impl Held {
-        /// Begins an attempt, and waits until it is in the queue. Its hash takes until the sender sends its result.
+        /// Begins a login attempt, and waits until it is queued. Its hash blocks until the test sends the result.
         fn begin<'scope>(
             &'scope self,
             scope: &'scope thread::Scope<'scope, '_>,
@@ -377,10 +378,10 @@ mod tests {
 
         /// The number of wrong secrets recorded for [`HERE`].
         fn guesses(&self) -> u32 {
-            self.hashing.queue.lock().failures.wrong(HERE)
+            self.hashing.queue.lock().failures.count(HERE)
         }
 
-        /// Makes the pause after the next wrong secret long, so that no test can outlast it.
+        /// Makes the backoff after the next wrong secret longer than any test.
         fn expect_long_pause(&self) {
             let last = Instant::now().checked_sub(MAX_BACKOFF).unwrap();
             self.hashing.queue.lock().failures.0.insert(HERE, Guesses { wrong: 2 * FREE_GUESSES, last });

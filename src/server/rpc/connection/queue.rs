@@ -7,7 +7,7 @@ use synod_protocol::delivery::Outgoing;
 /// The queue's limits on messages and on the total size of their values.
 const MAX_MESSAGES: usize = 4096;
 const MAX_BYTES: usize = 64 << 20;
-/// The corresponding limits for one request.
+/// The limits on the messages of one request, and on the total size of their values.
 const MAX_BATCH_MESSAGES: usize = 256;
 const MAX_BATCH_BYTES: usize = 1 << 20;
 

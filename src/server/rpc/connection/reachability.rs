@@ -32,7 +32,7 @@ const STALE: Duration = Duration::from_secs(5);
 struct Timing {
     round_trips: LatencyEstimator,
     last: Option<Instant>,
-    /// By how much the peer's lab link delayed its last response.
+    /// The delay that an injected link fault added to the peer's last response.
     delay: Duration,
 }
 
@@ -69,13 +69,13 @@ impl Reachability {
         &self.traffic
     }
 
-    pub(super) fn note_round_trip(&self, took: Duration) {
+    pub(super) fn record_round_trip(&self, took: Duration) {
         let mut timing = self.timing.lock();
         timing.round_trips.add(took);
         timing.last = Some(clock::now());
     }
 
-    pub(super) fn note_delay(&self, delay: Duration) {
+    pub(super) fn record_delay(&self, delay: Duration) {
         self.timing.lock().delay = delay;
     }
 

@@ -1,4 +1,4 @@
-//! A connection whose bytes the simulator carries, in place of a socket and a thread.
+//! A simulated peer connection: the simulator carries its bytes, so it has no socket and no thread.
 
 use std::io::ErrorKind;
 use std::sync::Arc;

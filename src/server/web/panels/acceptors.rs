@@ -15,7 +15,7 @@ use super::super::view::View;
 use super::short;
 
 pub(super) fn draw(view: &View, token: &str) -> Markup {
-    let chosen = chosen(view);
+    let chosen = chosen_proposal(view);
     let chosen_ballot = chosen.as_ref().map(|(ballot, _)| ballot.as_str());
     let rows = html! {
         @for (node, status) in view.acceptors() {
@@ -85,7 +85,7 @@ pub(in crate::web) fn columns(cells: &Cells, running: Option<Ballot>, chosen: Op
 }
 
 /// The ballot and the value that a majority of the acceptors reports as accepted.
-fn chosen(view: &View) -> Option<(String, String)> {
+fn chosen_proposal(view: &View) -> Option<(String, String)> {
     let mut counts: BTreeMap<String, (usize, String)> = BTreeMap::new();
     let majority = view.acceptor_ids().len() / 2 + 1;
     let rows = view.acceptors().filter_map(|(_, status)| view.row(status?));

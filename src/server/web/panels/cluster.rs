@@ -79,7 +79,7 @@ fn summary(view: &View) -> Markup {
     let (all, up, majority) = (view.here.members.len(), view.up().len(), view.majority());
     let log = view.here.log.as_ref();
     let leader = log.and_then(|log| log.leader.zip(log.epoch));
-    let connected = connected(view, leader.map(|(leader, _)| leader));
+    let connected = connected_count(view, leader.map(|(leader, _)| leader));
     html! {
         p class={ "verdict " (if up >= majority && leader.is_some() { "good" } else { "bad" }) } {
             @match leader {
@@ -114,7 +114,7 @@ fn summary(view: &View) -> Markup {
 }
 
 /// The number of nodes that the leader reaches, itself included. Without a known leader, this node's number.
-fn connected(view: &View, leader: Option<NodeId>) -> usize {
+fn connected_count(view: &View, leader: Option<NodeId>) -> usize {
     let center = leader.unwrap_or(view.here.node);
     let log_of = |status: Option<&Status>| status.and_then(|status| status.log.as_ref()).map(|log| log.hears.len() + 1);
     let reported = view.nodes().find(|(node, _)| *node == center).and_then(|(_, status)| log_of(status));

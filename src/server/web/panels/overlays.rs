@@ -30,7 +30,7 @@ pub(super) fn ring(view: &View) -> Markup {
     let mut points: Vec<_> = points.collect();
     points.sort_unstable();
     let rows = view.rings.iter().map(|(node, ring)| {
-        // A position owns the keys from the position before it.
+        // A position on the ring owns the keys between its predecessor and itself.
         let pairs = points.iter().zip(points.iter().cycle().skip(1));
         let owned = pairs.filter(|(_, to)| ring.own.iter().any(|own| own.position == **to));
         let share = owned.fold(0.0, |sum, (from, to)| sum + from.way_to(*to).wrapping_sub(1) as f64 / u64::MAX as f64);

@@ -80,7 +80,8 @@ pub(super) fn changes(view: &View) -> Markup {
     replica(view, table("Recent key changes", "No key has changed recently.", &columns, changes.len(), rows))
 }
 
-/// An election is the lock of the same name, so every lock with one holder is listed.
+/// The table of elections. An election is implemented as the lock of the same name, so every lock with one holder is
+/// listed.
 pub(super) fn elections(view: &View) -> Markup {
     let is_exclusive =
         |lock: &&LockRow| lock.shared.is_none() && lock.holders.or(lock.together).or(lock.item).is_none();

@@ -8,8 +8,8 @@ use super::super::html::icon;
 use super::super::view::View;
 
 pub(super) fn draw(view: &View) -> Markup {
-    let xray = view.observed().xray();
-    let nodes: Vec<u32> = view.observed().nodes().collect();
+    let xray = view.xray_input().xray();
+    let nodes: Vec<u32> = view.xray_input().nodes().collect();
     let findings = html! {
         @for side in &xray.sides {
             h3 { (xray.heading(side)) }

@@ -23,7 +23,7 @@ const MAX_MESH: usize = 9;
 
 /// The frame of the acceptors' live state.
 pub(in crate::web) fn now(view: &View) -> Markup {
-    let xray = view.observed().xray();
+    let xray = view.xray_input().xray();
     let facts = html! {
         @for side in &xray.sides {
             @if let Some(paxos) = side.findings.first().filter(|_| side.nodes.len() > 1) {
@@ -33,7 +33,7 @@ pub(in crate::web) fn now(view: &View) -> Markup {
     };
     let title = format!("Now · instance {}", view.current);
     let invitation = (view.is_lab() && view.instances().is_empty()).then_some("Choose a race to begin");
-    present(
+    live_frame(
         view,
         invitation,
         |_| {},
@@ -43,7 +43,7 @@ pub(in crate::web) fn now(view: &View) -> Markup {
 
 /// The frame of another topic's live state, with its forms.
 pub(in crate::web) fn topic_now(view: &View, shown: topics::Topic, token: &str) -> Markup {
-    let now = topic::present(view);
+    let now = topic::live_state(view);
     let fill = |card: &mut Card<'_>| {
         topic::fill(card, shown, &now, &now);
         let state = now
@@ -54,17 +54,17 @@ pub(in crate::web) fn topic_now(view: &View, shown: topics::Topic, token: &str) 
     };
     let (what, hint) = topic::summary(shown, &now);
     let facts = html! { @if shown == topics::Topic::Bully { (topic::election_form(&now, token)) } };
-    present(view, None, fill, |nodes| caption(nodes, "Now", &what, &hint, facts))
+    live_frame(view, None, fill, |nodes| caption(nodes, "Now", &what, &hint, facts))
 }
 
-/// The frame of the live nodes and links. `invitation` is the headline of a cluster without faults.
-fn present(
+/// The frame of the live nodes and links. `invitation` is the headline to show if there are no faults.
+fn live_frame(
     view: &View,
     invitation: Option<&str>,
     fill: impl Fn(&mut Card<'_>),
     caption: impl FnOnce(&[u32]) -> Markup,
 ) -> Markup {
-    let cluster = view.observed();
+    let cluster = view.xray_input();
     let xray = cluster.xray();
     let nodes: Vec<u32> = cluster.nodes().collect();
     let side_of = |node: u32| xray.sides.iter().position(|side| side.nodes.contains(&node));
@@ -73,7 +73,7 @@ fn present(
         (_, 0, Some(invitation)) => invitation.to_owned(),
         (_, down, _) => format!("{} of {} nodes are up", nodes.len() - down, nodes.len()),
     };
-    // A line between two sides stands for all links between them.
+    // One line between two sides of a partition stands for all links between them.
     let mut wires = Vec::new();
     for side in &xray.sides {
         let pairs = side.nodes.iter().flat_map(|&from| side.nodes.iter().map(move |&to| (from, to)));
@@ -125,7 +125,7 @@ pub(in crate::web) fn cells_now(view: &View, node: NodeId) -> Cells {
 
 /// The cluster after one of the steps, and the question to ask before it. `row` is the same step in the diagram, and
 /// `wanted` has the value that each proposer has been asked for by then.
-pub(super) fn of_step(
+pub(super) fn draw_step(
     steps: &[Step],
     moments: &[Moment],
     at: usize,

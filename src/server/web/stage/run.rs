@@ -23,7 +23,7 @@ use crate::control::race::trace_in;
 const MAX_AGE: Duration = Duration::from_millis(250);
 /// The maximum number of steps in a run; a longer one is truncated at its start.
 const MAX_STEPS: usize = 200;
-/// A silence of this many microseconds separates two elections or writes.
+/// A gap of this many microseconds without messages separates two elections or writes.
 const SILENCE_US: u64 = 1_500_000;
 
 /// The nodes' events, and the last rendered run of each topic.
@@ -46,7 +46,7 @@ pub(in crate::web) struct Run {
     picture: Picture,
     pub(super) frames: Vec<Markup>,
     pub(super) steps: Vec<Step>,
-    /// One for each step; none for Paxos.
+    /// The nodes' states after each step; empty for Paxos.
     pub(super) moments: Vec<Moment>,
     pub(super) topic: Topic,
     /// The summary of the winning ballot and value.
@@ -89,7 +89,7 @@ impl Runs {
             Topic::Replication => last_burst(&trace.events),
             Topic::View(topic) => {
                 topics::focus(&mut trace.events, topic);
-                // Only a new fault, or an election after a silence, displaces a scenario.
+                // A scenario stays on display until a new fault occurs, or an election begins after an idle period.
                 let fault = trace
                     .events
                     .iter()
@@ -101,16 +101,16 @@ impl Runs {
             let id = fingerprint(ended_us);
             return self.cached(&scenario, topic, id.clone(), id, false);
         }
-        trace.events = start.map(|at| since(&trace.events, at)).unwrap_or_default();
+        trace.events = start.map(|at| events_from(&trace.events, at)).unwrap_or_default();
         let first = trace.events.iter().find(|event| !event.clock.is_empty());
-        // The apparent order of two proposers may change between polls, but the name of their race does not.
+        // The apparent order of two proposers may change between polls, but the ID of their race does not.
         let race =
             trace.events.iter().filter(|event| is_race_mark(event)).filter_map(|mark| mark.about.note.clone()).min();
         let is_race = race.is_some();
         let id = race.map_or_else(|| fingerprint(first.map(|event| (event.node, &event.clock))), fingerprint);
         end_before_faults(&mut trace.events);
         arrange_race(&mut trace);
-        // Without the times, which are estimates.
+        // Leave out the events' times, which are estimates.
         let events = Vec::from_iter(trace.events.iter().map(|event| (event.node, event.kind, &event.clock)));
         let version = fingerprint((&id, &trace.header.nodes, events));
         self.cached(&trace, topic, id, version, is_race)
@@ -127,7 +127,7 @@ impl Runs {
 impl Run {
     fn of(trace: &Trace, topic: Topic, id: String, version: String, is_race: bool) -> Self {
         let mut pending = PendingProposals::default();
-        trace.events.iter().for_each(|event| _ = pending.follow(event));
+        trace.events.iter().for_each(|event| _ = pending.track(event));
         let is_open = !pending.0.is_empty();
         let mut picture = Picture::of(trace, Scope::Fitting, MAX_STEPS).until_answered();
         let mut steps = steps::of(trace, &picture);
@@ -142,7 +142,7 @@ impl Run {
             let proposals =
                 step.events.iter().filter_map(|&at| trace.events.get(at)).filter(|event| is_proposal(event));
             wanted.extend(proposals.filter_map(|event| event.node.zip(event.about.value.as_deref())));
-            frames.push(frame::of_step(&steps, &moments, at, row, &wanted, topic));
+            frames.push(frame::draw_step(&steps, &moments, at, row, &wanted, topic));
         }
         divide_ballots(&mut picture);
         let conclusion = || moments.last()?.caption.as_ref().map(|caption| html! { (caption.what) });
@@ -224,7 +224,7 @@ fn arrange_race(trace: &mut Trace) {
     for end in [2, 1].map(|count| proposals.get(count).copied().unwrap_or(all)) {
         if let Some(mut race) = trace_in(&Trace { header: trace.header.clone(), events: trace.events[..end].to_vec() })
         {
-            race.events.extend(if end < all { since(&trace.events, end) } else { Vec::new() });
+            race.events.extend(if end < all { events_from(&trace.events, end) } else { Vec::new() });
             *trace = race;
             return;
         }
@@ -237,7 +237,7 @@ struct PendingProposals(Vec<Option<u32>>);
 
 impl PendingProposals {
     /// Tracks the next event. Returns `false` for a response that matches no pending proposal.
-    fn follow(&mut self, event: &Event) -> bool {
+    fn track(&mut self, event: &Event) -> bool {
         if is_proposal(event) {
             self.0.push(event.node);
         } else if matches!(event.kind, Kind::Crash | Kind::Start) {
@@ -258,8 +258,7 @@ fn keep_instance(events: &mut Vec<Event>, instance: Option<&Instance>) {
     events.retain(|event| has_races || !is_race_mark(event));
     // A response does not name its instance.
     let mut pending = PendingProposals::default();
-    events
-        .retain(|event| (event.about.instance.is_none() || event.about.instance == instance) && pending.follow(event));
+    events.retain(|event| (event.about.instance.is_none() || event.about.instance == instance) && pending.track(event));
 }
 
 /// Truncates a run at the first crash or start after all its proposals have completed.
@@ -268,7 +267,7 @@ fn end_before_faults(events: &mut Vec<Event>) {
     let mut pending = PendingProposals::default();
     let end = events.iter().enumerate().position(|(at, event)| {
         let is_over = at > last && pending.0.is_empty();
-        pending.follow(event);
+        pending.track(event);
         is_over && matches!(event.kind, Kind::Crash | Kind::Start)
     });
     events.truncate(end.unwrap_or(events.len()));
@@ -285,7 +284,7 @@ fn keep_acceptors(trace: &mut Trace, acceptors: &[u32]) {
     }
 }
 
-/// The index of the first event after the last silence before the last message.
+/// The index at which the last burst of messages begins: the first event after an idle period.
 fn last_burst(events: &[Event]) -> Option<usize> {
     let last = events.iter().rposition(|event| event.kind == Kind::Receive)?;
     let is_silence = |pair: &[Event]| pair[1].time_us().saturating_sub(pair[0].time_us()) > SILENCE_US;
@@ -294,7 +293,7 @@ fn last_burst(events: &[Event]) -> Option<usize> {
 
 /// The events from `start` on, preceded by each node's last state and by the crashes of the nodes that are down by
 /// then.
-fn since(events: &[Event], start: usize) -> Vec<Event> {
+fn events_from(events: &[Event], start: usize) -> Vec<Event> {
     let (before, after) = events.split_at(start);
     let last_of_each: BTreeMap<_, _> = before.iter().map(|event| (event.node, event)).collect();
     let states: BTreeMap<_, _> = before

@@ -63,14 +63,14 @@ fn quorum_sets(node: u32, setting: &Setting) -> Option<Markup> {
     Some(html! { span class={ "value " (class) } { (text) } })
 }
 
-/// The facts under a caption.
+/// The notes on the scenario's setting that are shown under a caption.
 pub(super) fn facts(setting: &Setting) -> Markup {
     let sets = [("Cut off", &setting.cut_off), ("Write set", &setting.write_set), ("Read set", &setting.read_set)];
     html! { @for (name, nodes) in sets { @if !nodes.is_empty() { li { (name) ": " (list(nodes)) "." } } } }
 }
 
 /// The live state of the nodes.
-pub(super) fn present(view: &View) -> Moment {
+pub(super) fn live_state(view: &View) -> Moment {
     let up = view.states.iter().filter(|(node, _)| view.up().contains(node));
     Moment { states: up.map(|(node, state)| (node.number(), state.clone())).collect(), ..Moment::default() }
 }

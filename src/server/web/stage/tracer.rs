@@ -39,7 +39,7 @@ impl Topic {
         if let Self::View(topic) = self { Some(topic) } else { None }
     }
 
-    /// The topic whose fields the cards show; `None` if they show acceptors.
+    /// The topic whose state the nodes' cards show; `None` if they show the Paxos acceptors' state.
     pub(super) const fn fields(self) -> Option<topics::Topic> {
         if matches!(self, Self::Replication) { Some(topics::Topic::Bully) } else { self.view() }
     }
@@ -175,7 +175,7 @@ impl Tracer {
         if trace.is_down && trace.generation == generation {
             return;
         }
-        trace.enter(generation);
+        trace.enter_generation(generation);
         trace.is_down = true;
         trace.push(&Row {
             seq: 0,
@@ -193,7 +193,7 @@ impl Tracer {
 
 impl NodeTrace {
     fn add(&mut self, Fetched { next, uptime_us, origin_us, process_id, generation, rows }: Fetched) {
-        self.enter(generation);
+        self.enter_generation(generation);
         let correction_us = self.origin_us.saturating_sub(origin_us);
         self.rows.values_mut().flatten().for_each(|row| row.us = row.us.saturating_sub(correction_us));
         (self.next, self.uptime_us, self.origin_us, self.process_id, self.is_down) =
@@ -206,7 +206,7 @@ impl NodeTrace {
         }
     }
 
-    fn enter(&mut self, generation: Generation) {
+    fn enter_generation(&mut self, generation: Generation) {
         if self.generation != generation {
             self.generation = generation;
             self.rows.clear();
