@@ -59,7 +59,7 @@ pub(super) type Verdict = Result<(), BrokenInvariant>;
 /// Checks a condition; `what` is called only if it fails.
 pub(super) fn ensure(holds: bool, rule: &str, what: impl FnOnce() -> String) -> Verdict {
     #[cfg(test)]
-    tests::note_evaluated(rule);
+    tests::mark_evaluated(rule);
     if holds { Ok(()) } else { Err(BrokenInvariant { rule: rule.to_owned(), what: what() }) }
 }
 
@@ -245,7 +245,7 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
         true
     }
 
-    /// Whether no subset of the nodes can make progress without the rest, so that all are healed at once.
+    /// Whether progress needs every node, so that all must be healed at once.
     fn needs_all(&self) -> bool {
         false
     }
@@ -275,7 +275,7 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     /// on nothing but the generator, so that a run with fewer faults has the same clients.
     fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)>;
 
-    /// A core is healed; from now on `next_probe` selects the calls.
+    /// Faults have ended for a majority; from now on `next_probe` generates the calls.
     fn healed(&mut self);
 
     /// The healed core must make progress: returns the call that a client makes in this tick, if any.
@@ -303,7 +303,7 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
         Ok(())
     }
 
-    /// No effect of a node waits for its disk, or for anything else.
+    /// A node is idle: it has no effects waiting for a disk sync.
     fn on_idle(&mut self, _who: NodeIdentity, _host: &Host) -> Verdict {
         Ok(())
     }
@@ -347,7 +347,7 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
         Ok(())
     }
 
-    /// The names of the invariants that hold after every step.
+    /// The names of the invariants that are checked after every step.
     fn rules(&self) -> &'static [&'static str] {
         &[]
     }

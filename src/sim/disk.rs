@@ -69,7 +69,7 @@ struct States {
 }
 
 impl States {
-    /// Appends what has changed since the last state, unless this is the last one. Returns where it ends.
+    /// Appends the difference from the last snapshot state, if there is any. Returns the position at which it ends.
     fn write(&mut self, state: &Services) -> FilePosition {
         let (last, position) = &self.last;
         if position.end == 0 || last != state {
@@ -301,7 +301,7 @@ impl Disk {
         self.read_state();
         let harmed = self.disk_fault.take().map(|disk_fault| self.apply_fault(&disk_fault, true));
         if let (Some(_), Some(snapshot)) = (harmed, &self.durable.log.snapshot) {
-            // Older data come with the state that they name.
+            // An older database comes with the snapshot state that it refers to.
             self.named = self.states.keep(&snapshot.state);
         }
         Recovered { records, cut: sound.is_some(), harmed }
@@ -333,14 +333,14 @@ impl Disk {
         let mut forgotten: Vec<Part> = Vec::new();
         match disk_fault {
             DiskFault::Part(part, at) => {
-                put_back(&mut self.durable, &copy(*at), *part);
+                revert(&mut self.durable, &copy(*at), *part);
                 forgotten.push(*part);
             }
             DiskFault::Entries(from, through) => {
                 if notices {
                     self.durable.log = with_gap(&now.log, *from, *through);
                 } else {
-                    // Such a store would take this for the end of the log, or for an empty one.
+                    // A store without checksums would mistake the corruption for the end of the log.
                     self.durable.log.entries.truncate(from.saturating_sub(1).max(now.log.entries.base()));
                     let length = self.durable.log.entries.length();
                     self.durable.log.committed = now.log.committed.min(length);
@@ -407,7 +407,7 @@ impl Disk {
 }
 
 /// Replaces the rows of a part by older ones. Rows of an earlier generation have wrong checksums, and are left out.
-fn put_back(durable: &mut Durable, old: &Durable, part: Part) {
+fn revert(durable: &mut Durable, old: &Durable, part: Part) {
     let nothing = Durable::empty();
     let old = if old.generation == durable.generation { old } else { &nothing };
     match part {

@@ -136,7 +136,7 @@ fn finish(world: &mut World) -> Result<Report, Violation> {
     }
 }
 
-/// A protocol that panics has violated an internal invariant.
+/// Runs a check, and reports a panic as a violated invariant.
 fn unless_panic(run: impl FnOnce() -> check::Verdict) -> check::Verdict {
     catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();

@@ -35,7 +35,7 @@ pub struct Exhibit {
     run: &'static str,
 }
 
-// Debug builds have more mutants than release builds, so no test would notice one that a release lacks.
+// Checked at compile time: release builds have fewer mutants, and no test would notice that an exhibit's is missing.
 const _: () = {
     let mut exhibits = EXHIBITS;
     while let [exhibit, rest @ ..] = exhibits {

@@ -149,7 +149,7 @@ mod tests {
     use super::*;
 
     /// Which of five nodes still reach each other in both directions.
-    fn joined(shape: Shape) -> String {
+    fn connected_pairs(shape: Shape) -> String {
         let row = |from: usize| -> String {
             (0..5).map(|to| if from != to && shape.cuts(5, from, to) { '.' } else { 'x' }).collect()
         };
@@ -169,7 +169,7 @@ mod tests {
             (Shape::Chain, "xx... xxx.. .xxx. ..xxx ...xx"),
             (Shape::QuorumLoss, "xxxxx xx... x.x.. x..x. x...x"),
         ] {
-            assert_eq!(joined(shape), expected, "{shape:?}");
+            assert_eq!(connected_pairs(shape), expected, "{shape:?}");
         }
     }
 

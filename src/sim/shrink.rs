@@ -82,12 +82,12 @@ impl Search<'_> {
         let steps = self.best.options.steps.min(self.best.violation.step);
         self.try_candidate(Options { steps, ..self.best.options });
         // Which shorter fault phase shows the violation is random, so it tries several, the shortest first.
-        while let Some(options) = self.sooner().into_iter().find(|&options| self.try_candidate(options)) {
+        while let Some(options) = self.shorter_runs().into_iter().find(|&options| self.try_candidate(options)) {
             debug_assert_eq!(options, self.best.options);
         }
     }
 
-    fn sooner(&self) -> Vec<Options> {
+    fn shorter_runs(&self) -> Vec<Options> {
         let options = self.best.options;
         let parts = (0..SHORTER).map(|part| Options { steps: options.steps * part / SHORTER, ..options });
         parts.filter(|shorter| shorter.steps < options.steps).collect()

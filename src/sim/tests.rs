@@ -108,7 +108,7 @@ fn empty_filter_injects_no_faults() {
 #[ignore = "slow"]
 fn filter_injects_only_selected_fault() {
     for fault in Fault::ALL {
-        // Faults with a crash as their occasion need crashes.
+        // These disk faults occur only at a crash, so crashes must be enabled too.
         let needs = if matches!(fault, Fault::Tear | Fault::Rot | Fault::Stale | Fault::Wipe) {
             Filter::NONE.with(Fault::Crash, (0, 9))
         } else {

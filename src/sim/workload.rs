@@ -55,7 +55,7 @@ pub(crate) enum Task {
     Overlay,
     MoveMoney,
     Oversized,
-    /// Writes a register that fills the first page of a recovery.
+    /// Writes a register large enough to fill the first page of a recovery's state transfer.
     Ballast,
     ProbePut,
     ProbePropose,
@@ -160,7 +160,8 @@ pub(crate) struct ClientState {
     pub(crate) lock: Option<(String, u64)>,
     /// The token of its queue item.
     pub(crate) item: Option<u64>,
-    /// Whether it may hold an item. A take with a request ID would then return the same one, which the model forbids.
+    /// Whether it may hold a queue item. A dequeue with a request ID would then return that item again, which the model
+    /// forbids.
     pub(crate) may_hold_item: bool,
     pub(crate) watched: Option<u64>,
 }
@@ -184,7 +185,7 @@ impl Request {
     }
 }
 
-/// The tag of a value. Anything but intact padding stays, and fails the comparison.
+/// Strips the padding from a value. Corrupt padding is kept, so that the comparison fails.
 pub(crate) fn tag(value: &Json) -> String {
     value.as_str().unwrap_or_default().trim_end_matches('.').to_owned()
 }
@@ -296,7 +297,8 @@ impl Draft<'_> {
         self.prefix(kind) + self.dice.pick(&["a", "b"])
     }
 
-    /// The board and the queue have fixed names, so their models fit only a cluster that began empty.
+    /// Returns `op` only if the cluster began empty. The board and the queue have fixed names, so old data would break
+    /// their models.
     fn if_empty(&self, op: Op) -> Option<Op> {
         (self.namespace == 0).then_some(op)
     }

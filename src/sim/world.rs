@@ -167,7 +167,8 @@ pub(super) struct World {
     members: Members,
     /// Whether members change, so that there are nodes that are no members.
     changes: bool,
-    /// Whether a message has arrived from a lost incarnation above that in which its sender had recovered.
+    /// Whether a delayed message from a lost incarnation, higher than its sender's recovered one, has arrived. It can
+    /// force a second recovery.
     is_loss_repeated: bool,
     ids: Vec<NodeId>,
     nodes: Vec<Node>,

@@ -50,7 +50,7 @@ fn compare_or_record(name: &str, text: &str) {
     if recorded == text {
         return;
     }
-    // The lines keep their line feeds, so some pair differs, if only because one side has ended.
+    // The texts differ and lines keep their line feeds, so this finds a differing line, or the end of one text.
     let (mut now, mut then) = (text.split_inclusive('\n'), recorded.split_inclusive('\n'));
     let mut number = 1;
     let (now, then) = loop {

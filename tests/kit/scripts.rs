@@ -22,8 +22,8 @@ pub trait Interpreter {
     fn command(&mut self, name: &str, args: &mut Args<'_>) -> Fallible<String>;
 }
 
-/// Defines one test per script, a test that the directories hold no other script, and `NAMES` and `holds` for the
-/// mutant tests. Each script gets a new interpreter.
+/// Generates a test for each script, and one that fails on an unlisted script. Each script gets a new interpreter. Also
+/// defines `NAMES` and `holds`, with which the mutant tests run the scripts.
 ///
 /// ```text
 /// scripts! { Board::new(), "eventual": page_by_page wiped_node; "register": read_repair }

@@ -1,19 +1,20 @@
-//! Two processes with one node ID: the member, which responds at the member's address, and a stray, which only calls.
+//! Two processes with one node ID: the real member, which listens at the member's address, and a duplicate (the
+//! *stray*), which only makes calls.
 //!
-//! A response always counts. A call from a boot that the peer has not recorded makes it send a probe, which names that
-//! boot, to the member's address:
+//! A *boot* is one run of a process. A peer always accepts a response. On a call from a boot that it has not recorded,
+//! the peer sends a probe, which names that boot, to the member's address:
 //!
 //! | outcome of the probe | the caller |
 //! |---|---|
-//! | that boot responds | counts |
+//! | the caller's boot responds | is accepted |
 //! | another boot responds | is notified that it is a duplicate, and exits |
-//! | no process listens | counts if it continues the recorded directory |
+//! | no process listens | is accepted if its data directory descends from the recorded boot |
 //!
 //! # Abstractions
 //!
 //! - There is one peer, which keeps its state, and one cluster ID. No process changes its address.
 //! - Every message stays in the network forever, and arrives any number of times.
-//! - A new incarnation is above all earlier ones, and descent is always decidable.
+//! - A new incarnation is above all earlier ones, and the peer can always tell whether one boot descends from another.
 //! - A probe distinguishes a stopped member from an unreachable one. To a timeout, a partitioned member counts as
 //!   stopped.
 
@@ -23,25 +24,27 @@ use stateright::{Model, Property};
 
 use crate::{refute, verify};
 
-/// A wrong rule that replaces one of the design.
+/// A deliberate bug, for which the model checker must find a counterexample.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Defect {
-    /// Every call counts.
+    /// The peer accepts every call, without probing the member's address.
     NoGuard,
-    /// Every call counts while the member is stopped.
+    /// The peer accepts every call while the member is stopped.
     GuardsOnlyWhileRunning,
-    /// A continuation counts without a probe once the recorded process has stopped, although the member may be back.
+    /// Once the recorded process has stopped, the peer accepts any restart from its data directory without a probe,
+    /// although the member may be running again.
     ContinuesWithoutProbe,
-    /// The response to any probe is taken for the response to the caller's.
+    /// The peer does not match probe responses to their probes.
     UnboundResponse,
-    /// A duplicate notice does not name its boot.
+    /// The message that orders a duplicate to exit does not say which process it is meant for.
     UnboundNotice,
 }
 
 #[derive(Clone, Copy)]
 struct Scenario {
     stray: Stray,
-    /// Whether the last row of the table applies. It lets a copy displace a stopped member.
+    /// Whether the peer accepts a restart from the recorded data directory when no process listens at the member's
+    /// address. This lets a copy of the directory displace a stopped member.
     allows_continuation: bool,
     defect: Option<Defect>,
 }
@@ -59,13 +62,13 @@ enum Stray {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct Boot {
     incarnation: u8,
-    /// One bit for this boot, and one for each that it descends from.
+    /// A bit set of this boot and all earlier boots from the same data directory.
     lineage: u8,
 }
 
 const REPLACED: Boot = Boot { incarnation: 0, lineage: 1 };
 const FIRST: Boot = Boot { incarnation: 1, lineage: 2 };
-/// No process starts after this many boots, the two above included.
+/// The bound on process starts, including [`REPLACED`] and [`FIRST`].
 const MAX_BOOTS: u8 = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -78,7 +81,7 @@ enum Message {
     },
     NoListener(Boot),
     Duplicate(Boot),
-    /// The peer has recorded a boot that this one does not account for.
+    /// Notifies a process that the peer has recorded a newer boot of its node, so its state is stale.
     Remember(Boot),
 }
 
@@ -89,11 +92,11 @@ struct State {
     is_running: bool,
     is_intact: bool,
     stray: Option<Boot>,
-    /// The newest boot that the peer has counted.
+    /// The newest boot of the member's node ID that the peer has accepted.
     recorded: Boot,
     network: BTreeSet<Message>,
     boots: u8,
-    /// Whether the stray counted because its probe found the member stopped.
+    /// Whether the peer accepted the duplicate process because a probe found the member stopped.
     is_displaced: bool,
     has_discarded: bool,
     has_member_exited: bool,
@@ -159,11 +162,11 @@ impl Model for Scenario {
                     Stray::Copy => Some(state.member),
                 }));
             }
-            Action::Respond => state.count(state.member),
+            Action::Respond => state.record_boot(state.member),
             Action::Readmit => state.is_intact |= state.recorded == state.member,
             Action::Deliver(message) => self.deliver(&mut state, message),
         }
-        self.prune(&mut state);
+        self.prune_network(&mut state);
         (state != *before).then_some(state)
     }
 
@@ -191,7 +194,7 @@ impl Model for Scenario {
 impl Scenario {
     fn deliver(&self, state: &mut State, message: Message) {
         match message {
-            Message::Call(caller) if self.counts(state, caller) => state.count(caller),
+            Message::Call(caller) if self.accepts_call(state, caller) => state.record_boot(caller),
             Message::Call(caller) => state.send(Message::Probe(caller)),
             Message::Probe(caller) if state.is_running => {
                 state.send(Message::Probed { caller, responder: state.member })
@@ -199,7 +202,7 @@ impl Scenario {
             Message::Probe(caller) if self.allows_continuation => state.send(Message::NoListener(caller)),
             Message::NoListener(caller) if caller.continues(state.recorded) => {
                 state.is_displaced |= state.stray == Some(caller);
-                state.count(caller);
+                state.record_boot(caller);
             }
             Message::Probe(_) | Message::NoListener(_) => {}
             Message::Probed { mut caller, responder } => {
@@ -207,7 +210,7 @@ impl Scenario {
                 {
                     caller = state.member;
                 }
-                state.count(responder);
+                state.record_boot(responder);
                 if caller != responder {
                     state.send(Message::Duplicate(caller));
                 }
@@ -225,17 +228,17 @@ impl Scenario {
         }
     }
 
-    /// Merges equivalent states: a boot that has ended matters only while the peer could still record it.
-    fn prune(&self, state: &mut State) {
+    /// Drops messages about stopped processes that the peer can no longer record, to reduce the state space.
+    fn prune_network(&self, state: &mut State) {
         let is_unbound = matches!(self.defect, Some(Defect::UnboundResponse | Defect::UnboundNotice));
         let network = std::mem::take(&mut state.network);
-        let matters = |boot| state.runs(boot) || (boot != state.recorded && boot.accounts_for(state.recorded));
+        let matters = |boot| state.is_live(boot) || (boot != state.recorded && boot.supersedes(state.recorded));
         let reduce = |message| match message {
-            Message::Remember(boot) => state.runs(boot).then_some(message),
+            Message::Remember(boot) => state.is_live(boot).then_some(message),
             _ if is_unbound => Some(message),
-            Message::Duplicate(boot) => state.runs(boot).then_some(message),
+            Message::Duplicate(boot) => state.is_live(boot).then_some(message),
             Message::Call(boot) | Message::Probe(boot) | Message::NoListener(boot) => matters(boot).then_some(message),
-            Message::Probed { caller, .. } if state.runs(caller) => Some(message),
+            Message::Probed { caller, .. } if state.is_live(caller) => Some(message),
             Message::Probed { responder, .. } => {
                 matters(responder).then_some(Message::Probed { caller: responder, responder })
             }
@@ -243,21 +246,22 @@ impl Scenario {
         state.network = network.into_iter().filter_map(reduce).collect();
     }
 
-    /// Whether a call counts without a probe.
-    fn counts(&self, state: &State, caller: Boot) -> bool {
+    /// Whether the peer accepts a call without probing the member's address.
+    fn accepts_call(&self, state: &State, caller: Boot) -> bool {
         caller == state.recorded
             || match self.defect {
                 Some(Defect::NoGuard) => true,
                 Some(Defect::GuardsOnlyWhileRunning) => !state.is_running,
-                // Only while the member runs, since a copy may displace a stopped member in the design too.
+                // Only while the member runs: even the correct protocol lets a copied directory displace a stopped
+                // member.
                 Some(Defect::ContinuesWithoutProbe) => {
-                    state.is_running && caller.continues(state.recorded) && !state.runs(state.recorded)
+                    state.is_running && caller.continues(state.recorded) && !state.is_live(state.recorded)
                 }
                 _ => false,
             }
     }
 
-    /// Whether the member's own calls get it recorded, if need be with one more incarnation.
+    /// Whether a wiped member can get the peer to record its boot, raising its incarnation at most once more.
     fn can_readmit(&self, state: &State) -> bool {
         if state.is_intact || !state.is_running {
             return true;
@@ -277,7 +281,7 @@ impl Scenario {
 }
 
 impl State {
-    /// Continues a directory or takes a new incarnation, and calls the peer.
+    /// Starts a process from a data directory, or with a new incarnation if there is none, and sends its first call.
     fn boot(&mut self, directory: Option<Boot>) -> Boot {
         let mut boot = directory.unwrap_or(Boot { incarnation: self.boots, lineage: 0 });
         boot.lineage |= 1 << self.boots;
@@ -286,15 +290,15 @@ impl State {
         boot
     }
 
-    fn count(&mut self, boot: Boot) {
-        if boot.accounts_for(self.recorded) {
+    fn record_boot(&mut self, boot: Boot) {
+        if boot.supersedes(self.recorded) {
             self.recorded = boot;
         } else {
             self.send(Message::Remember(boot));
         }
     }
 
-    fn runs(&self, boot: Boot) -> bool {
+    fn is_live(&self, boot: Boot) -> bool {
         (self.is_running && boot == self.member) || (!self.has_stray_exited && self.stray == Some(boot))
     }
 
@@ -304,7 +308,7 @@ impl State {
 }
 
 impl Boot {
-    const fn accounts_for(self, earlier: Self) -> bool {
+    const fn supersedes(self, earlier: Self) -> bool {
         self.incarnation > earlier.incarnation || self.continues(earlier)
     }
 
@@ -313,51 +317,51 @@ impl Boot {
     }
 }
 
-const fn with(stray: Stray) -> Scenario {
+const fn scenario_for(stray: Stray) -> Scenario {
     Scenario { stray, allows_continuation: true, defect: None }
 }
 
 #[test]
-fn empty_stray_is_harmless() {
-    verify(with(Stray::Empty));
+fn duplicate_with_empty_directory_is_harmless() {
+    verify(scenario_for(Stray::Empty));
 }
 
 #[test]
-fn replaced_directory_is_harmless() {
-    verify(with(Stray::Replaced));
+fn duplicate_with_old_directory_is_harmless() {
+    verify(scenario_for(Stray::Replaced));
 }
 
 #[test]
-fn copy_displaces_only_a_stopped_member() {
-    verify(with(Stray::Copy));
+fn copied_directory_displaces_only_a_stopped_member() {
+    verify(scenario_for(Stray::Copy));
 }
 
 #[test]
-fn copy_is_harmless_without_continuation() {
-    verify(Scenario { allows_continuation: false, ..with(Stray::Copy) });
+fn copied_directory_is_harmless_if_probe_response_is_required() {
+    verify(Scenario { allows_continuation: false, ..scenario_for(Stray::Copy) });
 }
 
 #[test]
-fn unguarded_member_is_evicted() {
-    refute(Scenario { defect: Some(Defect::NoGuard), ..with(Stray::Replaced) });
+fn accepting_calls_without_a_probe_evicts_the_member() {
+    refute(Scenario { defect: Some(Defect::NoGuard), ..scenario_for(Stray::Replaced) });
 }
 
 #[test]
-fn guard_only_while_running_evicts_a_stopped_member() {
-    refute(Scenario { defect: Some(Defect::GuardsOnlyWhileRunning), ..with(Stray::Empty) });
+fn accepting_any_call_while_member_is_stopped_evicts_it() {
+    refute(Scenario { defect: Some(Defect::GuardsOnlyWhileRunning), ..scenario_for(Stray::Empty) });
 }
 
 #[test]
-fn continuation_without_a_probe_evicts_a_restarted_member() {
-    refute(Scenario { defect: Some(Defect::ContinuesWithoutProbe), ..with(Stray::Copy) });
+fn accepting_a_copied_directory_without_a_probe_evicts_the_member() {
+    refute(Scenario { defect: Some(Defect::ContinuesWithoutProbe), ..scenario_for(Stray::Copy) });
 }
 
 #[test]
-fn unbound_probe_response_ends_the_member() {
-    refute(Scenario { defect: Some(Defect::UnboundResponse), ..with(Stray::Empty) });
+fn mismatched_probe_response_makes_the_real_member_exit() {
+    refute(Scenario { defect: Some(Defect::UnboundResponse), ..scenario_for(Stray::Empty) });
 }
 
 #[test]
-fn unbound_duplicate_notice_ends_the_member() {
-    refute(Scenario { defect: Some(Defect::UnboundNotice), ..with(Stray::Empty) });
+fn duplicate_notice_without_boot_id_makes_the_real_member_exit() {
+    refute(Scenario { defect: Some(Defect::UnboundNotice), ..scenario_for(Stray::Empty) });
 }

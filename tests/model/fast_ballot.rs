@@ -1,4 +1,5 @@
-//! Fast ballots, and acceptors that have learned the value, in one Paxos instance across recoveries and handoffs.
+//! Models the fast ballot, and acceptors that have learned the chosen value, in one Paxos instance across recoveries
+//! and handoffs. An *offer* is a proposal in the fast ballot.
 //!
 //! Views, classic ballots, recovery and handoff are those of [`crate::handoff`]. This model adds the following rules.
 //!
@@ -24,8 +25,8 @@
 //! | `Prepare`, `Accept` | the two phases of a classic ballot |
 //! | `Commit` | a node learns the value of a ballot that has succeeded |
 //! | `NextView` | the leader commits a joint view, or retires the old acceptors |
-//! | `Ask` | a node recovers, copies for a handoff, or copies to become complete |
-//! | `DelayAnswer`, `DeliverAnswer`, `Crash`, `Wipe` | faults; a wiped node outside the view is also one that joins |
+//! | `Fetch` | a node recovers, copies for a handoff, or copies to become complete |
+//! | `DelayResponse`, `DeliverResponse`, `Crash`, `Wipe` | faults; a wiped node outside the view is also one that joins |
 //!
 //! # Abstractions
 //!
@@ -45,60 +46,62 @@ use stateright::{Model, Property};
 use crate::quorum::{Configuration, Incarnations, NodeId, PerNode, Set};
 use crate::{refute, verify};
 
-/// At most one value is chosen.
+/// The safety property that at most one value is chosen.
 const AGREEMENT: &str = "agreement";
 /// Every quorum of the newest view would make a proposer adopt the chosen value, however it breaks a tie.
 const DURABILITY: &str = "durability";
 
-/// A wrong rule that replaces one of the design.
+/// A deliberate bug, for which the model checker must find a counterexample.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Defect {
-    /// A majority chooses a value in a fast ballot.
+    /// A majority, instead of all acceptors, chooses a value in the fast ballot.
     MajoritySuffices,
-    /// An acceptor that has only promised accepts an offer.
+    /// An acceptor votes in the fast ballot although it has already promised a ballot.
     OfferIgnoresPromise,
-    /// A proposer offers without being complete.
+    /// A proposer uses the fast ballot before it has copied the state of enough acceptors.
     IncompleteProposer,
-    /// A proposer offers although it has state.
+    /// A proposer uses the fast ballot although its acceptor has already promised or voted.
     ProposerIgnoresState,
-    /// An acceptor votes for an offer of an older view.
+    /// An acceptor votes in the fast ballot of an older configuration.
     OfferIgnoresNewView,
-    /// The fast ballots of all views are equal.
+    /// The fast ballot has the same number in every configuration.
     BallotLacksView,
-    /// A joint view has a fast ballot among its new acceptors.
+    /// In a joint configuration, the new acceptors alone can choose a value in the fast ballot.
     OffersToNewAcceptors,
-    /// An offer ignores incarnations.
+    /// The fast ballot ignores incarnations, so it counts votes that a wiped acceptor has lost.
     WipedVotesCount,
-    /// Like a classic ballot, an offer only discards the votes of earlier incarnations, and goes on.
+    /// When an acceptor is wiped, a fast proposal only discards its vote, as a classic ballot does, instead of
+    /// aborting.
     OfferSurvivesWipe,
-    /// A node outside the view inherits fast acceptances.
+    /// A node that is not an acceptor copies fast-ballot votes when it recovers.
     NonMemberInherits,
-    /// An acceptor that has learned promises without reporting the value.
+    /// An acceptor that has learned the chosen value omits it from its promises.
     LearnedReportsNothing,
-    /// An acceptor that has learned accepts the value also below the ballot that chose it.
+    /// An acceptor that has learned the chosen value also accepts it in ballots below the one that chose it.
     LearnedAcceptsLowerBallot,
-    /// A node that recovers or copies does not sync the decision.
+    /// A node does not sync a chosen value that it receives during a recovery or a handoff.
     InheritsWithoutSync,
 }
 
-/// A weaker rule than that of the design, which is also safe.
+/// A weakening of the protocol that is still safe.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Relaxation {
-    /// A joint view has a fast ballot. It needs all old and new acceptors, and completeness in both sets.
+    /// A joint configuration has a fast ballot too. It needs the votes of all old and new acceptors, and the proposer
+    /// must first copy state from both sets.
     OffersInJointView,
-    /// An acceptor votes for an offer whose proposal it has inherited.
+    /// An acceptor votes for a fast proposal that it holds only as a copy from a peer.
     InheritedVotes,
 }
 
 #[derive(Clone, Copy)]
 struct Scenario {
     views: &'static [&'static [NodeId]],
-    /// At most 5.
+    /// The number of fast-ballot proposals: at most 5.
     offers: u8,
-    /// Classic ballots: at most 5. Durability needs none.
+    /// The number of classic ballots: at most 5. The durability check needs none.
     ballots: u8,
     wipes: u8,
-    /// How many crashes may lose a decision.
+    /// How many crashes may lose a learned value that is not synced yet.
     crashes: u8,
     /// How many responses may be delayed: 0 or 1.
     delays: u8,
@@ -115,15 +118,15 @@ struct Scenario {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct State {
     acceptors: PerNode<Acceptor>,
-    /// By number, from 1.
+    /// The fast-ballot proposals, indexed by their number from 1.
     offers: PerNode<Option<Offer>>,
-    /// By number, from 1.
+    /// The classic ballots, indexed by their number from 1.
     ballots: PerNode<Option<Classic>>,
-    /// The newest committed view.
+    /// The index of the newest committed configuration.
     view: u8,
-    /// The new acceptors that have reported the end of their copying. A wipe does not withdraw a report.
+    /// The new acceptors that have reported that they copied the old acceptors' state. They stay here even if wiped.
     done: Set,
-    delayed: Option<Answer>,
+    delayed: Option<Response>,
     delays: u8,
     wipes: u8,
     crashes: u8,
@@ -133,9 +136,9 @@ struct State {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Ballot {
-    /// By view.
+    /// The fast ballot of the configuration with this index.
     Fast(u8),
-    /// By number.
+    /// The classic ballot with this number.
     Classic(u8),
 }
 
@@ -150,13 +153,13 @@ struct Acceptor {
     view: u8,
     incarnations: Incarnations,
     votes: Votes,
-    /// The durable votes, while a crash could lose the decision.
+    /// The state on disk while a learned value is not synced yet; a crash reverts to it.
     synced: Option<Votes>,
     is_recovering: bool,
-    /// Whether it has copied enough in this view to offer.
+    /// Whether it has copied the state of enough acceptors in this configuration to use the fast ballot.
     is_complete: bool,
-    /// The acceptors that have answered in this view, for a recovery or for copying.
-    answered: Set,
+    /// The acceptors that have sent it their state in this configuration, for a recovery or a handoff.
+    responded: Set,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -166,11 +169,11 @@ enum Votes {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct Answer {
+struct Response {
     from: NodeId,
     to: NodeId,
     view: u8,
-    /// Includes the incarnation that asked.
+    /// The responder's crash vector, which includes the requester's incarnation.
     incarnations: Incarnations,
     votes: Votes,
 }
@@ -191,7 +194,7 @@ struct Classic {
     voters: Set,
     /// The proposal that each voter reported in its promise.
     reported: PerNode<Option<Proposal>>,
-    /// `None` in phase 1.
+    /// The value proposed in phase 2; `None` in phase 1.
     value: Option<bool>,
     has_succeeded: bool,
 }
@@ -204,9 +207,9 @@ enum Action {
     Accept { ballot: u8, to: NodeId },
     Commit { proposal: Proposal, to: NodeId },
     NextView,
-    Ask { node: NodeId, view: u8, source: NodeId },
-    DelayAnswer { node: NodeId, view: u8, source: NodeId },
-    DeliverAnswer,
+    Fetch { node: NodeId, view: u8, source: NodeId },
+    DelayResponse { node: NodeId, view: u8, source: NodeId },
+    DeliverResponse,
     Crash(NodeId),
     Wipe(NodeId),
 }
@@ -222,13 +225,13 @@ impl Model for Scenario {
     fn actions(&self, state: &State, actions: &mut Vec<Action>) {
         self.proposer_actions(state, actions);
         actions.extend((state.view < self.last_view()).then_some(Action::NextView));
-        actions.extend(state.delayed.map(|_| Action::DeliverAnswer));
+        actions.extend(state.delayed.map(|_| Action::DeliverResponse));
         for node in self.nodes() {
             for view in state.acceptors[node].view..=state.view {
                 for source in self.sources(state, node, view) {
-                    actions.push(Action::Ask { node, view, source });
+                    actions.push(Action::Fetch { node, view, source });
                     let may_delay = state.delays < self.delays && source != node;
-                    actions.extend(may_delay.then_some(Action::DelayAnswer { node, view, source }));
+                    actions.extend(may_delay.then_some(Action::DelayResponse { node, view, source }));
                 }
             }
             actions.extend(state.acceptors[node].synced.map(|_| Action::Crash(node)));
@@ -266,7 +269,8 @@ impl Model for Scenario {
         );
         let is_joint_fast = self.relaxation == Some(Relaxation::OffersInJointView);
         expect(is_joint_fast, "a joint view chooses in its fast ballot", |_, state| state.has_chosen_fast_in(1));
-        // The first offer and the first classic ballot have different values of their own.
+        // Left to themselves, fast proposal 1 and classic ballot 1 propose different values, so equality shows
+        // adoption.
         expect(self.offers > 0 && self.ballots > 0, "a classic ballot adopts a fast choice", |_, state| {
             state.offers[1].is_some_and(|offer| offer.has_succeeded)
                 && state.ballots[1].is_some_and(|ballot| ballot.value == Some(offered_value(1)))
@@ -288,7 +292,7 @@ impl Scenario {
         self.views.len() as u8 - 1
     }
 
-    fn has(&self, defect: Defect) -> bool {
+    fn has_bug(&self, defect: Defect) -> bool {
         self.defect == Some(defect)
     }
 
@@ -299,14 +303,14 @@ impl Scenario {
     /// The acceptors of a view's fast ballot, if it has one.
     fn fast_configuration(&self, view: u8) -> Option<Configuration> {
         let configuration = self.configuration(view);
-        if self.has(Defect::OffersToNewAcceptors) {
+        if self.has_bug(Defect::OffersToNewAcceptors) {
             return Some(Configuration { old: configuration.new, ..configuration });
         }
         (!configuration.is_joint() || self.relaxation == Some(Relaxation::OffersInJointView)).then_some(configuration)
     }
 
     fn fast_proposal(&self, offer: u8, view: u8) -> Proposal {
-        let ballot = Ballot::Fast(if self.has(Defect::BallotLacksView) { 0 } else { view });
+        let ballot = Ballot::Fast(if self.has_bug(Defect::BallotLacksView) { 0 } else { view });
         Proposal { ballot, value: offered_value(offer) }
     }
 
@@ -368,7 +372,7 @@ impl Scenario {
             }
             Action::Crash(node) => {
                 let acceptor = Some(&mut state.acceptors[node]).filter(|_| state.crashes < self.crashes)?;
-                (acceptor.votes, acceptor.is_complete, acceptor.answered) =
+                (acceptor.votes, acceptor.is_complete, acceptor.responded) =
                     (acceptor.synced.take()?, false, Set::EMPTY);
                 state.crashes += 1;
             }
@@ -378,28 +382,28 @@ impl Scenario {
                 state.acceptors[node] = wiped;
                 state.wipes += 1;
             }
-            Action::Ask { node, view, source } => {
-                let answer = state.ask(node, view, source)?;
-                self.take_answer(state, answer);
+            Action::Fetch { node, view, source } => {
+                let response = state.fetch(node, view, source)?;
+                self.on_response(state, response);
             }
-            Action::DelayAnswer { node, view, source } => {
-                state.delayed = Some(state.ask(node, view, source)?);
+            Action::DelayResponse { node, view, source } => {
+                state.delayed = Some(state.fetch(node, view, source)?);
                 state.delays += 1;
             }
-            Action::DeliverAnswer => {
-                let answer = state.delayed.take()?;
-                self.take_answer(state, answer);
+            Action::DeliverResponse => {
+                let response = state.delayed.take()?;
+                self.on_response(state, response);
             }
         }
         Some(())
     }
 
-    /// Rule 2.
+    /// Starts a fast-ballot proposal, if the proposer is up to date and has neither promised nor voted (rule 2).
     fn propose(&self, state: &mut State, number: u8, view: u8, by: NodeId) -> Option<()> {
         let proposer = &mut state.acceptors[by];
-        proposer.adopt(view);
-        let is_complete = view == 0 || proposer.is_complete || self.has(Defect::IncompleteProposer);
-        let is_blank = proposer.votes == Votes::NONE || self.has(Defect::ProposerIgnoresState);
+        proposer.enter_view(view);
+        let is_complete = view == 0 || proposer.is_complete || self.has_bug(Defect::IncompleteProposer);
+        let is_blank = proposer.votes == Votes::NONE || self.has_bug(Defect::ProposerIgnoresState);
         if proposer.is_recovering || proposer.view != view || !is_blank || !is_complete {
             return None;
         }
@@ -411,34 +415,34 @@ impl Scenario {
         Some(())
     }
 
-    /// Rules 3 and 4: an acceptor handles an offer, and the proposer counts the vote.
+    /// An acceptor handles a fast-ballot proposal, and the proposer counts the vote (rules 3 and 4).
     fn vote_fast(&self, state: &mut State, number: u8, to: NodeId) -> Option<()> {
         let (offer, acceptor) = (state.offers[number].as_mut()?, &mut state.acceptors[to]);
         let (proposal, members) =
             (self.fast_proposal(number, offer.view), self.fast_configuration(offer.view)?.nodes());
         let Votes::Open { promised, accepted, is_inherited } = acceptor.votes else { return None };
-        let is_blank = accepted.is_none() && (promised.is_none() || self.has(Defect::OfferIgnoresPromise));
+        let is_blank = accepted.is_none() && (promised.is_none() || self.has_bug(Defect::OfferIgnoresPromise));
         let is_repeated = (promised, accepted) == (Some(proposal.ballot), Some(proposal))
             && (!is_inherited || self.relaxation == Some(Relaxation::InheritedVotes));
-        let is_stale = acceptor.view > offer.view && !self.has(Defect::OfferIgnoresNewView);
+        let is_stale = acceptor.view > offer.view && !self.has_bug(Defect::OfferIgnoresNewView);
         if acceptor.is_recovering || is_stale || !(is_blank || is_repeated) {
             return None;
         }
-        acceptor.adopt(offer.view);
+        acceptor.enter_view(offer.view);
         acceptor.votes.accept(proposal);
         if offer.has_succeeded {
             return Some(());
         }
-        if self.has(Defect::OfferSurvivesWipe) {
+        if self.has_bug(Defect::OfferSurvivesWipe) {
             let renewed = offer.incarnations.merge(&acceptor.incarnations);
             offer.voters = offer.voters.select(|node| !renewed.contains(node));
         }
         let is_renewed = |node: NodeId| acceptor.incarnations[node] > offer.incarnations[node];
-        if members.iter().any(is_renewed) && !self.has(Defect::WipedVotesCount) {
+        if members.iter().any(is_renewed) && !self.has_bug(Defect::WipedVotesCount) {
             return Some(());
         }
         offer.voters = offer.voters.with(to);
-        if offer.voters == members || (self.has(Defect::MajoritySuffices) && offer.voters.is_majority_of(members)) {
+        if offer.voters == members || (self.has_bug(Defect::MajoritySuffices) && offer.voters.is_majority_of(members)) {
             *offer = Offer { view: offer.view, has_succeeded: true, ..Offer::default() };
             state.choose(proposal.value);
         }
@@ -448,10 +452,10 @@ impl Scenario {
     /// An acceptor handles the request of a classic ballot's present phase, and the proposer counts the response.
     fn vote_classic(&self, state: &mut State, number: u8, to: NodeId, on_tie: bool) -> Option<()> {
         let (ballot, acceptor) = (state.ballots[number].as_mut()?, &mut state.acceptors[to]);
-        if acceptor.is_recovering || !self.grant(&mut acceptor.votes, Ballot::Classic(number), ballot.value) {
+        if acceptor.is_recovering || !self.try_vote(&mut acceptor.votes, Ballot::Classic(number), ballot.value) {
             return None;
         }
-        acceptor.adopt(ballot.view);
+        acceptor.enter_view(ballot.view);
         if ballot.has_succeeded || acceptor.view > ballot.view {
             return Some(());
         }
@@ -459,12 +463,13 @@ impl Scenario {
             (ballot.voters, ballot.reported[renewed]) = (ballot.voters.without(renewed), None);
         }
         ballot.voters = ballot.voters.with(to);
-        // A later vote brings its own incarnation. Clearing these merges states that differ in nothing else.
+        // Clear the incarnations of non-voters, to reduce the state space: a later vote carries its incarnation
+        // anyway.
         for node in self.nodes().select(|node| !ballot.voters.contains(node)) {
             ballot.incarnations[node] = 0;
         }
         if ballot.value.is_none() {
-            ballot.reported[to] = self.report(acceptor.votes);
+            ballot.reported[to] = self.reported_vote(acceptor.votes);
         }
         if self.configuration(ballot.view).is_quorum(ballot.voters) {
             let highest = ballot.reported.values().flatten().max_by_key(|seen| (seen.ballot, seen.value == on_tie));
@@ -479,12 +484,12 @@ impl Scenario {
     }
 
     /// Promises a classic ballot, or accepts its value if there is one. Returns false if the acceptor refuses.
-    fn grant(&self, votes: &mut Votes, ballot: Ballot, value: Option<bool>) -> bool {
+    fn try_vote(&self, votes: &mut Votes, ballot: Ballot, value: Option<bool>) -> bool {
         match (&mut *votes, value) {
             (Votes::Learned(learned), None) => return ballot > learned.ballot,
             (Votes::Learned(learned), Some(value)) => {
                 return value == learned.value
-                    && (ballot >= learned.ballot || self.has(Defect::LearnedAcceptsLowerBallot));
+                    && (ballot >= learned.ballot || self.has_bug(Defect::LearnedAcceptsLowerBallot));
             }
             (Votes::Open { promised, .. }, _) if *promised > Some(ballot) => return false,
             (Votes::Open { promised, .. }, None) => *promised = Some(ballot),
@@ -494,14 +499,14 @@ impl Scenario {
     }
 
     /// The proposal that a promise reports.
-    fn report(&self, votes: Votes) -> Option<Proposal> {
+    fn reported_vote(&self, votes: Votes) -> Option<Proposal> {
         match votes {
             Votes::Open { accepted, .. } => accepted,
-            Votes::Learned(learned) => (!self.has(Defect::LearnedReportsNothing)).then_some(learned),
+            Votes::Learned(learned) => (!self.has_bug(Defect::LearnedReportsNothing)).then_some(learned),
         }
     }
 
-    /// The acceptors that a node still queries, if it is in `view` or enters it.
+    /// The acceptors whose state `node` still has to request in the configuration `view`.
     fn sources(&self, state: &State, node: NodeId, view: u8) -> Set {
         let (acceptor, configuration) = (&state.acceptors[node], self.configuration(view));
         if acceptor.is_recovering {
@@ -509,67 +514,67 @@ impl Scenario {
         }
         let (mut sources, alone) = (Set::EMPTY, Set::of(&[node]));
         let mut is_enough_alone = false;
-        if self.is_taking_over(state, node, view) {
+        if self.needs_handoff(state, node, view) {
             sources = configuration.old;
             is_enough_alone = alone.intersects_every_majority_of(configuration.old);
         }
-        if let Some(fast) = self.incomplete_in(state, node, view) {
+        if let Some(fast) = self.pending_sources(state, node, view) {
             sources = sources | fast.nodes();
             is_enough_alone |= fast.is_covered_by(alone);
         }
-        // A node that copies counts itself with any answer.
+        // A node's own state is counted with any response, so it queries itself only if it needs no other acceptor.
         if is_enough_alone { sources } else { sources.without(node) }
     }
 
-    /// Whether a node still has to copy for the handoff of this view.
-    fn is_taking_over(&self, state: &State, node: NodeId, view: u8) -> bool {
+    /// Whether `node` is a new acceptor that has yet to copy the old acceptors' state.
+    fn needs_handoff(&self, state: &State, node: NodeId, view: u8) -> bool {
         let configuration = self.configuration(view);
         view == state.view && configuration.is_joint() && configuration.new.contains(node) && !state.done.contains(node)
     }
 
-    /// The acceptors from which a node still has to copy before it may offer in this view.
-    fn incomplete_in(&self, state: &State, node: NodeId, view: u8) -> Option<Configuration> {
+    /// The acceptors whose state `node` must copy before it may use the fast ballot; `None` if it has nothing to copy.
+    fn pending_sources(&self, state: &State, node: NodeId, view: u8) -> Option<Configuration> {
         let acceptor = &state.acceptors[node];
         let is_complete =
-            view == 0 || (acceptor.view == view && acceptor.is_complete) || self.has(Defect::IncompleteProposer);
+            view == 0 || (acceptor.view == view && acceptor.is_complete) || self.has_bug(Defect::IncompleteProposer);
         self.fast_configuration(view).filter(|fast| !is_complete && fast.nodes().contains(node))
     }
 
-    fn take_answer(&self, state: &mut State, mut answer: Answer) {
-        let (node, view, configuration) = (answer.to, answer.view, self.configuration(answer.view));
+    fn on_response(&self, state: &mut State, mut response: Response) {
+        let (node, view, configuration) = (response.to, response.view, self.configuration(response.view));
         let acceptor = &mut state.acceptors[node];
-        if [answer.from, node].iter().any(|&end| answer.incarnations[end] < acceptor.incarnations[end]) {
+        if [response.from, node].iter().any(|&end| response.incarnations[end] < acceptor.incarnations[end]) {
             return;
         }
-        acceptor.read_header(view, &answer.incarnations);
-        // Rule 5.
-        if let Votes::Open { accepted, .. } = &mut answer.votes
+        acceptor.read_header(view, &response.incarnations);
+        // Rule 5: only acceptors copy fast-ballot votes.
+        if let Votes::Open { accepted, .. } = &mut response.votes
             && !configuration.nodes().contains(node)
-            && !self.has(Defect::NonMemberInherits)
+            && !self.has_bug(Defect::NonMemberInherits)
         {
             accepted.take_if(|accepted| matches!(accepted.ballot, Ballot::Fast(_)));
         }
-        // An answer from an older view is inherited too, but does not count.
-        acceptor.inherit(answer.votes, self.has(Defect::InheritsWithoutSync));
+        // State from an older configuration is merged too, but its sender does not count towards the quorum.
+        acceptor.inherit(response.votes, self.has_bug(Defect::InheritsWithoutSync));
         if view < acceptor.view {
             return;
         }
-        acceptor.answered = acceptor.answered.with(answer.from);
+        acceptor.responded = acceptor.responded.with(response.from);
         if acceptor.is_recovering {
-            if configuration.is_covered_by(acceptor.answered) {
-                (acceptor.is_recovering, acceptor.answered) = (false, Set::EMPTY);
+            if configuration.is_covered_by(acceptor.responded) {
+                (acceptor.is_recovering, acceptor.responded) = (false, Set::EMPTY);
             }
             return;
         }
-        let copied = acceptor.answered.with(node);
-        if self.is_taking_over(state, node, view) && copied.intersects_every_majority_of(configuration.old) {
+        let copied = acceptor.responded.with(node);
+        if self.needs_handoff(state, node, view) && copied.intersects_every_majority_of(configuration.old) {
             state.done = state.done.with(node);
         }
-        if self.incomplete_in(state, node, view).is_some_and(|fast| fast.is_covered_by(copied)) {
+        if self.pending_sources(state, node, view).is_some_and(|fast| fast.is_covered_by(copied)) {
             state.acceptors[node].is_complete = true;
         }
         if self.sources(state, node, view) == Set::EMPTY {
-            state.acceptors[node].answered = Set::EMPTY;
+            state.acceptors[node].responded = Set::EMPTY;
         }
     }
 
@@ -577,10 +582,10 @@ impl Scenario {
         let Some(chosen) = state.chosen else { return true };
         let configuration = self.configuration(state.view);
         let intact = configuration.nodes().select(|node| !state.acceptors[node].is_recovering);
-        let report = |node: NodeId| self.report(state.acceptors[node].votes);
-        let ballot = |node: NodeId| report(node).map(|reported| reported.ballot);
+        let report = |node: NodeId| self.reported_vote(state.acceptors[node].votes);
+        let ballot = |node: NodeId| reported_vote(node).map(|reported| reported.ballot);
         intact.iter().all(|highest| {
-            report(highest).is_some_and(|reported| reported.value == chosen)
+            reported_vote(highest).is_some_and(|reported| reported.value == chosen)
                 || !configuration.is_quorum(intact.select(|node| ballot(node) <= ballot(highest)))
         })
     }
@@ -591,14 +596,14 @@ fn offered_value(offer: u8) -> bool {
 }
 
 impl State {
-    /// Delivers the request of `node`, which carries its view and incarnations, and returns the answer.
-    fn ask(&mut self, node: NodeId, view: u8, source: NodeId) -> Option<Answer> {
-        self.acceptors[node].adopt(view);
+    /// Delivers a state request from `node` to `source`, and returns the response; `None` if `source` is recovering.
+    fn fetch(&mut self, node: NodeId, view: u8, source: NodeId) -> Option<Response> {
+        self.acceptors[node].enter_view(view);
         let asking = self.acceptors[node];
         let acceptor = Some(&mut self.acceptors[source]).filter(|acceptor| !acceptor.is_recovering)?;
         acceptor.read_header(asking.view, &asking.incarnations);
         let Acceptor { view, incarnations, votes, .. } = *acceptor;
-        Some(Answer { from: source, to: node, view, incarnations, votes })
+        Some(Response { from: source, to: node, view, incarnations, votes })
     }
 
     fn choose(&mut self, value: bool) {
@@ -611,7 +616,7 @@ impl State {
 }
 
 impl Acceptor {
-    /// Rule 7: the result is durable, unless it is a decision that `may_be_lost`.
+    /// Merges a peer's state and syncs it (rule 7). With `may_be_lost`, a learned value stays unsynced.
     fn inherit(&mut self, peer: Votes, may_be_lost: bool) {
         if !may_be_lost {
             self.synced = None;
@@ -622,16 +627,16 @@ impl Acceptor {
     }
 
     fn read_header(&mut self, view: u8, incarnations: &Incarnations) {
-        self.adopt(view);
+        self.enter_view(view);
         for renewed in self.incarnations.merge(incarnations) {
-            self.answered = self.answered.without(renewed);
+            self.responded = self.responded.without(renewed);
         }
     }
 
-    /// A newer view restarts copying and recovery.
-    fn adopt(&mut self, view: u8) {
+    /// Moves to `view` if it is newer, which restarts any handoff or recovery in progress.
+    fn enter_view(&mut self, view: u8) {
         if view > self.view {
-            (self.view, self.answered, self.is_complete) = (view, Set::EMPTY, false);
+            (self.view, self.responded, self.is_complete) = (view, Set::EMPTY, false);
         }
     }
 }
@@ -651,7 +656,8 @@ impl Votes {
         *promised = peer_promised.max(*promised);
         let ballot = peer_accepted.map(|proposal| proposal.ballot);
         if ballot > accepted.map(|proposal| proposal.ballot) {
-            // Only offers depend on the flag. Leaving it unset otherwise merges states.
+            // Only the fast ballot reads `is_inherited`, so it stays unset for other ballots, to reduce the state
+            // space.
             (*accepted, *is_inherited) = (peer_accepted, matches!(ballot, Some(Ballot::Fast(_))));
         }
     }
@@ -692,22 +698,22 @@ const ONE_OF_TWO_RETURNS: Scenario = fast(&[&[1, 2], &[1], &[1], &[1, 2], &[1, 2
 const ONE_OF_THREE_RETURNS: Scenario = fast(&[&[1, 2, 3], &[1, 2], &[1, 2], &[1, 2, 3], &[1, 2, 3]]);
 
 #[test]
-fn three_acceptors_with_a_wipe_and_learners() {
+fn three_acceptors_are_safe_with_a_wipe_and_learners() {
     verify(Scenario { wipes: 1, crashes: 1, faulty: &[1], learners: &[1, 2], ..THREE });
 }
 
 #[test]
-fn three_acceptors_with_two_wipes_and_a_late_answer() {
+fn three_acceptors_are_safe_with_two_wipes_and_a_late_response() {
     verify(Scenario { ballots: 0, wipes: 2, delays: 1, faulty: &[1, 2], ..THREE });
 }
 
 #[test]
-fn four_acceptors_with_two_wipes() {
+fn four_acceptors_are_safe_with_two_wipes() {
     verify(FOUR_WITH_TWO_WIPES);
 }
 
 #[test]
-fn three_classic_ballots_with_learners() {
+fn three_classic_ballots_are_safe_with_learners() {
     verify(Scenario { wipes: 1, crashes: 1, faulty: &[1], ..CLASSIC_WITH_LEARNERS });
 }
 
@@ -737,47 +743,47 @@ fn one_of_three_acceptors_is_removed_and_added_again() {
 }
 
 #[test]
-fn acceptors_jump_to_a_disjoint_set() {
+fn replacing_all_acceptors_at_once_is_safe() {
     verify(Scenario { ballots: 2, offers: 1, ..JUMP });
 }
 
 #[test]
 #[ignore = "large"]
-fn return_to_three_acceptors_with_a_wipe() {
+fn readding_one_of_three_acceptors_is_safe_with_a_wipe() {
     verify(Scenario { ballots: 0, wipes: 1, ..ONE_OF_THREE_RETURNS });
 }
 
 #[test]
 #[ignore = "large"]
-fn return_to_two_acceptors_with_two_wipes_and_a_late_answer() {
+fn readding_an_acceptor_is_safe_with_two_wipes_and_a_late_response() {
     verify(Scenario { ballots: 0, wipes: 2, delays: 1, ..ONE_OF_TWO_RETURNS });
 }
 
 #[test]
 #[ignore = "large"]
-fn join_with_a_late_answer() {
+fn adding_an_acceptor_is_safe_with_a_late_response() {
     verify(Scenario { delays: 1, ..JOIN_AND_WIPE });
 }
 
 #[test]
 #[ignore = "large"]
-fn growth_with_a_wipe_and_a_classic_ballot() {
+fn adding_an_acceptor_is_safe_with_a_wipe_and_a_classic_ballot() {
     verify(Scenario { wipes: 1, faulty: &[1], ..GROW });
 }
 
 #[test]
 #[ignore = "large"]
-fn three_acceptors_with_two_classic_ballots_and_a_wipe() {
+fn three_acceptors_are_safe_with_two_classic_ballots_and_a_wipe() {
     verify(Scenario { ballots: 2, wipes: 1, faulty: &[1], learners: &[1], ..THREE });
 }
 
 #[test]
-fn offers_to_all_acceptors_of_a_joint_view_are_safe() {
+fn fast_ballot_among_all_acceptors_of_a_joint_configuration_is_safe() {
     verify(Scenario { relaxation: Some(Relaxation::OffersInJointView), ..ONE_OF_TWO_RETURNS });
 }
 
 #[test]
-fn votes_for_an_inherited_proposal_are_safe() {
+fn fast_vote_for_a_proposal_copied_from_a_peer_is_safe() {
     verify(Scenario {
         relaxation: Some(Relaxation::InheritedVotes),
         offers: 3,
@@ -794,32 +800,32 @@ fn majority_in_a_fast_ballot_chooses_two_values() {
 }
 
 #[test]
-fn offer_accepted_after_a_promise_chooses_two_values() {
+fn fast_vote_after_a_promise_chooses_two_values() {
     refute(Scenario { defect: Some(Defect::OfferIgnoresPromise), ..THREE });
 }
 
 #[test]
-fn incomplete_proposer_chooses_a_second_value() {
+fn fast_ballot_before_copying_peer_state_chooses_two_values() {
     refute(Scenario { defect: Some(Defect::IncompleteProposer), ..GROW });
 }
 
 #[test]
-fn proposer_with_state_chooses_a_second_value() {
+fn fast_ballot_by_a_node_that_already_voted_chooses_two_values() {
     refute(Scenario { defect: Some(Defect::ProposerIgnoresState), ..GROW });
 }
 
 #[test]
-fn vote_for_an_offer_of_an_older_view_chooses_two_values() {
+fn fast_vote_in_an_older_configuration_chooses_two_values() {
     refute(Scenario { defect: Some(Defect::OfferIgnoresNewView), ..JUMP });
 }
 
 #[test]
-fn fast_ballot_without_its_view_chooses_two_values() {
+fn sharing_one_fast_ballot_across_configurations_chooses_two_values() {
     refute(Scenario { defect: Some(Defect::BallotLacksView), ..ONE_OF_TWO_RETURNS });
 }
 
 #[test]
-fn offer_to_the_new_acceptors_of_a_joint_view_chooses_a_second_value() {
+fn fast_ballot_among_only_the_new_acceptors_chooses_two_values() {
     refute(Scenario { defect: Some(Defect::OffersToNewAcceptors), ..fast(&[&[1], &[1, 2], &[1, 2]]) });
 }
 
@@ -829,27 +835,27 @@ fn vote_of_a_wiped_acceptor_chooses_two_values() {
 }
 
 #[test]
-fn offer_that_survives_a_wipe_loses_the_chosen_value() {
+fn continuing_a_fast_ballot_after_a_wipe_loses_the_chosen_value() {
     refute(Scenario { defect: Some(Defect::OfferSurvivesWipe), violated: DURABILITY, ..FOUR_WITH_TWO_WIPES });
 }
 
 #[test]
-fn non_member_that_inherits_a_fast_acceptance_loses_the_chosen_value() {
+fn copying_a_fast_vote_to_a_non_member_loses_the_chosen_value() {
     refute(Scenario { defect: Some(Defect::NonMemberInherits), violated: DURABILITY, ..JOIN_AND_WIPE });
 }
 
 #[test]
-fn learned_acceptor_that_reports_nothing_chooses_a_second_value() {
+fn promise_that_omits_the_learned_value_chooses_two_values() {
     refute(Scenario { defect: Some(Defect::LearnedReportsNothing), ballots: 2, ..CLASSIC_WITH_LEARNERS });
 }
 
 #[test]
-fn learned_acceptor_that_accepts_a_lower_ballot_loses_the_chosen_value() {
+fn accepting_a_lower_ballot_after_learning_loses_the_chosen_value() {
     refute(Scenario { defect: Some(Defect::LearnedAcceptsLowerBallot), violated: DURABILITY, ..CLASSIC_WITH_LEARNERS });
 }
 
 #[test]
-fn decision_inherited_without_a_sync_chooses_a_second_value() {
+fn not_syncing_a_copied_decision_chooses_two_values() {
     refute(Scenario { defect: Some(Defect::InheritsWithoutSync), ..JUMP });
 }
 
@@ -870,15 +876,15 @@ fn replay(scenario: Scenario, defect: Defect, steps: &[&[Action]]) {
 }
 
 #[test]
-fn offer_that_survives_a_wipe_chooses_two_values() {
-    let ask = |node, source| Action::Ask { node, view: 0, source };
+fn continuing_a_fast_ballot_after_a_wipe_chooses_two_values() {
+    let fetch = |node, source| Action::Fetch { node, view: 0, source };
     let steps: &[&[Action]] = &[
         &[Action::Propose { offer: 1, view: 0, by: 3 }, Action::Offer { offer: 1, to: 1 }],
         &[Action::Propose { offer: 2, view: 0, by: 2 }, Action::Offer { offer: 2, to: 2 }],
         // Node 1 inherits the second value, and node 2 loses both that value and the new incarnation of node 1.
-        &[Action::Wipe(1), ask(1, 2), Action::Wipe(2), ask(2, 3), ask(2, 4)],
+        &[Action::Wipe(1), fetch(1, 2), Action::Wipe(2), fetch(2, 3), fetch(2, 4)],
         &[2, 3, 4].map(|to| Action::Offer { offer: 1, to }),
-        &[ask(1, 3), ask(1, 4)],
+        &[fetch(1, 3), fetch(1, 4)],
         &[1, 2, 3].map(|to| Action::Prepare { ballot: 1, view: 0, to, on_tie: true }),
         &[1, 2, 3].map(|to| Action::Accept { ballot: 1, to }),
     ];
@@ -886,15 +892,15 @@ fn offer_that_survives_a_wipe_chooses_two_values() {
 }
 
 #[test]
-fn non_member_that_inherits_a_fast_acceptance_chooses_two_values() {
-    let ask = |node, view, source| Action::Ask { node, view, source };
+fn copying_a_fast_vote_to_a_non_member_chooses_two_values() {
+    let fetch = |node, view, source| Action::Fetch { node, view, source };
     let steps: &[&[Action]] = &[
         &[Action::Propose { offer: 2, view: 0, by: 1 }, Action::Offer { offer: 2, to: 1 }],
         // Node 3 joins and inherits the value, which node 1 then loses.
-        &[Action::Wipe(3), ask(3, 0, 1), Action::Wipe(1), ask(1, 0, 2)],
+        &[Action::Wipe(3), fetch(3, 0, 1), Action::Wipe(1), fetch(1, 0, 2)],
         &[Action::Propose { offer: 1, view: 0, by: 2 }],
         &[1, 2].map(|to| Action::Offer { offer: 1, to }),
-        &[Action::NextView, ask(1, 1, 2), ask(3, 1, 2), Action::NextView],
+        &[Action::NextView, fetch(1, 1, 2), fetch(3, 1, 2), Action::NextView],
         &[2, 3].map(|to| Action::Prepare { ballot: 1, view: 2, to, on_tie: true }),
         &[2, 3].map(|to| Action::Accept { ballot: 1, to }),
     ];
@@ -902,7 +908,7 @@ fn non_member_that_inherits_a_fast_acceptance_chooses_two_values() {
 }
 
 #[test]
-fn learned_acceptor_that_accepts_a_lower_ballot_chooses_two_values() {
+fn accepting_a_lower_ballot_after_learning_chooses_two_values() {
     let prepare = |ballot, nodes: [NodeId; 3]| nodes.map(|to| Action::Prepare { ballot, view: 0, to, on_tie: false });
     let accept = |ballot, to| Action::Accept { ballot, to };
     let commit =

@@ -1,6 +1,6 @@
 //! Forced recovery of the replicated log after a majority has lost state.
 //!
-//! 1. `recover --yes` marks a node that has lost state. Every member responds to it with what it holds, intact or not.
+//! 1. `recover --yes` marks a node that has lost state. Every member sends it its promise and log, intact or not.
 //! 2. If ordinary readmission is impossible and all other members have responded, the node adopts the best log, its own
 //!    included, and the highest promise, at least that log's epoch. It moves to the successor of the cluster ID.
 //! 3. It votes once all other members have acknowledged that ID.
@@ -24,16 +24,17 @@ use crate::{refute, verify};
 const AGREEMENT: &str = "one cluster ID has one history";
 const SURVIVAL: &str = "a committed entry survives while a disk holds it";
 
-/// A wrong rule that replaces one of the design.
+/// A deliberate bug, for which the model checker must find a counterexample.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Defect {
-    /// A marked node votes at once with what it has.
+    /// After `recover --yes` a node votes immediately, without fetching the state of its peers.
     VotesAtOnce,
-    /// A majority, including the marked node, suffices.
+    /// A forced recovery waits only for a majority, including the recovering node, instead of all members.
     MajoritySuffices,
-    /// Either command keeps the cluster ID.
+    /// `recover --yes` and `recover --new-cluster` keep the old cluster ID.
     KeepsId,
-    /// The node votes before the others have stored the successor ID, which can then be derived a second time.
+    /// The recovered node votes before its peers have stored the new cluster ID, so a second recovery can reuse that
+    /// ID.
     SkipsAnnouncement,
     /// The adopted promise may be below the epoch of the adopted log.
     PromiseBelowLog,
@@ -67,7 +68,7 @@ enum Loss {
     LastEntry,
 }
 
-/// The successor is the next number.
+/// A cluster ID. A forced recovery increments it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 struct ClusterId(u8);
 
@@ -97,10 +98,10 @@ struct Node {
 enum Role {
     #[default]
     Follower,
-    /// With the length that each follower has accepted.
+    /// Holds the log length that each follower has accepted.
     Leader(PerNode<u8>),
     Recovering(PerNode<Option<Report>>),
-    /// With the nodes that have acknowledged the successor ID.
+    /// Announces the new cluster ID; holds the nodes that have acknowledged it.
     Announcing(Set),
     /// The only member of a new cluster.
     Alone,
@@ -119,7 +120,7 @@ struct State {
     budget: Budget,
     /// The longest committed log of each cluster ID. No node reads this or the following fields.
     committed: [Log; FRESH_ID.0 as usize + 1],
-    /// The committed entries of which no fault has destroyed the last copy.
+    /// The committed entries that are still on at least one disk.
     surviving: Log,
     has_forked: bool,
     has_overwritten: bool,
@@ -127,7 +128,7 @@ struct State {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Action {
-    /// The node wins these votes, and appends the first entry of its epoch.
+    /// The node is elected by this quorum, and appends the first entry of its epoch.
     Elect(NodeId, Set),
     Write(NodeId),
     Replicate(NodeId, NodeId),
@@ -156,7 +157,7 @@ impl Model for Scenario {
             state.nodes[id] = Node { cluster: Some(ClusterId(0)), promised: Epoch(1, 1), ..Node::default() };
         }
         state.nodes[1].role = Role::Leader(PerNode::default());
-        self.wiped.iter().for_each(|id| state.lose(id, Loss::Disk));
+        self.wiped.iter().for_each(|id| state.lose_state(id, Loss::Disk));
         vec![state]
     }
 
@@ -220,17 +221,17 @@ impl Model for Scenario {
                 }
             }
             Action::Readmit(id) => state.nodes[id] = self.readmit(state.nodes[id])?,
-            Action::Force(id) => state.nodes[id] = self.force(id, state.nodes[id])?,
+            Action::Force(id) => state.nodes[id] = self.force_recovery(id, state.nodes[id])?,
             Action::NewCluster(id) => {
                 state.budget.new_clusters -= 1;
                 let node = &mut state.nodes[id];
-                node.cluster = Some(if self.has(Defect::KeepsId) { node.cluster? } else { FRESH_ID });
+                node.cluster = Some(if self.has_bug(Defect::KeepsId) { node.cluster? } else { FRESH_ID });
                 node.role = Role::Alone;
                 state.commit(id);
             }
             Action::Lose(id, loss) => {
                 state.budget.losses -= 1;
-                state.lose(id, loss);
+                state.lose_state(id, loss);
             }
         }
         (state != *before).then_some(state)
@@ -238,8 +239,9 @@ impl Model for Scenario {
 
     fn properties(&self) -> Vec<Property<Self>> {
         let agreement = Property::always(AGREEMENT, |_, state: &State| !state.has_forked);
-        let survival =
-            Property::always(SURVIVAL, |_, state: &State| !state.has_overwritten && state.held() == state.surviving);
+        let survival = Property::always(SURVIVAL, |_, state: &State| {
+            !state.has_overwritten && state.durable_prefix() == state.surviving
+        });
         let commits = Property::sometimes("a commit under a new ID", |_, state: &State| {
             state.committed[1..].iter().any(|log| log.len > 0)
         });
@@ -252,7 +254,7 @@ impl Model for Scenario {
 }
 
 impl Scenario {
-    fn has(&self, defect: Defect) -> bool {
+    fn has_bug(&self, defect: Defect) -> bool {
         self.defect == Some(defect)
     }
 
@@ -286,7 +288,7 @@ impl Scenario {
         })
     }
 
-    fn force(&self, id: NodeId, node: Node) -> Option<Node> {
+    fn force_recovery(&self, id: NodeId, node: Node) -> Option<Node> {
         let Role::Recovering(reports) = node.role else { return None };
         let responded = reports.matching(Option::is_some).with(id);
         let suffice = match self.defect {
@@ -298,17 +300,19 @@ impl Scenario {
             return None;
         }
         let mut node = reports.values().flatten().copied().fold(node, Node::adopt);
-        if !self.has(Defect::PromiseBelowLog) {
+        if !self.has_bug(Defect::PromiseBelowLog) {
             node.promised = node.promised.max(node.log.rank().0);
         }
-        node.cluster = Some(ClusterId(node.cluster?.0 + u8::from(!self.has(Defect::KeepsId))));
-        node.role = if self.has(Defect::SkipsAnnouncement) { Role::Follower } else { Role::Announcing(Set::of(&[id])) };
+        node.cluster = Some(ClusterId(node.cluster?.0 + u8::from(!self.has_bug(Defect::KeepsId))));
+        node.role =
+            if self.has_bug(Defect::SkipsAnnouncement) { Role::Follower } else { Role::Announcing(Set::of(&[id])) };
         Some(node)
     }
 }
 
 impl State {
-    /// Delivers the headers of a request and of its response or refusal. Returns whether both count.
+    /// Exchanges cluster IDs and incarnations, as a request and its response do. Returns whether both nodes accept the
+    /// message.
     fn exchange(&mut self, from: NodeId, to: NodeId) -> bool {
         let is_handled = self.read_header(from, to);
         self.read_header(to, from) && is_handled
@@ -373,7 +377,7 @@ impl State {
         }
     }
 
-    fn lose(&mut self, id: NodeId, loss: Loss) {
+    fn lose_state(&mut self, id: NodeId, loss: Loss) {
         let node = &mut self.nodes[id];
         let incarnation = node.incarnations[id] + 1;
         match loss {
@@ -382,11 +386,11 @@ impl State {
             Loss::LastEntry => node.log = node.log.prefix(node.log.len.saturating_sub(1)),
         }
         (node.incarnations[id], node.role) = (incarnation, Role::Recovering(PerNode::default()));
-        self.surviving = self.held();
+        self.surviving = self.durable_prefix();
     }
 
-    /// The part of the surviving entries that some disk holds.
-    fn held(&self) -> Log {
+    /// The longest prefix of `surviving` that is on some disk.
+    fn durable_prefix(&self) -> Log {
         self.surviving.prefix(self.nodes.values().map(|node| node.log.shared_len(self.surviving)).fold(0, u8::max))
     }
 }
@@ -424,7 +428,7 @@ impl Log {
         self.entries().iter().zip(other.entries()).take_while(|(a, b)| a == b).count() as u8
     }
 
-    /// Becomes the longer of the two logs. Returns whether they agree.
+    /// Replaces this log with `other` if that extends it. Returns whether one is a prefix of the other.
     fn extend_to(&mut self, other: Self) -> bool {
         let shared = self.shared_len(other);
         if shared == self.len {
@@ -450,7 +454,7 @@ const TWO_LOSSES: Scenario = Scenario {
     defect: None,
 };
 
-/// A part of [`TWO_LOSSES`] in which counterexamples are found sooner.
+/// [`TWO_LOSSES`] with only nodes 1 and 2 wiped, so that counterexamples are found sooner.
 const NODE_3_SURVIVES: Scenario = Scenario { faulty: Set::up_to(2), losses: &[Loss::Disk], ..TWO_LOSSES };
 
 const TWO_RECOVERIES: Scenario =
@@ -460,52 +464,52 @@ const NEW_CLUSTER: Scenario =
     Scenario { budget: Budget { losses: 1, new_clusters: 1, ..TWO_LOSSES.budget }, ..TWO_LOSSES };
 
 #[test]
-fn two_of_three_lose_state() {
+fn forced_recovery_is_safe_when_two_of_three_nodes_lose_state() {
     verify(TWO_LOSSES);
 }
 
 #[test]
-fn voting_at_once_outvotes_the_survivor() {
+fn voting_before_fetching_peer_state_loses_a_committed_entry() {
     refute(Scenario { defect: Some(Defect::VotesAtOnce), ..NODE_3_SURVIVES });
 }
 
 #[test]
-fn majority_of_responses_misses_the_survivor() {
+fn recovering_from_only_a_majority_loses_a_committed_entry() {
     refute(Scenario { defect: Some(Defect::MajoritySuffices), ..NODE_3_SURVIVES });
 }
 
 #[test]
-fn kept_id_has_two_histories() {
+fn keeping_the_cluster_id_after_forced_recovery_causes_split_brain() {
     refute(Scenario { defect: Some(Defect::KeepsId), ..NODE_3_SURVIVES });
 }
 
 #[test]
-fn promise_below_the_log_admits_a_deposed_leader() {
+fn promise_below_the_adopted_epoch_admits_a_deposed_leader() {
     refute(Scenario { defect: Some(Defect::PromiseBelowLog), losses: &[Loss::Promise], ..TWO_LOSSES });
 }
 
 #[test]
-fn majority_is_wiped_twice() {
+fn forced_recovery_is_safe_when_a_majority_is_wiped_twice() {
     verify(TWO_RECOVERIES);
 }
 
 #[test]
-fn unannounced_successor_has_two_histories() {
+fn skipping_the_recovery_announcement_causes_split_brain() {
     refute(Scenario { defect: Some(Defect::SkipsAnnouncement), ..TWO_RECOVERIES });
 }
 
 #[test]
-fn any_node_starts_a_new_cluster() {
+fn starting_a_new_cluster_from_any_node_is_safe() {
     verify(NEW_CLUSTER);
 }
 
 #[test]
-fn new_cluster_with_the_old_id_has_two_histories() {
+fn new_cluster_with_the_old_id_causes_split_brain() {
     refute(Scenario { defect: Some(Defect::KeepsId), ..NEW_CLUSTER });
 }
 
 #[test]
 #[ignore = "large"]
-fn all_three_lose_state() {
+fn forced_recovery_is_safe_when_all_three_nodes_lose_state() {
     verify(Scenario { wiped: Set::of(&[3]), ..TWO_LOSSES });
 }

@@ -1,14 +1,15 @@
 //! Handoff of the acceptors of one Paxos instance: "Paxos instances and registers" in `docs/concepts/membership.md`.
 //!
-//! The log is abstracted to a committed sequence of views, each a set of acceptors. A view that repeats its predecessor
-//! retires all other acceptors. Any other view but the first is joint with the last set that stood alone.
+//! The log is abstracted to a committed sequence of configurations (*views*), each a set of acceptors. A view that
+//! equals its predecessor completes a change, and retires all other acceptors. Any other view but the first is a joint
+//! configuration with the last non-joint view.
 //!
 //! | action | meaning | code, in `src/protocol` |
 //! |---|---|---|
 //! | `Prepare`, `Accept` | the two phases of a ballot, with the quorums of its view | `paxos` |
 //! | `NextView` | the leader commits a joint view, or retires the old acceptors | `strong/membership.rs` |
-//! | `Ask` | a new acceptor copies from an old one, or a wiped one recovers | `host/readmission.rs` |
-//! | `DelayAnswer`, `DeliverAnswer`, `Wipe` | faults | |
+//! | `Fetch` | a new acceptor copies from an old one, or a wiped one recovers | `host/readmission.rs` |
+//! | `DelayResponse`, `DeliverResponse`, `Wipe` | faults | |
 //!
 //! # Abstractions
 //!
@@ -30,28 +31,29 @@ use stateright::{Model, Property};
 use crate::quorum::{Configuration, Incarnations, NodeId, PerNode, Set};
 use crate::{refute, verify};
 
-/// At most one value is chosen.
+/// The safety property that at most one value is chosen.
 const AGREEMENT: &str = "agreement";
 /// Every quorum of the newest view would make a proposer adopt the chosen value.
 const DURABILITY: &str = "durability";
-/// If enough acceptors are intact to intersect every majority, all recover, the handoff ends, and a ballot succeeds.
+/// The liveness property: if the intact acceptors intersect every majority, then the wiped ones recover, the handoff
+/// completes, and a ballot succeeds.
 const PROGRESS: &str = "progress";
 
-/// A wrong rule that replaces one of the design.
+/// A deliberate bug, for which the model checker must find a counterexample.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Defect {
     /// The old acceptors are retired although the new ones have not copied their state.
     RetiresWithoutCopying,
-    /// A ballot goes on in its view when a response has a newer one.
+    /// A proposer keeps using its old configuration although a response reports a newer one.
     BallotIgnoresNewView,
-    /// A wiped acceptor recovers in the view before the newest committed one.
+    /// A wiped acceptor recovers using the previous configuration instead of the newest committed one.
     RecoversInStaleView,
 }
 
 #[derive(Clone, Copy)]
 struct Scenario {
     views: &'static [&'static [NodeId]],
-    /// At most 4.
+    /// The number of ballots: at most 4.
     ballots: u8,
     wipes: u8,
     /// How many responses may be delayed: 0 or 1.
@@ -64,13 +66,13 @@ struct Scenario {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct State {
     acceptors: PerNode<Acceptor>,
-    /// By number, from 1. The last one is reserved for the check of progress.
+    /// The ballots, indexed by their number from 1. The last is reserved for the liveness check.
     ballots: PerNode<Option<Ballot>>,
-    /// The newest committed view.
+    /// The index of the newest committed configuration.
     view: u8,
-    /// The new acceptors that have reported the end of their copying. A wipe does not withdraw a report.
+    /// The new acceptors that have reported that they copied the old acceptors' state. They stay here even if wiped.
     done: Set,
-    delayed: Option<Answer>,
+    delayed: Option<Response>,
     delays: u8,
     wipes: u8,
     chosen: Option<bool>,
@@ -83,16 +85,16 @@ struct Acceptor {
     incarnations: Incarnations,
     votes: Votes,
     is_recovering: bool,
-    /// The acceptors that have answered in this view, for a recovery or for copying.
-    answered: Set,
+    /// The acceptors that have sent it their state in this configuration, for a recovery or a handoff.
+    responded: Set,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-struct Answer {
+struct Response {
     from: NodeId,
     to: NodeId,
     view: u8,
-    /// Includes the incarnation that asked.
+    /// The responder's crash vector, which includes the requester's incarnation.
     incarnations: Incarnations,
     votes: Votes,
 }
@@ -112,7 +114,7 @@ struct Ballot {
     voters: Set,
     /// The proposal that each voter had accepted when it promised.
     reported: PerNode<Option<(u8, bool)>>,
-    /// `None` in phase 1.
+    /// The value proposed in phase 2; `None` in phase 1.
     value: Option<bool>,
     has_succeeded: bool,
 }
@@ -122,9 +124,9 @@ enum Action {
     Prepare { ballot: u8, view: u8, to: NodeId },
     Accept { ballot: u8, to: NodeId },
     NextView,
-    Ask { node: NodeId, source: NodeId },
-    DelayAnswer { node: NodeId, source: NodeId },
-    DeliverAnswer,
+    Fetch { node: NodeId, source: NodeId },
+    DelayResponse { node: NodeId, source: NodeId },
+    DeliverResponse,
     Wipe(NodeId),
 }
 
@@ -147,11 +149,11 @@ impl Model for Scenario {
             }
         }
         actions.push(Action::NextView);
-        actions.extend(state.delayed.map(|_| Action::DeliverAnswer));
+        actions.extend(state.delayed.map(|_| Action::DeliverResponse));
         for node in self.nodes() {
             for source in self.sources(state, node) {
-                actions.push(Action::Ask { node, source });
-                actions.extend((state.delays < self.delays).then_some(Action::DelayAnswer { node, source }));
+                actions.push(Action::Fetch { node, source });
+                actions.extend((state.delays < self.delays).then_some(Action::DelayResponse { node, source }));
             }
             actions.extend((state.wipes < self.wipes && self.faulty.contains(&node)).then_some(Action::Wipe(node)));
         }
@@ -228,24 +230,24 @@ impl Scenario {
                 state.acceptors[node] = wiped;
                 state.wipes += 1;
             }
-            Action::Ask { node, source } => {
-                let answer = state.ask(node, source)?;
-                self.take_answer(state, answer);
+            Action::Fetch { node, source } => {
+                let response = state.fetch(node, source)?;
+                self.on_response(state, response);
             }
-            Action::DelayAnswer { node, source } => {
-                state.delayed = Some(state.ask(node, source)?);
+            Action::DelayResponse { node, source } => {
+                state.delayed = Some(state.fetch(node, source)?);
                 state.delays += 1;
             }
             // A duplicate would change nothing, because merging is idempotent.
-            Action::DeliverAnswer => {
-                let answer = state.delayed.take()?;
-                self.take_answer(state, answer);
+            Action::DeliverResponse => {
+                let response = state.delayed.take()?;
+                self.on_response(state, response);
             }
         }
         Some(())
     }
 
-    /// The acceptors that a node still queries. A copying node counts itself.
+    /// The acceptors whose state `node` requests, for a recovery or a handoff. In a handoff they may include `node`.
     fn sources(&self, state: &State, node: NodeId) -> Set {
         let (acceptor, newest) = (&state.acceptors[node], self.configuration(state.view));
         if acceptor.is_recovering {
@@ -257,25 +259,25 @@ impl Scenario {
         }
     }
 
-    fn take_answer(&self, state: &mut State, answer: Answer) {
-        let (node, is_asked) = (answer.to, self.sources(state, answer.to).contains(answer.from));
+    fn on_response(&self, state: &mut State, response: Response) {
+        let (node, is_asked) = (response.to, self.sources(state, response.to).contains(response.from));
         let acceptor = &mut state.acceptors[node];
-        if [answer.from, node].iter().any(|&end| answer.incarnations[end] < acceptor.incarnations[end]) {
+        if [response.from, node].iter().any(|&end| response.incarnations[end] < acceptor.incarnations[end]) {
             return;
         }
-        acceptor.read_header(answer.view, &answer.incarnations);
-        if !is_asked || answer.view < acceptor.view {
+        acceptor.read_header(response.view, &response.incarnations);
+        if !is_asked || response.view < acceptor.view {
             return;
         }
-        acceptor.votes.merge(answer.votes);
-        acceptor.answered = acceptor.answered.with(answer.from);
+        acceptor.votes.merge(response.votes);
+        acceptor.responded = acceptor.responded.with(response.from);
         let configuration = self.configuration(acceptor.view);
         if acceptor.is_recovering {
-            if configuration.is_covered_by(acceptor.answered) {
-                (acceptor.is_recovering, acceptor.answered) = (false, Set::EMPTY);
+            if configuration.is_covered_by(acceptor.responded) {
+                (acceptor.is_recovering, acceptor.responded) = (false, Set::EMPTY);
             }
-        } else if acceptor.view == state.view && acceptor.answered.intersects_every_majority_of(configuration.old) {
-            acceptor.answered = Set::EMPTY;
+        } else if acceptor.view == state.view && acceptor.responded.intersects_every_majority_of(configuration.old) {
+            acceptor.responded = Set::EMPTY;
             state.done = state.done.with(node);
         }
     }
@@ -286,7 +288,7 @@ impl Scenario {
         if acceptor.is_recovering || acceptor.votes.promised > number {
             return None;
         }
-        acceptor.adopt(ballot.view);
+        acceptor.enter_view(ballot.view);
         acceptor.votes.merge(Votes { promised: number, accepted: ballot.value.map(|value| (number, value)) });
         if ballot.has_succeeded || (acceptor.view > ballot.view && self.defect != Some(Defect::BallotIgnoresNewView)) {
             return Some(());
@@ -295,7 +297,8 @@ impl Scenario {
             (ballot.voters, ballot.reported[renewed]) = (ballot.voters.without(renewed), None);
         }
         ballot.voters = ballot.voters.with(to);
-        // A later vote brings its own incarnation. Clearing these merges states that differ in nothing else.
+        // Clear the incarnations of non-voters, to reduce the state space: a later vote carries its incarnation
+        // anyway.
         self.nodes()
             .iter()
             .filter(|&node| !ballot.voters.contains(node))
@@ -330,11 +333,11 @@ impl Scenario {
         }
         let mut state = *state;
         for view in state.view..=self.last_view() {
-            // One round to recover, and one to copy.
+            // Two passes over the nodes: one for recovery, and one for the handoff.
             for node in [self.configuration(view).nodes(); 2].into_iter().flatten() {
-                state.acceptors[node].adopt(state.view);
+                state.acceptors[node].enter_view(state.view);
                 for source in self.sources(&state, node) {
-                    self.apply(&mut state, Action::Ask { node, source });
+                    self.apply(&mut state, Action::Fetch { node, source });
                 }
             }
             if !self.configuration(view).is_joint() {
@@ -351,16 +354,16 @@ impl Scenario {
 }
 
 impl State {
-    /// Delivers the request of `node`, which carries its view and incarnations, and returns the answer.
-    fn ask(&mut self, node: NodeId, source: NodeId) -> Option<Answer> {
+    /// Delivers a state request from `node` to `source`, and returns the response; `None` if `source` is recovering.
+    fn fetch(&mut self, node: NodeId, source: NodeId) -> Option<Response> {
         if !self.acceptors[node].is_recovering {
-            // It copies because it has applied the joint view.
-            self.acceptors[node].adopt(self.view);
+            // A node that copies state for a handoff has already applied the joint configuration.
+            self.acceptors[node].enter_view(self.view);
         }
         let asking = self.acceptors[node];
         let acceptor = Some(&mut self.acceptors[source]).filter(|acceptor| !acceptor.is_recovering)?;
         acceptor.read_header(asking.view, &asking.incarnations);
-        Some(Answer {
+        Some(Response {
             from: source,
             to: node,
             view: acceptor.view,
@@ -372,16 +375,16 @@ impl State {
 
 impl Acceptor {
     fn read_header(&mut self, view: u8, incarnations: &Incarnations) {
-        self.adopt(view);
+        self.enter_view(view);
         for renewed in self.incarnations.merge(incarnations) {
-            self.answered = self.answered.without(renewed);
+            self.responded = self.responded.without(renewed);
         }
     }
 
-    /// A newer view restarts copying and recovery.
-    fn adopt(&mut self, view: u8) {
+    /// Moves to `view` if it is newer, which restarts any handoff or recovery in progress.
+    fn enter_view(&mut self, view: u8) {
         if view > self.view {
-            (self.view, self.answered) = (view, Set::EMPTY);
+            (self.view, self.responded) = (view, Set::EMPTY);
         }
     }
 }
@@ -421,30 +424,30 @@ fn new_acceptors_are_replaced_during_the_handoff() {
 }
 
 #[test]
-fn acceptors_jump_to_a_disjoint_set() {
+fn replacing_all_acceptors_at_once_is_safe() {
     verify(JUMP);
 }
 
 #[test]
-fn jump_with_a_late_answer() {
+fn replacing_all_acceptors_is_safe_with_a_late_response() {
     verify(Scenario { wipes: 0, delays: 1, ..JUMP });
 }
 
 #[test]
 #[ignore = "large"]
-fn jump_with_a_wiped_new_acceptor() {
+fn replacing_all_acceptors_is_safe_when_a_new_one_is_wiped() {
     verify(Scenario { faulty: &[3], ..JUMP });
 }
 
 #[test]
 #[ignore = "large"]
-fn growth_with_three_ballots() {
+fn adding_an_acceptor_is_safe_with_three_ballots() {
     verify(Scenario { ballots: 3, wipes: 0, ..handoff(&[&[1, 2], &[1, 2, 3], &[1, 2, 3]]) });
 }
 
 #[test]
 #[ignore = "large"]
-fn growth_with_two_wipes() {
+fn adding_an_acceptor_is_safe_with_two_wipes() {
     verify(Scenario { wipes: 2, faulty: &[1, 2], ..handoff(&[&[1, 2], &[1, 2, 3], &[1, 2, 3]]) });
 }
 
@@ -455,7 +458,7 @@ fn one_of_three_acceptors_is_replaced() {
 }
 
 #[test]
-fn retiring_without_copying_chooses_two_values() {
+fn removing_old_acceptors_before_copying_their_state_chooses_two_values() {
     refute(Scenario { defect: Some(Defect::RetiresWithoutCopying), wipes: 0, ..JUMP });
 }
 

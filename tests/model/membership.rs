@@ -10,7 +10,7 @@
 //! | `Repair` | States of a node | `log/repair.rs` |
 //! | `Campaign`, `Send` by a candidate, `Lead` | Quorums | `log/campaign.rs` |
 //! | `Write`, `Send` by a leader | Quorums | `log/leader.rs`, `log/follower.rs` |
-//! | `Change`, `Repeat` | Quorums | `log/leader.rs` |
+//! | `Change`, `EndJoint` | Quorums | `log/leader.rs` |
 //! | every message | Cluster identity; Readmission | `host/identity.rs`, `recovery.rs` |
 //! | `Restart`, `Wipe`, `RollBack`, `Corrupt` | `guarantees.md`: Failure model | |
 //! | `Heal` | `guarantees.md`: Liveness | |
@@ -18,7 +18,7 @@
 //! # The network
 //!
 //! `Send` delivers a request and its response in one step, and a lost request is one that is never sent. Acting on
-//! responses (`Bootstrap`, `Readmit`, `Lead`, `Repeat`) is a separate step, so any number of responses can be
+//! responses (`Bootstrap`, `Readmit`, `Lead`, `EndJoint`) is a separate step, so any number of responses can be
 //! arbitrarily old when they are used, and their senders can have been wiped since. A lost response needs no action:
 //! it leaves a promise or an incarnation that only makes its sender refuse more, or an acceptance that the leader need
 //! not act on.
@@ -30,8 +30,8 @@
 //!
 //! - There is no time and no leader election: any member may campaign at any moment. [`crate::transfer`] has timeouts.
 //! - A log moves in one step, and is durable before it is sent. There are no snapshots and no learners.
-//! - An epoch has no empty first entry; a quorum that accepts the adopted log stands for it. Followers keep no commit
-//!   index, so a configuration ends being joint only by the repetition.
+//! - A leader appends no no-op entry: a quorum's acceptance of the adopted log replaces it. Followers keep no commit
+//!   index, so a joint configuration ends only with the second membership entry.
 //! - A new incarnation is above all earlier ones of its node, and doubles as the nonce of a start. The code needs
 //!   random bits and `Remember` messages for this.
 //! - A node that lost state may ask every node. This includes its contacts, the nodes they name and those that call it.
@@ -56,33 +56,33 @@ use stateright::{Model, Property};
 
 use crate::quorum::{NodeId, PerNode, Set};
 
-/// A wrong rule that replaces one of the design.
+/// A deliberate bug, for which the model checker must find a counterexample.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 enum Defect {
-    /// A recovering node takes its contacts for the initial members.
+    /// A recovering node assumes that its contacts are the initial members.
     ContactsAreMembers,
-    /// A node with a corrupt entry responds, with the members that it finds before that entry.
-    CorruptNodeAnswers,
+    /// A node with a corrupt entry responds to a recovering peer, reporting the membership in force before that entry.
+    CorruptNodeResponds,
     /// An empty node without contacts bootstraps although peers call it.
     BootstrapsWithoutListening,
     /// A leader needs the old members until it knows that the change is committed, which a restart erases.
     CommitIndexEndsChange,
-    /// The only member goes on with its rolled-back state.
+    /// The only member of a cluster keeps voting after its disk was rolled back.
     SoleMemberTrustsItself,
-    /// A promise counts for the running campaign, whichever epoch it names.
-    PromiseCountsByPosition,
-    /// A response counts for the running bootstrap or readmission, whichever incarnation asked.
-    AnswerCountsByPosition,
+    /// A candidate counts a promise without checking its epoch.
+    StalePromiseCounts,
+    /// A bootstrapping or recovering node counts a response that was meant for an earlier incarnation.
+    StaleResponseCounts,
     /// A change takes one entry and majorities of the new members alone, as in Raft's single-server rule.
     NoJointPhase,
     /// Votes of a node count although a newer incarnation of it is known.
     EarlierVotesCount,
-    /// The only initial member believes a non-member that the cluster has never been used.
+    /// The only initial member trusts a non-member's report that the cluster has never been used.
     NonMemberReportsUnused,
 }
 
 impl Defect {
-    /// The property that this rule violates.
+    /// The name of the property that this bug violates.
     const fn property(self) -> &'static str {
         match self {
             Self::CommitIndexEndsChange => properties::PROGRESS,
@@ -96,7 +96,7 @@ impl Defect {
 /// A bounded system to explore.
 #[derive(Clone, Copy)]
 struct Scenario {
-    /// The nodes that are no initial members have been started with `--join`.
+    /// All nodes. Those that are not initial members start with `--join`.
     nodes: Set,
     initial: Set,
     start: Start,
@@ -110,7 +110,7 @@ struct Scenario {
     /// Whether a node may start with any contacts, with or without `--join`. If not, it lists the initial members.
     any_options: bool,
     defect: Option<Defect>,
-    /// Conditions that some state must satisfy, so that the scenario is not vacuous.
+    /// Conditions that some reachable state must satisfy, so that the scenario is not vacuous.
     witnesses: &'static [Witness],
 }
 
@@ -120,7 +120,7 @@ enum Start {
     Empty,
     /// Node 1 leads, and every node is admitted and has the cluster ID.
     Running,
-    /// The same, and every node also has an acknowledged write.
+    /// Like `Running`, and every log also has an acknowledged write.
     Used,
 }
 
@@ -134,7 +134,7 @@ struct Budget {
     wipes: u8,
     rollbacks: u8,
     corruptions: u8,
-    /// 0 or 1.
+    /// How many messages may be delayed: 0 or 1.
     delays: u8,
 }
 
@@ -158,7 +158,7 @@ struct State {
 struct History {
     /// The longest committed log that has a write or a change.
     acknowledged: Log,
-    /// Whether a leader committed something that contradicts it.
+    /// Whether a leader has committed a log that conflicts with `acknowledged`.
     has_conflict: bool,
     /// One bit for each epoch that has had a leader.
     epochs: u64,
@@ -189,7 +189,7 @@ enum Action {
         leader: NodeId,
         members: Set,
     },
-    Repeat(NodeId),
+    EndJoint(NodeId),
     /// Sends the request of the sender's role, and delivers the response.
     Send {
         from: NodeId,
@@ -309,9 +309,9 @@ impl Scenario {
             let rounds = node.promised.round + 1..=state.highest_round() + 1;
             actions.extend(rounds.map(|round| Action::Campaign { node: id, round }));
         }
-        actions.extend(node.adoptable().map(|_| Action::Lead(id)));
+        actions.extend(node.log_to_adopt().map(|_| Action::Lead(id)));
         actions.extend((budget.writes > 0 && node.may_write()).then_some(Action::Write(id)));
-        actions.extend(node.may_repeat().then_some(Action::Repeat(id)));
+        actions.extend(node.may_end_joint().then_some(Action::EndJoint(id)));
         if budget.changes > 0 && node.may_change() {
             let present = node.configuration().new;
             for other in self.nodes {
@@ -347,8 +347,9 @@ impl Scenario {
             && (state.budget.writes, state.budget.changes) == (self.budget.writes, self.budget.changes)
     }
 
-    /// Initial members of which none has data cannot tell this from a bootstrap. So losses overlap only before the
-    /// first write, or if all have had a write and one of them keeps its disk.
+    /// Whether the fault model lets this node lose its state now. If no initial member has data, the cluster looks new.
+    /// So several nodes may be without state at once only before the first write, or if one that has a write keeps its
+    /// disk.
     fn may_lose_state(&self, state: &State, id: NodeId) -> bool {
         let losses = u32::from(self.budget.wipes + self.budget.rollbacks);
         let one_keeps_data =
@@ -356,8 +357,9 @@ impl Scenario {
         one_keeps_data || self.is_unused(state) || state.history.lost.without(id) == Set::EMPTY
     }
 
-    /// The options that a node may start with. Excluded is a request for a second cluster: a list whose nodes all have
-    /// that list and no state, such as a node that names only itself while no peer calls it.
+    /// The options that a node may start with. They exclude options that would legitimately bootstrap a second cluster:
+    /// a contact list whose nodes are all empty and have the same list, as when a node lists only itself and no peer
+    /// calls it.
     fn options(&self, state: &State, id: NodeId) -> impl Iterator<Item = Options> {
         let is_possible = move |options: &Options| {
             if self.any_options {
@@ -368,7 +370,7 @@ impl Scenario {
         };
         let is_tolerated = move |options: &Options| {
             let others = options.contacts.without(id);
-            let is_called = others == Set::EMPTY && state.is_called(id);
+            let is_called = others == Set::EMPTY && state.is_contacted(id);
             let is_bootstrap =
                 !options.joins && !is_called && others.iter().all(|other| state.nodes[other].options == *options);
             !is_bootstrap || (options.contacts == self.initial && self.is_unused(state))
@@ -393,7 +395,7 @@ impl Scenario {
             Action::Lead(id) => state.lead(id)?,
             Action::Write(id) => state.append(id, Entry::Write(state.budget.writes)),
             Action::Change { leader, members } => state.append(leader, Entry::Members(members)),
-            Action::Repeat(id) => state.append(id, Entry::Members(state.nodes[id].configuration().new)),
+            Action::EndJoint(id) => state.append(id, Entry::Members(state.nodes[id].configuration().new)),
             Action::Send { from, to } => state.deliver(&state.nodes[from].request(to)?),
             Action::DelayRequest { from, to } => state.delayed = Some(state.nodes[from].request(to)?),
             Action::DelayResponse { from, to } => {
@@ -421,7 +423,7 @@ impl Scenario {
     }
 
     fn start_node(&self, state: &mut State, id: NodeId, options: Options) {
-        let is_called = state.is_called(id) && self.defect != Some(Defect::BootstrapsWithoutListening);
+        let is_called = state.is_contacted(id) && self.defect != Some(Defect::BootstrapsWithoutListening);
         let node = &mut state.nodes[id];
         node.start(options);
         // Models the one second for which a node without contacts listens for peers.
@@ -451,7 +453,7 @@ impl State {
     }
 
     fn lead(&mut self, id: NodeId) -> Option<()> {
-        let mut log = self.nodes[id].adoptable()?;
+        let mut log = self.nodes[id].log_to_adopt()?;
         if log.len() == 0 {
             self.history.ids += 1;
             log.push(Entry::Id(self.history.ids));
@@ -479,8 +481,8 @@ impl State {
         self.nodes.values().map(|node| node.promised.round).max().unwrap_or(0)
     }
 
-    /// Whether another node takes this one for a member, and therefore sends to it.
-    fn is_called(&self, id: NodeId) -> bool {
+    /// Whether some peer considers `id` a member, and therefore sends it messages.
+    fn is_contacted(&self, id: NodeId) -> bool {
         self.nodes.values().any(|peer| peer.id != id && peer.configuration().nodes().contains(id))
     }
 }

@@ -121,8 +121,8 @@ pub(crate) struct Configuration {
 }
 
 impl Configuration {
-    /// The first view stands alone, and so does one that repeats its predecessor. Any other is joint with the last set
-    /// that stood alone.
+    /// The configuration at index `view`. It is not joint if it is the first or equals its predecessor; otherwise it is
+    /// joint with the last non-joint one.
     pub(crate) fn of_view(views: &[&[NodeId]], view: u8) -> Self {
         let view = usize::from(view);
         let alone = (1..=view).rev().find(|&view| views[view] == views[view - 1]).unwrap_or(0);
@@ -141,9 +141,9 @@ impl Configuration {
         votes.is_majority_of(self.old) && votes.is_majority_of(self.new)
     }
 
-    /// Rule 3 of readmission: the responders intersect every majority of each member set.
-    pub(crate) fn is_covered_by(self, answers: Set) -> bool {
-        answers.intersects_every_majority_of(self.old) && answers.intersects_every_majority_of(self.new)
+    /// Whether the responders intersect every majority of the old and of the new members, as readmission requires.
+    pub(crate) fn is_covered_by(self, responders: Set) -> bool {
+        responders.intersects_every_majority_of(self.old) && responders.intersects_every_majority_of(self.new)
     }
 }
 
@@ -180,7 +180,7 @@ impl<T> IndexMut<NodeId> for PerNode<T> {
 pub(crate) type Incarnations = PerNode<u8>;
 
 impl Incarnations {
-    /// Takes over newer incarnations, and returns their nodes: the votes of these nodes must be discarded.
+    /// Takes the element-wise maximum. Returns the nodes whose incarnation rose, since their votes must be discarded.
     pub(crate) fn merge(&mut self, other: &Self) -> Set {
         if self == other {
             return Set::EMPTY;

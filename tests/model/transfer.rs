@@ -24,7 +24,7 @@ const BASE_TICKS: u8 = 2;
 const FAST_TICKS: u8 = 1;
 const SLOW_TICKS: u8 = 3;
 
-/// A wrong rule that replaces one of the design.
+/// A deliberate bug, for which the model checker must find a counterexample.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Defect {
     /// A new epoch discards the chunks that have arrived.
@@ -52,7 +52,7 @@ struct State {
     is_elected: bool,
 }
 
-/// The default is a request that has timed out.
+/// A pending request. The default value has already timed out.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 struct Request {
     timeout_ticks: u8,
@@ -98,7 +98,7 @@ impl Model for Scenario {
     }
 
     fn properties(&self) -> Vec<Property<Self>> {
-        let mut properties = vec![Property::always("progress", Self::elects)];
+        let mut properties = vec![Property::always("progress", Self::elects_leader)];
         if self.0.is_none() {
             properties
                 .push(Property::sometimes("an election over a slow link with a source down", |_, state: &State| {
@@ -120,7 +120,7 @@ impl Scenario {
             if has_arrived {
                 state.chunks += 1;
             } else if state.fetch.timeout_ticks == 0 {
-                state.measure();
+                state.update_estimate();
                 if self.0 != Some(Defect::OneSource) {
                     state.source = 1 - state.source;
                 }
@@ -140,7 +140,7 @@ impl Scenario {
                 response_ticks: (state.chunks == CHUNKS).then_some(state.round_trip_ticks),
             };
             state.has_failed = true;
-            state.measure();
+            state.update_estimate();
             if self.0 == Some(Defect::EpochCancelsTransfer) && state.chunks < CHUNKS {
                 state.chunks = 0;
             }
@@ -148,8 +148,8 @@ impl Scenario {
         state
     }
 
-    /// Runs without faults until a state repeats (Floyd's cycle detection). An election is a cycle of one state.
-    fn elects(&self, state: &State) -> bool {
+    /// Whether a fault-free run from `state` elects the candidate. Floyd's cycle detection recognises a livelock.
+    fn elects_leader(&self, state: &State) -> bool {
         let (mut slow, mut fast) = (*state, self.tick(*state));
         while slow != fast && !fast.is_elected {
             (slow, fast) = (self.tick(slow), self.tick(self.tick(fast)));
@@ -159,7 +159,7 @@ impl Scenario {
 }
 
 impl State {
-    fn measure(&mut self) {
+    fn update_estimate(&mut self) {
         self.measured_ticks = self.round_trip_ticks.clamp(self.measured_ticks - 1, self.measured_ticks + 1);
     }
 }

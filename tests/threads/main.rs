@@ -2,13 +2,13 @@
 //!
 //! This crate includes these files of the library as they are. Their `crate::sync` is [`sync`] here: shuttle's locks and
 //! threads, which run one at a time and in an order that a seed decides. So a wake-up that is lost in one order of many
-//! is a deadlock, which shuttle reports with the schedule that repeats it. The neighbours of the files are stand-ins.
+//! is a deadlock, which shuttle reports with the schedule that repeats it. The modules that they import are faked.
 //!
 //! - [`node`]: the batch queues, and the driver that is handed from thread to thread.
 //! - [`rpc`]: the HTTP server's connection table, its poller, its threads and its deferred replies.
 //!
-//! To add a file, let it take its locks, threads and clock from `crate::sync`, include it by its path, and write
-//! stand-ins for the neighbours that it names.
+//! To add a file, let it take its locks, threads and clock from `crate::sync`, include it by its path, and write fakes
+//! for the modules that it imports.
 //!
 //! It is a binary of its own: shuttle takes over the process's panic hook, and all cores would be busy while the other
 //! tests wait for real nodes.
@@ -43,7 +43,7 @@ fn run(scheduler: impl Scheduler + 'static, scenario: fn()) {
     });
 }
 
-/// Asserts that a scenario fails when this race is planted.
+/// Asserts that a scenario fails when this race condition is injected.
 #[track_caller]
 fn assert_detects(race: Race, scenario: fn()) {
     sync::plant(Some(race));

@@ -41,9 +41,9 @@ use crate::sync::{Instant, Race};
 use crate::{assert_detects, explore};
 
 /// The call whose client disconnects before the response.
-const LEAVES: u32 = 99;
+const ABANDONED_CALL: u32 = 99;
 /// A long poll for a change that never happens.
-const WAITS: u32 = 98;
+const LONG_POLL: u32 = 98;
 
 /// How long the server waits for its connections to close before it checks again.
 const GRACE: Duration = Duration::from_secs(60);
@@ -52,12 +52,12 @@ const GRACE: Duration = Duration::from_secs(60);
 type Deferred = (u32, DeferredReply);
 
 /// A client calls twice, another leaves during its call, and the server closes: at the end, in between, or by force.
-fn serving() {
+fn serve_and_close() {
     let connections = Arc::new(ConnectionTable::new(2).unwrap());
     let poller = Poller::start(Arc::clone(&connections)).unwrap();
     let (service, calls) = channel::<Deferred>();
     let driver = thread::spawn(move || answer(calls.iter()));
-    let clients = [&[1, 2][..], &[LEAVES]].map(|numbers| {
+    let clients = [&[1, 2][..], &[ABANDONED_CALL]].map(|numbers| {
         let (client, stream) = connect();
         let slot = connections.admit(&stream, Ipv4Addr::LOCALHOST.into(), SlotKind::General).ok().unwrap();
         poller.park(Connection::open(stream, Arc::clone(&poller), service.clone(), slot));
@@ -95,11 +95,11 @@ fn serving() {
 fn answer(calls: impl Iterator<Item = Deferred>) -> usize {
     let mut answered = 0;
     for (number, deferred) in calls {
-        if number == LEAVES {
+        if number == ABANDONED_CALL {
             let (leaves, has_left) = channel();
             deferred.if_gone(Box::new(move || leaves.send(()).unwrap()));
             has_left.recv().expect("a notice of the disconnect");
-        } else if number == WAITS {
+        } else if number == LONG_POLL {
             let (hurries, is_hurried) = channel();
             deferred.if_hurried(Box::new(move || hurries.send(()).unwrap()));
             is_hurried.recv().expect("a notice of eviction");
@@ -116,7 +116,7 @@ fn call(client: Client, numbers: &[u32]) -> usize {
     let mut received = 0;
     for &number in numbers {
         client.send(number);
-        if number == LEAVES {
+        if number == ABANDONED_CALL {
             break;
         }
         let Some(answer) = client.receive() else { break };
@@ -132,12 +132,12 @@ fn eviction() {
     let poller = Poller::start(Arc::clone(&connections)).unwrap();
     let (service, calls) = channel::<Deferred>();
     let driver = thread::spawn(move || answer(calls.iter()));
-    let clients = [WAITS, 1].map(|number| {
+    let clients = [LONG_POLL, 1].map(|number| {
         let (client, stream) = connect();
         let slot = loop {
             match connections.admit(&stream, Ipv4Addr::LOCALHOST.into(), SlotKind::General) {
                 Ok(slot) => break slot,
-                // The connection that has the slot may be served just now.
+                // Eviction fails while a thread is serving the connection, so retry.
                 Err(_) if !poller.evict(None) => thread::yield_now(),
                 Err(_) => {}
             }
@@ -147,7 +147,7 @@ fn eviction() {
     });
     drop(service);
     let [first, second] = clients.map(|client| client.join().unwrap());
-    // It is evicted without an answer only if its call was not read yet.
+    // The long poll gets no response only if it was evicted before its request was read.
     assert!(first <= 1 && second == 1, "a client without an answer");
     poller.end();
     connections.shutdown_signal().raise();
@@ -193,7 +193,7 @@ fn connection_table_enforces_its_limit_and_leaks_no_slot() {
 
 #[test]
 fn every_client_receives_its_own_responses() {
-    explore(serving);
+    explore(serve_and_close);
 }
 
 #[test]
@@ -203,10 +203,10 @@ fn a_waiting_call_can_be_evicted() {
 
 #[test]
 fn event_lost_before_socket_registration_is_detected() {
-    assert_detects(Race::UnseenEvent, serving);
+    assert_detects(Race::UnseenEvent, serve_and_close);
 }
 
 #[test]
 fn event_lost_while_sending_a_reply_is_detected() {
-    assert_detects(Race::ForgottenEvent, serving);
+    assert_detects(Race::ForgottenEvent, serve_and_close);
 }

@@ -18,7 +18,7 @@ pub(crate) use crate::rpc::fakes::TcpStream;
 /// The longest wait that is sure to end by its timeout.
 pub(crate) const SHORT: Duration = Duration::from_secs(1);
 
-/// The races that are planted in the files under test.
+/// The race conditions that can be injected into the files under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Race {
     /// The driver requests a wake-up, and misses a call that is already queued.
@@ -36,12 +36,12 @@ std::thread_local! {
     static NOW: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
-/// Plants a race, or removes it.
+/// Injects a race condition; `None` removes it.
 pub(crate) fn plant(race: Option<Race>) {
     PLANTED.set(race);
 }
 
-/// Whether a race is planted.
+/// Whether this race condition is injected.
 pub(crate) fn is_planted(race: Race) -> bool {
     PLANTED.get() == Some(race)
 }

@@ -13,7 +13,7 @@ use synod_protocol::types::NodeId;
 use super::view::{Health, View, replicated};
 
 pub(crate) const LISTENS: &str = "a node that finds itself alone first listens for former peers";
-/// How long an empty node listens, less the ticks of a late turn.
+/// How long an empty node listens for peers before it bootstraps, minus a margin for delayed ticks.
 pub(crate) const EMPTY_LISTENS_MS: u64 = 940;
 
 /// Tracks which nodes could reveal to an empty node that its cluster is not new.
@@ -42,7 +42,7 @@ impl Witnesses {
         self.nodes.entry(id).or_default()
     }
 
-    /// A disk is wiped, or else rolled back.
+    /// Records that a node's disk was wiped or, without `is_wiped`, rolled back.
     pub(crate) fn disk_replaced(&mut self, id: NodeId, is_wiped: bool) {
         let node = self.node(id);
         (node.was_wiped, node.was_used) = (node.was_wiped || is_wiped, false);

@@ -54,12 +54,12 @@ mod rule {
 
 /// The longest that an election message may be in transit.
 const LATE_TICKS: u64 = 900;
-/// After that, all healed nodes must follow one coordinator within this time.
+/// The time within which all healed nodes must follow one coordinator, once [`LATE_TICKS`] have passed.
 const SOON_TICKS: u64 = 100;
-/// The minimum time for which that coordinator must then remain.
+/// The minimum time for which a healed cluster must keep its coordinator.
 const KEPT_TICKS: u64 = 10 * SOON_TICKS;
 /// The limit on election messages in a healed cluster until it has its coordinator, in units of n².
-const C: u64 = 16;
+const MESSAGE_FACTOR: u64 = 16;
 
 /// An epoch and its generation; each generation is checked separately.
 type EpochKey = (u64, Ballot);
@@ -86,7 +86,7 @@ struct Epoch {
     promised: BTreeSet<NodeId>,
     /// The coordinator, and its boot number.
     coordinator: Option<(NodeId, u64)>,
-    /// The boot in which its owner campaigned for it.
+    /// The boot number of the candidate when it campaigned for this epoch.
     campaigned: Option<u64>,
 }
 
@@ -109,7 +109,7 @@ struct Healing {
     ticks: u64,
     /// The epoch of its final coordinator, and since when.
     kept: Option<(EpochKey, u64)>,
-    /// The number of election messages until then.
+    /// The number of election messages until the final coordinator was elected.
     messages: u64,
 }
 
@@ -158,7 +158,7 @@ impl ElectionChecker {
     }
 
     /// Checks that an epoch has one coordinator.
-    fn coordinates(&mut self, who: NodeIdentity, epoch: Ballot) -> Verdict {
+    fn check_unique(&mut self, who: NodeIdentity, epoch: Ballot) -> Verdict {
         let known = &mut self.epochs.entry((who.generation, epoch)).or_default().coordinator;
         let known = *known.get_or_insert((who.node, who.starts));
         ensure(known == (who.node, who.starts) && epoch.node == who.node, rule::ONE_COORDINATOR, || {
@@ -189,7 +189,7 @@ impl ElectionChecker {
             format!("{} ticks after healing, the coordinators by node are {views:?}", healing.ticks)
         })?;
         let n = self.members.len() as u64;
-        ensure(!all || healing.messages <= C * n * n, rule::FEW, || {
+        ensure(!all || healing.messages <= MESSAGE_FACTOR * n * n, rule::FEW, || {
             format!("{} election messages among {n} nodes", healing.messages)
         })?;
         let Some((epoch, since)) = healing.kept.filter(|_| healing.core.contains(&node)) else { return Ok(()) };
@@ -217,7 +217,8 @@ impl Subject for ElectionChecker {
         &[Part::Log]
     }
 
-    /// The node's old promises no longer bind it, but it recovers every epoch that a majority had promised.
+    /// After a disk fault the node's old promises no longer bind it, but it must recover every epoch that a majority
+    /// had promised.
     fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if !harmed.forgot {
             return;
@@ -270,7 +271,7 @@ impl Subject for ElectionChecker {
         let views: BTreeSet<_> = core.iter().map(|host| host.strong().and_then(strong::Strong::leader)).collect();
         let late = healing.ticks > LATE_TICKS + SOON_TICKS;
         let agreed = views.len() == 1 && !views.contains(&None) && late;
-        // Nodes outside the core may delay it; if all are healed, `check_liveness` allows less time than this.
+        // Unhealed nodes may delay the election. If all are healed, `check_liveness` enforces a tighter bound.
         let is_over = healing.ticks + SOON_TICKS > LIVENESS_TICKS;
         let outside = |view: &Option<(NodeId, Ballot)>| view.is_some_and(|(node, _)| !healing.core.contains(&node));
         let some = core.len() < self.members.len();
@@ -350,7 +351,7 @@ impl Subject for ElectionChecker {
             HostMessage::Log(LogMessage::Promise { epoch, .. }) => *epoch,
             HostMessage::Bully(Message::Coordinator(Announcement { epoch })) => {
                 self.check_promised(who.node, (who.generation, *epoch))?;
-                self.coordinates(who, *epoch)?;
+                self.check_unique(who, *epoch)?;
                 *epoch
             }
             _ => return Ok(()),

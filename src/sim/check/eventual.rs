@@ -40,7 +40,7 @@ mod rule {
 #[derive(Debug, Clone)]
 pub(crate) struct Boards {
     options: Options,
-    /// Whether the members change, through a log beside the boards.
+    /// Whether the membership changes in this run, which needs a replicated log as well.
     changes: bool,
     /// Client calls per thousand ticks.
     call_rate: u32,
@@ -61,8 +61,7 @@ pub(crate) struct Boards {
     deleted: BTreeMap<(NodeId, u64), BTreeSet<Stamp>>,
     /// By generation: the operations that some node had not received when their server lost its state.
     unreplicated: BTreeSet<(u64, Stamp)>,
-    /// Nodes whose disk was rolled back and that do not know it yet, so they may reuse stamps. By generation, those
-    /// stamps.
+    /// The nodes whose disk was rolled back and that do not know it yet, so they may reuse stamps.
     rolled_back: BTreeSet<NodeId>,
     reused_stamps: BTreeSet<(u64, Stamp)>,
     tally: Tally,
@@ -97,7 +96,7 @@ impl Boards {
         }
     }
 
-    /// Lets the members change, through a log beside the boards.
+    /// Enables membership changes, which need a replicated log as well.
     pub(crate) fn with_members(self) -> Self {
         Self { changes: true, ..self }
     }
@@ -120,7 +119,7 @@ impl Boards {
         ensure(written, rule::WRITTEN, || format!("{} sends {operation:?}", who.node))
     }
 
-    /// The receivers of an operation may rely on it, so it must be durable.
+    /// Checks that the operations that a node announces are durable, because its peers may rely on them.
     fn is_saved(&self, who: NodeIdentity, have: &Have, disk: &Durable) -> Verdict {
         let (versions, forgotten) = (&disk.registered.eventual.versions, &disk.registered.eventual.forgotten);
         let covered = self.covered.get(&who.node).is_some_and(|before| before.covers_all(&have.versions));
@@ -163,7 +162,7 @@ impl Subject for Boards {
         self.stored_states.insert(node, (disk.generation, disk.registered.eventual.clone()));
     }
 
-    /// Boards are tested with disk losses only if there is no log beside them.
+    /// Disks are lost only in runs without a replicated log.
     fn may_lose_disk(&self, _node: NodeId, _hosts: &[&Host]) -> bool {
         !self.changes
     }

@@ -87,12 +87,12 @@ pub(crate) struct LogChecker {
     founded: bool,
     clients: Clients,
     changes: Option<Changes>,
-    /// Present only if members change, so that the runs of other seeds are unaffected.
+    /// The bounded-staleness readers. Only runs with membership changes have them, so that other seeds are unaffected.
     readers: Option<Readers>,
     /// The number of leadership transfers.
     transfers: u64,
     replicas: Replicas,
-    /// By generation.
+    /// The reference state machine of each generation.
     replays: BTreeMap<u64, Replay>,
     votes: BTreeMap<NodeId, Votes>,
     witnesses: Witnesses,
@@ -269,15 +269,15 @@ impl Subject for LogChecker {
 
     fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         let goal = self.clients.goal();
-        // Not the newest generation of all: one may have ended with the disk of its only node.
+        // Use the generation of the healed nodes: a newer one may have been lost with the disk of its only node.
         let generation =
             core.iter().filter_map(|node| self.replicas.stored_logs.get(node)).map(|(generation, _)| generation).max();
         let newest = generation.and_then(|generation| self.replays.get(generation)?.last_request("goal"));
         self.clients.next_probe(core, newest.is_some_and(|(last, _)| *last >= goal), rng)
     }
 
-    /// All nodes must be in the same generation, may vote, and have applied the same slots, including the last goal; no
-    /// client may still be waiting.
+    /// Checks convergence: all nodes are in the same generation, may vote, and have applied the same entries, including
+    /// the last liveness probe; no client is still waiting.
     fn settled(&self, core: &[&Host]) -> Result<(), String> {
         // A node that is a member in no generation may have been restarted separately, and then talks to no other node.
         let by = |generation| self.replicas.ledgers.get(&generation).map_or(&self.members, Ledger::members);

@@ -72,7 +72,7 @@ pub(crate) struct OverlayChecker {
     next_request: u64,
     open: BTreeMap<RequestId, Open>,
     ledger: Ledger,
-    /// In the quiescent phase: one for each overlay.
+    /// The convergence check of each overlay, which runs once all nodes are healed.
     sweeps: Vec<Sweep>,
     ticks: u64,
     tally: Tally,
@@ -211,7 +211,7 @@ impl Subject for OverlayChecker {
         true
     }
 
-    /// No disk is lost here. A key is held by certain nodes, so a subset of the nodes proves little.
+    /// All nodes are healed at once, because each key is stored on particular nodes, which a majority may not include.
     fn needs_all(&self) -> bool {
         true
     }
@@ -338,7 +338,7 @@ impl Subject for OverlayChecker {
         Some(Call::Ask { request: id, ask: ask.into(), deadline_ticks: MANUAL_TICKS })
     }
 
-    /// Except that each node has one point on the ring, which is easier to follow.
+    /// Uses the default options, but with one ring position per node, which is easier to follow.
     fn use_defaults(&mut self) {
         self.options.chord = chord::Options { virtual_nodes: 1, ..chord::Options::default() };
     }

@@ -48,7 +48,7 @@ mod rule {
 /// Limits the instances of a run, so that no node reaches its instance limit.
 const MAX_TURNS: u64 = 20;
 
-/// The members of these runs never change.
+/// The fast ballot, which is constant because the membership never changes in these runs.
 const FAST_BALLOT: Ballot = Ballot { round: 0, node: NodeId::GUEST };
 
 type InstanceKey = (u64, Instance);
@@ -117,7 +117,7 @@ impl Paxos {
     }
 
     /// Checks that a value that a node has learned or reports is chosen.
-    fn decided(&mut self, node: NodeId, generation: u64, instance: &Instance, value: &Value) -> Verdict {
+    fn check_chosen(&mut self, node: NodeId, generation: u64, instance: &Instance, value: &Value) -> Verdict {
         let record = self.instance_records.entry((generation, instance.clone())).or_default();
         if record.chosen.is_none() {
             record.choose_from_report(value, &self.members)?;
@@ -129,7 +129,7 @@ impl Paxos {
     }
 
     /// A node starts a ballot.
-    fn proposing(&mut self, who: NodeIdentity, host: &Host, instance: &Instance, ballot: Ballot) -> Verdict {
+    fn on_ballot(&mut self, who: NodeIdentity, host: &Host, instance: &Instance, ballot: Ballot) -> Verdict {
         self.tally.ballots += 1;
         if self.unaware.contains(&who.node) || is_fast(ballot) {
             return Ok(());
@@ -147,7 +147,7 @@ impl Paxos {
         Ok(())
     }
 
-    /// The receivers of a promise may rely on it, so it must be on disk; from now on it binds the node.
+    /// Checks that a promise is durable before it is sent, and records that it binds the node.
     fn report_promise(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
         if self.held(who.node, who.generation, instance).is_archived {
             return Ok(());
@@ -178,7 +178,7 @@ impl Paxos {
         self.report_promise(who, instance, ballot, disk)
     }
 
-    fn sent_part(&mut self, who: NodeIdentity, message: &Message, disk: &Durable) -> Verdict {
+    fn check_sent(&mut self, who: NodeIdentity, message: &Message, disk: &Durable) -> Verdict {
         match message {
             Message::Prepare { instance, ballot } => {
                 self.instance_record(who.generation, instance).ballots.entry(*ballot).or_default().is_sent = true;
@@ -192,10 +192,10 @@ impl Paxos {
             }
             Message::Accepted { instance, ballot } => self.report_acceptance(who, instance, *ballot, disk),
             Message::Reject { instance, promised, .. } => self.report_promise(who, instance, *promised, disk),
-            Message::Commit { instance, value, .. } => self.decided(who.node, who.generation, instance, value),
+            Message::Commit { instance, value, .. } => self.check_chosen(who.node, who.generation, instance, value),
             Message::Learned(answer) => {
                 for known in &answer.decided {
-                    self.decided(who.node, who.generation, &known.instance, &known.value)?;
+                    self.check_chosen(who.node, who.generation, &known.instance, &known.value)?;
                 }
                 answer
                     .accepted
@@ -227,7 +227,7 @@ impl Paxos {
                     format!("{request:?} proposed {proposed}, but got `yours` = {yours} for {value}")
                 })?;
                 self.held(who.node, generation, &instance).answered = true;
-                self.decided(who.node, generation, &instance, value)
+                self.check_chosen(who.node, generation, &instance, value)
             }
             Outcome::Preempted { .. }
             | Outcome::Unavailable { .. }
@@ -297,8 +297,8 @@ impl Subject for Paxos {
         Some((core[rng.random_range(0..core.len())], Call::Ask { request, ask, deadline_ticks }))
     }
 
-    /// All nodes must be in the same generation; know the last goal and everything that any of them knows, including
-    /// the values reported to clients; and no client may still be waiting.
+    /// Checks convergence: all nodes are in the same generation and have learned the same values, including the
+    /// liveness probe's and those reported to clients; no client is still waiting.
     fn settled(&self, core: &[&Host]) -> Result<(), String> {
         let knows = |host: &Host, instance: &Instance| {
             host.paxos().remembered(instance).is_some_and(|state| state.decided.is_some())
@@ -351,7 +351,7 @@ impl Subject for Paxos {
     fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         let majority = self.members.majority();
         match effect {
-            Effect::Notify(Event::Proposing { instance, ballot }) => self.proposing(who, host, instance, *ballot),
+            Effect::Notify(Event::Proposing { instance, ballot }) => self.on_ballot(who, host, instance, *ballot),
             Effect::Send { message, .. } => parts(message).iter().try_for_each(|message| match message {
                 Message::Accept { instance, ballot, value } => {
                     self.instance_record(who.generation, instance).accept(who.node, *ballot, value, majority)
@@ -425,7 +425,7 @@ impl Subject for Paxos {
                 }
                 Record::Decide { instance, value, .. } | Record::Archive { instance, value, .. } => {
                     self.held(node, *generation, instance).saved_decision = true;
-                    self.decided(node, *generation, instance, value)?;
+                    self.check_chosen(node, *generation, instance, value)?;
                 }
                 Record::Generation { generation, .. } => _ = self.generations.insert(node, *generation),
                 Record::Recovery(Memories::Renew { .. }) => _ = self.unaware.remove(&node),
@@ -448,13 +448,13 @@ impl Subject for Paxos {
     }
 
     fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
-        parts(message).iter().try_for_each(|message| self.sent_part(who, message, disk))
+        parts(message).iter().try_for_each(|message| self.check_sent(who, message, disk))
     }
 
     fn on_event(&mut self, who: NodeIdentity, event: &Event, _disk: &Durable) -> Verdict {
         match event {
             Event::Done { request, done: Done::Chosen(outcome) } => self.outcome(who, *request, outcome),
-            Event::Decided { instance, value, .. } => self.decided(who.node, who.generation, instance, value),
+            Event::Decided { instance, value, .. } => self.check_chosen(who.node, who.generation, instance, value),
             _ => Ok(()),
         }
     }
@@ -472,11 +472,11 @@ impl Subject for Paxos {
             format!("{instance}: {} reports {value} to a client before it is on disk", who.node)
         })?;
         self.held(who.node, who.generation, instance).answered = true;
-        self.decided(who.node, who.generation, instance, value)
+        self.check_chosen(who.node, who.generation, instance, value)
     }
 
-    /// Its promises and acceptances no longer bind the node, unless they belong to a chosen value. Ballots that have
-    /// sent Accept count as used; others may be started again, by their own promises.
+    /// After a disk fault a node's promises and acceptances no longer bind it, except for chosen values. It may reuse a
+    /// ballot only if it had not sent Accept in it.
     fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if !harmed.forgot {
             return;

@@ -116,7 +116,7 @@ impl Registers {
         })
     }
 
-    /// The receivers may rely on this value, so the register on disk must hold it or a higher one.
+    /// Checks that a value is durable before it is sent: the register on disk must have this timestamp or a higher one.
     fn is_saved(who: NodeIdentity, name: Option<&str>, timestamp: Timestamp, disk: &Durable) -> Verdict {
         let registers = &disk.registered.register.registers;
         let saved = match name {
@@ -183,7 +183,7 @@ impl Registers {
     }
 }
 
-/// The client of a healed core.
+/// The client ID of the liveness probe.
 const GOAL: u64 = 1000;
 
 impl Subject for Registers {

@@ -10,7 +10,7 @@ thread_local! {
     static UNEVALUATED: RefCell<Vec<&'static str>> = const { RefCell::new(Vec::new()) };
 }
 
-pub(super) fn note_evaluated(rule: &str) {
+pub(super) fn mark_evaluated(rule: &str) {
     UNEVALUATED.with_borrow_mut(|rules| rules.retain(|other| *other != rule));
 }
 
@@ -21,13 +21,13 @@ fn assert_all_evaluated(max_seeds: u64, run: impl Fn(u64)) {
 }
 
 #[test]
-fn runs_of_the_log_evaluate_every_rule() {
+fn log_simulation_evaluates_every_invariant() {
     assert_all_evaluated(200, |seed| _ = crate::run(seed, Protocol::Log.options()).unwrap());
 }
 
 #[test]
 #[ignore = "slow"]
-fn runs_of_whole_nodes_evaluate_every_rule_of_the_log() {
+fn cluster_simulation_evaluates_every_log_invariant() {
     assert_all_evaluated(40, |seed| {
         assert_eq!(cluster::run(&seed.into(), &cluster::Options::default()).unwrap().violation, None, "seed {seed}");
     });

@@ -36,7 +36,7 @@ mod rule {
 
 /// The account of each node in an interactive run.
 pub(crate) const ACCOUNT: &str = "A";
-/// The accounts between which the client of the healed nodes moves money.
+/// The accounts between which the liveness probe moves money.
 const GOAL: [&str; 2] = ["goal: from", "goal: to"];
 /// The retry interval of the liveness probe.
 const GOAL_TICKS: u64 = 200;
@@ -95,7 +95,7 @@ impl Transfers {
     /// Whether the coordinator has saved its decision to commit. It deletes that record once all participants have
     /// acknowledged it.
     fn has_decided(&self, who: NodeIdentity, id: TransactionId, disk: &Durable) -> bool {
-        on(disk).committed.contains_key(&id) || self.decided.contains(&(who.generation, id))
+        accounts_on(disk).committed.contains_key(&id) || self.decided.contains(&(who.generation, id))
     }
 
     /// Checks the disks, unless a restart is under way: then some accounts are gone, and others not yet.
@@ -113,7 +113,7 @@ impl Transfers {
 }
 
 /// The accounts on a disk; empty if a row cannot be decoded.
-fn on(disk: &Durable) -> DurableState {
+fn accounts_on(disk: &Durable) -> DurableState {
     DurableState::of(&disk.registered.tpc).unwrap_or_default()
 }
 
@@ -201,7 +201,7 @@ impl Subject for Transfers {
 
     fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let HostMessage::Registered(registry::Message::Tpc(message)) = message else { return Ok(()) };
-        let holds = |id| on(disk).prepared.contains_key(&id) || on(disk).has_ended(id);
+        let holds = |id| accounts_on(disk).prepared.contains_key(&id) || accounts_on(disk).has_ended(id);
         let is_saved = match *message {
             Message::Vote { id, refusal: None } | Message::Acknowledge { id } => holds(id),
             Message::Commit { id } => self.has_decided(who, id, disk),

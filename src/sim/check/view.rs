@@ -7,7 +7,7 @@ use synod_protocol::recovery::state::Part;
 use synod_protocol::strong::Strong;
 use synod_protocol::types::Ballot;
 
-/// The stage of a node's log.
+/// A node's stage of recovery.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Health {
     /// The node does not know yet whether its cluster is new.
@@ -43,7 +43,7 @@ pub(crate) struct View {
     pub(crate) has_responses: bool,
     /// Whether it holds client data or a membership change.
     pub(crate) is_used: bool,
-    /// Whether it is used, or holds a trace of corruption.
+    /// Whether it holds client data, a membership change, or evidence of corruption.
     pub(crate) has_data: bool,
 }
 
@@ -98,7 +98,7 @@ impl View {
         ]
     }
 
-    /// The node's part of an abstract state: everything but the numbers.
+    /// The node's role and recovery flags as a bit set, for measuring state coverage.
     pub(crate) fn class(&self) -> u16 {
         self.flags().iter().fold(self.health as u16, |class, (is_set, _)| class << 1 | u16::from(*is_set))
     }

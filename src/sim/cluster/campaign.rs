@@ -8,7 +8,7 @@ use super::coverage::conditions;
 use super::swarm::Dice;
 use super::{Branch, Case, Report};
 
-/// The runs in one round. They are independent, so a campaign does not depend on the number of threads.
+/// The runs in one batch. They are independent, so the results do not depend on the number of threads.
 const ROUND: usize = 64;
 /// One in this many seeds branches from a kept run.
 const BRANCH_SHARE: u64 = 3;

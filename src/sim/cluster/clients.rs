@@ -33,7 +33,7 @@ pub(super) struct Clients {
     /// Numbers the calls, and their attempts.
     calls: u64,
     attempts: u64,
-    /// Part of each name, because a history must begin with empty objects. It grows with each restore.
+    /// A component of every key name, raised by each restore, because a history must begin with empty objects.
     namespace: u64,
     /// The highest revision up to which a compaction was requested.
     compacted: u64,
@@ -97,7 +97,7 @@ pub(super) enum ClientEvent {
         client: usize,
         attempt: u64,
     },
-    /// Without a body the connection has broken. The call has waited for this many turns of the driver.
+    /// A response, after the call has waited for `turns` driver iterations. No body means that the connection broke.
     Response {
         client: usize,
         attempt: u64,

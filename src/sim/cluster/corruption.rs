@@ -39,7 +39,7 @@ impl Corruption {
                 let mut image = Image::of(dir)?;
                 let what = match self {
                     Self::File => corrupt_file(&mut image, dice),
-                    _ => earlier.and_then(|earlier| put_back(&mut image, earlier, dice)),
+                    _ => earlier.and_then(|earlier| revert(&mut image, earlier, dice)),
                 };
                 image.write_to(dir).map(|()| what)
             }
@@ -97,7 +97,7 @@ fn corrupt_file(image: &mut Image, dice: &mut Dice) -> Option<String> {
     Some(format!("{name}: {what}"))
 }
 
-fn put_back(image: &mut Image, earlier: &Image, dice: &mut Dice) -> Option<String> {
+fn revert(image: &mut Image, earlier: &Image, dice: &mut Dice) -> Option<String> {
     let (now, old) = (image.0.get_mut(DATABASE)?, earlier.0.get(DATABASE)?);
     if dice.one_in(3) {
         now.clone_from(old);

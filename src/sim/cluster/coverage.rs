@@ -107,7 +107,7 @@ impl Sometimes {
         Self::Snapshot,
     ];
 
-    /// The methods without which a node stays in this state.
+    /// The RPC methods that a node needs to leave this state; blocking them keeps it there.
     pub(super) const fn awaited(self) -> &'static [&'static str] {
         match self {
             Self::Campaign | Self::LeadershipTransfer => &["log.promise"],

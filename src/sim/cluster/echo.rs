@@ -36,7 +36,7 @@ impl World {
         }
     }
 
-    /// The node receives its recent messages again. Its peers receive theirs later, mostly after its new responses.
+    /// Redelivers a node's recent incoming messages, and later its outgoing ones, mostly after its new responses.
     pub(super) fn schedule_echoes(&mut self, at: usize) {
         let (round, mut echoes) = (self.setup.round(), Vec::new());
         for (&(from, to, _), (time, sender, message)) in &self.echoes.0 {

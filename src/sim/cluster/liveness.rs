@@ -85,8 +85,8 @@ impl World {
                 self.run_until(self.now + POLL)?;
             }
         }
-        // A membership change or the first write may have begun meanwhile. A node that has given up state by itself is no
-        // excuse.
+        // A membership change or the first write may have begun meanwhile, which changes the guarantee. A node that
+        // discards its own state does not change it.
         if before != circumstances(self) {
             let now = self.intactness(core);
             intactness.iter_mut().flatten().zip(now.iter().flatten()).for_each(|(was, is)| *was |= is);
@@ -162,7 +162,8 @@ impl World {
         self.oracle.nodes.iter().enumerate().map(of).collect()
     }
 
-    /// The members that are up form a majority, and the intact ones among them intersect every majority.
+    /// The guarantee for these nodes. Progress needs a majority that is up, whose intact members intersect every
+    /// majority.
     fn promise_to(&self, up: &[usize], intactness: &[[bool; 2]]) -> Promise {
         let suffice = |sets: &[Members], part: usize| {
             sets.iter().all(|members| {
@@ -192,7 +193,7 @@ impl World {
         state.is_some_and(|state| state.version() < V7) && self.members_in(up).count() < members.len()
     }
 
-    /// A bootstrap survives any restarts and wipes before the first write.
+    /// Whether the cluster is still before its first write, when it must survive any restarts and wipes.
     fn is_bootstrapping(&self) -> bool {
         !self.oracle.has_held_data && self.oracle.initial.len() > 1
     }
@@ -228,7 +229,7 @@ impl World {
         let is_available = |slot: u64| {
             let hash = self.oracle.nodes[at].hashes.get(&slot);
             let has = |log: &DurableState| log.intact_entry(slot).is_some_and(|entry| Some(&entry.hash) == hash);
-            // A snapshot does not contain an entry whose index another one has taken.
+            // A snapshot covers the corrupt entry only if that entry is the one chosen at its index.
             let chosen = self.oracle.ledger.as_ref().and_then(|ledger| ledger.hash_at(slot));
             let is_replaced = chosen.zip(hash).is_some_and(|(chosen, own)| chosen != *own);
             self.logs_of(&members).any(|log| has(log) || !is_replaced && log.votes() && log.entries.base() >= slot)

@@ -52,10 +52,10 @@ pub(super) struct Machine {
 pub(super) struct Process {
     pub(super) node: SteppedNode,
     pub(super) calls: Vec<OpenCall>,
-    /// A used connection to each peer.
+    /// The connection to each peer that it has called.
     pub(super) links: BTreeMap<NodeId, Link>,
     pub(super) paused_until: u64,
-    /// The end of the running turn.
+    /// When the driver's current iteration ends.
     busy_until: u64,
     wake_at: u64,
 }
@@ -63,7 +63,7 @@ pub(super) struct Process {
 pub(super) struct OpenCall {
     pub(super) caller: Caller,
     pub(super) call: PendingCall,
-    /// How many turns have run since it arrived.
+    /// How many driver iterations have run since the call arrived.
     turns: u32,
 }
 
@@ -132,7 +132,7 @@ pub(crate) fn address(id: NodeId) -> String {
     format!("node-{id}:8000")
 }
 
-/// A true duration in which any machine's clock advances at least this far.
+/// The real time in which even the slowest clock advances by `local`.
 const fn true_duration(local: Duration) -> u64 {
     let micros = local.as_micros() as u64;
     micros + micros / 1000 + 2
@@ -323,7 +323,7 @@ impl World {
     }
 }
 
-/// An error of a store that no injected fault explains. A full disk is that of the simulating machine.
+/// Ends the run on a store error that no injected fault explains. "Disk full" then refers to the host's real disk.
 fn store_failure(at: usize, error: StoreError) -> Stop {
     match error {
         StoreError::NoRoom { .. } => io::Error::other(error).into(),

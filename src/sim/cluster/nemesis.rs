@@ -64,7 +64,8 @@ actions! {
 }
 
 impl Action {
-    /// Families of which a seed enables one more than their share, because most bugs need one of each.
+    /// Faults that lose state. Each seed favours one fault from this list, `DELAY` and `CHANGE`, because most bugs need
+    /// one of each.
     pub(super) const STATE_LOSS: [Self; 4] = [Self::Wipe, Self::Wipe, Self::CorruptEntry, Self::Rollback];
     pub(super) const DELAY: [Self; 4] = [Self::Block, Self::Block, Self::Isolate, Self::Flaky];
     pub(super) const CHANGE: [Self; 4] = [Self::Transfer, Self::Transfer, Self::Add, Self::Replace];
@@ -133,8 +134,8 @@ impl World {
         }
     }
 
-    /// Follows up on a state in any seed, whatever its targets. A repair ends with a write, which may fail; and many defects in
-    /// a rewritten log show only while its node leads.
+    /// Injects the follow-up faults that every seed has: it may fail the write that ends a repair, or make the node
+    /// leader, because many bugs in a rewritten log show only then.
     fn stress(&mut self, at: usize, state: Sometimes) {
         let is_restoring = matches!(state, Sometimes::RecoveryAnswered | Sometimes::Repairing | Sometimes::Fetching);
         if is_restoring && self.dice.per_thousand(self.faults.failed_writes) {
@@ -281,7 +282,7 @@ impl World {
         self.faults = FaultMix { interval: lasts, outage: lasts, recklessness: 1000, ..FaultMix::default() };
         self.fault_phase_end = self.now + lasts + 300 * MS + 10 * self.setup.round();
         self.log(|_| format!("disaster for {} ms", lasts / MS));
-        // A branch from here would repeat the whole run.
+        // Discard the states reached from here on: branching from them would repeat the whole run.
         let states = self.coverage.states.clone();
         self.start_clients();
         self.clients.idle_until = self.now;

@@ -21,12 +21,12 @@ const RETRANSMISSION: u64 = 200 * MS;
 const TIMEOUT_CHECK: u64 = 500 * MS;
 /// The rate of each message fault at a flaky machine, per thousand.
 const FLAKY_RATE: u64 = 300;
-/// How many packets are kept for replays, for each pair of nodes and each shape.
+/// How many packets are kept for replay, for each pair of nodes and each [`Shape`].
 const RECORDED: usize = 4;
-/// Longer multicalls count as one shape.
+/// The cap on the XML tag count in a [`Shape`], so that all long multicalls are grouped together.
 const MAX_TAGS: usize = 300;
 
-/// The method of a packet, and its number of tags.
+/// A class of similar packets: the hash of the method name, and the number of XML tags.
 type Shape = (u64, usize);
 
 pub(super) struct Network {
@@ -34,14 +34,16 @@ pub(super) struct Network {
     /// Until when each machine's connections fail often.
     pub(super) flaky_until: Vec<u64>,
     filters: Vec<Filter>,
-    /// Responses whose calls have failed. From its time on, each may be taken for the response to another call.
+    /// Responses to calls that have already failed, each with the time from which it may be misdelivered to another
+    /// call.
     late: Vec<(u64, Packet)>,
     /// Each machine's share of the latency.
     distances: Vec<u64>,
     /// The requests whose senders still wait, by number.
     exchanges: BTreeMap<u64, Exchange>,
     next_exchange: u64,
-    /// By caller, callee and kind, and then by shape, so that rare messages are replayed as often as heartbeats.
+    /// Past packets for replay. They are grouped by [`Shape`], so that rare messages are replayed as often as
+    /// heartbeats.
     recorded: BTreeMap<(usize, usize, Kind), BTreeMap<Shape, Vec<Packet>>>,
 }
 
@@ -50,9 +52,9 @@ pub(super) struct Network {
 struct Filter {
     at: usize,
     peers: Vec<usize>,
-    /// The names, as they appear between tags.
+    /// Matchers for the method names in the XML body.
     methods: Vec<Finder<'static>>,
-    /// Per thousand.
+    /// How many matching packets per thousand are blocked.
     rate: u64,
     until: u64,
 }
@@ -215,7 +217,7 @@ impl World {
 
     pub(super) fn block_random_methods(&mut self, at: usize, until: u64) {
         let all = Message::methods().chain(["paxos.batch", "prepare", "accept", "commit", "learn"]);
-        // Blocked heartbeats are a partition.
+        // Spare the election's methods: blocking heartbeats would amount to a partition.
         let names: Vec<&str> = all.filter(|name| !name.starts_with("bully.") && self.dice.one_in(4)).collect();
         self.block_methods(at, &names, until);
     }
@@ -228,7 +230,8 @@ impl World {
         self.network.filters.push(Filter { at, peers, methods: finders(names), rate, until });
     }
 
-    /// Cuts a machine off from these peers. Each link heals at its own time, so news may take a detour.
+    /// Cuts a machine off from these peers. Each link heals at its own time, so information may first arrive via a
+    /// third node.
     pub(super) fn disconnect(&mut self, at: usize, peers: &[usize], lasts: u64) {
         for &peer in peers {
             let (until, methods) = (self.now + self.dice.between(lasts / 2, lasts), vec![Finder::new("")]);
@@ -276,7 +279,7 @@ impl World {
         self.after(delay, Event::Network(NetworkEvent::Arrive(packet)));
     }
 
-    /// The bytes of a broken connection still arrive, after later ones. A proxy may repeat them.
+    /// Delivers a packet of a broken connection late, out of order, and perhaps twice, as a proxy might.
     fn deliver_late(&mut self, packet: Packet, delay: u64) {
         for _ in 0..self.dice.between(1, 3) {
             let latest = if self.dice.one_in(4) { self.fault_phase_end.saturating_sub(self.now) } else { SECOND };

@@ -38,9 +38,9 @@ pub(super) struct Oracle {
     pub(super) generation: u64,
     pub(super) initial: Members,
     pub(super) nodes: Vec<Observed>,
-    /// Begins with the first client data. Until then a cluster may bootstrap again.
+    /// The replay of the committed log. `None` before the first client data, when a cluster may still bootstrap again.
     pub(super) ledger: Option<Replay>,
-    /// The highest commit index before that.
+    /// The highest commit index before the first client data.
     committed_early: Position,
     pub(super) calls: Calls,
     pub(super) has_held_data: bool,
@@ -50,8 +50,8 @@ pub(super) struct Oracle {
     /// The epochs since the first client data. These are unique even without `replicas`.
     epochs: BTreeSet<Ballot>,
     pub(super) instances: instances::Instances,
-    /// For each register, the nodes that were asked to write it, each with its number of renewals before that of its
-    /// first write.
+    /// For each register, the nodes that were asked to write it, each with its count of state losses before its first
+    /// write.
     writers: BTreeMap<String, BTreeMap<usize, u64>>,
 }
 
@@ -77,7 +77,7 @@ pub(super) struct Observed {
     /// The hashes of the entries that it has written, by log index.
     pub(super) hashes: BTreeMap<u64, u64>,
     started: u64,
-    /// Whether its log had entries then, and named it as the only member.
+    /// Whether it started with a non-empty log that named it as the only member.
     started_alone: bool,
     started_as_sole_acceptor: bool,
     votes: Votes,
@@ -157,7 +157,7 @@ impl Oracle {
         view.map_or_else(|| vec![self.initial.clone()], |view| view.acceptors.sets().cloned().collect())
     }
 
-    /// A vote that arrives was requested, and is on its sender's disk.
+    /// Checks that a received vote was requested, and is on its sender's disk.
     fn check_message(&mut self, at: usize, from: usize, message: &Message) -> Verdict {
         let (promised, rank) = self.nodes[from].highest;
         let is_durable = match message {
@@ -245,7 +245,8 @@ impl World {
             let lost = log.corrupt_slots().count();
             ensure(lost <= 2, rule::SALVAGED, || format!("node {} has lost {lost} entries", host.id()))?;
         }
-        // A seal on another disk must reveal the rollback at once, so it excuses nothing.
+        // With the seal on another disk, the node must detect the rollback at once, so the checks make no allowance for
+        // it.
         node.is_rolled_back &= !self.setup.has_seal_disk;
         self.oracle.witnesses.started(host.id(), &view, self.now);
         let is_faulty = node.is_faulty;
@@ -272,7 +273,7 @@ impl World {
         (view.leads, view.campaigns, view.is_fetching) = (None, None, false);
         // Its last turn may have sent messages without being observed.
         self.oracle.calls.supersede(node_id(at), self.oracle.settled().epoch);
-        self.note_abstract_state();
+        self.cover_abstract_state();
     }
 
     pub(super) fn observe_messages(&mut self, at: usize, received: &[(Sender, Message)]) -> Step {
@@ -412,7 +413,7 @@ impl World {
         if is_start || (view.health, view.leads) != (before.health, before.leads) {
             self.schedule_echoes(at);
         }
-        self.note_transitions(at, &before, &view);
+        self.cover_transitions(at, &before, &view);
         Ok(())
     }
 
@@ -444,7 +445,7 @@ impl World {
         }
         ledger.check_state(id, replicated(host))?;
         if ledger.members != members {
-            self.note_new_members();
+            self.cover_new_members();
         }
         Ok(())
     }

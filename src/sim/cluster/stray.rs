@@ -39,7 +39,7 @@ impl Strays {
         }
     }
 
-    /// No node takes a stray for the member, and no member for a stray.
+    /// Checks that no node mistakes the duplicate process for the member, or the member for a duplicate.
     pub(super) fn check(&self, host: &Host) -> Verdict {
         let recorded = host.recovery().memory().heard.iter().find(|(node, peer)| self.is_stray(**node, peer.life));
         ensure(recorded.is_none() && host.rejected_by().is_none(), rule::ONE_PROCESS, || {
@@ -77,7 +77,8 @@ impl World {
             return Ok(());
         }
         for PeerRequest { link, body, .. } in node.requests() {
-            // To a node that does not know the member, the stray is a joiner like any other: see the guarantees.
+            // A node that does not know the member treats the duplicate as an ordinary joining node: see the
+            // guarantees.
             let knows = |host: &Host| {
                 let address = replicated(host).log().membership().addresses().get(&id);
                 host.cluster().id.is_some() && host.acceptors().contains(id) && address.is_some_and(|it| !it.is_empty())

@@ -21,7 +21,7 @@ pub(super) const NARROW_LINK: u64 = 1250;
 #[derive(Debug)]
 pub(super) struct Setup {
     pub(super) members: usize,
-    /// Whether the faults concentrate on themes.
+    /// Whether the faults concentrate on two activities, such as elections and log repair.
     is_themed: bool,
     /// Whether the first start has `--new`.
     pub(super) is_new: bool,
@@ -45,7 +45,7 @@ pub(super) struct Setup {
 /// The faults of a run. Rates are per thousand.
 #[derive(Debug, Default)]
 pub(super) struct FaultMix {
-    /// An action is as likely as its share of this list.
+    /// The actions to draw from; duplicates raise an action's probability.
     pub(super) actions: Vec<Action>,
     /// The mean time between random actions.
     pub(super) interval: u64,
@@ -53,13 +53,13 @@ pub(super) struct FaultMix {
     pub(super) patience: u64,
     /// The longest time for which a fault lasts.
     pub(super) outage: u64,
-    /// The states at which actions are aimed.
+    /// The node states that trigger a targeted fault.
     pub(super) targets: Vec<Sometimes>,
-    /// How often a fault follows when a node enters one.
+    /// How often a fault follows when a node enters one of the `targets`.
     pub(super) aim: u64,
-    /// How many aimed faults may follow each random one.
+    /// How many targeted faults may follow each random fault.
     pub(super) aims: u32,
-    /// The action with which half of the aimed faults interrupt a state.
+    /// The action used for half of the targeted faults, if any.
     pub(super) interruption: Option<Action>,
     /// How often a write fails during a recovery or a state transfer.
     pub(super) failed_writes: u64,
@@ -159,7 +159,7 @@ impl FaultMix {
     pub(super) fn draw(dice: &mut Dice, setup: &Setup) -> Self {
         let mix = Self::independent(dice, setup);
         let mut mix = if setup.is_themed { mix.themed(dice, setup) } else { mix };
-        // Any activity may meet diverging logs.
+        // Add leader changes, so that any activity can coincide with diverging logs.
         mix.actions.extend(std::iter::repeat_n(dice.pick(&[Action::Depose, Action::Churn]), dice.index(3)));
         mix
     }

@@ -18,7 +18,7 @@ pub(super) struct Theme {
     pub(super) needs_busy_leader: bool,
 }
 
-/// A theme is as likely as its share of this list.
+/// The themes to draw from; duplicates raise a theme's probability.
 pub(super) const THEMES: [&Theme; 13] = [
     &ELECTION,
     &ELECTION,

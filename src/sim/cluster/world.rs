@@ -64,7 +64,7 @@ pub(super) struct World {
     pub(super) has_old_data: bool,
     pub(super) faults: FaultMix,
     pub(super) fault_phase_end: u64,
-    /// How many more faults may be aimed. Without a bound, some mixes would never let a cluster leave the targeted state.
+    /// How many more targeted faults may be injected. Without a bound, a cluster might never leave the targeted state.
     pub(super) aims_left: u32,
     /// How many more leaders are cut off before their first commit, and the epoch of the last one.
     pub(super) short_epochs: (u64, Option<Ballot>),
@@ -90,7 +90,7 @@ impl World {
         let mut dice = Dice::new(case.seed);
         let mut setup = Setup::draw(&mut dice);
         setup.members = options.nodes.map_or(setup.members, |nodes| nodes.clamp(1, MAX_INITIAL_MEMBERS) as usize);
-        // Syncs cost nothing in memory.
+        // Prefer a RAM disk, where syncs cost nothing.
         let root = TempDir::with_prefix_in("synod-sim-", "/dev/shm").or_else(|_| TempDir::with_prefix("synod-sim-"))?;
         let count = setup.members + SPARES;
         let mut machines: Vec<Machine> =
@@ -103,7 +103,7 @@ impl World {
             if machine.is_in_use {
                 Image::of(&old)?.write_to(&machine.dir)?;
             } else if oracle.initial.contains(machine.id) {
-                // An initial member once had a directory.
+                // This initial member has no old data directory, so treat it as wiped.
                 oracle.witnesses.disk_replaced(machine.id, true);
             }
         }

@@ -50,9 +50,9 @@ impl Session {
         }
         let trace = Trace::read(text)?;
         match (trace.header.seed, Options::of(&trace.header)) {
-            (Some(seed), Some(options)) => of_seed(&trace, seed, options),
+            (Some(seed), Some(options)) => from_sim_trace(&trace, seed, options),
             (Some(_), None) => Err("line 1 of the trace: the seed's options are missing or unsupported".to_owned()),
-            (None, _) => of_real_nodes(&trace),
+            (None, _) => from_real_trace(&trace),
         }
     }
 }
@@ -100,7 +100,7 @@ fn seeded(setup: Setup, seed: u64, options: Options) -> Result<Setup, String> {
     Ok(Setup { seed: Some((seed, options)), ..setup })
 }
 
-fn of_seed(trace: &Trace, seed: u64, options: Options) -> Result<(Session, Vec<String>), String> {
+fn from_sim_trace(trace: &Trace, seed: u64, options: Options) -> Result<(Session, Vec<String>), String> {
     let setup = Setup::new(options.protocol, options.nodes.unwrap_or_default())?;
     let mut session = Session::new(seeded(setup, seed, options)?);
     let steps: BTreeSet<u64> = trace.events.iter().filter_map(|event| event.step).collect();
@@ -121,8 +121,8 @@ fn of_seed(trace: &Trace, seed: u64, options: Options) -> Result<(Session, Vec<S
     Ok((session, note.into_iter().collect()))
 }
 
-/// Lets simulated nodes do what real ones did in the instance of the last proposal, since the restart before it.
-fn of_real_nodes(trace: &Trace) -> Result<(Session, Vec<String>), String> {
+/// Replays a trace of real nodes on simulated ones: the last proposal's Paxos instance, since the preceding restart.
+fn from_real_trace(trace: &Trace) -> Result<(Session, Vec<String>), String> {
     let last = trace.events.iter().rposition(|event| event.is(Kind::Call, "propose")).ok_or(
         "this trace of real nodes has no proposal. Only single-decree Paxos can be replayed from such a trace: it \
          lacks the heartbeats and the earlier state that the other protocols depend on",

@@ -16,7 +16,7 @@ use super::{Choice, Handling, Request, Session, State};
 use crate::Protocol;
 use crate::world::manual::leads;
 
-/// The effort for all short sequences, and for the walks: a protocol step counts 1.
+/// The budget of the breadth-first search, in protocol steps; `WALK_EFFORT` is that of the random walks.
 const BREADTH_EFFORT: u64 = 30_000;
 const WALK_EFFORT: u64 = 1_000_000;
 /// Up to this effort the search looks for a shorter path once it has found one.
@@ -188,7 +188,7 @@ impl Search {
         paths.into_iter().min_by_key(Vec::len)
     }
 
-    /// Like a seed of the simulation, each walk leaves some kinds of choices out, so that the others meet more often.
+    /// One random walk. As in swarm testing, it omits some kinds of choices, so that the others interact more often.
     fn walk(&mut self, rng: &mut Pcg64Mcg) -> Option<Vec<Choice>> {
         let used = KINDS.iter().filter(|(kind, _)| matches!(kind, Kind::Call | Kind::Deliver) || rng.random_bool(0.4));
         let kinds: Vec<Kind> = used.flat_map(|&(kind, weight)| std::iter::repeat_n(kind, weight)).collect();
@@ -246,7 +246,7 @@ impl Search {
             flights.map(|(name, _)| Choice::Message(handling, name)).collect()
         };
         let most_calls = if self.goal == Goal::SecondWins { 2 } else { self.start.calls.len() + MAX_CALLS };
-        // Elsewhere, a cut or the passing of time does nothing that late messages and timeouts cannot.
+        // In other protocols, partitions and ticks add nothing to delayed messages and timeouts.
         let needs_time = matches!(protocol, Protocol::Bully | Protocol::Log | Protocol::Eventual | Protocol::Overlay);
         // Two leaders are a matter of elections and links; writes and single messages only make the search longer.
         let elects = self.goal == Goal::TwoLeaders;

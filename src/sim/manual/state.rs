@@ -43,7 +43,7 @@ pub(super) struct State {
 }
 
 impl State {
-    /// The beginning of a run. Where the beginning is not the protocol's topic, the cluster is ready for clients.
+    /// The initial state. Unless start-up is what the protocol is about, the cluster is already prepared for clients.
     pub(super) fn new(setup: Setup) -> Self {
         mutants::show(setup.mutants(), || {
             let world = match setup.seed {

@@ -67,7 +67,7 @@ pub(super) const fn ticks() -> u64 {
 }
 
 impl Run<'_, Chord> {
-    /// Replaces a fifth of the nodes while keys are looked up; every other one leaves without notice.
+    /// Replaces a fifth of the nodes while keys are looked up; half of them leave without notice.
     pub(super) fn churn(&mut self, nodes: u32) -> Churn {
         let mut churn = Churn::default();
         let (all, ticks) = (u64::from(nodes * PERCENT).div_ceil(100), ROUNDS * PERIOD_TICKS);

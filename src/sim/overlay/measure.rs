@@ -106,7 +106,7 @@ pub const fn work(nodes: u32) -> u64 {
     nodes as u64 * (WAVE_TICKS * 2 + SETTLE_TICKS + newcomers + churn::ticks() + 400)
 }
 
-/// In how many batches the measured nodes join.
+/// The number of batches in which nodes join when the moved copies are measured.
 const fn batches(nodes: u32) -> u32 {
     match nodes {
         0..40 => NEWCOMERS,

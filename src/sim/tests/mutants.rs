@@ -19,7 +19,7 @@ const NOT_BEFORE_SAVED: &str = "promises and acceptances are durable before they
 /// The corresponding invariant of the log.
 const LOG_NOT_BEFORE_SAVED: &str = "log promises and acceptances are durable before they are sent";
 
-/// The cases that have passed without a mutant. Most kill many mutants.
+/// The cases known to pass without a mutant. They are cached, because most cases kill many mutants.
 static CONTROLS: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 /// A mutant, and one range of seeds that must kill it.

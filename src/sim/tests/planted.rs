@@ -99,7 +99,7 @@ fn undetected_corruption_violates_an_invariant() {
     assert_caught_if_undetected(Fault::Rot);
 }
 
-/// The same for stale rows and files: without the digests and the seal, nodes lose promises.
+/// Without table digests and the seal, stale rows and files go undetected, and nodes lose promises.
 #[test]
 #[ignore = "slow"]
 fn undetected_stale_data_violates_an_invariant() {

@@ -156,7 +156,7 @@ impl World {
         let count = self.members.len();
         let asks_more = parts.contains(&Part::Log) && count > 2 && count.is_multiple_of(2);
         let enough = self.changes || whole > count - self.members.majority() + usize::from(asks_more);
-        // A run without incarnations is meant to show the consequences.
+        // A run with incarnations disabled should show the resulting violation, so it allows any loss.
         let is_recoverable = is_unsaid || (can_recover && enough);
         let disk = &self.nodes[at].disk;
         if disk.is_impaired() && !disk.durable().recovery.is_founded {

@@ -19,7 +19,7 @@ use crate::{Filter, Options, Protocol};
 
 /// The most messages in flight; beyond that the oldest is lost, as in the queues of real nodes.
 const MAX_FLIGHTS: usize = 500;
-/// Ends a seeded run at [`World::replay`]'s step. It is no invariant.
+/// A pseudo-violation that stops a seeded run at the step given to [`World::replay`].
 const STOPPED: &str = "the run goes on";
 
 /// A message in flight.
@@ -37,7 +37,7 @@ pub(crate) struct Flight {
     id: u64,
 }
 
-/// The steps of a seed at which a person may take over, and the worlds at those that are past.
+/// The steps at which a seeded run can become interactive, and copies of the world at those already passed.
 #[derive(Debug, Clone)]
 pub(super) struct Stops {
     earlier: BTreeSet<u64>,
@@ -59,7 +59,7 @@ pub(super) struct Manual {
 
 impl Manual {
     /// Notices if a message that is being sent only repeats the last one on its link, as an idle log does.
-    pub(super) fn look_at(&mut self, link: (usize, usize), id: u64, message: &Message) {
+    pub(super) fn detect_repeat(&mut self, link: (usize, usize), id: u64, message: &Message) {
         if matches!(message, Message::Log(log::Message::Accept { .. } | log::Message::Accepted { .. })) {
             let about = message.about();
             let is_empty = about.entries.unwrap_or(0) == 0;

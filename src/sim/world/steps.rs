@@ -84,7 +84,7 @@ impl World {
         Ok(())
     }
 
-    /// Without a replicated log, only a production node has messages that wait for the end of a batch.
+    /// Whether this input ends the batch. Without a replicated log, only production nodes batch their messages.
     fn ends_batch(&mut self, is_tick: bool) -> bool {
         match self.replicated {
             Some(Replicated { batch, .. }) => is_tick || self.network_rng.random_range(0..batch) == 0,

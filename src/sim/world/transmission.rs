@@ -53,7 +53,7 @@ impl World {
         self.messages += 1;
         let (id, generation) = (self.messages, who.generation);
         let peer = self.ids[to].number();
-        self.manual.iter_mut().for_each(|manual| manual.look_at((from, to), id, &message));
+        self.manual.iter_mut().for_each(|manual| manual.detect_repeat((from, to), id, &message));
         self.note_message(Some(from), Kind::Send, id, peer, &message);
         if from == to {
             self.schedule(self.now, Event::Deliver { from, to, generation, identity, message, id });

@@ -58,7 +58,7 @@ impl Log {
         self.shared_len(other) == other.len
     }
 
-    /// The best log is the one of the highest rank.
+    /// The key by which logs are compared in an election: accepted epoch, then length.
     pub(super) const fn rank(&self) -> (Epoch, u8) {
         (self.accepted, self.len)
     }
@@ -74,7 +74,8 @@ impl Log {
         last.map_or(0, |index| index as u8 + 1)
     }
 
-    /// The last two memberships. A repetition makes them equal, which ends the joint configuration.
+    /// The last two memberships in the log. A change is logged twice: its second entry makes them equal, which ends the
+    /// joint configuration.
     pub(super) fn configuration(&self, initial: Set) -> Configuration {
         let mut configuration = Configuration { old: initial, new: initial };
         for slot in &self.slots[..usize::from(self.len)] {

@@ -26,7 +26,7 @@ pub(super) struct Options {
     pub(super) joins: bool,
 }
 
-/// The file `cluster`. Each part is `None` until the node has learned it.
+/// The contents of the file `cluster`. Each field is `None` until the node has learned it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub(super) struct Identity {
     pub(super) initial: Option<Set>,
@@ -61,9 +61,10 @@ pub(super) enum Role {
 /// A response to a recovering node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum Report {
-    /// From a voting node. Its configuration is that of the first `visible` entries: all, except with a defect.
+    /// The state of a voting node. `visible` is how many entries determine its configuration: all, unless a bug is
+    /// enabled.
     Answer { promised: Epoch, log: Log, visible: u8 },
-    /// From any other node, with the initial members that it has or would bootstrap with.
+    /// The response of a non-voting node, with the initial members that it knows or would bootstrap with.
     Abstention { is_unused: bool, initial: Option<Set> },
 }
 
@@ -111,20 +112,20 @@ impl Node {
 
     fn configuration_of(&self, log: &Log) -> Configuration {
         let configuration = log.configuration(self.identity.initial.unwrap_or_default());
-        if self.has(Defect::NoJointPhase) {
+        if self.has_bug(Defect::NoJointPhase) {
             Configuration { old: configuration.new, ..configuration }
         } else {
             configuration
         }
     }
 
-    fn has(&self, defect: Defect) -> bool {
+    fn has_bug(&self, defect: Defect) -> bool {
         self.defect == Some(defect)
     }
 
     // Messages.
 
-    /// The nodes to which this one has a request; a node that lost state may ask any of `all`.
+    /// The nodes to which this node sends requests in its role; one that has lost state may query any of `all`.
     pub(super) fn targets(&self, all: Set) -> Set {
         let targets = match &self.role {
             Role::Empty { .. } | Role::Recovering { .. } => all,
@@ -133,7 +134,7 @@ impl Node {
                 let named = promises.values().flatten().map(|log| self.configuration_of(log).nodes());
                 named.fold(Set::EMPTY, |a, b| a | b) & promises.matching(Option::is_none)
             }
-            // A removed node also receives the repetition.
+            // A removed node also receives the second membership entry, which completes its removal.
             Role::Leader { .. } => {
                 self.configuration_of(&self.log.prefix(self.log.len() - 1)).nodes() | self.configuration().nodes()
             }
@@ -171,14 +172,14 @@ impl Node {
             Body::Prepare(epoch) => (self.votes() && self.promise(epoch)).then_some(Body::Promise(epoch, self.log))?,
             Body::Accept(log) => self.accept(&log)?,
             response => {
-                self.count(from, response);
+                self.count_response(from, response);
                 return None;
             }
         };
         Some(self.message(from, response))
     }
 
-    /// Saves the identity and the incarnations that every message carries. Returns whether the message counts.
+    /// Merges the sender's cluster identity and crash vector. Returns false if the message must be ignored.
     fn read_header(&mut self, message: &Message) -> bool {
         let from = message.from;
         if self.identity.conflicts_with(message.identity) || message.incarnations[from] < self.incarnations[from] {
@@ -191,7 +192,7 @@ impl Node {
             }
             self.begin_recovery();
         }
-        self.learn(message.identity);
+        self.learn_identity(message.identity);
         for renewed in self.incarnations.merge(&message.incarnations) {
             match &mut self.role {
                 _ if self.defect == Some(Defect::EarlierVotesCount) => {}
@@ -205,10 +206,10 @@ impl Node {
     }
 
     /// Counts a response if it names the present incarnation or epoch.
-    fn count(&mut self, from: NodeId, response: Body) {
+    fn count_response(&mut self, from: NodeId, response: Body) {
         let (incarnation, promised) = (self.incarnations[self.id], self.promised);
         let (any_echo, any_epoch) =
-            (self.has(Defect::AnswerCountsByPosition), self.has(Defect::PromiseCountsByPosition));
+            (self.has_bug(Defect::StaleResponseCounts), self.has_bug(Defect::StalePromiseCounts));
         match (&mut self.role, response) {
             (Role::Empty { agreed }, Body::Probed { echo, contacts })
                 if (echo == incarnation || any_echo) && contacts == Some(self.options.contacts) =>
@@ -228,11 +229,11 @@ impl Node {
         }
     }
 
-    fn learn(&mut self, other: Identity) {
+    fn learn_identity(&mut self, other: Identity) {
         self.identity =
             Identity { initial: self.identity.initial.or(other.initial), id: self.identity.id.or(other.id) };
-        // No rule reads the options from here on. Clearing them merges states that differ in nothing else.
-        if self.identity.initial.is_some() && !(self.has(Defect::ContactsAreMembers) && self.has_lost_state()) {
+        // The options are never read again, so clear them to reduce the state space.
+        if self.identity.initial.is_some() && !(self.has_bug(Defect::ContactsAreMembers) && self.has_lost_state()) {
             self.options = Options::default();
         }
     }
@@ -250,7 +251,7 @@ impl Node {
             Role::Empty { .. } | Role::Recovering { .. } => self.begin_recovery(),
             _ => self.role = Role::Follower,
         }
-        self.learn(self.identity);
+        self.learn_identity(self.identity);
     }
 
     pub(super) fn begin_recovery(&mut self) {
@@ -264,7 +265,7 @@ impl Node {
 
     pub(super) fn bootstrap(&mut self) {
         self.role = Role::Follower;
-        self.learn(Identity { initial: Some(self.options.contacts), id: None });
+        self.learn_identity(Identity { initial: Some(self.options.contacts), id: None });
     }
 
     /// The initial members that this node has, or would bootstrap with.
@@ -278,17 +279,17 @@ impl Node {
             (Role::Empty { .. }, _) => return None,
             (Role::Recovering { .. }, _) => Report::Abstention { is_unused: log.is_unused(), initial: self.initial() },
             (_, None) => Report::Answer { promised, log, visible: log.len() },
-            (_, Some(position)) if self.has(Defect::CorruptNodeAnswers) => {
+            (_, Some(position)) if self.has_bug(Defect::CorruptNodeResponds) => {
                 Report::Answer { promised, log, visible: position - 1 }
             }
             (_, Some(_)) => Report::Abstention { is_unused: false, initial: self.initial() },
         })
     }
 
-    /// The promise and the log with which this node may vote again, if the reports suffice.
+    /// The promise and the log with which this node may vote again; `None` until enough peers have responded.
     pub(super) fn readmission(&self) -> Option<(Epoch, Log)> {
         let Role::Recovering { reports } = &self.role else { return None };
-        if self.has(Defect::SoleMemberTrustsItself) && self.configuration().nodes() == Set::of(&[self.id]) {
+        if self.has_bug(Defect::SoleMemberTrustsItself) && self.configuration().nodes() == Set::of(&[self.id]) {
             return Some((self.promised, self.log));
         }
         let initial = self.initial()?;
@@ -308,17 +309,17 @@ impl Node {
                 }
             }
         }
-        let answered = reports.matching(|report| matches!(report, Some(Report::Answer { .. })));
+        let voters_reporting = reports.matching(|report| matches!(report, Some(Report::Answer { .. })));
         let are_enough = best.is_some_and(|(log, visible)| {
-            let configuration = if self.has(Defect::ContactsAreMembers) && self.options.contacts != Set::EMPTY {
+            let configuration = if self.has_bug(Defect::ContactsAreMembers) && self.options.contacts != Set::EMPTY {
                 log.configuration(self.options.contacts)
             } else {
                 self.configuration_of(&log.prefix(visible))
             };
-            configuration.is_covered_by(answered)
+            configuration.is_covered_by(voters_reporting)
         });
         let others = initial.without(self.id);
-        let has_witness = if self.has(Defect::NonMemberReportsUnused) { responded } else { others } != Set::EMPTY;
+        let has_witness = if self.has_bug(Defect::NonMemberReportsUnused) { responded } else { others } != Set::EMPTY;
         let is_bootstrap = is_unused && has_witness && responded.includes(others);
         (are_enough || is_bootstrap).then(|| (highest, best.map_or_else(Log::default, |(log, _)| log)))
     }
@@ -326,7 +327,7 @@ impl Node {
     pub(super) fn readmit(&mut self) {
         if let Some((promised, log)) = self.readmission() {
             (self.promised, self.log, self.role) = (promised, log, Role::Follower);
-            self.learn(Identity { initial: self.initial(), id: None });
+            self.learn_identity(Identity { initial: self.initial(), id: None });
         }
     }
 
@@ -357,7 +358,7 @@ impl Node {
     }
 
     /// The best log among the promises, if they are a quorum of its configuration.
-    pub(super) fn adoptable(&self) -> Option<Log> {
+    pub(super) fn log_to_adopt(&self) -> Option<Log> {
         let Role::Candidate { promises } = &self.role else { return None };
         let best = promises.values().flatten().max_by_key(|log| log.rank())?;
         let configuration = self.configuration_of(best);
@@ -372,7 +373,7 @@ impl Node {
         self.role = Role::Leader { start: log.len(), accepted: PerNode::default(), is_settled: false };
     }
 
-    /// Takes over the leader's log unless it has more of it already. This also ends a repair.
+    /// Replaces the log with the leader's, unless the message is stale. This also repairs a corrupt entry.
     fn accept(&mut self, log: &Log) -> Option<Body> {
         if self.has_lost_state() || !self.promise(log.accepted) {
             return None;
@@ -387,21 +388,22 @@ impl Node {
     fn chosen_len(&self) -> Option<u8> {
         let Role::Leader { start, accepted, is_settled } = &self.role else { return None };
         let mut configuration = self.configuration();
-        if self.has(Defect::CommitIndexEndsChange) && !is_settled && self.log.membership_len() > 0 {
+        if self.has_bug(Defect::CommitIndexEndsChange) && !is_settled && self.log.membership_len() > 0 {
             configuration = self.configuration_of(&self.log.prefix(self.log.membership_len() - 1));
         }
         let holders = |len| accepted.matching(|theirs| *theirs >= Some(len)).with(self.id);
         (*start..=self.log.len()).rev().find(|&len| configuration.is_quorum(holders(len)))
     }
 
-    /// Returns the committed entries, if this node leads and has any. A change is committed only with its repetition.
+    /// Returns the committed entries, if this node leads and has any. A membership change is committed only with its
+    /// second entry.
     pub(super) fn commit(&mut self) -> Option<Log> {
         let mut committed = self.log.prefix(self.chosen_len()?);
         if self.configuration_of(&committed).is_joint() {
             committed = committed.prefix(committed.membership_len() - 1);
         }
         if let Some(Entry::Id(id)) = committed.entries().next() {
-            self.learn(Identity { initial: None, id: Some(id) });
+            self.learn_identity(Identity { initial: None, id: Some(id) });
         }
         if let Role::Leader { is_settled, .. } = &mut self.role {
             *is_settled |= committed.len() >= self.log.membership_len();
@@ -409,7 +411,7 @@ impl Node {
         Some(committed)
     }
 
-    /// A leader that has removed itself takes no further requests once that is committed.
+    /// Whether this node leads and takes writes. It stops once its own removal is committed.
     pub(super) fn may_write(&self) -> bool {
         let Role::Leader { is_settled, .. } = self.role else { return false };
         !is_settled || self.configuration().new.contains(self.id)
@@ -419,7 +421,7 @@ impl Node {
         matches!(self.role, Role::Leader { is_settled: true, .. }) && self.may_write()
     }
 
-    pub(super) fn may_repeat(&self) -> bool {
+    pub(super) fn may_end_joint(&self) -> bool {
         self.configuration().is_joint() && self.chosen_len() >= Some(self.log.membership_len())
     }
 

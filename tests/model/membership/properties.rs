@@ -1,4 +1,4 @@
-//! The invariants, and the witnesses that some state must satisfy.
+//! The invariants of the membership model, and reachability conditions that show a scenario is not vacuous.
 
 use stateright::Property;
 
@@ -11,9 +11,10 @@ use crate::quorum::{NodeId, PerNode, Set};
 pub(super) const AGREEMENT: &str = "agreement";
 /// Every quorum that could elect a leader now would give it all acknowledged writes and changes.
 pub(super) const DURABILITY: &str = "durability";
-/// No epoch begins twice.
+/// No epoch has two leaders, or the same leader twice.
 pub(super) const UNIQUE_EPOCHS: &str = "unique epochs";
-/// After `Heal`, every set of nodes to which the guide promises progress commits a write while the others are down.
+/// Once faults end, every set of nodes that meets the documented liveness condition commits a write while the others
+/// are down.
 pub(super) const PROGRESS: &str = "progress";
 
 pub(super) fn all(scenario: &Scenario) -> Vec<Property<Scenario>> {
@@ -23,7 +24,7 @@ pub(super) fn all(scenario: &Scenario) -> Vec<Property<Scenario>> {
         Property::always(UNIQUE_EPOCHS, |_, state: &State| !state.history.has_reused_epoch),
         Property::always(PROGRESS, |scenario: &Scenario, state| {
             let mut live_sets = scenario.nodes.subsets().filter(|&up| is_live(scenario, state, up));
-            !state.is_healed || live_sets.all(|up| commits(scenario, *state, up))
+            !state.is_healed || live_sets.all(|up| makes_progress(scenario, *state, up))
         }),
     ];
     properties.extend(scenario.witnesses.iter().map(|&(name, condition)| Property::sometimes(name, condition)));
@@ -44,7 +45,8 @@ fn is_durable(scenario: &Scenario, state: &State) -> bool {
 
 // Progress.
 
-/// Restarts every node, and clears what the healing run does not read, so that it runs once for each set of disks.
+/// Restarts every node, and clears the state that the liveness check ignores, so that the check runs only once for each
+/// combination of disk contents.
 pub(super) fn end_faults(scenario: &Scenario, state: &mut State) {
     let is_unused = scenario.is_unused(state);
     for id in scenario.nodes {
@@ -59,13 +61,13 @@ pub(super) fn end_faults(scenario: &Scenario, state: &mut State) {
     (state.delayed, state.history.epochs, state.history.lost, state.is_healed) = (None, 0, Set::EMPTY, true);
 }
 
-/// Whether the guide promises progress while exactly these nodes are up.
+/// Whether the documented liveness guarantee applies while exactly the nodes in `up` are running.
 fn is_live(scenario: &Scenario, state: &State, up: Set) -> bool {
     let nodes = || up.iter().map(|id| &state.nodes[id]);
     let is_intact = |node: &Node| node.votes() || nodes().any(|source| node.can_repair_from(source));
     let intact = up.select(|id| is_intact(&state.nodes[id]));
     let lost = up.select(|id| state.nodes[id].has_lost_state());
-    // A majority must vote, if need be after a readmission by the intact members.
+    // A majority must be able to vote, possibly after the intact members have readmitted the others.
     let suffices = |members| (intact | lost).is_majority_of(members) && intact.intersects_every_majority_of(members);
 
     // A change that is not acknowledged yet may still take effect, so it needs its majority too.
@@ -77,7 +79,8 @@ fn is_live(scenario: &Scenario, state: &State, up: Set) -> bool {
     has_majorities || (up.includes(scenario.initial) && is_bootstrapping(scenario, state))
 }
 
-/// Before the first write all initial members together make progress, however many have lost their state.
+/// Whether the cluster can still complete its bootstrap. Before the first write, the initial members make progress if
+/// all are up, however many have lost their state.
 fn is_bootstrapping(scenario: &Scenario, state: &State) -> bool {
     let members = || scenario.initial.iter().map(|id| &state.nodes[id]);
     let know_the_list = members().any(|node| node.identity.initial.is_some())
@@ -87,8 +90,9 @@ fn is_bootstrapping(scenario: &Scenario, state: &State) -> bool {
     scenario.is_unused(state) && know_the_list && !is_lost_sole_member && members().all(|node| node.corrupt.is_none())
 }
 
-/// The healing run: the nodes recover, and then campaign in turn until one commits a write and all members vote.
-fn commits(scenario: &Scenario, mut state: State, up: Set) -> bool {
+/// Runs the nodes in `up` without faults: they recover, and then campaign in turn. Returns whether one commits a write
+/// and all running members vote.
+fn makes_progress(scenario: &Scenario, mut state: State, up: Set) -> bool {
     let state = &mut state;
     let send = |state: &mut State, from: NodeId| {
         for to in state.nodes[from].targets(up) & up {
@@ -118,8 +122,8 @@ fn commits(scenario: &Scenario, mut state: State, up: Set) -> bool {
         }
         state.append(id, Entry::Write(HEALING_WRITE));
         send(state, id);
-        if state.nodes[id].may_repeat() {
-            scenario.apply(state, Action::Repeat(id));
+        if state.nodes[id].may_end_joint() {
+            scenario.apply(state, Action::EndJoint(id));
             send(state, id);
         }
         let is_committed = state.history.acknowledged.extends(&state.nodes[id].log) && !state.history.has_conflict;
@@ -130,7 +134,7 @@ fn commits(scenario: &Scenario, mut state: State, up: Set) -> bool {
 /// Differs from the value of every other write.
 const HEALING_WRITE: u8 = 100;
 
-// Witnesses.
+// Conditions that must be reachable.
 
 pub(super) type Witness = (&'static str, fn(&Scenario, &State) -> bool);
 
@@ -184,6 +188,6 @@ pub(super) const MAJORITY_RECOVERING: Witness =
             && recovering.iter().any(|id| state.nodes[id].readmission().is_some())
     });
 
-pub(super) const WAITS: Witness = ("too much is lost, and the cluster waits", |scenario, state| {
-    state.is_healed && !commits(scenario, *state, scenario.nodes)
+pub(super) const UNAVAILABLE: Witness = ("too much is lost, and the cluster waits", |scenario, state| {
+    state.is_healed && !makes_progress(scenario, *state, scenario.nodes)
 });

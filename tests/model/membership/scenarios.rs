@@ -1,8 +1,8 @@
-//! The bounded systems that are explored. A defect is refuted in a scenario that the design passes.
+//! The bounded scenarios to explore. Each bug must fail in a scenario that the correct protocol passes.
 
 use super::properties::{
     ALL_ACKNOWLEDGED, ALL_RECOVERED, ALL_REPLACED, JOINT_ELECTION, JOINT_READMISSION, MAJORITY_RECOVERING,
-    MESSAGE_OUTLIVES_SENDER, MUTUAL_REPAIR, WAITS,
+    MESSAGE_OUTLIVES_SENDER, MUTUAL_REPAIR, UNAVAILABLE,
 };
 use super::{Budget, Defect, Scenario, Start};
 use crate::quorum::Set;
@@ -10,7 +10,7 @@ use crate::{refute, verify};
 
 const ONE_WRITE: Budget = Budget { writes: 1, ..Budget::NONE };
 
-/// The nodes 1 to `nodes`, of which 1 to `initial` are the initial members.
+/// A running cluster of the nodes 1 to `nodes`, of which 1 to `initial` are the initial members.
 const fn running(initial: u8, nodes: u8, budget: Budget) -> Scenario {
     Scenario {
         nodes: Set::up_to(nodes),
@@ -58,7 +58,7 @@ fn two_nodes_bootstrap_with_a_late_message() {
 #[test]
 fn three_nodes_bootstrap() {
     verify(Scenario {
-        // The nodes are alike until the second campaign.
+        // By symmetry one faulty node suffices, since there is only one campaign.
         faulty: Set::up_to(1),
         witnesses: &[ALL_RECOVERED, MAJORITY_RECOVERING],
         ..bootstrap(3, 3, Budget { campaigns: 1, wipes: 1, ..ONE_WRITE })
@@ -86,7 +86,7 @@ fn three_members_restart_with_any_contacts() {
 }
 
 #[test]
-fn contacts_taken_for_members_lose_a_write() {
+fn treating_contacts_as_members_loses_a_write() {
     refute_in(ANY_CONTACTS, Defect::ContactsAreMembers);
 }
 
@@ -97,46 +97,46 @@ const LATE_PROMISE: Scenario = Scenario {
 };
 
 #[test]
-fn three_campaigns_with_a_late_message() {
+fn three_elections_are_safe_with_a_late_message() {
     verify(LATE_PROMISE);
 }
 
 #[test]
-fn promise_counted_by_position_loses_a_write() {
-    refute_in(LATE_PROMISE, Defect::PromiseCountsByPosition);
+fn counting_a_promise_for_another_epoch_loses_a_write() {
+    refute_in(LATE_PROMISE, Defect::StalePromiseCounts);
 }
 
-const LATE_ANSWER: Scenario = Scenario {
+const LATE_RESPONSE: Scenario = Scenario {
     witnesses: &[ALL_RECOVERED, MESSAGE_OUTLIVES_SENDER],
     ..running(3, 3, Budget { wipes: 2, delays: 1, ..ONE_WRITE })
 };
 
 #[test]
-fn two_wipes_with_a_late_message() {
-    verify(LATE_ANSWER);
+fn two_wipes_are_safe_with_a_late_message() {
+    verify(LATE_RESPONSE);
 }
 
 #[test]
-fn answer_counted_by_position_loses_a_write() {
-    refute_in(LATE_ANSWER, Defect::AnswerCountsByPosition);
+fn counting_a_response_to_an_earlier_incarnation_loses_a_write() {
+    refute_in(LATE_RESPONSE, Defect::StaleResponseCounts);
 }
 
 #[test]
-fn campaign_and_wipe_with_a_late_message() {
-    verify(Scenario { budget: Budget { campaigns: 1, wipes: 1, delays: 1, ..ONE_WRITE }, ..LATE_ANSWER });
+fn election_and_wipe_are_safe_with_a_late_message() {
+    verify(Scenario { budget: Budget { campaigns: 1, wipes: 1, delays: 1, ..ONE_WRITE }, ..LATE_RESPONSE });
 }
 
 #[test]
-fn two_of_three_disks_are_lost_at_once() {
+fn losing_two_of_three_disks_at_once_is_safe() {
     verify(Scenario {
         start: Start::Used,
-        witnesses: &[ALL_RECOVERED, WAITS],
+        witnesses: &[ALL_RECOVERED, UNAVAILABLE],
         ..running(3, 3, Budget { campaigns: 1, wipes: 1, rollbacks: 1, ..ONE_WRITE })
     });
 }
 
 #[test]
-fn corrupt_entries_on_two_nodes_and_a_wipe() {
+fn cluster_survives_corrupt_entries_on_two_nodes_and_a_wipe() {
     verify(Scenario {
         witnesses: &[ALL_RECOVERED, MUTUAL_REPAIR],
         ..running(3, 3, Budget { campaigns: 1, wipes: 1, corruptions: 2, ..ONE_WRITE })
@@ -146,7 +146,7 @@ fn corrupt_entries_on_two_nodes_and_a_wipe() {
 const FIVE_MEMBERS: Scenario = running(5, 5, Budget { wipes: 1, ..ONE_WRITE });
 
 #[test]
-fn one_of_five_disks_is_lost() {
+fn cluster_survives_losing_one_of_five_disks() {
     verify(FIVE_MEMBERS);
 }
 
@@ -157,17 +157,17 @@ fn votes_of_an_earlier_incarnation_lose_a_write() {
 
 const SOLE_MEMBER: Scenario = Scenario {
     start: Start::Used,
-    witnesses: &[ALL_ACKNOWLEDGED, WAITS],
+    witnesses: &[ALL_ACKNOWLEDGED, UNAVAILABLE],
     ..running(1, 1, Budget { campaigns: 2, rollbacks: 1, ..ONE_WRITE })
 };
 
 #[test]
-fn rolled_back_sole_member_waits() {
+fn rolled_back_sole_member_stays_unavailable() {
     verify(SOLE_MEMBER);
 }
 
 #[test]
-fn sole_member_that_trusts_itself_reuses_an_epoch() {
+fn sole_member_that_votes_after_a_rollback_reuses_an_epoch() {
     refute_in(SOLE_MEMBER, Defect::SoleMemberTrustsItself);
 }
 
@@ -181,12 +181,12 @@ const FROM_ONE: Scenario = Scenario {
 };
 
 #[test]
-fn one_member_changes_twice() {
+fn single_node_cluster_survives_two_membership_changes() {
     verify(FROM_ONE);
 }
 
 #[test]
-fn bootstrap_without_listening_starts_a_second_cluster() {
+fn bootstrap_without_listening_for_peers_starts_a_second_cluster() {
     refute_in(FROM_ONE, Defect::BootstrapsWithoutListening);
 }
 
@@ -223,8 +223,8 @@ fn two_members_grow_to_three() {
 }
 
 #[test]
-fn answer_despite_a_corrupt_entry_loses_a_change() {
-    refute_in(TWO_TO_THREE, Defect::CorruptNodeAnswers);
+fn recovering_from_a_corrupt_peer_loses_a_membership_change() {
+    refute_in(TWO_TO_THREE, Defect::CorruptNodeResponds);
 }
 
 #[test]
@@ -233,7 +233,7 @@ fn change_without_a_joint_phase_is_lost() {
 }
 
 #[test]
-fn competing_leaders_change_three_members() {
+fn membership_changes_by_competing_leaders_are_safe() {
     verify(Scenario {
         witnesses: &[ALL_ACKNOWLEDGED, JOINT_ELECTION],
         ..running(3, 4, Budget { campaigns: 1, changes: 2, ..Budget::NONE })
@@ -241,7 +241,7 @@ fn competing_leaders_change_three_members() {
 }
 
 #[test]
-fn three_members_change_with_a_wipe() {
+fn membership_change_is_safe_with_a_wipe() {
     verify(running(3, 4, Budget { changes: 1, wipes: 1, ..ONE_WRITE }));
 }
 
@@ -266,7 +266,7 @@ fn both_members_are_replaced() {
 
 #[test]
 #[ignore = "large"]
-fn three_members_change_with_a_campaign_and_a_wipe() {
+fn membership_change_is_safe_with_an_election_and_a_wipe() {
     verify(Scenario {
         faulty: Set::up_to(2),
         ..running(3, 4, Budget { campaigns: 1, changes: 1, wipes: 1, ..ONE_WRITE })
@@ -275,13 +275,13 @@ fn three_members_change_with_a_campaign_and_a_wipe() {
 
 #[test]
 #[ignore = "large"]
-fn two_members_change_with_two_wipes_and_a_late_message() {
+fn membership_change_is_safe_with_two_wipes_and_a_late_message() {
     verify(running(2, 3, Budget { changes: 1, wipes: 2, delays: 1, ..ONE_WRITE }));
 }
 
 #[test]
 #[ignore = "large"]
-fn three_leaders_change_four_members() {
+fn membership_changes_by_three_successive_leaders_are_safe() {
     verify(Scenario {
         memberships: &[&[1, 2, 3], &[1, 2, 4], &[1, 2, 3, 4, 5]],
         candidates: Set::of(&[1, 2]),

@@ -12,11 +12,11 @@ use self::watcher::{Event, Readiness};
 /// The server's end of a socket.
 pub(crate) struct TcpStream {
     calls: Arc<Mutex<Calls>>,
-    /// To the client; `None` once it is shut down.
+    /// The channel to the client; `None` once the socket is shut down.
     replies: Mutex<Option<Sender<Vec<u8>>>>,
 }
 
-/// The data that the client has sent. Its lock is a real one, which no thread holds across a yield.
+/// The data that the client has sent. It uses a real mutex, not shuttle's, so no thread may hold it across a yield.
 #[derive(Default)]
 struct Calls {
     unread: VecDeque<u32>,
@@ -115,7 +115,7 @@ pub(super) mod watcher {
     use super::TcpStream;
     use crate::sync::{Race, SHORT, is_planted, pass};
 
-    /// `None` only wakes the poller.
+    /// A fake readiness watcher: a channel of socket events, in which `None` only wakes the poller.
     pub(in crate::rpc) struct Watcher(Sender<Option<Event>>);
 
     pub(in crate::rpc) struct Events(Receiver<Option<Event>>);
@@ -226,7 +226,7 @@ pub(super) mod reply {
             Self { body: number.to_be_bytes().into() }
         }
 
-        /// The reply to a call that was left without one.
+        /// The error response for a call whose handler never replied.
         pub(in crate::rpc) fn text(status: u16, _: &str) -> Self {
             Self::new(status.into())
         }

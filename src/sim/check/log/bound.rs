@@ -32,7 +32,7 @@ impl Bound {
     pub(super) fn applied(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
         let (time_ms, grace_ms) = (services.time_ms(), u64::from(services.version() >= V6));
         self.keys.retain(|_, life| !matches!(life, Lifetime::Until(ends_ms) if *ends_ms + grace_ms <= time_ms));
-        // The answer to a repeated request names an earlier entry.
+        // The response to a retry carries the index of the original entry.
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
         match command.action {
             put @ Action::KvPutFor { .. } if is_now => self.put(&put, time_ms),

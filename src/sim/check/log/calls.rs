@@ -17,7 +17,7 @@ pub(crate) enum CallId {
     Request { client: usize, sequence: u64 },
     /// A call without a request ID, whose value begins with `value-N`.
     Value(u64),
-    /// The hash of its command, for a client that knows the encoding.
+    /// The hash of the call's encoded command.
     Command { hash: u64, has_request_id: bool },
 }
 
@@ -63,7 +63,7 @@ pub(crate) struct Calls {
     pub(crate) changes: BTreeSet<(NodeId, ChangeKind)>,
     /// Whether the log has entries of calls from before the run.
     pub(crate) is_partial: bool,
-    /// Whether calls are known by their whole command, instead of by its labels.
+    /// Whether calls are identified by the hash of their whole command, instead of by a request ID or value in it.
     is_exact: bool,
 }
 
@@ -84,7 +84,7 @@ impl Call {
 }
 
 impl Calls {
-    /// For calls that are identified by [`CallId::of_command`].
+    /// Creates a tracker that identifies calls by [`CallId::of_command`].
     pub(super) fn exact() -> Self {
         Self { is_exact: true, ..Self::default() }
     }
@@ -110,7 +110,8 @@ impl Calls {
         })
     }
 
-    /// A node believes that this command has no entry. One with a request ID may have entries of earlier attempts.
+    /// Checks a node's claim that a command was not appended to the log. With a request ID, earlier attempts may have
+    /// been.
     pub(crate) fn check_returned(&mut self, command: &[u8], committed: u64) -> Verdict {
         let Some((id, call)) = self.find(command).filter(|(id, _)| !id.has_request_id()) else { return Ok(()) };
         ensure(!call.is_committed && call.open_entries(committed) == 0, rule::TAKEN_BACK, || {
@@ -118,7 +119,8 @@ impl Calls {
         })
     }
 
-    /// A node knows of a committed entry of this round. Only now may it give up its entries of earlier rounds.
+    /// Records that a node has seen a commit in this ballot round. Only then may it treat its entries of earlier rounds
+    /// as lost.
     pub(crate) fn supersede(&mut self, node: NodeId, round: u64) {
         let known = self.rounds.entry(node).or_default();
         if round > *known {
@@ -140,7 +142,7 @@ impl Calls {
         })
     }
 
-    /// Returns when the command's client first sent it.
+    /// Records that a command is committed at `slot`. Returns when its client first sent it.
     pub(crate) fn commit(&mut self, command: &[u8], slot: u64) -> Result<Option<u64>, crate::check::BrokenInvariant> {
         let Some(id) = self.identify(command) else { return Ok(None) };
         let call = self.calls.get_mut(&id);

@@ -31,7 +31,7 @@ mod methods;
 const MAX_ATTEMPTS: u32 = 5;
 /// How many ticks a client waits beyond the deadline that it gave the node.
 const PATIENCE_TICKS: u64 = 40;
-/// The writes of every run, and those of runs with transactions.
+/// The kinds of writes in runs without transactions.
 const WRITES: [Task; 10] = {
     use Task::{Cas, Delete, Put};
     [Put, Put, Put, Put, Put, Put, Cas, Cas, Cas, Delete]
@@ -64,7 +64,7 @@ pub(super) struct Clients {
     ticks: u64,
     next_request: u64,
     next_value: u64,
-    /// By generation.
+    /// The tracked writes of each generation.
     calls: BTreeMap<u64, Calls>,
     /// The session that the last response has renewed, and until when.
     pub(super) renewal: Option<(u64, u64)>,
@@ -99,7 +99,7 @@ struct Open {
     /// Whether it may have been applied although the client got no answer.
     is_in_doubt: bool,
     until: u64,
-    /// Whether to retry it.
+    /// Whether the client retries the call if its outcome is unknown.
     retries: bool,
     /// The highest acknowledged slot when it began.
     floor: u64,
@@ -178,8 +178,8 @@ impl Clients {
         Some((node, self.begin(at, call, ask, node, chance.random_range(10..=200))))
     }
 
-    /// The call that a healed core must complete in time: a write by a client of its own, repeated with the same
-    /// request id.
+    /// The liveness probe: a write by a dedicated client, retried with the same request ID until the healed nodes
+    /// complete it.
     pub(super) fn next_probe(&mut self, core: &[NodeId], done: bool, rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         self.ticks += 1;
         let mut chance = Pcg64Mcg::seed_from_u64(rng.random());
@@ -229,7 +229,7 @@ impl Clients {
         let newest =
             self.acknowledged.values().next_back().map_or(0, |newest| newest.saturating_sub(dice.between(0, 8)));
         let Client { name, state: client, .. } = &mut self.clients[at];
-        // Every take has a request ID, which only the model of the queue would forbid.
+        // Dequeues may always carry a request ID here, because the queue's sequential model is not checked.
         client.may_hold_item = false;
         let (owner, tag, revisions) = (name.clone(), format!("v{number}"), (0, newest));
         let draft = Draft {
@@ -290,12 +290,12 @@ impl Clients {
         Some((node, open.call(deadline_ticks)))
     }
 
-    /// A client that has waited too long does not know the outcome.
+    /// Times out the calls that have waited too long; their outcome is unknown.
     fn give_up(&mut self, chance: &mut Pcg64Mcg) {
         for at in 0..self.clients.len() {
             let late = |open: &Open| !open.retries && open.until <= self.ticks;
             if self.clients[at].open.as_ref().is_some_and(late) {
-                self.unknown(at, chance.random_bool(0.8));
+                self.on_unknown(at, chance.random_bool(0.8));
             }
         }
     }
@@ -309,8 +309,8 @@ impl Clients {
 
     /// The node of a call is down, so no node has received it.
     pub(super) fn call_undeliverable(&mut self, request: RequestId) {
-        if let Some(at) = self.waiting(request) {
-            self.not_done(at);
+        if let Some(at) = self.client_of(request) {
+            self.on_no_effect(at);
         }
     }
 
@@ -322,7 +322,7 @@ impl Clients {
         if let Call::Ask { request, ask: Ask::Command { command, .. }, .. } = call {
             let now = self.now_ms * MS;
             CallId::of_command(command).into_iter().for_each(|id| self.calls(who.generation).send(id, now));
-            if let Some(at) = self.waiting(*request)
+            if let Some(at) = self.client_of(*request)
                 && let Some(open) = &mut self.clients[at].open
             {
                 open.generation = Some(who.generation);
@@ -330,7 +330,7 @@ impl Clients {
         }
     }
 
-    fn waiting(&self, request: RequestId) -> Option<usize> {
+    fn client_of(&self, request: RequestId) -> Option<usize> {
         self.clients
             .iter()
             .position(|client| client.open.as_ref().is_some_and(|open| open.request == request && !open.retries))
@@ -338,7 +338,7 @@ impl Clients {
 
     /// A node reports that it may answer a read from its state.
     pub(super) fn readable(&mut self, who: NodeIdentity, request: RequestId, services: &Services) -> Verdict {
-        let Some(at) = self.waiting(request) else { return Ok(()) };
+        let Some(at) = self.client_of(request) else { return Ok(()) };
         let Client { open: Some(open), state, generation, .. } = &mut self.clients[at] else { return Ok(()) };
         let applied = services.applied().counter;
         ensure(applied >= open.floor || self.generations.len() > 1, rule::STALE, || {
@@ -356,14 +356,14 @@ impl Clients {
 
     /// A read gets its answer.
     pub(super) fn read(&mut self, request: RequestId, result: &Result<(), Failure>) {
-        let Some(at) = self.waiting(request) else { return };
+        let Some(at) = self.client_of(request) else { return };
         let found = self.clients[at].open.as_mut().and_then(|open| open.found.take());
         match (result, found) {
             (Ok(()), Some(answer)) => {
                 self.tally.answered_reads += 1;
-                self.returned(at, answer, None);
+                self.on_result(at, answer, None);
             }
-            _ => self.not_done(at),
+            _ => self.on_no_effect(at),
         }
     }
 
@@ -374,7 +374,7 @@ impl Clients {
         request: RequestId,
         result: &Result<Reply, Failure>,
     ) -> Verdict {
-        let Some(at) = self.waiting(request) else { return Ok(()) };
+        let Some(at) = self.client_of(request) else { return Ok(()) };
         match result {
             Ok(reply) => {
                 self.tally.answered_chosen += 1;
@@ -404,12 +404,12 @@ impl Clients {
                     id.map_or(Ok(()), |id| self.calls(generation).refuse(id, 0))?;
                 }
                 self.tally.answered_refused += 1;
-                self.not_done(at);
+                self.on_no_effect(at);
                 Ok(())
             }
             Err(Failure::Unknown | Failure::Restarted) => {
                 self.tally.answered_unknown += 1;
-                self.unknown(at, true);
+                self.on_unknown(at, true);
                 Ok(())
             }
         }
@@ -417,7 +417,7 @@ impl Clients {
 
     /// The request id of a call that a client is waiting for, if it has one.
     pub(super) fn key_of(&self, request: RequestId) -> Option<Option<(&str, u64)>> {
-        let client = &self.clients[self.waiting(request)?];
+        let client = &self.clients[self.client_of(request)?];
         client.open.as_ref().map(|open| open.keyed.then_some((client.name.as_str(), client.state.sequence)))
     }
 
@@ -425,7 +425,7 @@ impl Clients {
         for at in 0..self.clients.len() {
             let here = |open: &Open| open.node == node && !open.retries;
             if self.clients[at].open.as_ref().is_some_and(here) {
-                self.unknown(at, true);
+                self.on_unknown(at, true);
             }
         }
     }
@@ -457,16 +457,16 @@ impl Clients {
         let renewed = renewed.filter(|_| *generation == who.generation && !matches!(reply, Reply::Refused(_)));
         self.renewal = renewed.map(|(id, ttl_ms)| (id, open.begun_ms + ttl_ms));
         match methods::answer(reply) {
-            Some(answer) => self.returned(at, answer, reply.position().map(|at| at.counter)),
+            Some(answer) => self.on_result(at, answer, reply.position().map(|at| at.counter)),
             // Either a refusal because of a token, or a call that has no history. A refused call did nothing.
             None if is_in_doubt && self.clients[at].open.as_ref().is_some_and(|open| !open.keyed) => {
-                self.unknown(at, false)
+                self.on_unknown(at, false)
             }
             None => self.fail(at),
         }
     }
 
-    fn returned(&mut self, at: usize, answer: Answer, revision: Option<u64>) {
+    fn on_result(&mut self, at: usize, answer: Answer, revision: Option<u64>) {
         let client = &mut self.clients[at];
         let Some(open) = client.open.take() else { return };
         if let (Some(Op::Get { key }), Answer::Found { value, version: Some(version) })
@@ -480,9 +480,9 @@ impl Clients {
     }
 
     /// This attempt had no effect, but an earlier one may have had.
-    fn not_done(&mut self, at: usize) {
+    fn on_no_effect(&mut self, at: usize) {
         match &self.clients[at].open {
-            Some(open) if open.is_in_doubt => self.unknown(at, true),
+            Some(open) if open.is_in_doubt => self.on_unknown(at, true),
             _ => self.fail(at),
         }
     }
@@ -494,7 +494,7 @@ impl Clients {
     }
 
     /// The call may have had an effect. With a request id the client may repeat it.
-    fn unknown(&mut self, at: usize, may_retry: bool) {
+    fn on_unknown(&mut self, at: usize, may_retry: bool) {
         let Some(open) = &mut self.clients[at].open else { return };
         if !matches!(open.ask, Ask::Command { .. }) {
             return self.fail(at);

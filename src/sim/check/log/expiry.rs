@@ -29,7 +29,7 @@ pub(super) enum Lease {
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Leases {
     time_ms: u64,
-    /// In log time.
+    /// The deadline of each lease, in the time that log entries carry.
     deadlines: BTreeMap<Lease, u64>,
 }
 
@@ -54,7 +54,7 @@ impl Leases {
 pub(crate) struct Expiry {
     /// Each lease's deadline in log time, and the true time until which its client counts on it.
     leases: BTreeMap<Lease, (u64, u64)>,
-    /// The log time of the first idle mark after the entry that last named each session; `None` before that mark.
+    /// For each session, the log time of the first idle mark since its last use; `None` if there is no such mark yet.
     idle: BTreeMap<u64, Option<u64>>,
     /// The last slot that `idle` reflects.
     slot: u64,
@@ -106,8 +106,8 @@ impl Expiry {
         Ok(())
     }
 
-    /// After a tick, a leader without entries in flight must have no overdue lease. It has had all the true time since
-    /// it applied the last timestamped entry, under any leaders.
+    /// Checks that, after a tick, a leader without entries in flight has no overdue lease. All real time since it
+    /// applied the last timestamped entry counts as elapsed, even across leader changes.
     pub(crate) fn stepped(&mut self, who: NodeIdentity, strong: &Strong, now_ms: u64) -> Verdict {
         let (memory, services) = (strong.log().memory(), strong.services());
         let (ticks, applied) = (strong.now_ticks(), strong.applied());
@@ -122,7 +122,7 @@ impl Expiry {
         let kept = before.filter(|view| view.applied <= applied && !(view.applied + 1..=applied).any(has_time));
         let since_ms = kept.map_or(now_ms, |view| view.since_ms);
         self.views.insert(who.node, View { starts: who.starts, ticks, applied, seen_ms: now_ms, since_ms });
-        // Not every tick is reported, so this one is only known to follow the previous step.
+        // Not every tick is reported, so the time of the previous step is the only lower bound for this tick.
         let Some(View { seen_ms: tick_ms, .. }) = kept.filter(|view| view.ticks < ticks && view.applied == applied)
         else {
             return Ok(());
@@ -141,7 +141,8 @@ impl Expiry {
             return Ok(());
         }
         let sessions = services.sessions_list(0, usize::MAX).entries;
-        // A leader counts the TTL of a session that it has opened from when it applies that, even if its own mark follows.
+        // For a session that this leader opened, the TTL runs from when it applied the opening, even if it logs an idle
+        // mark later.
         let is_own =
             |id| strong.log().leads().and_then(|epoch| self.starts.get(&epoch)).is_some_and(|start| id > *start);
         let deadline = |id, ttl_ms| Some(self.idle.get(&id).copied().filter(|_| !is_own(id))?? + ttl_ms);

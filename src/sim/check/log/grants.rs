@@ -14,7 +14,7 @@ use crate::workload::QUEUE;
 /// The grants and items after the last entry.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Grants {
-    /// By token.
+    /// The current lock grants, by fencing token.
     held: BTreeMap<u64, LockInfo>,
     highest_token: u64,
     /// The items that were put and not acknowledged.
@@ -34,11 +34,11 @@ impl Grants {
     /// The command in this slot was applied.
     pub(super) fn applied(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
         let now = held(services);
-        self.ended(command, slot, &now, services.time_ms())?;
-        self.begun(slot, &now)?;
+        self.check_ended(command, slot, &now, services.time_ms())?;
+        self.check_granted(slot, &now)?;
         self.held = now;
-        self.shared(slot)?;
-        self.items(command, slot, reply, services)
+        self.check_shared(slot)?;
+        self.check_items(command, slot, reply, services)
     }
 
     /// Whether a grant with this token is held, on the fence's lock if it names one.
@@ -46,8 +46,8 @@ impl Grants {
         self.held.get(&token).is_some_and(|info| lock.is_none_or(|lock| *lock == *info.name))
     }
 
-    /// A grant may end only by a release, by expiry or with its session.
-    fn ended(&self, command: &Command<'_>, slot: u64, now: &BTreeMap<u64, LockInfo>, time_ms: u64) -> Verdict {
+    /// Checks that grants end only by release, by expiry or with their session.
+    fn check_ended(&self, command: &Command<'_>, slot: u64, now: &BTreeMap<u64, LockInfo>, time_ms: u64) -> Verdict {
         for (token, old) in &self.held {
             let stays = now.get(token).is_some_and(|info| (&info.name, &info.owner) == (&old.name, &old.owner));
             let ended = match command.action {
@@ -65,7 +65,7 @@ impl Grants {
     }
 
     /// Checks that tokens increase, and that a barrier admits all its participants at once.
-    fn begun(&mut self, slot: u64, now: &BTreeMap<u64, LockInfo>) -> Verdict {
+    fn check_granted(&mut self, slot: u64, now: &BTreeMap<u64, LockInfo>) -> Verdict {
         let begun: Vec<&LockInfo> = now.values().filter(|info| !self.held.contains_key(&info.token)).collect();
         for info in &begun {
             ensure(info.token > self.highest_token, rule::TOKENS, || {
@@ -83,7 +83,7 @@ impl Grants {
     }
 
     /// Checks that all holders of a lock have the same mode, and do not exceed its limit.
-    fn shared(&self, slot: u64) -> Verdict {
+    fn check_shared(&self, slot: u64) -> Verdict {
         let mut locks: BTreeMap<&str, Vec<&LockInfo>> = BTreeMap::new();
         self.held.values().for_each(|info| locks.entry(&info.name).or_default().push(info));
         for holders in locks.values() {
@@ -101,8 +101,8 @@ impl Grants {
     }
 
     /// Checks that an item remains until it is acknowledged, and has one consumer at a time.
-    fn items(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
-        // The answer to a repeated request names an earlier entry.
+    fn check_items(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
+        // The response to a retry carries the index of the original entry.
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
         let is_done = match command.action {
             Action::QueuePut { name, .. } if is_now && name == QUEUE => self.items.insert(slot),

@@ -26,7 +26,7 @@ pub(super) struct StoredLog {
     pub(super) promised: Option<Ballot>,
     pub(super) accepted: Option<Ballot>,
     pub(super) proven: bool,
-    /// Whether peers may never learn of its current acceptances.
+    /// Whether its latest acceptances may never reach a peer, so they do not yet count towards a majority.
     pub(super) is_tentative: bool,
     /// The memberships by slot: those in entries of the log, and that of a snapshot.
     members: BTreeMap<u64, Members>,
@@ -66,9 +66,8 @@ impl StoredLog {
         self.base + self.hashes.len() as u64
     }
 
-    /// The highest epoch and length that a message may report. A vote needs the log as it is now. Any other report need only
-    /// have been true: a node that recovers may take over a shorter log while its message waits for the disk, just as it may
-    /// while the message travels.
+    /// The highest epoch and length that a message may report. A vote must match the current log. Other messages may
+    /// describe an earlier one, because a recovering node can adopt a shorter log before they are sent or delivered.
     pub(super) fn reportable(&self, is_vote: bool) -> Rank {
         let now = (self.accepted, self.length());
         if is_vote { now } else { now.max(self.replaced) }
@@ -145,13 +144,13 @@ fn members_in(entry: &Entry) -> Option<&Members> {
 struct Epoch {
     /// The nodes whose current promise is this epoch, and that may vote.
     promised: BTreeSet<NodeId>,
-    /// The lowest log with which each node has given its vote.
+    /// The lowest log rank (epoch and length) that each node has reported in a vote.
     votes: BTreeMap<NodeId, Rank>,
     /// The log with which its leader began; later entries are appended to it.
     began: Option<StoredLog>,
     /// The leader's memberships by slot: the first one, and later changes.
     members: BTreeMap<u64, Members>,
-    /// The members before the first, if that change was not chosen when the epoch began.
+    /// The previous members, if the epoch began in a joint configuration.
     joint_with: Option<Members>,
     /// The hash of each slot that any node has saved in this epoch.
     slots: BTreeMap<u64, u64>,
@@ -164,8 +163,9 @@ struct Epoch {
 }
 
 impl Epoch {
-    /// The last slot that a majority has accepted. Before the next membership change a majority of the old members is
-    /// enough; from there on it takes one of the old and one of the new members, until the change is repeated. With `ever`, acceptances count even if their nodes have lost them since.
+    /// The last slot that a majority has accepted. During a membership change, up to its second entry, that takes
+    /// majorities of both the old and the new members. With `ever`, acceptances count even if their nodes have lost
+    /// them since.
     fn accepted_by_majority(&self, ever: bool) -> u64 {
         let of = |node: NodeId| {
             let lost_acceptances = self.lost_acceptances.get(&node).filter(|_| ever);
@@ -233,13 +233,13 @@ impl Ledger {
         self.members.last_key_value().map_or(&self.initial_members, |(_, members)| members)
     }
 
-    /// The members before the last chosen change, until it is repeated.
+    /// The old members while the chosen configuration is joint.
     pub(super) fn previous(&self) -> Option<&Members> {
         let previous = self.members.values().nth_back(1).unwrap_or(&self.initial_members);
         Some(previous).filter(|previous| *previous != self.members())
     }
 
-    /// The members in force for a log that begins like this one.
+    /// The members according to this stored log.
     pub(super) fn in_force<'a>(&'a self, stored_log: &'a StoredLog) -> &'a Members {
         stored_log.members().map_or(&self.initial_members, |(_, members)| members)
     }
@@ -264,7 +264,7 @@ impl Ledger {
         self.reached.get(&node).copied().unwrap_or(0)
     }
 
-    /// The leader of an epoch uses these members since this slot of its log. Returns whether that is new.
+    /// Records that the leader of `epoch` uses `members` from `slot` on. Returns whether that was not known yet.
     pub(super) fn observe(&mut self, epoch: Ballot, slot: u64, members: &Members) -> bool {
         let Some(run) = self.epochs.get_mut(&epoch) else { return false };
         let within = run.began.as_ref().is_some_and(|began| slot > began.length());
@@ -279,7 +279,7 @@ impl Ledger {
         }
     }
 
-    /// The last slot chosen in an epoch for which this holds. Epochs only grow from slot to slot.
+    /// The last slot chosen in an epoch that satisfies the predicate. Epochs never decrease along the log.
     pub(super) fn chosen_in(&self, epochs: impl Fn(Ballot) -> bool) -> u64 {
         self.base.0 + self.chosen.partition_point(|(_, epoch)| epochs(*epoch)) as u64
     }
@@ -380,8 +380,7 @@ impl Ledger {
         self.accepted(node, stored_log)
     }
 
-    /// A node accepts a new epoch: its log must still contain all entries that were chosen before that epoch and that
-    /// it had.
+    /// Checks that a node that accepts a new epoch keeps all of its entries that were chosen in earlier epochs.
     fn check_keeps_chosen(&self, node: NodeId, before: &StoredLog, after: &StoredLog) -> Verdict {
         let slot = self.chosen_in(|epoch| Some(epoch) <= after.accepted).min(before.length());
         let hash = self.hash_at(slot).unwrap_or(0);
@@ -402,7 +401,7 @@ impl Ledger {
         ensure(Some(epoch) >= stored_log.promised, rule::PROMISE_FALLS, || {
             format!("{node} accepts {epoch} after it promised {:?}", stored_log.promised)
         })?;
-        // A leader's own acceptor: an earlier promise counts as a vote, and its own promise is saved by now.
+        // Accepting an epoch implies promising it. For a leader, its own promise is durable by now.
         (stored_log.promised, stored_log.accepted) = (Some(epoch), Some(epoch));
         Ok(())
     }
@@ -442,7 +441,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// A node has the initial log of an epoch; if it is the owner, the epoch begins with it.
+    /// Records that a node has stored the initial log of an epoch. If it is the epoch's leader, the epoch begins.
     fn synchronised(&mut self, node: NodeId, stored_log: &StoredLog, epoch: Ballot) -> Verdict {
         // This log need not contain what is chosen in later epochs.
         let chosen = self.chosen_in(|earlier| earlier < epoch);
@@ -620,7 +619,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn replaced_log_justifies_report_but_not_vote() {
+    fn node_may_report_its_replaced_log_but_not_vote_with_it() {
         let node = NodeId::new(1).unwrap();
         let epoch = Ballot { round: 1, node };
         let mut stored_log = StoredLog { accepted: Some(epoch), hashes: vec![7, 8], ..StoredLog::empty(false) };

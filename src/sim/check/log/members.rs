@@ -35,7 +35,7 @@ pub(super) struct Changes {
     next_request: u64,
     /// The running calls: the change, the one to request after it, and the deadline.
     open: BTreeMap<RequestId, (Change, Option<Change>, u64)>,
-    /// The second half of a replacement.
+    /// The addition that follows a removal, when a member is replaced.
     then: Option<Change>,
     pub(super) tally: Tally,
 }

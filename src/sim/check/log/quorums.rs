@@ -18,7 +18,7 @@ use crate::check::{NodeIdentity, Verdict, ensure};
 pub(super) struct LostState {
     /// The last chosen slot in its log.
     slot: u64,
-    /// The highest epoch that has begun and is not above its promise.
+    /// The highest epoch, up to the node's promise, that has had a leader.
     epoch: Option<Ballot>,
 }
 
@@ -57,8 +57,8 @@ impl Replicas {
         })
     }
 
-    /// Every majority of the nodes that may vote has a node with all chosen entries, and one that refuses all epochs before the
-    /// newest one that has begun.
+    /// Checks that every majority of the voting nodes includes a node with all chosen entries, and a node that has
+    /// promised at least the newest epoch that has had a leader.
     pub(super) fn check_majorities(&self, generation: u64) -> Verdict {
         let nodes: Vec<NodeId> = self.stored_logs.keys().copied().collect();
         // During a membership change, the majorities depend on which log is adopted.
@@ -90,8 +90,8 @@ impl Replicas {
         self.may_vote(node) && !self.rolled_back.contains(&node)
     }
 
-    /// P2c: a majority must have voted with logs that are not above the initial log that a leader reports for its
-    /// epoch.
+    /// Checks invariant P2c: a majority must have voted with logs no more up to date than the one that the leader
+    /// adopted.
     pub(super) fn check_adopted(&self, who: NodeIdentity, epoch: Ballot, began: Beginning) -> Verdict {
         let Some((members, votes)) = self.ledgers.get(&who.generation).and_then(|ledger| ledger.campaign(epoch)) else {
             return Ok(());
@@ -126,7 +126,7 @@ mod tests {
         Record::Sync { epoch: epoch(), after: 0, entries: vec![Entry::after(0, epoch(), Command::Noop)] }
     }
 
-    /// Of three nodes the first has begun an epoch, with the promise of the second. These nodes have its first entry.
+    /// Three nodes, of which the first leads with the second's promise. `holders` have stored the epoch's first entry.
     fn begun(holders: &[u32]) -> Replicas {
         let mut watch = Replicas::new(Members::new((1..=3).map(node)).unwrap());
         let mut save = |number, record| watch.logged(node(number), 1, &record).unwrap();
@@ -136,7 +136,7 @@ mod tests {
         watch
     }
 
-    fn broken(verdict: Verdict) -> String {
+    fn violated_rule(verdict: Verdict) -> String {
         verdict.err().map(|broken| broken.rule).unwrap_or_default()
     }
 
@@ -156,7 +156,7 @@ mod tests {
             // As if its vote had been counted only after the loss.
             watch.had.retain(|_, _| is_known_to_have_had);
             regained.iter().for_each(|record| watch.logged(node(2), 1, record).unwrap());
-            assert_eq!(broken(watch.logged(node(2), 1, &Record::Prove)), rule, "{holders:?}, {regained:?}");
+            assert_eq!(violated_rule(watch.logged(node(2), 1, &Record::Prove)), rule, "{holders:?}, {regained:?}");
         }
     }
 

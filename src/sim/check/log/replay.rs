@@ -38,7 +38,7 @@ pub(crate) struct Replay {
     memberships: BTreeMap<u64, Members>,
     pub(crate) expiry: Expiry,
     locks: Vec<LockInfo>,
-    /// The time until which each session's client counts on it, and at which it has expired.
+    /// For each session: until when its client was promised that it lasts, and when it expired, if it has.
     sessions: BTreeMap<u64, (u64, Option<u64>)>,
     /// The last request of each client, and the first answer to it.
     requests: BTreeMap<String, (u64, Reply)>,
@@ -164,10 +164,10 @@ impl Replay {
         let is_retry = command.request.is_some_and(applied);
         self.shadows.applied(bytes, is_retry, &reply, &self.services)?;
         if !is_retry {
-            self.fence(&command.action, &reply)?;
+            self.check_fence(&command.action, &reply)?;
         }
         match command.request {
-            Some(request) => self.once(request, reply)?,
+            Some(request) => self.check_retry(request, reply)?,
             None => _ = self.replies.insert(slot, reply),
         }
         let sent = calls.commit(bytes, slot)?.unwrap_or(0);
@@ -249,8 +249,8 @@ impl Replay {
         Ok(())
     }
 
-    /// A repeated request must change nothing, and get the same answer.
-    fn once(&mut self, RequestKey { client, sequence }: RequestKey<'_>, reply: Reply) -> Verdict {
+    /// Checks exactly-once semantics: a retried request must change nothing, and get the same response.
+    fn check_retry(&mut self, RequestKey { client, sequence }: RequestKey<'_>, reply: Reply) -> Verdict {
         match self.requests.get(client) {
             // A client that waited for a lock gets the outcome under the same request id when the wait ends.
             Some((last, first)) if *last == sequence => {
@@ -272,8 +272,8 @@ impl Replay {
         }
     }
 
-    /// A write with a token must be refused for it exactly if that grant no longer holds.
-    fn fence(&mut self, action: &Action<'_>, reply: &Reply) -> Verdict {
+    /// Checks that a write with a fencing token is rejected if and only if its grant has ended.
+    fn check_fence(&mut self, action: &Action<'_>, reply: &Reply) -> Verdict {
         let (Action::KvPut { fence: Some(fence), .. }
         | Action::KvDelete { fence: Some(fence), .. }
         | Action::KvCas { fence: Some(fence), .. }) = action

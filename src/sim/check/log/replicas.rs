@@ -142,7 +142,7 @@ impl Replicas {
         verdict
     }
 
-    /// A node has sent this message, at any earlier time.
+    /// Checks a message that a node has sent at some earlier time.
     pub(crate) fn reported(&mut self, who: NodeIdentity, message: &HostMessage) -> Verdict {
         let committed = match message {
             HostMessage::Log(Message::Promise { epoch, holds, votes, .. }) => {
@@ -165,7 +165,7 @@ impl Replicas {
         self.ledger(who.generation).committed(who.node, committed)
     }
 
-    /// A response reports that a node knows of the entry that has added it.
+    /// Checks a response's claim that a new member has received the entry that added it.
     pub(crate) fn check_aware(&mut self, node: NodeId, generation: u64, slot: u64) -> Verdict {
         let reached = self.ledger(generation).reached(node);
         ensure(reached >= slot, rule::AWARE, || {
@@ -231,15 +231,15 @@ impl Replicas {
         Ok(())
     }
 
-    /// The receivers of a promise may rely on it, so it must be durable.
-    fn promised(&self, who: NodeIdentity, epoch: Ballot) -> Verdict {
+    /// Checks that a promise is durable before it is sent.
+    fn check_promise(&self, who: NodeIdentity, epoch: Ballot) -> Verdict {
         let Some(stored_log) = self.stored_log(who) else { return Ok(()) };
         ensure(stored_log.promised >= Some(epoch), rule::SAVED_FIRST, || {
             format!("{} reports a promise of {epoch} with {:?} on disk", who.node, stored_log.promised)
         })
     }
 
-    /// The receivers of an acceptance may rely on it, so it must be durable.
+    /// Checks that an acceptance is durable before it is sent.
     fn accepted(&self, who: NodeIdentity, epoch: Option<Ballot>, length: u64, is_vote: bool) -> Verdict {
         let Some(had) = self.stored_log(who).map(|stored_log| stored_log.reportable(is_vote)) else { return Ok(()) };
         ensure(had >= (epoch, length), rule::SAVED_FIRST, || {
@@ -266,18 +266,18 @@ impl Replicas {
     /// A message is leaving its node now: what it reports must be durable.
     pub(super) fn sent(&mut self, who: NodeIdentity, message: &Message, disk: &Durable) -> Verdict {
         match message {
-            Message::Prepare { epoch } | Message::Confirmed { epoch, .. } => self.promised(who, *epoch),
-            Message::Reject { promised, .. } => self.promised(who, *promised),
+            Message::Prepare { epoch } | Message::Confirmed { epoch, .. } => self.check_promise(who, *epoch),
+            Message::Reject { promised, .. } => self.check_promise(who, *promised),
             Message::Promise { epoch, holds, votes, .. } => {
-                self.promised(who, *epoch)?;
+                self.check_promise(who, *epoch)?;
                 self.accepted(who, holds.accepted, holds.length, *votes)?;
-                // A vote from before a loss, marked by its incarnation, is based on what was saved then.
+                // A vote from an earlier incarnation refers to state that the disk has since lost.
                 let has_forgotten = who.incarnation < disk.recovery.life.incarnation;
                 let proven = has_forgotten || self.stored_log(who).is_none_or(|stored_log| stored_log.proven);
                 ensure(proven || !votes, rule::SAVED_FIRST, || format!("{} votes without persistent state", who.node))
             }
             Message::Accepted { epoch, length } => {
-                self.promised(who, *epoch)?;
+                self.check_promise(who, *epoch)?;
                 let Some(length) = *length else { return Ok(()) };
                 self.accepted(who, Some(*epoch), length, true)?;
                 self.votes_for(who, *epoch, length)

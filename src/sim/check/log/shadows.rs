@@ -9,7 +9,7 @@ use synod_protocol::service::reply::{LockStatus, Position, Refusal, Reply};
 use super::rule;
 use crate::check::{Verdict, ensure};
 
-/// The copies, from the first entry of the newest version on.
+/// Extra copies of the reference state machine, made once the log uses the newest version.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Shadows {
     evicting: Option<Services>,

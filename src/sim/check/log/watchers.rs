@@ -16,7 +16,7 @@ use crate::report::Tally;
 
 /// The prefixes of each watcher. All keys of the history begin with "k".
 const WATCHED: [&[&str]; 3] = [&["k"], &["k0-0-a"], &["k0-0-b", "k0-0-a"]];
-/// As many changes as a transaction has, so that some pages end with one.
+/// The page size of a watch: the size of a transaction, so that some pages end exactly where a transaction does.
 const PAGE: usize = 2;
 /// The watchers' process numbers follow those of the clients.
 const FIRST: u64 = 100;
@@ -90,7 +90,7 @@ fn change(revision: u64, KvEvent { key, change, version }: KvEvent) -> Change {
     Change { revision, row: Row { key: key.to_string(), value, version } }
 }
 
-/// The oldest retained revision. No other refusal is expected; it gives 0, which contradicts the history.
+/// The oldest retained revision, from a "compacted" error. Any other error gives 0, which fails the history check.
 const fn compacted(refusal: &Refusal) -> (u64, Answer) {
     let oldest = match refusal {
         Refusal::Forgotten { oldest, .. } | Refusal::Compacted { oldest, .. } => *oldest,

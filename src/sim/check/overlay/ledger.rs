@@ -13,7 +13,7 @@ use crate::check::shown;
 /// A key of an overlay in a generation; each generation is checked separately.
 type ItemKey = (u64, Namespace, Key);
 
-/// All records.
+/// The history of all overlay requests, stored versions and messages in a run.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Ledger {
     origins: BTreeMap<Value, Origin>,
@@ -35,8 +35,8 @@ pub(super) struct Ledger {
     entered: BTreeSet<(u64, Key, Stamp)>,
     /// By receiver and message id: the entry that a message asked it to store or delete.
     asked: BTreeMap<(NodeId, u64), (Key, Stamp)>,
-    /// The same for keys of the flooding overlay that a node must delete, unless the key was set there again since. A
-    /// node that sets a key does not know all its versions, so a new version need not be the highest.
+    /// Like `asked`, for deletions in the flooding overlay. Setting the key again cancels one, because the new version
+    /// need not be the highest: the node does not know all versions.
     deletes: BTreeMap<(NodeId, u64), (Key, Stamp)>,
 }
 

@@ -129,8 +129,8 @@ pub(super) fn check_placement(core: &[&Host], options: Options, ledger: &Ledger)
     let nodes: BTreeMap<NodeId, &Overlay> =
         core.iter().filter_map(|host| Some((host.id(), host.protocol()?))).collect();
     let ring = ring(&nodes, options)?;
-    copies(&nodes, &ring, options, generation, ledger)?;
-    floods(&nodes, generation, ledger)?;
+    check_copies(&nodes, &ring, options, generation, ledger)?;
+    check_flooding(&nodes, generation, ledger)?;
     entries(&nodes, generation, ledger)
 }
 
@@ -164,7 +164,7 @@ fn ring(nodes: &BTreeMap<NodeId, &Overlay>, options: Options) -> Result<Ring, St
 }
 
 /// Each key of the hash table must be held by exactly its owners, in its newest version.
-fn copies(
+fn check_copies(
     nodes: &BTreeMap<NodeId, &Overlay>,
     ring: &Ring,
     options: Options,
@@ -186,7 +186,7 @@ fn copies(
 }
 
 /// Keys that no client removed must still exist.
-fn floods(nodes: &BTreeMap<NodeId, &Overlay>, generation: u64, ledger: &Ledger) -> Result<(), String> {
+fn check_flooding(nodes: &BTreeMap<NodeId, &Overlay>, generation: u64, ledger: &Ledger) -> Result<(), String> {
     for key in ledger.keys(generation, OverlayKind::Flood) {
         let newest = ledger.newest(generation, OverlayKind::Flood, &key).map(|(stamp, _)| stamp);
         let held = nodes.values().filter_map(|overlay| overlay.flood().items().version(&key));

@@ -82,7 +82,7 @@ impl Held {
         Ok(())
     }
 
-    /// The node knows nothing of an instance: it must not have promised anything there.
+    /// Checks that a node without any state for an instance has never promised in it.
     pub(super) fn gone(node: NodeId, held: Option<(&Instance, &mut Self)>) -> Verdict {
         held.map_or(Ok(()), |(instance, held)| held.step(node, instance, &InstanceState::default()))
     }
@@ -125,7 +125,7 @@ impl InstanceRecord {
         Ok(())
     }
 
-    /// A node emits an Offer.
+    /// Records that a node proposes a value in the fast ballot.
     pub(super) fn offer(&mut self, node: NodeId, value: &Value) -> Verdict {
         self.offers.entry(value.clone()).or_default();
         ensure(self.proposed.contains(value), rule::PROPOSED, || {

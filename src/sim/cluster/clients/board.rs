@@ -53,7 +53,8 @@ impl World {
         Some(posts.map(|(id, stamp, text)| (id, (stamp, text.to_string()))).collect())
     }
 
-    /// The boards have converged. A write is synced on one node only, so it may be lost with that node's disk or membership.
+    /// Checks the converged boards. A write is synced on one node only, so it may be lost if that node is wiped or
+    /// removed.
     pub(crate) fn check_board(&mut self) -> Verdict {
         let (members, BoardWrites { acknowledged, doomed }) = (self.oracle.members(), &self.clients.board);
         let Some(board) = members.iter().find_map(|member| self.board_of(index(member))) else { return Ok(()) };

@@ -1,4 +1,4 @@
-//! Checks against the ledger what the history's model of keys omits: lifetimes, past values and sizes.
+//! Checks what the linearizability model of keys omits (lifetimes, past values and sizes) against the committed log.
 
 use serde_json::Value as Json;
 use synod_protocol::service::Services;
@@ -76,7 +76,7 @@ impl World {
         ensure(reported == expected, rule::PAST, || format!("{key} changed at {expected:?}, not at {reported:?}"))
     }
 
-    /// All calls but the last one read the large value.
+    /// Checks a multicall's limit on result size. All its calls but the last read the large value.
     fn check_budget(&mut self, results: &[Json]) -> Verdict {
         let Some((small, large)) = results.split_last() else { return Ok(()) };
         let read = large.iter().filter(|it| it[0]["found"] == true || it["faultCode"] == OMITTED).count();

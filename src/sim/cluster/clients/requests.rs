@@ -12,11 +12,11 @@ use crate::workload::{Draft, NESTED, Request, Task};
 const CALLS_PER_NAME: u64 = 60;
 /// The deadline of a call that names none.
 const DEFAULT_DEADLINE_MS: u64 = 5000;
-/// The most levels of a value, including the innermost.
+/// The deepest nesting of a value, counting the innermost level.
 const MAX_DEPTH: usize = 64;
 
 impl Request {
-    /// A call may have two steps with a deadline each, and a wait between them.
+    /// The longest that a response may take: two steps with a deadline each, and a wait between them.
     pub(super) const fn response_time(&self) -> u64 {
         (2 * self.deadline_ms + self.wait_ms) * MS + SECOND
     }

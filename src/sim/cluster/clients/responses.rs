@@ -160,7 +160,7 @@ impl World {
         })
     }
 
-    /// A read shows a committed state that is no older than its call, or than its bound on staleness.
+    /// Checks that a read returns committed state that is no older than the call, or than its staleness bound.
     fn check_read(&self, pending: &Pending, result: &Json) -> Verdict {
         let (Some(ledger), params) = (&self.oracle.ledger, &pending.request.params) else { return Ok(()) };
         let (oldest, rule) = match params[1]["max_behind_ms"].as_u64() {

@@ -13,23 +13,23 @@ use crate::cluster::coverage::Sometimes;
 use crate::cluster::swarm::MS;
 use crate::cluster::world::{Step, Stop, World, index, node_id};
 
-/// How long the only member listens for former peers, less the ticks of a late turn.
+/// How long a sole member listens for former peers, minus a margin for delayed ticks.
 const SOLE_MEMBER_LISTENS: u64 = 240 * MS;
 
 impl World {
-    /// A rolled-back node has reached a peer that never saw its later state. A peer without any state acts on that only
-    /// when it recovers.
+    /// Ends the run if a rolled-back node reaches a peer that never saw its later state. If the peer has no state
+    /// itself, this is deferred until it recovers.
     pub(super) fn assume_witness(&mut self, at: usize, sender: &Sender, message: &Message) -> Step {
         let (Some(host), Some(identity)) = (self.machines[at].host(), &sender.identity) else { return Ok(()) };
         if let Message::Recovery(Recovery::Remember { life, progress }) = message {
-            // A late warning may be about the present boot, whose progress has grown since.
+            // A delayed rollback warning may refer to the current boot, which has made progress since.
             let own = host.identity().life;
             self.oracle.nodes[at].was_warned |= own != *life && is_behind(own, *life, *progress);
         }
         let is_stale = self.oracle.nodes[index(sender.from)].stale_boots.contains(&identity.life);
         let (life, seen) =
             (identity.life, host.recovery().memory().heard.get(&sender.from).copied().unwrap_or_default());
-        // A node acts on no probe or refusal, and records nothing of its sender.
+        // Probes and refusals are harmless: the receiver neither acts on them nor records their sender.
         let is_admission = matches!(
             message,
             Message::Recovery(Recovery::Probe { .. } | Recovery::Present { .. } | Recovery::Refused { .. })
@@ -42,7 +42,7 @@ impl World {
         if is_harmless { Ok(()) } else { Err(Stop::Undetectable(Sometimes::UnwitnessedRollback)) }
     }
 
-    /// A node has recovered some state while it trusts a rolled-back peer.
+    /// Ends the run if a node has recovered state from a peer that it does not know to be rolled back.
     pub(super) fn assume_true_responses(&mut self, at: usize) -> Step {
         let (Some(host), nodes) = (self.machines[at].host(), &mut self.oracle.nodes) else { return Ok(()) };
         let mut peers = std::mem::take(&mut nodes[at].misled_by);

@@ -55,7 +55,7 @@ impl World {
         if let Some(replicas) = self.oracle.replicas.as_mut().filter(|_| is_aware) {
             replicas.check_aware(node, self.oracle.generation, slot)?;
         }
-        // A power failure may have hidden the turn of the commit.
+        // The oracle may not have seen the commit, if the power failed in the same driver iteration.
         let ledger = self.oracle.ledger.as_ref().filter(|ledger| slot <= ledger.committed());
         ledger.map_or(Ok(()), |ledger| ledger.check_change(node, kind, slot))
     }

@@ -15,7 +15,7 @@ use crate::cluster::world::{World, node_id};
 
 #[derive(Default)]
 pub(crate) struct Instances {
-    /// Each value that a node has learned, with the time of the first. Retired ones stay.
+    /// The chosen value of each instance, retired ones included, and when a node first learned it.
     chosen: BTreeMap<Instance, (Value, u64)>,
     /// The prefixes that each node has retired since it last loaded its state.
     retired: BTreeMap<(usize, u64), BTreeSet<Instance>>,
@@ -63,7 +63,8 @@ impl World {
                 self.reach_if(is_first, Sometimes::Decided);
                 self.reach_if(is_first && is_narrow, Sometimes::DecidedOnNarrowLink);
                 self.reach_if(is_first && is_fast(*ballot) && ballot.node != NodeId::GUEST, Sometimes::FastAfterChange);
-                // In its first start a node has had every value in its cache. A retirement empties that too.
+                // Only a node that has never reloaded its state has every value in its cache, except for retired
+                // instances.
                 let paxos = self.machines[at].host().filter(|_| self.oracle.nodes[at].loads == 1).map(Host::paxos);
                 self.reach_if(
                     paxos.is_some_and(|paxos| {

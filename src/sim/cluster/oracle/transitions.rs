@@ -10,7 +10,7 @@ use crate::cluster::swarm::MS;
 use crate::cluster::world::{World, index};
 
 impl World {
-    pub(super) fn note_transitions(&mut self, at: usize, before: &View, view: &View) {
+    pub(super) fn cover_transitions(&mut self, at: usize, before: &View, view: &View) {
         if view.snapshot > before.snapshot {
             self.enter_state(at, Sometimes::Snapshot);
         }
@@ -49,17 +49,17 @@ impl World {
             (becomes(|it| it.is_fetching && it.campaigns.is_some()), Sometimes::CandidateFetches),
         ];
         states.into_iter().filter(|(is_entered, _)| *is_entered).for_each(|(_, state)| self.enter_state(at, state));
-        self.note_abstract_state();
+        self.cover_abstract_state();
     }
 
-    pub(super) fn note_new_members(&mut self) {
+    pub(super) fn cover_new_members(&mut self) {
         let members = self.oracle.members().clone();
         self.reach(Sometimes::MembersChanged);
         self.reach_if(members.len() == 1, Sometimes::ShrunkToOne);
         self.reach_if(members.iter().all(|node| !self.oracle.initial.contains(node)), Sometimes::AllReplaced);
     }
 
-    pub(super) fn note_abstract_state(&mut self) {
+    pub(super) fn cover_abstract_state(&mut self) {
         let class = |at: usize| self.machines[at].host().map_or(u16::MAX, |_| self.oracle.nodes[at].view.class());
         let classes: BTreeSet<u16> = self.oracle.members().iter().map(index).map(class).collect();
         let state = xxh3_64(&classes.into_iter().flat_map(u16::to_le_bytes).collect::<Vec<_>>());

@@ -15,7 +15,7 @@ use crate::workload;
 
 const KEY: &str = "k0";
 
-/// The value of that key.
+/// The value of the one key that interactive clients write.
 pub(crate) fn written(services: &Services) -> Option<Value> {
     services.kv_get(KEY).map(|entry| entry.value)
 }

@@ -1,4 +1,4 @@
-//! Translates the calls of the workload into the log's inputs, by the production methods, and its replies into the history.
+//! Translates workload calls into log inputs, using the production RPC methods, and replies into history events.
 
 use std::net::Ipv4Addr;
 
