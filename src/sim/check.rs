@@ -269,37 +269,37 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     }
 
     /// A node starts with `disk` after a disk fault.
-    fn lost(&mut self, _node: NodeId, _disk: &Durable, _harmed: DiskFaultEffects) {}
+    fn on_loss(&mut self, _node: NodeId, _disk: &Durable, _harmed: DiskFaultEffects) {}
 
     /// The fault phase: returns the call that a client makes in this tick, if any, and its node. The call must depend
     /// on nothing but the generator, so that a run with fewer faults has the same clients.
     fn next_call(&mut self, members: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)>;
 
     /// Faults have ended for a majority; from now on `next_probe` generates the calls.
-    fn healed(&mut self);
+    fn on_heal(&mut self);
 
     /// The healed core must make progress: returns the call that a client makes in this tick, if any.
     fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)>;
 
     /// Whether these nodes have made all the required progress; the error describes what is missing.
-    fn settled(&self, core: &[&Host]) -> Result<(), String>;
+    fn check_converged(&self, core: &[&Host]) -> Result<(), String>;
 
     /// A call finds that its node is down.
     fn call_undeliverable(&mut self, _call: &Call) {}
 
     /// A call reaches a node.
-    fn called(&mut self, _who: NodeIdentity, _call: &Call) {}
+    fn on_call(&mut self, _who: NodeIdentity, _call: &Call) {}
 
     /// A message reaches a node, which has not processed it yet.
-    fn received(&mut self, _who: NodeIdentity, _sender: Sender, _message: &Message) {}
+    fn on_receive(&mut self, _who: NodeIdentity, _sender: Sender, _message: &Message) {}
 
     /// A step has produced this effect, which is not carried out yet.
-    fn emitted(&mut self, _who: NodeIdentity, _host: &Host, _effect: &Effect) -> Verdict {
+    fn on_effect(&mut self, _who: NodeIdentity, _host: &Host, _effect: &Effect) -> Verdict {
         Ok(())
     }
 
     /// A node has taken a step.
-    fn stepped(&mut self, _who: NodeIdentity, _host: &Host) -> Verdict {
+    fn on_step(&mut self, _who: NodeIdentity, _host: &Host) -> Verdict {
         Ok(())
     }
 
@@ -309,12 +309,12 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     }
 
     /// Records of a node have become durable, each with its generation.
-    fn saved(&mut self, _node: NodeId, _records: &[(u64, Record)]) -> Verdict {
+    fn on_save(&mut self, _node: NodeId, _records: &[(u64, Record)]) -> Verdict {
         Ok(())
     }
 
     /// A message leaves a node for another, or reaches the node itself after a delay; `disk` is the durable state.
-    fn sent(&mut self, _who: NodeIdentity, _message: &Message, _disk: &Durable) -> Verdict {
+    fn on_send(&mut self, _who: NodeIdentity, _message: &Message, _disk: &Durable) -> Verdict {
         Ok(())
     }
 
@@ -324,7 +324,7 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     }
 
     /// A client gets the answer to its call.
-    fn answered(
+    fn on_answer(
         &mut self,
         _who: NodeIdentity,
         _instance: &Instance,
@@ -335,15 +335,15 @@ pub(super) trait Subject: fmt::Debug + BoxedClone + Send + Sync {
     }
 
     /// A node has crashed; unsynced data may be lost.
-    fn crashed(&mut self, _node: NodeId) {}
+    fn on_crash(&mut self, _node: NodeId) {}
 
     /// A node has restarted from its disk.
-    fn recovered(&mut self, _who: NodeIdentity, _host: &Host) -> Verdict {
+    fn on_restart(&mut self, _who: NodeIdentity, _host: &Host) -> Verdict {
         Ok(())
     }
 
     /// The run has ended.
-    fn ended(&mut self) -> Verdict {
+    fn on_run_end(&mut self) -> Verdict {
         Ok(())
     }
 

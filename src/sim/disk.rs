@@ -246,10 +246,10 @@ impl Disk {
     }
 
     /// Whether a peer that has recorded this incarnation and progress would detect a rollback to this state.
-    pub(super) fn reveals_rollback(&self, copy: usize, life: BootId, progress: u64) -> bool {
+    pub(super) fn reveals_rollback(&self, copy: usize, boot_id: BootId, progress: u64) -> bool {
         self.copies.get(copy).is_some_and(|(syncs, old)| {
-            life.incarnation > old.recovery.life.incarnation
-                || life.start > old.recovery.life.start
+            boot_id.incarnation > old.recovery.life.incarnation
+                || boot_id.start > old.recovery.life.start
                 || progress > *syncs
         })
     }
@@ -402,7 +402,7 @@ impl Disk {
 
     /// The incarnation and progress of another node, as stored on this disk.
     pub(super) fn peer_record(&self, node: NodeId) -> Option<(BootId, u64)> {
-        self.durable.recovery.heard.get(&node).map(|heard| (heard.life, heard.progress))
+        self.durable.recovery.heard.get(&node).map(|peer| (peer.life, peer.progress))
     }
 }
 

@@ -30,14 +30,14 @@
 //!
 //! # To add an invariant
 //!
-//! Open the protocol's subject, for example `check/paxos.rs`. Choose the hook that sees the data you need: `emitted` (a
-//! step had an effect), `sent` (a message leaves, after the records it depends on are durable), `saved`, `stepped`,
-//! `recovered`, `answered`. State the invariant in the words of the papers:
+//! Open the protocol's subject, for example `check/paxos.rs`. Choose the hook that sees the data you need: `on_effect`
+//! (a step had an effect), `on_send` (a message leaves, after the records it depends on are durable), `on_save`,
+//! `on_step`, `on_restart`, `on_answer`. State the invariant in the words of the papers:
 //!
 //! ```text
 //! NO_ZERO = "rounds begin at 1";                                                             // in `rules!`
 //! …
-//! Message::Prepare { instance, ballot } => {                                                 // in `sent`
+//! Message::Prepare { instance, ballot } => {                                                 // in `on_send`
 //!     ensure(ballot.round > 0, rule::NO_ZERO, || format!("{} prepares {ballot}", who.node))?;
 //! ```
 //!

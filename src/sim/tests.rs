@@ -85,7 +85,7 @@ fn the_same_seed_gives_the_same_trace_of_every_protocol() {
 }
 
 #[test]
-fn clusters_of_every_size_hold() {
+fn invariants_hold_for_clusters_of_every_size() {
     for nodes in 1..=MAX_NODES {
         let report = assert_passes(u64::from(nodes), Options { nodes: Some(nodes), ..Options::default() });
         assert!(report.tally.chosen > 0, "{nodes} nodes");

@@ -119,12 +119,12 @@ impl About {
     fn notice(notice: &Notice) -> Self {
         let text = match notice {
             Notice::Done { request, done } => {
-                let told = match done {
+                let summary = match done {
                     Done::Applied { result, .. } => Some(format!("{result:?}")),
                     Done::Registered(done) => Some(done.about().1),
                     Done::Chosen(_) | Done::Readable(_) => None,
                 };
-                told.map(|told| format!("response to client {}: {told}", request.0))
+                summary.map(|summary| format!("response to client {}: {summary}", request.0))
             }
             _ => None,
         };

@@ -176,7 +176,7 @@ impl Request {
         Self { takes_request_id: true, ..Self::plain(method, params) }
     }
 
-    fn modelled(self, op: impl Into<Option<Op>>) -> Self {
+    fn with_model_op(self, op: impl Into<Option<Op>>) -> Self {
         Self { op: op.into(), ..self }
     }
 
@@ -195,12 +195,12 @@ impl Draft<'_> {
         let (key, tag, value) = (self.name("k"), self.tag.clone(), self.value.clone());
         let register = format!("r{}", self.series / 4);
         match task {
-            Task::Put => Request::write("kv.put", json!([key, value, {}])).modelled(Op::Put { key, value: tag }),
-            Task::Get => Request::plain("kv.get", json!([key, {}])).modelled(Op::Get { key }),
-            Task::Delete => Request::write("kv.delete", json!([key, {}])).modelled(Op::Remove { key }),
+            Task::Put => Request::write("kv.put", json!([key, value, {}])).with_model_op(Op::Put { key, value: tag }),
+            Task::Get => Request::plain("kv.get", json!([key, {}])).with_model_op(Op::Get { key }),
+            Task::Delete => Request::write("kv.delete", json!([key, {}])).with_model_op(Op::Remove { key }),
             Task::Cas => {
                 let (key, version) = self.client.seen.take().map_or((key, 0), |(key, _, version)| (key, version));
-                Request::write("kv.cas", json!([key, version, value, {}])).modelled(Op::Cas {
+                Request::write("kv.cas", json!([key, version, value, {}])).with_model_op(Op::Cas {
                     key,
                     version,
                     value: tag,
@@ -222,7 +222,7 @@ impl Draft<'_> {
             Task::List => {
                 let (prefix, at) = (self.prefix("k"), self.dice.one_in(2).then(|| self.past_revision()));
                 let options = json!({"at": at.map_or_else(|| json!("now"), Json::from)});
-                Request::plain("kv.list", json!([prefix, options])).modelled(Op::ListKeys { prefix, at })
+                Request::plain("kv.list", json!([prefix, options])).with_model_op(Op::ListKeys { prefix, at })
             }
             Task::Changes => Request::plain("kv.history", json!([key, {"limit": self.dice.scaled(1, 100)}])),
             Task::Nested => self.nested(),
@@ -242,23 +242,23 @@ impl Draft<'_> {
             Task::Queue => self.queue(),
             Task::File => self.file(),
             Task::Board if self.dice.one_in(2) => {
-                Request::plain("board.strong.list", json!([{}])).modelled(self.if_empty(Op::List))
+                Request::plain("board.strong.list", json!([{}])).with_model_op(self.if_empty(Op::List))
             }
-            Task::Board => {
-                Request::write("board.strong.post", json!([tag, {}])).modelled(self.if_empty(Op::Post { text: tag }))
-            }
+            Task::Board => Request::write("board.strong.post", json!([tag, {}]))
+                .with_model_op(self.if_empty(Op::Post { text: tag })),
             Task::Propose | Task::ProbePropose => {
                 // Mostly the newest instance, for contention; sometimes an old one, whose value must have survived.
                 let newest = self.number / 8;
                 let contended = if self.dice.one_in(3) { self.dice.between(0, newest) } else { newest };
                 let instance = if task == Task::Propose { format!("i{contended}") } else { tag.clone() };
-                Request::plain("propose", json!([value, instance, {}])).modelled(Op::Propose { instance, value: tag })
+                Request::plain("propose", json!([value, instance, {}]))
+                    .with_model_op(Op::Propose { instance, value: tag })
             }
             Task::ReadInstance => {
                 let (instance, wait_ms) =
                     (format!("i{}", (self.number / 8).saturating_sub(self.dice.between(0, 2))), self.wait_ms());
                 Request { wait_ms, ..Request::plain("decided", json!([instance, {"wait_ms": wait_ms}])) }
-                    .modelled(Op::Decided { instance })
+                    .with_model_op(Op::Decided { instance })
             }
             Task::Retire => {
                 let prefix = format!("job{}/", self.dice.between(self.series.saturating_sub(1), self.series));
@@ -271,10 +271,10 @@ impl Draft<'_> {
             }
             Task::ProbeLargePut => Request::write("kv.put", json!(["probe", value, {}])),
             Task::ReadRegister => {
-                Request::plain("register.read", json!([register, {}])).modelled(Op::ReadRegister { key: register })
+                Request::plain("register.read", json!([register, {}])).with_model_op(Op::ReadRegister { key: register })
             }
             Task::WriteRegister => Request::plain("register.write", json!([register, value, {}]))
-                .modelled(Op::WriteRegister { key: register, value: tag }),
+                .with_model_op(Op::WriteRegister { key: register, value: tag }),
             Task::Overlay | Task::MoveMoney | Task::EventualWrite => unreachable!("these calls are not drafted"),
             Task::Oversized => self.oversized(),
             Task::Ballast => Request::plain("register.write", json!(["ballast", ".".repeat(512 << 10), {}])),
@@ -329,7 +329,7 @@ impl Draft<'_> {
         };
         let (put, value) = (json!({"put": key, "value": self.value}), self.tag.clone());
         let params = json!([[compare], [put, {"delete": other}], [{"get": key}, {"get": other}], {}]);
-        Request::write("kv.txn", params).modelled(Op::Txn {
+        Request::write("kv.txn", params).with_model_op(Op::Txn {
             compare: vec![held],
             then: vec![Op::Put { key: key.clone(), value }, Op::Remove { key: other.clone() }],
             otherwise: vec![Op::Get { key }, Op::Get { key: other }],
@@ -342,7 +342,7 @@ impl Draft<'_> {
         // Incrementing a string is refused, and then the puts must have no effect.
         operations.extend(self.dice.one_in(4).then(|| json!({"incr": puts[0].0})));
         let then = puts.map(|(key, value)| Op::Put { key, value }).into();
-        Request::write("kv.txn", json!([[], operations, [], {}])).modelled(Op::Txn {
+        Request::write("kv.txn", json!([[], operations, [], {}])).with_model_op(Op::Txn {
             compare: Vec::new(),
             then,
             otherwise: Vec::new(),
@@ -355,7 +355,7 @@ impl Draft<'_> {
         let wait_ms = self.dice.scaled(10, 2000);
         let params = json!([prefix, since, wait_ms, {"prev": self.dice.one_in(2)}]);
         let request = Request { wait_ms, ..Request::plain("kv.watch", params) };
-        request.modelled(Op::Watch { prefixes: vec![prefix], since })
+        request.with_model_op(Op::Watch { prefixes: vec![prefix], since })
     }
 
     fn ephemeral_key(&mut self) -> String {
@@ -398,11 +398,11 @@ impl Draft<'_> {
         match self.dice.between(0, 3) {
             0 => Request::write("kv.put", json!(["fenced", self.tag, {"lock": name, "token": token}])),
             1 => Request::write("lock.renew", json!([name, owner, token, ttl_ms, {}]))
-                .modelled(is_modelled.then_some(Op::Renew { name, owner, token, ttl_ms })),
+                .with_model_op(is_modelled.then_some(Op::Renew { name, owner, token, ttl_ms })),
             _ => {
                 self.client.lock = None;
                 Request::write("lock.release", json!([name, owner, token, {}]))
-                    .modelled(is_modelled.then_some(Op::Release { name, owner, token }))
+                    .with_model_op(is_modelled.then_some(Op::Release { name, owner, token }))
             }
         }
     }
@@ -417,7 +417,7 @@ impl Draft<'_> {
         let (name, owner, wait_ms) = (self.prefix(kind), self.owner.clone(), self.wait_ms());
         let (shared, holders) = (options["shared"] == true, options["holders"].as_u64());
         Request { wait_ms, ..Request::write("lock.acquire", json!([name, owner, ttl_ms, wait_ms, options])) }
-            .modelled((kind != UNMODELLED).then_some(Op::Acquire { name, owner, ttl_ms, shared, holders }))
+            .with_model_op((kind != UNMODELLED).then_some(Op::Acquire { name, owner, ttl_ms, shared, holders }))
     }
 
     fn queue(&mut self) -> Request {
@@ -437,17 +437,17 @@ impl Draft<'_> {
                 )
             }
         };
-        request.modelled(self.if_empty(op))
+        request.with_model_op(self.if_empty(op))
     }
 
     fn file(&mut self) -> Request {
         let name = self.prefix("file");
         match self.dice.between(0, 7) {
-            0 => Request::write("files.delete", json!([name, {}])).modelled(Op::DeleteFile { name }),
-            1 | 2 => Request::write("files.create", json!([name, {}])).modelled(Op::Create { name }),
-            3 | 4 => Request::plain("files.read", json!([name, {}])).modelled(Op::ReadFile { name }),
+            0 => Request::write("files.delete", json!([name, {}])).with_model_op(Op::DeleteFile { name }),
+            1 | 2 => Request::write("files.create", json!([name, {}])).with_model_op(Op::Create { name }),
+            3 | 4 => Request::plain("files.read", json!([name, {}])).with_model_op(Op::ReadFile { name }),
             _ => Request::write("files.append", json!([name, self.tag, {}]))
-                .modelled(Op::Append { name, text: format!("{}\n", self.tag) }),
+                .with_model_op(Op::Append { name, text: format!("{}\n", self.tag) }),
         }
     }
 

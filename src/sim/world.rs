@@ -202,8 +202,8 @@ impl World {
         let mut plan = Pcg64Mcg::seed_from_u64(seed);
         let mut stream = || Pcg64Mcg::seed_from_u64(plan.random());
         let (clients, network_rng) = (stream(), stream());
-        let drawn = [3, 3, 4, 5, 5, 7][plan.random_range(0..6)];
-        let count = options.nodes.unwrap_or(drawn).clamp(1, MAX_NODES);
+        let size = [3, 3, 4, 5, 5, 7][plan.random_range(0..6)];
+        let count = options.nodes.unwrap_or(size).clamp(1, MAX_NODES);
         let spare = members::draw(seed, options.protocol);
         let all = (count + spare.as_ref().map_or(0, |(spare, _)| *spare)).min(MAX_NODES);
         let ids: Vec<NodeId> = (0..all).filter_map(|at| NodeId::new(FIRST_ID + at)).collect();

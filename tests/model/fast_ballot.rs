@@ -671,7 +671,7 @@ impl Default for Votes {
 
 // Scenarios.
 
-const fn fast(views: &'static [&'static [NodeId]]) -> Scenario {
+const fn in_views(views: &'static [&'static [NodeId]]) -> Scenario {
     Scenario {
         views,
         offers: 2,
@@ -687,15 +687,15 @@ const fn fast(views: &'static [&'static [NodeId]]) -> Scenario {
     }
 }
 
-const THREE: Scenario = fast(&[&[1, 2, 3]]);
-const FOUR_WITH_TWO_WIPES: Scenario = Scenario { ballots: 0, wipes: 2, faulty: &[1, 2], ..fast(&[&[1, 2, 3, 4]]) };
+const THREE: Scenario = in_views(&[&[1, 2, 3]]);
+const FOUR_WITH_TWO_WIPES: Scenario = Scenario { ballots: 0, wipes: 2, faulty: &[1, 2], ..in_views(&[&[1, 2, 3, 4]]) };
 const CLASSIC_WITH_LEARNERS: Scenario = Scenario { offers: 0, ballots: 3, learners: &[1, 2], ..THREE };
-const GROW: Scenario = fast(&[&[1, 2], &[1, 2, 3], &[1, 2, 3]]);
+const GROW: Scenario = in_views(&[&[1, 2], &[1, 2, 3], &[1, 2, 3]]);
 const JOIN_AND_WIPE: Scenario = Scenario { ballots: 0, wipes: 2, faulty: &[1, 3], ..GROW };
-const JUMP: Scenario = Scenario { crashes: 1, learners: &[1, 3], ..fast(&[&[1, 2], &[3], &[3]]) };
-const SHRINK: Scenario = fast(&[&[1, 2, 3], &[1, 2], &[1, 2]]);
-const ONE_OF_TWO_RETURNS: Scenario = fast(&[&[1, 2], &[1], &[1], &[1, 2], &[1, 2]]);
-const ONE_OF_THREE_RETURNS: Scenario = fast(&[&[1, 2, 3], &[1, 2], &[1, 2], &[1, 2, 3], &[1, 2, 3]]);
+const JUMP: Scenario = Scenario { crashes: 1, learners: &[1, 3], ..in_views(&[&[1, 2], &[3], &[3]]) };
+const SHRINK: Scenario = in_views(&[&[1, 2, 3], &[1, 2], &[1, 2]]);
+const ONE_OF_TWO_RETURNS: Scenario = in_views(&[&[1, 2], &[1], &[1], &[1, 2], &[1, 2]]);
+const ONE_OF_THREE_RETURNS: Scenario = in_views(&[&[1, 2, 3], &[1, 2], &[1, 2], &[1, 2, 3], &[1, 2, 3]]);
 
 #[test]
 fn three_acceptors_are_safe_with_a_wipe_and_learners() {
@@ -826,7 +826,7 @@ fn sharing_one_fast_ballot_across_configurations_chooses_two_values() {
 
 #[test]
 fn fast_ballot_among_only_the_new_acceptors_chooses_two_values() {
-    refute(Scenario { defect: Some(Defect::OffersToNewAcceptors), ..fast(&[&[1], &[1, 2], &[1, 2]]) });
+    refute(Scenario { defect: Some(Defect::OffersToNewAcceptors), ..in_views(&[&[1], &[1, 2], &[1, 2]]) });
 }
 
 #[test]

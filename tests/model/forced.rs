@@ -225,7 +225,7 @@ impl Model for Scenario {
             Action::NewCluster(id) => {
                 state.budget.new_clusters -= 1;
                 let node = &mut state.nodes[id];
-                node.cluster = Some(if self.has_bug(Defect::KeepsId) { node.cluster? } else { FRESH_ID });
+                node.cluster = Some(if self.has(Defect::KeepsId) { node.cluster? } else { FRESH_ID });
                 node.role = Role::Alone;
                 state.commit(id);
             }
@@ -239,9 +239,8 @@ impl Model for Scenario {
 
     fn properties(&self) -> Vec<Property<Self>> {
         let agreement = Property::always(AGREEMENT, |_, state: &State| !state.has_forked);
-        let survival = Property::always(SURVIVAL, |_, state: &State| {
-            !state.has_overwritten && state.durable_prefix() == state.surviving
-        });
+        let survival =
+            Property::always(SURVIVAL, |_, state: &State| !state.has_overwritten && state.on_disk() == state.surviving);
         let commits = Property::sometimes("a commit under a new ID", |_, state: &State| {
             state.committed[1..].iter().any(|log| log.len > 0)
         });
@@ -254,7 +253,7 @@ impl Model for Scenario {
 }
 
 impl Scenario {
-    fn has_bug(&self, defect: Defect) -> bool {
+    fn has(&self, defect: Defect) -> bool {
         self.defect == Some(defect)
     }
 
@@ -300,12 +299,11 @@ impl Scenario {
             return None;
         }
         let mut node = reports.values().flatten().copied().fold(node, Node::adopt);
-        if !self.has_bug(Defect::PromiseBelowLog) {
+        if !self.has(Defect::PromiseBelowLog) {
             node.promised = node.promised.max(node.log.rank().0);
         }
-        node.cluster = Some(ClusterId(node.cluster?.0 + u8::from(!self.has_bug(Defect::KeepsId))));
-        node.role =
-            if self.has_bug(Defect::SkipsAnnouncement) { Role::Follower } else { Role::Announcing(Set::of(&[id])) };
+        node.cluster = Some(ClusterId(node.cluster?.0 + u8::from(!self.has(Defect::KeepsId))));
+        node.role = if self.has(Defect::SkipsAnnouncement) { Role::Follower } else { Role::Announcing(Set::of(&[id])) };
         Some(node)
     }
 }
@@ -386,11 +384,11 @@ impl State {
             Loss::LastEntry => node.log = node.log.prefix(node.log.len.saturating_sub(1)),
         }
         (node.incarnations[id], node.role) = (incarnation, Role::Recovering(PerNode::default()));
-        self.surviving = self.durable_prefix();
+        self.surviving = self.on_disk();
     }
 
     /// The longest prefix of `surviving` that is on some disk.
-    fn durable_prefix(&self) -> Log {
+    fn on_disk(&self) -> Log {
         self.surviving.prefix(self.nodes.values().map(|node| node.log.shared_len(self.surviving)).fold(0, u8::max))
     }
 }

@@ -58,14 +58,14 @@ impl Witnesses {
         node.reached_by.clear();
     }
 
-    pub(crate) fn received(&mut self, id: NodeId, from: NodeId) {
+    pub(crate) fn on_receive(&mut self, id: NodeId, from: NodeId) {
         self.node(id).reached_by.insert(from);
     }
 
     /// The messages of a batch that cannot be saved count as lost.
     pub(crate) fn save_failed(&mut self, host: &Host) {
-        let heard = &host.recovery().memory().heard;
-        self.node(host.id()).reached_by.retain(|peer| heard.get(peer).is_some_and(PeerState::is_first_hand));
+        let peer_states = &host.recovery().memory().heard;
+        self.node(host.id()).reached_by.retain(|peer| peer_states.get(peer).is_some_and(PeerState::is_first_hand));
     }
 
     pub(crate) fn observe(&mut self, id: NodeId, view: &View, now: u64) {

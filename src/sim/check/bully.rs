@@ -130,7 +130,7 @@ impl ElectionChecker {
         }
     }
 
-    fn seen(&mut self, node: NodeId) -> &mut Seen {
+    fn last_seen(&mut self, node: NodeId) -> &mut Seen {
         self.nodes.entry(node).or_default()
     }
 
@@ -141,7 +141,7 @@ impl ElectionChecker {
         ensure(starts == who.starts, rule::EPOCHS_GROW, || {
             format!("{} campaigns for {epoch}, which it already used in boot {starts}", who.node)
         })?;
-        let before = self.seen(who.node).campaigned.replace(key);
+        let before = self.last_seen(who.node).campaigned.replace(key);
         ensure(before <= Some(key), rule::EPOCHS_GROW, || {
             format!("{} campaigns for {epoch} after {before:?}", who.node)
         })
@@ -219,7 +219,7 @@ impl Subject for ElectionChecker {
 
     /// After a disk fault the node's old promises no longer bind it, but it must recover every epoch that a majority
     /// had promised.
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
+    fn on_loss(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if !harmed.forgot {
             return;
         }
@@ -229,7 +229,7 @@ impl Subject for ElectionChecker {
         let campaigned = won.into_iter().map(|(key, _)| *key).max();
         unwon.into_iter().for_each(|(_, epoch)| epoch.campaigned = None);
         let promised = disk.log.promised.map(|epoch| (disk.generation, epoch));
-        let seen = self.seen(node);
+        let seen = self.last_seen(node);
         (seen.campaigned, seen.promised) = (campaigned, promised);
     }
 
@@ -247,7 +247,7 @@ impl Subject for ElectionChecker {
         Some((at, Call::Ask { request, ask: Ask::Command { command, keyed: false }, deadline_ticks }))
     }
 
-    fn healed(&mut self) {
+    fn on_heal(&mut self) {
         self.healing = Some(Healing { core: BTreeSet::new(), ticks: 0, kept: None, messages: 0 });
     }
 
@@ -266,7 +266,7 @@ impl Subject for ElectionChecker {
         None
     }
 
-    fn settled(&self, core: &[&Host]) -> Result<(), String> {
+    fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         let Some(healing) = &self.healing else { return Ok(()) };
         let views: BTreeSet<_> = core.iter().map(|host| host.strong().and_then(strong::Strong::leader)).collect();
         let late = healing.ticks > LATE_TICKS + SOON_TICKS;
@@ -285,13 +285,13 @@ impl Subject for ElectionChecker {
         }
     }
 
-    fn received(&mut self, _: NodeIdentity, _: Sender, message: &HostMessage) {
+    fn on_receive(&mut self, _: NodeIdentity, _: Sender, message: &HostMessage) {
         if let HostMessage::Bully(Message::Election(_)) = message {
             self.tally.elections += 1;
         }
     }
 
-    fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
+    fn on_effect(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         let Effect::Send { message: HostMessage::Bully(message), .. } = effect else { return Ok(()) };
         self.count_message(message);
         let acts = match message {
@@ -303,7 +303,7 @@ impl Subject for ElectionChecker {
         ensure(!acts || eligible(), rule::ELIGIBLE, || format!("{} sends {message:?}", who.node))
     }
 
-    fn stepped(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_step(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(strong) = host.strong() else { return Ok(()) };
         let status = strong.bully().status();
         let stands = matches!(status.state, State::Electing | State::Won);
@@ -314,7 +314,7 @@ impl Subject for ElectionChecker {
             format!("{} is leader of {leads:?} but coordinator of {coordinates:?}", who.node)
         })?;
         let key = status.epoch.map(|epoch| (who.generation, epoch));
-        let seen = self.seen(who.node);
+        let seen = self.last_seen(who.node);
         seen.rank = strong.log().memory().rank();
         let news = std::mem::replace(&mut seen.coordinator, key) != key;
         match key {
@@ -326,7 +326,7 @@ impl Subject for ElectionChecker {
         self.check_liveness(who.node)
     }
 
-    fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
+    fn on_save(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
         for (generation, record) in records {
             let Record::Log(
                 LogRecord::Promise { epoch } | LogRecord::Sync { epoch, .. } | LogRecord::Install { epoch, .. },
@@ -336,13 +336,13 @@ impl Subject for ElectionChecker {
             };
             let key = (*generation, *epoch);
             self.epochs.entry(key).or_default().promised.insert(node);
-            let before = self.seen(node).promised.replace(key);
+            let before = self.last_seen(node).promised.replace(key);
             ensure(before <= Some(key), rule::EPOCHS_GROW, || format!("{node} promises {key:?} after {before:?}"))?;
         }
         Ok(())
     }
 
-    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn on_send(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let epoch = match message {
             HostMessage::Log(LogMessage::Prepare { epoch }) => {
                 self.check_campaign(who, *epoch)?;
@@ -362,14 +362,14 @@ impl Subject for ElectionChecker {
         })
     }
 
-    fn crashed(&mut self, node: NodeId) {
-        self.seen(node).coordinator = None;
+    fn on_crash(&mut self, node: NodeId) {
+        self.last_seen(node).coordinator = None;
     }
 
-    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let promised = host.strong().and_then(|strong| strong.log().memory().promised);
         let promised = promised.map(|epoch| (who.generation, epoch));
-        let saved = self.seen(who.node).promised.filter(|(generation, _)| *generation == who.generation);
+        let saved = self.last_seen(who.node).promised.filter(|(generation, _)| *generation == who.generation);
         ensure(promised >= saved, rule::EPOCHS_GROW, || {
             format!("{} restarts with promise {promised:?}, but had synced {saved:?}", who.node)
         })

@@ -63,6 +63,7 @@ pub(crate) struct Boards {
     unreplicated: BTreeSet<(u64, Stamp)>,
     /// The nodes whose disk was rolled back and that do not know it yet, so they may reuse stamps.
     rolled_back: BTreeSet<NodeId>,
+    /// By generation: the stamps that rolled-back nodes may have reused.
     reused_stamps: BTreeSet<(u64, Stamp)>,
     tally: Tally,
 }
@@ -144,16 +145,16 @@ impl Subject for Boards {
     }
 
     /// Operations that the node had sent to no one are lost with the disk, and need not be recovered.
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
+    fn on_loss(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if !harmed.forgot {
             return;
         }
         let others: Vec<&DurableState> =
-            self.stored_states.iter().filter(|(of, _)| **of != node).map(|(_, (_, memory))| memory).collect();
+            self.stored_states.iter().filter(|(of, _)| **of != node).map(|(_, (_, stored))| stored).collect();
         let own = self.operations.iter().flat_map(|(generation, known)| {
             known.keys().filter(|stamp| stamp.server == node).map(move |stamp| (*generation, *stamp))
         });
-        let unreplicated = own.filter(|(_, stamp)| !others.iter().all(|memory| memory.versions.covers(*stamp)));
+        let unreplicated = own.filter(|(_, stamp)| !others.iter().all(|stored| stored.versions.covers(*stamp)));
         self.unreplicated.extend(unreplicated.collect::<Vec<_>>());
         self.deleted.retain(|(of, _), _| *of != node);
         if !harmed.noticed {
@@ -180,7 +181,7 @@ impl Subject for Boards {
         Some((at, Call::Board(call)))
     }
 
-    fn healed(&mut self) {
+    fn on_heal(&mut self) {
         self.goals = 0;
     }
 
@@ -193,7 +194,7 @@ impl Subject for Boards {
 
     /// All nodes must be in the same generation, show the same entries, and have the same version vector; and no saved
     /// operation may be missing.
-    fn settled(&self, core: &[&Host]) -> Result<(), String> {
+    fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         // A node that is no member does not synchronise its board; neither does a removed one that has not learned of
         // its removal.
         let logs = core.iter().filter_map(|host| Some((host.generation(), host.strong()?.log())));
@@ -236,22 +237,22 @@ impl Subject for Boards {
         Ok(())
     }
 
-    fn called(&mut self, who: NodeIdentity, call: &Call) {
+    fn on_call(&mut self, who: NodeIdentity, call: &Call) {
         let Call::Board(BoardCall::Post { text } | BoardCall::Modify { text, .. }) = call else { return };
         self.tally.proposals += 1;
         self.written.entry(who.generation).or_default().insert(text.clone());
     }
 
-    fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
+    fn on_effect(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         let Effect::Send { message: HostMessage::Registered(registry::Message::Eventual(message)), .. } = effect else {
             return Ok(());
         };
         let Message::Spread(spread) = message else { return Ok(()) };
         let Some(board) = host.protocol::<Eventual>() else { return Ok(()) };
         // The node's own operations in the same step may be later ones; each must be above the previous one.
-        let memory = board.board().memory();
-        let stamps = memory.entries.iter().flat_map(|(id, entry)| [*id, entry.stamp]);
-        let seen = stamps.map(|stamp| (stamp.server, stamp.clock)).chain(memory.versions.iter());
+        let stored = board.board().memory();
+        let stamps = stored.entries.iter().flat_map(|(id, entry)| [*id, entry.stamp]);
+        let seen = stamps.map(|stamp| (stamp.server, stamp.clock)).chain(stored.versions.iter());
         let highest = seen.filter(|(server, _)| *server != who.node).map(|(_, clock)| clock).max().unwrap_or(0);
         let stamp = spread.operation.stamp;
         ensure(stamp.clock >= highest && stamp.clock > spread.previous, rule::ABOVE, || {
@@ -259,7 +260,7 @@ impl Subject for Boards {
         })
     }
 
-    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn on_send(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let HostMessage::Registered(registry::Message::Eventual(message)) = message else { return Ok(()) };
         match message {
             Message::Spread(spread) => {
@@ -275,7 +276,7 @@ impl Subject for Boards {
         }
     }
 
-    fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
+    fn on_save(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
         self.covered.remove(&node);
         for (generation, record) in records {
             match record {
@@ -316,7 +317,7 @@ impl Subject for Boards {
         Ok(())
     }
 
-    fn stepped(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_step(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(board) = host.protocol::<Eventual>() else { return Ok(()) };
         for id in self.deleted.get(&(who.node, who.generation)).into_iter().flatten() {
             ensure(board.board().text(*id).is_none(), rule::GONE, || {
@@ -326,14 +327,14 @@ impl Subject for Boards {
         Ok(())
     }
 
-    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(board) = host.protocol::<Eventual>() else { return Ok(()) };
         let (generation, stored_state) = self.stored_state(who.node);
         let same = *generation != who.generation || board.board().memory() == stored_state;
         ensure(same, rule::KEPT, || {
             format!("{} restarts with {:?}, but had synced {stored_state:?}", who.node, board.board().memory())
         })?;
-        self.stepped(who, host)
+        self.on_step(who, host)
     }
 
     fn rules(&self) -> &'static [&'static str] {

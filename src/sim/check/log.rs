@@ -179,7 +179,7 @@ impl LogChecker {
     }
 
     /// Compares a node's response with the replay of the chosen entries.
-    fn replied(&mut self, who: NodeIdentity, request: RequestId, reply: &Reply) -> Verdict {
+    fn on_reply(&mut self, who: NodeIdentity, request: RequestId, reply: &Reply) -> Verdict {
         let Some(replay) = self.replays.get(&who.generation) else { return Ok(()) };
         // If the client has given up the call, it may have repeated it and get the answer elsewhere.
         let Some(key) = self.clients.key_of(request) else { return Ok(()) };
@@ -248,8 +248,8 @@ impl Subject for LogChecker {
             .all(|members| members.len() > 1 && members.others(node).all(|other| self.replicas.may_vote(other)))
     }
 
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
-        self.replicas.lost(node, disk.generation, &disk.log, harmed);
+    fn on_loss(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
+        self.replicas.on_loss(node, disk.generation, &disk.log, harmed);
         if !harmed.noticed {
             self.witnesses.disk_replaced(node, disk.recovery.is_empty());
         }
@@ -262,9 +262,9 @@ impl Subject for LogChecker {
         change.or(read).or_else(|| self.clients.next_call(members, rng))
     }
 
-    fn healed(&mut self) {
-        self.clients.healed();
-        self.changes.iter_mut().for_each(Changes::healed);
+    fn on_heal(&mut self) {
+        self.clients.on_heal();
+        self.changes.iter_mut().for_each(Changes::on_heal);
     }
 
     fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
@@ -278,7 +278,7 @@ impl Subject for LogChecker {
 
     /// Checks convergence: all nodes are in the same generation, may vote, and have applied the same entries, including
     /// the last liveness probe; no client is still waiting.
-    fn settled(&self, core: &[&Host]) -> Result<(), String> {
+    fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         // A node that is a member in no generation may have been restarted separately, and then talks to no other node.
         let by = |generation| self.replicas.ledgers.get(&generation).map_or(&self.members, Ledger::members);
         let ours = |host: &&&Host| self.changes.is_none() || by(host.generation()).contains(host.id());
@@ -338,39 +338,39 @@ impl Subject for LogChecker {
         }
     }
 
-    fn called(&mut self, who: NodeIdentity, call: &Call) {
-        self.clients.called(who, call);
+    fn on_call(&mut self, who: NodeIdentity, call: &Call) {
+        self.clients.on_call(who, call);
     }
 
-    fn received(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
+    fn on_receive(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
         let incarnation = sender.identity.map_or(0, |identity| identity.life.incarnation);
         self.votes.entry(who.node).or_default().receive(sender.from, incarnation, message);
         if sender.generation == Some(who.generation) {
-            self.witnesses.received(who.node, sender.from);
+            self.witnesses.on_receive(who.node, sender.from);
         }
         self.transfers += u64::from(matches!(message, HostMessage::Log(Message::Lead { .. })));
     }
 
-    fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
+    fn on_effect(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         match (effect, host.strong()) {
             (Effect::Notify(Event::Done { request, done: Done::Readable(Ok(())) }), Some(strong)) => {
                 // A sole member serves reads in the step of its bootstrap.
                 self.assume_contact(host)?;
                 let mut readers = self.readers.iter_mut();
-                readers.try_for_each(|readers| readers.readable(who, *request, strong.applied()))?;
-                self.clients.readable(who, *request, strong.services())?;
+                readers.try_for_each(|readers| readers.on_readable(who, *request, strong.applied()))?;
+                self.clients.on_readable(who, *request, strong.services())?;
                 self.promise_session(who)
             }
             _ => Ok(()),
         }
     }
 
-    fn stepped(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_step(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let (Some(strong), now_ms) = (host.strong(), self.clients.now_ms) else { return Ok(()) };
         self.assume_contact(host)?;
-        self.replay(who.generation).expiry.stepped(who, strong, now_ms)?;
+        self.replay(who.generation).expiry.on_step(who, strong, now_ms)?;
         self.votes.entry(who.node).or_default().check_held(host)?;
-        self.replicas.stepped(who, strong)?;
+        self.replicas.on_step(who, strong)?;
         self.catch_up(who.generation)
     }
 
@@ -384,9 +384,9 @@ impl Subject for LogChecker {
         self.replay(who.generation).check_state(who.node, strong)
     }
 
-    fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
+    fn on_save(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
         for (generation, record) in records {
-            self.replicas.saved(node, *generation, record)?;
+            self.replicas.on_save(node, *generation, record)?;
             let Record::Log(record) = record else { continue };
             self.catch_up(*generation)?;
             record.snapshot().map_or(Ok(()), |snapshot| self.replay(*generation).check_snapshot(node, snapshot))?;
@@ -394,11 +394,11 @@ impl Subject for LogChecker {
         Ok(())
     }
 
-    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn on_send(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         if let HostMessage::Log(message) = message {
-            self.replicas.sent(who, message, disk)?;
+            self.replicas.on_send(who, message, disk)?;
         }
-        self.replicas.reported(who, message)?;
+        self.replicas.on_report(who, message)?;
         self.catch_up(who.generation)
     }
 
@@ -411,12 +411,12 @@ impl Subject for LogChecker {
                         // The leader may have counted an acceptance that its node has lost since.
                         self.committed(who, *slot)?;
                     }
-                    self.replied(who, *request, reply)?;
+                    self.on_reply(who, *request, reply)?;
                     if let (Some(readers), Some(at)) = (&mut self.readers, reply.position()) {
                         readers.acknowledged(who.generation, at.counter);
                     }
                 }
-                let change = self.changes.as_mut().and_then(|changes| changes.replied(*request, result));
+                let change = self.changes.as_mut().and_then(|changes| changes.on_reply(*request, result));
                 if let (Some((node, kind)), Ok(reply)) = (change, result) {
                     let slot = reply.position().map_or(0, |at| at.counter);
                     self.replay(who.generation).check_change(node, kind, slot)?;
@@ -424,7 +424,7 @@ impl Subject for LogChecker {
                         self.replicas.check_aware(node, who.generation, slot)?;
                     }
                 }
-                self.clients.replied(who, *request, result)?;
+                self.clients.on_reply(who, *request, result)?;
                 self.promise_session(who)
             }
             Done::Readable(result) => {
@@ -435,21 +435,21 @@ impl Subject for LogChecker {
         }
     }
 
-    fn crashed(&mut self, node: NodeId) {
+    fn on_crash(&mut self, node: NodeId) {
         self.votes.remove(&node);
-        self.clients.crashed(node);
+        self.clients.on_crash(node);
     }
 
-    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(strong) = host.strong() else { return Ok(()) };
         self.witnesses.started(who.node, &View::of(host), self.clients.now_ms);
         self.assume_contact(host)?;
-        self.replicas.recovered(who, strong.log().memory())
+        self.replicas.on_restart(who, strong.log().memory())
     }
 
-    fn ended(&mut self) -> Verdict {
+    fn on_run_end(&mut self) -> Verdict {
         self.replays.values().try_for_each(Replay::restore)?;
-        self.clients.ended()
+        self.clients.on_run_end()
     }
 
     fn rules(&self) -> &'static [&'static str] {

@@ -140,12 +140,12 @@ impl OverlayChecker {
         KeyCall::Set { key, value: Value::new(&format!("<int>{}</int>", self.next_request)) }
     }
 
-    fn answered(&mut self, who: NodeIdentity, request: RequestId, result: &Result<Answer, Failure>) -> Verdict {
+    fn on_answer(&mut self, who: NodeIdentity, request: RequestId, result: &Result<Answer, Failure>) -> Verdict {
         let open = self.open.remove(&request).filter(|open| open.node == who.node);
         ensure(open.is_some(), rule::ONCE, || format!("{} responds to call {}: {result:?}", who.node, request.0))?;
-        self.sweeps.iter_mut().for_each(|sweep| sweep.answered(who.generation, request, result, &self.ledger));
+        self.sweeps.iter_mut().for_each(|sweep| sweep.on_answer(who.generation, request, result, &self.ledger));
         match result {
-            Ok(answer) => self.tally.answered(answer.value.is_some()),
+            Ok(answer) => self.tally.on_answer(answer.value.is_some()),
             Err(Failure::Unknown(_) | Failure::Restarted) => self.tally.answered_unknown += 1,
             Err(_) => self.tally.answered_refused += 1,
         }
@@ -156,19 +156,19 @@ impl OverlayChecker {
                 let hops: BTreeSet<NodeId> = answer.hops.iter().copied().collect();
                 let fits = answer.hops.first() == Some(&who.node) && hops.len() == answer.hops.len();
                 ensure(fits && hops.len() <= MAX_HOPS, rule::ROUTE, about)?;
-                self.done(who, which, &call, answer)
+                self.check_answer(who, which, &call, answer)
             }
             (_, Err(Failure::Unknown(_) | Failure::Restarted)) => Ok(()),
             (KeyCall::Set { value, .. }, Err(_)) => {
                 ensure(!self.ledger.is_held(value), rule::DEFINITE, about)?;
-                self.ledger.refused(value);
+                self.ledger.on_refusal(value);
                 Ok(())
             }
             (_, Err(_)) => Ok(()),
         }
     }
 
-    fn done(&self, who: NodeIdentity, which: OverlayKind, call: &KeyCall, answer: &Answer) -> Verdict {
+    fn check_answer(&self, who: NodeIdentity, which: OverlayKind, call: &KeyCall, answer: &Answer) -> Verdict {
         let about = || format!("{} responds to {call:?} on {which:?} with {answer:?}", who.node);
         let key = call.key();
         match (call, &answer.value) {
@@ -196,7 +196,7 @@ impl OverlayChecker {
 }
 
 impl Tally {
-    const fn answered(&mut self, found: bool) {
+    const fn on_answer(&mut self, found: bool) {
         self.answered_chosen += 1;
         self.answered_reads += found as u64;
     }
@@ -247,7 +247,7 @@ impl Subject for OverlayChecker {
         Some((at, Call::Ask { request, ask: Ask::Key(which, call).into(), deadline_ticks }))
     }
 
-    fn healed(&mut self) {
+    fn on_heal(&mut self) {
         self.sweeps = ALL.into_iter().map(|which| Sweep::new(which, &self.members)).collect();
     }
 
@@ -259,20 +259,20 @@ impl Subject for OverlayChecker {
         self.sweeps.get_mut(turn)?.next(request, value)
     }
 
-    fn settled(&self, core: &[&Host]) -> Result<(), String> {
+    fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         let late = self.open.values().find(|open| open.until + LATE_TICKS < self.ticks);
         if let Some(open) = late {
             return Err(format!("{} has not responded to {:?}; expected: {}", open.node, open.what, rule::ANSWERED));
         }
-        self.sweeps.iter().try_for_each(Sweep::settled)?;
+        self.sweeps.iter().try_for_each(Sweep::check_converged)?;
         quiescence::check_placement(core, self.options, &self.ledger)
     }
 
-    fn called(&mut self, who: NodeIdentity, call: &Call) {
+    fn on_call(&mut self, who: NodeIdentity, call: &Call) {
         let Call::Ask { request, ask, deadline_ticks } = call else { return };
         let what = match ask {
             AnyAsk::Registered(registry::Ask::Overlay(Ask::Key(which, call))) => {
-                self.ledger.asked(who.generation, *which, call);
+                self.ledger.on_request(who.generation, *which, call);
                 Some((*which, call.clone()))
             }
             _ => None,
@@ -280,45 +280,45 @@ impl Subject for OverlayChecker {
         self.open.insert(*request, Open { node: who.node, what, until: self.ticks + deadline_ticks });
     }
 
-    fn received(&mut self, who: NodeIdentity, _: Sender, message: &HostMessage) {
+    fn on_receive(&mut self, who: NodeIdentity, _: Sender, message: &HostMessage) {
         if let HostMessage::Registered(registry::Message::Overlay(message)) = message {
-            self.ledger.received(who, message);
+            self.ledger.on_receive(who, message);
         }
     }
 
-    fn emitted(&mut self, who: NodeIdentity, _: &Host, effect: &Effect) -> Verdict {
+    fn on_effect(&mut self, who: NodeIdentity, _: &Host, effect: &Effect) -> Verdict {
         let Effect::Save(record) = effect else { return Ok(()) };
-        Overlay::saved(record).map_or(Ok(()), |record| self.ledger.emitted(who, record))
+        Overlay::saved(record).map_or(Ok(()), |record| self.ledger.on_effect(who, record))
     }
 
-    fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
+    fn on_save(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
         for (generation, record) in records {
             if let Some(record) = Overlay::saved(record) {
-                self.ledger.saved(*generation, node, record)?;
+                self.ledger.on_save(*generation, node, record)?;
             }
         }
         Ok(())
     }
 
-    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn on_send(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let HostMessage::Registered(registry::Message::Overlay(message)) = message else { return Ok(()) };
         let held = (disk.generation == who.generation).then_some(&disk.registered.overlay);
-        self.ledger.sent(who, message, held)
+        self.ledger.on_send(who, message, held)
     }
 
     fn on_event(&mut self, who: NodeIdentity, event: &Event, _: &Durable) -> Verdict {
         let Event::Done { request, done } = event else { return Ok(()) };
-        done.clone().of::<Overlay>().map_or(Ok(()), |result| self.answered(who, *request, &result))
+        done.clone().of::<Overlay>().map_or(Ok(()), |result| self.on_answer(who, *request, &result))
     }
 
-    fn crashed(&mut self, node: NodeId) {
+    fn on_crash(&mut self, node: NodeId) {
         self.open.retain(|_, open| open.node != node);
-        self.ledger.crashed(node);
+        self.ledger.on_crash(node);
     }
 
-    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         if let Some(overlay) = host.protocol() {
-            self.ledger.recovered(who, overlay);
+            self.ledger.on_restart(who, overlay);
         }
         Ok(())
     }

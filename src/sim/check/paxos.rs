@@ -216,7 +216,7 @@ impl Paxos {
         }
     }
 
-    fn outcome(&mut self, who: NodeIdentity, request: RequestId, outcome: &Outcome) -> Verdict {
+    fn on_outcome(&mut self, who: NodeIdentity, request: RequestId, outcome: &Outcome) -> Verdict {
         let Some((_, (generation, instance), proposed)) = self.requests.remove(&request) else {
             return ensure(false, rule::ANSWER, || format!("{request:?} got two responses"));
         };
@@ -277,7 +277,7 @@ impl Subject for Paxos {
         Some((at, Call::Ask { request, ask, deadline_ticks }))
     }
 
-    fn healed(&mut self) {
+    fn on_heal(&mut self) {
         self.goals += 1;
         self.goal = format!("goal {}", self.goals).parse().unwrap_or_default();
         self.goal_request = None;
@@ -299,7 +299,7 @@ impl Subject for Paxos {
 
     /// Checks convergence: all nodes are in the same generation and have learned the same values, including the
     /// liveness probe's and those reported to clients; no client is still waiting.
-    fn settled(&self, core: &[&Host]) -> Result<(), String> {
+    fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         let knows = |host: &Host, instance: &Instance| {
             host.paxos().remembered(instance).is_some_and(|state| state.decided.is_some())
         };
@@ -326,7 +326,7 @@ impl Subject for Paxos {
         Ok(())
     }
 
-    fn called(&mut self, who: NodeIdentity, call: &Call) {
+    fn on_call(&mut self, who: NodeIdentity, call: &Call) {
         if let Call::Ask { request, ask: Ask::Propose(Proposal { instance, value, .. }), .. } = call {
             self.tally.proposals += 1;
             self.instance_record(who.generation, instance).proposed.insert(value.clone());
@@ -334,7 +334,7 @@ impl Subject for Paxos {
         }
     }
 
-    fn received(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
+    fn on_receive(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
         for message in parts(message).iter().filter(|_| sender.generation == Some(who.generation)) {
             let Message::Promise { instance, ballot, accepted } = message else { continue };
             // A promise that contains the same ballot or a later one is the response to a duplicated Prepare.
@@ -348,7 +348,7 @@ impl Subject for Paxos {
         }
     }
 
-    fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
+    fn on_effect(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         let majority = self.members.majority();
         match effect {
             Effect::Notify(Event::Proposing { instance, ballot }) => self.on_ballot(who, host, instance, *ballot),
@@ -370,7 +370,7 @@ impl Subject for Paxos {
         }
     }
 
-    fn stepped(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_step(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let all_held = self.nodes.entry((who.node, who.generation)).or_default();
         let instances = host.paxos().instances();
         // Both lists have the same order, so one pass compares them.
@@ -382,7 +382,7 @@ impl Subject for Paxos {
                 format!("{instance}: {} accepted {} with {} promised", who.node, shown(accepted), shown(state.promised))
             })?;
             while walk.peek().is_some_and(|(held, _)| *held < instance) {
-                Held::gone(who.node, walk.next())?;
+                Held::check_absent(who.node, walk.next())?;
             }
             match walk.next_if(|(held, _)| *held == instance) {
                 Some((_, held)) => held.step(who.node, instance, state)?,
@@ -392,7 +392,7 @@ impl Subject for Paxos {
                 )),
             }
         }
-        walk.try_for_each(|rest| Held::gone(who.node, Some(rest)))?;
+        walk.try_for_each(|rest| Held::check_absent(who.node, Some(rest)))?;
         all_held.extend(new);
         // Runs the protocol's own assertions; a panic is a violation too. This is slow, and debug builds check after
         // every step anyway.
@@ -404,7 +404,7 @@ impl Subject for Paxos {
     }
 
     /// A durable acceptance counts, even if no other node learns of it.
-    fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
+    fn on_save(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
         for (generation, record) in records {
             match record {
                 Record::Promise { instance, ballot } => {
@@ -447,19 +447,19 @@ impl Subject for Paxos {
         Ok(())
     }
 
-    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn on_send(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         parts(message).iter().try_for_each(|message| self.check_sent(who, message, disk))
     }
 
     fn on_event(&mut self, who: NodeIdentity, event: &Event, _disk: &Durable) -> Verdict {
         match event {
-            Event::Done { request, done: Done::Chosen(outcome) } => self.outcome(who, *request, outcome),
+            Event::Done { request, done: Done::Chosen(outcome) } => self.on_outcome(who, *request, outcome),
             Event::Decided { instance, value, .. } => self.check_chosen(who.node, who.generation, instance, value),
             _ => Ok(()),
         }
     }
 
-    fn answered(
+    fn on_answer(
         &mut self,
         who: NodeIdentity,
         instance: &Instance,
@@ -477,7 +477,7 @@ impl Subject for Paxos {
 
     /// After a disk fault a node's promises and acceptances no longer bind it, except for chosen values. It may reuse a
     /// ballot only if it had not sent Accept in it.
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
+    fn on_loss(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if !harmed.forgot {
             return;
         }
@@ -498,7 +498,7 @@ impl Subject for Paxos {
         }
     }
 
-    fn crashed(&mut self, node: NodeId) {
+    fn on_crash(&mut self, node: NodeId) {
         let of_node = self.nodes.iter_mut().filter(|((of, _), _)| *of == node);
         of_node
             .flat_map(|(_, held)| held.values_mut())
@@ -506,7 +506,7 @@ impl Subject for Paxos {
         self.requests.retain(|_, (at, _, _)| *at != node);
     }
 
-    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let kept = self.generations.get(&who.node).copied().unwrap_or(1);
         ensure(kept <= who.generation, rule::GENERATION_FALLS, || {
             format!("{} synced generation {kept}, but restarts in {}", who.node, who.generation)
@@ -532,7 +532,7 @@ impl Subject for Paxos {
                 )
             })?;
         }
-        self.stepped(who, host)
+        self.on_step(who, host)
     }
 
     fn rules(&self) -> &'static [&'static str] {

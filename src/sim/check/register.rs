@@ -138,7 +138,7 @@ impl Registers {
         });
     }
 
-    fn finished(&mut self, who: NodeIdentity, request: RequestId, result: &Result<Done, Failure>) -> Verdict {
+    fn on_finish(&mut self, who: NodeIdentity, request: RequestId, result: &Result<Done, Failure>) -> Verdict {
         let Some(open) = self.open.remove(&request) else { return Ok(()) };
         let timestamp = match result {
             Ok(Done::Written(timestamp)) => Some(*timestamp),
@@ -191,7 +191,7 @@ impl Subject for Registers {
         &[Part::Register]
     }
 
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
+    fn on_loss(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if harmed.forgot {
             self.stored_states.insert(node, (disk.generation, disk.registered.register.clone()));
         }
@@ -213,7 +213,7 @@ impl Subject for Registers {
         (!is_busy).then(|| (at, self.begin(at, process, name, writes, deadline_ticks)))
     }
 
-    fn healed(&mut self) {
+    fn on_heal(&mut self) {
         self.goal = (false, false);
     }
 
@@ -224,7 +224,7 @@ impl Subject for Registers {
         (!is_busy && !self.goal.1).then(|| (at, self.begin(at, GOAL, "0".to_owned(), !self.goal.0, 200)))
     }
 
-    fn settled(&self, core: &[&Host]) -> Result<(), String> {
+    fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         if !self.goal.1 {
             return Err("the core has not completed a write and a read".to_owned());
         }
@@ -240,7 +240,7 @@ impl Subject for Registers {
         }
     }
 
-    fn called(&mut self, who: NodeIdentity, call: &Call) {
+    fn on_call(&mut self, who: NodeIdentity, call: &Call) {
         let Call::Ask { request, ask: AnyAsk::Registered(registry::Ask::Register(Ask { name, value })), .. } = call
         else {
             return;
@@ -258,7 +258,7 @@ impl Subject for Registers {
         }
     }
 
-    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn on_send(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let HostMessage::Registered(registry::Message::Register(message)) = message else { return Ok(()) };
         match message {
             Message::Store(store) => {
@@ -274,7 +274,7 @@ impl Subject for Registers {
         }
     }
 
-    fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
+    fn on_save(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
         for (generation, record) in records {
             let (_, stored_state) =
                 self.stored_states.entry(node).or_insert_with(|| (*generation, DurableState::default()));
@@ -300,10 +300,10 @@ impl Subject for Registers {
 
     fn on_event(&mut self, who: NodeIdentity, event: &Event, _disk: &Durable) -> Verdict {
         let Event::Done { request, done } = event else { return Ok(()) };
-        done.clone().of::<Register>().map_or(Ok(()), |result| self.finished(who, *request, &result))
+        done.clone().of::<Register>().map_or(Ok(()), |result| self.on_finish(who, *request, &result))
     }
 
-    fn crashed(&mut self, node: NodeId) {
+    fn on_crash(&mut self, node: NodeId) {
         let here: Vec<RequestId> = self.open.iter().filter(|(_, open)| open.node == node).map(|(id, _)| *id).collect();
         for request in here {
             if let Some(open) = self.open.remove(&request) {
@@ -312,7 +312,7 @@ impl Subject for Registers {
         }
     }
 
-    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let (Some(register), Some((generation, stored_state))) =
             (host.protocol::<Register>(), self.stored_states.get(&who.node))
         else {
@@ -323,7 +323,7 @@ impl Subject for Registers {
         })
     }
 
-    fn ended(&mut self) -> Verdict {
+    fn on_run_end(&mut self) -> Verdict {
         // A lab restart empties the registers, so then there is nothing to check.
         if self.generations.len() > 1 {
             return Ok(());

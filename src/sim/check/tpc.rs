@@ -149,7 +149,7 @@ impl Subject for Transfers {
         Some((at, self.transfer(amount, [from, to], deadline_ticks)))
     }
 
-    fn healed(&mut self) {
+    fn on_heal(&mut self) {
         (self.goal, self.is_settled) = (None, false);
     }
 
@@ -168,7 +168,7 @@ impl Subject for Transfers {
         }
     }
 
-    fn settled(&self, core: &[&Host]) -> Result<(), String> {
+    fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         if !self.is_settled {
             return Err("no transfer has committed".to_owned());
         }
@@ -177,11 +177,11 @@ impl Subject for Transfers {
         waits.map_or(Ok(()), |(node, pending)| Err(format!("{node} has a pending transaction: {pending:?}")))
     }
 
-    fn called(&mut self, _: NodeIdentity, call: &Call) {
+    fn on_call(&mut self, _: NodeIdentity, call: &Call) {
         self.tally.commands += u64::from(matches!(call, Call::Ask { .. }));
     }
 
-    fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
+    fn on_save(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
         for (generation, record) in records {
             match record {
                 Record::Generation { generation, .. } => _ = self.disks.insert(node, (*generation, Rows::new())),
@@ -199,7 +199,7 @@ impl Subject for Transfers {
         Ok(())
     }
 
-    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn on_send(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let HostMessage::Registered(registry::Message::Tpc(message)) = message else { return Ok(()) };
         let holds = |id| accounts_on(disk).prepared.contains_key(&id) || accounts_on(disk).has_ended(id);
         let is_saved = match *message {
@@ -234,7 +234,7 @@ impl Subject for Transfers {
         }
     }
 
-    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let (Some(tpc), Some((generation, rows))) = (host.protocol::<Tpc>(), self.disks.get(&who.node)) else {
             return Ok(());
         };
@@ -245,7 +245,7 @@ impl Subject for Transfers {
         })
     }
 
-    fn ended(&mut self) -> Verdict {
+    fn on_run_end(&mut self) -> Verdict {
         let lie = self.refused.iter().find(|(generation, id)| self.is_committed(*generation, *id));
         lie.map_or(Ok(()), |(_, id)| ensure(false, rule::ANSWER, || format!("{id} was refused, but is committed")))
     }

@@ -141,7 +141,7 @@ impl Oracle {
     }
 
     /// The position up to which no other entry can be chosen.
-    pub(super) fn settled(&self) -> Position {
+    pub(super) fn final_position(&self) -> Position {
         let state = self.ledger.as_ref().and_then(|ledger| ledger.state_at(ledger.committed()));
         state.map_or(self.committed_early, |state| state.applied())
     }
@@ -272,7 +272,7 @@ impl World {
         let view = &mut self.oracle.nodes[at].view;
         (view.leads, view.campaigns, view.is_fetching) = (None, None, false);
         // Its last turn may have sent messages without being observed.
-        self.oracle.calls.supersede(node_id(at), self.oracle.settled().epoch);
+        self.oracle.calls.supersede(node_id(at), self.oracle.final_position().epoch);
         self.cover_abstract_state();
     }
 
@@ -290,7 +290,7 @@ impl World {
             self.oracle.check_message(at, index(from), message)?;
             self.check_report(index(from), message)?;
             let node = &mut self.oracle.nodes[at];
-            self.oracle.witnesses.received(node_id(at), from);
+            self.oracle.witnesses.on_receive(node_id(at), from);
             node.votes.receive(from, incarnation, message);
             if matches!(message, Message::Log(_) | Message::Recovery(_)) {
                 node.last_heard = Some(index(from));
@@ -309,7 +309,7 @@ impl World {
             let mut disk = machine.disk.lock();
             (mem::take(&mut disk.written), mem::take(&mut disk.has_refused_write))
         };
-        let known = if has_reloaded { self.oracle.settled() } else { replicated(host).services().applied() };
+        let known = if has_reloaded { self.oracle.final_position() } else { replicated(host).services().applied() };
         self.oracle.calls.supersede(host.id(), known.epoch);
         let (view, node) = (View::of(host), &mut self.oracle.nodes[at]);
         node.loads += u64::from(has_reloaded);
@@ -340,7 +340,7 @@ impl World {
         self.check_turn(at, &records)?;
         self.observe(at, view, false)?;
         records.iter().try_for_each(|record| self.observe_record(at, record))?;
-        let (machine, committed) = (&self.machines[at], self.oracle.settled().counter);
+        let (machine, committed) = (&self.machines[at], self.oracle.final_position().counter);
         for command in machine.host().into_iter().flat_map(|host| replicated(host).returned_commands()) {
             self.oracle.calls.check_returned(command, committed)?;
         }
@@ -349,7 +349,7 @@ impl World {
                 NodeIdentity { node: host.id(), starts: self.oracle.nodes[at].loads, generation: 0, incarnation: 0 };
             let problem = host.problems().into_iter().find(|problem| problem.name.ends_with("_diverged"));
             ensure(problem.is_none(), rule::NO_FALSE_ALARM, || format!("{problem:?}"))?;
-            ledger.expiry.stepped(who, replicated(host), machine.local_time(self.now).as_millis() as u64)?;
+            ledger.expiry.on_step(who, replicated(host), machine.local_time(self.now).as_millis() as u64)?;
         }
         Ok(())
     }
@@ -374,7 +374,7 @@ impl World {
             ) => (*after, entries),
             _ => return self.observe_instance_record(at, record),
         };
-        let (committed, mut replaces) = (self.oracle.settled().counter, false);
+        let (committed, mut replaces) = (self.oracle.final_position().counter, false);
         for (slot, entry) in (after + 1..).zip(entries) {
             replaces |= self.oracle.nodes[at].hashes.insert(slot, entry.hash).is_some_and(|old| old != entry.hash);
             self.oracle.calls.append(entry, slot, committed)?;

@@ -29,8 +29,8 @@ impl Strays {
         sender.identity.as_ref().is_some_and(|identity| self.is_stray(sender.from, identity.life))
     }
 
-    fn is_stray(&self, node: NodeId, life: BootId) -> bool {
-        self.boots.iter().any(|(id, boot)| (*id, boot.nonce) == (node, life.nonce))
+    fn is_stray(&self, node: NodeId, boot_id: BootId) -> bool {
+        self.boots.iter().any(|(id, boot)| (*id, boot.nonce) == (node, boot_id.nonce))
     }
 
     pub(super) fn respond(&mut self, call: usize, body: Option<&[u8]>) {

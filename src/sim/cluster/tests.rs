@@ -128,14 +128,14 @@ mod rare_states {
 
     #[test]
     #[ignore = "slow"]
-    fn recorded_seeds_reach_rare_states_and_hold() {
+    fn recorded_seeds_reach_rare_states_without_a_violation() {
         recorded::assert_current("rare_states.txt", &STATES);
     }
 }
 
 #[test]
 #[ignore = "slow"]
-fn a_campaign_holds_and_reaches_every_condition() {
+fn campaign_reaches_every_condition_without_a_violation() {
     let totals = campaign(0..384, &Options::default());
     let mut unreached = totals.unreached();
     unreached.retain(|name| *name != Sometimes::Undecided.name());

@@ -54,11 +54,11 @@ fn election(host: &Host) -> Option<Cells> {
 
 fn log(host: &Host) -> Option<Cells> {
     let strong = host.strong()?;
-    let memory = strong.log().memory();
+    let durable = strong.log().memory();
     Some(vec![
-        ("promised", list(memory.promised)),
-        ("entries", memory.length().to_string()),
-        ("committed", memory.committed.to_string()),
+        ("promised", list(durable.promised)),
+        ("entries", durable.length().to_string()),
+        ("committed", durable.committed.to_string()),
         ("value", list(crate::check::log::written(strong.services()).as_ref().map(shown))),
     ])
 }
@@ -91,12 +91,12 @@ fn ring(overlay: &Overlay) -> Cells {
 }
 
 fn accounts(tpc: &Tpc) -> Cells {
-    let memory = tpc.memory();
-    let prepared = memory.prepared.iter().map(|(id, changes)| format!("{:+} for {id}", changes.values().sum::<i64>()));
+    let durable = tpc.memory();
+    let prepared = durable.prepared.iter().map(|(id, changes)| format!("{:+} for {id}", changes.values().sum::<i64>()));
     vec![
-        ("balance", list(memory.accounts.values())),
+        ("balance", list(durable.accounts.values())),
         ("prepared", list(prepared)),
-        ("committing", list(memory.committed.keys())),
+        ("committing", list(durable.committed.keys())),
     ]
 }
 

@@ -116,7 +116,7 @@ impl State {
             Choice::Message(handling, ref name) => self.handle(handling, self.find(name)?)?,
             Choice::Crash(node) => self.world.switch_off(self.up(node)?.id()),
             Choice::Restart(node) => {
-                self.world.switch_off(self.known(node)?);
+                self.world.switch_off(self.check_exists(node)?);
                 self.world.switch_on(node);
             }
             Choice::Timeout(node) => self.time_out(self.up(node)?.id()),
@@ -124,8 +124,8 @@ impl State {
                 return Err("a link needs two different nodes".to_owned());
             }
             Choice::Cut(node, other) => {
-                let other = other.map(|other| self.known(other)).transpose()?;
-                self.world.cut(self.known(node)?, other);
+                let other = other.map(|other| self.check_exists(other)).transpose()?;
+                self.world.cut(self.check_exists(node)?, other);
             }
             Choice::Heal => self.world.heal_partitions(),
             Choice::Tick(ticks) => (0..ticks).for_each(|_| self.world.tick_all()),
@@ -137,7 +137,7 @@ impl State {
         Ok(())
     }
 
-    fn known(&self, node: NodeId) -> Result<NodeId, String> {
+    fn check_exists(&self, node: NodeId) -> Result<NodeId, String> {
         let ids = self.world.ids();
         ids.contains(&node)
             .then_some(node)
@@ -145,7 +145,7 @@ impl State {
     }
 
     fn up(&self, node: NodeId) -> Result<&Host, String> {
-        self.world.host(self.known(node)?).ok_or_else(|| format!("{node} is down; restart it first"))
+        self.world.host(self.check_exists(node)?).ok_or_else(|| format!("{node} is down; restart it first"))
     }
 
     fn call(&mut self, node: NodeId, request: &Request) -> Result<(), String> {

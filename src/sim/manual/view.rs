@@ -159,8 +159,8 @@ impl Session {
     pub fn picture(&self) -> Picture {
         let ends = self.last_events().filter(|event| matches!(event.kind, Kind::Receive | Kind::Lose | Kind::Hold));
         let ended: BTreeSet<&Option<String>> = ends.map(|event| &event.message).collect();
-        let drawn = self.last_events().filter(|event| event.kind != Kind::Send || ended.contains(&event.message));
-        let mut events: Vec<Event> = drawn.cloned().collect();
+        let visible = self.last_events().filter(|event| event.kind != Kind::Send || ended.contains(&event.message));
+        let mut events: Vec<Event> = visible.cloned().collect();
         events.reverse();
         let header = Header::of(self.state.world.ids().iter().map(|node| node.number()).collect());
         let scope = if self.setup().protocol == Protocol::Paxos { Scope::Fitting } else { Scope::All };

@@ -107,7 +107,7 @@ impl Run<'_, Chord> {
 
     /// Removes one node, with or without handing over its keys, and adds another one.
     fn replace_one(&mut self, number: u32, leaving: &mut Vec<NodeId>) {
-        let node = self.anyone();
+        let node = self.random_node();
         if number.is_multiple_of(2) {
             self.net.crash(node);
         } else {
@@ -119,7 +119,7 @@ impl Run<'_, Chord> {
     }
 
     fn client(&mut self, key: u32) -> Client {
-        let on = self.anyone();
+        let on = self.random_node();
         let request = self.net.call(on, Call::Get { key: name(key) }, DEADLINE_TICKS);
         Client { key, on, request, tries: 1 }
     }
@@ -149,7 +149,7 @@ impl Run<'_, Chord> {
 
     /// Crashes a fifth of the nodes at once.
     pub(super) fn lose_at_once(&mut self, nodes: u32) -> MassFailure {
-        let mut up = self.up();
+        let mut up = self.up_nodes();
         up.shuffle(&mut self.rng);
         let gone = (nodes * PERCENT).div_ceil(100);
         up.iter().take(gone as usize).for_each(|&node| self.net.crash(node));

@@ -155,7 +155,7 @@ fn ring(figures: &mut Figures, seed: u64, progress: &(dyn Fn(u64) + Sync)) {
     run.grow(figures.nodes);
     run.ticks(SETTLE_TICKS);
     figures.misplaced = run.misplaced();
-    let up = run.up();
+    let up = run.up_nodes();
     let sets = (0..KEYS).map(|number| Call::Set { key: name(number), value: value() });
     run.all(sets, &up);
     // A get queries all owners for their versions, which is not part of the lookup.
@@ -178,7 +178,7 @@ impl Run<'_, Chord> {
         let mut count = 1;
         while count < nodes {
             let wave = count.min(nodes - count);
-            let mut joined = self.up();
+            let mut joined = self.up_nodes();
             for _ in 0..wave {
                 let contacts = joined.partial_shuffle(&mut self.rng, CONTACTS).0.to_vec();
                 self.net.add(contacts);
@@ -240,7 +240,7 @@ fn flood(figures: &mut Figures, seed: u64, progress: &(dyn Fn(u64) + Sync)) {
     run.ticks(250);
     // A query reaches every node, so a few queries are enough.
     let keys = (200_000 / nodes).clamp(20, 200);
-    let up = run.up();
+    let up = run.up_nodes();
     run.all((0..keys).map(|number| Call::Set { key: name(number), value: value() }), &up);
     let before = run.net.asked;
     let outcomes = run.look_up(0..keys);
@@ -252,7 +252,7 @@ fn index(figures: &mut Figures, seed: u64, progress: &(dyn Fn(u64) + Sync)) {
     let net: Net<Index> = Net::new(Options::default(), seed);
     let mut run = Run { net, rng: Pcg64Mcg::seed_from_u64(seed ^ 3), progress };
     (0..figures.nodes).for_each(|_| _ = run.net.add(Vec::new()));
-    let up = run.up();
+    let up = run.up_nodes();
     run.all((0..200).map(|number| Call::Set { key: name(number), value: value() }), &up);
     let before = run.net.asked;
     let outcomes = run.look_up(0..200);

@@ -33,7 +33,7 @@ impl<P: Member> Run<'_, P> {
         (self.progress)(self.net.work - before);
     }
 
-    pub(super) fn up(&self) -> Vec<NodeId> {
+    pub(super) fn up_nodes(&self) -> Vec<NodeId> {
         self.net.running().map(|(id, _)| id).collect()
     }
 
@@ -59,7 +59,7 @@ impl<P: Member> Run<'_, P> {
 
     /// Looks up these keys from random nodes.
     pub(super) fn look_up(&mut self, keys: impl IntoIterator<Item = u32>) -> Vec<Outcome> {
-        let up = self.up();
+        let up = self.up_nodes();
         let calls: Vec<Call> = keys.into_iter().map(|key| Call::Get { key: name(key) }).collect();
         self.all(calls, &up)
     }
@@ -67,7 +67,7 @@ impl<P: Member> Run<'_, P> {
 
 impl Run<'_, Chord> {
     /// A random node of the ring.
-    pub(super) fn anyone(&mut self) -> NodeId {
+    pub(super) fn random_node(&mut self) -> NodeId {
         loop {
             let node = id(self.rng.random_range(1..=self.net.places()));
             if self.is_joined(node) {
@@ -94,7 +94,7 @@ impl Run<'_, Chord> {
 
     /// Adds a node that knows some nodes of the ring.
     pub(super) fn join(&mut self) -> NodeId {
-        let contacts: BTreeSet<NodeId> = (0..CONTACTS).map(|_| self.anyone()).collect();
+        let contacts: BTreeSet<NodeId> = (0..CONTACTS).map(|_| self.random_node()).collect();
         self.net.add(contacts.into_iter().collect())
     }
 }

@@ -8,7 +8,7 @@ const SEEDS: u64 = 300;
 
 #[test]
 #[ignore = "slow"]
-fn no_seed_of_the_log_violates_an_invariant_and_everything_happens() {
+fn no_log_seed_violates_an_invariant_and_every_event_kind_occurs() {
     let (reports, all) = run_seeds(SEEDS, Protocol::Log.options());
     for fault in Fault::ALL {
         assert_eq!(all.of(fault) == 0, fault == Fault::Unsaid, "{}: {}", fault.name(), all.of(fault));
@@ -36,7 +36,7 @@ fn no_seed_of_the_log_violates_an_invariant_and_everything_happens() {
 }
 
 #[test]
-fn logs_of_every_size_hold() {
+fn log_invariants_hold_for_every_cluster_size() {
     for nodes in 1..=9 {
         let report = assert_passes(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Log.options() });
         assert!(report.tally.entries > 0, "{nodes} nodes");

@@ -12,7 +12,7 @@ const fn is_off(fault: Fault) -> bool {
 
 #[test]
 #[ignore = "slow"]
-fn no_seed_of_the_overlays_violates_an_invariant_and_everything_happens() {
+fn no_overlay_seed_violates_an_invariant_and_every_event_kind_occurs() {
     let (reports, all) = run_seeds(SEEDS, Protocol::Overlay.options());
     for fault in Fault::ALL {
         assert_eq!(all.of(fault) == 0, is_off(fault), "{}: {}", fault.name(), all.of(fault));
@@ -29,7 +29,7 @@ fn no_seed_of_the_overlays_violates_an_invariant_and_everything_happens() {
 }
 
 #[test]
-fn overlays_of_every_size_hold() {
+fn overlay_invariants_hold_for_every_cluster_size() {
     (1..=9_u32).into_par_iter().for_each(|nodes| {
         let report = assert_passes(u64::from(nodes), Options { nodes: Some(nodes), ..Protocol::Overlay.options() });
         assert!(report.tally.answered_chosen > 0, "{nodes} nodes");

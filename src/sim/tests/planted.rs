@@ -28,13 +28,13 @@ impl Subject for Planted {
         None
     }
 
-    fn healed(&mut self) {}
+    fn on_heal(&mut self) {}
 
     fn next_probe(&mut self, _core: &[NodeId], _rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         None
     }
 
-    fn settled(&self, _core: &[&Host]) -> Result<(), String> {
+    fn check_converged(&self, _core: &[&Host]) -> Result<(), String> {
         Ok(())
     }
 
@@ -43,7 +43,7 @@ impl Subject for Planted {
         Ok(())
     }
 
-    fn sent(&mut self, who: NodeIdentity, message: &Message, _disk: &Durable) -> Verdict {
+    fn on_send(&mut self, who: NodeIdentity, message: &Message, _disk: &Durable) -> Verdict {
         let promises = matches!(message, Message::Paxos(paxos::Message::Promise { .. }));
         if !promises || !self.decided || self.crashes.get(&who.node).is_none_or(|&crashes| crashes < 2) {
             return Ok(());
@@ -52,7 +52,7 @@ impl Subject for Planted {
         Err(BrokenInvariant { rule: "planted".to_owned(), what: who.node.to_string() })
     }
 
-    fn crashed(&mut self, node: NodeId) {
+    fn on_crash(&mut self, node: NodeId) {
         *self.crashes.entry(node).or_default() += 1;
     }
 }

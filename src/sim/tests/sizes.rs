@@ -6,7 +6,7 @@ use crate::{Options, Protocol, run, traced};
 
 #[test]
 #[ignore = "slow"]
-fn every_protocol_holds_on_one_to_five_nodes() {
+fn invariants_of_every_protocol_hold_on_one_to_five_nodes() {
     let mut runs = Vec::new();
     for protocol in Protocol::ALL {
         let seeds = match protocol {

@@ -31,13 +31,13 @@ impl Subject for Switcher {
         rng.random_ratio(1, 30).then(|| (node, Call::Textbook(rng.random_ratio(7, 8))))
     }
 
-    fn healed(&mut self) {}
+    fn on_heal(&mut self) {}
 
     fn next_probe(&mut self, core: &[NodeId], rng: &mut Pcg64Mcg) -> Option<(NodeId, Call)> {
         Some((core[rng.random_range(0..core.len())], Call::Textbook(self.ends_in_textbook)))
     }
 
-    fn settled(&self, core: &[&Host]) -> Result<(), String> {
+    fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         let nodes = || core.iter().filter_map(|host| Some((host.id(), host.strong()?)));
         let (leader, led) = nodes().find(|(_, strong)| strong.log().leads().is_some()).ok_or("no node leads")?;
         for (id, strong) in nodes().filter(|(id, _)| led.log().members().contains(*id)) {

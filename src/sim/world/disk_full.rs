@@ -41,7 +41,7 @@ impl World {
         }
         self.note(Some(at), Kind::Crash, || About::text("disk full: reverts to its persistent state"));
         let kept = self.nodes[at].disk.sync();
-        self.subjects.check(|subject| subject.saved(id, &kept))?;
+        self.subjects.check(|subject| subject.on_save(id, &kept))?;
         let durable = self.nodes[at].disk.durable().clone();
         let mut out = Out::default();
         let Some(host) = self.nodes[at].host.as_mut() else { return Ok(()) };
@@ -72,7 +72,7 @@ impl World {
         // Sometimes the operator who frees space also restarts the node.
         node.blocked = node.host.take().filter(|_| !fault_rng.is_one_of(4));
         node.stop();
-        self.subjects.iter_mut().for_each(|subject| subject.crashed(id));
+        self.subjects.iter_mut().for_each(|subject| subject.on_crash(id));
         Ok(())
     }
 
@@ -83,7 +83,7 @@ impl World {
         let node = &mut self.nodes[at];
         (node.starts, node.host) = (node.starts + 1, Some(host));
         self.note(Some(at), Kind::Start, || About::text("disk space is available again"));
-        let who = self.who(at);
-        self.nodes[at].host.iter().try_for_each(|host| self.subjects.check(|subject| subject.recovered(who, host)))
+        let who = self.node_identity(at);
+        self.nodes[at].host.iter().try_for_each(|host| self.subjects.check(|subject| subject.on_restart(who, host)))
     }
 }

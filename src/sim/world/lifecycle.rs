@@ -31,13 +31,13 @@ impl World {
         let Recovered { records, cut, harmed } = self.nodes[at].disk.recover();
         self.tally.cut_tails += u64::from(cut);
         let id = self.nodes[at].id;
-        self.subjects.check(|subject| subject.saved(id, &records))?;
+        self.subjects.check(|subject| subject.on_save(id, &records))?;
         if let Some(harmed) = harmed {
             self.tally.distrusted += u64::from(harmed.noticed);
             self.tally.quarantined += u64::from(harmed.noticed);
             self.note(Some(at), Kind::Quarantine, || About::text(format!("disk fault takes effect: {harmed:?}")));
             let durable = self.nodes[at].disk.durable();
-            self.subjects.iter_mut().for_each(|subject| subject.lost(id, durable, harmed));
+            self.subjects.iter_mut().for_each(|subject| subject.on_loss(id, durable, harmed));
         }
         let node = &mut self.nodes[at];
         node.starts += 1;
@@ -57,7 +57,7 @@ impl World {
             node.disk.write(&Record::Recovery(RecoveryRecord::Cluster(Box::new(stored))));
         }
         let begun = node.disk.sync();
-        self.subjects.check(|subject| subject.saved(id, &begun))?;
+        self.subjects.check(|subject| subject.on_save(id, &begun))?;
         let node = &mut self.nodes[at];
         let lab = self.is_lab;
         let paxos = PaxosOptions { max_instances: 100, ..PaxosOptions::default() };
@@ -79,7 +79,7 @@ impl World {
             About::text(format!("boot {}{}", who.starts, if cut { ", a torn record was truncated" } else { "" }))
         });
         let host = self.nodes[at].host.insert(host);
-        if again { self.subjects.check(|subject| subject.recovered(who, host)) } else { Ok(()) }
+        if again { self.subjects.check(|subject| subject.on_restart(who, host)) } else { Ok(()) }
     }
 
     /// Starts to write the state of a due snapshot while the node goes on: it completes at once, or after a delay in which
@@ -120,7 +120,7 @@ impl World {
             ))
         });
         self.corrupt_disk(at);
-        self.subjects.iter_mut().for_each(|subject| subject.crashed(id));
+        self.subjects.iter_mut().for_each(|subject| subject.on_crash(id));
         if alone {
             // The kernel closes the connections of a killed process.
             (0..self.nodes.len()).filter(|&other| other != at).for_each(|other| self.may_notice(other, at));

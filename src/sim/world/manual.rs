@@ -226,7 +226,7 @@ impl World {
 
     /// Checks the invariants about whole histories, as if the run ended here.
     pub(crate) fn check_history(&mut self) {
-        let verdict = self.subjects.check(|subject| subject.boxed_clone().ended());
+        let verdict = self.subjects.check(|subject| subject.boxed_clone().on_run_end());
         self.keep(verdict);
     }
 
@@ -296,7 +296,7 @@ impl World {
         if node.stop() {
             node.disk.lose(0, false);
             self.note(Some(index(id)), Kind::Crash, || About::text("loses power"));
-            self.subjects.iter_mut().for_each(|subject| subject.crashed(id));
+            self.subjects.iter_mut().for_each(|subject| subject.on_crash(id));
         }
     }
 

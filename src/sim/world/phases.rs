@@ -14,7 +14,7 @@ impl World {
             Err(stop) if stop.rule == UNDETECTABLE => self.note(None, Kind::Phase, || About::text(stop.what)),
             verdict => verdict?,
         }
-        self.subjects.check(|subject| subject.ended())
+        self.subjects.check(|subject| subject.on_run_end())
     }
 
     fn play_phases(&mut self) -> Verdict {
@@ -61,7 +61,7 @@ impl World {
             self.resume(at)?;
             self.set_disk_low(at, false);
         }
-        self.subjects.iter_mut().for_each(|subject| subject.healed());
+        self.subjects.iter_mut().for_each(|subject| subject.on_heal());
         let (since, mut deadline) = (self.now, self.now + LIVENESS_TICKS);
         loop {
             let before = self.now;
@@ -69,7 +69,7 @@ impl World {
             if self.now == before {
                 continue;
             }
-            let Err(missing) = self.settled() else { return Ok(()) };
+            let Err(missing) = self.check_converged() else { return Ok(()) };
             if self.changes && !self.must_progress(&self.core) {
                 // The members have changed meanwhile, so the time starts again.
                 deadline = self.now + LIVENESS_TICKS;
@@ -95,8 +95,8 @@ impl World {
         self.is_loss_repeated && whole <= self.members.len() - self.members.majority()
     }
 
-    fn settled(&self) -> Result<(), String> {
+    fn check_converged(&self) -> Result<(), String> {
         let hosts: Vec<&Host> = self.core.iter().filter_map(|&at| self.nodes[at].host.as_ref()).collect();
-        self.subjects.iter().try_for_each(|subject| subject.settled(&hosts))
+        self.subjects.iter().try_for_each(|subject| subject.check_converged(&hosts))
     }
 }

@@ -36,7 +36,7 @@ impl World {
             return Ok(());
         }
         if node.pending.is_empty() {
-            return self.rest(at);
+            return self.report_idle(at);
         }
         if let Some(mut fault_rng) = self.strikes(Fault::Sync, Some(at)) {
             self.tally.count(Fault::Sync);
@@ -49,8 +49,8 @@ impl World {
     }
 
     /// Reports that no effect of the node waits for its disk.
-    fn rest(&mut self, at: usize) -> Verdict {
-        let who = self.who(at);
+    fn report_idle(&mut self, at: usize) -> Verdict {
+        let who = self.node_identity(at);
         let Some(host) = &self.nodes[at].host else { return Ok(()) };
         self.subjects.check(|subject| subject.on_idle(who, host))
     }
@@ -72,14 +72,14 @@ impl World {
         }
         self.out = out;
         self.begin_snapshot(at);
-        let who = self.who(at);
+        let who = self.node_identity(at);
         if let Some((instance, known)) = answer {
             let origin = self.origin(at);
             self.nodes[at].pending.push((origin, Pending::Answer(instance, known)));
         }
         // A tick without effects cannot violate an invariant.
         if let (Some(host), true) = (&self.nodes[at].host, effects > 0 || !is_tick) {
-            self.subjects.check(|subject| subject.stepped(who, host))?;
+            self.subjects.check(|subject| subject.on_step(who, host))?;
         }
         Ok(())
     }
@@ -106,7 +106,7 @@ impl World {
                 self.nodes[at]
                     .host
                     .iter()
-                    .try_for_each(|host| self.subjects.check(|subject| subject.emitted(who, host, &effect)))?;
+                    .try_for_each(|host| self.subjects.check(|subject| subject.on_effect(who, host, &effect)))?;
                 if let Some((kind, about)) = self.recorder.is_some().then(|| About::effect(&effect)).flatten() {
                     self.note(Some(at), kind, || about);
                 }
@@ -137,7 +137,7 @@ impl World {
         input: Input,
         out: &mut Out,
     ) -> Result<Option<(Instance, Option<InstanceState>)>, BrokenInvariant> {
-        let who = self.who(at);
+        let who = self.node_identity(at);
         let note = |world: &mut Self, kind, about: &dyn Fn() -> About| world.note(Some(at), kind, about);
         match &input {
             Input::Message { from, generation, identity, message, id } => {
@@ -146,12 +146,12 @@ impl World {
                 let peer = sender.from.number();
                 self.note_message(Some(at), Kind::Receive, *id, peer, message);
                 if *from == at || is_current(self.nodes[at].host.as_ref(), sender.from, identity) {
-                    self.subjects.iter_mut().for_each(|subject| subject.received(who, sender.clone(), message));
+                    self.subjects.iter_mut().for_each(|subject| subject.on_receive(who, sender.clone(), message));
                 }
             }
             Input::Call(call) => {
                 note(self, Kind::Call, &|| About::call(call));
-                self.subjects.iter_mut().for_each(|subject| subject.called(who, call));
+                self.subjects.iter_mut().for_each(|subject| subject.on_call(who, call));
             }
             Input::Restart => note(self, Kind::Restart, &|| About::text("restart requested")),
             Input::Disconnected(peer) => {
@@ -200,7 +200,7 @@ impl World {
         Sender { from: self.ids[from], generation: Some(generation), identity: Some(identity.clone()) }
     }
 
-    pub(super) fn who(&self, at: usize) -> NodeIdentity {
+    pub(super) fn node_identity(&self, at: usize) -> NodeIdentity {
         let node = &self.nodes[at];
         let host = node.host.as_ref();
         let (generation, incarnation) =
@@ -248,7 +248,7 @@ impl World {
                     self.nodes[at].host.iter_mut().for_each(|host| host.set_progress(progress));
                     synced = true;
                     self.note(Some(at), Kind::Sync, || About::text(format!("{} records", kept.len())));
-                    self.subjects.check(|subject| subject.saved(id, &kept))?;
+                    self.subjects.check(|subject| subject.on_save(id, &kept))?;
                 }
                 Pending::Effect(Effect::Save(_) | Effect::Note(_)) => {}
                 Pending::Effect(Effect::Send { to, message }) => self.send(at, origin, to, message)?,
@@ -258,11 +258,11 @@ impl World {
                 }
                 Pending::Answer(instance, known) => {
                     let disk = self.nodes[at].disk.durable();
-                    self.subjects.check(|subject| subject.answered(who, &instance, known.as_ref(), disk))?;
+                    self.subjects.check(|subject| subject.on_answer(who, &instance, known.as_ref(), disk))?;
                 }
             }
         }
-        self.rest(at)
+        self.report_idle(at)
     }
 }
 

@@ -30,7 +30,7 @@ impl World {
     /// The present identity of a node.
     pub(super) fn origin(&self, at: usize) -> SenderIdentity {
         let identity = self.nodes[at].host.as_ref().map(|host| host.identity().clone()).unwrap_or_default();
-        SenderIdentity { who: self.who(at), identity }
+        SenderIdentity { who: self.node_identity(at), identity }
     }
 
     /// A node has the opportunity to notice that another's process has ended, because a connection was closed or
@@ -45,7 +45,7 @@ impl World {
     pub(super) fn send(&mut self, from: usize, origin: SenderIdentity, to: NodeId, message: Message) -> Verdict {
         let SenderIdentity { who, identity } = origin;
         let disk = self.nodes[from].disk.durable();
-        self.subjects.check(|subject| subject.sent(who, &message, disk))?;
+        self.subjects.check(|subject| subject.on_send(who, &message, disk))?;
         let to = index(to);
         if to >= self.nodes.len() {
             return Ok(());
@@ -81,17 +81,17 @@ impl World {
             }
         }
         for _ in 1..copies {
-            let time = self.due(from, to, is_healed);
+            let time = self.arrival_time(from, to, is_healed);
             let (identity, message) = (identity.clone(), message.clone());
             self.schedule(time, Event::Deliver { from, to, generation, identity, message, id });
         }
-        let time = self.due(from, to, is_healed);
+        let time = self.arrival_time(from, to, is_healed);
         self.schedule(time, Event::Deliver { from, to, generation, identity, message, id });
         Ok(())
     }
 
     /// The arrival time of a message sent now: after earlier ones on its link, unless it is delayed or reordered.
-    fn due(&mut self, from: usize, to: usize, is_healed: bool) -> u64 {
+    fn arrival_time(&mut self, from: usize, to: usize, is_healed: bool) -> u64 {
         let time = self.now + self.network_rng.random_range(0..=1);
         if is_healed {
             return time;

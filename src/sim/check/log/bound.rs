@@ -31,7 +31,7 @@ impl Bound {
     /// The command in this slot was applied.
     pub(super) fn applied(&mut self, command: &Command<'_>, slot: u64, reply: &Reply, services: &Services) -> Verdict {
         let (time_ms, grace_ms) = (services.time_ms(), u64::from(services.version() >= V6));
-        self.keys.retain(|_, life| !matches!(life, Lifetime::Until(ends_ms) if *ends_ms + grace_ms <= time_ms));
+        self.keys.retain(|_, lifetime| !matches!(lifetime, Lifetime::Until(ends_ms) if *ends_ms + grace_ms <= time_ms));
         // The response to a retry carries the index of the original entry.
         let is_now = reply.position().is_some_and(|at| at.counter == slot);
         match command.action {
@@ -64,15 +64,15 @@ impl Bound {
         if !key.starts_with(PREFIX) {
             return;
         }
-        let life = match lease {
+        let lifetime = match lease {
             Lease::Time(ms) => Lifetime::Until(time_ms + ms),
             Lease::Session(session) => Lifetime::Session(session.id),
         };
-        self.keys.insert(key.to_owned(), life);
+        self.keys.insert(key.to_owned(), lifetime);
     }
 
     fn end(&mut self, id: u64) {
         self.ended.insert(id);
-        self.keys.retain(|_, life| *life != Lifetime::Session(id));
+        self.keys.retain(|_, lifetime| *lifetime != Lifetime::Session(id));
     }
 }

@@ -199,7 +199,7 @@ impl Clients {
         Some((node, Call::Ask { request, ask: Ask::Command { command, keyed: true }, deadline_ticks: 100 }))
     }
 
-    pub(super) const fn healed(&mut self) {
+    pub(super) const fn on_heal(&mut self) {
         self.goal += 1;
     }
 
@@ -314,7 +314,7 @@ impl Clients {
         }
     }
 
-    pub(super) fn called(&mut self, who: NodeIdentity, call: &Call) {
+    pub(super) fn on_call(&mut self, who: NodeIdentity, call: &Call) {
         self.generations.insert(who.generation);
         if let Call::Ask { ask: Ask::Change(change), .. } = call {
             self.calls(who.generation).changes.insert(members::about(change));
@@ -337,7 +337,7 @@ impl Clients {
     }
 
     /// A node reports that it may answer a read from its state.
-    pub(super) fn readable(&mut self, who: NodeIdentity, request: RequestId, services: &Services) -> Verdict {
+    pub(super) fn on_readable(&mut self, who: NodeIdentity, request: RequestId, services: &Services) -> Verdict {
         let Some(at) = self.client_of(request) else { return Ok(()) };
         let Client { open: Some(open), state, generation, .. } = &mut self.clients[at] else { return Ok(()) };
         let applied = services.applied().counter;
@@ -368,7 +368,7 @@ impl Clients {
     }
 
     /// A command gets its response.
-    pub(super) fn replied(
+    pub(super) fn on_reply(
         &mut self,
         who: NodeIdentity,
         request: RequestId,
@@ -382,7 +382,7 @@ impl Clients {
                     let known = self.acknowledged.entry(who.generation).or_default();
                     *known = (*known).max(position.counter);
                 }
-                self.answered(at, who, reply);
+                self.on_answer(at, who, reply);
                 Ok(())
             }
             Err(
@@ -421,7 +421,7 @@ impl Clients {
         client.open.as_ref().map(|open| open.keyed.then_some((client.name.as_str(), client.state.sequence)))
     }
 
-    pub(super) fn crashed(&mut self, node: NodeId) {
+    pub(super) fn on_crash(&mut self, node: NodeId) {
         for at in 0..self.clients.len() {
             let here = |open: &Open| open.node == node && !open.retries;
             if self.clients[at].open.as_ref().is_some_and(here) {
@@ -436,7 +436,7 @@ impl Clients {
 
     // The outcomes of calls.
 
-    fn answered(&mut self, at: usize, who: NodeIdentity, reply: &Reply) {
+    fn on_answer(&mut self, at: usize, who: NodeIdentity, reply: &Reply) {
         let Client { open: Some(open), state, generation, .. } = &mut self.clients[at] else { return };
         let (is_in_doubt, params, mut renewed) = (open.is_in_doubt, &open.call.params, open.call.session);
         match (open.call.method, reply) {
@@ -513,7 +513,7 @@ impl Clients {
 
     /// The run has ended: checks the histories of all keys. A lab restart deletes all keys, so then there is nothing to
     /// check.
-    pub(super) fn ended(&mut self) -> Verdict {
+    pub(super) fn on_run_end(&mut self) -> Verdict {
         if self.generations.len() > 1 {
             return Ok(());
         }

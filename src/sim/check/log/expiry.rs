@@ -108,17 +108,17 @@ impl Expiry {
 
     /// Checks that, after a tick, a leader without entries in flight has no overdue lease. All real time since it
     /// applied the last timestamped entry counts as elapsed, even across leader changes.
-    pub(crate) fn stepped(&mut self, who: NodeIdentity, strong: &Strong, now_ms: u64) -> Verdict {
-        let (memory, services) = (strong.log().memory(), strong.services());
+    pub(crate) fn on_step(&mut self, who: NodeIdentity, strong: &Strong, now_ms: u64) -> Verdict {
+        let (durable, services) = (strong.log().memory(), strong.services());
         let (ticks, applied) = (strong.now_ticks(), strong.applied());
         if let Some(epoch) = strong.log().leads() {
-            let is_of_epoch = |slot: &u64| memory.entries.get(*slot).is_some_and(|entry| entry.epoch == epoch);
-            let start = || (1..=memory.length()).rev().find(|slot| !is_of_epoch(slot)).unwrap_or(0);
+            let is_of_epoch = |slot: &u64| durable.entries.get(*slot).is_some_and(|entry| entry.epoch == epoch);
+            let start = || (1..=durable.length()).rev().find(|slot| !is_of_epoch(slot)).unwrap_or(0);
             self.starts.entry(epoch).or_insert_with(start);
         }
         let before = self.views.get(&who.node).copied().filter(|view| view.starts == who.starts && view.ticks <= ticks);
         let has_time =
-            |slot| memory.entries.get(slot).is_none_or(|entry| matches!(entry.command, LogCommand::Service(_)));
+            |slot| durable.entries.get(slot).is_none_or(|entry| matches!(entry.command, LogCommand::Service(_)));
         let kept = before.filter(|view| view.applied <= applied && !(view.applied + 1..=applied).any(has_time));
         let since_ms = kept.map_or(now_ms, |view| view.since_ms);
         self.views.insert(who.node, View { starts: who.starts, ticks, applied, seen_ms: now_ms, since_ms });
@@ -127,7 +127,7 @@ impl Expiry {
         else {
             return Ok(());
         };
-        if strong.log().leads().is_none() || applied < memory.length() {
+        if strong.log().leads().is_none() || applied < durable.length() {
             return Ok(());
         }
         // A thousandth is the allowance for drift.

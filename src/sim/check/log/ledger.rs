@@ -260,7 +260,7 @@ impl Ledger {
     }
 
     /// The last slot that a node ever had.
-    pub(super) fn reached(&self, node: NodeId) -> u64 {
+    pub(super) fn highest_slot(&self, node: NodeId) -> u64 {
         self.reached.get(&node).copied().unwrap_or(0)
     }
 
@@ -295,7 +295,7 @@ impl Ledger {
     }
 
     /// A node gives its vote for an epoch, with its log.
-    pub(super) fn voted(&mut self, node: NodeId, epoch: Ballot, rank: Rank) {
+    pub(super) fn on_vote(&mut self, node: NodeId, epoch: Ballot, rank: Rank) {
         let lowest = self.epochs.entry(epoch).or_default().votes.entry(node).or_insert(rank);
         *lowest = rank.min(*lowest);
     }
@@ -318,7 +318,7 @@ impl Ledger {
                 self.count_promise(node, stored_log);
                 if epoch.node == node {
                     // A candidate sends no promise to itself.
-                    self.voted(node, *epoch, stored_log.reportable(true));
+                    self.on_vote(node, *epoch, stored_log.reportable(true));
                 }
                 return Ok(());
             }
@@ -361,7 +361,7 @@ impl Ledger {
                 self.follow(node, stored_log, *epoch)?;
                 stored_log.gaps.clear();
                 self.append(node, stored_log, *after, entries)?;
-                self.synchronised(node, stored_log, *epoch)?;
+                self.on_initial_log(node, stored_log, *epoch)?;
             }
             Record::Install { epoch, snapshot, entries } => {
                 self.installs += 1;
@@ -373,11 +373,11 @@ impl Ledger {
                 let members = snapshot.members.as_ref().map(|members| (snapshot.slot, members.members().clone()));
                 stored_log.members = members.into_iter().collect();
                 self.append(node, stored_log, snapshot.slot, entries)?;
-                self.synchronised(node, stored_log, *epoch)?;
+                self.on_initial_log(node, stored_log, *epoch)?;
             }
         }
         self.check_keeps_chosen(node, &before, stored_log)?;
-        self.accepted(node, stored_log)
+        self.on_accept(node, stored_log)
     }
 
     /// Checks that a node that accepts a new epoch keeps all of its entries that were chosen in earlier epochs.
@@ -442,7 +442,7 @@ impl Ledger {
     }
 
     /// Records that a node has stored the initial log of an epoch. If it is the epoch's leader, the epoch begins.
-    fn synchronised(&mut self, node: NodeId, stored_log: &StoredLog, epoch: Ballot) -> Verdict {
+    fn on_initial_log(&mut self, node: NodeId, stored_log: &StoredLog, epoch: Ballot) -> Verdict {
         // This log need not contain what is chosen in later epochs.
         let chosen = self.chosen_in(|earlier| earlier < epoch);
         let members = self.in_force(stored_log).clone();
@@ -491,7 +491,7 @@ impl Ledger {
     }
 
     /// A node has accepted more entries, which may complete a majority.
-    pub(super) fn accepted(&mut self, node: NodeId, stored_log: &StoredLog) -> Verdict {
+    pub(super) fn on_accept(&mut self, node: NodeId, stored_log: &StoredLog) -> Verdict {
         let Some(epoch) = stored_log.accepted else { return Ok(()) };
         if stored_log.is_tentative {
             self.may_count(node, epoch, stored_log.length());
@@ -604,7 +604,7 @@ impl Ledger {
     }
 
     /// A node has lost its promises and acceptances. Chosen entries stay chosen.
-    pub(super) fn lost(&mut self, node: NodeId) {
+    pub(super) fn on_loss(&mut self, node: NodeId) {
         for run in self.epochs.values_mut() {
             if let Some(length) = run.accepted.remove(&node) {
                 let ever = run.lost_acceptances.entry(node).or_default();

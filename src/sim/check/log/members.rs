@@ -123,7 +123,7 @@ impl Changes {
     }
 
     /// Ends all changes, so that the healed nodes can go on with the present members.
-    pub(super) fn healed(&mut self) {
+    pub(super) fn on_heal(&mut self) {
         self.then = None;
     }
 
@@ -132,7 +132,7 @@ impl Changes {
     }
 
     /// A call gets its response. Returns the change that it acknowledges, if any.
-    pub(super) fn replied(
+    pub(super) fn on_reply(
         &mut self,
         request: RequestId,
         result: &Result<Reply, Failure>,

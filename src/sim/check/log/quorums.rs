@@ -129,7 +129,7 @@ mod tests {
     /// Three nodes, of which the first leads with the second's promise. `holders` have stored the epoch's first entry.
     fn begun(holders: &[u32]) -> Replicas {
         let mut watch = Replicas::new(Members::new((1..=3).map(node)).unwrap());
-        let mut save = |number, record| watch.logged(node(number), 1, &record).unwrap();
+        let mut save = |number, record| watch.on_record(node(number), 1, &record).unwrap();
         (1..=3).for_each(|number| save(number, Record::Prove));
         (1..=2).for_each(|number| save(number, Record::Promise { epoch: epoch() }));
         holders.iter().for_each(|&number| save(number, first_entry()));
@@ -152,11 +152,11 @@ mod tests {
             (&[1, 2], vec![promise(), first_entry()], true, ""),
         ] {
             let mut watch = begun(holders);
-            watch.lost(node(2), 1, &DurableState::default(), WIPED);
+            watch.on_loss(node(2), 1, &DurableState::default(), WIPED);
             // As if its vote had been counted only after the loss.
             watch.had.retain(|_, _| is_known_to_have_had);
-            regained.iter().for_each(|record| watch.logged(node(2), 1, record).unwrap());
-            assert_eq!(violated_rule(watch.logged(node(2), 1, &Record::Prove)), rule, "{holders:?}, {regained:?}");
+            regained.iter().for_each(|record| watch.on_record(node(2), 1, record).unwrap());
+            assert_eq!(violated_rule(watch.on_record(node(2), 1, &Record::Prove)), rule, "{holders:?}, {regained:?}");
         }
     }
 
@@ -164,7 +164,7 @@ mod tests {
     fn leader_ignoring_higher_voted_log_is_detected_before_data_loss() {
         let accepted = Some(Ballot { round: 1, node: node(2) });
         let mut watch = begun(&[1]);
-        watch.ledger(1).voted(node(2), epoch(), (accepted, 5));
+        watch.ledger(1).on_vote(node(2), epoch(), (accepted, 5));
         let leader = NodeIdentity { node: node(1), starts: 1, generation: 1, incarnation: 0 };
         let adopts = |length| watch.check_adopted(leader, epoch(), Beginning { accepted, length, start: length + 1 });
         assert_eq!([4, 5].map(adopts).map(broken), [rule::ADOPTS_HIGHEST, ""]);

@@ -63,7 +63,7 @@ impl Readers {
     }
 
     /// A node reports that it may answer a read from its state, which is that after the slot `applied`.
-    pub(super) fn readable(&mut self, who: NodeIdentity, request: RequestId, applied: u64) -> Verdict {
+    pub(super) fn on_readable(&mut self, who: NodeIdentity, request: RequestId, applied: u64) -> Verdict {
         let Some((most_ticks, begun)) = self.open.remove(&request) else { return Ok(()) };
         self.answered += 1;
         let Some(known) = self.acknowledged.get(&who.generation) else { return Ok(()) };

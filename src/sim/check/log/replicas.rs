@@ -56,18 +56,18 @@ impl Replicas {
     }
 
     /// A node starts with this log after a disk fault.
-    pub(crate) fn lost(&mut self, node: NodeId, generation: u64, log: &DurableState, harmed: DiskFaultEffects) {
+    pub(crate) fn on_loss(&mut self, node: NodeId, generation: u64, log: &DurableState, harmed: DiskFaultEffects) {
         self.record_lost_state(node);
         self.stored_logs.insert(node, (generation, StoredLog::of(log)));
         if harmed.forgot {
             self.rolled_back.remove(&node);
             self.rolled_back.extend((!harmed.noticed && log.proven).then_some(node));
-            self.ledgers.values_mut().for_each(|ledger| ledger.lost(node));
+            self.ledgers.values_mut().for_each(|ledger| ledger.on_loss(node));
         }
     }
 
     /// A node has restarted with this log.
-    pub(crate) fn recovered(&mut self, who: NodeIdentity, memory: &DurableState) -> Verdict {
+    pub(crate) fn on_restart(&mut self, who: NodeIdentity, memory: &DurableState) -> Verdict {
         self.seen.remove(&who.node);
         let Some(stored_log) = self.stored_log(who) else { return Ok(()) };
         let kept =
@@ -78,7 +78,7 @@ impl Replicas {
     }
 
     /// A node has taken a step, whose records may not be durable yet.
-    pub(crate) fn stepped(&mut self, who: NodeIdentity, strong: &Strong) -> Verdict {
+    pub(crate) fn on_step(&mut self, who: NodeIdentity, strong: &Strong) -> Verdict {
         let memory = strong.log().memory();
         if let (Some(epoch), Some((slot, members))) = (strong.log().leads(), memory.entries.members(0, memory.length()))
         {
@@ -114,15 +114,15 @@ impl Replicas {
     }
 
     /// A record has become durable.
-    pub(crate) fn saved(&mut self, node: NodeId, generation: u64, record: &Record) -> Verdict {
+    pub(crate) fn on_save(&mut self, node: NodeId, generation: u64, record: &Record) -> Verdict {
         match record {
-            Record::Log(record) => self.logged(node, generation, record)?,
+            Record::Log(record) => self.on_record(node, generation, record)?,
             // A bootstrap validates all promises that the node made before it: see `Durable::apply`.
-            Record::Recovery(RecoveryRecord::Found) => self.logged(node, generation, &LogRecord::Prove)?,
+            Record::Recovery(RecoveryRecord::Found) => self.on_record(node, generation, &LogRecord::Prove)?,
             Record::Recovery(RecoveryRecord::Forget { parts }) if parts.contains(&Part::Log) => {
                 self.stored_log_mut(node).proven = false;
                 self.rolled_back.remove(&node);
-                self.ledgers.values_mut().for_each(|ledger| ledger.lost(node));
+                self.ledgers.values_mut().for_each(|ledger| ledger.on_loss(node));
             }
             Record::Generation { .. } => {
                 let proven = self.stored_log_mut(node).proven;
@@ -133,21 +133,21 @@ impl Replicas {
         Ok(())
     }
 
-    /// Like [`Self::saved`], for records that peers may never learn of. Their entries are chosen only once a node
+    /// Like [`Self::on_save`], for records that peers may never learn of. Their entries are chosen only once a node
     /// commits them.
     pub(crate) fn saved_tentatively(&mut self, node: NodeId, generation: u64, record: &Record) -> Verdict {
         self.stored_log_mut(node).is_tentative = true;
-        let verdict = self.saved(node, generation, record);
+        let verdict = self.on_save(node, generation, record);
         self.stored_log_mut(node).is_tentative = false;
         verdict
     }
 
     /// Checks a message that a node has sent at some earlier time.
-    pub(crate) fn reported(&mut self, who: NodeIdentity, message: &HostMessage) -> Verdict {
+    pub(crate) fn on_report(&mut self, who: NodeIdentity, message: &HostMessage) -> Verdict {
         let committed = match message {
             HostMessage::Log(Message::Promise { epoch, holds, votes, .. }) => {
                 if *votes {
-                    self.ledger(who.generation).voted(who.node, *epoch, (holds.accepted, holds.length));
+                    self.ledger(who.generation).on_vote(who.node, *epoch, (holds.accepted, holds.length));
                 }
                 holds.committed
             }
@@ -167,7 +167,7 @@ impl Replicas {
 
     /// Checks a response's claim that a new member has received the entry that added it.
     pub(crate) fn check_aware(&mut self, node: NodeId, generation: u64, slot: u64) -> Verdict {
-        let reached = self.ledger(generation).reached(node);
+        let reached = self.ledger(generation).highest_slot(node);
         ensure(reached >= slot, rule::AWARE, || {
             format!("{node} is added at index {slot}, but has only reached {reached}")
         })
@@ -216,7 +216,7 @@ impl Replicas {
     }
 
     /// A record of a node's log has become durable.
-    pub(super) fn logged(&mut self, node: NodeId, generation: u64, record: &LogRecord) -> Verdict {
+    pub(super) fn on_record(&mut self, node: NodeId, generation: u64, record: &LogRecord) -> Verdict {
         let (_, mut stored_log) = self.stored_logs.remove(&node).unwrap_or_default();
         let is_tentative = stored_log.is_tentative;
         stored_log.is_tentative |= self.rolled_back.contains(&node);
@@ -240,7 +240,7 @@ impl Replicas {
     }
 
     /// Checks that an acceptance is durable before it is sent.
-    fn accepted(&self, who: NodeIdentity, epoch: Option<Ballot>, length: u64, is_vote: bool) -> Verdict {
+    fn check_accepted(&self, who: NodeIdentity, epoch: Option<Ballot>, length: u64, is_vote: bool) -> Verdict {
         let Some(had) = self.stored_log(who).map(|stored_log| stored_log.reportable(is_vote)) else { return Ok(()) };
         ensure(had >= (epoch, length), rule::SAVED_FIRST, || {
             format!("{} reports log length {length} in {epoch:?} with {had:?} on disk", who.node)
@@ -258,19 +258,19 @@ impl Replicas {
             .filter(|(_, (_, stored_log))| stored_log.accepted == Some(epoch))
             .max_by_key(|(_, (_, s))| s.length());
         if let (Some(ledger), Some((node, (_, stored_log)))) = (ledger, stored_log) {
-            ledger.accepted(*node, stored_log)?;
+            ledger.on_accept(*node, stored_log)?;
         }
         Ok(())
     }
 
     /// A message is leaving its node now: what it reports must be durable.
-    pub(super) fn sent(&mut self, who: NodeIdentity, message: &Message, disk: &Durable) -> Verdict {
+    pub(super) fn on_send(&mut self, who: NodeIdentity, message: &Message, disk: &Durable) -> Verdict {
         match message {
             Message::Prepare { epoch } | Message::Confirmed { epoch, .. } => self.check_promise(who, *epoch),
             Message::Reject { promised, .. } => self.check_promise(who, *promised),
             Message::Promise { epoch, holds, votes, .. } => {
                 self.check_promise(who, *epoch)?;
-                self.accepted(who, holds.accepted, holds.length, *votes)?;
+                self.check_accepted(who, holds.accepted, holds.length, *votes)?;
                 // A vote from an earlier incarnation refers to state that the disk has since lost.
                 let has_forgotten = who.incarnation < disk.recovery.life.incarnation;
                 let proven = has_forgotten || self.stored_log(who).is_none_or(|stored_log| stored_log.proven);
@@ -279,7 +279,7 @@ impl Replicas {
             Message::Accepted { epoch, length } => {
                 self.check_promise(who, *epoch)?;
                 let Some(length) = *length else { return Ok(()) };
-                self.accepted(who, Some(*epoch), length, true)?;
+                self.check_accepted(who, Some(*epoch), length, true)?;
                 self.votes_for(who, *epoch, length)
             }
             _ => Ok(()),
@@ -293,7 +293,7 @@ impl Replicas {
         }
         let Some(mut stored_log) = self.stored_log(who).cloned() else { return Ok(()) };
         stored_log.truncate(length);
-        self.ledger(who.generation).accepted(who.node, &stored_log)
+        self.ledger(who.generation).on_accept(who.node, &stored_log)
     }
 
     /// When no record waits for the disk, a node's state must equal its disk's, and what it considers committed must be

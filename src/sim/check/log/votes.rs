@@ -48,7 +48,7 @@ impl Votes {
     /// Quorums are crash-consistent: a node holds no vote that it knows its sender to have lost.
     pub(crate) fn check_held(&self, host: &Host) -> Verdict {
         let (me, log) = (host.id(), replicated(host).log());
-        let current = |node| host.recovery().memory().heard.get(&node).map_or(0, |heard| heard.life.incarnation);
+        let current = |node| host.recovery().memory().heard.get(&node).map_or(0, |peer| peer.life.incarnation);
         for (node, _) in host.recovery().logs() {
             ensure(self.recovery_responses.get(&node) >= Some(&current(node)), rule::CURRENT_VOTES, || {
                 format!("node {me} recovers by a response that node {node} sent before it lost its state")

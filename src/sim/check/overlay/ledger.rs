@@ -67,7 +67,7 @@ impl Ledger {
     }
 
     /// The call that set the value has failed definitely.
-    pub(super) fn refused(&mut self, value: &Value) {
+    pub(super) fn on_refusal(&mut self, value: &Value) {
         if let Some(origin) = self.origins.get_mut(value) {
             origin.refused = true;
         }
@@ -127,7 +127,7 @@ impl Ledger {
     }
 
     /// A client's call reaches a node.
-    pub(super) fn asked(&mut self, generation: u64, which: OverlayKind, call: &KeyCall) {
+    pub(super) fn on_request(&mut self, generation: u64, which: OverlayKind, call: &KeyCall) {
         let key = call.key().clone();
         match call {
             KeyCall::Set { value, .. } => {
@@ -140,7 +140,7 @@ impl Ledger {
     }
 
     /// A node has decided to store this record.
-    pub(super) fn emitted(&mut self, who: NodeIdentity, record: &Record) -> Verdict {
+    pub(super) fn on_effect(&mut self, who: NodeIdentity, record: &Record) -> Verdict {
         match record {
             Record::Hold { shelf: Namespace::Directory, .. } => Ok(()),
             Record::Hold { shelf, item } => self.holds(who, *shelf, item),
@@ -187,7 +187,7 @@ impl Ledger {
     }
 
     /// The record has become durable.
-    pub(super) fn saved(&mut self, generation: u64, node: NodeId, record: &Record) -> Verdict {
+    pub(super) fn on_save(&mut self, generation: u64, node: NodeId, record: &Record) -> Verdict {
         match record {
             Record::Hold { shelf: Namespace::Directory, item } => {
                 let stamp = item.version.stamp;
@@ -207,7 +207,7 @@ impl Ledger {
     }
 
     /// A message reaches a node.
-    pub(super) fn received(&mut self, who: NodeIdentity, message: &Message) {
+    pub(super) fn on_receive(&mut self, who: NodeIdentity, message: &Message) {
         match message {
             Message::Dht(chord::Message::Copies { id: Some(id), items }) => {
                 for Item { key, version } in items {
@@ -229,7 +229,7 @@ impl Ledger {
     }
 
     /// A message leaves; `held` is the durable state, unless the node has lost it since.
-    pub(super) fn sent(&mut self, who: NodeIdentity, message: &Message, held: Option<&DurableState>) -> Verdict {
+    pub(super) fn on_send(&mut self, who: NodeIdentity, message: &Message, held: Option<&DurableState>) -> Verdict {
         if let Message::Dht(chord::Message::Copies { items, .. }) = message {
             items.iter().try_for_each(|Item { key, version }| {
                 self.check_version(who.node, (who.generation, Namespace::Dht, key.clone()), version)
@@ -240,7 +240,7 @@ impl Ledger {
         match message {
             Message::Dht(chord::Message::Copied { id, kept: true }) => {
                 let Some((key, stamp)) = self.asked.get(&(who.node, *id)) else { return Ok(()) };
-                ensure(saved(Namespace::Dht, key) >= Some(stamp), rule::SAVED_FIRST, about)
+                ensure(on_save(Namespace::Dht, key) >= Some(stamp), rule::SAVED_FIRST, about)
             }
             Message::Flood(flood::Message::Forgot { id }) => {
                 let (Some((key, upto)), Some(held)) = (self.deletes.get(&(who.node, *id)), held) else {
@@ -250,7 +250,7 @@ impl Ledger {
                 ensure(left.is_none_or(|left| left > *upto), rule::SAVED_FIRST, about)
             }
             Message::Index(index::Message::Enter { key, serial, .. }) => {
-                let is_saved = saved(Namespace::Index, key).is_some_and(|newest| newest.counter >= *serial);
+                let is_saved = on_save(Namespace::Index, key).is_some_and(|newest| newest.counter >= *serial);
                 ensure(is_saved, rule::SAVED_FIRST, about)
             }
             Message::Index(index::Message::Entered { id, done: true, serial }) => {
@@ -264,11 +264,11 @@ impl Ledger {
         }
     }
 
-    pub(super) fn crashed(&mut self, node: NodeId) {
+    pub(super) fn on_crash(&mut self, node: NodeId) {
         self.copies.retain(|(_, holder, _), _| *holder != node);
     }
 
-    pub(super) fn recovered(&mut self, who: NodeIdentity, overlay: &Overlay) {
+    pub(super) fn on_restart(&mut self, who: NodeIdentity, overlay: &Overlay) {
         for (key, version) in overlay.chord().items().iter() {
             self.copies.insert((who.generation, who.node, key.clone()), version.stamp);
         }
@@ -296,20 +296,20 @@ mod tests {
         let mut ledger = Ledger::default();
         for Item { version, .. } in [&old, &new] {
             let value = version.value.clone().unwrap();
-            ledger.asked(1, OverlayKind::Flood, &KeyCall::Set { key: key.clone(), value });
+            ledger.on_request(1, OverlayKind::Flood, &KeyCall::Set { key: key.clone(), value });
         }
         let hold = |item: &Item| Record::Hold { shelf: Namespace::Flood, item: item.clone() };
-        let mut memory = DurableState::default();
-        ledger.emitted(who, &hold(&old)).unwrap();
-        memory.apply(&hold(&old));
+        let mut durable = DurableState::default();
+        ledger.on_effect(who, &hold(&old)).unwrap();
+        durable.apply(&hold(&old));
         let upto = Stamp { counter: 9, node: node(2) };
-        ledger.received(who, &Message::Flood(flood::Message::Forget { id: 7, key: key.clone(), upto }));
+        ledger.on_receive(who, &Message::Flood(flood::Message::Forget { id: 7, key: key.clone(), upto }));
         let forgot = Message::Flood(flood::Message::Forgot { id: 7 });
-        assert!(ledger.sent(who, &forgot, Some(&memory)).is_err(), "the old copy is there");
-        memory.apply(&Record::Release { shelf: Namespace::Flood, key: key.clone() });
-        assert!(ledger.sent(who, &forgot, Some(&memory)).is_ok());
-        ledger.emitted(who, &hold(&new)).unwrap();
-        memory.apply(&hold(&new));
-        assert!(ledger.sent(who, &forgot, Some(&memory)).is_ok(), "it was set again");
+        assert!(ledger.on_send(who, &forgot, Some(&durable)).is_err(), "the old copy is there");
+        durable.apply(&Record::Release { shelf: Namespace::Flood, key: key.clone() });
+        assert!(ledger.on_send(who, &forgot, Some(&durable)).is_ok());
+        ledger.on_effect(who, &hold(&new)).unwrap();
+        durable.apply(&hold(&new));
+        assert!(ledger.on_send(who, &forgot, Some(&durable)).is_ok(), "it was set again");
     }
 }

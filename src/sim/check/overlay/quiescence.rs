@@ -74,7 +74,7 @@ impl Sweep {
         Some((self.members[node % nodes], call))
     }
 
-    pub(super) fn answered(
+    pub(super) fn on_answer(
         &mut self,
         generation: u64,
         request: RequestId,
@@ -96,7 +96,7 @@ impl Sweep {
         }
     }
 
-    pub(super) fn settled(&self) -> Result<(), String> {
+    pub(super) fn check_converged(&self) -> Result<(), String> {
         self.last.clone().unwrap_or_else(|| {
             let why = self.wrong.clone().unwrap_or_else(|| format!("step {}", self.step));
             Err(format!("the check of {:?} is incomplete: {why}", self.which))

@@ -83,7 +83,7 @@ impl Held {
     }
 
     /// Checks that a node without any state for an instance has never promised in it.
-    pub(super) fn gone(node: NodeId, held: Option<(&Instance, &mut Self)>) -> Verdict {
+    pub(super) fn check_absent(node: NodeId, held: Option<(&Instance, &mut Self)>) -> Verdict {
         held.map_or(Ok(()), |(instance, held)| held.step(node, instance, &InstanceState::default()))
     }
 }

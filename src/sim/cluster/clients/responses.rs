@@ -71,7 +71,7 @@ impl World {
                 }
                 self.reach_if(pending.is_in_doubt, Sometimes::Indefinite);
                 let (committed, refused) =
-                    (self.oracle.settled().counter, pending.request.id.filter(|_| !pending.is_in_doubt));
+                    (self.oracle.final_position().counter, pending.request.id.filter(|_| !pending.is_in_doubt));
                 refused.map_or(Ok(()), |id| self.oracle.calls.refuse(id, committed))?;
                 if pending.is_in_doubt { Outcome::Unknown } else { Outcome::NoEffect }
             }

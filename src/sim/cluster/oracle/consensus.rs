@@ -30,9 +30,9 @@ impl World {
         if is_faulty {
             let effects =
                 DiskFaultEffects { forgot: node.is_rolled_back || !log.proven, noticed: !node.is_rolled_back };
-            replicas.lost(who.node, who.generation, log, effects);
+            replicas.on_loss(who.node, who.generation, log, effects);
         }
-        replicas.recovered(who, log)?;
+        replicas.on_restart(who, log)?;
         self.oracle.replicas.take_if(|replicas| !self.oracle.has_held_data && replicas.has_lost_majority());
         Ok(())
     }
@@ -40,14 +40,14 @@ impl World {
     pub(super) fn check_turn(&mut self, at: usize, records: &[Record]) -> Verdict {
         let who = self.identity(at);
         let (Some(host), Some(replicas)) = (self.machines[at].host(), &mut self.oracle.replicas) else { return Ok(()) };
-        replicas.stepped(who, replicated(host))?;
-        records.iter().try_for_each(|record| replicas.saved(who.node, who.generation, record))?;
+        replicas.on_step(who, replicated(host))?;
+        records.iter().try_for_each(|record| replicas.on_save(who.node, who.generation, record))?;
         replicas.on_idle(who, replicated(host)).map(drop)
     }
 
     pub(super) fn check_report(&mut self, from: usize, message: &Message) -> Verdict {
         let who = self.identity(from);
-        self.oracle.replicas.as_mut().map_or(Ok(()), |replicas| replicas.reported(who, message))
+        self.oracle.replicas.as_mut().map_or(Ok(()), |replicas| replicas.on_report(who, message))
     }
 
     /// A response acknowledges a membership change at this index.
