@@ -85,7 +85,7 @@ fn the_same_seed_gives_the_same_trace_of_every_protocol() {
 }
 
 #[test]
-fn clusters_of_every_size_hold() {
+fn invariants_hold_for_clusters_of_every_size() {
     for nodes in 1..=MAX_NODES {
         let report = assert_passes(u64::from(nodes), Options { nodes: Some(nodes), ..Options::default() });
         assert!(report.tally.chosen > 0, "{nodes} nodes");
@@ -108,7 +108,7 @@ fn empty_filter_injects_no_faults() {
 #[ignore = "slow"]
 fn filter_injects_only_selected_fault() {
     for fault in Fault::ALL {
-        // Faults with a crash as their occasion need crashes.
+        // These disk faults occur only at a crash, so crashes must be enabled too.
         let needs = if matches!(fault, Fault::Tear | Fault::Rot | Fault::Stale | Fault::Wipe) {
             Filter::NONE.with(Fault::Crash, (0, 9))
         } else {

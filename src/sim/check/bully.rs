@@ -54,12 +54,12 @@ mod rule {
 
 /// The longest that an election message may be in transit.
 const LATE_TICKS: u64 = 900;
-/// After that, all healed nodes must follow one coordinator within this time.
+/// The time within which all healed nodes must follow one coordinator, once [`LATE_TICKS`] have passed.
 const SOON_TICKS: u64 = 100;
-/// The minimum time for which that coordinator must then remain.
+/// The minimum time for which a healed cluster must keep its coordinator.
 const KEPT_TICKS: u64 = 10 * SOON_TICKS;
 /// The limit on election messages in a healed cluster until it has its coordinator, in units of n².
-const C: u64 = 16;
+const MESSAGE_FACTOR: u64 = 16;
 
 /// An epoch and its generation; each generation is checked separately.
 type EpochKey = (u64, Ballot);
@@ -86,7 +86,7 @@ struct Epoch {
     promised: BTreeSet<NodeId>,
     /// The coordinator, and its boot number.
     coordinator: Option<(NodeId, u64)>,
-    /// The boot in which its owner campaigned for it.
+    /// The boot number of the candidate when it campaigned for this epoch.
     campaigned: Option<u64>,
 }
 
@@ -109,7 +109,7 @@ struct Healing {
     ticks: u64,
     /// The epoch of its final coordinator, and since when.
     kept: Option<(EpochKey, u64)>,
-    /// The number of election messages until then.
+    /// The number of election messages until the final coordinator was elected.
     messages: u64,
 }
 
@@ -130,7 +130,7 @@ impl ElectionChecker {
         }
     }
 
-    fn seen(&mut self, node: NodeId) -> &mut Seen {
+    fn last_seen(&mut self, node: NodeId) -> &mut Seen {
         self.nodes.entry(node).or_default()
     }
 
@@ -141,7 +141,7 @@ impl ElectionChecker {
         ensure(starts == who.starts, rule::EPOCHS_GROW, || {
             format!("{} campaigns for {epoch}, which it already used in boot {starts}", who.node)
         })?;
-        let before = self.seen(who.node).campaigned.replace(key);
+        let before = self.last_seen(who.node).campaigned.replace(key);
         ensure(before <= Some(key), rule::EPOCHS_GROW, || {
             format!("{} campaigns for {epoch} after {before:?}", who.node)
         })
@@ -158,7 +158,7 @@ impl ElectionChecker {
     }
 
     /// Checks that an epoch has one coordinator.
-    fn coordinates(&mut self, who: NodeIdentity, epoch: Ballot) -> Verdict {
+    fn check_unique(&mut self, who: NodeIdentity, epoch: Ballot) -> Verdict {
         let known = &mut self.epochs.entry((who.generation, epoch)).or_default().coordinator;
         let known = *known.get_or_insert((who.node, who.starts));
         ensure(known == (who.node, who.starts) && epoch.node == who.node, rule::ONE_COORDINATOR, || {
@@ -189,7 +189,7 @@ impl ElectionChecker {
             format!("{} ticks after healing, the coordinators by node are {views:?}", healing.ticks)
         })?;
         let n = self.members.len() as u64;
-        ensure(!all || healing.messages <= C * n * n, rule::FEW, || {
+        ensure(!all || healing.messages <= MESSAGE_FACTOR * n * n, rule::FEW, || {
             format!("{} election messages among {n} nodes", healing.messages)
         })?;
         let Some((epoch, since)) = healing.kept.filter(|_| healing.core.contains(&node)) else { return Ok(()) };
@@ -217,8 +217,9 @@ impl Subject for ElectionChecker {
         &[Part::Log]
     }
 
-    /// The node's old promises no longer bind it, but it recovers every epoch that a majority had promised.
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
+    /// After a disk fault the node's old promises no longer bind it, but it must recover every epoch that a majority
+    /// had promised.
+    fn on_loss(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if !harmed.forgot {
             return;
         }
@@ -228,7 +229,7 @@ impl Subject for ElectionChecker {
         let campaigned = won.into_iter().map(|(key, _)| *key).max();
         unwon.into_iter().for_each(|(_, epoch)| epoch.campaigned = None);
         let promised = disk.log.promised.map(|epoch| (disk.generation, epoch));
-        let seen = self.seen(node);
+        let seen = self.last_seen(node);
         (seen.campaigned, seen.promised) = (campaigned, promised);
     }
 
@@ -246,7 +247,7 @@ impl Subject for ElectionChecker {
         Some((at, Call::Ask { request, ask: Ask::Command { command, keyed: false }, deadline_ticks }))
     }
 
-    fn healed(&mut self) {
+    fn on_heal(&mut self) {
         self.healing = Some(Healing { core: BTreeSet::new(), ticks: 0, kept: None, messages: 0 });
     }
 
@@ -265,12 +266,12 @@ impl Subject for ElectionChecker {
         None
     }
 
-    fn settled(&self, core: &[&Host]) -> Result<(), String> {
+    fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         let Some(healing) = &self.healing else { return Ok(()) };
         let views: BTreeSet<_> = core.iter().map(|host| host.strong().and_then(strong::Strong::leader)).collect();
         let late = healing.ticks > LATE_TICKS + SOON_TICKS;
         let agreed = views.len() == 1 && !views.contains(&None) && late;
-        // Nodes outside the core may delay it; if all are healed, `check_liveness` allows less time than this.
+        // Unhealed nodes may delay the election. If all are healed, `check_liveness` enforces a tighter bound.
         let is_over = healing.ticks + SOON_TICKS > LIVENESS_TICKS;
         let outside = |view: &Option<(NodeId, Ballot)>| view.is_some_and(|(node, _)| !healing.core.contains(&node));
         let some = core.len() < self.members.len();
@@ -284,13 +285,13 @@ impl Subject for ElectionChecker {
         }
     }
 
-    fn received(&mut self, _: NodeIdentity, _: Sender, message: &HostMessage) {
+    fn on_receive(&mut self, _: NodeIdentity, _: Sender, message: &HostMessage) {
         if let HostMessage::Bully(Message::Election(_)) = message {
             self.tally.elections += 1;
         }
     }
 
-    fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
+    fn on_effect(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         let Effect::Send { message: HostMessage::Bully(message), .. } = effect else { return Ok(()) };
         self.count_message(message);
         let acts = match message {
@@ -302,7 +303,7 @@ impl Subject for ElectionChecker {
         ensure(!acts || eligible(), rule::ELIGIBLE, || format!("{} sends {message:?}", who.node))
     }
 
-    fn stepped(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_step(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let Some(strong) = host.strong() else { return Ok(()) };
         let status = strong.bully().status();
         let stands = matches!(status.state, State::Electing | State::Won);
@@ -313,7 +314,7 @@ impl Subject for ElectionChecker {
             format!("{} is leader of {leads:?} but coordinator of {coordinates:?}", who.node)
         })?;
         let key = status.epoch.map(|epoch| (who.generation, epoch));
-        let seen = self.seen(who.node);
+        let seen = self.last_seen(who.node);
         seen.rank = strong.log().memory().rank();
         let news = std::mem::replace(&mut seen.coordinator, key) != key;
         match key {
@@ -325,7 +326,7 @@ impl Subject for ElectionChecker {
         self.check_liveness(who.node)
     }
 
-    fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
+    fn on_save(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
         for (generation, record) in records {
             let Record::Log(
                 LogRecord::Promise { epoch } | LogRecord::Sync { epoch, .. } | LogRecord::Install { epoch, .. },
@@ -335,13 +336,13 @@ impl Subject for ElectionChecker {
             };
             let key = (*generation, *epoch);
             self.epochs.entry(key).or_default().promised.insert(node);
-            let before = self.seen(node).promised.replace(key);
+            let before = self.last_seen(node).promised.replace(key);
             ensure(before <= Some(key), rule::EPOCHS_GROW, || format!("{node} promises {key:?} after {before:?}"))?;
         }
         Ok(())
     }
 
-    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
+    fn on_send(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
         let epoch = match message {
             HostMessage::Log(LogMessage::Prepare { epoch }) => {
                 self.check_campaign(who, *epoch)?;
@@ -350,7 +351,7 @@ impl Subject for ElectionChecker {
             HostMessage::Log(LogMessage::Promise { epoch, .. }) => *epoch,
             HostMessage::Bully(Message::Coordinator(Announcement { epoch })) => {
                 self.check_promised(who.node, (who.generation, *epoch))?;
-                self.coordinates(who, *epoch)?;
+                self.check_unique(who, *epoch)?;
                 *epoch
             }
             _ => return Ok(()),
@@ -361,14 +362,14 @@ impl Subject for ElectionChecker {
         })
     }
 
-    fn crashed(&mut self, node: NodeId) {
-        self.seen(node).coordinator = None;
+    fn on_crash(&mut self, node: NodeId) {
+        self.last_seen(node).coordinator = None;
     }
 
-    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let promised = host.strong().and_then(|strong| strong.log().memory().promised);
         let promised = promised.map(|epoch| (who.generation, epoch));
-        let saved = self.seen(who.node).promised.filter(|(generation, _)| *generation == who.generation);
+        let saved = self.last_seen(who.node).promised.filter(|(generation, _)| *generation == who.generation);
         ensure(promised >= saved, rule::EPOCHS_GROW, || {
             format!("{} restarts with promise {promised:?}, but had synced {saved:?}", who.node)
         })

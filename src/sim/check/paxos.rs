@@ -48,7 +48,7 @@ mod rule {
 /// Limits the instances of a run, so that no node reaches its instance limit.
 const MAX_TURNS: u64 = 20;
 
-/// The members of these runs never change.
+/// The fast ballot, which is constant because the membership never changes in these runs.
 const FAST_BALLOT: Ballot = Ballot { round: 0, node: NodeId::GUEST };
 
 type InstanceKey = (u64, Instance);
@@ -117,7 +117,7 @@ impl Paxos {
     }
 
     /// Checks that a value that a node has learned or reports is chosen.
-    fn decided(&mut self, node: NodeId, generation: u64, instance: &Instance, value: &Value) -> Verdict {
+    fn check_chosen(&mut self, node: NodeId, generation: u64, instance: &Instance, value: &Value) -> Verdict {
         let record = self.instance_records.entry((generation, instance.clone())).or_default();
         if record.chosen.is_none() {
             record.choose_from_report(value, &self.members)?;
@@ -129,7 +129,7 @@ impl Paxos {
     }
 
     /// A node starts a ballot.
-    fn proposing(&mut self, who: NodeIdentity, host: &Host, instance: &Instance, ballot: Ballot) -> Verdict {
+    fn on_ballot(&mut self, who: NodeIdentity, host: &Host, instance: &Instance, ballot: Ballot) -> Verdict {
         self.tally.ballots += 1;
         if self.unaware.contains(&who.node) || is_fast(ballot) {
             return Ok(());
@@ -147,7 +147,7 @@ impl Paxos {
         Ok(())
     }
 
-    /// The receivers of a promise may rely on it, so it must be on disk; from now on it binds the node.
+    /// Checks that a promise is durable before it is sent, and records that it binds the node.
     fn report_promise(&mut self, who: NodeIdentity, instance: &Instance, ballot: Ballot, disk: &Durable) -> Verdict {
         if self.held(who.node, who.generation, instance).is_archived {
             return Ok(());
@@ -178,7 +178,7 @@ impl Paxos {
         self.report_promise(who, instance, ballot, disk)
     }
 
-    fn sent_part(&mut self, who: NodeIdentity, message: &Message, disk: &Durable) -> Verdict {
+    fn check_sent(&mut self, who: NodeIdentity, message: &Message, disk: &Durable) -> Verdict {
         match message {
             Message::Prepare { instance, ballot } => {
                 self.instance_record(who.generation, instance).ballots.entry(*ballot).or_default().is_sent = true;
@@ -192,10 +192,10 @@ impl Paxos {
             }
             Message::Accepted { instance, ballot } => self.report_acceptance(who, instance, *ballot, disk),
             Message::Reject { instance, promised, .. } => self.report_promise(who, instance, *promised, disk),
-            Message::Commit { instance, value, .. } => self.decided(who.node, who.generation, instance, value),
+            Message::Commit { instance, value, .. } => self.check_chosen(who.node, who.generation, instance, value),
             Message::Learned(answer) => {
                 for known in &answer.decided {
-                    self.decided(who.node, who.generation, &known.instance, &known.value)?;
+                    self.check_chosen(who.node, who.generation, &known.instance, &known.value)?;
                 }
                 answer
                     .accepted
@@ -216,7 +216,7 @@ impl Paxos {
         }
     }
 
-    fn outcome(&mut self, who: NodeIdentity, request: RequestId, outcome: &Outcome) -> Verdict {
+    fn on_outcome(&mut self, who: NodeIdentity, request: RequestId, outcome: &Outcome) -> Verdict {
         let Some((_, (generation, instance), proposed)) = self.requests.remove(&request) else {
             return ensure(false, rule::ANSWER, || format!("{request:?} got two responses"));
         };
@@ -227,7 +227,7 @@ impl Paxos {
                     format!("{request:?} proposed {proposed}, but got `yours` = {yours} for {value}")
                 })?;
                 self.held(who.node, generation, &instance).answered = true;
-                self.decided(who.node, generation, &instance, value)
+                self.check_chosen(who.node, generation, &instance, value)
             }
             Outcome::Preempted { .. }
             | Outcome::Unavailable { .. }
@@ -277,7 +277,7 @@ impl Subject for Paxos {
         Some((at, Call::Ask { request, ask, deadline_ticks }))
     }
 
-    fn healed(&mut self) {
+    fn on_heal(&mut self) {
         self.goals += 1;
         self.goal = format!("goal {}", self.goals).parse().unwrap_or_default();
         self.goal_request = None;
@@ -297,9 +297,9 @@ impl Subject for Paxos {
         Some((core[rng.random_range(0..core.len())], Call::Ask { request, ask, deadline_ticks }))
     }
 
-    /// All nodes must be in the same generation; know the last goal and everything that any of them knows, including
-    /// the values reported to clients; and no client may still be waiting.
-    fn settled(&self, core: &[&Host]) -> Result<(), String> {
+    /// Checks convergence: all nodes are in the same generation and have learned the same values, including the
+    /// liveness probe's and those reported to clients; no client is still waiting.
+    fn check_converged(&self, core: &[&Host]) -> Result<(), String> {
         let knows = |host: &Host, instance: &Instance| {
             host.paxos().remembered(instance).is_some_and(|state| state.decided.is_some())
         };
@@ -326,7 +326,7 @@ impl Subject for Paxos {
         Ok(())
     }
 
-    fn called(&mut self, who: NodeIdentity, call: &Call) {
+    fn on_call(&mut self, who: NodeIdentity, call: &Call) {
         if let Call::Ask { request, ask: Ask::Propose(Proposal { instance, value, .. }), .. } = call {
             self.tally.proposals += 1;
             self.instance_record(who.generation, instance).proposed.insert(value.clone());
@@ -334,7 +334,7 @@ impl Subject for Paxos {
         }
     }
 
-    fn received(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
+    fn on_receive(&mut self, who: NodeIdentity, sender: Sender, message: &HostMessage) {
         for message in parts(message).iter().filter(|_| sender.generation == Some(who.generation)) {
             let Message::Promise { instance, ballot, accepted } = message else { continue };
             // A promise that contains the same ballot or a later one is the response to a duplicated Prepare.
@@ -348,10 +348,10 @@ impl Subject for Paxos {
         }
     }
 
-    fn emitted(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
+    fn on_effect(&mut self, who: NodeIdentity, host: &Host, effect: &Effect) -> Verdict {
         let majority = self.members.majority();
         match effect {
-            Effect::Notify(Event::Proposing { instance, ballot }) => self.proposing(who, host, instance, *ballot),
+            Effect::Notify(Event::Proposing { instance, ballot }) => self.on_ballot(who, host, instance, *ballot),
             Effect::Send { message, .. } => parts(message).iter().try_for_each(|message| match message {
                 Message::Accept { instance, ballot, value } => {
                     self.instance_record(who.generation, instance).accept(who.node, *ballot, value, majority)
@@ -370,7 +370,7 @@ impl Subject for Paxos {
         }
     }
 
-    fn stepped(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_step(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let all_held = self.nodes.entry((who.node, who.generation)).or_default();
         let instances = host.paxos().instances();
         // Both lists have the same order, so one pass compares them.
@@ -382,7 +382,7 @@ impl Subject for Paxos {
                 format!("{instance}: {} accepted {} with {} promised", who.node, shown(accepted), shown(state.promised))
             })?;
             while walk.peek().is_some_and(|(held, _)| *held < instance) {
-                Held::gone(who.node, walk.next())?;
+                Held::check_absent(who.node, walk.next())?;
             }
             match walk.next_if(|(held, _)| *held == instance) {
                 Some((_, held)) => held.step(who.node, instance, state)?,
@@ -392,7 +392,7 @@ impl Subject for Paxos {
                 )),
             }
         }
-        walk.try_for_each(|rest| Held::gone(who.node, Some(rest)))?;
+        walk.try_for_each(|rest| Held::check_absent(who.node, Some(rest)))?;
         all_held.extend(new);
         // Runs the protocol's own assertions; a panic is a violation too. This is slow, and debug builds check after
         // every step anyway.
@@ -404,7 +404,7 @@ impl Subject for Paxos {
     }
 
     /// A durable acceptance counts, even if no other node learns of it.
-    fn saved(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
+    fn on_save(&mut self, node: NodeId, records: &[(u64, Record)]) -> Verdict {
         for (generation, record) in records {
             match record {
                 Record::Promise { instance, ballot } => {
@@ -425,7 +425,7 @@ impl Subject for Paxos {
                 }
                 Record::Decide { instance, value, .. } | Record::Archive { instance, value, .. } => {
                     self.held(node, *generation, instance).saved_decision = true;
-                    self.decided(node, *generation, instance, value)?;
+                    self.check_chosen(node, *generation, instance, value)?;
                 }
                 Record::Generation { generation, .. } => _ = self.generations.insert(node, *generation),
                 Record::Recovery(Memories::Renew { .. }) => _ = self.unaware.remove(&node),
@@ -447,19 +447,19 @@ impl Subject for Paxos {
         Ok(())
     }
 
-    fn sent(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
-        parts(message).iter().try_for_each(|message| self.sent_part(who, message, disk))
+    fn on_send(&mut self, who: NodeIdentity, message: &HostMessage, disk: &Durable) -> Verdict {
+        parts(message).iter().try_for_each(|message| self.check_sent(who, message, disk))
     }
 
     fn on_event(&mut self, who: NodeIdentity, event: &Event, _disk: &Durable) -> Verdict {
         match event {
-            Event::Done { request, done: Done::Chosen(outcome) } => self.outcome(who, *request, outcome),
-            Event::Decided { instance, value, .. } => self.decided(who.node, who.generation, instance, value),
+            Event::Done { request, done: Done::Chosen(outcome) } => self.on_outcome(who, *request, outcome),
+            Event::Decided { instance, value, .. } => self.check_chosen(who.node, who.generation, instance, value),
             _ => Ok(()),
         }
     }
 
-    fn answered(
+    fn on_answer(
         &mut self,
         who: NodeIdentity,
         instance: &Instance,
@@ -472,12 +472,12 @@ impl Subject for Paxos {
             format!("{instance}: {} reports {value} to a client before it is on disk", who.node)
         })?;
         self.held(who.node, who.generation, instance).answered = true;
-        self.decided(who.node, who.generation, instance, value)
+        self.check_chosen(who.node, who.generation, instance, value)
     }
 
-    /// Its promises and acceptances no longer bind the node, unless they belong to a chosen value. Ballots that have
-    /// sent Accept count as used; others may be started again, by their own promises.
-    fn lost(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
+    /// After a disk fault a node's promises and acceptances no longer bind it, except for chosen values. It may reuse a
+    /// ballot only if it had not sent Accept in it.
+    fn on_loss(&mut self, node: NodeId, disk: &Durable, harmed: DiskFaultEffects) {
         if !harmed.forgot {
             return;
         }
@@ -498,7 +498,7 @@ impl Subject for Paxos {
         }
     }
 
-    fn crashed(&mut self, node: NodeId) {
+    fn on_crash(&mut self, node: NodeId) {
         let of_node = self.nodes.iter_mut().filter(|((of, _), _)| *of == node);
         of_node
             .flat_map(|(_, held)| held.values_mut())
@@ -506,7 +506,7 @@ impl Subject for Paxos {
         self.requests.retain(|_, (at, _, _)| *at != node);
     }
 
-    fn recovered(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
+    fn on_restart(&mut self, who: NodeIdentity, host: &Host) -> Verdict {
         let kept = self.generations.get(&who.node).copied().unwrap_or(1);
         ensure(kept <= who.generation, rule::GENERATION_FALLS, || {
             format!("{} synced generation {kept}, but restarts in {}", who.node, who.generation)
@@ -532,7 +532,7 @@ impl Subject for Paxos {
                 )
             })?;
         }
-        self.stepped(who, host)
+        self.on_step(who, host)
     }
 
     fn rules(&self) -> &'static [&'static str] {

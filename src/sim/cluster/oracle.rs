@@ -38,9 +38,9 @@ pub(super) struct Oracle {
     pub(super) generation: u64,
     pub(super) initial: Members,
     pub(super) nodes: Vec<Observed>,
-    /// Begins with the first client data. Until then a cluster may bootstrap again.
+    /// The replay of the committed log. `None` before the first client data, when a cluster may still bootstrap again.
     pub(super) ledger: Option<Replay>,
-    /// The highest commit index before that.
+    /// The highest commit index before the first client data.
     committed_early: Position,
     pub(super) calls: Calls,
     pub(super) has_held_data: bool,
@@ -50,8 +50,8 @@ pub(super) struct Oracle {
     /// The epochs since the first client data. These are unique even without `replicas`.
     epochs: BTreeSet<Ballot>,
     pub(super) instances: instances::Instances,
-    /// For each register, the nodes that were asked to write it, each with its number of renewals before that of its
-    /// first write.
+    /// For each register, the nodes that were asked to write it, each with its count of state losses before its first
+    /// write.
     writers: BTreeMap<String, BTreeMap<usize, u64>>,
 }
 
@@ -77,7 +77,7 @@ pub(super) struct Observed {
     /// The hashes of the entries that it has written, by log index.
     pub(super) hashes: BTreeMap<u64, u64>,
     started: u64,
-    /// Whether its log had entries then, and named it as the only member.
+    /// Whether it started with a non-empty log that named it as the only member.
     started_alone: bool,
     started_as_sole_acceptor: bool,
     votes: Votes,
@@ -141,7 +141,7 @@ impl Oracle {
     }
 
     /// The position up to which no other entry can be chosen.
-    pub(super) fn settled(&self) -> Position {
+    pub(super) fn final_position(&self) -> Position {
         let state = self.ledger.as_ref().and_then(|ledger| ledger.state_at(ledger.committed()));
         state.map_or(self.committed_early, |state| state.applied())
     }
@@ -157,7 +157,7 @@ impl Oracle {
         view.map_or_else(|| vec![self.initial.clone()], |view| view.acceptors.sets().cloned().collect())
     }
 
-    /// A vote that arrives was requested, and is on its sender's disk.
+    /// Checks that a received vote was requested, and is on its sender's disk.
     fn check_message(&mut self, at: usize, from: usize, message: &Message) -> Verdict {
         let (promised, rank) = self.nodes[from].highest;
         let is_durable = match message {
@@ -245,7 +245,8 @@ impl World {
             let lost = log.corrupt_slots().count();
             ensure(lost <= 2, rule::SALVAGED, || format!("node {} has lost {lost} entries", host.id()))?;
         }
-        // A seal on another disk must reveal the rollback at once, so it excuses nothing.
+        // With the seal on another disk, the node must detect the rollback at once, so the checks make no allowance for
+        // it.
         node.is_rolled_back &= !self.setup.has_seal_disk;
         self.oracle.witnesses.started(host.id(), &view, self.now);
         let is_faulty = node.is_faulty;
@@ -271,8 +272,8 @@ impl World {
         let view = &mut self.oracle.nodes[at].view;
         (view.leads, view.campaigns, view.is_fetching) = (None, None, false);
         // Its last turn may have sent messages without being observed.
-        self.oracle.calls.supersede(node_id(at), self.oracle.settled().epoch);
-        self.note_abstract_state();
+        self.oracle.calls.supersede(node_id(at), self.oracle.final_position().epoch);
+        self.cover_abstract_state();
     }
 
     pub(super) fn observe_messages(&mut self, at: usize, received: &[(Sender, Message)]) -> Step {
@@ -289,7 +290,7 @@ impl World {
             self.oracle.check_message(at, index(from), message)?;
             self.check_report(index(from), message)?;
             let node = &mut self.oracle.nodes[at];
-            self.oracle.witnesses.received(node_id(at), from);
+            self.oracle.witnesses.on_receive(node_id(at), from);
             node.votes.receive(from, incarnation, message);
             if matches!(message, Message::Log(_) | Message::Recovery(_)) {
                 node.last_heard = Some(index(from));
@@ -308,7 +309,7 @@ impl World {
             let mut disk = machine.disk.lock();
             (mem::take(&mut disk.written), mem::take(&mut disk.has_refused_write))
         };
-        let known = if has_reloaded { self.oracle.settled() } else { replicated(host).services().applied() };
+        let known = if has_reloaded { self.oracle.final_position() } else { replicated(host).services().applied() };
         self.oracle.calls.supersede(host.id(), known.epoch);
         let (view, node) = (View::of(host), &mut self.oracle.nodes[at]);
         node.loads += u64::from(has_reloaded);
@@ -339,7 +340,7 @@ impl World {
         self.check_turn(at, &records)?;
         self.observe(at, view, false)?;
         records.iter().try_for_each(|record| self.observe_record(at, record))?;
-        let (machine, committed) = (&self.machines[at], self.oracle.settled().counter);
+        let (machine, committed) = (&self.machines[at], self.oracle.final_position().counter);
         for command in machine.host().into_iter().flat_map(|host| replicated(host).returned_commands()) {
             self.oracle.calls.check_returned(command, committed)?;
         }
@@ -348,7 +349,7 @@ impl World {
                 NodeIdentity { node: host.id(), starts: self.oracle.nodes[at].loads, generation: 0, incarnation: 0 };
             let problem = host.problems().into_iter().find(|problem| problem.name.ends_with("_diverged"));
             ensure(problem.is_none(), rule::NO_FALSE_ALARM, || format!("{problem:?}"))?;
-            ledger.expiry.stepped(who, replicated(host), machine.local_time(self.now).as_millis() as u64)?;
+            ledger.expiry.on_step(who, replicated(host), machine.local_time(self.now).as_millis() as u64)?;
         }
         Ok(())
     }
@@ -373,7 +374,7 @@ impl World {
             ) => (*after, entries),
             _ => return self.observe_instance_record(at, record),
         };
-        let (committed, mut replaces) = (self.oracle.settled().counter, false);
+        let (committed, mut replaces) = (self.oracle.final_position().counter, false);
         for (slot, entry) in (after + 1..).zip(entries) {
             replaces |= self.oracle.nodes[at].hashes.insert(slot, entry.hash).is_some_and(|old| old != entry.hash);
             self.oracle.calls.append(entry, slot, committed)?;
@@ -412,7 +413,7 @@ impl World {
         if is_start || (view.health, view.leads) != (before.health, before.leads) {
             self.schedule_echoes(at);
         }
-        self.note_transitions(at, &before, &view);
+        self.cover_transitions(at, &before, &view);
         Ok(())
     }
 
@@ -444,7 +445,7 @@ impl World {
         }
         ledger.check_state(id, replicated(host))?;
         if ledger.members != members {
-            self.note_new_members();
+            self.cover_new_members();
         }
         Ok(())
     }
