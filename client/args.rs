@@ -59,7 +59,7 @@ fn version() -> String {
 /// subcommands, unless one of those below has the same name.
 #[derive(Debug, Parser)]
 #[command(name = "synod", version = version(), disable_help_subcommand = true)]
-#[command(mut_args(variables::of_program), mut_subcommands(variables::of_subcommand))]
+#[command(mut_args(variables::add_variable), mut_subcommands(variables::add_variables))]
 #[command(after_help = format!("{EXAMPLES}\n\n{}\n{}", exit_codes(), help::chapters()))]
 pub(crate) struct Args {
     /// What to do instead of opening the shell.

@@ -51,7 +51,7 @@ pub(crate) fn run(args: &BenchArgs) -> Status {
         Some(BenchAction::Failover(failover)) => failover::run(failover, &interrupted),
         Some(BenchAction::Flood(flood)) => flood::run(flood, &interrupted),
     };
-    ended.map(report::ended).unwrap_or_else(|failure| {
+    ended.map(report::exit_status).unwrap_or_else(|failure| {
         error!("{failure}");
         match failure {
             Failure::Usage(_) | Failure::Cluster(ClusterError::Settings(_)) => Status::Usage,

@@ -100,7 +100,7 @@ pub(crate) struct Cluster {
     extra: Vec<(Port, Member)>,
     /// The parent of the nodes' data directories, if the nodes are children of this process.
     data: Option<PathBuf>,
-    /// The processes of its own nodes, for the threads that serve their requests.
+    /// The child processes, shared with the threads that serve their crash and start requests.
     pub(crate) processes: Processes,
     mode: Mode,
     /// Extra `synod serve` options for the nodes that it starts.
@@ -120,9 +120,11 @@ pub(crate) enum Mode {
 
 /// The result of [`Cluster::refresh_members`].
 pub(crate) enum Refreshed {
-    /// The cluster is the same as far as known. These nodes of the shell's own were no longer needed, and are stopped.
+    /// No other cluster was detected. `stopped` lists the child nodes that were stopped because they are no longer
+    /// needed.
     Same { stopped: Vec<Port> },
-    /// No member is left at its address, and a majority of the addresses belong to another cluster, such as this one.
+    /// No member responds at its address, and another cluster responds at a majority of the addresses, including that
+    /// of `at`.
     Replaced { at: Port },
 }
 
@@ -181,7 +183,7 @@ impl Cluster {
         cluster
     }
 
-    /// The initial assumption, until a node's status corrects it.
+    /// Treats all known nodes as members, until a node's status reports the real membership.
     fn assume_all_are_members(&mut self) {
         self.present = self.nodes.keys().copied().collect();
         (self.initial, self.acceptors) = (self.present.clone(), self.present.clone());
@@ -252,8 +254,9 @@ impl Cluster {
         self.nodes.get(&port)
     }
 
-    /// The members. The one behind a socket comes first, because it serves a caller whom the others may not know. Then come
-    /// those behind other given addresses, because the rest may be out of reach.
+    /// The members, in the order in which to call them. One reached through a Unix socket comes first, because the
+    /// others may not authenticate this client. Members at other user-supplied addresses come next, because the rest
+    /// may be unreachable.
     pub(crate) fn members(&self) -> impl Iterator<Item = (Port, &Member)> {
         let mut ports = self.ports();
         let socket = self.routes.socket().map(|(port, _)| port);
@@ -272,7 +275,7 @@ impl Cluster {
         };
         let is_indirect = |port| self.routes.is_indirect(port);
         let members = self.members().map(|(port, member)| endpoint(port, member, is_indirect(port)));
-        // A replacement outlasts its node, because a load balancer leads to others too.
+        // A user-supplied address is kept after its node is removed, because a load balancer also leads to other nodes.
         let former =
             self.routes.replacements.iter().filter(|(port, _)| !self.present.contains(port) && is_indirect(**port));
         let former = former.map(|(port, address)| endpoint(*port, &self.member_via(address, address, None), true));
@@ -294,8 +297,8 @@ impl Cluster {
         self.routes.replacements.values().any(|route| route == address)
     }
 
-    /// The members that a call may go to if it must not be sent twice: this one, or else those that are not hung. The
-    /// last one is not checked, so that there always is one.
+    /// The possible targets of a call that must not be sent twice: the node `on`, or else the members that are not
+    /// hung. The last member is included unchecked, so the result is never empty.
     pub(crate) fn candidates(&self, on: Option<Port>) -> impl Iterator<Item = (Port, &Member)> {
         let last = self.members().last().map(|(port, _)| port);
         self.members().filter(move |(port, member)| match on {
@@ -318,7 +321,7 @@ impl Cluster {
         self.member_via(address, self.route(port, address), self.routes.is_indirect(port).then(|| port.node()))
     }
 
-    /// With `only`, no other node that responds at `called` executes the calls.
+    /// Creates a member that is called at `called`. If `only` is set, any other node at that address refuses the calls.
     fn member_via(&self, address: &str, called: &str, only: Option<NodeId>) -> Member {
         let within = |timeout| {
             Client::expecting(called, &Calling { timeout, ..self.calling.clone() }, &self.expected).only(only)
@@ -340,14 +343,14 @@ impl Cluster {
 
     /// Restarts a stopped node from its persistent state.
     pub(crate) fn start_again(&mut self, port: Port) -> Result<(), ClusterError> {
-        self.own(port)?;
+        self.own_member(port)?;
         self.spawn(port)?;
         self.wait_until_up(port)
     }
 
     /// Sends a signal to a node, to suspend or resume its process.
     pub(crate) fn signal(&mut self, port: Port, signal: Signal) -> Result<(), ClusterError> {
-        self.own(port)?.quick.reset();
+        self.own_member(port)?.quick.reset();
         self.process(port)?.signal(signal)
     }
 
@@ -364,10 +367,10 @@ impl Cluster {
 
     fn process(&self, port: Port) -> Result<&Process, ClusterError> {
         let foreign = || ClusterError::NotOurs(format!("node {port} was not started by this shell"));
-        self.own(port)?.process.as_deref().ok_or_else(foreign)
+        self.own_member(port)?.process.as_deref().ok_or_else(foreign)
     }
 
-    fn own(&self, port: Port) -> Result<&Member, ClusterError> {
+    fn own_member(&self, port: Port) -> Result<&Member, ClusterError> {
         if self.data.is_none() {
             let text = "these nodes were not started by this shell, so it cannot pause or resume them".to_owned();
             return Err(ClusterError::NotOurs(text));
@@ -451,7 +454,7 @@ impl Cluster {
         Self::local(&local.ports(), Calling::plain(TIMEOUT), Mode::Lab)
     }
 
-    /// The first given option that contradicts the running nodes. `up` is one of them.
+    /// The first command-line option that contradicts the running nodes. `up` is the port of a running node.
     fn conflicting_option(&self, local: &LocalArgs, up: Port) -> Option<String> {
         // A node locks its directory while it runs.
         let lock = File::open(local.data.join(up.to_string()).join("lock"));
@@ -478,7 +481,7 @@ impl Cluster {
             match status_of(member) {
                 Ok(status) if self.is_up_to_date(&status) => {
                     self.last_source = Some(port);
-                    return Refreshed::Same { stopped: self.follow(&status) };
+                    return Refreshed::Same { stopped: self.apply_status(&status) };
                 }
                 Ok(_) => debug!("{port} has not learned the latest membership change yet"),
                 Err(error) if error.is_other_cluster() => foreign.push(port),
@@ -527,7 +530,7 @@ impl Cluster {
         (status.generation, status.log.as_ref().map_or(0, |log| log.committed)) >= self.known
     }
 
-    fn follow(&mut self, status: &NodeStatus) -> Vec<Port> {
+    fn apply_status(&mut self, status: &NodeStatus) -> Vec<Port> {
         self.known = (status.generation, status.log.as_ref().map_or(0, |log| log.committed));
         // Without a log the members never change.
         if status.log.is_none() {

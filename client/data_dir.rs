@@ -30,8 +30,7 @@ impl DataDir {
         Self { path: path.to_owned(), notice: None }
     }
 
-    /// The parent of these nodes' directories if no option names one: [`default_data`], or `./data` if only that has
-    /// state of one of them.
+    /// The default parent directory of these nodes: [`default_data`], or `./data` if their state exists only there.
     pub(crate) fn of_nodes(ids: &[impl Display]) -> Self {
         let (default, local) = (default_data(), Path::new(LOCAL_DATA));
         let has_state = |dir: &Path| ids.iter().any(|id| is_node_dir(&dir.join(id.to_string())));
@@ -52,7 +51,7 @@ impl DataDir {
     }
 
     /// Logs the notice and returns the path.
-    pub(crate) fn announce(self) -> PathBuf {
+    pub(crate) fn log_choice(self) -> PathBuf {
         if let Some(notice) = self.notice {
             warn!("{notice}");
         }
@@ -199,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn only_this_project_is_a_checkout() {
+    fn checkout_detection_requires_this_projects_manifest() {
         let dir = TempDir::new().unwrap();
         assert!(!is_checkout(dir.path()));
         for (manifest, expected) in [

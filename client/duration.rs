@@ -28,22 +28,22 @@ pub(crate) fn with_units(text: &str) -> Option<Duration> {
 
 /// A parser for an option in whole milliseconds.
 pub(crate) fn millis_in(range: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, String> + Clone {
-    whole_in(range, Duration::from_millis(1), "milliseconds", "500ms or 1s")
+    whole_units_in(range, Duration::from_millis(1), "milliseconds", "500ms or 1s")
 }
 
 /// A parser for an option in whole days.
 pub(crate) fn days_in(range: RangeInclusive<u32>) -> impl Fn(&str) -> Result<u32, String> + Clone {
-    whole_in(range, Duration::from_secs(86_400), "days", "90d or 48h")
+    whole_units_in(range, Duration::from_secs(86_400), "days", "90d or 48h")
 }
 
-fn whole_in(
+fn whole_units_in(
     range: RangeInclusive<u32>,
     unit: Duration,
     name: &'static str,
     examples: &'static str,
 ) -> impl Fn(&str) -> Result<u32, String> + Clone {
     move |text| {
-        let count = whole(text, unit).and_then(|count| u32::try_from(count).ok());
+        let count = whole_units(text, unit).and_then(|count| u32::try_from(count).ok());
         count.filter(|count| range.contains(count)).ok_or_else(|| {
             let (least, most) = (range.start(), range.end());
             format!("expected whole {name} in {least}..={most}, as a number or a duration such as {examples}")
@@ -52,7 +52,7 @@ fn whole_in(
 }
 
 /// A bare number of `unit`s, or a duration with units that is a multiple of `unit`.
-pub(crate) fn whole(text: &str, unit: Duration) -> Option<u64> {
+pub(crate) fn whole_units(text: &str, unit: Duration) -> Option<u64> {
     text.parse().ok().or_else(|| {
         let nanos = with_units(text)?.as_nanos();
         u64::try_from(nanos / unit.as_nanos()).ok().filter(|_| nanos.is_multiple_of(unit.as_nanos()))

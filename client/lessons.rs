@@ -1,7 +1,7 @@
 //! The tour, the explorer and the museum: the pages that run on the simulator.
 //!
-//! A lab node serves them beside its stage, and `synod explore` serves them alone. Their mutants are enabled only on the
-//! calling thread while it computes a simulated step, so they never affect the node itself. Actions carry
+//! A lab node serves them along with its own pages, and `synod explore` serves them alone. Their mutants are enabled
+//! only on the calling thread while it computes a simulated step, so they never affect the node itself. Actions carry
 //! no CSRF token: as for calls, the HTTP server rejects a POST from another origin.
 //!
 //! | route | purpose |

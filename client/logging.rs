@@ -121,18 +121,18 @@ struct NodeLog {
 }
 
 impl NodeLog {
-    fn of(&self, target: &str) -> &Logger {
+    fn logger_for(&self, target: &str) -> &Logger {
         if target == AUDIT { &self.audit } else { &self.others }
     }
 }
 
 impl Log for NodeLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        self.of(metadata.target()).enabled(metadata)
+        self.logger_for(metadata.target()).enabled(metadata)
     }
 
     fn log(&self, record: &Record<'_>) {
-        self.of(record.target()).log(record);
+        self.logger_for(record.target()).log(record);
     }
 
     fn flush(&self) {}
@@ -173,17 +173,17 @@ pub(crate) fn finish() {
     }
 }
 
-fn text_of(Lost { lines, of_audit }: Lost) -> String {
+fn describe_loss(Lost { lines, of_audit }: Lost) -> String {
     let audit = if of_audit > 0 { format!(" ({of_audit} of them audit records)") } else { String::new() };
     format!("dropped {lines} log lines{audit} because the output failed or was too slow")
 }
 
 fn loss_notice_text(lost: Lost) -> String {
-    format!("[{:.0} WARN  {}] {}\n", Timestamp::now(), module_path!(), text_of(lost))
+    format!("[{:.0} WARN  {}] {}\n", Timestamp::now(), module_path!(), describe_loss(lost))
 }
 
 fn loss_notice_json(lost: Lost) -> String {
-    format!("{}\n", as_json(&format!("{:.3}", Timestamp::now()), "WARN", module_path!(), &text_of(lost)))
+    format!("{}\n", as_json(&format!("{:.3}", Timestamp::now()), "WARN", module_path!(), &describe_loss(lost)))
 }
 
 fn loss_notice_journal(lost: Lost) -> String {
@@ -209,14 +209,14 @@ const fn priority(level: Level) -> u8 {
 fn builder(verbose: u8, quiet: &str) -> Builder {
     match verbose {
         0 => Builder::from_env(Env::new().default_filter_or(quiet)),
-        1 => filtered("warn,synod=info,audit=info"),
-        2 => filtered("warn,synod=debug,audit=info"),
+        1 => with_filters("warn,synod=info,audit=info"),
+        2 => with_filters("warn,synod=debug,audit=info"),
         // Rustyline logs every key, on the very terminal where they are typed.
-        _ => filtered("trace,rustyline=warn"),
+        _ => with_filters("trace,rustyline=warn"),
     }
 }
 
-fn filtered(filters: &str) -> Builder {
+fn with_filters(filters: &str) -> Builder {
     let mut builder = Builder::new();
     builder.parse_filters(filters);
     builder

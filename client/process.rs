@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stat_fields_are_found_after_any_name() {
+    fn proc_stat_is_parsed_for_any_process_name() {
         let stat = "4711 (a b) 1 (c)) S 1 4712 4713 0 -1 4194560 977 0 0 0 123 45 0 0 20 0 1 0 300 1 2";
         assert_eq!(ticks(stat), Some(168));
         assert_eq!(ticks("4711 (x) S 1"), None);

@@ -6,7 +6,7 @@ use clap::{Command, CommandFactory};
 use crate::admin::doctor::rules::RULES;
 use crate::args::Args;
 use crate::repl::command::Definition;
-use crate::repl::command::shell::help::{details, everything, groups, overview};
+use crate::repl::command::shell::help::{details, full_help, groups, overview};
 use crate::repl::command::table::COMMANDS;
 use crate::status::Status;
 
@@ -33,7 +33,7 @@ fn help_matches_golden_file() {
     let shell = commands.collect::<String>();
     synod_testkit::golden(
         "help.txt",
-        &format!("{}{subcommands}== help\n{}\n{shell}", help_output(&["-h"]), overview() + &everything()),
+        &format!("{}{subcommands}== help\n{}\n{shell}", help_output(&["-h"]), overview() + &full_help()),
     );
 }
 
@@ -56,7 +56,7 @@ fn command_groups() -> String {
     format!("| group | commands |\n|---|---|\n{}", rows.collect::<String>())
 }
 
-/// The commands that give their result in the first line of their help.
+/// The table of race commands, whose help begins with the race's result.
 fn races() -> String {
     let row = |command: &&Definition| {
         let result = command.help.lines().next()?.strip_prefix("Result: ")?.trim_end_matches('.');

@@ -158,7 +158,7 @@ fn parent() -> io::Result<Parent> {
 pub(crate) fn data_of(args: &ServeArgs) -> PathBuf {
     args.data
         .clone()
-        .unwrap_or_else(|| DataDir::of_nodes(&[args.node_id()]).announce().join(args.node_id().to_string()))
+        .unwrap_or_else(|| DataDir::of_nodes(&[args.node_id()]).log_choice().join(args.node_id().to_string()))
 }
 
 /// This node's listen address, and the addresses of all members.

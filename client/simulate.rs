@@ -128,7 +128,7 @@ impl Sum {
         Self { seeds: 1, steps, ticks, tally, only_hash: Some(trace_hash) }
     }
 
-    fn and(mut self, other: &Self) -> Self {
+    fn merge(mut self, other: &Self) -> Self {
         self.only_hash = if self.seeds == 0 { other.only_hash } else { None };
         self.seeds += other.seeds;
         self.steps += other.steps;
@@ -152,12 +152,12 @@ fn run_seeds(seeds: Range<u64>, options: Options) -> Result<Sum, Violation> {
             result
         });
         let both = |one: Result<Sum, Violation>, other: Result<Sum, Violation>| match (one, other) {
-            (Ok(one), Ok(other)) => Ok(one.and(&other)),
+            (Ok(one), Ok(other)) => Ok(one.merge(&other)),
             (Err(one), Err(other)) => Err(if one.seed < other.seed { one } else { other }),
             (Err(violation), _) | (_, Err(violation)) => Err(violation),
         };
         match runs.reduce(|| Ok(Sum::default()), both) {
-            Ok(more) => sum = sum.and(&more),
+            Ok(more) => sum = sum.merge(&more),
             Err(violation) => {
                 bar.abandon();
                 return Err(violation);
@@ -215,9 +215,9 @@ fn explain(out: &mut impl Write, options: Options, violation: Violation, file: O
     )
 }
 
-/// Returns the number of initial members.
+/// Writes the trace of a seed to `file`, and returns the number of initial members.
 fn write_trace(seed: u64, options: Options, file: &Path) -> io::Result<usize> {
     let (_, trace) = traced(seed, options);
     File::create(file).and_then(|file| trace.write(BufWriter::new(file))).map_err(|error| in_file(file, &error))?;
-    Ok(trace.header.founders.map_or(trace.header.nodes.len(), |founders| founders as usize))
+    Ok(trace.header.founders.map_or(trace.header.nodes.len(), |count| count as usize))
 }

@@ -113,7 +113,7 @@ enum Failure {
 }
 
 pub(crate) fn run(args: &BackupArgs) -> Status {
-    conclude(match (&args.action, &args.file) {
+    print_result(match (&args.action, &args.file) {
         (Some(BackupAction::Info { file }), _) => backup::look(file).map(|it| summary(file, &it)).map_err(Into::into),
         (Some(BackupAction::Verify { file }), _) => verify(file).map_err(Into::into),
         (None, Some(file)) => save(args, file),
@@ -126,7 +126,7 @@ pub(crate) fn run(args: &BackupArgs) -> Status {
 pub(crate) fn restore(args: &RestoreArgs) -> Status {
     data_dir::keep_private();
     let restore = || {
-        let nodes = args.data.iter().map(|dir| target(dir)).collect::<Result<Vec<_>, _>>()?;
+        let nodes = args.data.iter().map(|dir| parse_target(dir)).collect::<Result<Vec<_>, _>>()?;
         let listed = args.cluster.as_deref().map(members_in).transpose().map_err(BackupError::Directories)?;
         let mut options = RestoreOptions::default();
         options.members.extend(listed.unwrap_or_default().into_keys());
@@ -152,7 +152,7 @@ pub(crate) fn restore(args: &RestoreArgs) -> Status {
             revision_notice(revision)
         ))
     };
-    conclude(restore())
+    print_result(restore())
 }
 
 /// Describes where a new cluster's revisions begin, with a warning if they are near or beyond 32 bits.
@@ -168,7 +168,7 @@ pub(super) fn revision_notice(revision: u64) -> String {
 }
 
 /// `ID=DIR`, or a directory that is named after its node.
-fn target(argument: &Path) -> Result<(NodeId, PathBuf), BackupError> {
+fn parse_target(argument: &Path) -> Result<(NodeId, PathBuf), BackupError> {
     let named = argument.to_str().and_then(|text| text.split_once('=')).filter(|(_, dir)| !dir.is_empty());
     match named.and_then(|(id, dir)| Some((id.parse().ok()?, dir.into()))) {
         Some(named) => Ok(named),
@@ -176,7 +176,7 @@ fn target(argument: &Path) -> Result<(NodeId, PathBuf), BackupError> {
     }
 }
 
-fn conclude(done: Result<String, Failure>) -> Status {
+fn print_result(done: Result<String, Failure>) -> Status {
     match done {
         Ok(text) => output::print(&text, ""),
         Err(failure) => {

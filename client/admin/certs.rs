@@ -172,7 +172,7 @@ fn make_authority(args: &AuthorityArgs) -> Result<String, CertsError> {
 /// Issues a node certificate, and returns instructions for the operator.
 fn certify_node(args: &NodeCertArgs) -> Result<String, CertsError> {
     let usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-    let (files, authority, until) = certify(&args.signed, &args.name, args.addresses.clone(), usages)?;
+    let (files, authority, until) = issue(&args.signed, &args.name, args.addresses.clone(), usages)?;
     let (certificate, key) = (files.certificate.display(), files.key.display());
     Ok(format!(
         "{certificate} is a certificate for {}, valid until {until}.\n{key} is its private key: give it to this node \
@@ -188,7 +188,7 @@ fn certify_node(args: &NodeCertArgs) -> Result<String, CertsError> {
 /// Issues a client certificate, and returns instructions for the operator.
 fn certify_client(args: &ClientCertArgs) -> Result<String, CertsError> {
     let ClientCertArgs { name, signed } = args;
-    let (files, authority, until) = certify(signed, name, Vec::new(), vec![ExtendedKeyUsagePurpose::ClientAuth])?;
+    let (files, authority, until) = issue(signed, name, Vec::new(), vec![ExtendedKeyUsagePurpose::ClientAuth])?;
     let (certificate, key, authority) = (files.certificate.display(), files.key.display(), quoted(&authority.path));
     Ok(format!(
         "{certificate} is a certificate for user {name}, valid until {until}.\n{key} is its private key: give it to \
@@ -200,7 +200,7 @@ fn certify_client(args: &ClientCertArgs) -> Result<String, CertsError> {
 }
 
 /// Issues a certificate signed by the CA. Returns its files, the CA and the expiry date.
-fn certify(
+fn issue(
     SignedArgs { days, write }: &SignedArgs,
     name: &str,
     addresses: Vec<String>,
@@ -250,7 +250,7 @@ impl Authority {
         let [path, key_path] = ["pem", "key"].map(|ending| dir.join(format!("{AUTHORITY}.{ending}")));
         let read = |path: &Path| {
             synod_base::text::read_lossy(path)
-                // The parser takes a blank line for the end of headers.
+                // The PEM parser mistakes a blank line for the end of PEM headers.
                 .map(|text| text.split_inclusive('\n').filter(|line| !line.trim().is_empty()).collect::<String>())
                 .map_err(|source| CertsError::NoAuthority { path: path.to_owned(), source })
         };

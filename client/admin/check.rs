@@ -109,11 +109,11 @@ mod tests {
     type Workload = fn(u64) -> [(Op, Answer); 2];
 
     const WORKLOADS: [Workload; 3] = [
-        |number| [(put(number), Answer::Done), (get(), found(number, None))],
-        |number| [(put(number), Answer::Written { version: number + 1 }), (get(), found(number, Some(number + 1)))],
+        |number| [(put(number), Answer::Done), (get(), read_of(number, None))],
+        |number| [(put(number), Answer::Written { version: number + 1 }), (get(), read_of(number, Some(number + 1)))],
         |number| {
             let write = Op::WriteRegister { key: "a".to_owned(), value: number.to_string() };
-            [(write, Answer::Done), (Op::ReadRegister { key: "a".to_owned() }, found(number, None))]
+            [(write, Answer::Done), (Op::ReadRegister { key: "a".to_owned() }, read_of(number, None))]
         },
     ];
 
@@ -125,11 +125,11 @@ mod tests {
         Op::Get { key: "a".to_owned() }
     }
 
-    fn found(number: u64, version: Option<u64>) -> Answer {
+    fn read_of(number: u64, version: Option<u64>) -> Answer {
         Answer::Found { value: number.to_string(), version }
     }
 
-    /// Sequential writes, and one read of the number `stale` after the first `read_at` of them.
+    /// A history of sequential writes, with a read that returns `stale` inserted after the first `read_at` writes.
     fn stale_read(workload: Workload, writes: u64, read_at: u64, stale: u64) -> History {
         let mut operations: Vec<_> = (0..writes).map(|number| workload(number)[0].clone()).collect();
         operations.insert(read_at as usize, workload(stale)[1].clone());
@@ -162,7 +162,7 @@ mod tests {
         let history = stale_read(WORKLOADS[0], 100_000, 100_000, 99_998);
         let report = history::check(&history, Options { budget: 100_001, ..Options::default() }).unwrap();
         let witness = report.witnesses().next().unwrap();
-        assert_eq!(witness.culprit.answer(), Some(&found(99_998, None)));
+        assert_eq!(witness.culprit.answer(), Some(&read_of(99_998, None)));
         assert_eq!(summarize(&history, &report, 100_001).1, Outcome::Invalid);
     }
 }

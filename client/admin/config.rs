@@ -103,7 +103,8 @@ impl FromArgMatches for NodeConfigArgs {
 }
 
 impl ConfigArgs {
-    /// Records each option's value and origin. `program` is the whole command line, `matches` is that of `config`.
+    /// Records each option's value and origin. `program` defines the whole command line, and `matches` holds the parsed
+    /// arguments of `config`.
     pub(crate) fn record_settings(&mut self, program: &Command, matches: &ArgMatches) -> Result<(), String> {
         let options = |name| program.find_subcommand(name).into_iter().flat_map(Command::get_arguments);
         if let (Some(ConfigAction::Serve(node)), Some((_, matches))) = (&mut self.action, matches.subcommand()) {
@@ -180,7 +181,7 @@ fn show(args: &ConfigArgs, console: &mut Console) -> Result<(), ClusterError> {
     });
     let mut settings = Vec::from(running);
     settings.extend(args.settings.iter().cloned());
-    let data = absolute(&args.local.data_dir().announce());
+    let data = absolute(&args.local.data_dir().log_choice());
     for setting in settings.iter_mut().filter(|setting| setting.name == "data") {
         setting.given.iter_mut().for_each(|given| given.value.clone_from(&data));
     }
@@ -221,7 +222,7 @@ fn show(args: &ConfigArgs, console: &mut Console) -> Result<(), ClusterError> {
 fn show_node(args: &NodeConfigArgs, console: &mut Console) -> Result<(), String> {
     let mut settings = args.settings.clone();
     if let Some(node) = &args.node {
-        complete(node, &mut settings)?;
+        add_derived(node, &mut settings)?;
     }
     print(&settings, console);
     let lacks = |name: &str| settings.iter().any(|setting| setting.name == name && setting.given.is_none());
@@ -238,7 +239,7 @@ fn show_node(args: &NodeConfigArgs, console: &mut Console) -> Result<(), String>
 }
 
 /// Adds the values from the cluster file, and the defaults that depend on other settings.
-fn complete(node: &ServeArgs, settings: &mut Vec<Setting>) -> Result<(), String> {
+fn add_derived(node: &ServeArgs, settings: &mut Vec<Setting>) -> Result<(), String> {
     node.check_listen()?;
     let mut listed = node.listed_members()?;
     // An option overrides the file.

@@ -89,7 +89,7 @@ pub(crate) fn run(action: &CredentialsAction) -> Status {
     }
 }
 
-/// A caller as a line of the list. Names of callers may have capital letters, and so may those in rules.
+/// Formats a user as a line of the user list. User names and the names in access rules may contain capital letters.
 fn row((name, role, rules): (String, Role, Rules)) -> String {
     let role = format!("{role:?}").to_lowercase();
     let rules = rules.map_or_else(String::new, |rules| {
@@ -109,7 +109,7 @@ fn try_run(action: &CredentialsAction) -> Result<Status, AccessError> {
             });
             let print = |secret: &str| {
                 let file = file.display();
-                // A pipe without a reader will not do here: the secret stands nowhere else.
+                // A closed pipe is an error here, because this is the only copy of the secret.
                 output::write_strictly(&format!(
                     "{secret}\nAdded {name} to {file}, which stores only a hash of the secret. Nodes read the file at \
                      startup and on SIGHUP; then connect to http://{name}:{secret}@HOST:PORT (https:// with TLS).\n"

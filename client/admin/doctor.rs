@@ -41,7 +41,7 @@ pub(crate) fn run(args: &DoctorArgs) -> ExitCode {
     let cluster = Connection::find_or_local(&args.connection).and_then(|connection| {
         given = connection.addresses()?.unwrap_or_default().to_vec();
         let (calling, _) = connected.insert((connection.calling()?, options_of(&connection)));
-        let processes = if given.len() > 1 { probe::survey(&given, calling) } else { Vec::new() };
+        let processes = if given.len() > 1 { probe::query_all(&given, calling) } else { Vec::new() };
         Cluster::connect(&probe::entry_points(&processes).unwrap_or_else(|| given.clone()), calling)
     });
     if let Err(ClusterError::NoNode(_)) = cluster {
@@ -100,9 +100,9 @@ fn print_repair(console: &mut Console, Repair { now, otherwise }: &Repair) {
         }
         for Step { node, address, command, loses_data } in steps {
             let node = node.map(|node| format!("node {node} at ")).unwrap_or_default();
-            let place = address.as_ref().map(|address| format!("  # on {node}{address}")).unwrap_or_default();
+            let location = address.as_ref().map(|address| format!("  # on {node}{address}")).unwrap_or_default();
             let warning = if *loses_data { "; may lose acknowledged writes" } else { "" };
-            console.tell(format!("  {}", one_line(&format!("{command}{place}{warning}"))));
+            console.tell(format!("  {}", one_line(&format!("{command}{location}{warning}"))));
         }
     }
 }

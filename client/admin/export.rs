@@ -71,7 +71,7 @@ fn export(caller: &mut Caller, prefix: Option<&str>) -> Result<(), Failed> {
     let write: &mut Sink<'_> = &mut |line| {
         out.write_all(&line.to_json()).and_then(|()| out.write_all(b"\n")).map_err(|error| stdout_error(&error))
     };
-    // A user with access rules may have a prefix of the keys, and nothing else.
+    // Access rules may limit a user to a key prefix, and forbid all other data.
     let if_allowed = |what: &str, exported: Result<(), Failed>| match exported {
         Err(failed) if failed.is(FORBIDDEN) => {
             report_left_out(&format!("{what}, because this user may not list them"));

@@ -101,7 +101,7 @@ impl Writer {
                 // After a lost response or a change of leader, some writes fail although the keys have their values.
                 self.put(&batch).or_else(|failed| match failed.status {
                     Status::Refused => self.put_again(&batch),
-                    Status::Unknown => self.put_again(&batch).map_err(in_doubt),
+                    Status::Unknown => self.put_again(&batch).map_err(mark_indefinite),
                     _ => Err(failed),
                 })?;
             }
@@ -122,7 +122,7 @@ impl Writer {
             let options = WriteOptions { ttl_ms: key.ttl_ms, ..WriteOptions::default() };
             calls.push(Call { method_name: "kv.cas", params: (&*key.name, version, &key.value, options) });
         }
-        let answers = call_all(&mut self.caller, &calls).map_err(in_doubt)?;
+        let answers = call_all(&mut self.caller, &calls).map_err(mark_indefinite)?;
         puts.iter().zip(&answers).try_for_each(|(put, answer)| result(&put.key.name, answer).map(drop))
     }
 
@@ -178,7 +178,7 @@ impl Writer {
 }
 
 /// Makes the outcome indefinite if the cluster became unavailable after writes were sent.
-fn in_doubt(failed: Failed) -> Failed {
+fn mark_indefinite(failed: Failed) -> Failed {
     match failed.status {
         Status::Unavailable => Failed::new(Status::Unknown, "outcome unknown: no node responds; repeat the import"),
         _ => failed,

@@ -89,12 +89,12 @@ fn new_cluster(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
              of unknown outcome may count as done, and all locks are released. {}",
             last.counter,
             last.epoch,
-            listed(losses),
+            list_losses(losses),
             revision_notice(*revision)
         )
     };
     if !args.yes {
-        let text = describe(&quietly(|| recover::preview_new_cluster(&args.dir, seal, args.highest))?);
+        let text = describe(&without_logs(|| recover::preview_new_cluster(&args.dir, seal, args.highest))?);
         return Ok((
             format!("{text}Nothing was changed. Stop the other nodes, and on this one only, run: {}\n", command(args)),
             Outcome::DryRun,
@@ -118,7 +118,7 @@ fn new_cluster(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
 fn discard(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     let (dir, seal) = (args.dir.display(), args.seal.as_deref());
     if !args.yes {
-        let id = quietly(|| look(&args.dir, seal))?.id;
+        let id = without_logs(|| look(&args.dir, seal))?.id;
         let text = format!(
             "{dir}: node {id} would copy the state of its peers. Whatever only this node has would be lost, such as its \
              accounts.\nNothing was changed. To discard its state: {}\n",
@@ -126,7 +126,7 @@ fn discard(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
         );
         return Ok((text, Outcome::DryRun));
     }
-    let aside = quietly(|| recover::discard(&args.dir, seal))?;
+    let aside = without_logs(|| recover::discard(&args.dir, seal))?;
     Ok((
         format!(
             "{dir}: the node will wait for peers to copy the state from. If there are none, use its former state in {} as \
@@ -148,7 +148,7 @@ fn new_cluster_hint(args: &RecoverArgs) -> String {
 
 /// The dry run: describes what would be lost.
 fn dry_run(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
-    let Preview { id, losses } = quietly(|| look(&args.dir, args.seal.as_deref()))?;
+    let Preview { id, losses } = without_logs(|| look(&args.dir, args.seal.as_deref()))?;
     let dir = args.dir.display();
     if losses.is_empty() {
         return Ok((
@@ -161,7 +161,7 @@ fn dry_run(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
          recovers automatically.\nOtherwise, forced recovery waits for all members, and continues with the best of what \
          they still have, under a new cluster ID. Revisions and fencing tokens may be issued again. Unless another member \
          has it, this would be lost or incorrect:\n{}{}Nothing was changed. To force recovery: {}\n",
-        listed(&losses),
+        list_losses(&losses),
         new_cluster_hint(args),
         command(args)
     );
@@ -169,7 +169,7 @@ fn dry_run(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
 }
 
 /// Suppresses the store's warnings about corrupt or recreated files: they concern a temporary copy.
-fn quietly<T>(examine: impl FnOnce() -> T) -> T {
+fn without_logs<T>(examine: impl FnOnce() -> T) -> T {
     let level = log::max_level();
     if level == LevelFilter::Warn {
         log::set_max_level(LevelFilter::Error);
@@ -182,7 +182,7 @@ fn quietly<T>(examine: impl FnOnce() -> T) -> T {
 /// Forces the recovery, which abandons the lost state.
 fn recover(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     let plan = Plan::of(&args.dir, args.seal.as_deref())?;
-    let (dir, id, losses) = (args.dir.display(), plan.id(), listed(plan.losses()));
+    let (dir, id, losses) = (args.dir.display(), plan.id(), list_losses(plan.losses()));
     if losses.is_empty() {
         return Ok((
             format!("{dir}: node {id} has no lost state to give up.\n{}", new_cluster_hint(args)),
@@ -199,7 +199,7 @@ fn recover(args: &RecoverArgs) -> Result<(String, Outcome), RecoverError> {
     Ok((text, Outcome::Done))
 }
 
-fn listed(losses: &[String]) -> String {
+fn list_losses(losses: &[String]) -> String {
     losses.iter().map(|loss| format!("  - {loss}\n")).collect()
 }
 

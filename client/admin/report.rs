@@ -54,7 +54,7 @@ type Part = (String, Vec<u8>);
 
 pub(crate) fn run(args: &ReportArgs) -> Status {
     // Read before any node is queried, because an invalid file is a usage error.
-    let given = match given(args) {
+    let given = match user_files(args) {
         Ok(given) => given,
         Err(why) => {
             error!("{why}; no support bundle was written");
@@ -90,36 +90,36 @@ fn cluster_parts(observation: &Observation, findings: &[Finding]) -> Vec<Part> {
         })
     });
     let members = json!({ "written_by": env!("CARGO_PKG_VERSION"), "members": members.collect::<Vec<_>>() });
-    let mut parts = vec![part("findings.txt", lines), part("members.json", format!("{members:#}\n"))];
+    let mut parts = vec![text_file("findings.txt", lines), text_file("members.json", format!("{members:#}\n"))];
     for node in &observation.nodes {
         let Ok(report) = &node.report else { continue };
         let mut status = json!(redact::status(report.status.clone()));
-        // The default value would read as lost state.
+        // The field's default value would wrongly suggest that the node has lost its state.
         if let Some(members) = status.as_object_mut().filter(|_| !report.status.memory.is_reported()) {
             members.remove("memory");
         }
-        parts.push(part(&format!("status-{}.json", node.id), format!("{status:#}\n")));
-        parts.push(part(&format!("metrics-{}.txt", node.id), report.metrics.0.clone()));
+        parts.push(text_file(&format!("status-{}.json", node.id), format!("{status:#}\n")));
+        parts.push(text_file(&format!("metrics-{}.txt", node.id), report.metrics.0.clone()));
     }
     parts
 }
 
 /// The redacted traces and diagnostic logs from the command line.
-fn given(args: &ReportArgs) -> Result<Vec<Part>, String> {
+fn user_files(args: &ReportArgs) -> Result<Vec<Part>, String> {
     let read = |files: &[PathBuf], kind: &str, redact: fn(&str) -> Result<String, String>| {
         let files = files.iter().enumerate().map(|(at, file)| {
             let text =
                 synod_base::text::read_up_to(file, synod_base::text::MAX_DATA_BYTES).map_err(|error| error.to_string());
             let text = text.and_then(|text| redact(&text)).map_err(|why| format!("{}: {why}", file.display()))?;
             // The original file name may be sensitive.
-            Ok(part(&format!("{kind}-{}.jsonl", at + 1), text))
+            Ok(text_file(&format!("{kind}-{}.jsonl", at + 1), text))
         });
         files.collect::<Result<Vec<_>, String>>()
     };
     Ok([read(&args.traces, "trace", redact::trace)?, read(&args.logs, "log", redact::log)?].concat())
 }
 
-fn part(name: &str, text: String) -> Part {
+fn text_file(name: &str, text: String) -> Part {
     (name.to_owned(), text.into_bytes())
 }
 

@@ -36,26 +36,26 @@ const SINGLE_RUN_OPTIONS: [(&str, &[&str]); 11] = [
     ("report", &["trace", "log"]),
     ("restore", &["data", "member", "cluster", "highest"]),
     ("man", &["dir"]),
-    // A backup that may be incomplete.
+    // These options allow an incomplete backup.
     ("backup", &["data", "seal", "replicated-only"]),
 ];
 
 /// Gives each option of the program a variable.
-pub(super) fn of_program(arg: Arg) -> Arg {
+pub(super) fn add_variable(arg: Arg) -> Arg {
     with_variable(arg, "")
 }
 
 /// Gives each option of a subcommand, and of those below it, a variable.
-pub(super) fn of_subcommand(command: Command) -> Command {
+pub(super) fn add_variables(command: Command) -> Command {
     let name = command.get_name().to_owned();
-    of_command(command, &name)
+    add_variables_as(command, &name)
 }
 
-fn of_command(command: Command, subcommand: &str) -> Command {
+fn add_variables_as(command: Command, subcommand: &str) -> Command {
     command.mut_args(|arg| with_variable(arg, subcommand)).mut_subcommands(|below| {
         // `synod config serve` takes the options of `synod serve`.
         let subcommand = if below.get_name() == "serve" { "serve" } else { subcommand };
-        of_command(below, subcommand)
+        add_variables_as(below, subcommand)
     })
 }
 

@@ -101,7 +101,8 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// Receives and counts the reply to the outstanding call, if any. A contender returns the decision.
+    /// Receives and counts the reply to the outstanding call, if any. Returns the chosen value if other clients propose
+    /// in the same instance.
     fn receive(&mut self, window: Window) -> Option<Proposed> {
         let (expected, since) = self.pending.take()?;
         let seen = &mut self.seen[usize::from(expected == Expected::Got)];
@@ -115,7 +116,7 @@ impl<'a> Client<'a> {
         match answer {
             Ok(verdict) => {
                 *seen = true;
-                self.measured.count(verdict, window.holds(now).then(|| now - since));
+                self.measured.count(verdict, window.contains(now).then(|| now - since));
             }
             Err(error) => self.record_failure(&error),
         }
@@ -134,7 +135,7 @@ impl<'a> Client<'a> {
 /// Makes one call outside the measurement.
 pub(super) fn call(caller: &mut Caller<'_>, requests: &mut [Template; 1], expected: Expected) -> io::Result<Verdict> {
     caller.connect(requests)?;
-    // An existing connection has not addressed this request yet.
+    // With an existing connection, the request has no HTTP head yet.
     caller.readdress(requests);
     caller.exchange(&requests[0]).map(|body| expected.check(body, true))
 }

@@ -204,7 +204,7 @@ fn gap_after_loss(
     Ok((successor, meter.longest()))
 }
 
-/// Waits until a node has applied what the others had committed when this began, and may vote.
+/// Waits until the node `late` may vote, and has applied all entries that were committed when the wait began.
 fn wait_until_caught_up(nodes: &Nodes, late: usize, interrupted: &AtomicBool) -> Result<(), Failure> {
     let others = (0..nodes.count()).filter(|&node| node != late);
     let goal = others.filter_map(|node| nodes.status(node)).map(|status| status.committed).max().unwrap_or(0);
@@ -335,7 +335,7 @@ impl Writer {
                 }
                 _ => Failure::Unavailable(format!("write {number} of '{key}': no acknowledgement in {TIMEOUT:?}")),
             })?;
-            meter.acknowledged();
+            meter.record_ack();
             self.acknowledged = number;
         }
         Ok(())
@@ -361,7 +361,7 @@ impl GapMeter {
         u64::try_from(self.base.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    fn acknowledged(&self) {
+    fn record_ack(&self) {
         let now = self.now();
         // Two clients may race here, nanoseconds apart; the gap then saturates to 0.
         let last = self.last.swap(now, Ordering::Relaxed);
@@ -410,7 +410,7 @@ mod tests {
     #[test]
     fn longest_gap_includes_the_current_gap() {
         let meter = GapMeter::new();
-        meter.acknowledged();
+        meter.record_ack();
         meter.restart();
         let first = meter.longest();
         let deadline = Instant::now() + Duration::from_secs(60);
@@ -418,7 +418,7 @@ mod tests {
             assert!(Instant::now() < deadline, "the gap does not grow");
         }
         let grown = meter.longest();
-        meter.acknowledged();
+        meter.record_ack();
         assert!(meter.longest() >= grown);
     }
 }

@@ -55,7 +55,7 @@ pub(super) fn fill(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> 
         (0..count).for_each(|at| requests[0].set(at, ((first + at) % keys) as u64));
         let mut tries = 1..FILL_TRIES;
         // The writes are idempotent, so they can be retried.
-        while let Err(failure) = fill_some(&mut caller, &mut requests, count) {
+        while let Err(failure) = fill_batch(&mut caller, &mut requests, count) {
             tries.next().ok_or(failure)?;
             interrupted.check()?;
             thread::sleep(FILL_PAUSE);
@@ -67,7 +67,7 @@ pub(super) fn fill(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> 
     Ok(())
 }
 
-fn fill_some(caller: &mut Caller<'_>, requests: &mut [Template; 1], count: usize) -> Result<(), Failure> {
+fn fill_batch(caller: &mut Caller<'_>, requests: &mut [Template; 1], count: usize) -> Result<(), Failure> {
     match call(caller, requests, Expected::Many(count)) {
         Ok(Verdict { why: None, .. }) => Ok(()),
         Ok(Verdict { why: Some(why), .. }) => Err(Failure::Refused(format!("cannot write the keys: {why}"))),
@@ -89,7 +89,7 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
         done: (0..clients).map(|_| Count::default()).collect(),
         interrupted,
     };
-    // Contenders share a thread, which sends their proposals together.
+    // Clients that compete for one instance share a thread, which sends their proposals together.
     let each = clients.div_ceil(MAX_THREADS).max(1).next_multiple_of(plan.args.group_size());
     let prepared: Vec<Vec<Client<'_>>> = (0..clients)
         .step_by(each)
@@ -99,7 +99,7 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
         let run = &run;
         let start = prepared.into_iter().map(|clients| {
             let thread = thread::Builder::new().name(format!("client {}", clients[0].number)).stack_size(STACK);
-            thread.spawn_scoped(scope, move || run.serve(clients))
+            thread.spawn_scoped(scope, move || run.run_clients(clients))
         });
         let threads = start.collect::<io::Result<Vec<_>>>().map_err(|error| {
             // Release the started threads, which wait for the others.
@@ -120,7 +120,7 @@ pub(super) fn run(nodes: &Nodes, plan: &Plan<'_>, interrupted: &AtomicBool) -> R
 impl Run<'_> {
     /// Drives several clients on one thread. Each in turn receives its reply and sends again, so that all have a
     /// request outstanding.
-    fn serve(&self, mut clients: Vec<Client<'_>>) -> Result<Vec<Measurements>, Failure> {
+    fn run_clients(&self, mut clients: Vec<Client<'_>>) -> Result<Vec<Measurements>, Failure> {
         for client in &mut clients {
             client.connect();
             self.ready.fetch_add(1, Ordering::Relaxed);

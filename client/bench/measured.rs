@@ -86,7 +86,7 @@ impl Window {
         Self { begin, end: begin + Duration::from_secs_f64(args.seconds) }
     }
 
-    pub(super) fn holds(self, now: Instant) -> bool {
+    pub(super) fn contains(self, now: Instant) -> bool {
         self.begin <= now && now < self.end
     }
 }

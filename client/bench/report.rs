@@ -215,7 +215,7 @@ fn has_delays(args: &FailoverArgs) -> bool {
     args.round_trips != [0]
 }
 
-/// The gaps of some rounds, in milliseconds.
+/// Statistics of the write outages during failovers, in milliseconds.
 struct Gaps {
     all: Vec<f64>,
     median: f64,
@@ -268,7 +268,7 @@ pub(super) fn line(text: impl Display) {
 static UNWRITTEN: AtomicBool = AtomicBool::new(false);
 
 /// The exit status: success becomes [`Status::Unwritten`] if output was lost.
-pub(super) fn ended(status: Status) -> Status {
+pub(super) fn exit_status(status: Status) -> Status {
     if status == Status::Done && UNWRITTEN.load(Ordering::Relaxed) { Status::Unwritten } else { status }
 }
 

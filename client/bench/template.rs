@@ -24,7 +24,7 @@ pub(super) struct Template {
 }
 
 impl Template {
-    /// Encodes a call. It has no head until [`Self::address`].
+    /// Encodes the body of a call. [`Self::address`] adds the HTTP head.
     pub(super) fn new<P: Serialize + ?Sized>(method: &str, params: &P) -> Result<Self, EncodeError> {
         let mut bytes = Vec::new();
         to_call(method, params, &mut bytes)?;
@@ -32,7 +32,7 @@ impl Template {
         Ok(Self { bytes, body: 0, blanks })
     }
 
-    /// Directs the call to a node.
+    /// Writes the HTTP head for a call to the node at `to`.
     pub(super) fn address(&mut self, to: SocketAddr, authorization: Option<&str>) {
         let (host, length) = (format!("Host: {to}"), format!("Content-Length: {}", self.bytes.len() - self.body));
         let authorization = authorization.map(|value| format!("Authorization: {value}"));

@@ -77,7 +77,7 @@ pub(super) fn directory(own: &TestbedArgs) -> Result<TempDir, Failure> {
 }
 
 impl Testbed {
-    /// Starts a cluster for this round trip, which [`Self::delay_links`] applies. Only lab nodes can delay messages.
+    /// Starts a cluster. [`Self::delay_links`] later simulates the round-trip time; only lab nodes can delay messages.
     pub(super) fn start(
         own: &TestbedArgs,
         has_tls: bool,
@@ -97,7 +97,7 @@ impl Testbed {
         let Security { options, authorization, authorities } = security;
         let calling = Calling { authorization, authorities, ..Calling::plain(STATUS_TIMEOUT) };
         let cluster = Cluster::start(&ports, data.path(), mode, &calling, options)?;
-        let nodes = Arc::new(Nodes::of(&cluster, &calling)?);
+        let nodes = Arc::new(Nodes::from_cluster(&cluster, &calling)?);
         Ok(Self { nodes, round_trip: Duration::ZERO, cluster, _data: Some(data) })
     }
 
@@ -105,7 +105,7 @@ impl Testbed {
     pub(super) fn connect(addresses: &[String], calling: &Calling) -> Result<Self, Failure> {
         let calling = Calling { timeout: STATUS_TIMEOUT, ..calling.clone() };
         let cluster = Cluster::connect(addresses, &Calling { timeout: SETUP_TIMEOUT, ..calling.clone() })?;
-        let nodes = Arc::new(Nodes::of(&cluster, &calling)?);
+        let nodes = Arc::new(Nodes::from_cluster(&cluster, &calling)?);
         Ok(Self { nodes, round_trip: Duration::ZERO, cluster, _data: None })
     }
 
@@ -142,7 +142,7 @@ impl Testbed {
 }
 
 impl Nodes {
-    fn of(cluster: &Cluster, calling: &Calling) -> Result<Self, Failure> {
+    fn from_cluster(cluster: &Cluster, calling: &Calling) -> Result<Self, Failure> {
         let node = |(port, member): (Port, &crate::cluster::Member)| {
             let name = if cluster.socket().is_some() { &member.address } else { cluster.route(port, &member.address) };
             let mut found = name.to_socket_addrs().map_err(|error| (name.to_owned(), error))?;
@@ -310,7 +310,7 @@ impl<'a> Caller<'a> {
         Ok(())
     }
 
-    /// Addresses requests to the node that it is connected to; without a connection, [`Self::connect`] will.
+    /// Rewrites the requests' HTTP heads for the connected node. Without a connection, [`Self::connect`] does so later.
     pub(super) fn readdress(&self, requests: &mut [Template]) {
         let address = self.nodes.nodes[self.node].address;
         requests.iter_mut().for_each(|request| request.address(address, self.nodes.calling.authorization.as_deref()));

@@ -97,7 +97,7 @@ fn decode(request: &Template) -> (String, Vec<String>) {
     (call.method().to_owned(), call.params().unwrap())
 }
 
-fn addressed(work: &mut Work) -> &mut Work {
+fn with_heads(work: &mut Work) -> &mut Work {
     work.requests().iter_mut().for_each(|request| request.address(SocketAddr::from(([127, 0, 0, 1], 1)), None));
     work
 }
@@ -107,7 +107,7 @@ fn generated_keys_cover_exactly_the_key_space() {
     let args = args("--keys 5 --value-bytes 10");
     let plan = Plan { args: &args, run: "r".to_owned() };
     let mut work = plan.work(0).unwrap();
-    addressed(&mut work);
+    with_heads(&mut work);
     let mut keys = BTreeSet::new();
     for _ in 0..200 {
         let (request, expected) = work.next();
@@ -135,7 +135,7 @@ fn instances_are_never_used_twice() {
     let mut instances = BTreeSet::new();
     for client in 0..2 {
         let mut work = plan.work(client).unwrap();
-        addressed(&mut work);
+        with_heads(&mut work);
         for _ in 0..10 {
             instances.insert(decode(work.next().0).1[1].clone());
         }
@@ -161,7 +161,7 @@ fn append_workload_deletes_old_files_before_creating_new_ones() {
             }
             most = most.max(files.len());
             work.maintenance_done().unwrap();
-            addressed(&mut work);
+            with_heads(&mut work);
             continue;
         }
         lines += 1;
@@ -214,7 +214,7 @@ fn filler_has_the_requested_length() {
 fn contenders_propose_different_values_in_the_same_instance() {
     let args = args("--workload propose --contenders 2 --value-bytes 2");
     let plan = Plan { args: &args, run: "r".to_owned() };
-    let first = |client| decode(addressed(&mut plan.work(client).unwrap()).next().0).1.join(" ");
+    let first = |client| decode(with_heads(&mut plan.work(client).unwrap()).next().0).1.join(" ");
     assert_eq!([0, 1, 2].map(first), ["ab bench-r-0-00000001", "bc bench-r-0-00000001", "ab bench-r-1-00000001"]);
 }
 
@@ -233,7 +233,7 @@ fn different_chosen_values_count_as_an_error() {
 }
 
 #[test]
-fn impossible_contention_is_refused() {
+fn invalid_contender_count_is_refused() {
     let check = |line: &str| {
         let args = args(&format!("--contenders {line}"));
         Plan { args: &args, run: "r".to_owned() }.check_contenders(3).map_err(|failure| failure.to_string())

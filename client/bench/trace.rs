@@ -22,7 +22,7 @@ const TURNS: [bool; 4] = [true, false, false, true];
 
 const ROUNDS: usize = 12;
 
-/// A slice lasts `--seconds` divided by this.
+/// Each measurement interval (slice) lasts `--seconds` divided by this number.
 const SLICES: f64 = 10.0;
 
 /// The measured tracing overhead.
@@ -80,7 +80,7 @@ pub(super) fn run(testbed: &Testbed, args: &LoadArgs, interrupted: &AtomicBool) 
     for _ in 0..ROUNDS {
         let mut round = [Sum::default(); 2];
         for on in TURNS {
-            switch(testbed, on)?;
+            set_tracing(testbed, on)?;
             let measured = measure(testbed, &slice, &processes, interrupted)?;
             if measured.per_second <= 0.0 {
                 return Ok(Status::Unavailable);
@@ -93,14 +93,14 @@ pub(super) fn run(testbed: &Testbed, args: &LoadArgs, interrupted: &AtomicBool) 
         cpu_ratios.push(with.cpu_per_operation() / without.cpu_per_operation());
         all.iter_mut().zip(round).for_each(|(all, round)| all.add(round));
     }
-    switch(testbed, true)?;
+    set_tracing(testbed, true)?;
     let [without_us, with_us] = all.map(Sum::cpu_per_operation);
     cost.cpu = (without_us > 0.0).then_some(Cpu { with_us, without_us, ratios: cpu_ratios });
     report::trace(args, &slice, &cost);
     Ok(Status::Done)
 }
 
-fn switch(testbed: &Testbed, on: bool) -> Result<(), Failure> {
+fn set_tracing(testbed: &Testbed, on: bool) -> Result<(), Failure> {
     for node in 0..testbed.nodes.count() {
         let answer: Result<Value, _> = testbed.nodes.setup_client(node).call("lab.trace.switch", &(on,));
         answer.map_err(|error| Failure::Refused(format!("{}: {error}", testbed.nodes.port(node))))?;

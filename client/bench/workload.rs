@@ -17,7 +17,7 @@ use super::args::{LoadArgs, Target, Workload};
 use super::failure::Failure;
 use super::template::{BLANK, NUMBERS, Template};
 
-/// The benchmark uses the files' size limit divided by this, so that a cluster in use keeps some space.
+/// The benchmark fills at most 1/N of the total size limit for files, to leave space for the cluster's other users.
 const SHARE_OF_FILES: u64 = 2;
 /// The files per client. The oldest is deleted before another is created.
 const FILES_EACH: u64 = 4;
@@ -140,7 +140,7 @@ impl Plan<'_> {
         Ok(())
     }
 
-    /// Refuses contention that the other options, or a cluster of this many nodes, cannot provide.
+    /// Checks that the requested number of competing proposers fits the other options and a cluster of `nodes` nodes.
     pub(super) fn check_contenders(&self, nodes: usize) -> Result<(), Failure> {
         let Some(contenders) = self.args.contenders else { return Ok(()) };
         let needed = if self.args.workload != Workload::Propose {
@@ -298,10 +298,10 @@ impl Expected {
             return Verdict { done: self.operations(), ..Verdict::default() };
         }
         match self {
-            Self::Wrote => self.one(body, |wrote: &Wrote| wrote.counter > 0),
-            Self::Got => self.one(body, |got: &Got| got.found),
-            Self::Proposed => self.one(body, |_: &Proposed| true),
-            Self::Many(count) => self.many(body, count),
+            Self::Wrote => self.check_one(body, |wrote: &Wrote| wrote.counter > 0),
+            Self::Got => self.check_one(body, |got: &Got| got.found),
+            Self::Proposed => self.check_one(body, |_: &Proposed| true),
+            Self::Many(count) => self.check_many(body, count),
         }
     }
 
@@ -312,7 +312,7 @@ impl Expected {
         }
     }
 
-    fn one<T: DeserializeOwned>(self, body: &[u8], good: impl FnOnce(&T) -> bool) -> Verdict {
+    fn check_one<T: DeserializeOwned>(self, body: &[u8], good: impl FnOnce(&T) -> bool) -> Verdict {
         match from_response(body, &Limits::default()) {
             Ok(Ok(answer)) if good(&answer) => Verdict { done: 1, ..Verdict::default() },
             Ok(Ok(_)) => Verdict::failed(1, "unexpected response".to_owned()),
@@ -321,7 +321,7 @@ impl Expected {
         }
     }
 
-    fn many(self, body: &[u8], count: usize) -> Verdict {
+    fn check_many(self, body: &[u8], count: usize) -> Verdict {
         let results: Vec<Value> = match from_response(body, &Limits::default()) {
             Ok(Ok(results)) => results,
             Ok(Err(fault)) => return Verdict::failed(self.operations(), fault.to_string()),

@@ -47,7 +47,8 @@ impl Caller {
         Ok(Self { failover, fence, interrupted: None })
     }
 
-    /// Makes calls interactive: see [`Wait`]. Forks work in the background, and Ctrl-C does not cancel their calls.
+    /// Gives calls a spinner and lets Ctrl-C cancel them: see [`Wait`]. Callers made by [`Self::fork`] do not inherit
+    /// this.
     pub(crate) fn until(self, interrupted: &Arc<AtomicBool>) -> Self {
         Self { interrupted: Some(interrupted.clone()), ..self }
     }
@@ -57,7 +58,8 @@ impl Caller {
         self.failover.set_endpoints(cluster.endpoints());
     }
 
-    /// Continues with another cluster. Existing forks stay with the former one, so the new one refuses their calls.
+    /// Switches to another cluster. Callers forked earlier still expect the old cluster, so the new one refuses their
+    /// calls.
     pub(crate) fn switch_to(&mut self, cluster: &Cluster) {
         self.failover.detach();
         self.update_endpoints(cluster);
@@ -115,7 +117,7 @@ impl Caller {
     }
 
     /// Like [`Self::write`], with the fencing token, for writes to keys and files.
-    pub(crate) fn guarded<P: Serialize, T: DeserializeOwned>(
+    pub(crate) fn write_fenced<P: Serialize, T: DeserializeOwned>(
         &mut self,
         method: &str,
         params: impl FnOnce(WriteOptions) -> P,
@@ -168,7 +170,7 @@ impl Caller {
             Failure::Final(attempt) | Failure::Unavailable(Some(attempt)) => failed(attempt),
             Failure::Unavailable(None) => unreachable(&self.ports(), effect),
             Failure::InDoubt(attempt) => in_doubt(failed(attempt), &request.unwrap_or_default()),
-            Failure::Replaced { refusal, in_doubt } => replaced(failed(refusal), in_doubt.map(|it| failed(*it))),
+            Failure::Replaced { refusal, in_doubt } => foreign_only(failed(refusal), in_doubt.map(|it| failed(*it))),
             Failure::Interrupted { is_in_doubt } => interrupted(request.as_deref(), is_in_doubt),
         }
     }
@@ -193,7 +195,7 @@ fn unreachable(ports: &[Port], effect: Effect) -> Failed {
     Failed::new(Status::Unavailable, text)
 }
 
-/// The failure of an interrupted call; `doubted` if an attempt may have taken effect.
+/// The failure of an interrupted call. `is_in_doubt` is set if an attempt may have taken effect.
 fn interrupted(request: Option<&str>, is_in_doubt: bool) -> Failed {
     match request {
         Some(request) if is_in_doubt => Failed::new(
@@ -205,9 +207,9 @@ fn interrupted(request: Option<&str>, is_in_doubt: bool) -> Failed {
     }
 }
 
-/// The failure when only nodes of another cluster respond. Their refusal does not resolve an earlier attempt in
-/// `doubt`.
-fn replaced(foreign: Failed, doubt: Option<Failed>) -> Failed {
+/// The failure when only nodes of another cluster respond. If `doubt` holds an earlier attempt with an unknown outcome,
+/// the outcome stays unknown.
+fn foreign_only(foreign: Failed, doubt: Option<Failed>) -> Failed {
     let cause = foreign.text.split("; ").next().unwrap_or_default();
     let what = format!("only another cluster responds ({cause})");
     match doubt {
@@ -244,9 +246,9 @@ mod tests {
     #[test]
     fn indefinite_write_stays_indefinite_when_another_cluster_responds() {
         let failed = |kind: FaultKind| Failed::of(Port::new(1).unwrap(), &CallError::Fault(kind.fault("why")));
-        let definite = replaced(failed(OTHER_CLUSTER), None);
+        let definite = foreign_only(failed(OTHER_CLUSTER), None);
         assert_eq!((definite.status, definite.code), (Status::Refused, Some(OTHER_CLUSTER.code)));
-        let indefinite = replaced(failed(OTHER_CLUSTER), Some(failed(UNKNOWN)));
+        let indefinite = foreign_only(failed(OTHER_CLUSTER), Some(failed(UNKNOWN)));
         assert_eq!((indefinite.status, indefinite.code), (Status::Unknown, Some(UNKNOWN.code)));
     }
 

@@ -104,7 +104,7 @@ fn transport_failure(error: &Error, calling: &Calling) -> (String, &'static str)
         ErrorKind::ConnectionRefused => {
             ("refused the connection".to_owned(), "start the node, or list more nodes (--connect)")
         }
-        // These two are about the file of a Unix socket.
+        // The next two errors concern the file of a Unix socket.
         ErrorKind::NotFound => (
             "does not exist".to_owned(),
             "check the path, and whether the node was started with --listen unix:PATH (--connect)",

@@ -26,7 +26,7 @@ const POLL: Duration = Duration::from_millis(20);
 impl Cluster {
     /// Starts the stored lab that these options name, or else a new one.
     pub(crate) fn start_lab(local: &LocalArgs) -> Result<Self, ClusterError> {
-        let dirs = Directories::read(&local.data_dir().announce());
+        let dirs = Directories::read(&local.data_dir().log_choice());
         let Some(lab) = dirs.lab(local)? else {
             return Self::start(&local.ports(), &dirs.data, Mode::Lab, &Calling::plain(TIMEOUT), Vec::new());
         };
@@ -43,7 +43,8 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// `command` starts the lab without resizing it.
+    /// Adds or removes members until there are `size`. Errors suggest `command`, which starts the lab without resizing
+    /// it.
     fn resize(&mut self, size: usize, dirs: &Directories, lab: &StoredLab, command: &str) -> Result<(), ClusterError> {
         let failure = |why: String, outcome: &str| {
             format!("cannot resize the lab to --nodes {size}: {why}; {outcome}; '{command}' starts it as it is")

@@ -19,16 +19,16 @@ use super::{ClusterError, QUICK_TIMEOUT};
 use crate::connection::LOCAL;
 use crate::port::Port;
 
-/// How many connections test whether an address is a load balancer's. A random choice between two nodes passes for a
-/// single node once in 256 times; the other node then counts as down.
+/// The number of probe connections that detect a load balancer. One that picks randomly between two nodes is mistaken
+/// for a single node with probability 1/256; the other node then counts as down.
 const SAMPLES: usize = 8;
 
-/// The given addresses that differ from every member's own.
+/// The user-supplied addresses that are not in the cluster's member list.
 #[derive(Debug, Default)]
 pub(super) struct Routes {
-    /// Addresses that replace a member's own, because that is unreachable or they are Unix sockets.
+    /// Addresses used instead of a member's listed address: Unix sockets, and routes to otherwise unreachable members.
     pub(super) replacements: BTreeMap<Port, String>,
-    /// The others, each with the node that has responded there.
+    /// The remaining user-supplied addresses, each with the node that responded there.
     pub(super) extra: Vec<(Port, String)>,
 }
 

@@ -34,7 +34,7 @@ pub(super) struct StoredLab {
     pub(super) initial: Vec<Port>,
     /// The acceptors after the last membership change, if there was one; during a handoff also the previous ones.
     pub(super) acceptors: BTreeSet<Port>,
-    /// A node that knows of that change.
+    /// A node that has stored the last membership change.
     pub(super) source: Port,
 }
 

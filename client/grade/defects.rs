@@ -91,7 +91,7 @@ impl<'a> Defect<'a> {
         self.failures[0].1
     }
 
-    /// A run that chooses two values, if the example is not one.
+    /// A failure in which two values are chosen, unless [`Self::example`] already shows one.
     pub(crate) fn disagreement(&self) -> Option<&'a Failure> {
         let found = self.failures.iter().map(|(_, failure)| *failure).filter(|failure| failure.is_disagreement());
         found.min_by_key(|failure| !failure.needs_no_fault).filter(|_| !self.example().is_disagreement())

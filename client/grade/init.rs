@@ -49,7 +49,7 @@ pub(crate) fn run(args: &InitArgs) -> Result<String, Stop> {
     let read = read::infer(&mut recording, &proposal)?;
     let chosen = read::chosen_in_response(&mut recording, &proposal)?;
     let votes = ballots::infer(&mut recording, &proposal)?;
-    let outbid = ballots::outbid(&mut recording, &proposal, &votes.ballot)?;
+    let outbid = ballots::outbid_response(&mut recording, &proposal, &votes.ballot)?;
     let failures = [recording.call_without_peers(&proposal.propose.exchange)?, outbid];
     if recording.is_slow {
         servers += "sleep_scale = 0.01\n";

@@ -40,7 +40,7 @@ fn files<'a>(args: &GradeArgs) -> impl Iterator<Item = (&PathBuf, Format<'a>)> {
     formats.into_iter().filter_map(|(path, format)| Some((path.as_ref()?, format)))
 }
 
-/// Finds a mistyped path before a class is graded, not after.
+/// Checks the report paths in advance, so that a typo is not discovered after a whole class was graded.
 pub(super) fn check_paths(args: &GradeArgs) -> Result<(), String> {
     for (path, _) in files(args) {
         let dir = path.parent().unwrap_or(path);

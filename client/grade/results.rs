@@ -72,11 +72,11 @@ impl Failure {
 /// How a case ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// With a note if only part of the case ran.
+    /// The case passed. The note is set if only part of it ran.
     Passed(Option<String>),
     /// The case cannot run with these servers, for this reason.
     Skipped(String),
-    /// With at least one failure.
+    /// The case failed; the list is never empty.
     Failed(Vec<Failure>),
 }
 
@@ -136,7 +136,7 @@ pub(crate) struct Grade {
 impl Grade {
     /// `None` if the submission could not be graded.
     pub(crate) fn score(&self) -> Option<f64> {
-        let score = sum(self.defects().iter().map(|defect| -defect.cost).chain([self.played()]));
+        let score = sum(self.defects().iter().map(|defect| -defect.cost).chain([self.points_run()]));
         self.stop.is_none().then_some(if score > 0.0 { score } else { 0.0 })
     }
 
@@ -146,7 +146,7 @@ impl Grade {
         self.deductions.iter().for_each(|deductions| deductions.charge(&mut defects, self.possible()));
         // A submission that violates agreement without any fault loses all points, so that no other submission ranks
         // below it.
-        let remaining = sum(defects.iter().map(|defect| -defect.cost).chain([self.played()])).max(0.0);
+        let remaining = sum(defects.iter().map(|defect| -defect.cost).chain([self.points_run()])).max(0.0);
         if let Some(defect) = defects.iter_mut().find(|defect| defect.needs_no_fault() && defect.is_required()) {
             defect.cost = sum([defect.cost, remaining].into_iter());
         }
@@ -154,7 +154,7 @@ impl Grade {
     }
 
     /// The points of the cases that were not skipped.
-    fn played(&self) -> f64 {
+    fn points_run(&self) -> f64 {
         sum(self.cases_with("passed").chain(self.cases_with("failed")).map(|case| case.points))
     }
 

@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cause_is_deducted_once() {
+    fn failures_with_one_cause_are_deducted_once() {
         assert_eq!(score(NEW, &[STUCK; 7]), 90.0);
         assert_eq!(score(NEW, &[SYMPTOM]), 90.0);
         assert_eq!(score(NEW, &[SYMPTOM, UNSAFE, UNSAFE]), 60.0);

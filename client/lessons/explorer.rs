@@ -71,7 +71,7 @@ impl Explorer {
         let is_race = session.choices().iter().filter(|choice| matches!(choice, Choice::Call(..))).count() == 2;
         let path = is_race.then(|| session.find_nearby(Goal::SecondWins)).flatten().filter(|path| path.from < end);
         let mut explorer = Self { notes, ..Self::new(session) };
-        path.into_iter().for_each(|path| explorer.offer(Goal::SecondWins, path));
+        path.into_iter().for_each(|path| explorer.suggest_path(Goal::SecondWins, path));
         Ok(explorer)
     }
 
@@ -79,7 +79,7 @@ impl Explorer {
         self.session.save()
     }
 
-    fn offer(&mut self, goal: Goal, path: Found) {
+    fn suggest_path(&mut self, goal: Goal, path: Found) {
         self.notes.push(format!("To {}, choose this after step {}:", goal.words(), path.from));
         self.path = Some(path);
     }
@@ -126,7 +126,7 @@ impl Explorer {
             Some(path) if path.choices.is_empty() => {
                 self.notes.push("This run has already reached that goal.".to_owned())
             }
-            Some(path) => self.offer(goal, path),
+            Some(path) => self.suggest_path(goal, path),
             None => {
                 let advice = match (goal, self.session.view().mistake) {
                     (Goal::Violation | Goal::TwoValues, None) => "Correct nodes should have none: pick a mistake.",

@@ -33,7 +33,7 @@ pub(crate) struct Chapter {
 pub(crate) struct Scene {
     pub(crate) title: &'static str,
     pub(crate) subject: Subject,
-    /// The exhibit whose mistake the nodes make.
+    /// The museum exhibit whose bug the nodes have in this scene.
     mistake: Option<&'static str>,
     pub(crate) text: &'static str,
     pub(crate) question: &'static str,
@@ -77,7 +77,7 @@ pub(crate) struct Suggestion {
     pub(crate) path: &'static str,
 }
 
-/// A step that has been played.
+/// The state of the simulation after a step, ready to be drawn.
 pub(crate) struct Frame {
     pub(crate) caption: &'static str,
     pub(crate) view: View,
@@ -96,7 +96,7 @@ impl Chapter {
 }
 
 impl Scene {
-    /// The picture for the question, and those that answer it.
+    /// Simulates the scene. Returns the frame shown with the question, and the frames that show the answer.
     pub(crate) fn play(&self) -> Result<(Frame, Vec<Frame>), String> {
         let mistake = self.mistake.map(museum::find).transpose()?;
         let mut session = Session::new(self.subject.setup()?.with_mistake(mistake)?);
@@ -158,7 +158,7 @@ impl Step {
     }
 }
 
-/// Makes choices, and returns the messages that they deliver by name or kind.
+/// Applies explorer actions, and returns the messages that they deliver by name or kind.
 fn choose(session: &mut Session, choices: &str) -> Result<Vec<FlightView>, String> {
     let mut delivered = Vec::new();
     for line in choices.split_terminator("; ") {
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn scenes_end_as_their_lessons_say_and_only_mistakes_break_agreement() {
+    fn scenes_end_as_described_and_only_mutants_violate_agreement() {
         let [paxos, bully, boards] = CHAPTERS.map(|chapter| Vec::from_iter(chapter.scenes.iter().map(ending)));
         let (red, blue) = ("red|red|red", "blue|blue|blue");
         assert_eq!(paxos, [red, blue, "red||blue", red, "||blue", "red||blue", "red||red", "|red|red", blue, "||"]);

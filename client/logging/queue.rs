@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_millis(250);
 pub(super) struct Shared {
     /// The number of queued lines: diagnostic, then audit.
     waiting: [AtomicU64; 2],
-    /// The number of lines dropped since the last report, in the same order.
+    /// The number of lines dropped since the last report: diagnostic, then audit.
     lost: [AtomicU64; 2],
     reopens: AtomicBool,
 }
@@ -47,7 +47,7 @@ impl Shared {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Lost {
     pub(super) lines: u64,
-    /// The audit records among them.
+    /// How many of the dropped lines were audit records.
     pub(super) of_audit: u64,
 }
 
@@ -157,7 +157,7 @@ mod tests {
     type Written = Receiver<(String, bool)>;
 
     /// A queue whose writer blocks until the sender is gone, and the lines that it has written.
-    fn blocked() -> (Queue, Arc<Shared>, Sender<()>, Written) {
+    fn blocked_queue() -> (Queue, Arc<Shared>, Sender<()>, Written) {
         let (go, gate) = channel::<()>();
         let (sender, written) = channel();
         let write = move |line: &[u8], reopens| {
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn blocked_writer_drops_diagnostic_lines_but_keeps_audit_records() {
-        let (mut queue, shared, go, written) = blocked();
+        let (mut queue, shared, go, written) = blocked_queue();
         let mut audit = queue.for_audit();
         (0..CAPACITY + 10).for_each(|number| queue.write_all(number.to_string().as_bytes()).unwrap());
         (0..CAPACITY + 10).for_each(|number| audit.write_all(format!("audit {number}").as_bytes()).unwrap());
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn audit_queue_is_bounded_and_reports_dropped_records() {
-        let (queue, shared, go, written) = blocked();
+        let (queue, shared, go, written) = blocked_queue();
         let mut audit = queue.for_audit();
         (0..AUDIT_CAPACITY + 7).for_each(|_| audit.write_all(b"x").unwrap());
         drop(go);

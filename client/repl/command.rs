@@ -157,7 +157,7 @@ impl Typed<'_> {
 pub(crate) struct Command {
     spelling: String,
     pub(crate) work: Work,
-    /// Whether it becomes the subject of `diagram` and `explain`.
+    /// Whether `diagram` and `explain` describe this command once it has run.
     pub(crate) begins_a_run: bool,
     /// Whether it requires running nodes.
     pub(crate) needs_nodes: bool,
@@ -238,7 +238,7 @@ impl Command {
         Self { needs_nodes, ..self }
     }
 
-    /// Makes the command the subject of `diagram` and `explain`.
+    /// Marks the command as one that `diagram` and `explain` describe once it has run.
     pub(crate) fn beginning_a_run(self) -> Self {
         Self { begins_a_run: true, ..self }
     }

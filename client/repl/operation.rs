@@ -25,7 +25,7 @@ pub(crate) struct Origin {
     name: String,
     subject: Subject,
     began: Instant,
-    /// Whether the nodes' traces were marked when it began.
+    /// Whether the position of each node's trace was recorded when the command began.
     is_marked: bool,
     /// The command's own explanation and events, if it knows more than the nodes record.
     report: Option<(Vec<String>, Option<Trace>)>,
@@ -62,7 +62,7 @@ impl Lab {
     /// Makes a command the last operation, if it is one.
     pub(super) fn begin_operation(&mut self, command: &Command) {
         let Some(subject) = subject(command) else { return };
-        // Marking calls every node, and a read of a remote cluster must not wait for the slowest.
+        // Recording the trace positions calls every node, and a read of a remote cluster must not wait for the slowest.
         let is_marked = subject != Subject::Read || self.cluster.is_own();
         if is_marked {
             self.begin_run();
@@ -78,7 +78,7 @@ impl Lab {
         }
     }
 
-    /// Right after a fault, this waits for the election.
+    /// The last operation. Right after a fault, this first waits for the resulting election.
     pub(crate) fn last_operation(&self) -> Result<Operation, Failed> {
         let (began, cache) = (Instant::now(), &self.trace_cache);
         let origin = cache.origin.as_ref();
@@ -101,7 +101,7 @@ impl Lab {
             let own = origin
                 .filter(|origin| cache.race.is_none() && requested.is_none_or(|seen| origin.subject.appears_as(seen)));
             let subject = own.map(|own| own.subject).or_else(|| origin.and(requested)).or_else(|| Subject::last(&run));
-            let whole = self.fetch_all(cache.ended.clone(), Self::recent)?;
+            let whole = self.fetch_all(cache.ended.clone(), Self::recent_start)?;
             let may_follow = own.is_some_and(|own| own.began.elapsed() < ELECTION_TIMEOUT) && !has_election(&run);
             // The election may also have ended between the two fetches.
             let is_open = || may_follow || is_electing(&whole) || has_election(&run) != has_election(&self.run_trace());

@@ -137,7 +137,7 @@ pub(crate) fn run(
         Source::Command(_) if session.is_interrupted() => Status::INTERRUPTED,
         Source::Command(command) => {
             let failure = session.command(&command).failure();
-            // A program that handles Ctrl-C and succeeds decides the exit code, too.
+            // If the child program handles Ctrl-C and succeeds, the shell succeeds too.
             let has_succeeded = command.runs_program && failure.is_none() && session.executor.ended_by().is_none();
             if session.is_interrupted() && !has_succeeded {
                 return session.status_after_signal(failure, failure);
@@ -185,7 +185,7 @@ impl Session<'_> {
     /// Runs one line. `location` is the script and the line in it.
     fn line(&mut self, line: &str, location: Option<(&str, usize)>) -> Step {
         if line.len() > MAX_LINE {
-            return self.usage(too_long(), location);
+            return self.reject(too_long(), location);
         }
         match location {
             Some(_) if line.len() > MAX_HISTORY_LINE => {
@@ -202,7 +202,7 @@ impl Session<'_> {
                 }
                 self.command(&command)
             }
-            Err(error) => self.usage(error, location),
+            Err(error) => self.reject(error, location),
         }
     }
 
@@ -210,7 +210,7 @@ impl Session<'_> {
         let (text, status) = match &command.work {
             Work::Lab(_) => {
                 let status = self.executor.run(command);
-                return self.ran(status);
+                return self.step_after(status);
             }
             Work::Leave => return Step::Leave,
             Work::Say(text) => (text.clone(), Status::Done),
@@ -219,14 +219,14 @@ impl Session<'_> {
             Work::Sleep(duration) => (String::new(), self.sleep(*duration)),
         };
         let status = self.executor.conclude(command, &text, status);
-        self.ran(status)
+        self.step_after(status)
     }
 
-    fn ran(&self, status: Status) -> Step {
+    fn step_after(&self, status: Status) -> Step {
         if self.executor.is_reader_gone() { Step::Leave } else { Step::Ran(Some(status)) }
     }
 
-    fn usage(&mut self, error: UsageError, location: Option<(&str, usize)>) -> Step {
+    fn reject(&mut self, error: UsageError, location: Option<(&str, usize)>) -> Step {
         let error = match location {
             Some((source, line)) => error.at(source, line),
             None => error,

@@ -36,7 +36,7 @@ pub(crate) struct TraceCache {
     pub(super) ended_mark: usize,
     /// The trace of the last run, if that was a race.
     pub(super) race: Option<Trace>,
-    /// Whether the marks were moved to the end of that race.
+    /// Whether `marks` was advanced to the end of the cached race.
     has_race_ended: bool,
     pub(super) origin: Option<Origin>,
     /// Whether every race is drawn.
@@ -85,7 +85,7 @@ impl Lab {
 
     /// Caches the events of a node that is about to be killed.
     pub(crate) fn cache_trace(&mut self, port: Port) {
-        let Some(mut part) = self.fetch(port, self.recent(port)) else { return };
+        let Some(mut part) = self.fetch(port, self.recent_start(port)) else { return };
         // Earlier events are kept too: without a node's votes, an earlier decision cannot be explained.
         let start = part.rows.partition_point(|row| row.seq < self.mark(port));
         let of_run = Part { rows: part.rows.split_off(start), ..part };
@@ -120,7 +120,7 @@ impl Lab {
     }
 
     /// A sequence number well before the last run, but close enough that one fetch still reaches the run.
-    pub(super) fn recent(&self, port: Port) -> u64 {
+    pub(super) fn recent_start(&self, port: Port) -> u64 {
         self.mark(port).saturating_sub(MAX_FETCHED as u64 / 2)
     }
 
@@ -141,7 +141,7 @@ impl Lab {
         self.fetch_all(self.trace_cache.ended[self.trace_cache.ended_mark..].to_vec(), Self::mark)
     }
 
-    /// The events since the marks, if any.
+    /// The events since the start of the last run, if any.
     pub(super) fn run_trace(&self) -> Trace {
         self.fetch_run().unwrap_or_else(|_| self.empty_trace())
     }
@@ -162,14 +162,15 @@ impl Lab {
         if let Some(race) = self.trace_cache.race.as_ref().filter(|_| !is_superseded()) {
             return Ok(race.clone());
         }
-        // A page or another shell may have played it. A write or an election since then has saved something else.
+        // A web page or another shell may have run a race. A later write or election replaces its saved trace.
         let trace = fetch(self)?;
         let last = trace.events.iter().rfind(|event| matches!(event.kind, Kind::Save | Kind::Crash | Kind::Start));
         let race = last.filter(|event| event.about.instance.is_some()).and_then(|_| race::trace_in(&trace));
         Ok(race.unwrap_or(trace))
     }
 
-    /// The scenario that a page or another shell has played since the marks, unless an operation has followed it.
+    /// The trace of a scenario that a web page or another shell ran after the last run began, unless an operation
+    /// followed it.
     pub(super) fn foreign_scenario(&self) -> Option<Trace> {
         let responses = self.ask_all(|member| {
             let last = || member.quick.call::<_, LastScenario>("lab.replay", &()).ok();

@@ -10,7 +10,7 @@ use std::time::Duration;
 use log::warn;
 
 /// Sends a message such as `READY=1`, if a service manager waits for one.
-pub(crate) fn tell(message: &str) {
+pub(crate) fn send_state(message: &str) {
     let Some(name) = env::var_os("NOTIFY_SOCKET").filter(|name| !name.is_empty()) else { return };
     if let Err(error) = send(&name, message) {
         warn!("cannot send {message} to the service manager: {}: {error}", name.display());

@@ -73,7 +73,7 @@ pub(super) fn run(
         error!("{early}");
     }
     // Readiness does not wait for a leader, which would depend on other nodes starting.
-    notify::tell("READY=1");
+    notify::send_state("READY=1");
     let (data, mut disk, mut expiries) = (super::data_of(args), DiskWatch::new(), RateLimiter::new(DAY));
     while !node.has_ended() {
         if let Some(seconds) = certified.map(ServerCertificate::expires_in)
@@ -105,7 +105,7 @@ pub(super) fn run(
             Err(RecvTimeoutError::Disconnected) => break,
         }
     }
-    notify::tell("STOPPING=1");
+    notify::send_state("STOPPING=1");
     node.stop()?;
     info!("node {id} has stopped");
     Ok(())

@@ -126,7 +126,7 @@ fn has_fault_options(sim: &SimArgs) -> bool {
 
 /// Parses a branch, whose time may have a unit.
 fn to_branch(text: &str) -> Result<Branch, &'static str> {
-    let in_ms = |(time, seed)| Some(format!("{}:{seed}", duration::whole(time, Duration::from_millis(1))?));
+    let in_ms = |(time, seed)| Some(format!("{}:{seed}", duration::whole_units(time, Duration::from_millis(1))?));
     text.split_once(':').and_then(in_ms).as_deref().unwrap_or(text).parse()
 }
 

@@ -53,7 +53,7 @@ pub(super) fn run(nodes: u32, seed: u64, out: &mut impl Write) -> io::Result<Sta
     let memory =
         Source::NATIVE.peak_resident_kib().map_or_else(String::new, |kib| format!(", peak {} MiB", kib / 1024));
     writeln!(out, "{delivered} messages, {seconds:.1} s{memory}")?;
-    let missed: Vec<String> = figures.iter().flat_map(missed).collect();
+    let missed: Vec<String> = figures.iter().flat_map(missed_goals).collect();
     for line in &missed {
         writeln!(out, "MISSED: {line}")?;
     }
@@ -72,7 +72,7 @@ fn half_of_log(nodes: u32) -> f64 {
     0.5 * f64::from(nodes).log2()
 }
 
-fn missed(figures: &Figures) -> Vec<String> {
+fn missed_goals(figures: &Figures) -> Vec<String> {
     let Figures { nodes, misplaced, chord, churn, .. } = figures;
     let mut missed = Vec::new();
     if *misplaced > 0 {

@@ -28,7 +28,7 @@ pub(crate) struct Observation {
     pub(crate) cluster_id: Option<String>,
     /// The nodes of any cluster that respond at the members' addresses or at the given ones.
     pub(crate) processes: Vec<Process>,
-    /// The given addresses that are no member's, and do not respond.
+    /// The user-supplied addresses that belong to no member and do not respond.
     pub(crate) silent: Vec<String>,
 }
 
@@ -48,7 +48,8 @@ impl Process {
 }
 
 impl Observation {
-    /// An intact node without an ID has bootstrapped another cluster, unless its release has no IDs.
+    /// Whether a node belongs to another cluster. An intact node without a cluster ID has bootstrapped its own, unless
+    /// its release predates cluster IDs.
     fn is_foreign(&self, Process { status, .. }: &Process) -> bool {
         let has_bootstrapped = status.memory.whole
             && !status.initial_members.is_empty()
@@ -63,7 +64,7 @@ impl Observation {
         self.processes.iter().filter(|process| self.is_foreign(process))
     }
 
-    /// The processes of this cluster, and those that have none yet.
+    /// The running nodes that belong to this cluster, or to no cluster yet.
     pub(super) fn own(&self) -> impl Iterator<Item = &Process> {
         self.processes.iter().filter(|process| !self.is_foreign(process))
     }
@@ -91,7 +92,7 @@ impl Observation {
 }
 
 /// Queries these addresses concurrently, whichever cluster they belong to.
-pub(super) fn survey(addresses: &[String], calling: &Calling) -> Vec<Process> {
+pub(super) fn query_all(addresses: &[String], calling: &Calling) -> Vec<Process> {
     let calling = Calling { timeout: QUICK_TIMEOUT, ..calling.clone() };
     let query = |address: &String| {
         let status = Client::calling(address, &calling).call("status", &(Instance::default(),)).ok()?;
@@ -106,8 +107,8 @@ pub(super) fn survey(addresses: &[String], calling: &Calling) -> Vec<Process> {
     })
 }
 
-/// The node whose cluster is examined: preferably one with data and an ID, then one that works on several nodes, then the one
-/// with the highest revision.
+/// Selects the node whose cluster is examined. It prefers a node with data and a cluster ID, then one of a multi-node
+/// cluster, then the highest revision.
 pub(super) fn reference(processes: &[Process]) -> Option<&Process> {
     processes.iter().rev().max_by_key(|process| {
         process.status.log.as_ref().map(|log| {
@@ -176,7 +177,7 @@ pub(crate) struct Metrics(pub(crate) String);
 
 impl Metrics {
     /// The value of a sample: a name, with its labels if it has any.
-    pub(crate) fn of(&self, sample: &str) -> Option<f64> {
+    pub(crate) fn get(&self, sample: &str) -> Option<f64> {
         self.0.lines().find_map(|line| line.strip_prefix(sample)?.strip_prefix(' ')?.parse().ok())
     }
 }
@@ -213,7 +214,7 @@ pub(super) fn add_other_processes(observation: &mut Observation, given: &[String
     let is_other = |address: &&String| observation.nodes.iter().all(|node| node.address != **address);
     let foreign = observation.nodes.iter().filter(|node| node.is_foreign).map(|node| &node.address);
     observation.silent = given.iter().filter(is_other).chain(foreign).cloned().collect();
-    for process in survey(&observation.silent, calling) {
+    for process in query_all(&observation.silent, calling) {
         observation.silent.retain(|address| *address != process.address);
         // One node may have several addresses.
         let identity = |status: &NodeStatus| (status.node, status.address.clone(), status.cluster_id.clone());
@@ -237,14 +238,14 @@ fn query(member: &Member) -> Result<NodeReport, CallError> {
     let status: NodeStatus = member.quick.call("status", &(Instance::default(),))?;
     let took = asked.elapsed();
     let metrics = metrics(member);
-    let clock = clock(&status, &metrics, wall, took);
+    let clock = clock_offset(&status, &metrics, wall, took);
     Ok(NodeReport { status, version: version.synod, metrics, before: Metrics::default(), clock })
 }
 
 /// Estimates the clock offset from the node's start time and uptime. `wall` is the local time of the request, and
 /// `took` its round trip.
-fn clock(status: &NodeStatus, metrics: &Metrics, wall: SystemTime, took: Duration) -> Option<Clock> {
-    let theirs = metrics.of("process_start_time_seconds")? + status.uptime_ms as f64 / 1000.0;
+fn clock_offset(status: &NodeStatus, metrics: &Metrics, wall: SystemTime, took: Duration) -> Option<Clock> {
+    let theirs = metrics.get("process_start_time_seconds")? + status.uptime_ms as f64 / 1000.0;
     let margin = took.as_secs_f64() / 2.0;
     let ours = wall.duration_since(UNIX_EPOCH).ok()?.as_secs_f64() + margin;
     Some(Clock { ahead: theirs - ours, margin })

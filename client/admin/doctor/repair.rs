@@ -13,7 +13,7 @@ use super::rules::lab_nodes;
 
 const DIVERGED: [&str; 2] = [Problem::LOG_DIVERGED, Problem::INSTANCES_DIVERGED];
 
-/// One command.
+/// One command of a repair.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Step {
     /// The node on whose machine it must run, if that matters and the node is known.
@@ -37,11 +37,11 @@ impl Step {
 pub(crate) struct Repair {
     /// The commands to run first.
     pub(crate) now: Vec<Step>,
-    /// The fallback, if those do not help because a machine is permanently lost.
+    /// The commands to run if `now` does not help because a machine is permanently lost.
     pub(crate) otherwise: Vec<Step>,
 }
 
-/// `options` are those with which this program has connected, without `--connect`.
+/// Plans the repair. `options` are this program's connection options, without `--connect`.
 pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     let Repair { mut now, mut otherwise } = Repair::default();
     let members: Vec<&Process> = observation.own().filter(|process| observation.is_member(process)).collect();
@@ -55,7 +55,7 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     let overlapping = observation.foreign().filter(|process| observation.overlaps_with(process));
     let (rivals, empty): (Vec<_>, Vec<_>) = overlapping.partition(|process| process.has_data());
     now.extend(empty.iter().flat_map(|process| recover(process, " --discard", process.status.cluster_id.is_some())));
-    let diverged = diverged(observation, &members);
+    let diverged = diverged_nodes(observation, &members);
     now.extend(diverged.iter().flat_map(|process| recover(process, " --discard", true)));
 
     now.extend(lab_nodes(observation).map(|it| Step::service("restart", Some(it.status.node.number()), &it.address)));
@@ -104,12 +104,12 @@ pub(crate) fn plan(observation: &Observation, options: &str) -> Repair {
     let is_stuck = leader.is_none_or(|leader| leader.status.handoff)
         || !can_readmit
         || 2 * observation.nodes.iter().filter(is_down).count() >= observation.nodes.len()
-        || diverged.is_empty() && reports(observation, &DIVERGED);
+        || diverged.is_empty() && has_problem(observation, &DIVERGED);
     if is_stuck && observation.nodes.iter().all(|node| !node.is_closed) {
         otherwise = new_cluster(observation, &diverged);
     }
     if !rivals.is_empty() {
-        otherwise = in_phases(rivals.iter().map(|process| recover(process, " --discard", true)));
+        otherwise = order_by_phase(rivals.iter().map(|process| recover(process, " --discard", true)));
     }
     Repair { now, otherwise }
 }
@@ -120,12 +120,12 @@ fn peers_of(status: &Status, names: &[&str]) -> Vec<u32> {
     problems.flat_map(|problem| &problem.peers).map(|peer| peer.number()).collect()
 }
 
-fn reports(observation: &Observation, names: &[&str]) -> bool {
+fn has_problem(observation: &Observation, names: &[&str]) -> bool {
     observation.own().any(|process| !peers_of(&process.status, names).is_empty())
 }
 
 /// The nodes that disagree with a majority of the members.
-fn diverged<'a>(observation: &'a Observation, members: &[&Process]) -> Vec<&'a Process> {
+fn diverged_nodes<'a>(observation: &'a Observation, members: &[&Process]) -> Vec<&'a Process> {
     let names = |one: &Process, other: &Process| peers_of(&one.status, &DIVERGED).contains(&other.status.node.number());
     let is_outvoted = |process: &&Process| {
         let against: Vec<_> = members
@@ -155,13 +155,13 @@ fn new_cluster(observation: &Observation, diverged: &[&Process]) -> Vec<Step> {
     let has_data = |process: &&Process| process.status.log.as_ref().is_some_and(|log| log.length > 0);
     let Some(best) = observation.own().filter(has_data).max_by_key(rank) else { return Vec::new() };
     let others = observation.own().filter(|process| process.address != best.address);
-    in_phases(
+    order_by_phase(
         [recover(best, " --new-cluster", true)].into_iter().chain(others.map(|it| recover(it, " --discard", true))),
     )
 }
 
-/// All nodes stop first, or an emptied one would rejoin its former cluster.
-fn in_phases(each: impl Iterator<Item = [Step; 3]>) -> Vec<Step> {
+/// Orders the nodes' steps phase by phase. All nodes must stop first, or a wiped node would rejoin its former cluster.
+fn order_by_phase(each: impl Iterator<Item = [Step; 3]>) -> Vec<Step> {
     let each: Vec<[Step; 3]> = each.collect();
     (0..3).flat_map(|phase| each.iter().map(move |steps| steps[phase].clone())).collect()
 }

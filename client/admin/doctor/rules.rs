@@ -208,7 +208,7 @@ pub(crate) const RULES: [Rule; 30] = [
         name: "closed",
         severity: Severity::Warning,
         meaning: "a member is running but was not examined, because it rejects this client",
-        check: closed,
+        check: inaccessible,
         advice: "use --tls-ca if it requires TLS, and --user if it requires authentication",
     },
     Rule {
@@ -252,7 +252,7 @@ pub(crate) const RULES: [Rule; 30] = [
         meaning: "a node cannot write its decided files or its journal",
         check: |observation| {
             each(observation, |report| {
-                (report.metrics.of("synod_paxos_files_paused")? > 0.0)
+                (report.metrics.get("synod_paxos_files_paused")? > 0.0)
                     .then(|| "has stopped writing decided files".to_owned())
             })
         },
@@ -362,17 +362,17 @@ fn cut_off(observation: &Observation) -> Vec<String> {
 }
 
 /// The members without a report, with the reason. `is_closed` selects those that are running but reject this client.
-fn silent(observation: &Observation, is_closed: bool) -> impl Iterator<Item = (&Node, &String)> {
+fn unreported(observation: &Observation, is_closed: bool) -> impl Iterator<Item = (&Node, &String)> {
     let silent = observation.nodes.iter().filter(move |node| node.is_closed == is_closed && !node.is_foreign);
     silent.filter_map(|node| Some((node, node.report.as_ref().err()?)))
 }
 
 fn unreachable(observation: &Observation) -> Vec<String> {
-    silent(observation, false).map(|(node, why)| format!("member {} is unreachable: {why}", node.id)).collect()
+    unreported(observation, false).map(|(node, why)| format!("member {} is unreachable: {why}", node.id)).collect()
 }
 
-fn closed(observation: &Observation) -> Vec<String> {
-    silent(observation, true).map(|(node, why)| format!("member {} was not examined: {why}", node.id)).collect()
+fn inaccessible(observation: &Observation) -> Vec<String> {
+    unreported(observation, true).map(|(node, why)| format!("member {} was not examined: {why}", node.id)).collect()
 }
 
 fn other_cluster(observation: &Observation) -> Vec<String> {
@@ -483,7 +483,7 @@ fn lost_state(report: &NodeReport) -> Option<String> {
 
 /// A node lags if it has not applied what another node had committed at the first sample.
 fn lag(observation: &Observation) -> Vec<String> {
-    let committed = |report: &NodeReport| report.before.of("synod_server_proposals_committed_total");
+    let committed = |report: &NodeReport| report.before.get("synod_server_proposals_committed_total");
     let intact = reachable(observation).filter(|(_, report)| report.status.log.as_ref().is_some_and(|log| log.votes));
     let newest = intact.filter_map(|(_, report)| committed(report)).fold(0.0, f64::max) as u64;
     let behind = logs(observation).filter(|(_, log)| log.applied < newest && (log.votes || log.learner));
@@ -495,9 +495,9 @@ fn lag(observation: &Observation) -> Vec<String> {
 }
 
 fn disk_low(metrics: &Metrics) -> Option<String> {
-    let (free, size) = (metrics.of("synod_disk_free_bytes")?, metrics.of("synod_disk_size_bytes")?);
+    let (free, size) = (metrics.get("synod_disk_free_bytes")?, metrics.get("synod_disk_size_bytes")?);
     let space = FreeSpace { free: free as u64, size: size as u64 };
-    let inodes = metrics.of("synod_disk_free_inodes").zip(metrics.of("synod_disk_inodes"));
+    let inodes = metrics.get("synod_disk_free_inodes").zip(metrics.get("synod_disk_inodes"));
     let inodes =
         inodes.filter(|(free, all)| *free < all / 10.0).map(|(free, all)| format!("{free} of {all} inodes free"));
     space.alarm().or(inodes).map(|alarm| format!("has {alarm}"))
@@ -505,12 +505,12 @@ fn disk_low(metrics: &Metrics) -> Option<String> {
 
 fn slow_syncs(metrics: &Metrics) -> Option<String> {
     let name = "synod_disk_wal_fsync_duration_seconds";
-    let all = metrics.of(&format!("{name}_count"))?;
-    let slow = all - metrics.of(&format!("{name}_bucket{{le=\"{SLOW_SYNC}\"}}"))?;
+    let all = metrics.get(&format!("{name}_count"))?;
+    let slow = all - metrics.get(&format!("{name}_bucket{{le=\"{SLOW_SYNC}\"}}"))?;
     (slow > all * MAX_SLOW_FRACTION).then(|| format!("took more than {SLOW_SYNC} s for {slow} of {all} fsyncs"))
 }
 
-/// All nodes keep the same keys, so the one that has applied most is enough.
+/// Checks the usage of the limits. Keys are replicated, so only the node with the highest applied index is checked.
 fn limits(observation: &Observation) -> Vec<String> {
     let newest = logs(observation).max_by_key(|(_, log)| log.applied);
     newest.and_then(|(_, log)| log.kv.nearly_full()).into_iter().collect()
@@ -527,7 +527,7 @@ fn instances(observation: &Observation) -> Vec<String> {
     ]
     .map(|(metric, what)| {
         each(observation, |report| {
-            let (used, limit) = (report.metrics.of(metric)?, report.metrics.of(&format!("{metric}_limit"))?);
+            let (used, limit) = (report.metrics.get(metric)?, report.metrics.get(&format!("{metric}_limit"))?);
             InstanceUsage { used: used as u64, limit: limit as u64 }.nearly_full()?;
             Some(format!("has {used} of {limit} {what}"))
         })
@@ -543,7 +543,7 @@ fn refused_calls(report: &NodeReport) -> Option<String> {
     let total = |metrics: &Metrics| {
         ["busy", "put_off", "wrong_secrets"]
             .iter()
-            .filter_map(|name| metrics.of(&format!("synod_access_{name}_total")))
+            .filter_map(|name| metrics.get(&format!("synod_access_{name}_total")))
             .sum::<f64>()
     };
     let refused = total(&report.metrics);

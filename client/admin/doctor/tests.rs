@@ -55,7 +55,7 @@ fn add_problem(observation: &mut Observation, name: &str) {
 }
 
 #[test]
-fn the_repair_discards_only_the_minority_and_spares_unrelated_clusters() {
+fn repair_wipes_only_the_minority_and_ignores_unrelated_clusters() {
     let mut observation = healthy();
     observation.processes.push(process(9));
     observation.processes[3].status.cluster_id = Some("other".to_owned());
@@ -134,7 +134,7 @@ fn log(observation: &mut Observation, node: usize) -> &mut StrongStatus {
     report(observation, node).status.log.as_mut().unwrap()
 }
 
-fn with(metrics: &mut Metrics, sample: &str, value: u64) {
+fn set(metrics: &mut Metrics, sample: &str, value: u64) {
     let old = metrics.0.lines().find(|line| line.starts_with(sample)).unwrap().to_owned();
     metrics.0 = metrics.0.replace(&old, &format!("{sample} {value}"));
 }
@@ -229,33 +229,33 @@ const CASES: &[Case] = &[
         "node 3 is 6 entries behind",
     ),
     (
-        |observation| with(&mut report(observation, 0).metrics, "synod_disk_free_bytes", 9_000_000_000),
+        |observation| set(&mut report(observation, 0).metrics, "synod_disk_free_bytes", 9_000_000_000),
         &["disk_low"],
         "9.0 GB of 100.0 GB free on its disk",
     ),
     (
-        |observation| with(&mut report(observation, 0).metrics, "synod_disk_free_inodes", 99),
+        |observation| set(&mut report(observation, 0).metrics, "synod_disk_free_inodes", 99),
         &["disk_low"],
         "99 of 1000 inodes free",
     ),
     (
-        |observation| with(&mut report(observation, 0).metrics, "synod_paxos_files_paused", 1),
+        |observation| set(&mut report(observation, 0).metrics, "synod_paxos_files_paused", 1),
         &["files_paused"],
         "stopped writing decided files",
     ),
     (
-        |observation| with(&mut report(observation, 0).metrics, "synod_paxos_pinned_instances", 80),
+        |observation| set(&mut report(observation, 0).metrics, "synod_paxos_pinned_instances", 80),
         &["instances"],
         "80 of 100 instances that must stay in memory",
     ),
     (
-        |observation| with(&mut report(observation, 0).metrics, "synod_paxos_retired_prefixes", 4000),
+        |observation| set(&mut report(observation, 0).metrics, "synod_paxos_retired_prefixes", 4000),
         &["instances"],
         "4000 of 4096 retired prefixes",
     ),
     (
         |observation| {
-            with(&mut report(observation, 0).metrics, "synod_disk_wal_fsync_duration_seconds_bucket{le=\"0.256\"}", 980)
+            set(&mut report(observation, 0).metrics, "synod_disk_wal_fsync_duration_seconds_bucket{le=\"0.256\"}", 980)
         },
         &["slow_syncs"],
         "more than 0.256 s for 20 of 1000 fsyncs",
@@ -276,13 +276,13 @@ const CASES: &[Case] = &[
         "expires in 3 days",
     ),
     (
-        |observation| with(&mut report(observation, 0).metrics, "synod_access_wrong_secrets_total", 6),
+        |observation| set(&mut report(observation, 0).metrics, "synod_access_wrong_secrets_total", 6),
         &["refused_calls"],
         "rejected 6 requests during authentication, 1 of them in the last second",
     ),
     (
         |observation| {
-            with(&mut report(observation, 0).metrics, "synod_access_busy_total", 400);
+            set(&mut report(observation, 0).metrics, "synod_access_busy_total", 400);
             report(observation, 0).before = report(observation, 0).metrics.clone();
         },
         &["refused_calls"],

@@ -36,9 +36,9 @@ impl Line {
         let Value::Struct(object) = &line else { return Err("expected a JSON object".to_owned()) };
         let members: Vec<(&str, &Value)> = object.iter().map(|(name, value)| (&**name, value)).collect();
         let value = |member: (&str, &Value)| match member {
-            ("value", value) => encoded(value),
+            ("value", value) => encode_value(value),
             ("xml", Value::String(xml)) => {
-                encoded(&from_fragment(xml).map_err(|error| format!("invalid XML-RPC value: {error}"))?)
+                encode_value(&from_fragment(xml).map_err(|error| format!("invalid XML-RPC value: {error}"))?)
             }
             _ => Err(mismatch(object)),
         };
@@ -104,7 +104,7 @@ impl Line {
             }
             Self::Post { post } => (None, Action::BoardPost { text: post }, None),
         };
-        let subject = || subject.map(|(kind, name)| format!("{kind} '{}': ", shortened(name))).unwrap_or_default();
+        let subject = || subject.map(|(kind, name)| format!("{kind} '{}': ", truncate(name))).unwrap_or_default();
         if let Some(value) = value {
             let remedy = "this limit is fixed, so split the value, or remove it from the input";
             check_size(value, remedy).map_err(|fault| subject() + &fault.string)?;
@@ -120,7 +120,7 @@ impl Line {
     }
 }
 
-/// Whether an object with these member names was meant as a line, even if it has members too many or too few.
+/// Whether a JSON object with these member names resembles an export line, despite extra or missing members.
 pub(crate) fn is_like_a_line<N: Iterator<Item = String>>(names: impl Fn() -> N) -> bool {
     let has = |wanted: &str| names().any(|name| name == wanted);
     KINDS.iter().any(|(kind, contents, _)| has(kind) && contents.iter().any(|content| has(content)))
@@ -131,12 +131,12 @@ fn is_member(kind: &str, contents: &[&str], name: &str) -> bool {
     name == kind || contents.contains(&name) || (kind, name) == ("key", "ttl_ms")
 }
 
-/// Why an object is not a line.
+/// Explains why a JSON object is not a valid export line.
 fn mismatch(object: &BTreeMap<String, Value>) -> String {
     let Some((kind, contents, description)) = KINDS.into_iter().find(|(kind, ..)| object.contains_key(*kind)) else {
         return format!(
             "expected 'key' and 'value', 'queue' and 'value', 'file' and 'lines', or 'post', but found {}",
-            quoted(object.keys())
+            list_names(object.keys())
         );
     };
     if let Some(extra) = object.keys().find(|name| !is_member(kind, contents, name)) {
@@ -145,7 +145,7 @@ fn mismatch(object: &BTreeMap<String, Value>) -> String {
             "create_revision" | "mod_revision" => ", or pass --format etcd if the records are etcd's",
             _ => "",
         };
-        return format!("{} is unexpected ({description}); remove or rename it{hint}", quoted([extra]));
+        return format!("{} is unexpected ({description}); remove or rename it{hint}", list_names([extra]));
     }
     for (name, value) in object {
         let expected = match (&**name, value) {
@@ -165,10 +165,10 @@ fn mismatch(object: &BTreeMap<String, Value>) -> String {
 }
 
 /// The first few names of members, for a message: "the members 'a', 'b'".
-pub(crate) fn quoted(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+pub(crate) fn list_names(names: impl IntoIterator<Item = impl AsRef<str>>) -> String {
     const SHOWN: usize = 8;
     let mut names = names.into_iter();
-    let shown: Vec<String> = names.by_ref().take(SHOWN).map(|name| format!("'{}'", shortened(name.as_ref()))).collect();
+    let shown: Vec<String> = names.by_ref().take(SHOWN).map(|name| format!("'{}'", truncate(name.as_ref()))).collect();
     match &shown[..] {
         [] => "no members".to_owned(),
         [name] => format!("the member {name}"),
@@ -177,14 +177,14 @@ pub(crate) fn quoted(names: impl IntoIterator<Item = impl AsRef<str>>) -> String
 }
 
 /// Truncates and escapes an untrusted name for a message.
-fn shortened(name: &str) -> String {
+fn truncate(name: &str) -> String {
     const SHOWN: usize = 80;
     let shown: String = name.chars().take(SHOWN).collect();
     format!("{}{}", shown.escape_debug(), if shown.len() < name.len() { "..." } else { "" })
 }
 
 /// A value in its stored form, in which it does not count towards the depth of a call.
-pub(crate) fn encoded(value: &Value) -> Result<types::Value, String> {
+pub(crate) fn encode_value(value: &Value) -> Result<types::Value, String> {
     if holds_nil(value) {
         return Err("a value cannot contain null".to_owned());
     }
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn earlier_exports_parse_and_invalid_lines_are_explained() {
-        let key = |value: Value| Line::Key { key: "k".to_owned(), value: encoded(&value).unwrap(), ttl_ms: None };
+        let key = |value: Value| Line::Key { key: "k".to_owned(), value: encode_value(&value).unwrap(), ttl_ms: None };
         for (text, line) in [
             (r#"{"key":"k","xml":"<base64>AAEC/w==</base64>"}"#, key(Value::Base64(vec![0, 1, 2, 255]))),
             (r#"{"key":"k","value":1000000000000.0}"#, key(1e12.into())),

@@ -9,7 +9,7 @@ use serde::Deserialize;
 
 use super::format::Format;
 use super::json;
-use crate::admin::export::line::{Line, encoded, quoted};
+use crate::admin::export::line::{Line, encode_value, list_names};
 use crate::admin::export::report_left_out;
 use crate::value::from_bytes;
 
@@ -59,7 +59,7 @@ impl Converter {
         };
         for (name, _) in json::members(record).filter(|(name, _)| !known.contains(&name.as_str())) {
             if !self.is_format_given {
-                return Err(format!("{} is unexpected; remove it, or pass {option} to ignore it", quoted([name])));
+                return Err(format!("{} is unexpected; remove it, or pass {option} to ignore it", list_names([name])));
             }
             if self.ignored.len() < MAX_IGNORED {
                 self.ignored.insert(name);
@@ -81,7 +81,7 @@ impl Converter {
             key =
                 String::from_utf8(decode("key", &key)?).map_err(|_| "the key is not valid UTF-8; remove the record")?;
         }
-        let value = encoded(&from_bytes(decode("value", &value.unwrap_or_default())?))?;
+        let value = encode_value(&from_bytes(decode("value", &value.unwrap_or_default())?))?;
         Ok(Some(Line::Key { key, value, ttl_ms: None }))
     }
 
@@ -106,7 +106,7 @@ impl Converter {
             }
         }
         if !self.ignored.is_empty() {
-            report_left_out(&quoted(self.ignored));
+            report_left_out(&list_names(self.ignored));
         }
         Ok(())
     }

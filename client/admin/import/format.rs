@@ -15,7 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::json;
-use crate::admin::export::line::{is_like_a_line, quoted};
+use crate::admin::export::line::{is_like_a_line, list_names};
 
 /// The program that wrote an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -80,7 +80,7 @@ pub(super) fn recognize(text: &str, given: Option<Format>) -> Result<(Format, Re
             return Err(format!(
                 "the input is a plain JSON object with {}, not an export; to import each member as a key, pipe it \
                  through \"jq -c 'to_entries[]'\"",
-                quoted(names())
+                list_names(names())
             ));
         }
         return Ok(lines);
@@ -120,7 +120,7 @@ fn etcd_keys(response: &str, is_format_given: bool) -> Result<&str, String> {
             _ => {
                 return Err(format!(
                     "the input resembles an export of etcd, but has {}; pass --format etcd to import its 'kvs'",
-                    quoted([name])
+                    list_names([name])
                 ));
             }
         }

@@ -43,7 +43,7 @@ pub(super) struct Key {
 }
 
 impl Input {
-    /// With `replaces`, the last of several lines for a key or file wins; otherwise they must agree.
+    /// Parses the input. With `replaces`, the last of several lines for a key or file wins; otherwise they must agree.
     pub(super) fn parse(text: &str, given: Option<Format>, replaces: bool, max_entries: usize) -> Result<Self, Failed> {
         let (format, records) = recognize(text, given).map_err(Failed::usage)?;
         if given.is_none() && records.iter().next().is_none() {

@@ -28,7 +28,7 @@ pub(super) fn values(text: &str) -> impl Iterator<Item = Result<(usize, &str), S
     })
 }
 
-/// The elements of a valid array. Of an object, the names and values in turn.
+/// The elements of a valid JSON array, or the alternating names and values of an object.
 pub(super) fn elements(container: &str) -> impl Iterator<Item = &str> {
     let mut rest = container.get(1..).unwrap_or_default();
     iter::from_fn(move || {

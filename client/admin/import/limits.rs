@@ -30,10 +30,10 @@ pub(super) fn check(caller: &mut Caller, plan: &Plan<'_>, unit: &str) -> Result<
         });
         unless_forbidden("queues", listed)?;
         let items = plan.items.iter().map(|(queue, value)| (None, (queue.len() + value.as_str().len()) as u64));
-        check_fixed("queue items", after(used, items), limits.items, limits.items_bytes)?;
+        check_fixed("queue items", usage(used, items), limits.items, limits.items_bytes)?;
     }
     let posts = plan.posts.iter().map(|post| (None, post.len() as u64));
-    check_fixed("posts", after(plan.board, posts), limits.posts, limits.board_bytes)
+    check_fixed("posts", usage(plan.board, posts), limits.posts, limits.board_bytes)
 }
 
 fn check_keys(caller: &mut Caller, puts: &[Put<'_>], unit: &str) -> Result<(), Failed> {
@@ -56,7 +56,7 @@ fn check_keys(caller: &mut Caller, puts: &[Put<'_>], unit: &str) -> Result<(), F
         )));
     }
     let used = Size { count: used.keys, bytes: used.bytes };
-    let total = after(used, puts.iter().map(|put| (put.old_bytes, put.new_bytes())));
+    let total = usage(used, puts.iter().map(|put| (put.old_bytes, put.new_bytes())));
     // A limit may be below the usage. Then only writes that need more are refused.
     if total.count > used.count {
         check_total("keys", total.count, limits.keys, &raise("keys", total.count))?;
@@ -73,12 +73,12 @@ fn check_files(caller: &mut Caller, files: &[FileWrite<'_>]) -> Result<(), Faile
     for row in unless_forbidden("files", listed)? {
         used.add(row.bytes + row.lines * Limits::LINE);
     }
-    let (total, limits) = (after(used, files.iter().map(|file| (file.old_bytes, file.new_bytes))), Limits::default());
+    let (total, limits) = (usage(used, files.iter().map(|file| (file.old_bytes, file.new_bytes))), Limits::default());
     check_fixed("files", total, limits.files, limits.files_bytes)
 }
 
-/// The usage after writes, each given by the bytes that it replaces, if any, and its own.
-fn after(mut used: Size, writes: impl Iterator<Item = (Option<u64>, u64)>) -> Size {
+/// The usage after `writes`. Each write is the size of the entry that it replaces, if any, and its new size.
+fn usage(mut used: Size, writes: impl Iterator<Item = (Option<u64>, u64)>) -> Size {
     for (old_bytes, new_bytes) in writes {
         used.count += u64::from(old_bytes.is_none());
         used.bytes = used.bytes.saturating_sub(old_bytes.unwrap_or(0)) + new_bytes;
@@ -101,7 +101,8 @@ fn check_total(what: &str, total: u64, most: u64, remedy: &str) -> Result<(), Fa
     Ok(())
 }
 
-/// A user with access to some names may import them. Then only the input itself counts towards the limits.
+/// Treats a forbidden listing as empty, so that a user with restricted access can import. The limit check then counts
+/// only the input.
 fn unless_forbidden<T: Default>(what: &str, listed: Result<T, Failed>) -> Result<T, Failed> {
     match listed {
         Err(failed) if failed.is(FORBIDDEN) => {

@@ -1,4 +1,4 @@
-//! Batches of calls.
+//! Splits an import's calls into batches, and sends them with `system.multicall`.
 
 use std::collections::BTreeMap;
 

@@ -9,7 +9,7 @@ use synod::xmlrpc::Value;
 
 use super::input::{Input, Key};
 use super::multicall::{Call, call_all, key_batches, result};
-use crate::admin::export::line::encoded;
+use crate::admin::export::line::encode_value;
 use crate::admin::export::{items, lines_of, posts};
 use crate::cluster::caller::Caller;
 use crate::cluster::failed::Failed;
@@ -21,7 +21,7 @@ pub(super) struct Plan<'a> {
     /// Items with the names of their queues.
     pub(super) items: Vec<(&'a str, &'a types::Value)>,
     pub(super) posts: Vec<&'a String>,
-    /// The size of the posts that the board has. It is empty if the input has no posts.
+    /// The size of the board's existing posts; zero if the input has no posts.
     pub(super) board: Size,
 }
 
@@ -117,7 +117,7 @@ impl Planner<'_> {
         }
         for (&key, answer) in keys.iter().zip(&answers) {
             let found = result(&key.name, answer)?;
-            let old = found.get("value").map(|old| encoded(old).ok());
+            let old = found.get("value").map(|old| encode_value(old).ok());
             let expires = found.contains_key("expires_in_ms") || found.contains_key("session");
             match old.as_ref().map(|old| old.as_ref() == Some(&key.value)) {
                 Some(true) if !self.replaces || !expires && key.ttl_ms.is_none() => continue,
@@ -154,7 +154,7 @@ impl Planner<'_> {
         }
         let (kept_bytes, missing) = (present.and(old_bytes).unwrap_or(0), &lines[present.unwrap_or(0)..]);
         let most = Limits::default().file_bytes;
-        let appends = if kept_bytes + file_bytes(missing) > most { joined(missing) } else { missing.to_vec() };
+        let appends = if kept_bytes + file_bytes(missing) > most { merge_lines(missing) } else { missing.to_vec() };
         let new_bytes = kept_bytes + file_bytes(&appends);
         if new_bytes > most {
             return Err(Failed::refused(format!(
@@ -174,8 +174,8 @@ impl Planner<'_> {
     }
 }
 
-/// The wanted posts or items that `list` does not find; equal ones are counted. Without any it lists nothing, so a user
-/// needs access only to what the input contains.
+/// The wanted posts or queue items that `list` does not find, counting duplicates. If none are wanted, `list` is not
+/// called, so a user needs access only to the kinds of data in the input.
 fn missing<T: Eq + Hash>(
     wanted: &[T],
     list: impl FnOnce(&mut dyn FnMut(T) -> Result<(), Failed>) -> Result<(), Failed>,
@@ -201,8 +201,8 @@ fn file_bytes(lines: &[String]) -> u64 {
     lines.iter().map(|line| line.len() as u64 + Limits::LINE).sum()
 }
 
-/// How many of the first `lines` have the text of `old`, if any do. Earlier versions split lines at line feeds, both in
-/// their exports and in their responses.
+/// The length of the prefix of `lines` whose text equals that of `old`, if there is one. Line boundaries may differ,
+/// because earlier versions split lines at line feeds in their exports and responses.
 fn lines_with_text_of(old: &[String], lines: &[String]) -> Option<usize> {
     let text = old.join("\n") + "\n";
     let mut rest = text.as_str();
@@ -217,7 +217,7 @@ fn lines_with_text_of(old: &[String], lines: &[String]) -> Option<usize> {
 
 /// The same text in as few appends as possible. Each append counts towards the limit of a file, so a file that an
 /// earlier version exported may not fit line by line.
-fn joined(lines: &[String]) -> Vec<String> {
+fn merge_lines(lines: &[String]) -> Vec<String> {
     let most = Limits::default().text_bytes;
     let mut appends: Vec<String> = Vec::new();
     for line in lines {

@@ -14,10 +14,10 @@ const SAFE_MODULES: [&str; 6] = [
     "synod::serve",
     "synod::node::disk_space",
 ];
-/// The levels at which these modules log no user data.
+/// The levels at which [`SAFE_MODULES`] log no user data.
 const SAFE_LEVELS: [&str; 3] = ["ERROR", "WARN", "INFO"];
 
-/// Removes instances, and anything that could confirm a guess at the state.
+/// Removes the Paxos instances from a status, and any field that could confirm a guess about the stored data.
 pub(super) fn status(mut status: NodeStatus) -> NodeStatus {
     status.instances.clear();
     status.log.iter_mut().for_each(|log| log.state_hash.clear());

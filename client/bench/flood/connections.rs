@@ -13,7 +13,7 @@ use synod::rpc::access::basic;
 use crate::bench::failure::{Failure, Interrupted};
 use crate::bench::template::Template;
 
-/// The user whose secret the leader has cached, and that guessing connections try.
+/// The user whose secret the leader has cached. Password-guessing connections also use this name.
 pub(super) const KNOWN: &str = "known";
 
 /// The interval at which each connection acts.

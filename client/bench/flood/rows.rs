@@ -21,9 +21,9 @@ pub(super) struct Row {
     pub(super) grown_kib: Option<u64>,
 }
 
-/// The share of the calls that were served; 0 if there were none.
+/// The fraction of calls that succeeded; 0 if there were none.
 #[allow(clippy::cast_precision_loss, reason = "call counts stay far below 2^53")]
-fn share(measured: &Measurements) -> f64 {
+fn success_rate(measured: &Measurements) -> f64 {
     measured.operations as f64 / (measured.operations + measured.errors).max(1) as f64
 }
 
@@ -58,7 +58,7 @@ fn describe(label: &str, baseline: &Row, row: &Row) -> String {
             let ratio = ratio(got, baseline, percentile).map(|ratio| format!(" ({ratio:.1}x)")).unwrap_or_default();
             format!("{:.2} ms{ratio}", got.percentile_ms(percentile))
         });
-        format!("{:.1} % served, p50 {p50}, p99 {p99}", 100.0 * share(got))
+        format!("{:.1} % served, p50 {p50}, p99 {p99}", 100.0 * success_rate(got))
     };
     let memory = grown_mib(row).map(|mib| format!("; memory use +{mib:.1} MiB")).unwrap_or_default();
     format!("{label}: known {}; new {}{memory}", of(&row.known, &baseline.known), of(&row.new, &baseline.new))
@@ -90,7 +90,7 @@ fn object(row: &Row, baseline: &Row) -> Value {
     let of = |got: &Measurements, baseline: &Measurements| {
         json!({
             "calls": got.operations + got.errors,
-            "served": share(got),
+            "served": success_rate(got),
             "p50_ms": got.percentile_ms(50.0),
             "p99_ms": got.percentile_ms(99.0),
             "p50_ratio": ratio(got, baseline, 50.0),

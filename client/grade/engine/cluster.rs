@@ -17,8 +17,7 @@ use crate::wire::message::{Request, Response};
 use crate::wire::proxy::{Call, Handler, Proxy};
 use crate::wire::transcript::{CLIENT, Transcript};
 
-/// Frees the thread of a request that gets no response. Verdicts do not depend on this timeout: cases use
-/// [`Cluster::now`].
+/// The socket timeout, which only frees the thread of an unanswered request. Verdicts use [`Cluster::now`] instead.
 const SOCKET_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The longest harmless driver stall; a longer one may have made a server's call time out.

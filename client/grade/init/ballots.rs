@@ -21,7 +21,7 @@ use crate::wire::{mentions, show, to_text};
 const OFFSETS: [i64; 2] = [700, 5];
 /// An offset that puts a candidate below any initial promise.
 const BELOW_ALL: i64 = -1_000_000;
-/// Each experiment restarts the servers.
+/// The maximum number of fields to test as the ballot; each test restarts the servers.
 const MAX_CANDIDATES: usize = 12;
 
 /// A message field that may be the ballot.
@@ -58,7 +58,7 @@ pub(super) fn infer(recording: &mut Recording, proposal: &Proposal) -> Result<In
         [] => return Err(recording.error("a new server did not respond to the recorded Prepare and Accept")),
         [_] => &["ballot"],
         [round, node, ..] => {
-            if !outweighs(recording, proposal, round, node)? {
+            if !is_major_part(recording, proposal, round, node)? {
                 std::mem::swap(round, node);
             }
             &["round", "node"]
@@ -78,7 +78,7 @@ pub(super) fn infer(recording: &mut Recording, proposal: &Proposal) -> Result<In
         prepared = rejections.iter().map(|low| promises(Some(low))).find(|it| it.no.is_some()).unwrap_or(prepared);
     }
     // Some acceptors only return the highest ballot that they have promised.
-    let accepted = raised(&votes.ballot.value, votes.ballot.offset);
+    let accepted = add_to(&votes.ballot.value, votes.ballot.offset);
     let echo = shape::parts(&votes.acceptance).into_iter().find(|(_, part)| Some(*part) == accepted.as_ref());
     let echo = echo.filter(|_| proposal.markers(&votes.acceptance).is_empty()).map(|(at, _)| (at, names[0].to_owned()));
     let acceptances =
@@ -98,7 +98,7 @@ pub(super) fn infer(recording: &mut Recording, proposal: &Proposal) -> Result<In
     Ok(Inferred { keys, ballot: votes.ballot.clone() })
 }
 
-/// The votes of the candidates with the strongest evidence of being a part of the ballot.
+/// Tests each candidate field, and returns the responses for those most likely to be part of the ballot.
 fn identify(recording: &mut Recording, proposal: &Proposal) -> Result<Vec<Votes>, Stop> {
     let (mut reported, mut compared, mut first) = (Vec::<Votes>::new(), Vec::new(), None);
     let all = candidates(&proposal.prepare, &proposal.accept, &proposal.value);
@@ -148,7 +148,7 @@ fn first_rejections(recording: &mut Recording, proposal: &Proposal, ballot: &Can
 }
 
 /// The client's response if the other servers have promised a much higher ballot, and the proposer gives up.
-pub(super) fn outbid(
+pub(super) fn outbid_response(
     recording: &mut Recording,
     proposal: &Proposal,
     ballot: &Candidate,
@@ -157,7 +157,7 @@ pub(super) fn outbid(
     let (proposer, nodes) = (proposal.propose.exchange.to, recording.cluster.servers.nodes());
     let mut run = || {
         for &node in nodes.iter().filter(|&&node| node != proposer) {
-            raise(&proposal.prepare, &ballot.in_prepare, ballot.offset)
+            raise_field(&proposal.prepare, &ballot.in_prepare, ballot.offset)
                 .map(|it| recording.call(node, it))
                 .transpose()?;
         }
@@ -174,7 +174,7 @@ pub(super) fn outbid(
 pub(super) fn candidates(prepare: &Sample, accept: &Sample, proposed: &str) -> Vec<Candidate> {
     let mut all = Vec::new();
     for (in_prepare, value) in shape::parts(&prepare.payload.body) {
-        if raised(value, 0).is_some() && !mentions(value, proposed) {
+        if add_to(value, 0).is_some() && !mentions(value, proposed) {
             let equal = shape::parts(&accept.payload.body).into_iter().filter(|(_, part)| *part == value);
             all.extend(equal.map(|(in_accept, _)| Candidate {
                 offset: 0,
@@ -195,7 +195,7 @@ fn experiment(recording: &mut Recording, proposal: &Proposal, ballot: Candidate)
     let mut send = |(sample, location), by: i64| replay(recording, proposal, sample, location, ballot.offset + by);
     let votes = [send(prepare, 0)?, send(accept, 0)?, send(prepare, 2)?];
     let [Some(Ok(empty_promise)), Some(Ok(acceptance)), Some(Ok(full_promise))] = votes else { return Ok(None) };
-    let accepted = raised(&ballot.value, ballot.offset);
+    let accepted = add_to(&ballot.value, ballot.offset);
     let reported = shape::parts(&full_promise).into_iter().find(|(_, part)| Some(*part) == accepted.as_ref());
     let in_promise = reported.filter(|_| mentions(&full_promise, &proposal.value)).map(|(at, _)| at);
     let (low_accept, low_prepare) = (send(accept, 1)?, send(prepare, 1)?);
@@ -203,7 +203,7 @@ fn experiment(recording: &mut Recording, proposal: &Proposal, ballot: Candidate)
 }
 
 /// Whether a ballot with a higher first part is accepted after a promise with a higher second part.
-fn outweighs(recording: &mut Recording, proposal: &Proposal, first: &Votes, second: &Votes) -> Result<bool, Stop> {
+fn is_major_part(recording: &mut Recording, proposal: &Proposal, first: &Votes, second: &Votes) -> Result<bool, Stop> {
     recording.cluster.recreate()?;
     replay(recording, proposal, &proposal.prepare, &second.ballot.in_prepare, second.ballot.offset)?;
     let promise = replay(recording, proposal, &proposal.prepare, &first.ballot.in_prepare, first.ballot.offset)?;
@@ -219,30 +219,30 @@ fn replay(
     part: &Location,
     by: i64,
 ) -> Result<Option<Reply>, Stop> {
-    raise(sample, part, by).map_or(Ok(None), |request| recording.call(proposal.prepare.exchange.to, request))
+    raise_field(sample, part, by).map_or(Ok(None), |request| recording.call(proposal.prepare.exchange.to, request))
 }
 
-fn raise(sample: &Sample, part: &Location, by: i64) -> Option<Request> {
+fn raise_field(sample: &Sample, part: &Location, by: i64) -> Option<Request> {
     let mut payload = sample.payload.clone();
     if let Some(part) = shape::get_mut(&mut payload.body, part) {
-        *part = raised(part, by).unwrap_or_default();
+        *part = add_to(part, by).unwrap_or_default();
     }
-    sample.exchange.request.with(&payload)
+    sample.exchange.request.with_payload(&payload)
 }
 
 /// Adds `by` to the leading number of a possible ballot.
-fn raised(value: &Value, by: i64) -> Option<Value> {
+fn add_to(value: &Value, by: i64) -> Option<Value> {
     match value {
         Value::Int(number) => number.checked_add(by).map(Value::Int),
         // Add in decimal, so that 1.1 becomes exactly 701.1.
-        Value::Double(number) => to_text(&raised(&number.to_string().into(), by)?).parse().ok().map(Value::Double),
+        Value::Double(number) => to_text(&add_to(&number.to_string().into(), by)?).parse().ok().map(Value::Double),
         Value::String(text) => {
             let rest = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
             Some(format!("{}{rest}", text[..text.len() - rest.len()].parse::<i64>().ok()?.checked_add(by)?).into())
         }
         Value::Array(pair) => {
             let [round @ Value::Int(_), node] = &pair[..] else { return None };
-            Some(vec![raised(round, by)?, node.clone()].into())
+            Some(vec![add_to(round, by)?, node.clone()].into())
         }
         _ => None,
     }

@@ -77,7 +77,8 @@ impl Proposal {
         Ok(Self { value: value.to_owned(), instance, propose, prepare, accept, commit, reads })
     }
 
-    /// `chosen` is the role of the chosen value in the response. `failures` are the responses to proposals that could not succeed.
+    /// Generates the lab file's `propose` key. `chosen` locates the chosen value in the response, and `failures` are
+    /// the responses to proposals that could not succeed.
     pub(super) fn propose_key<'a>(
         &self,
         recording: &Recording,
@@ -93,7 +94,7 @@ impl Proposal {
             return format!("propose = {{ call = {call}, yes = \"true\" }}");
         }
         let differences: Vec<_> =
-            failures.filter_map(|failure| Some((failure, self.difference(&result, failure)?))).collect();
+            failures.filter_map(|failure| Some((failure, self.failure_marker(&result, failure)?))).collect();
         let own = differences.first().and_then(|(_, (at, _))| leaves(&result).find(|(known, _)| known == at));
         let own = own.filter(|(_, leaf)| !mentions(leaf, &self.value));
         let mut roles = own.map_or_else(|| self.markers(&result), |(at, leaf)| [(at, shape::marker(leaf))].into());
@@ -174,7 +175,7 @@ impl Proposal {
     }
 
     /// The field that marks a failure, with a pattern that the success response does not match.
-    fn difference(&self, success: &Value, failure: &Value) -> Option<(Location, String)> {
+    fn failure_marker(&self, success: &Value, failure: &Value) -> Option<(Location, String)> {
         let role = |(at, leaf): (Location, &Value)| {
             let pattern = match leaf {
                 Value::String(text) if mentions(leaf, &self.value) => {

@@ -21,7 +21,7 @@ use crate::wire::{from_text, mentions, show};
 
 /// How long a server may take to apply a call to which it has responded.
 const PAUSE: Duration = Duration::from_millis(100);
-/// Each call costs two restarts.
+/// The maximum number of client calls to test as the read call; each test costs two restarts.
 const MAX_CALLS: usize = 4;
 
 /// Infers the `read` key: a client call, or else a line in a file.
@@ -94,7 +94,7 @@ fn patterns(proposal: &Proposal, result: &Value) -> Vec<String> {
     markers.iter().flat_map(|marker| values.iter().map(|value| write(marker, value))).collect()
 }
 
-/// A role for each occurrence of the value, including multiple occurrences in one string.
+/// A location and pattern for each occurrence of the value, including multiple occurrences in one string.
 fn value_roles(result: &Value, value: &str) -> Vec<(Location, String)> {
     const NAME: &str = "{value}";
     let mut roles = Vec::new();

@@ -65,12 +65,12 @@ pub(super) fn find_word(value: &Value, word: &str, name: &str, purpose: Purpose)
 /// All fields that contain `word`, shortest pattern first.
 pub(super) fn word_roles(value: &Value, word: &str, name: &str, purpose: Purpose) -> Vec<(Location, String)> {
     let mut found: Vec<_> =
-        leaves(value).filter_map(|(at, leaf)| Some((at, wrapped(leaf, word, name, purpose)?))).collect();
+        leaves(value).filter_map(|(at, leaf)| Some((at, leaf_pattern(leaf, word, name, purpose)?))).collect();
     found.sort_by_key(|(_, pattern)| pattern.len());
     found
 }
 
-fn wrapped(leaf: &Value, word: &str, name: &str, purpose: Purpose) -> Option<String> {
+fn leaf_pattern(leaf: &Value, word: &str, name: &str, purpose: Purpose) -> Option<String> {
     let text = to_text(leaf);
     if text == word {
         return Some(name.to_owned());

@@ -14,7 +14,7 @@ use crate::wire::pattern::Encoding;
 use crate::wire::transcript::CLIENT;
 use crate::wire::{from_text, occurrences, to_text};
 
-/// Each attempt restarts the servers.
+/// The maximum number of substitutions to try; each restarts the servers.
 const MAX_ATTEMPTS: usize = 8;
 
 /// The string to trace through the recording: the value itself, or the last element of an array or a struct.
@@ -60,16 +60,16 @@ fn redo(recording: &mut Recording, value: &str, calls: Vec<(usize, Request)>) ->
 /// The variants of the request with one occurrence of `old` replaced, last occurrence first.
 pub(super) fn variants(request: &Request, old: &str, new: &str) -> Vec<Request> {
     let Ok(Payload { route, body }) = request.payload() else { return Vec::new() };
-    let in_routes = route.iter().flat_map(|route| in_text(route, old, new));
+    let in_routes = route.iter().flat_map(|route| text_variants(route, old, new));
     let in_routes = in_routes.map(|route| Payload { route: Some(route), body: body.clone() });
-    let in_bodies = in_value(&body, old, new).into_iter().map(|body| Payload { route: route.clone(), body });
-    in_routes.chain(in_bodies).rev().filter_map(|payload| request.with(&payload)).collect()
+    let in_bodies = value_variants(&body, old, new).into_iter().map(|body| Payload { route: route.clone(), body });
+    in_routes.chain(in_bodies).rev().filter_map(|payload| request.with_payload(&payload)).collect()
 }
 
-fn in_value(value: &Value, old: &str, new: &str) -> Vec<Value> {
+fn value_variants(value: &Value, old: &str, new: &str) -> Vec<Value> {
     let mut variants = Vec::new();
     for (at, leaf) in shape::leaves(value) {
-        for replacement in in_leaf(leaf, old, new) {
+        for replacement in leaf_variants(leaf, old, new) {
             let mut variant = value.clone();
             shape::get_mut(&mut variant, &at).into_iter().for_each(|part| *part = replacement.clone());
             variants.push(variant);
@@ -78,21 +78,21 @@ fn in_value(value: &Value, old: &str, new: &str) -> Vec<Value> {
     variants
 }
 
-fn in_leaf(leaf: &Value, old: &str, new: &str) -> Vec<Value> {
+fn leaf_variants(leaf: &Value, old: &str, new: &str) -> Vec<Value> {
     let plain = match leaf {
-        Value::String(text) => in_text(text, old, new).into_iter().map(Value::String).collect(),
+        Value::String(text) => text_variants(text, old, new).into_iter().map(Value::String).collect(),
         _ => Vec::from_iter(to_text(leaf).eq_ignore_ascii_case(old).then(|| from_text(new))),
     };
     if !plain.is_empty() {
         return plain;
     }
     let encoded = |encoding: Encoding| {
-        let variants = encoding.decode(leaf).map(|inner| in_value(&inner, old, new)).unwrap_or_default();
+        let variants = encoding.decode(leaf).map(|inner| value_variants(&inner, old, new)).unwrap_or_default();
         variants.into_iter().filter_map(move |inner| encoding.encode(&inner))
     };
     [Encoding::Base64, Encoding::Bytes].into_iter().flat_map(encoded).collect()
 }
 
-fn in_text(text: &str, old: &str, new: &str) -> Vec<String> {
+fn text_variants(text: &str, old: &str, new: &str) -> Vec<String> {
     occurrences(text, old).map(|at| [&text[..at], new, &text[at + old.len()..]].concat()).collect()
 }

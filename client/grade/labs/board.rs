@@ -42,7 +42,7 @@ impl Scripts for Board {
             .repeating(|lab, run| lab.replicated(run).map(drop)),
         case("strong-edit", 10.0, "Posts can be edited and deleted", |lab, run| lab.replicated(run)?.edits(run)),
         case("strong-order", 15.0, "Concurrent posts always appear in one order", |lab, run| {
-            lab.replicated(run)?.one_order(run)
+            lab.replicated(run)?.same_order(run)
         }),
         case("strong-crash", 15.0, "The board tolerates any single crash", |lab, run| {
             lab.replicated(run)?.crashes(run)
@@ -60,7 +60,7 @@ impl Scripts for Board {
         })
         .building_on(&["eventual-edit"]),
         case("eventual-late", 5.0, "Duplicate messages do not restore a deleted post", |lab: &Self, run| {
-            lab.eventual(run)?.late(run)
+            lab.eventual(run)?.late_updates(run)
         })
         .building_on(&["eventual-edit"]),
     ];
@@ -187,18 +187,18 @@ impl Client {
         self.expect(run, &["CD"], &REPLICATED)
     }
 
-    fn one_order(&self, run: &mut Run) -> Outcome {
+    fn same_order(&self, run: &mut Run) -> Outcome {
         let request_ids = self.post_concurrently(run)?;
         run.step("Read all boards.");
         // A linearizable board may block a read until the held messages arrive.
         let reads = (1..=3).map(|node| run.send(node, get(&self.path))).collect::<Outcome<Vec<_>>>()?;
-        run.settle()?;
+        run.await_quiet()?;
         run.heal()?;
         self.expect_acknowledged(run, request_ids, &ONE_ORDER)?;
         let last = names(&self.read(run, 1, &ONE_ORDER)?);
         for (read, node) in reads.into_iter().zip(1..) {
             let early = run.response(read)?.map(|page| names(&self.parser.posts(&page.body))).unwrap_or_default();
-            let evidence = format!("Server {node} showed {}; the final order is {}.", listed(&early), listed(&last));
+            let evidence = format!("Server {node} showed {}; the final order is {}.", as_list(&early), as_list(&last));
             require(last.starts_with(&early), &ONE_ORDER, evidence)?;
         }
         Ok(())
@@ -238,7 +238,7 @@ impl Client {
                 require(is_shown, &AVAILABLE, format!("Server {node} does not show its own post {name}."))
             })?;
         }
-        run.settle()?;
+        run.await_quiet()?;
         run.heal()?;
         self.expect(run, &["AB"], &CONVERGES)
     }
@@ -255,7 +255,7 @@ impl Client {
         self.expect(run, &["B", "C", "BC"], &CONVERGES)
     }
 
-    fn late(&self, run: &mut Run) -> Outcome {
+    fn late_updates(&self, run: &mut Run) -> Outcome {
         run.require_proxies()?;
         run.messages.clear();
         self.posts(run)?;
@@ -264,11 +264,11 @@ impl Client {
         self.expect(run, &["BC"], &REPLICATED)?;
         run.step("Redeliver all messages sent before the deletion.");
         old.iter().try_for_each(|message| run.redeliver(message))?;
-        run.settle()?;
+        run.await_quiet()?;
         self.expect(run, &["BC"], &IDEMPOTENT)
     }
 
-    /// Waits until each server has sent its own update, so that all updates are concurrent. A timeout is no failure,
+    /// Waits until each server has sent its own update, so that all updates are concurrent. A timeout is not a failure,
     /// because an update may not be recognisable in the messages.
     fn await_sent(&self, run: &mut Run, updates: &[(usize, char)]) -> Outcome {
         let is_sent = |run: &Run, (node, name): (usize, char)| {
@@ -276,23 +276,23 @@ impl Client {
             run.messages.iter().any(|message| message.from == node && message.contains(&text))
         };
         run.wait(run.patience / 5, |run| updates.iter().all(|&update| is_sent(run, update)))?;
-        run.settle()
+        run.await_quiet()
     }
 
-    /// Posts until a post of each server reaches all. During an election a correct board may refuse or lose posts, and it
-    /// may begin that election only after every server has had a request.
+    /// Submits posts until one from each server is replicated to all. A correct board may refuse or lose posts during
+    /// an election, which may start only after every server has received a request.
     fn await_service(&self, run: &mut Run, rule: &'static Rule) -> Outcome {
         run.step("Wait until each server accepts and replicates a post.");
         let running = run.running();
         let mut pending: VecDeque<_> = running.iter().map(|&node| (node, self.probe_text())).collect();
         while !pending.is_empty() {
-            run.within(2 * run.patience, |run| {
+            run.retry_for(2 * run.patience, |run| {
                 let (from, text) = pending[0].clone();
                 pending.rotate_left(1);
                 let response = self.try_post(run, from, &text)?;
                 let evidence = format!("Server {from} did not accept a post: it {}.", describe(response.as_ref()));
                 require(response.is_none_or(|response| response.status < 400), rule, evidence)?;
-                run.within(run.patience / 5, |run| {
+                run.retry_for(run.patience / 5, |run| {
                     running.iter().try_for_each(|&to| {
                         let is_shown = contains(&self.page(run, to, rule)?, &text);
                         require(is_shown, rule, format!("Posts on server {from} do not appear on server {to}."))
@@ -325,10 +325,10 @@ impl Client {
     }
 
     fn new_post(&self, node: usize, text: &str) -> Request {
-        form(&self.path, &self.filled(self.defaults.borrow().get(&node).cloned().unwrap_or_default(), text))
+        form(&self.path, &self.fill_form(self.defaults.borrow().get(&node).cloned().unwrap_or_default(), text))
     }
 
-    fn filled(&self, defaults: Fields, text: &str) -> Fields {
+    fn fill_form(&self, defaults: Fields, text: &str) -> Fields {
         defaults.into_iter().chain(self.fields.clone()).chain([("entry".to_owned(), text.to_owned())]).collect()
     }
 
@@ -336,7 +336,7 @@ impl Client {
     fn post_concurrently(&self, run: &mut Run) -> Outcome<Vec<RequestId>> {
         run.set_policy("Hold all messages.", |_| Action::Hold)?;
         let request_ids = (1..=3).zip('A'..).map(|(node, name)| self.post(run, node, name)).collect();
-        run.settle()?;
+        run.await_quiet()?;
         request_ids
     }
 
@@ -348,7 +348,7 @@ impl Client {
                 allowed.retain(|names| names.contains(name));
             }
         }
-        self.await_service(run, when_missing(rule))?;
+        self.await_service(run, missing_post_rule(rule))?;
         self.expect(run, &allowed, rule)
     }
 
@@ -382,17 +382,17 @@ impl Client {
     fn compare(&self, run: &mut Run, allowed: &[&str], rule: &'static Rule) -> Outcome<String> {
         let (mut boards, mut seen) = (Vec::new(), Vec::new());
         for node in run.running() {
-            let board = names(&self.read(run, node, when_missing(rule))?);
-            run.mark(node, &format!("shows {}", listed(&board)));
-            seen.push(format!("server {node} shows {}", listed(&board)));
+            let board = names(&self.read(run, node, missing_post_rule(rule))?);
+            run.mark(node, &format!("shows {}", as_list(&board)));
+            seen.push(format!("server {node} shows {}", as_list(&board)));
             boards.push(board);
         }
         let has_posts =
             |board: &String, set: &str| set.len() == board.len() && set.chars().all(|name| board.contains(name));
         let is_complete = allowed.iter().any(|set| boards.iter().all(|board| has_posts(board, set)));
-        let sets = allowed.iter().map(|set| listed(set)).collect::<Vec<_>>().join(" or ");
+        let sets = allowed.iter().map(|set| as_list(set)).collect::<Vec<_>>().join(" or ");
         let evidence = format!("Expected {sets} in the same order on all servers, but {}.", seen.join(", "));
-        require(is_complete, when_missing(rule), &evidence)?;
+        require(is_complete, missing_post_rule(rule), &evidence)?;
         require(boards.iter().all(|board| *board == boards[0]), rule, evidence).map(|()| boards.swap_remove(0))
     }
 
@@ -422,7 +422,7 @@ impl Client {
         let what = new.map_or_else(|| format!("delete {old}"), |new| format!("change {old} to {new}"));
         run.step(&format!("On server {node}, {what}."));
         let defaults = defaults.submitted(new.is_none());
-        let mut fields = self.filled(defaults, &format!("{}{}", self.prefix, new.unwrap_or(old)));
+        let mut fields = self.fill_form(defaults, &format!("{}{}", self.prefix, new.unwrap_or(old)));
         fields.insert("delete".to_owned(), u8::from(new.is_none()).to_string());
         self.submit(
             run,
@@ -446,7 +446,7 @@ impl Client {
 }
 
 /// The rule that a missing post violates in a case about `rule`. A missing post is no evidence of a wrong order.
-fn when_missing(rule: &'static Rule) -> &'static Rule {
+fn missing_post_rule(rule: &'static Rule) -> &'static Rule {
     if *rule == ONE_ORDER { &REPLICATED } else { rule }
 }
 
@@ -474,7 +474,7 @@ fn names(posts: &[Post]) -> String {
 }
 
 /// Formats post names as `[A B]`.
-fn listed(names: &str) -> String {
+fn as_list(names: &str) -> String {
     format!("[{}]", names.chars().map(String::from).collect::<Vec<_>>().join(" "))
 }
 

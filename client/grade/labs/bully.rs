@@ -32,7 +32,7 @@ impl Scripts for Bully {
             .building_on(&["leader-down"]),
         case("follower-returns", 10.0, "A follower restarts and discovers the leader", Self::follower_returns)
             .building_on(&["leader-down"]),
-        case("last-one", 10.0, "All others crash: the lowest server leads", Self::last_one)
+        case("last-one", 10.0, "All others crash: the lowest server leads", Self::sole_survivor)
             .building_on(&["leader-down"]),
         case("winner-down", 15.0, "The winner crashes before its announcement", Self::winner_down)
             .building_on(&["leader-down"]),
@@ -53,7 +53,7 @@ impl Scripts for Bully {
         }
         (1..=run.count()).rev().try_for_each(|node| run.start(node))?;
         if let Some(election) = self.trigger(run, 1)? {
-            run.settle()?;
+            run.await_quiet()?;
             let response = run.cluster.take_response(election);
             let is_understood = response.iter().all(|response| matches!(response.reply(), Some(Ok(_))));
             fits(is_understood, "elect", format!("Server 1 {}.", describe(response.as_ref())))?;
@@ -131,7 +131,7 @@ impl Bully {
         self.elect(run, 1, &RECOVERS)
     }
 
-    fn last_one(&self, run: &mut Run) -> Outcome {
+    fn sole_survivor(&self, run: &mut Run) -> Outcome {
         self.begin(run)?;
         run.observes_lost_calls = self.leader.is_none();
         (2..=run.count()).try_for_each(|node| run.kill(node))?;
@@ -151,7 +151,7 @@ impl Bully {
         run.wait(run.patience, |run| {
             self.election.sent(run).any(|it| it.to == winner && it.progress.has_response.get())
         })?;
-        run.settle()?;
+        run.await_quiet()?;
         run.observes_lost_calls = self.leader.is_none();
         run.kill(winner)?;
         self.expect_highest(run, &RESTARTS)
@@ -191,7 +191,7 @@ impl Bully {
         run.step(&format!("Wait until all servers follow server {highest}."));
         let Some(query) = &self.leader else { return self.expect_announced(run, highest, rule) };
         run.eventually(|run| {
-            run.settle()?;
+            run.await_quiet()?;
             running.iter().try_for_each(|&node| {
                 let answer = run.request(node, query.request(run, node, 0)?)?;
                 let leader = query.read(answer.as_ref());
@@ -219,7 +219,7 @@ impl Bully {
             return require(run.wait(run.patience, has_won)?, rule, evidence);
         }
         run.eventually(|run| {
-            run.settle()?;
+            run.await_quiet()?;
             run.running().into_iter().filter(|&node| node < highest).try_for_each(|node| {
                 let last = coordinator.sent(run).filter(|it| it.to == node && it.progress.is_received.get()).last();
                 let found = last.map_or_else(

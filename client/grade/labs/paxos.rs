@@ -42,11 +42,11 @@ use crate::engine::{Case, Cluster, Driver, Lab, Options};
 use crate::results::{Failure, RUNS, Verdict};
 use crate::servers::{POLL, Stop, Submission};
 
-/// The number of schedules from which starting a second cluster pays off.
+/// The minimum number of schedules for which a second, parallel cluster is worth starting.
 const MANY_SCHEDULES: usize = 40;
 /// How often one search may wait for a server that hangs.
 const MAX_TIMEOUTS: usize = 2;
-/// The share of the time limit for challenges (see [`Step::Challenge`]). Slower servers are challenged only in
+/// The fraction of the time limit available for [`Step::Challenge`]. Slower servers run that step only in the case
 /// `delays`.
 const CHALLENGE_TIME: f64 = 0.1;
 /// The number of random schedules per additional schedule without lost calls.
@@ -92,7 +92,7 @@ struct Session<'a> {
     isolation: Isolation,
     state: State,
     timings: Timings,
-    /// The number of challenges aborted because a server hung.
+    /// How many [`Step::Challenge`] steps were aborted because a server hung.
     stalled_challenges: usize,
     findings: Findings,
 }

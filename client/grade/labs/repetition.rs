@@ -1,7 +1,7 @@
 //! Repeats the failures of scripted cases, whose outcome depends on timers.
 //!
-//! A liveness failure counts if it recurs with new servers. One that recurs only sometimes is charged once: to the first case in
-//! which it recurs or, if it happens at start-up, to the case that is about start-up.
+//! A liveness failure counts only if it recurs with new servers. An intermittent one costs points once: in the first
+//! case in which it recurs or, if it happens during start-up, in the start-up case.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use crate::servers::{Stop, Submission};
 
 /// How many runs may show that a failure is intermittent, or does not recur.
 const MAX_RUNS: usize = 12;
-/// After this many failures without a success, the servers do not start up.
+/// The number of failed start-ups, with no successful one, after which the grader gives up.
 const MAX_FAILED_STARTS: usize = 4;
 /// The share of the time limit after which the search for rare failures stops.
 const SEARCH_TIME: f64 = 0.6;

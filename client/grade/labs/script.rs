@@ -61,7 +61,8 @@ pub(super) type Script<D> = fn(&D, &mut Run) -> Outcome;
 
 pub(super) struct Plan<D> {
     pub(super) script: Script<D>,
-    /// Only in the case that is charged with intermittent failures of [`Run::start_up`]: a script that just starts up.
+    /// A script that only starts the servers. It is set in the one case that loses points if [`Run::start_up`] fails
+    /// intermittently.
     pub(super) start_up: Option<Script<D>>,
 }
 
@@ -127,7 +128,7 @@ impl<D: Scripts> Lab for Scripted<D> {
                 let outcome = script(&self.dialect, &mut run);
                 let is_lagged = matches!(outcome, Err(Abort::Violated(..))) && run.is_lagged();
                 if !is_lagged || repeats.next().is_none() {
-                    return run.trial(outcome);
+                    return run.into_trial(outcome);
                 }
             }
         };
@@ -230,7 +231,7 @@ pub(super) struct Run {
     steps: Vec<String>,
     recorder: Recorder,
     /// The messages shown in the diagram since the last step. Heartbeats and retries appear once.
-    drawn: BTreeSet<(usize, usize, String, Action)>,
+    shown: BTreeSet<(usize, usize, String, Action)>,
 }
 
 impl Driver for Run {
@@ -281,11 +282,11 @@ impl Run {
             last_event: Duration::ZERO,
             steps: Vec::new(),
             recorder: Recorder::new(count),
-            drawn: BTreeSet::new(),
+            shown: BTreeSet::new(),
         })
     }
 
-    fn trial(self, outcome: Outcome) -> Result<Trial, Stop> {
+    fn into_trial(self, outcome: Outcome) -> Result<Trial, Stop> {
         Ok(match outcome {
             Ok(()) => Trial::Final(Verdict::Passed(None)),
             Err(Abort::Skipped(why)) => Trial::Final(Verdict::Skipped(why)),
@@ -331,11 +332,11 @@ impl Run {
     /// Stops all servers, deletes their files, and begins a new record.
     pub(super) fn wipe(&mut self) -> Outcome {
         self.cluster.servers.wipe()?;
-        self.settle()?;
+        self.await_quiet()?;
         self.cluster.take_lag();
         self.messages.clear();
         self.steps.clear();
-        self.drawn.clear();
+        self.shown.clear();
         self.recorder = Recorder::new(self.count());
         Ok(())
     }
@@ -356,13 +357,13 @@ impl Run {
     pub(super) fn step(&mut self, sentence: &str) {
         if self.steps.last().is_none_or(|last| last != sentence) {
             self.steps.push(sentence.to_owned());
-            self.drawn.clear();
+            self.shown.clear();
         }
     }
 
     /// Puts a few words on a server's lane in the diagram.
     pub(super) fn mark(&mut self, node: usize, words: &str) {
-        if self.drawn.insert((node, node, words.to_owned(), Action::Deliver)) {
+        if self.shown.insert((node, node, words.to_owned(), Action::Deliver)) {
             self.recorder.event(node, Kind::Phase, words, Facts::default());
         }
     }
@@ -457,7 +458,7 @@ impl Run {
     }
 
     /// Waits for quiescence, but not for long: servers with fast heartbeats never reach it.
-    pub(super) fn settle(&mut self) -> Outcome {
+    pub(super) fn await_quiet(&mut self) -> Outcome {
         self.await_silence(PAUSE, self.patience / 10)
     }
 
@@ -487,10 +488,10 @@ impl Run {
 
     /// Repeats `attempt` while it finds a violation or a mismatch, until the patience ends.
     pub(super) fn eventually<T>(&mut self, attempt: impl FnMut(&mut Self) -> Outcome<T>) -> Outcome<T> {
-        self.within(self.patience, attempt)
+        self.retry_for(self.patience, attempt)
     }
 
-    pub(super) fn within<T>(
+    pub(super) fn retry_for<T>(
         &mut self,
         limit: Duration,
         mut attempt: impl FnMut(&mut Self) -> Outcome<T>,
@@ -553,7 +554,7 @@ impl Run {
 
     fn draw(&mut self, Message { from, to, label, .. }: &Message, action: Action) -> Option<Sent> {
         let label = truncate(label);
-        let is_drawn = self.drawn.len() < MAX_DRAWN_PER_STEP && self.drawn.insert((*from, *to, label.clone(), action));
+        let is_drawn = self.shown.len() < MAX_DRAWN_PER_STEP && self.shown.insert((*from, *to, label.clone(), action));
         is_drawn.then(|| self.recorder.send(*from, *to, &label, Facts::default()))
     }
 }

@@ -89,7 +89,7 @@ impl Scripts for TwoPhaseCommit {
         fits(before[0] >= needed as f64, "start", problem)?;
         // A transfer that has moved money is not repeated, so that the report shows its response.
         let probe = run.eventually(|run| match self.transfer.probe(run, "transfer", COORDINATOR, amount) {
-            Err(mismatch) if run.settle().and_then(|()| balances(run))? == before => Err(mismatch),
+            Err(mismatch) if run.await_quiet().and_then(|()| balances(run))? == before => Err(mismatch),
             outcome => Ok(outcome),
         })?;
         let exchanges = run.cluster.network.transcript.exchanges();
@@ -115,8 +115,8 @@ impl Scripts for TwoPhaseCommit {
 type Balances = [f64; 2];
 
 impl TwoPhaseCommit {
-    /// Whether a reply looks like a failure, or equals the reply to a transfer that must abort. Then no `yes` pattern
-    /// could be right.
+    /// Whether a reply looks like a failure, or equals the reply to a transfer that must abort. If so, no `yes` pattern
+    /// in the lab file could tell a commit from an abort.
     fn reports_abort(&self, run: &mut Run, reply: Option<Reply>) -> Outcome<bool> {
         let Some(reply) = reply else { return Ok(false) };
         if looks_like_failure(&reply) || run.require_restarts().is_err() {
@@ -137,7 +137,7 @@ impl TwoPhaseCommit {
     fn aborts(&self, run: &mut Run) -> Outcome {
         let before = self.begin_with_funds_for(run, 0)?;
         self.expect_abort(run, (before[0] as i64).saturating_add(1), "server 2 has insufficient funds")?;
-        run.settle()?;
+        run.await_quiet()?;
         if self.amount.is_some() {
             self.expect_moved(run, before, 0, &ATOMIC)
         } else {
@@ -184,7 +184,7 @@ impl TwoPhaseCommit {
         for message in run.messages.clone().iter().filter(|message| self.commit.matches(message)) {
             run.redeliver(message)?;
         }
-        run.settle()?;
+        run.await_quiet()?;
         self.expect(run, before, 1, &ONCE)
     }
 
@@ -226,7 +226,7 @@ impl TwoPhaseCommit {
         self.transfer_until(run, &self.commit, amount)?;
         run.step("Wait for the first commit.");
         let second = self.transfer(run, amount)?;
-        run.settle()?;
+        run.await_quiet()?;
         run.heal()?;
         let is_committed = self.transfer.read(run.response(second)?.as_ref()).is_some();
         require(!is_committed, &ISOLATED, format!("Two transfers of {amount} committed; server 2 had {}.", before[0]))?;
@@ -249,7 +249,7 @@ impl TwoPhaseCommit {
         })?;
         let request_id = self.transfer_until(run, &self.commit, 1)?;
         run.wait(run.patience / 2, |run| self.commit.sent(run).any(|message| message.to == PAYEE))?;
-        run.settle()?;
+        run.await_quiet()?;
         meanwhile(run)?;
         run.heal()?;
         let outcome = self.expect(run, before, 1, &TERMINATES);
@@ -276,9 +276,9 @@ impl TwoPhaseCommit {
             action
         })?;
         self.transfer_until(run, method, 2)?;
-        run.settle()?;
+        run.await_quiet()?;
         run.kill(COORDINATOR)?;
-        run.settle()?;
+        run.await_quiet()?;
         run.heal()?;
         run.start(COORDINATOR)?;
         Ok(before)
@@ -305,7 +305,7 @@ impl TwoPhaseCommit {
         }
         (0..surplus).try_for_each(|_| self.transfer_one(run, &COMMITS).map(drop))?;
         self.expect_moved(run, balances, surplus * amount, &ATOMIC)?;
-        run.settle()?;
+        run.await_quiet()?;
         run.messages.clear();
         self.balances(run, &COMMITS)
     }
@@ -339,7 +339,7 @@ impl TwoPhaseCommit {
             let request_id = self.transfer(run, 1)?;
             let answer = run.response(request_id)?;
             let is_committed = match before {
-                Some(before) => run.settle().and_then(|()| self.balances(run, rule))? != before,
+                Some(before) => run.await_quiet().and_then(|()| self.balances(run, rule))? != before,
                 None => self.transfer.read(answer.as_ref()).is_some(),
             };
             let evidence = format!("The transfer did not commit: server 1 {}.", describe(answer.as_ref()));

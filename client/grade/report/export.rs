@@ -100,7 +100,7 @@ impl Report<'_> {
     pub(super) fn junit(&self) -> String {
         let mut xml = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n<testsuites>\n".to_owned();
         for graded in self.class {
-            let (name, errors) = (escaped(&graded.name), graded.stop.iter().count());
+            let (name, errors) = (to_xml(&graded.name), graded.stop.iter().count());
             let [failures, skipped] = ["failed", "skipped"].map(|word| graded.cases_with(word).count());
             let (tests, time) = (graded.cases.len() + errors, graded.duration.as_secs_f64());
             xml += &format!(
@@ -108,7 +108,7 @@ impl Report<'_> {
                  skipped=\"{skipped}\" time=\"{time:.3}\">\n"
             );
             let cases = graded.cases.iter().map(|case| (&*case.id, self.junit_verdict(&case.verdict)));
-            let error = graded.stop.iter().map(|stop| format!("<error message=\"{}\"/>", escaped(&stop.to_string())));
+            let error = graded.stop.iter().map(|stop| format!("<error message=\"{}\"/>", to_xml(&stop.to_string())));
             for (id, inner) in cases.chain(error.map(|inner| ("grading", inner))) {
                 xml += &format!("    <testcase classname=\"{name}\" name=\"{id}\">{inner}</testcase>\n");
             }
@@ -120,10 +120,10 @@ impl Report<'_> {
     fn junit_verdict(&self, verdict: &Verdict) -> String {
         match verdict {
             Verdict::Passed(_) => String::new(),
-            Verdict::Skipped(why) => format!("<skipped message=\"{}\"/>", escaped(why)),
+            Verdict::Skipped(why) => format!("<skipped message=\"{}\"/>", to_xml(why)),
             Verdict::Failed(failures) => {
                 let failure = &failures[0];
-                let (message, text) = (escaped(&failure.evidence), escaped(&self.failure_text(failure)));
+                let (message, text) = (to_xml(&failure.evidence), to_xml(&self.failure_text(failure)));
                 format!("<failure message=\"{message}\">{text}</failure>")
             }
         }
@@ -146,8 +146,8 @@ impl Report<'_> {
                 case.map(|case| case.score().to_string()).unwrap_or_default()
             };
             let total = graded.score().map(|score| score.to_string()).unwrap_or_default();
-            let last = [cell(&remark(graded)), graded.status().to_owned()];
-            let first = [cell(&graded.name), total, graded.possible().to_string()];
+            let last = [csv_cell(&remark(graded)), graded.status().to_owned()];
+            let first = [csv_cell(&graded.name), total, graded.possible().to_string()];
             _ = table.write_record(first.into_iter().chain(ids.iter().map(score)).chain(last));
         }
         String::from_utf8_lossy(&table.into_inner().unwrap_or_default()).into_owned()
@@ -161,12 +161,12 @@ fn mismatch_json(stop: &Stop) -> Option<Value> {
 }
 
 /// Escapes a CSV cell, so that a spreadsheet does not run it as a formula.
-fn cell(text: &str) -> String {
+fn csv_cell(text: &str) -> String {
     let guard = if text.trim_start().starts_with(['=', '+', '-', '@']) { "'" } else { "" };
     format!("{guard}{}", printable(text))
 }
 
 /// Escapes a string for XML.
-fn escaped(text: &str) -> String {
+fn to_xml(text: &str) -> String {
     quick_xml::escape::escape(printable(text)).into_owned()
 }

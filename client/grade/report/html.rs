@@ -39,7 +39,7 @@ impl Report<'_> {
                     tr {
                         td { a href={ "#s" (at) } { (printable(&graded.name)) } }
                         td { @if let Some(score) = graded.score() { (score) } @else { "–" } }
-                        td { (strip(at, graded)) }
+                        td { (score_bar(at, graded)) }
                         td { (printable(&remark(graded))) }
                     }
                 }
@@ -52,7 +52,7 @@ impl Report<'_> {
         html! {
             section id={ "s" (at) } {
                 h1 { (printable(&graded.name)) " " span { (total(graded)) } }
-                @if !cases.is_empty() { (strip(at, graded)) p { (counts(graded)) } }
+                @if !cases.is_empty() { (score_bar(at, graded)) p { (counts(graded)) } }
                 @if let Some(stop) = &graded.stop { pre { (printable(&stop.to_string())) } }
                 @for (number, defect) in (1..).zip(&defects) {
                     article class="failed" {
@@ -108,7 +108,7 @@ fn heading(graded: &Grade, case: &CaseResult) -> Markup {
 }
 
 /// A bar with a link to each case, as wide as its points.
-fn strip(at: usize, graded: &Grade) -> Markup {
+fn score_bar(at: usize, graded: &Grade) -> Markup {
     html! {
         div class="strip" {
             @for case in listed_cases(graded) {

@@ -41,7 +41,7 @@ pub(super) fn exchange(request: &Request, stream: &TcpStream, to: SocketAddr) ->
     let (head, mut headers) = (read_head(&mut reader)?, [httparse::EMPTY_HEADER; MAX_HEADERS]);
     let mut parsed = httparse::Response::new(&mut headers);
     parsed.parse(&head).map_err(io::Error::other)?;
-    let (status, headers) = (parsed.code.unwrap_or_default(), owned(parsed.headers));
+    let (status, headers) = (parsed.code.unwrap_or_default(), copy_headers(parsed.headers));
     let is_empty = request.method == "HEAD" || matches!(status, 204 | 304);
     let body = if is_empty { Vec::new() } else { read_body(&mut reader, &headers, MAX_BODY_BYTES)? };
     Ok(Response { transport: request.transport, status, headers, body })
@@ -52,11 +52,11 @@ pub(super) fn read_request(reader: &mut BufReader<&TcpStream>) -> io::Result<(Re
     let (head, mut headers) = (read_head(reader)?, [httparse::EMPTY_HEADER; MAX_HEADERS]);
     let mut parsed = httparse::Request::new(&mut headers);
     parsed.parse(&head).map_err(io::Error::other)?;
-    let headers = owned(parsed.headers);
-    if has(&headers, "expect", "100-continue") {
+    let headers = copy_headers(parsed.headers);
+    if header_has(&headers, "expect", "100-continue") {
         reader.get_mut().write_all(b"HTTP/1.1 100 Continue\r\n\r\n")?;
     }
-    let keeps_alive = parsed.version == Some(1) && !has(&headers, "connection", "close");
+    let keeps_alive = parsed.version == Some(1) && !header_has(&headers, "connection", "close");
     let body = read_body(reader, &headers, 0)?;
     let [method, path] = [parsed.method, parsed.path].map(|word| word.unwrap_or_default().to_owned());
     Ok((Request { method, path, headers, body, ..Request::default() }, keeps_alive))
@@ -94,7 +94,7 @@ fn read_head(reader: &mut impl BufRead) -> io::Result<Vec<u8>> {
 /// Reads a body. If the headers give no length, it reads up to `unstated_bytes` or the end of the connection.
 fn read_body(reader: &mut impl BufRead, headers: &Headers, unstated_bytes: u64) -> io::Result<Vec<u8>> {
     let (mut body, mut reader) = (Vec::new(), reader.take(MAX_BODY_BYTES));
-    if has(headers, "transfer-encoding", "chunked") {
+    if header_has(headers, "transfer-encoding", "chunked") {
         loop {
             let mut line = Vec::new();
             reader.read_until(b'\n', &mut line)?;
@@ -113,7 +113,7 @@ fn read_body(reader: &mut impl BufRead, headers: &Headers, unstated_bytes: u64) 
     } else {
         reader.take(unstated_bytes).read_to_end(&mut body)?;
     }
-    if has(headers, "content-encoding", "gzip") {
+    if header_has(headers, "content-encoding", "gzip") {
         let packed = std::mem::take(&mut body);
         GzDecoder::new(&packed[..]).take(MAX_BODY_BYTES).read_to_end(&mut body)?;
     }
@@ -125,7 +125,7 @@ fn append(reader: &mut impl Read, bytes: u64, body: &mut Vec<u8>) -> io::Result<
     if is_whole { Ok(()) } else { Err(io::Error::other("the body is incomplete or too long")) }
 }
 
-fn owned(headers: &[httparse::Header<'_>]) -> Headers {
+fn copy_headers(headers: &[httparse::Header<'_>]) -> Headers {
     headers.iter().map(|header| (header.name.to_owned(), String::from_utf8_lossy(header.value).into_owned())).collect()
 }
 
@@ -133,7 +133,7 @@ fn header<'a>(headers: &'a Headers, name: &str) -> Option<&'a str> {
     headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name)).map(|(_, value)| value.trim())
 }
 
-fn has(headers: &Headers, name: &str, word: &str) -> bool {
+fn header_has(headers: &Headers, name: &str, word: &str) -> bool {
     header(headers, name).is_some_and(|value| value.to_ascii_lowercase().contains(word))
 }
 
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_server_may_read_once_match_header_case_and_omit_the_length() {
+    fn exchange_works_with_a_naive_hand_written_http_server() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let server = thread::spawn(move || {

@@ -124,14 +124,14 @@ impl Request {
                 Ok(Payload { route: Some(route), body: json(&self.body)? })
             }
             Transport::Multiprocessing => {
-                Ok(Payload { route: None, body: unwrap(&self.body)?.map_err(|fault| fault.string)? })
+                Ok(Payload { route: None, body: read_adapter_message(&self.body)?.map_err(|fault| fault.string)? })
             }
             _ => Ok(Payload { route: None, body: json(&self.body)? }),
         }
     }
 
     /// A request to the same endpoint, with other content.
-    pub(crate) fn with(&self, payload: &Payload) -> Option<Self> {
+    pub(crate) fn with_payload(&self, payload: &Payload) -> Option<Self> {
         let request = Endpoint { transport: self.transport, path: Some(self.path.clone()) }.encode(payload)?;
         if self.transport == Transport::Multiprocessing {
             // The adapter gives the new content the Python types of the old.
@@ -153,7 +153,7 @@ impl Response {
     pub(crate) fn reply(&self) -> Option<Reply> {
         match self.transport {
             Transport::XmlRpc => xmlrpc::from_response(&self.body, &Limits::default()).ok(),
-            Transport::Multiprocessing => unwrap(&self.body).ok(),
+            Transport::Multiprocessing => read_adapter_message(&self.body).ok(),
             _ if self.status >= 400 => {
                 let string = format!("HTTP status {}: {}", self.status, excerpt(&self.body));
                 Some(Err(Fault { code: self.status.into(), string }))
@@ -179,7 +179,7 @@ impl Payload {
         named.is_empty().then_some((method, arguments))
     }
 
-    /// The strings that may name its method: the segments of its path, and those at the top level of its body.
+    /// The strings that may be the method name: the path segments, and the top-level strings of the body.
     pub(crate) fn names(&self) -> Vec<&str> {
         let top: Vec<&Value> = match &self.body {
             Value::Array(items) => items.iter().take(1).collect(),
@@ -200,7 +200,7 @@ fn json(body: &[u8]) -> Result<Value, String> {
 }
 
 /// Reads a message of the Python adapter. Its member `pickle` is only for the receiving server.
-fn unwrap(body: &[u8]) -> Result<Reply, String> {
+fn read_adapter_message(body: &[u8]) -> Result<Reply, String> {
     let Value::Struct(members) = &mut json(body)? else { return Err("expected an object".to_owned()) };
     let fault = members.get("fault").map(|fault| Err(Fault { code: 1, string: to_text(fault) }));
     fault.or_else(|| members.remove("value").map(Ok)).ok_or_else(|| "expected the member 'value'".to_owned())

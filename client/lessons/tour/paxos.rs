@@ -37,7 +37,7 @@ const LATE_ACCEPT: Step = step(
     PREPARE_BLUE,
 );
 
-const fn corrected(caption: &'static str, hidden: &'static [&'static str], shown: &'static str) -> Step {
+const fn corrected_step(caption: &'static str, hidden: &'static [&'static str], shown: &'static str) -> Step {
     Step { caption, corrects: true, hidden, shown }
 }
 
@@ -177,7 +177,7 @@ static SCENES: [Scene; 10] = [
         steps: &[
             step("8001 promises, and reports red", &[RED, PREPARE_RED, ACCEPT_RED, BLUE], PREPARE_BLUE),
             step("With a planted bug, 8002 sends blue: both are chosen", &[], ACCEPT_BLUE),
-            corrected("Without the bug, 8002 sends red", &[], ""),
+            corrected_step("Without the bug, 8002 sends red", &[], ""),
         ],
         lesson: "One report may be the only trace of a chosen value. So a proposer adopts the reported value with \
                  the highest ballot, and uses its own only if there is none. Here 8002's ballot wins, with 8000's \

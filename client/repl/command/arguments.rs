@@ -34,7 +34,7 @@ pub(crate) struct Arguments<'a> {
 }
 
 impl<'a> Arguments<'a> {
-    /// Only a subcommand has `removed`.
+    /// Starts reading `words`. `removed` is `Some` only for a command given as a subcommand of `synod`.
     pub(super) fn new(
         words: Words<'a>,
         definition: &'static Definition,
@@ -233,7 +233,7 @@ impl<'a> Arguments<'a> {
         let (text, on) = split_node(rest).unzip();
         let text = text.unwrap_or(rest);
         self.check_free_text(text, start, what);
-        // After a single word it is the usual form; after several it may be the end of a sentence.
+        // After a one-word value, `on <port>` clearly names a node; after several words it may be part of the text.
         if let Some(port) = on.filter(|_| text.contains(char::is_whitespace)) {
             let (with, without) = (warnings::quoted(rest), warnings::quoted(text));
             let text = format!(
@@ -262,7 +262,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// Warns if the next word is unquoted and `resembles` something other than the `what` that it is about to become.
+    /// Warns if the next word is unquoted and probably not meant as a `what`. `resembles` returns the advice, if any.
     pub(super) fn check_role(&mut self, what: &str, resembles: impl FnOnce(&str) -> Option<String>) {
         let Some(word) = self.peek().filter(|word| word.shape == Shape::Bare && !self.is_past_options) else { return };
         if let Some(advice) = resembles(word.raw) {
@@ -282,8 +282,8 @@ impl<'a> Arguments<'a> {
             Some((shown(word), shell.or(foreign)?))
         });
         if let Some((word, advice)) = found {
-            let place = if words.len() > 1 { "part of" } else { "taken literally as" };
-            self.warn(format!("'{word}' is {place} the {what}: {advice}; {}", self.how_to_confirm(text)));
+            let relation = if words.len() > 1 { "part of" } else { "taken literally as" };
+            self.warn(format!("'{word}' is {relation} the {what}: {advice}; {}", self.how_to_confirm(text)));
         }
     }
 
@@ -304,7 +304,7 @@ impl<'a> Arguments<'a> {
         }
     }
 
-    /// Like [`Self::skip_separator`], and warns if the `--` protects no option: it may be the first word of the text.
+    /// Like [`Self::skip_separator`], but warns if no option-like word follows: the `--` may have been meant as text.
     pub(super) fn skip_separator_before_text(&mut self, what: &str) {
         let (was_past_options, with_separator) = (self.is_past_options, self.words.rest().trim());
         self.skip_separator();

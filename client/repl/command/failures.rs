@@ -56,7 +56,7 @@ fn link_set(words: &mut Arguments<'_>) -> Result<LinkSet, UsageError> {
     let Some((from, to)) = rest.split_once(arrow) else {
         return Err(words.error("expected a link such as 8000 -> 8001, or 8000 <-> 8001 for both directions"));
     };
-    let (from, to) = (ends(words, from)?, ends(words, to)?);
+    let (from, to) = (parse_side(words, from)?, parse_side(words, to)?);
     if let Some([port]) = from.as_deref()
         && from == to
     {
@@ -65,7 +65,7 @@ fn link_set(words: &mut Arguments<'_>) -> Result<LinkSet, UsageError> {
     Ok(LinkSet { from, to, both })
 }
 
-fn ends(words: &Arguments<'_>, text: &str) -> Result<Option<Vec<Port>>, UsageError> {
+fn parse_side(words: &Arguments<'_>, text: &str) -> Result<Option<Vec<Port>>, UsageError> {
     if text.trim().eq_ignore_ascii_case("all") { Ok(None) } else { ports(words, text).map(Some) }
 }
 

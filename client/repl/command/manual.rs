@@ -28,7 +28,7 @@ pub(super) fn search(query: &str) -> Option<String> {
     if query.len() < MIN_QUERY_BYTES {
         return None;
     }
-    let mut hits: Vec<_> = candidates(query).filter_map(|section| section.hit(query)).collect();
+    let mut hits: Vec<_> = candidates(query).filter_map(|section| section.match_query(query)).collect();
     hits.sort_by_key(|(count, _)| Reverse(*count));
     let rows: String = hits.iter().take(MAX_RESULTS).map(|(_, row)| row.as_str()).collect();
     let more = match hits.len() {
@@ -66,7 +66,7 @@ fn sections(chapter: &Chapter) -> Vec<Section> {
 
 impl Section {
     /// How often `query` occurs at the start of a word, and the section's entry in the results.
-    fn hit(&self, query: &str) -> Option<(usize, String)> {
+    fn match_query(&self, query: &str) -> Option<(usize, String)> {
         let words = self.text.split_whitespace().filter(|word| !word.starts_with("---") && !word.starts_with("==="));
         let text = words.collect::<Vec<_>>().join(" ");
         // Lowercasing only ASCII keeps byte offsets valid in `text`.

@@ -30,7 +30,7 @@ impl Notation {
         Self::of_displayed(strings.into_iter().map(|text| (text, text.to_owned())))
     }
 
-    /// Takes the identity and the plain text of each value.
+    /// Chooses the notation from each value's exact form and its plain display text.
     fn of_displayed<'a>(values: impl Iterator<Item = (&'a str, String)>) -> Self {
         let (mut seen, mut has_combining_accent) = (HashMap::new(), false);
         for (identity, text) in values {
@@ -46,7 +46,7 @@ impl Notation {
     /// A value as a cell of a table.
     pub(crate) fn cell(self, value: &Value) -> String {
         match (self, from_fragment(value.as_str())) {
-            (Self::Exact, Ok(value)) => exact(&value),
+            (Self::Exact, Ok(value)) => exact_value(&value),
             (Self::Stream, _) => one_line(&unambiguous(value)),
             _ => one_line(&shown(value)),
         }
@@ -74,14 +74,14 @@ fn appearance(text: &str) -> String {
 }
 
 /// The codec limits the depth of values, and so this recursion.
-fn exact(value: &xmlrpc::Value) -> String {
+fn exact_value(value: &xmlrpc::Value) -> String {
     match value {
         xmlrpc::Value::String(text) => exact_string(text),
         xmlrpc::Value::Base64(_) => format!("base64({})", shown_value(value)),
         xmlrpc::Value::DateTime(_) => format!("date({})", shown_value(value)),
-        xmlrpc::Value::Array(items) => format!("[{}]", items.iter().map(exact).collect::<Vec<_>>().join(", ")),
+        xmlrpc::Value::Array(items) => format!("[{}]", items.iter().map(exact_value).collect::<Vec<_>>().join(", ")),
         xmlrpc::Value::Struct(members) => {
-            let members = members.iter().map(|(name, item)| format!("{}: {}", exact_string(name), exact(item)));
+            let members = members.iter().map(|(name, item)| format!("{}: {}", exact_string(name), exact_value(item)));
             format!("{{{}}}", members.collect::<Vec<_>>().join(", "))
         }
         _ => shown_value(value),
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn lookalikes_are_written_exactly() {
+    fn values_that_look_alike_use_exact_notation() {
         let of = Value::new;
         for (first, second, expected) in [
             (of("<int>5</int>"), string("5"), ["5", r#""5""#]),
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn other_values_stay_plain() {
+    fn distinguishable_values_use_plain_notation() {
         let values = [Value::new("<int>5</int>"), string("6"), string("6")];
         assert_eq!(values.each_ref().map(|value| Notation::of(&values).quoted(value)), ["'5'", "'6'", "'6'"]);
     }

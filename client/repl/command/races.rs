@@ -198,7 +198,8 @@ fn print_responses(console: &mut Console, played: &Played) {
     console.put("typed_value", typed(&played.chosen));
 }
 
-/// Reads the decided files of the nodes, if they are in a directory that this shell knows. Returns what was checked.
+/// Checks the files to which nodes write chosen values, if this shell knows their directory. Returns a description of
+/// what was checked.
 fn check_files(lab: &Lab, played: &Played, notation: Notation) -> Result<String, Failed> {
     let up: Vec<Port> =
         lab.cluster.acceptors().into_iter().filter(|port| !played.down.contains(&port.node())).collect();

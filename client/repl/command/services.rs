@@ -78,7 +78,7 @@ pub(super) fn value_line(value: &Value) -> String {
 
 /// Calls a method that changes a file.
 fn change_file<P: Serialize>(lab: &mut Lab, method: &str, params: impl FnOnce(WriteOptions) -> P) -> Ended {
-    let done: Answered<Wrote> = lab.caller.guarded(method, params)?;
+    let done: Answered<Wrote> = lab.caller.write_fenced(method, params)?;
     let message = done.answer.message.clone().unwrap_or_default();
     put_wrote(&mut lab.console, &done);
     lab.console.put("message", json!(message));

@@ -122,7 +122,7 @@ impl Subcommand {
     }
 }
 
-/// A subcommand has `removed`: see [`Arguments::removed`].
+/// Parses a line. `removed` is `Some` only for a subcommand of `synod`: see [`Arguments::removed`].
 fn parse_line<'a>(line: &'a str, removed: Option<&'a [(usize, &'a str)]>) -> Result<Option<Command>, UsageError> {
     let mut words = Words::new(line);
     let Some(first) = words.next().filter(|first| !first.raw.starts_with('#')) else {

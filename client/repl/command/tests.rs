@@ -8,7 +8,7 @@ mod warnings;
 
 use proptest::prelude::*;
 
-use super::shell::help::{details, everything, overview, with_ports};
+use super::shell::help::{details, full_help, overview, with_ports};
 use super::table::{COMMANDS, find, parse};
 use super::words::quote;
 use super::*;
@@ -87,7 +87,7 @@ fn huge_lines_get_short_errors() {
 fn every_command_is_explained_with_an_example_that_parses() {
     for command in COMMANDS {
         let name = command.name();
-        assert!(overview().contains(name) && everything().contains(command.summary));
+        assert!(overview().contains(name) && full_help().contains(command.summary));
         assert!(details(command).ends_with('\n'));
         are_canonical(&[&format!("help {name}")]);
         assert!(command.forms.iter().all(|(form, _)| form.split(' ').next() == Some(name)), "{name}");
@@ -105,7 +105,7 @@ fn every_command_is_explained_with_an_example_that_parses() {
 #[test]
 fn help_fits_a_terminal() {
     assert!(overview().lines().count() < 24);
-    for text in COMMANDS.iter().map(|command| details(command)).chain([overview(), everything()]) {
+    for text in COMMANDS.iter().map(|command| details(command)).chain([overview(), full_help()]) {
         for line in text.lines() {
             assert!(line.chars().count() < 80, "{line:?}");
         }
@@ -211,7 +211,7 @@ fn texts() -> impl Strategy<Value = String> {
 }
 
 /// A word of a pattern as typed, and as it must appear in the command's `Debug` output.
-fn typed(at: usize, word: &'static str) -> BoxedStrategy<(String, String)> {
+fn word_at(at: usize, word: &'static str) -> BoxedStrategy<(String, String)> {
     let text = |text: String| (quote(&text), format!("{text:?}"));
     match word {
         "T" => texts().prop_map(text).boxed(),
@@ -234,7 +234,7 @@ fn typed(at: usize, word: &'static str) -> BoxedStrategy<(String, String)> {
 
 fn lines_with_arguments() -> impl Strategy<Value = Vec<(String, String)>> {
     prop::sample::select(PATTERNS)
-        .prop_flat_map(|pattern| pattern.split(' ').enumerate().map(|(at, word)| typed(at, word)).collect::<Vec<_>>())
+        .prop_flat_map(|pattern| pattern.split(' ').enumerate().map(|(at, word)| word_at(at, word)).collect::<Vec<_>>())
 }
 
 /// Almost valid lines, which find more bugs than random bytes do.

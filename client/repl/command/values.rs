@@ -20,7 +20,8 @@ pub(crate) enum Literal {
     Text(String),
     /// The bytes of this file, or of stdin for `-`. They are read when the command runs.
     File(String),
-    /// A subcommand has no value, so it reads stdin. That must not be empty: the cause may be an unset variable.
+    /// The value comes from stdin because a subcommand omitted it. Empty input is an error: an unset shell variable may
+    /// have caused the omission.
     Piped,
 }
 

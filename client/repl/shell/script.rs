@@ -17,11 +17,11 @@ pub(super) fn run(mut session: Session<'_>, reader: &mut dyn BufRead, name: &str
         }
         let step = match line {
             Ok(Some(Ok(line))) => session.line(&line, Some((name, number))),
-            Ok(Some(Err(error))) => session.usage(error, Some((name, number))),
+            Ok(Some(Err(error))) => session.reject(error, Some((name, number))),
             Ok(None) => break,
             Err(error) => {
                 let error = UsageError::new(format!("cannot read the script: {error}"), "");
-                session.usage(error, Some((name, number)));
+                session.reject(error, Some((name, number)));
                 return first_failure.unwrap_or(Status::Usage);
             }
         };

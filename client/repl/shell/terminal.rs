@@ -50,7 +50,7 @@ pub(super) fn run(mut session: Session<'_>, history: Option<&Path>) -> Status {
                 }
                 drop(editor);
                 _ = writeln!(io::stdout());
-                let step = session.usage(UsageError::new("the line is not UTF-8 text; it was discarded", ""), None);
+                let step = session.reject(UsageError::new("the line is not UTF-8 text; it was discarded", ""), None);
                 let Some(reopened) = open(&mut session, history).filter(|_| step != Step::Leave) else {
                     return Status::Unavailable;
                 };

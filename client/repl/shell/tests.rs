@@ -209,7 +209,7 @@ fn an_endless_line_is_refused() {
 }
 
 #[test]
-fn a_script_needs_nodes_for_the_commands_that_it_reaches() {
+fn script_needs_nodes_only_if_a_reachable_command_does() {
     for (script, keep_going, expected) in [
         ("help\rstatus", false, true),
         ("help\n# status", false, false),
@@ -228,7 +228,7 @@ fn history_shortens_long_lines_of_a_script() {
 }
 
 #[test]
-fn the_arguments_choose_the_source() {
+fn command_line_options_select_the_input_source() {
     let commands = ["status".to_owned(), "restart".to_owned()];
     let source = Source::choose(&commands, None).unwrap();
     let mut recorder = Recorder::default();
@@ -253,7 +253,7 @@ fn names(kind: Kind, begun: &str) -> Vec<String> {
     names.iter().filter(|name| name.starts_with(begun)).map(|&name| name.to_owned()).collect()
 }
 
-/// `line` has the cursor at its `|`.
+/// Checks the completions of `line`, in which `|` marks the cursor.
 fn check_completion(line: &str, start: usize, candidates: &[&str]) {
     let pos = line.find('|').unwrap();
     let got = complete(&line.replace('|', ""), pos, &ports(), &names);

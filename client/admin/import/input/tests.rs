@@ -37,7 +37,7 @@ fn each_format_is_recognized_or_given() {
 }
 
 #[test]
-fn doubtful_input_is_refused_with_its_cause_and_a_remedy() {
+fn ambiguous_input_is_refused_with_cause_and_remedy() {
     let empty = ["no records", "--format"];
     for (text, expected) in [
         ("", empty),
@@ -78,7 +78,7 @@ fn doubtful_input_is_refused_with_its_cause_and_a_remedy() {
 }
 
 #[test]
-fn a_value_beyond_the_fixed_limit_is_named_in_every_format() {
+fn oversized_value_error_names_its_key_in_every_format() {
     let bytes = STANDARD.encode(vec![0xff; 800_000]);
     for export in [
         json!({"key": "big", "value": {"base64": bytes}}),
@@ -94,7 +94,7 @@ fn a_value_beyond_the_fixed_limit_is_named_in_every_format() {
 }
 
 #[test]
-fn no_prefix_of_a_record_is_imported() {
+fn truncated_record_is_never_imported() {
     for text in [r#"{"key":"é","value":12}"#, r#"[{"key":"a","flags":0,"value":""}]"#, KEYS_ONLY] {
         for (end, _) in text.char_indices() {
             assert!(Input::parse(&text[..end], None, false, MAX_ENTRIES).is_err(), "{}", &text[..end]);

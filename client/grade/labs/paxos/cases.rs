@@ -28,7 +28,7 @@ pub(crate) struct Plan {
     pub(super) needs_five: bool,
 }
 
-/// A case's requirement beyond the common rules. Checked in every case, one such defect would cost all points.
+/// An extra requirement of a single case. If every case checked it, one defect would cost all points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Requirement {
     /// The client's first call succeeds.
@@ -156,12 +156,12 @@ fn race(lab: &Paxos) -> (usize, Vec<usize>, ScheduleBuilder<'_>) {
     (lab.count, between, script)
 }
 
-fn decided(lab: &Paxos) -> ScheduleBuilder<'_> {
+fn after_decision(lab: &Paxos) -> ScheduleBuilder<'_> {
     ScheduleBuilder::new(lab).propose(A).finish(A)
 }
 
 fn file(lab: &Paxos) -> Schedules {
-    Ok(vec![decided(lab).then([Learn]).steps])
+    Ok(vec![after_decision(lab).then([Learn]).steps])
 }
 
 fn single(lab: &Paxos) -> Schedules {
@@ -245,10 +245,10 @@ fn two_down(lab: &Paxos) -> Schedules {
     Ok(vec![ScheduleBuilder::new(lab).then([Down(2), Down(4)]).propose(A).finish(A).then([Learn]).steps])
 }
 
-/// The second schedule keeps a server that refuses every client from passing.
+/// Schedules with a majority down. The second one fails a server that simply refuses every client.
 fn majority_down(lab: &Paxos) -> Schedules {
     let down = ScheduleBuilder::new(lab).then((2..=lab.majority() + 1).map(Down));
-    Ok(vec![down.propose(A).then([Release, Read]).steps, decided(lab).steps])
+    Ok(vec![down.propose(A).then([Release, Read]).steps, after_decision(lab).steps])
 }
 
 fn promise_kept(lab: &Paxos) -> Schedules {
@@ -380,8 +380,8 @@ pub(super) fn lossless_races(lab: &Paxos) -> Vec<Vec<Step>> {
     schedules
 }
 
-/// Schedules in which a safety defect may let two values be chosen: continuations of one that shows the defect, and then
-/// races in which each proposer uses a bare majority, or all servers.
+/// Schedules that try to turn a safety defect into two chosen values: continuations of `shown`, which exposes the
+/// defect, and then races in which each proposer reaches a bare majority or all servers.
 pub(super) fn disagreements(lab: &Paxos, shown: &[Step]) -> Vec<Vec<Step>> {
     let (all, between) = (lab.except(&[]), lab.except(&[A, lab.count]));
     let accept = |node, to: &[usize]| {
@@ -414,7 +414,7 @@ pub(super) fn disagreements(lab: &Paxos, shown: &[Step]) -> Vec<Vec<Step>> {
 
 /// A single proposer without any fault: the control for [`single_faults`].
 pub(super) fn no_fault(lab: &Paxos) -> Vec<Step> {
-    decided(lab).steps
+    after_decision(lab).steps
 }
 
 /// A single proposer with one kind of fault, each with the defect that its failure shows.
@@ -435,11 +435,11 @@ pub(super) fn instances(lab: &Paxos) -> Schedules {
     if !lab.dialect.has_instances() {
         return Err("propose takes no instance in this dialect");
     }
-    Ok(vec![decided(lab).then([NextInstance, Read]).propose(2).end()])
+    Ok(vec![after_decision(lab).then([NextInstance, Read]).propose(2).end()])
 }
 
 pub(super) fn reset(lab: &Paxos) -> Schedules {
     lab.dialect.reset.as_ref().ok_or("the lab file specifies no reset method")?;
-    let script = decided(lab).then([Reset]);
+    let script = after_decision(lab).then([Reset]);
     Ok(vec![script.clone().then([Read]).propose(2).end(), script.then([Restart(A), Read]).propose(A).end()])
 }

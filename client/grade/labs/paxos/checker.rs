@@ -24,7 +24,7 @@ impl Violation {
         Self { rule, evidence, spans_restart: false }
     }
 
-    /// The rule to report, unless a control run shows that the restart plays no part.
+    /// The rule to report, unless the violation also occurs in a control run without the restart.
     pub(super) const fn suspected_rule(&self) -> &'static Rule {
         if self.spans_restart { rules::DURABILITY } else { self.rule }
     }
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposer_may_follow_any_majority_of_its_promises() {
+    fn proposer_may_choose_its_value_from_any_majority_of_promises() {
         let (a, b) = (|| Some(proposal(1, "a")), || Some(proposal(2, "b")));
         for (own, reports, allowed) in [
             (None, vec![None], ""),

@@ -54,7 +54,7 @@ impl Session<'_> {
     ) -> Result<Vec<Failure>, Stop> {
         self.check_patience(&found)?;
         let mut found = self.control_restarts(found, requirement)?;
-        let (rule, unshrunk) = (self.blame(&found, requirement)?, found.steps.clone());
+        let (rule, unshrunk) = (self.find_cause(&found, requirement)?, found.steps.clone());
         // These two cases have nothing to shrink, and each attempt would wait for a timeout.
         let can_shrink = !matches!(requirement, Some(Requirement::Concurrency | Requirement::Timeouts));
         if self.findings.reported.insert(rule.cause.title) && can_shrink {
@@ -100,7 +100,7 @@ impl Session<'_> {
         if !found.violation.spans_restart {
             return Ok(found);
         }
-        if let Some(control) = self.control(&found, is_restart, requirement)? {
+        if let Some(control) = self.run_control(&found, is_restart, requirement)? {
             return Ok(control);
         }
         // A crash also ends the server's proposal, so the schedule may not get as far without it.
@@ -119,7 +119,7 @@ impl Session<'_> {
     }
 
     /// Runs a control: the schedule without some of its steps. Returns the safety violation that remains.
-    fn control(
+    fn run_control(
         &mut self,
         found: &Counterexample,
         is_omitted: fn(&Step) -> bool,
@@ -131,14 +131,14 @@ impl Session<'_> {
     }
 
     /// The violated rule, with the cause and hints of the defect behind it.
-    fn blame(&mut self, found: &Counterexample, requirement: Option<Requirement>) -> Result<Rule, Stop> {
+    fn find_cause(&mut self, found: &Counterexample, requirement: Option<Requirement>) -> Result<Rule, Stop> {
         let rule = found.violation.suspected_rule();
         let caused_by = |defect: &Rule| Rule { cause: defect.cause, hints: defect.hints, ..*rule };
         if found.has_shared_server
             && rule.cause.is_safety
             && rules::is_proposer_rule(rule)
             && !self.findings.reported.contains(rule.cause.title)
-            && self.control(found, |step| matches!(step, Step::Join(..)), requirement)?.is_none()
+            && self.run_control(found, |step| matches!(step, Step::Join(..)), requirement)?.is_none()
         {
             return Ok(caused_by(rules::SHARED_STATE));
         }

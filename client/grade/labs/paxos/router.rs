@@ -96,7 +96,7 @@ impl Router {
         // A schedule treats each call of a multicall separately, so each is sent alone.
         let route_alone = |Item { method, params }| {
             let payload = Payload::call(&method, params);
-            let (part, response) = Call::new(call.from, call.to, call.request.with(&payload)?);
+            let (part, response) = Call::new(call.from, call.to, call.request.with_payload(&payload)?);
             self.route(network, payload, part);
             Some(response)
         };

@@ -35,8 +35,8 @@ const MIN_ATTEMPTS: usize = 3;
 const GRACE: Duration = Duration::from_millis(50);
 /// How long the proposers of a finished schedule may go on before their processes are replaced.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
-/// The broadcast budget of an undisturbed proposer. Each ballot so far adds two, because the proposer may raise its
-/// ballot by one per attempt.
+/// The maximum number of broadcasts in which an undisturbed proposer must finish. Each ballot used so far allows two
+/// more, because the proposer may raise its ballot by only one per attempt.
 const MAX_BROADCASTS: usize = 12;
 /// A broadcast whose delivery took longer does not count against the budget, because the proposer may have timed out.
 const SLOW_BROADCAST: Duration = Duration::from_millis(200);
@@ -184,7 +184,7 @@ impl<'a> Run<'a> {
         };
         router.allow_learning(false);
         router.take_dropped_learning();
-        run.begin(rules::VALIDITY);
+        run.new_decision(rules::VALIDITY);
         run
     }
 
@@ -200,9 +200,9 @@ impl<'a> Run<'a> {
                     self.broadcast(route)?;
                 }
             }
-            Step::Prepare(route) => self.drive(route, |phase| phase != Phase::Prepare)?,
-            Step::Finish(route) => self.drive(route, |_| false)?,
-            Step::Late(node, phase) => self.late(*node, *phase)?,
+            Step::Prepare(route) => self.run_proposer(route, |phase| phase != Phase::Prepare)?,
+            Step::Finish(route) => self.run_proposer(route, |_| false)?,
+            Step::Late(node, phase) => self.deliver_late(*node, *phase)?,
             Step::Restart(node) => self.restart(*node)?,
             Step::Down(node) => {
                 self.record(*node, Kind::Crash, "Down", None);
@@ -221,12 +221,12 @@ impl<'a> Run<'a> {
                 self.finish_all()?;
                 self.reset()?;
                 (1..=self.lab.count).for_each(|node| self.record(node, Kind::Restart, "Reset", None));
-                self.begin(rules::RESET);
+                self.new_decision(rules::RESET);
             }
             Step::NextInstance => {
                 self.finish_all()?;
                 self.instance += 1;
-                self.begin(rules::INSTANCES);
+                self.new_decision(rules::INSTANCES);
             }
             Step::Challenge => self.challenge()?,
         }
@@ -258,7 +258,7 @@ impl<'a> Run<'a> {
 
     fn await_quiescence(&mut self, node: usize) -> Result<(), Abort> {
         let is_quiescent = |run: &Self| run.next(node).is_some() || !run.is_proposing(node);
-        self.expect(node, "neither called a running server nor responded to its client", is_quiescent)
+        self.wait_for(node, "neither called a running server nor responded to its client", is_quiescent)
     }
 
     /// Routes the calls of the server's oldest broadcast as they arrive.
@@ -297,7 +297,7 @@ impl<'a> Run<'a> {
 
     /// Routes a proposer's broadcasts until a value is chosen, or the proposer reaches a phase for which `is_goal`
     /// holds. A client that gets no decision retries, because a server may limit its attempts.
-    fn drive(&mut self, route: &Route, is_goal: fn(Phase) -> bool) -> Result<(), Abort> {
+    fn run_proposer(&mut self, route: &Route, is_goal: fn(Phase) -> bool) -> Result<(), Abort> {
         let node = route.from;
         let peers = self.reachable().into_iter().filter(|&to| route.delivery(to) == Delivery::Delivered).count();
         let Some(value) = self.clients.get(&node).map(|client| client.value.clone()) else { return Ok(()) };
@@ -357,7 +357,7 @@ impl<'a> Run<'a> {
         (1..=self.lab.count).try_for_each(|node| self.step(&self.lab.finish(node)))
     }
 
-    fn late(&mut self, node: usize, phase: Phase) -> Result<(), Abort> {
+    fn deliver_late(&mut self, node: usize, phase: Phase) -> Result<(), Abort> {
         for to in self.reachable() {
             let first = self
                 .past
@@ -400,7 +400,7 @@ impl<'a> Run<'a> {
         while let Some(node) = self.waiting() {
             let ignored = self.router.ignored_calls();
             let has_timed_out = |run: &Self| ignored < MAX_TIMEOUTS && run.router.ignored_calls() > ignored;
-            self.expect(node, "did not respond to its client", |run| !run.is_proposing(node) || has_timed_out(run))?;
+            self.wait_for(node, "did not respond to its client", |run| !run.is_proposing(node) || has_timed_out(run))?;
         }
         Ok(())
     }
@@ -457,7 +457,7 @@ impl<'a> Run<'a> {
             }
             Read::File(file) => file.read(&self.cluster.servers, node, self.instance)?,
         };
-        let known = found.and_then(|value| self.recognise(&value).ok_or_else(|| format!("reported {}", show(&value))));
+        let known = found.and_then(|value| self.as_known(&value).ok_or_else(|| format!("reported {}", show(&value))));
         Ok(known.map(|value| {
             self.record(node, Kind::Tell, "Decided", Some(&value));
             self.checker.decides(node, "reported as chosen", Some(&value));
@@ -478,7 +478,7 @@ impl<'a> Run<'a> {
         };
         loop {
             let failure = format!("did not respond to {}", call.name);
-            self.expect(node, &failure, |run| run.cluster.is_completed(request_id) || own(run).is_some())?;
+            self.wait_for(node, &failure, |run| run.cluster.is_completed(request_id) || own(run).is_some())?;
             match own(self) {
                 Some(at) => self.dispatch(at, Delivery::Delivered)?,
                 None => return Ok(self.cluster.take_response(request_id).as_ref().and_then(Response::reply)),
@@ -523,7 +523,7 @@ impl<'a> Run<'a> {
     // Checks.
 
     /// Resets the checker for a new decision. A value left over from an earlier decision violates `validity`.
-    fn begin(&mut self, validity: &'static Rule) {
+    fn new_decision(&mut self, validity: &'static Rule) {
         self.router.set_holding(self.cluster.has_proxies());
         self.checker = Checker::new(self.lab.majority());
         self.checker.validity = validity;
@@ -535,7 +535,7 @@ impl<'a> Run<'a> {
     }
 
     /// Like [`Driver::wait`], but a timeout is a liveness violation, which `failure` describes.
-    fn expect(&mut self, node: usize, failure: &str, is_done: impl Fn(&Self) -> bool) -> Result<(), Abort> {
+    fn wait_for(&mut self, node: usize, failure: &str, is_done: impl Fn(&Self) -> bool) -> Result<(), Abort> {
         if self.wait(self.lab.patience, is_done)? {
             return Ok(());
         }
@@ -639,7 +639,7 @@ impl<'a> Run<'a> {
         let response = self.cluster.take_response(request_id);
         let reply = response.as_ref().and_then(Response::reply);
         let granted = reply.as_ref().and_then(|reply| self.lab.dialect.propose.granted(reply, &Bindings::new()));
-        let value = granted.as_ref().and_then(|names| self.recognise(names.get("value")?));
+        let value = granted.as_ref().and_then(|names| self.as_known(names.get("value")?));
         // A loose `yes` pattern also matches failures, and then captures something other than a value.
         let has_failed = value.is_none() && self.checker.observes_all_votes && !self.checker.may_be_chosen(None);
         let granted = granted.filter(|names| !has_failed || !names.contains_key("value"));
@@ -703,7 +703,7 @@ impl<'a> Run<'a> {
 
     /// The proposed value that `value` denotes, also if it was extracted from a string. Anything else means "no value",
     /// which submissions encode as nil, -1, "" or "None".
-    fn recognise(&self, value: &Value) -> Option<String> {
+    fn as_known(&self, value: &Value) -> Option<String> {
         let usual = (0..WORDS.len()).map(|client| show(&self.lab.dialect.value(client)));
         let mut known = self.checker.proposed.iter().cloned().chain(usual);
         known.find(|known| denotes(value, known))
@@ -785,7 +785,7 @@ impl<'a> Run<'a> {
         if self.is_proposing(observed.to) && !self.wait(BLOCKED_TIMEOUT, is_answered)? {
             return Err(Abort::SingleThreaded);
         }
-        self.expect(
+        self.wait_for(
             observed.to,
             &format!("did not respond to the {:?} from server {}", observed.broadcast.0, observed.from),
             is_answered,
@@ -838,7 +838,7 @@ impl<'a> Run<'a> {
             );
             return ("Accepted", facts);
         }
-        let value = names.get("accepted_value").and_then(|value| self.recognise(value));
+        let value = names.get("accepted_value").and_then(|value| self.as_known(value));
         let reported: Option<Proposal> = dialect.ballots.find(&names, "accepted_").zip(value.clone());
         let violations = self.checker.violations.len();
         self.checker.promises(observed.to, ballot, reported.as_ref(), value.as_deref());
@@ -853,7 +853,7 @@ impl<'a> Run<'a> {
         ("Promise", Facts { accepted, value, ..facts })
     }
 
-    /// Whether a promise contains a part of the server's accepted proposal that the lab file's pattern misses.
+    /// Whether a promise reports part of the server's accepted proposal in a field that the lab file's pattern misses.
     fn contains_report(&self, node: usize, reply: &Reply) -> bool {
         let (Ok(reply), Some((ballot, accepted))) = (reply, self.checker.accepted(node)) else { return false };
         let (dialect, yes) = (&self.lab.dialect, &self.lab.dialect.prepare.yes);

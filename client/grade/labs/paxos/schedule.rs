@@ -135,7 +135,7 @@ impl Step {
         self
     }
 
-    /// Gives the role of each server to the next one.
+    /// Renumbers the servers in this step cyclically, so that server N + 1 acts in place of server N.
     pub(super) fn rotate(&mut self, count: usize) {
         let next = |node: &mut usize| *node = *node % count + 1;
         match self {

@@ -16,7 +16,7 @@ pub(crate) struct Signature {
     /// The method, or else the whole signature.
     pub(crate) name: String,
     text: String,
-    /// As in [`Payload`].
+    /// The HTTP method and path, as in [`Payload`].
     route: Option<Template>,
     body: Pattern,
 }

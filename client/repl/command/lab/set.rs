@@ -108,7 +108,7 @@ fn complete(typed: &Typed<'_>) -> Vec<String> {
     }
 }
 
-/// The value may be any number of words.
+/// The hint for the arguments that are still missing. The value may be any number of words.
 fn missing(words: &[Word<'_>]) -> &'static str {
     match words {
         [_] => "value <v> on <port>",

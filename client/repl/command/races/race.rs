@@ -121,7 +121,8 @@ fn run_once(lab: &mut Lab, ports: [Port; 2], values: &[Value; 2]) -> Result<Run,
     Ok(Run { value: first.value, ballot, outcome })
 }
 
-/// Late messages of the previous run have the same ballots. The nodes ignore them, but their traces show the receipts.
+/// Removes the receipts of late messages from the previous race. They have the same ballots; nodes ignore them, but
+/// still trace them.
 fn without_earlier_messages(mut trace: Trace) -> Trace {
     let sends = trace.events.iter().filter(|event| event.kind == Kind::Send);
     let sent: BTreeSet<String> = sends.filter_map(|event| event.message.clone()).collect();

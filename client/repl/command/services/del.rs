@@ -36,7 +36,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 }
 
 fn del(lab: &mut Lab, key: &str) -> Ended {
-    let done: Answered<Wrote> = lab.caller.guarded("kv.delete", |options| (key, options))?;
+    let done: Answered<Wrote> = lab.caller.write_fenced("kv.delete", |options| (key, options))?;
     put_wrote(&mut lab.console, &done);
     lab.console.put("found", json!(done.answer.version.is_some()));
     let (key, position) = (one_line(key), log_position(&done.answer));
@@ -71,7 +71,7 @@ fn del_prefix(lab: &mut Lab, prefix: &str) -> Ended {
 /// Deletes pages of keys, counted in `deleted`, until one call can delete the rest. Returns the result of that call.
 fn delete_in_steps(lab: &mut Lab, prefix: &str, deleted: &mut u64) -> Result<Answered<Wrote>, Failed> {
     loop {
-        let refusal = match lab.caller.guarded("kv.delete_prefix", |options| (prefix, options)) {
+        let refusal = match lab.caller.write_fenced("kv.delete_prefix", |options| (prefix, options)) {
             Err(failed) if failed.is(TOO_LARGE) && !lab.is_interrupted() => failed,
             done => return done,
         };
@@ -84,7 +84,7 @@ fn delete_in_steps(lab: &mut Lab, prefix: &str, deleted: &mut u64) -> Result<Ans
             keys.into_iter().map(|key| OperationRow { delete: Some(key), ..OperationRow::default() }).collect();
         for batch in deletes.chunks(txn::MOST) {
             let none: &[OperationRow] = &[];
-            let done: TxnAnswer = lab.caller.guarded("kv.txn", |options| (none, batch, none, options))?.answer;
+            let done: TxnAnswer = lab.caller.write_fenced("kv.txn", |options| (none, batch, none, options))?.answer;
             *deleted += done.results.iter().filter(|result| result.version.is_some()).count() as u64;
         }
     }

@@ -55,7 +55,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     words.only_port(elect).map(Command::beginning_a_run)
 }
 
-/// Calls every node, because the mode cannot spread across a partition.
+/// Sets the election mode on every node directly, because it could not propagate across a partition.
 fn switch(lab: &mut Lab, &mode: &&'static str) -> Ended {
     let results = lab.ask_all(|member| member.service.call::<_, StrongStatus>("bully.mode", &(mode,)));
     // A refusal is more informative than a node that is down.

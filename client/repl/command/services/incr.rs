@@ -33,7 +33,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 }
 
 fn incr(lab: &mut Lab, (key, by): &(String, i64)) -> Ended {
-    let done: Answered<Wrote> = lab.caller.guarded("kv.incr", |options| (key, by, options))?;
+    let done: Answered<Wrote> = lab.caller.write_fenced("kv.incr", |options| (key, by, options))?;
     let sum = done.answer.value.as_ref().map(shown).unwrap_or_default();
     put_wrote(&mut lab.console, &done);
     lab.console.put_all(with_value(json!({ "version": done.answer.version }), &done.answer.value));

@@ -51,7 +51,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     words.only_port(transfer).map(Command::beginning_a_run)
 }
 
-/// Calls the new leader, because it is the first to know that the transfer is complete.
+/// Transfers leadership. The call goes to the new leader, which is the first to know that the transfer is complete.
 fn transfer(lab: &mut Lab, &port: &Port) -> Ended {
     let client = lab.member(port)?.service.clone();
     let params = (port.number(),);

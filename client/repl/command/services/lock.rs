@@ -178,7 +178,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     Ok(Command::new(arguments.spelling(), arguments, lock).beginning_a_run())
 }
 
-/// Advice about an owner, as typed, that resembles another argument.
+/// Advice if the word given as the owner looks like another argument.
 fn misplaced_owner(name: &str, owner: &str) -> Option<String> {
     let (name, word) = (shown(&word_of(name)), shown(owner));
     if duration::with_units(owner).is_some() {
@@ -215,12 +215,12 @@ impl Lock {
 
 fn lock(lab: &mut Lab, lock: &Lock) -> Ended {
     match lock.program.split_first() {
-        None => take(lab, lock),
+        None => take_lock(lab, lock),
         Some((program, arguments)) => lab.run_locked(lock, &home::expand(program).to_string_lossy(), arguments),
     }
 }
 
-fn take(lab: &mut Lab, lock: &Lock) -> Ended {
+fn take_lock(lab: &mut Lab, lock: &Lock) -> Ended {
     let (name, ttl) = (lock.name.as_str(), lock.time_to_live());
     let owner = lock.owner.clone().unwrap_or_else(|| lab.caller.name().to_owned());
     let key = (name.to_owned(), owner.clone());

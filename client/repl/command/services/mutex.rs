@@ -60,7 +60,7 @@ fn demo(lab: &mut Lab, &clients: &Option<u64>) -> Ended {
     let expected = clients * TIMES;
     lab.console.say(format!("{clients} clients increment a number in one file, {TIMES} times each."));
     let callers = || (0..clients).map(|_| None).collect();
-    let (without, _) = count(&file, callers())?;
+    let (without, _) = run_clients(&file, callers())?;
     let lost = expected.saturating_sub(without);
     lab.console.put_all(json!({ "expected": expected, "without": without }));
     let text =
@@ -71,7 +71,7 @@ fn demo(lab: &mut Lab, &clients: &Option<u64>) -> Ended {
         lab.console.say(text)
     }
     let callers = (0..clients).map(|_| Some(lab.caller.fork())).collect();
-    let (with, turns) = count(&file, callers)?;
+    let (with, turns) = run_clients(&file, callers)?;
     report(lab, turns, lost);
     lab.console.put("with", json!(with));
     let text = format!("With the lock '{LOCK}': {with} of {expected}.");
@@ -92,7 +92,7 @@ struct Turn {
     times: [Instant; 3],
 }
 
-/// Gives `explain` and `diagram` the first turn of each client.
+/// Records each client's first use of the lock, for `explain` and `diagram`.
 fn report(lab: &mut Lab, mut turns: Vec<Turn>, lost: u64) {
     let grants = turns.len();
     let mut owners = BTreeSet::new();
@@ -140,7 +140,7 @@ format!("With the lock, each client requested it, waited for the grant, incremen
 }
 
 /// Runs the clients; those with a caller take the lock. Returns the final number and all turns.
-fn count(file: &File, callers: Vec<Option<Caller>>) -> Result<(u64, Vec<Turn>), Failed> {
+fn run_clients(file: &File, callers: Vec<Option<Caller>>) -> Result<(u64, Vec<Turn>), Failed> {
     let turns = &Mutex::new(Vec::new());
     file.write(0).map_err(|error| file.failed(&error))?;
     thread::scope(|scope| {

@@ -89,8 +89,8 @@ fn put(lab: &mut Lab, Put { key, version, value, lifetime }: &Put) -> Ended {
         Some(Lifetime::Keep) => WriteOptions { keep_ttl: Some(true), ..options },
     };
     let done: Answered<Wrote> = match version {
-        None => lab.caller.guarded("kv.put", |options| (key, &encoded, timed(options)))?,
-        Some(version) => lab.caller.guarded("kv.cas", |options| (key, version, &encoded, timed(options)))?,
+        None => lab.caller.write_fenced("kv.put", |options| (key, &encoded, timed(options)))?,
+        Some(version) => lab.caller.write_fenced("kv.cas", |options| (key, version, &encoded, timed(options)))?,
     };
     wrote_key(lab, key, value, &done);
     Ok(Status::Done)

@@ -74,7 +74,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 
 fn put(lab: &mut Lab, (name, value): &(String, Literal)) -> Ended {
     let value = value.encoded()?;
-    let done: Answered<Wrote> = lab.caller.guarded("queue.put", |options| (name, &value, options))?;
+    let done: Answered<Wrote> = lab.caller.write_fenced("queue.put", |options| (name, &value, options))?;
     let id = done.answer.id.unwrap_or(0);
     put_wrote(&mut lab.console, &done);
     lab.console.put("id", json!(id));

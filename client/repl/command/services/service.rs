@@ -52,7 +52,7 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
 fn register(lab: &mut Lab, (name, id, address, session): &(String, String, Literal, u64)) -> Ended {
     let address = address.encoded()?;
     let params = |options| (name, id, &address, WriteOptions { session: Some(*session), ..options });
-    let done: Answered<Wrote> = lab.caller.guarded("service.register", params)?;
+    let done: Answered<Wrote> = lab.caller.write_fenced("service.register", params)?;
     put_wrote(&mut lab.console, &done);
     let (name, id, address) = (one_line(name), one_line(id), value_line(&address));
     lab.console.say_good(format!("Instance '{id}' of '{name}' is at {address} until session {session} ends."));

@@ -109,7 +109,7 @@ fn renew(lab: &mut Lab, id: &u64) -> Ended {
 fn put(lab: &mut Lab, (id, key, value): &(u64, String, Literal)) -> Ended {
     let encoded = value.encoded()?;
     let bound = |options| WriteOptions { session: Some(*id), ..options };
-    let done: Answered<Wrote> = lab.caller.guarded("kv.put", |options| (key, &encoded, bound(options)))?;
+    let done: Answered<Wrote> = lab.caller.write_fenced("kv.put", |options| (key, &encoded, bound(options)))?;
     wrote_key(lab, key, value, &done);
     Ok(Status::Done)
 }

@@ -26,7 +26,7 @@ Examples:
     ..Definition::COMMON
 };
 
-/// The owner defaults to this shell.
+/// Releases a lock. The owner defaults to this shell.
 fn unlock(lab: &mut Lab, (name, owner): &(String, Option<String>)) -> Ended {
     let owner = owner.clone().unwrap_or_else(|| lab.caller.name().to_owned());
     release(lab, name, &owner).map_err(|failed| {

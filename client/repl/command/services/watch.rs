@@ -115,14 +115,14 @@ impl Lab {
                     events.extend(new.iter().filter(|_| !watch.streams).map(json_of));
                     new.iter().try_for_each(|event| self.report_change(event, watch))?;
                     if let Some(last) = new.last().filter(|_| is_over) {
-                        is_over = last.counter >= *end.get_or_insert_with(|| follow.now().unwrap_or(u64::MAX));
+                        is_over = last.counter >= *end.get_or_insert_with(|| follow.revision().unwrap_or(u64::MAX));
                     }
                 }
                 Ok(PollResult::Gap | PollResult::Restarted) if watch.streams => {
                     break Err(Failed::refused("the watch has missed changes; read the keys, and start it again"));
                 }
-                Ok(PollResult::Gap) => status = self.report_missed(follow.gap()),
-                Ok(PollResult::Restarted) => status = self.report_missed(follow.restarted()),
+                Ok(PollResult::Gap) => status = self.report_missed(follow.gap_notice()),
+                Ok(PollResult::Restarted) => status = self.report_missed(follow.restart_notice()),
                 Err(_) if self.is_interrupted() => {}
                 Err(failed) => break Err(failed),
             }
@@ -218,8 +218,8 @@ fn print_above(
                     (printer.lock())(&line);
                 }
             }
-            Ok(PollResult::Gap) => (printer.lock())(&follow.gap()),
-            Ok(PollResult::Restarted) => (printer.lock())(&follow.restarted()),
+            Ok(PollResult::Gap) => (printer.lock())(&follow.gap_notice()),
+            Ok(PollResult::Restarted) => (printer.lock())(&follow.restart_notice()),
             Err(failed) if failed.is(OTHER_CLUSTER) => {
                 running.over.store(true, Ordering::Relaxed);
                 (printer.lock())(&format!("watch '{}' has ended: {}", one_line(&follow.prefix), failed.text));

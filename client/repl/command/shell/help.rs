@@ -56,18 +56,18 @@ fn parse(words: &mut Arguments<'_>) -> Result<Command, UsageError> {
     };
     let topic = words.words.rest().trim_matches(|c: char| c.is_whitespace() || c == '"');
     let topic = topic.split_whitespace().collect::<Vec<_>>().join(" ");
-    if let Some(command) = named(&topic).or_else(|| described(&topic)) {
+    if let Some(command) = help_by_name(&topic).or_else(|| help_by_topic(&topic)) {
         words.words.finish();
         return Ok(command);
     }
     // The caller reports the words after a known name as unexpected.
     words.words.next();
-    named(first.raw).ok_or_else(|| unknown_command(&topic))
+    help_by_name(first.raw).ok_or_else(|| unknown_command(&topic))
 }
 
 /// Help on the command, group or chapter of this name, in that order. A command may come with its verbs, as in
 /// `help set value`.
-fn named(topic: &str) -> Option<Command> {
+fn help_by_name(topic: &str) -> Option<Command> {
     let topic = topic.to_ascii_lowercase();
     let begins = |form: &str| format!("{form} ").starts_with(&format!("{topic} "));
     let command = match topic.split_once(' ') {
@@ -79,14 +79,14 @@ fn named(topic: &str) -> Option<Command> {
         (_, Some((name, commands)), _) => (name, Work::Say(rows(commands))),
         (.., Some(chapter)) => (chapter.name, Work::Say(chapter.in_terminal())),
         _ if topic == "guide" => ("guide", Work::Say(chapters())),
-        _ if topic == "all" => ("all", Work::Say(everything())),
+        _ if topic == "all" => ("all", Work::Say(full_help())),
         _ => return None,
     };
     Some(Command::of_shell(format!("help {name}"), work))
 }
 
 /// The glossary's entry and the manual's section on a topic; else the command that it is a synonym of; else a search.
-fn described(topic: &str) -> Option<Command> {
+fn help_by_topic(topic: &str) -> Option<Command> {
     let term = guide::term(topic).map(|(term, _)| term);
     let section = manual::titled(synonyms::heading(topic).unwrap_or(topic));
     let text = match (term, section.is_empty()) {
@@ -94,7 +94,7 @@ fn described(topic: &str) -> Option<Command> {
         (Some(term), false) => format!("{}\n{section}", definition(term)),
         (None, false) => section,
         (None, true) => match synonyms::command(topic) {
-            Some(command) => return named(command.name()),
+            Some(command) => return help_by_name(command.name()),
             None => manual::search(topic)?,
         },
     };
@@ -140,7 +140,7 @@ pub(crate) fn overview() -> String {
 }
 
 /// The output of `help all`. Ends in a line feed.
-pub(crate) fn everything() -> String {
+pub(crate) fn full_help() -> String {
     let groups: String = groups().map(|(name, commands)| format!("{name}\n{}\n", rows(commands))).collect();
     format!("{groups}{}\n{SPELLING}", chapters())
 }

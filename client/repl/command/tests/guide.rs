@@ -3,14 +3,14 @@
 use synod::guide::CHAPTERS;
 
 use super::{check, parse_error, parsed};
-use crate::repl::command::shell::help::{details, everything};
+use crate::repl::command::shell::help::{details, full_help};
 use crate::repl::command::table::find;
 use crate::repl::command::{Work, synonyms};
 
 #[test]
 fn help_shows_a_chapter_unless_a_command_has_its_name() {
     for chapter in CHAPTERS {
-        assert!(everything().contains(chapter.summary));
+        assert!(full_help().contains(chapter.summary));
         let expected = find(chapter.name).map_or_else(|| chapter.in_terminal(), details);
         let Work::Say(text) = parsed(&format!("help {}", chapter.name)).work else { panic!("{}", chapter.name) };
         assert_eq!(text, expected);

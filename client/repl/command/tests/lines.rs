@@ -31,7 +31,7 @@ fn values_are_kept_as_typed() {
 }
 
 #[test]
-fn the_last_on_ends_a_bare_value() {
+fn unquoted_value_ends_at_the_last_on_keyword() {
     check(&[
         ("set value on on on 8000", r#"set value "on on" on 8000"#),
         ("set value lights on 8001 on 8000", r#"set value "lights on 8001" on 8000"#),

@@ -1,4 +1,5 @@
-//! Options, over the examples of all commands: none is taken for data, and a subcommand means the same as a line.
+//! Checks on every command's examples that options are never parsed as data, and that a subcommand of `synod` parses
+//! like the same line in the shell.
 
 use super::{COMMANDS, check, parse, parse_error, parsed};
 use crate::repl::command::table::Subcommand;
@@ -63,7 +64,7 @@ fn two_dashes_end_the_options() {
 }
 
 #[test]
-fn every_example_means_the_same_as_a_subcommand() {
+fn every_example_parses_alike_as_shell_line_and_as_subcommand() {
     let parse_subcommand = |words| Subcommand { words, removed: Vec::new() }.parse();
     for example in examples() {
         let arguments = Words::new(example).map(|word| match word.shape {

@@ -1,10 +1,10 @@
-//! Words in the wrong role and the syntax of other shells, over all commands that take them for data.
+//! Tests of the warnings about misplaced arguments and other shells' syntax in names and values.
 
 use super::options::examples;
 use super::{check, parse, parsed, quote};
 use crate::repl::command::table::Subcommand;
 
-/// Every command with free text, which is `_`.
+/// Every command that takes free text; `_` marks the position of the text.
 const FREE_TEXT: [&str; 11] = [
     "put k _",
     "cas k 1 _",

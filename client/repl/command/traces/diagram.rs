@@ -25,7 +25,7 @@ const FILE_ROWS: usize = 4000;
 /// The size of PNG and PDF without `--size`, and the possible lengths of a side, in pixels.
 const SLIDE: (u32, u32) = (1920, 1080);
 const SIDE: RangeInclusive<u32> = 200..=8000;
-/// The completions.
+/// The keywords that tab completion offers.
 const KEYWORDS: [&str; 6] = ["all", "--all", "--dark", "--size ", "--names ", "--from "];
 
 pub(crate) const COMMAND: Definition = Definition {

@@ -82,7 +82,7 @@ fn explain(lab: &mut Lab, (question, file): &(Option<Question>, Option<String>))
             let story = trace.as_ref().and_then(Story::of);
             answer(*question, story.as_ref())
         }
-        None if file.is_some() => explain::paragraphs(&lab.trace_of(file)?).unwrap_or_else(nothing),
+        None if file.is_some() => explain::paragraphs(&lab.trace_of(file)?).unwrap_or_else(no_trace_notice),
         None => {
             let Operation { name, explanation, .. } = lab.last_operation()?;
             explanation.unwrap_or_else(|| vec![format!("Cannot explain {name}: the trace shows too little of it.")])
@@ -102,6 +102,6 @@ fn example_trace(lab: &Lab) -> Option<Trace> {
     last.or_else(|| lab.whole_trace().ok())
 }
 
-fn nothing() -> Vec<String> {
+fn no_trace_notice() -> Vec<String> {
     vec!["Nothing to explain: the trace contains no ballot and no leader change.".to_owned()]
 }

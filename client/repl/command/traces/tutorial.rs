@@ -76,8 +76,8 @@ fn show(lab: &mut Lab, scene: &Scene, situation: &Frame, frames: &[Frame]) -> Op
     for (at, frame) in frames.iter().enumerate() {
         lab.console.say(format!("→ {}.", frame.caption));
         for (wire, label) in &frame.arrows {
-            let fate = if wire.fate == "arrives" { String::new() } else { format!(" ({})", wire.fate) };
-            lab.console.say(format!("    {} to {}: {label}{fate}", wire.from, wire.to));
+            let suffix = if wire.fate == "arrives" { String::new() } else { format!(" ({})", wire.fate) };
+            lab.console.say(format!("    {} to {}: {label}{suffix}", wire.from, wire.to));
         }
         let has_diverged = scene.subject == Subject::EventualBoard && frame.arrows.is_empty();
         if has_diverged || frame.view.conflict.is_some() || at + 1 == frames.len() {

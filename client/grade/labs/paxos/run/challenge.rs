@@ -30,7 +30,7 @@ impl Run<'_> {
         self.step(&Step::Read)
     }
 
-    /// Whether an Accept belongs to an earlier proposal, whose promises may have passed while no calls were held.
+    /// Whether an Accept belongs to a proposal from before the challenge, whose promises the grader may not have seen.
     pub(super) fn predates_challenge(&self, value: &str) -> bool {
         let is_later = || self.lab.dialect.later_values().iter().any(|later| show(later) == value);
         self.is_challenged && !self.checker.observes_all_votes && !is_later()

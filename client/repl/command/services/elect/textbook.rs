@@ -38,7 +38,8 @@ impl Election {
         }
     }
 
-    /// Whether every node follows the highest one that it reaches, and knows its epoch if it can have one.
+    /// Whether every node follows the highest node that it can reach, and knows that node's epoch if it can lead the
+    /// log.
     fn is_settled(&self) -> bool {
         let is_idle = |status: &StrongStatus| status.textbook.is_some() && status.messages.is_none();
         self.0.iter().filter(|(_, status)| !is_idle(status)).all(|(&id, status)| {
@@ -70,7 +71,8 @@ impl Election {
         self.0.get(&node)?.epoch.filter(|epoch| epoch.node.number() == node).map(|epoch| epoch.round)
     }
 
-    /// Reports the winner on the side of the node that started the election; without one, the leader's side.
+    /// Reports the winner in the partition of `starter`, the node that started the election; by default, in the
+    /// leader's partition.
     pub(super) fn report(&self, starter: Option<u32>, console: &mut Console) -> Ended {
         let winner = match starter {
             Some(node) => self.coordinator_of(node),

@@ -40,7 +40,7 @@ pub(super) struct ProcessTree {
 struct Tracking {
     /// The descendants at the last scan.
     seen: BTreeSet<i32>,
-    /// The shell's process group, if it leads that. Any other group is shared with unrelated programs.
+    /// The shell's process group, if the shell is the group leader. Otherwise unrelated programs share the group.
     group: Option<i32>,
     next_scan: Instant,
 }
@@ -99,7 +99,7 @@ impl ProcessTree {
         running.iter().map(|row| Descendant { id: row.id, is_detached: is_detached(row) }).collect()
     }
 
-    /// Sends a signal to the program and its descendants, except to those in `signalled`, and adds them to that.
+    /// Sends a signal to the program and its descendants, once each: `signalled` records the processes that have it.
     pub(super) fn signal(&mut self, signal: Signal, signalled: &mut BTreeSet<i32>) {
         let descendants = self.descendants();
         for id in self.program.into_iter().chain(descendants.iter().map(|descendant| descendant.id)) {
@@ -153,14 +153,14 @@ mod tests {
     use super::*;
     use crate::process::has_ps;
 
-    /// The shell is 10, and its node 11.
+    /// A tree in which the shell has process ID 10, and its node has ID 11.
     fn tree(program: Option<i32>, tracking: Option<Tracking>) -> ProcessTree {
         let (unrelated, nodes) = (BTreeSet::from([11]), Processes::default());
         ProcessTree { source: Source::Ps, shell: 10, program, unrelated, nodes, tracking }
     }
 
-    /// The IDs that are found among rows of ID, parent and group.
-    fn found(tree: &ProcessTree, rows: &[(i32, i32, i32)]) -> Vec<i32> {
+    /// The descendants that `tree` finds in a process table of `(ID, parent, group)` rows.
+    fn found_ids(tree: &ProcessTree, rows: &[(i32, i32, i32)]) -> Vec<i32> {
         let row = |&(id, parent, group): &(i32, i32, i32)| ProcessInfo {
             id,
             parent,
@@ -174,13 +174,13 @@ mod tests {
     }
 
     #[test]
-    fn reused_program_id_is_left_alone() {
+    fn process_that_reuses_the_program_pid_is_not_a_descendant() {
         // The program 20 has a child 21, and 22 has lost its parent.
         let rows = [(10, 1), (11, 10), (12, 11), (20, 10), (21, 20), (22, 10), (23, 22)];
-        assert_eq!(found(&tree(Some(20), None), &rows.map(|(id, parent)| (id, parent, 10))), [21, 22, 23]);
+        assert_eq!(found_ids(&tree(Some(20), None), &rows.map(|(id, parent)| (id, parent, 10))), [21, 22, 23]);
         // Now 20 is an unrelated process.
         let rows = [(10, 1), (11, 10), (20, 1), (21, 20), (22, 10)];
-        assert_eq!(found(&tree(None, None), &rows.map(|(id, parent)| (id, parent, 10))), [22]);
+        assert_eq!(found_ids(&tree(None, None), &rows.map(|(id, parent)| (id, parent, 10))), [22]);
     }
 
     #[test]
@@ -188,8 +188,8 @@ mod tests {
         // 21 is an orphan in the shell's group, with a child; 30 is in a pipeline with the shell; 40 and 50 are daemons.
         let rows = [(10, 1, 10), (21, 1, 10), (22, 21, 22), (30, 5, 10), (40, 1, 40), (50, 1, 50)];
         let tracking = |group| Some(Tracking { seen: BTreeSet::from([40]), ..Tracking::new(group) });
-        assert_eq!(found(&tree(None, tracking(Some(10))), &rows), [21, 22, 40]);
-        assert_eq!(found(&tree(None, tracking(None)), &rows), [40]);
+        assert_eq!(found_ids(&tree(None, tracking(Some(10))), &rows), [21, 22, 40]);
+        assert_eq!(found_ids(&tree(None, tracking(None)), &rows), [40]);
     }
 
     #[test]

@@ -37,35 +37,35 @@ pub(super) fn stale(lab: &mut Lab, (): &()) -> Ended {
             Err(error) => return Err(Failed::of(port, &error)),
         }
     }
-    let before: Quorum = on(lab, writer, "register.quorum", &())?;
+    let before: Quorum = call_node(lab, writer, "register.quorum", &())?;
     let before = (before.read, before.write);
-    let shown = play(lab, writer, reader, &ports);
+    let shown = run_demo(lab, writer, reader, &ports);
     // Restores the quorums and opens the gates, even after a failure.
     for port in [writer, reader] {
-        let _: Quorum = on(lab, port, "register.quorum", &before)?;
+        let _: Quorum = call_node(lab, port, "register.quorum", &before)?;
     }
     for to in ports.iter().filter(|&&port| port != writer) {
-        let _: Wire = on(lab, writer, "lab.gate.release", &(GATE, to.number()))?;
+        let _: Wire = call_node(lab, writer, "lab.gate.release", &(GATE, to.number()))?;
     }
     shown
 }
 
-fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
+fn run_demo(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
     let others: Vec<Port> = ports.iter().copied().filter(|&port| port != writer).collect();
     let name = "stale-demo";
     lab.console.say(format!("1. 'old' is written at {writer}, to a majority."));
-    let _: Written = on(lab, writer, "register.write", &(name, text("old")?, options()))?;
+    let _: Written = call_node(lab, writer, "register.write", &(name, encode_text("old")?, options()))?;
     lab.console
         .say(format!("2. {writer} and {reader} now use read and write quorums of one: 1 + 1 ≤ {}.", ports.len()));
     for port in [writer, reader] {
-        let _: Quorum = on(lab, port, "register.quorum", &(1, 1))?;
+        let _: Quorum = call_node(lab, port, "register.quorum", &(1, 1))?;
     }
     wait_until_stored(lab, reader, name, "old")?;
     lab.console.say(format!("3. Store messages from {writer} to the other nodes are held back."));
     hold_stores(lab, writer, &others)?;
     lab.console
         .say(format!("4. 'new' is written at {writer}: its own copy is a write quorum, so the write is acknowledged."));
-    let written: Written = on(lab, writer, "register.write", &(name, text("new")?, options()))?;
+    let written: Written = call_node(lab, writer, "register.write", &(name, encode_text("new")?, options()))?;
     let stale = read_demo(lab, reader, name)?;
     let found = stale.clone().unwrap_or_else(|| "nothing".to_owned());
     lab.console.say(format!("5. A later read at {reader} queries only {reader}, and returns '{found}'."));
@@ -75,7 +75,7 @@ fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
         lab.console.say_bad("That is a stale read: the write of 'new' was acknowledged before it started.");
     }
     for to in &others {
-        let _: Wire = on(lab, writer, "lab.gate.release", &(GATE, to.number()))?;
+        let _: Wire = call_node(lab, writer, "lab.gate.release", &(GATE, to.number()))?;
     }
     wait_until_stored(lab, reader, name, "new")?;
     hold_stores(lab, writer, &others)?;
@@ -86,10 +86,10 @@ fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
         ports.len()
     ));
     for port in [writer, reader] {
-        let _: Quorum = on(lab, port, "register.quorum", &(majority, majority))?;
+        let _: Quorum = call_node(lab, port, "register.quorum", &(majority, majority))?;
     }
     let short = RegisterOptions { deadline_ms: Some(SHORT_DEADLINE_MS), i8: None };
-    match on::<_, Written>(lab, writer, "register.write", &(name, text("newest")?, short)) {
+    match call_node::<_, Written>(lab, writer, "register.write", &(name, encode_text("newest")?, short)) {
         Ok(_) => return Err(Failed::refused("the write was acknowledged although its messages were held")),
         Err(failed) if failed.code.is_some() => {
             lab.console.say(format!("7. 'newest' is written at {writer} in the same way, and is not acknowledged:"));
@@ -111,9 +111,9 @@ fn play(lab: &mut Lab, writer: Port, reader: Port, ports: &[Port]) -> Ended {
 }
 
 fn hold_stores(lab: &Lab, writer: Port, others: &[Port]) -> Result<(), Failed> {
-    others
-        .iter()
-        .try_for_each(|to| on::<_, Held>(lab, writer, "lab.gate.hold", &(GATE, to.number(), GATE_MS)).map(|_| ()))
+    others.iter().try_for_each(|to| {
+        call_node::<_, Held>(lab, writer, "lab.gate.hold", &(GATE, to.number(), GATE_MS)).map(|_| ())
+    })
 }
 
 /// Waits until a node returns this value from its local state.
@@ -129,14 +129,14 @@ fn wait_until_stored(lab: &Lab, port: Port, name: &str, value: &str) -> Result<(
 }
 
 fn read_demo(lab: &Lab, port: Port, name: &str) -> Result<Option<String>, Failed> {
-    let read: ReadAnswer = on(lab, port, "register.read", &(name, options()))?;
+    let read: ReadAnswer = call_node(lab, port, "register.read", &(name, options()))?;
     Ok(read.value.as_ref().map(shown))
 }
 
-fn on<P: Serialize, T: DeserializeOwned>(lab: &Lab, port: Port, method: &str, params: &P) -> Result<T, Failed> {
+fn call_node<P: Serialize, T: DeserializeOwned>(lab: &Lab, port: Port, method: &str, params: &P) -> Result<T, Failed> {
     Ok(lab.ask_one(Some(port), method, params)?.answer)
 }
 
-fn text(text: &str) -> Result<Value, Failed> {
+fn encode_text(text: &str) -> Result<Value, Failed> {
     Literal::Text(text.to_owned()).encoded()
 }

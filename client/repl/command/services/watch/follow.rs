@@ -29,7 +29,7 @@ impl Follow {
     pub(super) fn begin(caller: Caller, prefix: &str, since: Option<u64>) -> Result<Self, Failed> {
         let mut follow = Self { caller, prefix: prefix.to_owned(), since: String::new() };
         let Some(since) = since else {
-            follow.since = follow.now()?.to_string();
+            follow.since = follow.revision()?.to_string();
             return Ok(follow);
         };
         // An explicit start revision that has been compacted is an error, instead of a gap to skip.
@@ -40,7 +40,7 @@ impl Follow {
 
     /// The current revision. The linearizable read brings the node up to date, so that no acknowledged write counts as
     /// new; the local read then returns its applied revision.
-    pub(super) fn now(&mut self) -> Result<u64, Failed> {
+    pub(super) fn revision(&mut self) -> Result<u64, Failed> {
         let prefix = self.prefix.as_str();
         let one = |options| ReadOptions { limit: Some(1), ..options };
         let _: Answered<Listed> = self.caller.read("kv.list", |options| (prefix, one(options)))?;
@@ -59,7 +59,7 @@ impl Follow {
                 Ok(PollResult::Events(answer.events))
             }
             Err(failed) if failed.is(FORGOTTEN) => {
-                self.since = self.now()?.to_string();
+                self.since = self.revision()?.to_string();
                 Ok(PollResult::Gap)
             }
             Err(failed) if failed.is(OTHER_HISTORY) => {
@@ -70,14 +70,14 @@ impl Follow {
         }
     }
 
-    pub(super) fn restarted(&self) -> String {
+    pub(super) fn restart_notice(&self) -> String {
         format!(
             "watch '{}': the cluster was reset and changes may have been missed; resuming from the beginning",
             one_line(&self.prefix)
         )
     }
 
-    pub(super) fn gap(&self) -> String {
+    pub(super) fn gap_notice(&self) -> String {
         format!("watch '{}': missed some compacted changes; resuming from the current revision", one_line(&self.prefix))
     }
 }
