@@ -38,11 +38,11 @@ fn script_methods() {
     check("methods", &read("scripts/methods.txt"));
 }
 
-/// The calls of `methods` again, through `/v1`.
+/// Replays the calls of the script `methods` through the JSON API.
 #[test]
 fn script_json_calls() {
     let calls = read("scripts/methods.txt").replace("\nrpc ", "\nv1 ");
-    // `[from RELEASE]` steps stay, `[all]` begins with the release that has `/v1`, and older call forms are left out.
+    // Keep the `[from RELEASE]` steps, start `[all]` at the first release with `/v1`, and omit older call forms.
     let sections = calls.split("\n[").skip(1).filter(|section| !section.starts_with("until "));
     let script: String = sections.map(|section| format!("\n[{section}")).collect();
     check("json_calls", &script.replace("[all]", "[from fa7ad32]"));

@@ -59,8 +59,8 @@ fn at_the_prompt(state: &Path) {
 /// Runs a script from `tests/python` with the system's `python3`. It must print `ok`.
 #[track_caller]
 fn run<S: AsRef<OsStr>>(name: &str, args: impl IntoIterator<Item = S>) {
-    let ran = Ran::of(script(name).args(args), "");
-    assert_eq!(ran.ended_with(0), ["ok"], "{}", ran.stderr);
+    let ran = Ran::run(script(name).args(args), "");
+    assert_eq!(ran.assert_exit(0), ["ok"], "{}", ran.stderr);
 }
 
 /// The command that runs a script from `tests/python`.

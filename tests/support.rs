@@ -15,15 +15,15 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 /// The timeout for an expected event: far longer than the event takes, even on a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
+pub(crate) const MAX_WAIT: Duration = Duration::from_secs(90);
 const POLL: Duration = Duration::from_millis(3);
 
-/// Polls until `look` returns a value. Panics after [`PATIENCE`].
+/// Polls until `probe` returns a value. Panics after [`MAX_WAIT`].
 #[track_caller]
-pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+pub(crate) fn until<T>(what: &str, mut probe: impl FnMut() -> Option<T>) -> T {
+    let deadline = Instant::now() + MAX_WAIT;
     loop {
-        if let Some(found) = look() {
+        if let Some(found) = probe() {
             return found;
         }
         assert!(Instant::now() < deadline, "timed out waiting for {what}");
@@ -31,8 +31,8 @@ pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// Polls until a condition holds. Panics after [`PATIENCE`].
+/// Polls until a condition holds. Panics after [`MAX_WAIT`].
 #[track_caller]
-pub(crate) fn until_so(what: &str, mut look: impl FnMut() -> bool) {
-    until(what, || look().then_some(()));
+pub(crate) fn wait_for(what: &str, mut probe: impl FnMut() -> bool) {
+    until(what, || probe().then_some(()));
 }

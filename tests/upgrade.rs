@@ -18,7 +18,7 @@ use crate::support::nodes::{Nodes, SYNOD, address_of};
 use crate::support::process::Ran;
 use crate::support::releases::releases;
 use crate::support::shell::Shell;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 #[test]
 fn directories_of_2ffe049_open_intact() {
@@ -77,8 +77,8 @@ fn directories_open_intact(release: &str, format: i64) {
         let nodes = &fixture.recorded.nodes;
         let has_original = |node| fixture.data(node).join("before-upgrade/node.db").exists();
         for node in nodes {
-            let report = Ran::of(Command::new(SYNOD).arg("verify").arg(fixture.data(node)), "");
-            assert_eq!(report.good().last(), Some(&"intact"), "{name}: {}", report.stdout);
+            let report = Ran::run(Command::new(SYNOD).arg("verify").arg(fixture.data(node)), "");
+            assert_eq!(report.success().last(), Some(&"intact"), "{name}: {}", report.stdout);
             let note = format!("format {format}, from an older release");
             assert_eq!(report.stdout.contains(&note), is_migrated, "{}", report.stdout);
 
@@ -89,13 +89,13 @@ fn directories_open_intact(release: &str, format: i64) {
 
         let _cluster = fixture.start_all();
         fixture.recorded.replay(&fixture.client(&nodes[0]), |_| true);
-        // A new request of a client that the release knew is applied, and then recognized, as usual.
+        // A new request from a client known to the old release is applied, and its retry is deduplicated.
         let put = json!(["after the upgrade", 1, {"request": "put-first/8"}]);
         let answers: Vec<_> = nodes.iter().map(|node| call(&fixture.client(node), "kv.put", &put)).collect();
         assert!(answers.iter().all(|answer| *answer == answers[0]), "{answers:?}");
-        until_so("all nodes to vote and delete their originals", || !nodes.iter().any(has_original));
+        wait_for("all nodes to vote and delete their originals", || !nodes.iter().any(has_original));
         let state = |node| call(&fixture.client(node), "bully.status", &json!([]))["state_hash"].clone();
-        until_so("equal state hashes", || nodes.iter().all(|node| state(node) == state(&nodes[0])));
+        wait_for("equal state hashes", || nodes.iter().all(|node| state(node) == state(&nodes[0])));
     }
 }
 
@@ -126,7 +126,7 @@ fn decisions_of_fa7ad32_move_to_the_archive_with_their_time() {
             assert_eq!(proposed["value"], call(&client, "decided", &json!([instance]))["value"]);
             assert_eq!(proposed["outcome"], "another's");
             let file = files.join(format!("{instance}.txt"));
-            until_so("a rebuilt file", || fs::read_to_string(&file).is_ok_and(|line| line.starts_with(at)));
+            wait_for("a rebuilt file", || fs::read_to_string(&file).is_ok_and(|line| line.starts_with(at)));
         }
     }
 }
@@ -142,7 +142,7 @@ fn set_and_the_races_run_on_an_upgraded_lab() {
         );
         let shell = Shell::bare().with(["--base-port", &first.to_string(), "--data"]);
         let ran = shell.with([fixture.dir.path().join("data")]).run(&script);
-        let lines = ran.ended_with(0);
+        let lines = ran.assert_exit(0);
         assert_eq!(lines.iter().filter(|line| line.starts_with("Checked: all 5 nodes")).count(), 4, "{}", ran.stdout);
         assert!(lines.ends_with(&["1", "2", "first", "second"]), "{}", ran.stdout);
     }
@@ -154,7 +154,7 @@ fn a_saved_trace_of_each_release_is_drawn() {
         let fixture = Fixture::unpack(release, "lab");
         let diagram = format!("diagram --from {}", fixture.dir.path().join("race.jsonl").display());
         let ran = Shell::bare().commands([diagram]);
-        assert!(ran.ended_with(0).iter().any(|line| line.contains("Accept")), "{}", ran.stdout);
+        assert!(ran.assert_exit(0).iter().any(|line| line.contains("Accept")), "{}", ran.stdout);
     }
 }
 
@@ -180,14 +180,15 @@ fn a_backup_of_format_3_restores_intact() {
     backup_restores_intact("a48978e", &["decided", "register.read", "board.eventual.list"]);
 }
 
-/// `leaderless` has the methods that read the state outside the log, if the backup includes that.
+/// Asserts that a release's backup restores intact. `leaderless` lists the methods that read any state that the backup
+/// holds outside the log.
 fn backup_restores_intact(release: &str, leaderless: &[&str]) {
     let mut nodes = Nodes::production(1);
     nodes.kill(0);
     fs::remove_dir_all(nodes.data_of(0)).unwrap();
     let mut restore = Command::new(SYNOD);
     restore.arg("restore").arg(file(release, "snapshot.backup")).arg("--data").arg(nodes.data_of(0));
-    Ran::of(&mut restore, "").ended_with(0);
+    Ran::run(&mut restore, "").assert_exit(0);
     nodes.start(0);
     // A backup holds the replicated state, and a restore releases all locks.
     let is_in_backup = |method: &str| {
@@ -221,16 +222,16 @@ fn export_imports_intact(release: &str) {
         command.args([action, "--connect", &address_of(nodes.ports.at(0))]);
         command
     };
-    Ran::of(synod("import").arg(&export), "").ended_with(0);
+    Ran::run(synod("import").arg(&export), "").assert_exit(0);
     // TTLs keep counting down.
     let masked = |text: &str| regex::Regex::new(r#""ttl_ms":[0-9]+"#).unwrap().replace_all(text, "ttl").into_owned();
-    assert_eq!(masked(&Ran::of(&mut synod("export"), "").stdout), masked(&fs::read_to_string(export).unwrap()));
+    assert_eq!(masked(&Ran::run(&mut synod("export"), "").stdout), masked(&fs::read_to_string(export).unwrap()));
 }
 
 #[test]
 fn the_binary_reports_its_formats() {
     let version = Shell::bare().with(["--version"]).run("");
-    let [line] = version.good()[..] else { panic!("not one line: {}", version.stdout) };
+    let [line] = version.success()[..] else { panic!("not one line: {}", version.stdout) };
     assert_eq!(line.split(' ').nth(1), Some(env!("CARGO_PKG_VERSION")));
     let status: Status = Nodes::production(1).status(0);
     assert_eq!(status.formats["database"].reads_from, 2);

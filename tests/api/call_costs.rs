@@ -15,7 +15,7 @@ use synod::rpc::http::raise_limit;
 
 use crate::support::nodes::{Nodes, fault};
 use crate::support::tools::runs;
-use crate::support::{PATIENCE, until, until_so};
+use crate::support::{MAX_WAIT, until, wait_for};
 
 /// The limit on a node's heap and stacks.
 const MEMORY_CAP: &str = "--data=500000000";
@@ -32,7 +32,7 @@ fn try_call(nodes: &Nodes, node: usize, method: &str, params: &Value) -> Result<
 fn call(nodes: &Nodes, method: &str, params: &Value) -> Value {
     until(method, || match try_call(nodes, 0, method, params) {
         Err(CallError::Fault(fault)) if matches!(fault.code, 100 | 102) => None,
-        answer => Some(answer.unwrap_or_else(|error| panic!("{method}: {error}\n{}", nodes.logged(0)))),
+        answer => Some(answer.unwrap_or_else(|error| panic!("{method}: {error}\n{}", nodes.read_log(0)))),
     })
 }
 
@@ -53,7 +53,7 @@ fn fill(nodes: &Nodes, method: &str, count: usize, params: impl Fn(usize) -> Val
 }
 
 /// A lab whose nodes abort if they exceed [`MEMORY_CAP`].
-fn capped(count: u16) -> Nodes {
+fn capped_lab(count: u16) -> Nodes {
     let mut nodes = Nodes::lab(count);
     if runs("prlimit", &["--version"]) {
         nodes.kill_all();
@@ -90,7 +90,7 @@ fn assert_truncated(method: &str, results: &[Value]) {
 
 #[test]
 fn multicalls_of_large_reads_stay_within_the_memory_cap() {
-    let nodes = capped(1);
+    let nodes = capped_lab(1);
     store_large_items(&nodes);
     for (method, params) in [
         ("files.read", json!(["large"])),
@@ -117,7 +117,7 @@ fn multicalls_of_large_reads_stay_within_the_memory_cap() {
 
 #[test]
 fn writes_are_acknowledged_after_reads_have_filled_a_multicall() {
-    let nodes = capped(1);
+    let nodes = capped_lab(1);
     call(&nodes, "kv.put", &json!(["large", "x".repeat(1_000_000)]));
     let mut calls = vec![json!({"methodName": "kv.get", "params": ["large", {"read": "local"}]}); 999];
     calls.push(json!({"methodName": "kv.put", "params": ["small", 1]}));
@@ -127,15 +127,15 @@ fn writes_are_acknowledged_after_reads_have_filled_a_multicall() {
 }
 
 #[test]
-fn a_multicall_fetches_few_values_from_other_nodes_at_once() {
-    let nodes = capped(3);
+fn a_multicall_limits_concurrent_fetches_from_other_nodes() {
+    let nodes = capped_lab(3);
     call(&nodes, "kv.put", &json!(["large", "x".repeat(1_000_000)]));
     let calls = vec![json!({"methodName": "kv.txn", "params": [[], [{"get": "large"}]]}); 1000];
     for node in nodes.all() {
         let results = try_call(&nodes, node, "system.multicall", &json!([calls])).unwrap();
         assert_eq!(results[999]["faultCode"], TOO_LARGE.code, "it was not started");
     }
-    // Small results are all returned, group after group.
+    // If the results are small, all are returned, although the calls run in batches.
     let results = multicall(&nodes, "kv.txn", vec![json!([[], [{"get": "ready"}]]); 50]);
     let is_election = |result: &Value| matches!(result["faultCode"].as_i64(), Some(100 | 102));
     assert!(results.iter().all(|result| result[0]["results"][0]["value"] == 1 || is_election(result)), "{results:?}");
@@ -155,7 +155,7 @@ fn a_long_lock_option_does_not_block_the_log() {
 
 #[test]
 fn a_watch_with_too_many_prefixes_is_refused() {
-    let nodes = capped(1);
+    let nodes = capped_lab(1);
     let watch = |count: usize| {
         let also: Vec<String> = (0..count).rev().map(|number| format!("{number}/")).collect();
         try_call(&nodes, 0, "kv.watch", &json!(["other", 0, 0, {"also": also}]))
@@ -165,13 +165,13 @@ fn a_watch_with_too_many_prefixes_is_refused() {
     assert_eq!(watch(256).unwrap()["events"][0]["key"], "0/key");
 }
 
-/// A search that is quadratic for each waiter would outlast the client's timeout.
+/// A deadlock search that took quadratic time per waiter would exceed the client's timeout.
 #[test]
 fn a_deadlock_is_found_among_many_holders_and_waiters() {
-    let nodes = capped(1);
+    let nodes = capped_lab(1);
     fill(&nodes, "lock.acquire", 5000, |n| json!(["shared", format!("reader {n}"), HOUR_MS, 0, {"shared": true}]));
     call(&nodes, "lock.acquire", &json!(["other", "writer 0", HOUR_MS]));
-    // With a request ID the wait outlasts its call.
+    // With a request ID, a waiter stays queued after its call returns.
     let options = json!({"request": "reader/1", "deadline_ms": 2000});
     call(&nodes, "lock.acquire", &json!(["other", "reader 4999", HOUR_MS, HOUR_MS, options]));
     let wait = |n| json!(["shared", format!("writer {n}"), HOUR_MS, HOUR_MS, {"request": format!("{n}/1"), "deadline_ms": 2000}]);
@@ -186,7 +186,7 @@ fn a_deadlock_is_found_among_many_holders_and_waiters() {
 fn one_large_value_reaches_many_watches_within_the_memory_cap() {
     const WATCHES: usize = 500;
     raise_limit();
-    let nodes = capped(1);
+    let nodes = capped_lab(1);
     let since = call(&nodes, "kv.put", &json!(["ready", 2]))["counter"].as_u64().unwrap();
     let mut body = Vec::new();
     synod::xmlrpc::to_call("kv.watch", &("large", since, 60_000), &mut body).unwrap();
@@ -196,7 +196,7 @@ fn one_large_value_reaches_many_watches_within_the_memory_cap() {
     );
     let watch = |_| {
         let mut stream = TcpStream::connect(("127.0.0.1", nodes.ports.at(0))).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(MAX_WAIT)).unwrap();
         stream.write_all(&[head.as_bytes(), &body].concat()).unwrap();
         BufReader::new(stream)
     };
@@ -206,11 +206,11 @@ fn one_large_value_reaches_many_watches_within_the_memory_cap() {
     call(&nodes, "kv.put", &json!(["small", 1]));
     for mut reply in watches {
         let head: Vec<String> = (&mut reply).lines().map(Result::unwrap).take_while(|line| !line.is_empty()).collect();
-        assert!(head.iter().any(|line| line == "Content-Encoding: gzip"), "{head:?}\n{}", nodes.logged(0));
+        assert!(head.iter().any(|line| line == "Content-Encoding: gzip"), "{head:?}\n{}", nodes.read_log(0));
         let mut body = Vec::new();
         GzDecoder::new(reply).read_to_end(&mut body).unwrap();
         assert!(body.len() > value.len() && body.ends_with(b"</methodResponse>"));
     }
-    until_so("the node to answer", || try_call(&nodes, 0, "kv.get", &json!(["small"])).is_ok());
-    assert!(!nodes.logged(0).contains("cannot start"), "{}", nodes.logged(0));
+    wait_for("the node to answer", || try_call(&nodes, 0, "kv.get", &json!(["small"])).is_ok());
+    assert!(!nodes.read_log(0).contains("cannot start"), "{}", nodes.read_log(0));
 }

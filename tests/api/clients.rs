@@ -21,21 +21,21 @@ use synod::xmlrpc::{Fault, I8, Limits, Value, WithI8, from_response, to_fragment
 
 use crate::support::http::{get, post};
 use crate::support::nodes::{Nodes, fault};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// Exceeds 32 bits, but is exact as a double.
 const LONG: u64 = 3_000_000_000;
 
 /// The body of a call. Each parameter is the content of a `<value>` element.
-fn call_of(method: &str, params: &[&str]) -> String {
+fn call_xml(method: &str, params: &[&str]) -> String {
     let params: String = params.iter().map(|inner| format!("<param><value>{inner}</value></param>")).collect();
     format!("<methodCall><methodName>{method}</methodName><params>{params}</params></methodCall>")
 }
 
 /// Calls a method of the first node, and returns the raw response body.
 #[track_caller]
-fn answer(nodes: &Nodes, method: &str, params: &[&str]) -> String {
-    let response = post(nodes.ports.at(0), "/RPC2", &call_of(method, params), &["Content-Type: text/xml"]);
+fn invoke(nodes: &Nodes, method: &str, params: &[&str]) -> String {
+    let response = post(nodes.ports.at(0), "/RPC2", &call_xml(method, params), &["Content-Type: text/xml"]);
     assert_eq!(response.status, 200, "{response:?}");
     response.body
 }
@@ -63,23 +63,23 @@ fn values_are_accepted_in_every_client_encoding() {
     .into_iter()
     .enumerate()
     {
-        let proposed: Proposed = read(&answer(&nodes, "propose", &[written, &format!("form {at}")])).unwrap();
+        let proposed: Proposed = read(&invoke(&nodes, "propose", &[written, &format!("form {at}")])).unwrap();
         assert_eq!(shown(&proposed.value), kept, "{written}");
     }
     // Typed parameters and options accept these forms too, not only stored values.
     for on in ["true", " 0 ", "1"] {
-        let switched = answer(&nodes, "lab.trace.switch", &[&format!("<boolean>{on}</boolean>")]);
+        let switched = invoke(&nodes, "lab.trace.switch", &[&format!("<boolean>{on}</boolean>")]);
         let wanted = if on == " 0 " { "<boolean>0</boolean>" } else { "<boolean>1</boolean>" };
         assert!(switched.contains(wanted), "{on}: {switched}");
     }
     let newest = member("newest", "<boolean>\ttrue</boolean>");
-    assert_eq!(read::<Vec<EntryRow>>(&answer(&nodes, "board.eventual.list", &[&newest])), Ok(vec![]));
+    assert_eq!(read::<Vec<EntryRow>>(&invoke(&nodes, "board.eventual.list", &[&newest])), Ok(vec![]));
     for (written, named) in [
         ("<dateTime.iso8601>tomorrow</dateTime.iso8601>", "1998-07-17 14:08:55"),
         ("<boolean>yes</boolean>", "0, 1, false or true"),
         ("<ex:bigdecimal>1.5</ex:bigdecimal>", "found <ex:bigdecimal>"),
     ] {
-        let fault = read::<Value>(&answer(&nodes, "propose", &[written])).unwrap_err();
+        let fault = read::<Value>(&invoke(&nodes, "propose", &[written])).unwrap_err();
         assert!(fault.string.contains(named), "{fault}");
     }
 }
@@ -93,20 +93,20 @@ fn node_generated_numbers_never_use_i8() {
     let ends = [("from", from), ("to", to), ("generation", 1)]
         .map(|(name, number)| format!("<member><name>{name}</name><value><int>{number}</int></value></member>"));
     let envelope = member("clock", &clock).replace("</struct>", &format!("{}</struct>", ends.concat()));
-    let heard = answer(&nodes, "prepare", &[&format!("1.{from}"), "old", &envelope]);
+    let response = invoke(&nodes, "prepare", &[&format!("1.{from}"), "old", &envelope]);
     // The node adopts the clock whether or not it promises the ballot.
-    assert!(heard.contains("<name>clock</name><value><string>30000"), "{heard}");
+    assert!(response.contains("<name>clock</name><value><string>30000"), "{response}");
 
-    let status = answer(&nodes, "status", &[]);
+    let status = invoke(&nodes, "status", &[]);
     assert!(status.contains(&format!("<name>{from}</name><value><double>300")), "{status}");
     assert!(!status.contains("<i8>"), "{status}");
     let typed: Status = read(&status).unwrap();
     assert!(typed.clock.lamport > LONG && typed.clock.vector[&from.to_string()] >= LONG, "{:?}", typed.clock);
-    // The same holds in a multicall, which also carries peer messages.
+    // Results in a multicall, which can carry peer messages too, also avoid `<i8>`.
     let one =
         |method: &str| format!("<struct><member><name>methodName</name><value>{method}</value></member></struct>");
     let calls = format!("<array><data><value>{0}</value><value>{0}</value></data></array>", one("status"));
-    let both = answer(&nodes, "system.multicall", &[&calls]);
+    let both = invoke(&nodes, "system.multicall", &[&calls]);
     assert!(both.matches("<double>300").count() >= 4 && !both.contains("<i8>"), "{both}");
     // The web page makes the same calls.
     assert_eq!(get(nodes.ports.at(0), "/", &["Accept: text/html"]).status, 200);
@@ -172,11 +172,11 @@ fn large_numbers_are_accepted_as_double_string_or_i8() {
     let nodes = Nodes::lab(3);
     let _: Wrote = nodes.call(0, "kv.put", &("x", 1));
     for long in ["<double>3000000000.0</double>", "<string>3000000000</string>", "<i8>3000000000</i8>"] {
-        let fault = read::<Value>(&answer(&nodes, "kv.cas", &["x", long, "y"])).unwrap_err();
+        let fault = read::<Value>(&invoke(&nodes, "kv.cas", &["x", long, "y"])).unwrap_err();
         assert!(fault.string.contains("not 3000000000"), "{long}: {fault}");
-        let fault = read::<Value>(&answer(&nodes, "board.strong.delete", &[long])).unwrap_err();
+        let fault = read::<Value>(&invoke(&nodes, "board.strong.delete", &[long])).unwrap_err();
         assert!(fault.string.contains("post 3000000000 not found"), "{long}: {fault}");
-        let fault = read::<Value>(&answer(&nodes, "kv.watch", &["x", long, "<int>0</int>"])).unwrap_err();
+        let fault = read::<Value>(&invoke(&nodes, "kv.watch", &["x", long, "<int>0</int>"])).unwrap_err();
         assert!(fault.string.contains("position 3000000000 does not belong"), "{long}: {fault}");
     }
 }
@@ -196,7 +196,7 @@ fn stored_values_use_i8_unless_disabled() {
         let seen: BTreeSet<NodeId> = ring.points.iter().map(|point| point.node).collect();
         ring.state == "joined" && seen.len() == 3
     };
-    until_so("one ring", || rings().all(is_whole));
+    wait_for("one ring", || rings().all(is_whole));
     for method in ["register.write", "dht.set", "flood.set", "index.set"] {
         let _: Value = nodes.call(0, method, &("x", &value));
     }
@@ -214,15 +214,15 @@ fn stored_values_use_i8_unless_disabled() {
         ("flood.get", &["x"]),
         ("index.get", &["x"]),
     ] {
-        let with = |options: &str| answer(&nodes, method, &[params, &[options]].concat());
-        for asked in [answer(&nodes, method, params), with("<struct/>"), with(&member("i8", "<boolean>1</boolean>"))] {
+        let with = |options: &str| invoke(&nodes, method, &[params, &[options]].concat());
+        for asked in [invoke(&nodes, method, params), with("<struct/>"), with(&member("i8", "<boolean>1</boolean>"))] {
             assert!(asked.contains(&kept), "{method}: {asked}");
         }
         let asked = with(&member("i8", "<boolean>0</boolean>"));
         assert!(asked.contains(narrow) && !asked.contains("<i8>"), "{method}: {asked}");
     }
     // A result computed from a client's number may use `<i8>` too.
-    let times = answer(&nodes, "validator1.simpleStructReturnTest", &["<int>2147483647</int>"]);
+    let times = invoke(&nodes, "validator1.simpleStructReturnTest", &["<int>2147483647</int>"]);
     assert!(times.contains("<i8>21474836470</i8>"), "{times}");
 }
 
@@ -238,12 +238,12 @@ fn advertised_capabilities_match_behaviour() {
     for (method, params) in
         [("propose", &["<nil/>"][..]), ("kv.put", &["x", "<nil/>"]), ("dht.set", &["x", "<ex:nil/>"])]
     {
-        let fault = read::<Value>(&answer(&nodes, method, params)).unwrap_err();
+        let fault = read::<Value>(&invoke(&nodes, method, params)).unwrap_err();
         assert!(fault.string.contains("nil"), "{method}: {fault}");
     }
     // Nil for an optional parameter means that it is omitted.
     for params in [&["named", "web1", "<nil/>"][..], &["named", "web1", "<nil/>", "<int>1</int>"]] {
-        let fault = read::<Value>(&answer(&nodes, "lock.renew", params)).unwrap_err();
+        let fault = read::<Value>(&invoke(&nodes, "lock.renew", params)).unwrap_err();
         assert!(fault.string.contains("'web1' does not hold lock 'named'"), "{fault}");
     }
 }
@@ -261,11 +261,11 @@ fn oversized_value_fault_reports_the_encoded_size() {
         ("register.write", &["x", &text]),
         ("dht.set", &["x", &text]),
     ] {
-        let fault = read::<Value>(&answer(&nodes, method, params)).unwrap_err();
+        let fault = read::<Value>(&invoke(&nodes, method, params)).unwrap_err();
         assert_eq!(fault.code, TOO_LARGE.code, "{method}: {fault}");
-        for said in ["larger than 1048576 bytes when encoded as XML-RPC", "string of 900000 bytes encodes to 4050017,"]
+        for text in ["larger than 1048576 bytes when encoded as XML-RPC", "string of 900000 bytes encodes to 4050017,"]
         {
-            assert!(fault.string.contains(said), "{method}: {fault}");
+            assert!(fault.string.contains(text), "{method}: {fault}");
         }
     }
     let bytes = Value::Base64(vec![0; 900_000]);
@@ -298,14 +298,14 @@ fn method_signatures_list_every_accepted_type() {
         for signature in signatures {
             let params: Vec<&str> = signature[1..].iter().map(|kind| sample(kind)).collect();
             // Only negative codes are type errors. A conflict with an existing value has a positive one.
-            let code = read::<Value>(&answer(&nodes, method, &params)).map_or_else(|fault| fault.code, |_| 0);
+            let code = read::<Value>(&invoke(&nodes, method, &params)).map_or_else(|fault| fault.code, |_| 0);
             assert!(code >= 0, "{method} {signature:?}: {code}");
         }
     }
     let signatures: Vec<Vec<String>> = nodes.call(0, "system.methodSignature", &("prepare",));
     assert_eq!(signatures.iter().map(|row| &*row[1]).collect::<Vec<_>>(), ["string", "int", "struct"].repeat(2));
     for written in ["1.0", "<int>1</int>", ballot] {
-        assert!(read::<Value>(&answer(&nodes, "prepare", &[written, "ballots"])).is_ok(), "{written}");
+        assert!(read::<Value>(&invoke(&nodes, "prepare", &[written, "ballots"])).is_ok(), "{written}");
     }
 }
 
@@ -313,7 +313,7 @@ fn method_signatures_list_every_accepted_type() {
 fn rpc2_path_tolerates_extra_slashes() {
     let nodes = Nodes::lab(1);
     let port = nodes.ports.at(0);
-    let body = call_of("decided", &[]);
+    let body = call_xml("decided", &[]);
     for path in ["/RPC2", "/RPC2/", "//RPC2", "//RPC2//", "/", "//", "/RPC2/?x=/y"] {
         let response = post(port, path, &body, &["Content-Type: text/xml"]);
         assert!(response.status == 200 && response.body.contains("<name>decided</name>"), "{path}: {response:?}");

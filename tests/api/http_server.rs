@@ -14,7 +14,7 @@ use flate2::write::GzEncoder;
 use tempfile::TempDir;
 
 /// The timeout after which a test fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+const MAX_WAIT: Duration = Duration::from_secs(60);
 const MIB: usize = 1 << 20;
 /// The limit on growth in resident memory, in KiB: once for all attacks together, and again for 1000 connections.
 const MAX_GROWTH_KIB: u64 = 32 << 10;
@@ -66,7 +66,7 @@ impl Server {
         let mut writer = self.connect();
         wait_until("a leader", || {
             writer.stream.write_all(&method("kv.put", &[key, "new"])).unwrap();
-            writer.answer().unwrap().unwrap();
+            writer.receive().unwrap().unwrap();
             !writer.last.contains("<fault>")
         });
     }
@@ -80,9 +80,9 @@ impl Server {
     }
 
     /// A field of `/proc/PID/status` in KiB: `VmRSS` is the current resident size, `VmHWM` its peak.
-    fn status_kib(&self, figure: &str) -> u64 {
+    fn status_kib(&self, field: &str) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process.id())).unwrap();
-        let line = status.lines().find_map(|line| line.strip_prefix(figure)).unwrap();
+        let line = status.lines().find_map(|line| line.strip_prefix(field)).unwrap();
         line.trim_start_matches(':').trim().trim_end_matches(" kB").parse().unwrap()
     }
 
@@ -96,8 +96,8 @@ impl Server {
     }
 
     fn terminate(&self) {
-        let told = Command::new("kill").args(["-TERM", &self.process.id().to_string()]).status().unwrap();
-        assert!(told.success());
+        let status = Command::new("kill").args(["-TERM", &self.process.id().to_string()]).status().unwrap();
+        assert!(status.success());
     }
 }
 
@@ -111,7 +111,7 @@ impl Drop for Server {
 
 fn sockets(process: &Child) -> usize {
     let descriptors = fs::read_dir(format!("/proc/{}/fd", process.id())).unwrap();
-    // A descriptor that is closed meanwhile has no link any more.
+    // A descriptor that was closed after the listing has no symlink to read.
     let links = descriptors.filter_map(|entry| fs::read_link(entry.unwrap().path()).ok());
     links.filter(|link| link.to_string_lossy().starts_with("socket:")).count()
 }
@@ -119,14 +119,14 @@ fn sockets(process: &Child) -> usize {
 fn connect(addr: SocketAddr) -> io::Result<Client> {
     let stream = TcpStream::connect(addr)?;
     stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(MAX_WAIT))?;
+    stream.set_write_timeout(Some(MAX_WAIT))?;
     Ok(Client { stream, ahead: Vec::new(), last: String::new() })
 }
 
-fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let end = Instant::now() + PATIENCE;
-    while !is_so() {
+fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    let end = Instant::now() + MAX_WAIT;
+    while !holds() {
         assert!(Instant::now() < end, "waited in vain for {what}");
         thread::sleep(Duration::from_millis(5));
     }
@@ -143,7 +143,7 @@ struct Client {
 impl Client {
     /// Reads the next response and returns its status line and headers; `None` if the connection ends before its first
     /// byte.
-    fn answer(&mut self) -> io::Result<Option<String>> {
+    fn receive(&mut self) -> io::Result<Option<String>> {
         let mut length = None;
         loop {
             if length.is_none()
@@ -172,7 +172,7 @@ impl Client {
 
     fn call(&mut self) -> io::Result<Option<String>> {
         self.stream.write_all(&call())?;
-        self.answer()
+        self.receive()
     }
 
     /// Makes a call and asserts HTTP status 200.
@@ -192,7 +192,7 @@ fn post(headers: &str, body: &[u8]) -> Vec<u8> {
     [head.as_bytes(), body].concat()
 }
 
-fn bomb() -> Vec<u8> {
+fn zip_bomb() -> Vec<u8> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
     let zeros = vec![0; MIB];
     (0..64).for_each(|_| encoder.write_all(&zeros).unwrap());
@@ -224,7 +224,7 @@ impl Attack {
                 break;
             }
         }
-        match client.answer() {
+        match client.receive() {
             Ok(head) => {
                 let head = head.unwrap_or_else(|| panic!("{}: no answer", self.what));
                 assert_eq!(head.split(' ').nth(1), Some(self.status), "{}: {head}", self.what);
@@ -260,7 +260,7 @@ fn hostile_clients_cause_bounded_memory_growth() {
         attack("a chunk of 1 GB", format!("{chunked}40000000\r\n"), (vec![b'x'; MIB], 16), "413"),
         attack("chunks without end", chunked.clone(), (chunk, 64), "413"),
         attack("trailers without end", format!("{chunked}0\r\n"), (b"a: b\r\n".repeat(100_000), 16), "400"),
-        attack("a bomb", bomb(), (vec![], 0), "413"),
+        attack("a bomb", zip_bomb(), (vec![], 0), "413"),
         attack("noise", (0..=255).collect::<Vec<u8>>(), (vec![0x16; MIB], 4), "400"),
     ];
     thread::scope(|scope| {
@@ -279,7 +279,7 @@ fn hostile_clients_cause_bounded_memory_growth() {
     thread::scope(|scope| {
         scope.spawn(move || writer.write_all(&many).unwrap());
         for _ in 0..10_000 {
-            assert!(patient.answer().unwrap().unwrap().starts_with("HTTP/1.1 200"));
+            assert!(patient.receive().unwrap().unwrap().starts_with("HTTP/1.1 200"));
         }
     });
 
@@ -325,7 +325,7 @@ fn memory_use_drops_after_a_burst_of_large_invalid_calls() {
             for mut client in (0..32).map(|_| server.connect()) {
                 scope.spawn(move || {
                     client.stream.write_all(request).unwrap();
-                    client.answer().unwrap().unwrap();
+                    client.receive().unwrap().unwrap();
                     assert!(client.last.contains("<fault>"), "{}", client.last);
                 });
             }
@@ -351,11 +351,11 @@ fn watches_hold_no_thread_and_wake_only_on_matching_changes() {
     let mut concerned: Vec<Client> = (0..200).map(|_| server.watch("red")).collect();
     let mut others: Vec<Client> = (0..200).map(|_| server.watch("blue")).collect();
     wait_until("all connections", || server.connections() == 800);
-    // A thread that has served a call stays for some seconds.
+    // A worker thread stays alive for some seconds after its last call.
     wait_until("the threads to go", || server.threads() < 40);
     server.put("red rose");
     for client in &mut concerned {
-        client.answer().unwrap().unwrap();
+        client.receive().unwrap().unwrap();
         assert!(client.last.contains("red rose"), "{}", client.last);
     }
     for client in &mut others {
@@ -388,10 +388,10 @@ fn with_few_descriptors_watches_return_early_for_new_connections() {
         server.connect().assert_served();
     }
     let first = &mut waiting[0];
-    let head = first.answer().unwrap().expect("an early answer");
+    let head = first.receive().unwrap().expect("an early answer");
     assert!(head.starts_with("HTTP/1.1 200") && head.contains("Connection: close"), "{head}");
     assert!(first.last.contains("events") && !first.last.contains("<fault>"), "{}", first.last);
-    assert!(first.answer().unwrap().is_none(), "nothing follows the last answer");
+    assert!(first.receive().unwrap().is_none(), "nothing follows the last answer");
 }
 
 #[test]
@@ -419,7 +419,7 @@ fn sigterm_resets_no_connection() {
                             assert!(head.starts_with("HTTP/1.1 200"), "{head}");
                             calls.fetch_add(1, Ordering::Relaxed);
                             if head.contains("Connection: close") {
-                                assert!(client.answer()?.is_none(), "nothing follows the last answer");
+                                assert!(client.receive()?.is_none(), "nothing follows the last answer");
                                 return Ok(true);
                             }
                         }

@@ -24,7 +24,7 @@ fn call(port: u16, method: &str, body: &str) -> Response {
 
 /// The result of a call that must succeed.
 #[track_caller]
-fn answer(port: u16, method: &str, parameters: &Json) -> Json {
+fn result(port: u16, method: &str, parameters: &Json) -> Json {
     let response = call(port, method, &parameters.to_string());
     assert_eq!((response.status, response.header("Content-Type")), (200, Some("application/json")), "{response:?}");
     serde_json::from_str(&response.body).unwrap()
@@ -88,8 +88,8 @@ fn by_name(method: &Method, arguments: &[Value]) -> Option<Json> {
 
 /// Asserts that the schema describes each member of a result. Collects in `open` the paths of objects without fixed
 /// members.
-fn check_described(answer: &Json, schema: &Json, at: &str, open: &mut BTreeSet<String>) {
-    match answer {
+fn check_described(result: &Json, schema: &Json, at: &str, open: &mut BTreeSet<String>) {
+    match result {
         Json::Object(members) if schema["properties"].is_object() => {
             for (name, member) in members {
                 let schema = schema["properties"].get(name);
@@ -99,8 +99,8 @@ fn check_described(answer: &Json, schema: &Json, at: &str, open: &mut BTreeSet<S
         }
         Json::Object(members) if !members.is_empty() => _ = open.insert(at.to_owned()),
         Json::Array(items) => {
-            for (place, item) in items.iter().enumerate() {
-                let schema = schema["prefixItems"].get(place).unwrap_or_else(|| &schema["items"]);
+            for (index, item) in items.iter().enumerate() {
+                let schema = schema["prefixItems"].get(index).unwrap_or_else(|| &schema["items"]);
                 check_described(item, schema, &format!("{at}[]"), open);
             }
         }
@@ -131,8 +131,8 @@ fn each_method_returns_the_same_over_json_and_xml() {
             let is_constant = ["system.", "validator1.", "synod."].iter().any(|family| name.starts_with(family));
             assert!(!is_constant || found == before, "{name}: {found:?}, but over XML {before:?}");
             let answers = &document["paths"][format!("/v1/{name}")]["post"]["responses"]["200"];
-            if let (Ok(answer), true) = (&found, method.role != Role::Peer) {
-                check_described(answer, &answers["content"]["application/json"]["schema"], name, &mut open);
+            if let (Ok(result), true) = (&found, method.role != Role::Peer) {
+                check_described(result, &answers["content"]["application/json"]["schema"], name, &mut open);
             }
         }
     }
@@ -159,27 +159,27 @@ fn values_keep_their_types_and_a_watch_waits() {
     until("a leader", || (call(port, "kv.put", r#"["a", 1]"#).status == 200).then_some(()));
     let value =
         json!([1, -0.5, "é", true, { "base64": "AP8=" }, { "dateTime.iso8601": "19980717T14:08:55" }, { "a": [] }]);
-    answer(port, "kv.put", &json!({ "key": "b", "value": value, "options": { "deadline_ms": 9000 } }));
-    assert_eq!(answer(port, "kv.get", &json!(["b"]))["value"], value);
+    result(port, "kv.put", &json!({ "key": "b", "value": value, "options": { "deadline_ms": 9000 } }));
+    assert_eq!(result(port, "kv.get", &json!(["b"]))["value"], value);
     let kept: BTreeMap<String, Value> = nodes.call(2, "kv.get", &("b",));
     let Value::Array(items) = &kept["value"] else { panic!("{kept:?}") };
     assert!(items[4] == Value::Base64(vec![0, 255]) && matches!(items[5], Value::DateTime(_)), "{items:?}");
     // A large response is encoded by another thread.
     let long = "<&>".repeat(10_000);
-    answer(port, "kv.put", &json!(["long", long]));
-    assert_eq!(answer(port, "kv.get", &json!(["long"]))["value"], long.as_str());
+    result(port, "kv.put", &json!(["long", long]));
+    assert_eq!(result(port, "kv.get", &json!(["long"]))["value"], long.as_str());
 
-    let counter = answer(port, "kv.watch", &json!(["w", 0, 0]))["next"].clone();
-    let watched = thread::spawn(move || answer(port, "kv.watch", &json!(["w", counter, 60_000])));
+    let counter = result(port, "kv.watch", &json!(["w", 0, 0]))["next"].clone();
+    let watched = thread::spawn(move || result(port, "kv.watch", &json!(["w", counter, 60_000])));
     // If the watch starts after this write, it gets the event from the key history.
-    answer(port, "kv.put", &json!(["w1", "now"]));
+    result(port, "kv.put", &json!(["w1", "now"]));
     assert_eq!(watched.join().unwrap()["events"][0]["key"], "w1");
 
     let calls = json!([[
         { "methodName": "kv.get", "params": ["a"] },
         { "methodName": "kv.cas", "params": ["a", 77, "x"] },
     ]]);
-    let both = answer(port, "system.multicall", &calls);
+    let both = result(port, "system.multicall", &calls);
     assert_eq!((&both[0][0]["value"], &both[1]["faultCode"]), (&json!(1), &json!(COMPARE.code)));
 }
 

@@ -21,7 +21,7 @@ use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, is_ready};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
 use crate::support::shell::Shell;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -61,7 +61,7 @@ fn keys_and_instances_keep_typed_values() {
     client.compare_and_set("app/config", entry.version, "text").unwrap();
     assert_eq!([client.delete("app/config").unwrap(), client.delete("app/config").unwrap()], [true, false]);
     client.put_with_ttl("brief", &1, Duration::from_millis(1)).unwrap();
-    until_so("the key to expire", || client.get::<i32>("brief").unwrap().is_none());
+    wait_for("the key to expire", || client.get::<i32>("brief").unwrap().is_none());
 
     assert_eq!(client.decided::<Config>("job").unwrap(), None);
     assert!(client.propose("job", &config).unwrap().is_yours);
@@ -144,7 +144,7 @@ fn lock_and_session_guards_auto_renew_and_release_on_drop() {
     let next = client.try_lock("job", ttl, Duration::ZERO).unwrap().unwrap();
     assert!(next.token() > token);
     let _: Json = nodes.call(0, "lock.steal", &("job", "admin", 60_000));
-    until_so("the holder to notice", || next.valid_for().is_none());
+    wait_for("the holder to notice", || next.valid_for().is_none());
     assert_eq!(next.release().unwrap_err().kind(), ErrorKind::Expired);
 }
 
@@ -211,27 +211,27 @@ fn a_write_is_indefinite_only_if_a_node_may_have_received_it() {
     assert_eq!(Client::connect(["http://127.0.0.1:1"]).unwrap_err().kind(), ErrorKind::InvalidInput);
 }
 
-/// A node whose member address is closed, as an internal name is from outside. It listens on the first port.
+/// Starts a node that listens on the first port, but whose member address is unreachable, as behind NAT.
 fn behind_published_port(ports: &Ports, data: &TempDir, is_new: bool) -> Process {
     let mut serve = Command::new(SYNOD);
     serve.args(["serve", "--id=1", "--listen", &address_of(ports.at(0)), "--data"]).arg(data.path());
     serve.args(["--member", &format!("1={}", address_of(ports.at(1)))]).args(is_new.then_some("--new"));
     let process = Process(serve.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
-    until_so("the node", || is_ready(ports.at(0)));
+    wait_for("the node", || is_ready(ports.at(0)));
     process
 }
 
 #[test]
-fn the_address_that_responded_stays_in_use() {
+fn client_keeps_using_the_address_that_responded() {
     let (ports, data) = (Ports::take(2), TempDir::new().unwrap());
     let _node = behind_published_port(&ports, &data, true);
     connect(ports.at(0)).put("k", "v").unwrap();
     let backup = data.path().join("backup").display().to_string();
     let commands: [&[&str]; 5] = [&["get", "k"], &["put", "k", "w"], &["export"], &["backup", &backup], &["status"]];
     for command in commands {
-        Shell::bare().env("SYNOD_CONNECT", &address_of(ports.at(0))).with(command).run("").ended_with(0);
+        Shell::bare().env("SYNOD_CONNECT", &address_of(ports.at(0))).with(command).run("").assert_exit(0);
     }
-    Shell::connect(ports.at(0)).commands(["set value 5 on 1", "board eventual post hi"]).good();
+    Shell::connect(ports.at(0)).commands(["set value 5 on 1", "board eventual post hi"]).success();
 }
 
 /// Proxies connections from port `from` to the ports `to`, round robin, if `admits` accepts their first bytes.
@@ -270,7 +270,7 @@ fn with_internal_names(ports: &Ports, data: &TempDir) -> [Process; 3] {
             serve.arg("--data").arg(data.path().join(id)).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap(),
         )
     });
-    until_so("the nodes", || (0..3).all(|node| is_ready(ports.at(node))));
+    wait_for("the nodes", || (0..3).all(|node| is_ready(ports.at(node))));
     nodes
 }
 
@@ -282,7 +282,7 @@ fn several_published_ports_are_all_used() {
     let client = Builder::new(addresses.clone()).deadline(MINUTE).connect().unwrap();
     let mut shell = Shell::bare().with(["--connect", &addresses.join(",")]).session();
     for node in 1..=3 {
-        shell.tell(&format!("set value 5 on {node}"), &format!("Node {node} responded"));
+        shell.send(&format!("set value 5 on {node}"), &format!("Node {node} responded"));
     }
     assert_eq!(client.increment("n", 1).unwrap(), 1);
     let report = until("doctor to reach every node", || {
@@ -293,7 +293,7 @@ fn several_published_ports_are_all_used() {
     assert!(!report.contains("members update"), "{report}");
     nodes[0].kill();
     assert_eq!(client.increment("n", 1).unwrap(), 2);
-    shell.tell("get n", "2");
+    shell.send("get n", "2");
 }
 
 #[test]
@@ -307,12 +307,12 @@ fn behind_a_load_balancer_only_the_named_node_executes_a_command() {
     for node in [1, 2, 3, 3, 2, 1] {
         Shell::connect(all)
             .commands(["board", "board eventual"].map(|board| format!("{board} post {node} on {node}")))
-            .good();
+            .success();
     }
     for command in ["set value 5 on 3", "board eventual post lost on 3", "board post lost on 3"] {
         let ran = Shell::connect(without_third).commands([command]);
-        ran.ended_with(3);
-        ran.complains(&["node 3 was not reached: only other nodes respond", "nothing was done"]);
+        ran.assert_exit(3);
+        ran.assert_stderr(&["node 3 was not reached: only other nodes respond", "nothing was done"]);
     }
     let posts: Vec<PostRow> = NodeClient::new(&address_of(all), TIMEOUT).call("board.strong.list", &()).unwrap();
     assert!(posts.len() == 6 && posts.iter().all(|post| post.author.to_string() == post.text), "{posts:?}");
@@ -360,7 +360,7 @@ fn a_program_that_reads_the_environment() {
 fn tls_and_credentials_come_from_the_builder_or_the_environment() {
     let dir = TempDir::new().unwrap();
     let run = |line: &str| {
-        Ran::of(Command::new(SYNOD).current_dir(&dir).args(line.split(' ')), "").ended_with(0)[0].to_owned()
+        Ran::run(Command::new(SYNOD).current_dir(&dir).args(line.split(' ')), "").assert_exit(0)[0].to_owned()
     };
     let secret = run("credentials add ann --role admin");
     for line in [
@@ -413,9 +413,9 @@ fn tls_and_credentials_come_from_the_builder_or_the_environment() {
         (vec![user, ("SYNOD_SECRET", "wrong")], Some("PermissionDenied")),
         (vec![user, ("SYNOD_SECRET", &secret), ("SYNOD_LOCK", "job"), ("SYNOD_LOCK_TOKEN", "1")], Some("Expired")),
     ] {
-        let ran = Ran::of(program().env("SYNOD_CONNECT", &address).env("SYNOD_TLS_CA", &ca).envs(variables), "");
+        let ran = Ran::run(program().env("SYNOD_CONNECT", &address).env("SYNOD_TLS_CA", &ca).envs(variables), "");
         assert_eq!(ran.code == Some(0), error.is_none(), "{ran:?}");
-        ran.complains(error.as_slice());
+        ran.assert_stderr(error.as_slice());
     }
     assert_eq!(client.get::<i64>("runs").unwrap().unwrap().value, 4);
 }
@@ -433,14 +433,14 @@ fn a_single_address_is_retried_after_connection_refused() {
         assert!(log.any(|line| line.contains("refused the connection; retrying")), "{command:?}");
         forward(port, vec![ports.at(0)], |_| true);
         let rest: Vec<String> = log.collect();
-        assert!(process.ended().success(), "{rest:#?}");
+        assert!(process.wait_exit().success(), "{rest:#?}");
     }
 
     let (client, mut shell) = (connect(ports.at(0)), Shell::connect(ports.at(0)).session());
-    shell.tell("get k", "v");
+    shell.send("get k", "v");
     node.kill();
     thread::scope(|scope| {
-        let calls = (scope.spawn(|| client.increment("n", 1)), scope.spawn(|| shell.tell("put k w", "Key 'k'")));
+        let calls = (scope.spawn(|| client.increment("n", 1)), scope.spawn(|| shell.send("put k w", "Key 'k'")));
         let _node = behind_published_port(&ports, &data, false);
         assert_eq!(calls.0.join().unwrap().unwrap(), 1);
         calls.1.join().unwrap();
@@ -452,9 +452,9 @@ fn revisions_beyond_32_bits_are_integers_and_cursors() {
     let (ports, old, new) = (Ports::take(2), TempDir::new().unwrap(), TempDir::new().unwrap());
     let (mut node, address) = (behind_published_port(&ports, &old, true), address_of(ports.at(0)));
     let backup = old.path().join("backup").display().to_string();
-    Shell::bare().with(["backup", "--connect", &address, &backup]).run("").ended_with(0);
+    Shell::bare().with(["backup", "--connect", &address, &backup]).run("").assert_exit(0);
     node.kill();
-    Shell::bare().with(["restore", &backup, "--data", &format!("1={}", new.path().display())]).run("").ended_with(0);
+    Shell::bare().with(["restore", &backup, "--data", &format!("1={}", new.path().display())]).run("").assert_exit(0);
     let _node = behind_published_port(&ports, &new, false);
     let client = connect(ports.at(0));
     let [first, second] = [1, 2].map(|value| client.put("k", &value).unwrap());
@@ -473,7 +473,7 @@ fn revisions_beyond_32_bits_are_integers_and_cursors() {
     let writes = ["put k 4", "incr k", "lock other me", "board post c", "queue put q 1", "session open 60", "del k"];
     for command in ["get k"].into_iter().chain(writes) {
         let ran = Shell::connect(ports.at(0)).with(["--output", "json"]).commands([command]);
-        let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
+        let printed: Json = serde_json::from_str(ran.success()[0]).unwrap();
         let members =
             || [&printed, &printed["lock"]].into_iter().filter_map(Json::as_object).flat_map(|it| it.values());
         assert!(members().any(|member| member.as_u64() > Some(u32::MAX.into())), "{printed}");

@@ -12,14 +12,14 @@ use tempfile::TempDir;
 
 use crate::support::http::{Event, Events, Response, get, post};
 use crate::support::nodes::{Nodes, TIMEOUT};
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 const HTML: &str = "Accept: text/html,application/xhtml+xml;q=0.9";
 
 /// A lab whose nodes all know a leader.
 fn lab(count: u16) -> Nodes {
     let nodes = Nodes::lab(count);
-    nodes.all().for_each(|node| until_so("a node to be ready", || ready(&nodes, node).status == 200));
+    nodes.all().for_each(|node| wait_for("a node to be ready", || ready(&nodes, node).status == 200));
     nodes
 }
 
@@ -61,7 +61,7 @@ fn the_page_reads_and_posts_without_scripts() {
         ("/boards", "No posts yet"),
         ("/keys", "There are no keys"),
     ] {
-        until_so(part, || get(port, path, &as_browser).body.contains(part));
+        wait_for(part, || get(port, path, &as_browser).body.contains(part));
     }
 
     let attack = "<script>alert(1)</script>\"'&<b>é";
@@ -80,7 +80,7 @@ fn the_page_reads_and_posts_without_scripts() {
     // A browser would read a bare carriage return as a line feed.
     assert_eq!(change("entry=bare%0Dreturn&delete=0").status, 303);
     for path in ["/boards", "/panel/strong", "/live"] {
-        until_so(path, || get(port, path, &as_browser).body.contains("<bdi>bare&#13;return</bdi>"));
+        wait_for(path, || get(port, path, &as_browser).body.contains("<bdi>bare&#13;return</bdi>"));
     }
     assert_eq!(change("entry=x&delete=1").status, 303);
     assert_eq!(texts(port), Vec::<String>::new());
@@ -100,13 +100,13 @@ fn the_page_reads_and_posts_without_scripts() {
 }
 
 #[test]
-fn plain_routes_report_the_outcome_in_the_status_code() {
+fn plain_http_routes_report_the_outcome_in_the_status_code() {
     let nodes = lab(3);
     let port = nodes.ports.at(0);
     let posted = post(port, "/board", "entry=hello+world", &[]);
     assert_eq!((posted.status, posted.header("Location")), (201, Some("/board/1/")), "{posted:?}");
     assert_eq!(json(&posted)["ok"], true);
-    until_so("the post", || texts(port) == ["hello world"]);
+    wait_for("the post", || texts(port) == ["hello world"]);
     for (path, form, status) in [
         ("/board/1/", "entry=changed&delete=0", 200),
         ("/board/1", "entry=again", 200),
@@ -168,7 +168,7 @@ fn every_node_serves_the_guide() {
 }
 
 #[test]
-fn without_scripts_a_fault_control_returns_to_its_view() {
+fn fault_injection_form_redirects_to_its_page_without_scripts() {
     let nodes = lab(1);
     let port = nodes.ports.at(0);
     let form = format!("do=heal&token={}", token(&get(port, "/", &[HTML])));
@@ -203,14 +203,14 @@ fn cross_site_posts_are_rejected() {
         let answer = post(port, "/board", form, headers);
         assert_eq!(answer.status, status, "{form} {headers:?}: {answer:?}");
     }
-    until_so("the two posts", || texts(port).len() == 2);
+    wait_for("the two posts", || texts(port).len() == 2);
     assert_eq!(get(port, "/", &[HTML, "Host: evil.example"]).status, 403, "a name that was rebound to us");
     let page = get(port, "/", &[HTML, "Origin: http://evil.example"]);
     assert!(!page.head.contains("Access-Control-Allow"), "{page:?}");
 }
 
 /// Matches an event that updates `panel` and contains `text`.
-fn shows(panel: &str, text: &str) -> impl Fn(&Event) -> bool {
+fn updates(panel: &str, text: &str) -> impl Fn(&Event) -> bool {
     let (panel, text) = (format!("{{\"panel\":\"{panel}\""), text.to_owned());
     move |event| event.data.starts_with(&panel) && event.data.contains(&text)
 }
@@ -221,11 +221,11 @@ fn event_stream_resumes_after_the_last_event_id() {
     let (here, there) = (nodes.ports.at(0), nodes.ports.at(2));
     let mut events = Events::open(here, "/live", &[]);
     assert_eq!(events.status(), 200);
-    events.until(shows("strong", "No posts yet"));
+    events.until(updates("strong", "No posts yet"));
     assert_eq!(post(there, "/board", "entry=first", &[]).status, 201);
-    let first = events.until(shows("strong", "first"));
+    let first = events.until(updates("strong", "first"));
     assert_eq!(post(there, "/board", "entry=second", &[]).status, 201);
-    events.until(shows("strong", "second"));
+    events.until(updates("strong", "second"));
     drop(events);
 
     // A client that reconnects receives the updates that it missed, once.
@@ -240,7 +240,7 @@ fn event_stream_resumes_after_the_last_event_id() {
     // An ID from another incarnation of the node gets all panels.
     let all = poll("0123456789abcdef.99999");
     assert!(panels(&all).len() > 5, "{all}");
-    until_so("quiet", || {
+    wait_for("quiet", || {
         // The panel also changes with the leader, so each attempt starts from the latest event.
         let latest = poll(all["id"].as_str().unwrap());
         let news = poll(latest["id"].as_str().unwrap());
@@ -284,10 +284,10 @@ fn stream_count_is_limited_and_closed_streams_free_their_slots() {
     assert_eq!(get(port, "/live", &[]).status, 200, "one may poll");
     let _: Wrote = nodes.call(0, "board.strong.post", &("still served",));
     for events in &mut open {
-        events.until(shows("strong", "still served"));
+        events.until(updates("strong", "still served"));
     }
     drop(open);
-    until_so("a place", || Events::open(port, "/live", &[]).status() == 200);
+    wait_for("a place", || Events::open(port, "/live", &[]).status() == 200);
 }
 
 #[test]
@@ -309,7 +309,7 @@ fn readyz_reports_readiness_with_the_reason() {
     let refused = post(nodes.ports.at(0), "/board", "entry=x", &[]);
     assert!(refused.status == 503 && json(&refused)["ok"] == false, "{refused:?}");
     nodes.start_stopped_nodes();
-    until_so("the node to be ready again", || ready(&nodes, 0).status == 200);
+    wait_for("the node to be ready again", || ready(&nodes, 0).status == 200);
 }
 
 /// The value of a metric, by its name and labels.
@@ -362,14 +362,14 @@ fn metrics_reflect_activity_and_are_well_formed() {
 }
 
 /// Starts a cluster with the client `alice`. Also returns her `Authorization` header and that of a node.
-fn guarded(dir: &TempDir) -> (Nodes, String, String) {
+fn secured_cluster(dir: &TempDir) -> (Nodes, String, String) {
     let (file, cluster) = (dir.path().join("credentials.toml"), dir.path().join("cluster.secret"));
     let mut secret = String::new();
-    let tell = |told: &str| {
-        told.clone_into(&mut secret);
+    let save = |new_secret: &str| {
+        new_secret.clone_into(&mut secret);
         Ok(())
     };
-    synod::rpc::access::add(&file, "alice", Some(Role::Client), None, false, tell).unwrap();
+    synod::rpc::access::add(&file, "alice", Some(Role::Client), None, false, save).unwrap();
     synod::rpc::access::make_cluster_secret(&cluster, || Ok(())).unwrap();
     let (alice, node) = (basic("alice", &secret), Secret::read(&cluster).unwrap().header());
     let args = ["--credentials".into(), file.into(), "--cluster-secret".into(), cluster.into_os_string()];
@@ -381,7 +381,7 @@ fn guarded(dir: &TempDir) -> (Nodes, String, String) {
 #[test]
 fn wrong_secrets_are_throttled_but_valid_credentials_are_not() {
     let dir = TempDir::new().unwrap();
-    let (nodes, alice, node) = guarded(&dir);
+    let (nodes, alice, node) = secured_cluster(&dir);
     let port = nodes.ports.at(0);
     assert_eq!(get(port, "/metrics", &[&alice]).status, 200);
     let guess = format!("Authorization: {}", basic("alice", "a guess"));
@@ -398,19 +398,19 @@ fn wrong_secrets_are_throttled_but_valid_credentials_are_not() {
 #[test]
 fn pages_enforce_the_same_roles_as_rpc() {
     let dir = TempDir::new().unwrap();
-    let (nodes, alice, node) = guarded(&dir);
+    let (nodes, alice, node) = secured_cluster(&dir);
     let port = nodes.ports.at(0);
-    until_so("a node to be ready", || ready(&nodes, 0).status == 200);
+    wait_for("a node to be ready", || ready(&nodes, 0).status == 200);
     for path in ["/", "/board", "/live", "/metrics", "/RPC2", "/assets/style.css", "/panel/strong"] {
-        let stranger = get(port, path, &[]);
-        assert_eq!(stranger.status, 401, "{path}");
-        assert_eq!(stranger.header("WWW-Authenticate"), Some("Basic realm=\"synod\""));
+        let anonymous = get(port, path, &[]);
+        assert_eq!(anonymous.status, 401, "{path}");
+        assert_eq!(anonymous.header("WWW-Authenticate"), Some("Basic realm=\"synod\""));
         assert_eq!(get(port, path, &[&node]).status, 403, "{path}");
     }
     assert_eq!(post(port, "/board", "entry=x", &[]).status, 401);
     assert_eq!(post(port, "/board", "entry=x", &[&alice]).status, 201);
-    // The other nodes are queried on her behalf.
-    until_so("the whole view", || get(port, "/", &[HTML, &alice]).body.contains("3 of 3 up"));
+    // The node queries its peers on Alice's behalf.
+    wait_for("the whole view", || get(port, "/", &[HTML, &alice]).body.contains("3 of 3 up"));
     for path in ["/run", "/panel/stage", "/panel/controls", "/panel/xray"] {
         assert_eq!(get(port, path, &[&alice]).status, 403, "{path}");
     }
@@ -425,7 +425,7 @@ fn diagnostic_log_is_json_lines_when_redirected_to_a_file() {
     let port = nodes.ports.at(0);
     get(port, "/", &[HTML, "Host: evil.example"]);
     let line = until("a line that tells of it", || {
-        let log = nodes.logged(0);
+        let log = nodes.read_log(0);
         log.lines().find(|line| line.contains("rejected a request from ") && line.contains(": 403 ")).map(str::to_owned)
     });
     let line: Value = serde_json::from_str(&line).unwrap();
@@ -434,7 +434,7 @@ fn diagnostic_log_is_json_lines_when_redirected_to_a_file() {
         (Some("DEBUG"), Some("synod::rpc::http::connection"))
     );
     assert!(line["thread"].as_str().unwrap().starts_with("http-"), "{line}");
-    let log = nodes.logged(0);
+    let log = nodes.read_log(0);
     let whole = log.lines().take(log.lines().count().saturating_sub(1));
     whole.for_each(|line| assert!(serde_json::from_str::<Value>(line).is_ok(), "{line}"));
 }
@@ -451,26 +451,26 @@ fn the_eventual_board_has_the_same_routes() {
         let board = json(&get(there, "/eventual", &[]));
         board.as_array().unwrap().iter().any(|entry| entry["text"] == text)
     };
-    until_so("the post to come", || shows("sooner"));
+    wait_for("the post to come", || shows("sooner"));
     assert_eq!(post(there, &location, "entry=later&delete=0", &[]).status, 200);
-    until_so("the change", || shows("later"));
+    wait_for("the change", || shows("later"));
     assert!(get(there, "/eventual", &[HTML]).body.contains("<h1>Eventual board</h1>"));
     assert_eq!(post(here, &location, "delete=1", &[]).status, 200);
-    until_so("the deletion", || !shows("later"));
+    wait_for("the deletion", || !shows("later"));
     for path in ["/eventual/7/", "/eventual/x/", "/eventual/99999.1/"] {
         assert_eq!(post(here, path, "entry=x", &[]).status, 404, "{path}");
     }
     // Without a majority the strong board is unavailable, but the eventual board accepts posts.
     let cut = post(here, "/lab", &format!("do=partition&side-{here}=on"), &[]);
     assert_eq!(cut.status, 200, "{cut:?}");
-    until_so("the node to notice", || ready(&nodes, 0).status == 503);
+    wait_for("the node to notice", || ready(&nodes, 0).status == 503);
     assert_eq!(post(here, "/eventual", "entry=alone", &[]).status, 201);
-    until_so("the panel to say so", || {
+    wait_for("the panel to say so", || {
         let panel = get(here, "/panel/eventual", &[]).body;
         panel.contains("Boards differ") && panel.contains("</span> local")
     });
     assert_eq!(post(there, "/lab", "do=heal", &[]).status, 200);
-    until_so("the post to come", || shows("alone"));
+    wait_for("the post to come", || shows("alone"));
 }
 
 #[test]
@@ -491,9 +491,9 @@ fn fault_injection_forms_work_only_in_a_lab() {
         let answer = post(one, "/lab", &form, &[]);
         assert_eq!(answer.status, status, "{form}: {answer:?}");
     }
-    until_so("both faults", || get(other, "/panel/faults", &[]).body.contains("Faulty links: 2"));
+    wait_for("both faults", || get(other, "/panel/faults", &[]).body.contains("Faulty links: 2"));
     assert_eq!(post(other, "/lab", "do=heal", &[]).status, 200);
-    until_so("no fault", || get(one, "/panel/faults", &[]).body.contains("All links are healthy"));
+    wait_for("no fault", || get(one, "/panel/faults", &[]).body.contains("All links are healthy"));
     assert_eq!(post(one, "/lab", "do=elect", &[]).status, 200);
 
     let service = Nodes::production(1);
@@ -517,7 +517,7 @@ fn run_view_shows_the_last_proposal_of_any_node_until_a_restart() {
     assert!(!run("", "learns that 'second'").contains("&gt;first"));
     let first = run("instance=default", "learns that '&lt;i&gt;first");
     assert!(!first.contains("<i>") && !first.contains("dht."), "{first}");
-    until_so("an unchanged run not to be sent again", || {
+    wait_for("an unchanged run not to be sent again", || {
         let whole = run("", "data-version");
         let version = whole.split("data-version=\"").nth(1).unwrap().split('"').next().unwrap();
         get(port, &format!("/run?after={version}"), &[]).status == 204

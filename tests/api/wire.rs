@@ -106,7 +106,7 @@ fn propose_returns_the_documented_message_and_default_instance() {
     assert_eq!(proposed["message"], "Value '5' has been updated and committed.".into());
     assert_eq!(proposed["instance"], "default".into());
     assert_eq!(proposed["ballot"], format!("1.{}", nodes.ports.at(0)).into());
-    nodes.all_learn("default", "5");
+    nodes.wait_learned("default", "5");
 }
 
 #[test]
@@ -125,7 +125,7 @@ fn nil_is_refused_at_any_depth() {
             ("commit", format!("<param>{text}</param><param>{hidden}</param>")),
         ] {
             let body = format!("<methodCall><methodName>{method}</methodName><params>{params}</params></methodCall>");
-            let fault = raw::<Value>(&nodes, 0, &body).unwrap_err();
+            let fault = post_raw::<Value>(&nodes, 0, &body).unwrap_err();
             assert_eq!(fault.code, INVALID_PARAMS, "{method}: {fault}");
             assert!(fault.string.contains("nil"), "{method}: {fault}");
         }
@@ -151,14 +151,14 @@ fn dates_are_read_as_common_clients_write_them() {
             "<methodCall><methodName>propose</methodName><params><param>{value}</param><param>{instance}</param></params>\
              </methodCall>"
         );
-        let proposed: Proposed = raw(&nodes, 0, &body).unwrap();
+        let proposed: Proposed = post_raw(&nodes, 0, &body).unwrap();
         assert_eq!(shown(&proposed.value), kept, "{written}");
     }
 }
 
 /// Posts a raw body and decodes the response.
 #[track_caller]
-fn raw<T: DeserializeOwned>(nodes: &Nodes, node: usize, body: &str) -> Result<T, Fault> {
+fn post_raw<T: DeserializeOwned>(nodes: &Nodes, node: usize, body: &str) -> Result<T, Fault> {
     let address = address_of(nodes.ports.at(node));
     let mut stream = TcpStream::connect(&address).unwrap();
     let length = body.len();
@@ -237,8 +237,8 @@ fn out_of_range_options_and_values_are_refused_without_effect() {
         assert_eq!(fault.code, BAD_OPTION.code, "{fault}");
         assert!(fault.string.contains(member), "{fault}");
     }
-    let stranger = nodes.ports.first() - 1;
-    let fault_of_gate = fault(nodes.client(0).call::<_, Value>("lab.gate.hold", &("accept", stranger)));
+    let non_member = nodes.ports.first() - 1;
+    let fault_of_gate = fault(nodes.client(0).call::<_, Value>("lab.gate.hold", &("accept", non_member)));
     assert_eq!(fault_of_gate.code, BAD_OPTION.code, "{fault_of_gate}");
     let large = "x".repeat((1 << 20) + 1);
     for fault in [
@@ -253,7 +253,7 @@ fn out_of_range_options_and_values_are_refused_without_effect() {
     // A value just below the limit is chosen, and learned by all nodes.
     let large = "x".repeat((1 << 20) - 100);
     assert_eq!(nodes.propose(0, &large, "large").outcome, Whose::Yours);
-    nodes.all_learn("large", &large);
+    nodes.wait_learned("large", &large);
 }
 
 #[test]
@@ -281,7 +281,7 @@ fn guest_proposers_can_call_prepare_and_accept_directly() {
     let proposed = nodes.propose(2, "mine", "default");
     assert_eq!((shown(&proposed.value), proposed.outcome), ("by hand".to_owned(), Whose::Anothers));
     assert!(proposed.ballot > "5.0".parse().unwrap(), "{}", proposed.ballot);
-    nodes.all_learn("default", "by hand");
+    nodes.wait_learned("default", "by hand");
 }
 
 #[test]
@@ -298,7 +298,7 @@ fn a_guest_commit_is_trusted_but_never_changes_a_decision() {
     if let Err(error) = second {
         assert!(matches!(&error, CallError::Fault(fault) if fault.code == IGNORED.code), "{error}");
     }
-    nodes.all_learn("told", "told");
+    nodes.wait_learned("told", "told");
 }
 
 #[test]
@@ -341,7 +341,7 @@ fn huge_guest_ballots_do_not_block_later_proposals() {
         let node = at % 5;
         assert_eq!(nodes.propose(node, "good", &instance).outcome, Whose::Yours);
         assert_eq!(nodes.propose(node, "good", &format!("after {at}")).outcome, Whose::Yours);
-        nodes.all_learn(&instance, "good");
+        nodes.wait_learned(&instance, "good");
     }
     // A high but plausible ballot is promised, and later proposers exceed it.
     let promised: Struct = nodes.call(0, "prepare", &(1_000_000, "high"));
@@ -360,7 +360,7 @@ fn a_guest_commit_with_the_maximum_ballot_does_not_block_proposals() {
     for node in nodes.all() {
         let instance = format!("after {node}");
         assert_eq!(nodes.propose(node, "good", &instance).outcome, Whose::Yours);
-        nodes.all_learn(&instance, "good");
+        nodes.wait_learned(&instance, "good");
     }
 }
 
@@ -390,7 +390,7 @@ fn production_nodes_refuse_lab_only_calls() {
     }
     // Ordinary proposals still work.
     assert_eq!(nodes.propose(0, "served", "default").outcome, Whose::Yours);
-    nodes.all_learn("default", "served");
+    nodes.wait_learned("default", "served");
 }
 
 #[test]
@@ -465,7 +465,7 @@ fn malformed_multicall_items_fail_individually() {
         "<methodCall><methodName>system.multicall</methodName><params><param><value><array><data>{body}</data></array>\
          </value></param></params></methodCall>"
     );
-    let results: Vec<Value> = raw(&nodes, 0, &body).unwrap();
+    let results: Vec<Value> = post_raw(&nodes, 0, &body).unwrap();
     assert_eq!(results.len(), items.len());
     for ((item, code), result) in items.iter().zip(&results) {
         match (code, result) {
@@ -556,7 +556,7 @@ fn instance_names_stay_distinct_and_cannot_escape_the_directory() {
         assert_eq!(nodes.propose(1, name, name).outcome, Whose::Yours, "{name}");
     }
     for name in names {
-        nodes.all_learn(name, name);
+        nodes.wait_learned(name, name);
     }
     nodes.wait_for_decided_files("%2E.%2F..%2Fescape", "../../escape");
     nodes.wait_for_decided_files("%2E.", "..");

@@ -15,7 +15,7 @@ use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, is_listening, ser
 use crate::support::ports::Ports;
 use crate::support::process::Process;
 use crate::support::shell::Shell;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 const NAME: &str = "127.1";
 
@@ -32,7 +32,7 @@ fn serve(dir: &TempDir, id: u16, args: &[&str]) -> Process {
 
 #[track_caller]
 fn wait_until_listening(port: u16) {
-    until_so("the node to listen", || is_listening(port));
+    wait_for("the node to listen", || is_listening(port));
 }
 
 #[test]
@@ -51,17 +51,17 @@ fn a_joiner_accepts_the_host_name_from_cluster_add() {
             answer => Some(answer.unwrap()),
         }
     });
-    until_so("the name to be known", || status(port, &named) == 200);
+    wait_for("the name to be known", || status(port, &named) == 200);
     let client = Client::new(&named, TIMEOUT);
     let members = until("it to belong", || client.call::<_, MembersAnswer>("cluster.members", &()).ok());
     assert!(members.members.iter().any(|member| member.address == named), "{members:?}");
     // The other members learn the name, too. An unconfigured name is still refused.
-    until_so("the others to know", || status(nodes.ports.at(1), NAME) == 200);
+    wait_for("the others to know", || status(nodes.ports.at(1), NAME) == 200);
     for port in [port, nodes.ports.at(1)] {
         assert_eq!(status(port, "evil.example"), 403);
     }
     let ran = Shell::bare().with(["--connect", &named]).commands(["put k v", "get k"]);
-    assert_eq!(ran.good().last(), Some(&"v"));
+    assert_eq!(ran.success().last(), Some(&"v"));
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn listen_and_member_host_names_are_accepted() {
     ports.all().into_iter().for_each(wait_until_listening);
     for port in ports.all() {
         assert_eq!((status(port, &format!("{NAME}:{port}")), status(port, "evil.example")), (200, 403));
-        until_so("it to be ready", || get(port, "/readyz", &[]).status == 200);
+        wait_for("it to be ready", || get(port, "/readyz", &[]).status == 200);
     }
     // A listen name that appears in no member list.
     let port = Ports::take(1).first();
@@ -94,12 +94,12 @@ fn every_address_of_a_host_name_is_tried() {
     let nodes = Nodes::lab(3);
     // `localhost` may resolve to IPv6 first, where no process listens.
     let ran = Shell::bare().with(["--connect", &format!("localhost:{}", nodes.ports.at(0))]).commands(["put k v"]);
-    ran.good();
+    ran.success();
     assert_eq!(status(nodes.ports.at(0), "[::1]"), 200);
 }
 
 #[test]
-fn the_names_in_a_certificate_are_known() {
+fn host_names_in_the_certificate_are_accepted() {
     let dir = TempDir::new().unwrap();
     let names = ["node1.example", "*.lab.example", "127.0.0.1"].map(str::to_owned);
     let key = KeyPair::generate().unwrap();

@@ -1,4 +1,4 @@
-//! Clients that find another cluster at their own cluster's address.
+//! Clients detect that a different cluster now runs at their cluster's address.
 
 use std::fs;
 
@@ -13,7 +13,7 @@ use crate::support::nodes::{Nodes, SYNOD, address_of, is_listening, local_contac
 use crate::support::ports::Ports;
 use crate::support::process::Process;
 use crate::support::shell::{Session, Shell};
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 const UNKNOWN_ID: &str = "00c0ffee00c0ffee";
 
@@ -36,7 +36,7 @@ fn replace(nodes: &mut Nodes) {
     nodes.all().for_each(|node| _ = cluster_id(nodes, node));
 }
 
-/// Replaces one node by a cluster of its own.
+/// Replaces one node with a new single-node cluster at the same address.
 fn replace_one(nodes: &mut Nodes, node: usize) -> Process {
     nodes.kill(node);
     let port = nodes.ports.at(node);
@@ -56,7 +56,7 @@ fn json_session(shell: Shell) -> Session {
 
 #[track_caller]
 fn run(session: &mut Session, command: &str) -> Json {
-    serde_json::from_str(&session.tell(command, "{")[0]).unwrap()
+    serde_json::from_str(&session.send(command, "{")[0]).unwrap()
 }
 
 #[track_caller]
@@ -91,7 +91,7 @@ fn call_both_ways(port: u16, method: &str, params: &Json, expected: Option<&str>
 }
 
 #[test]
-fn a_node_names_its_cluster_and_refuses_calls_for_another() {
+fn a_node_reports_its_cluster_id_and_refuses_calls_for_another_cluster() {
     let nodes = cluster(1);
     let (port, id) = (nodes.ports.at(0), cluster_id(&nodes, 0));
     let calls = [
@@ -110,7 +110,7 @@ fn a_node_names_its_cluster_and_refuses_calls_for_another() {
 }
 
 #[test]
-fn a_node_without_an_id_starts_no_write_for_a_known_cluster() {
+fn a_node_without_a_cluster_id_refuses_writes_that_expect_one() {
     let mut nodes = cluster(2);
     let (port, id) = (nodes.ports.at(0), cluster_id(&nodes, 0));
     nodes.kill_all();
@@ -132,11 +132,11 @@ fn a_replaced_cluster_ends_the_locks_and_watches_of_shells() {
     let mut session = json_session(Shell::connect(port));
     succeed(&mut session, "put before 1");
     let watcher = Shell::connect(port).with(["-c", "put watching 1"]).start("watch k 80");
-    until_so("the watcher to connect", || has_key(&nodes, 0, "watching"));
+    wait_for("the watcher to connect", || has_key(&nodes, 0, "watching"));
     let holder = Shell::connect(port).start(&format!("lock job 20 -- sh -c 'touch {}; sleep 80'", started.display()));
-    until_so("the program to start", || started.exists());
+    wait_for("the program to start", || started.exists());
 
-    // A script's watch also ends when all nodes are down, so it must not see that.
+    // A watch in a script also ends when all nodes are down, so the shell must not observe that outage.
     watcher.process.signal("STOP");
     replace(&mut nodes);
     watcher.process.signal("CONT");
@@ -152,11 +152,11 @@ fn a_replaced_cluster_ends_the_locks_and_watches_of_shells() {
     assert!(status["lines"].as_array().unwrap().contains(&json!(format!("Cluster ID: {id}"))), "{status}");
 
     let watcher = watcher.finish();
-    watcher.ended_with(1);
-    watcher.complains(&["another cluster", &former]);
+    watcher.assert_exit(1);
+    watcher.assert_stderr(&["another cluster", &former]);
     let holder = holder.finish();
-    holder.ended_with(128 + 15);
-    holder.complains(&["lock 'job' was lost: only another cluster responds", &former]);
+    holder.assert_exit(128 + 15);
+    holder.assert_stderr(&["lock 'job' was lost: only another cluster responds", &former]);
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn one_node_of_another_cluster_is_skipped_and_never_used() {
 }
 
 #[test]
-fn a_shell_continues_with_its_own_lab_after_it_was_emptied() {
+fn a_shell_keeps_working_after_its_own_lab_is_wiped() {
     let (ports, data) = (Ports::take(1), TempDir::new().unwrap());
     let port = ports.first().to_string();
     let mut session =
@@ -198,7 +198,7 @@ fn a_shell_continues_with_its_own_lab_after_it_was_emptied() {
     fs::remove_dir_all(data.path().join(&port)).unwrap();
     succeed(&mut session, &format!("start {port}"));
     let note = format!("another cluster has replaced cluster {former}");
-    until_so("the note", || succeed(&mut session, "status")["lines"].to_string().contains(&note));
+    wait_for("the note", || succeed(&mut session, "status")["lines"].to_string().contains(&note));
     assert_eq!(succeed(&mut session, "put k 3")["version"], 1);
 }
 
@@ -210,7 +210,7 @@ fn a_member_without_contacts_is_reported_and_a_new_member_proposes() {
     let mut command = serve_command(SYNOD, second.into(), data.path(), [local_contact(first)]);
     command.args(["--join", "--listen", &address_of(second)]);
     let _joiner = spawn_node(&mut command, &nodes.data().join("joiner.log"));
-    until_so("the new node to listen", || is_listening(second));
+    wait_for("the new node to listen", || is_listening(second));
 
     let mut session = json_session(Shell::connect(first));
     let added = succeed(&mut session, &format!("members add {second}"));

@@ -23,18 +23,18 @@ use crate::support::http::{get, post};
 use crate::support::nodes::{address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::shell::Shell;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// Starts the `initial` members among `machines` machines, and waits for a first write. Node IDs are ports, as in a shell.
 fn bootstrap(machines: u16, initial: &[u32], flags: &[&str]) -> Cluster {
     let mut cluster = Cluster::new(machines);
     cluster.ids = (1..=u32::from(machines)).map(|machine| (machine, cluster.port(machine).into())).collect();
     cluster.start(initial, initial, flags);
-    until_so("a leader", || cluster.call::<Wrote>(1, "kv.put", &("first", 0)).is_ok());
+    wait_for("a leader", || cluster.call::<Wrote>(1, "kv.put", &("first", 0)).is_ok());
     cluster
 }
 
-/// Stricter than the methods for the recovery tests, which retry on any error.
+/// Helpers that, unlike those of the recovery tests, do not retry on every error.
 impl Cluster {
     fn log_status_once(&self, at: u32) -> StrongStatus {
         self.call(at, "bully.status", &()).unwrap()
@@ -68,7 +68,7 @@ impl Cluster {
     fn wait_for_members(&self, members: &[u32]) {
         let ids: Vec<u32> = members.iter().map(|&at| self.id_of(at)).collect();
         for &at in members {
-            until_so("a node to know the members", || {
+            wait_for("a node to know the members", || {
                 self.call::<MembersAnswer>(at, "cluster.members", &()).is_ok_and(|found| {
                     let nodes: Vec<u32> = found.members.iter().map(|member| member.node.number()).collect();
                     let has_addresses =
@@ -153,7 +153,7 @@ fn a_cluster_grows_and_removes_its_initial_members_under_load() {
     cluster.start(&[5], &THREE, &["--join"]);
     cluster.add_member(4, 5);
     cluster.wait_for_members(&[1, 2, 3, 4, 5]);
-    until_so("the new members to vote", || [4, 5].iter().all(|&at| cluster.log_status_once(at).votes));
+    wait_for("the new members to vote", || [4, 5].iter().all(|&at| cluster.log_status_once(at).votes));
     let mut initial = THREE.to_vec();
     while !initial.is_empty() {
         let members: Vec<u32> = initial.iter().copied().chain([4, 5]).collect();
@@ -168,7 +168,7 @@ fn a_cluster_grows_and_removes_its_initial_members_under_load() {
         assert_ne!(cluster.leader_among(&rest), removed);
         // The leader that removed the node notifies it.
         if removed == leader || cluster.log_status_once(5).epoch == epoch {
-            until_so("the removed node to know", || !cluster.log_status_once(removed).member);
+            wait_for("the removed node to know", || !cluster.log_status_once(removed).member);
         }
         cluster.kill(&[removed]);
     }
@@ -179,7 +179,7 @@ fn a_cluster_grows_and_removes_its_initial_members_under_load() {
     cluster.start(&[4, 5], &THREE, &["--join"]);
     cluster.wait_for_members(&[4, 5]);
     check_written(&cluster, 5, &written);
-    until_so("a write after all", || cluster.call::<Wrote>(4, "kv.put", &("last", 1)).is_ok());
+    wait_for("a write after all", || cluster.call::<Wrote>(4, "kv.put", &("last", 1)).is_ok());
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn a_fresh_node_replaces_one_that_was_wiped() {
     // With an old member down, every write needs the new member's vote.
     cluster.kill(&[3]);
     let put = |key: &str| cluster.call::<Wrote>(1, "kv.put", &(key, 1)).is_ok();
-    until_so("a write with the new member's vote", || put("after"));
+    wait_for("a write with the new member's vote", || put("after"));
     check_written(&cluster, 4, &written);
     // The wiped node rejoins under its old ID.
     cluster.start(&[3], &THREE, &[]);
@@ -239,7 +239,7 @@ fn invalid_membership_changes_are_refused_with_a_reason() {
             (answer.code != CHANGING.code).then_some(answer)
         })
     });
-    until_so("a change under way", || {
+    wait_for("a change under way", || {
         let answer = cluster.call::<Wrote>(2, "cluster.add", &(third, "127.0.0.1:7"));
         fault(answer).code == CHANGING.code
     });
@@ -249,13 +249,13 @@ fn invalid_membership_changes_are_refused_with_a_reason() {
     cluster.wait_for_members(&[2]);
     let last = fault(cluster.call::<Wrote>(2, "cluster.remove", &(second,)));
     assert_eq!(last.code, MEMBER_COUNT.code, "{last}");
-    until_so("the removed node to know", || !cluster.log_status_once(1).member);
+    wait_for("the removed node to know", || !cluster.log_status_once(1).member);
     assert_ne!(first, second);
 
     // Grow from one member to two again, through the shell.
     cluster.start(&[3], &[1, 2], &["--join"]);
     let ran = Shell::connect(cluster.port(2)).commands([format!("members add {third}"), "members".to_owned()]);
-    let lines = ran.good();
+    let lines = ran.success();
     assert_eq!(lines[0], format!("{third} at 127.0.0.1:{third} is now a member."));
     for node in [second, third] {
         assert!(lines[1..].iter().any(|line| line.contains(&format!("127.0.0.1:{node}"))), "{lines:?}");
@@ -263,7 +263,7 @@ fn invalid_membership_changes_are_refused_with_a_reason() {
     cluster.wait_for_members(&[2, 3]);
 }
 
-/// The HTML of a node's stage and boards.
+/// The HTML of a node's pages `/stage` and `/boards`.
 fn page(port: u16) -> String {
     ["/stage", "/boards"].map(|path| get(port, path, &["Accept: text/html"]).body).concat()
 }
@@ -290,14 +290,14 @@ fn the_page_shows_the_current_members() {
     let early = fault(cluster.call::<Written>(6, "board.eventual.post", &("early",)));
     assert!(early.code == NO_MEMBER.code && early.string.contains("cluster.add"), "{early}");
     assert_eq!(fault(cluster.call::<Vec<Entry>>(6, "board.eventual.list", &())).code, NO_MEMBER.code);
-    until_so("the joiner to receive the log", || cluster.log_status_once(6).votes);
+    wait_for("the joiner to receive the log", || cluster.log_status_once(6).votes);
     assert_eq!(fault(cluster.call::<ReadAnswer>(6, "register.read", &("x",))).code, NO_MEMBER.code);
     assert_eq!(post(first, "/eventual", "entry=before", &[]).status, 201);
     cluster.add_member(1, 6);
     // The new member's row and fault button appear on its own page and on another's. It also becomes an acceptor.
     for port in [first, sixth] {
         until_page(port, &["6 of 6 up, can lose 2 more", &row, &side, "Propose here"]);
-        until_so("the handoff to end", || !page(port).contains("not an acceptor"));
+        wait_for("the handoff to end", || !page(port).contains("not an acceptor"));
     }
     // The lab's forms work for the new member.
     let cut = format!("do=cut&from={sixth}&to={first}");
@@ -315,10 +315,10 @@ fn the_page_shows_the_current_members() {
         entries.into_iter().map(|entry| entry.text).collect()
     };
     for at in 1..=6 {
-        until_so("the boards to be the same", || texts(at) == ["before", "now"]);
+        wait_for("the boards to be the same", || texts(at) == ["before", "now"]);
     }
     let everywhere = |port: u16, posts: usize| {
-        until_so("everywhere", || page(port).matches("</span> everywhere</span>").count() == posts);
+        wait_for("everywhere", || page(port).matches("</span> everywhere</span>").count() == posts);
     };
     everywhere(first, 2);
     everywhere(sixth, 2);
@@ -330,14 +330,14 @@ fn the_page_shows_the_current_members() {
     until_page(first, &["5 of 6 up, can lose 1 more"]);
     assert_eq!(post(first, "/eventual", "entry=after", &[]).status, 201);
     let status = || -> BoardStatus { cluster.call(1, "board.eventual.status", &()).unwrap() };
-    until_so("an entry that waits", || status().pending > 0);
+    wait_for("an entry that waits", || status().pending > 0);
     cluster.remove_member(1, 6);
     until_page(first, &["5 of 5 up, can lose 2 more"]);
-    until_so("the page to drop the node", || {
+    wait_for("the page to drop the node", || {
         let five = page(first);
         !five.contains(&row) && !five.contains(&side) && !five.contains("not an acceptor")
     });
-    until_so("nothing that waits", || status().pending == 0);
+    wait_for("nothing that waits", || status().pending == 0);
     everywhere(first, 3);
 }
 
@@ -367,42 +367,42 @@ fn the_shell_tracks_members_and_starts_joining_nodes() {
     let [first, second, fifth, sixth] = [0, 1, 4, 5].map(|at| ports.at(at));
     let is_in = |lines: &[String], port: u16| lines.iter().any(|line| line.contains(&format!("│ {port} ")));
     let mut session = shell();
-    session.tell("put a 1", "Key 'a'");
+    session.send("put a 1", "Key 'a'");
     let lines =
-        session.tell(&format!("members add {sixth}"), &format!("{sixth} at 127.0.0.1:{sixth} is now a member."));
+        session.send(&format!("members add {sixth}"), &format!("{sixth} at 127.0.0.1:{sixth} is now a member."));
     assert_eq!(lines[0], format!("Started joining node {sixth}."));
-    assert!(is_in(&session.tell("members", "└"), sixth));
-    let lines = session.tell("status", "6 of 6 nodes are up; 2 more may fail.");
+    assert!(is_in(&session.send("members", "└"), sixth));
+    let lines = session.send("status", "6 of 6 nodes are up; 2 more may fail.");
     assert_eq!(lines.iter().filter(|line| line.contains(&format!("│ {sixth} "))).count(), 2, "{lines:?}");
-    let lines = session.tell("leader", "");
+    let lines = session.send("leader", "");
     assert!(lines[0].contains("of 6 nodes."), "{lines:?}");
-    session.tell(&format!("crash {sixth}"), &format!("Node {sixth} was killed"));
-    session.tell("status", "5 of 6 nodes are up; 1 more may fail.");
-    session.leave();
+    session.send(&format!("crash {sixth}"), &format!("Node {sixth} was killed"));
+    session.send("status", "5 of 6 nodes are up; 1 more may fail.");
+    session.close();
 
     // A later shell starts the added node with the others. The node is a Paxos acceptor, too.
     let mut session = shell();
-    session.tell("status", "6 of 6 nodes are up; 2 more may fail.");
-    session.tell(
+    session.send("status", "6 of 6 nodes are up; 2 more may fail.");
+    session.send(
         &format!("A_wins {first} {second} red blue"),
         "Checked: all 6 nodes have learned 'red', and their decided files agree",
     );
-    session.tell("put a 2", "Key 'a'");
+    session.send("put a 2", "Key 'a'");
     let gone = format!("Node {sixth} was removed and has been stopped; its data directory is kept.");
-    session.tell(&format!("members remove {sixth}"), &gone);
+    session.send(&format!("members remove {sixth}"), &gone);
     assert!(Client::new(&address_of(sixth), Duration::from_secs(1)).call::<_, Version>("synod.version", &()).is_err());
-    let lines = session.tell("status", "5 of 5 nodes are up; 2 more may fail.");
+    let lines = session.send("status", "5 of 5 nodes are up; 2 more may fail.");
     assert!(!is_in(&lines, sixth), "{lines:?}");
-    assert!(!is_in(&session.tell("members", "└"), sixth));
+    assert!(!is_in(&session.send("members", "└"), sixth));
 
     // A removed initial member keeps running, and keeps its decisions.
-    session.tell("put a 3", "Key 'a'");
-    session.tell(&format!("members remove {fifth}"), "The node was not stopped");
-    let lines = session.tell("status", "4 of 4 nodes are up; 1 more may fail.");
+    session.send("put a 3", "Key 'a'");
+    session.send(&format!("members remove {fifth}"), "The node was not stopped");
+    let lines = session.send("status", "4 of 4 nodes are up; 1 more may fail.");
     assert!(!is_in(&lines, fifth), "{lines:?}");
     let decided: Decided = Client::new(&address_of(fifth), Duration::from_secs(5)).call("decided", &()).unwrap();
     assert!(decided.decided);
-    session.leave();
+    session.close();
 }
 
 #[test]
@@ -411,16 +411,16 @@ fn the_shell_tracks_membership_changes_by_other_clients() {
     let base = ports.first().to_string();
     let mut session =
         Shell::bare().with(["--nodes", "3", "--base-port", &base, "--data"]).with([data.path()]).session();
-    session.tell("put a 1", "Key 'a'");
+    session.send("put a 1", "Key 'a'");
     let third = ports.at(2);
     let client = Client::new(&address_of(ports.at(0)), Duration::from_secs(60));
     let _: Wrote = client.call("cluster.remove", &(u32::from(third),)).unwrap();
-    until_so("the node that the shell asks to know", || {
+    wait_for("the node that the shell asks to know", || {
         client.call::<_, MembersAnswer>("cluster.members", &()).is_ok_and(|found| found.members.len() == 2)
             && client.call::<_, Status>("status", &()).is_ok_and(|status| status.members.len() == 2)
     });
-    session.tell("status", "2 of 2 nodes are up; 0 more may fail.");
-    session.leave();
+    session.send("status", "2 of 2 nodes are up; 0 more may fail.");
+    session.close();
 }
 
 /// A stand-in for a host name: the resolver reads it as short for 127.0.0.1, but the `Host` check treats it as a name.
@@ -433,17 +433,17 @@ fn a_joiner_can_be_called_by_the_name_it_listens_on() {
     cluster.host = NAME;
     cluster.spawn(3, &[1, 2], &["--join"]);
     let named = Client::new(&format!("{NAME}:{port}"), Duration::from_secs(70));
-    until_so("a node to answer to its name", || named.call::<_, Version>("synod.version", &()).is_ok());
+    wait_for("a node to answer to its name", || named.call::<_, Version>("synod.version", &()).is_ok());
     let wrote: Wrote = cluster.call(1, "cluster.add", &(u32::from(port), format!("{NAME}:{port}"))).unwrap();
     assert_eq!(wrote.knows, Some(true), "{wrote:?}");
-    until_so("the newcomer to know", || cluster.log_status_once(3).member);
+    wait_for("the newcomer to know", || cluster.log_status_once(3).member);
     // Every node accepts the new member's name, and refuses any other.
     let status = |name: &str, at: u32| {
         let port = cluster.port(at);
         get(port, "/", &[&format!("Host: {name}")]).status
     };
     for at in THREE {
-        until_so("a node to know the name", || status(&format!("{NAME}:{port}"), at) != 403);
+        wait_for("a node to know the name", || status(&format!("{NAME}:{port}"), at) != 403);
         assert_eq!(status("elsewhere.example", at), 403);
     }
 }

@@ -1,15 +1,15 @@
 //! Bootstrap, membership and recovery on real processes.
 //!
 //! - [`archive`]: chosen values outlive restarts, downtime, state loss and membership changes.
-//! - [`bootstrap`]: a new cluster forms whatever is emptied before its first write, and keeps apart from other clusters.
+//! - [`bootstrap`]: a new cluster forms even if nodes are wiped before its first write, and never mixes with another.
 //! - [`contacts`]: start options are addresses to contact, never the membership.
-//! - [`readmission`]: a node that lost state votes again only when no acknowledged write can be lost by that.
+//! - [`readmission`]: a node that lost state votes again only when its vote cannot lose an acknowledged write.
 //! - [`repair`]: state transfer and the repair of corrupt entries complete whenever a majority holds the data.
 //! - [`latency`]: slow links and slow disks.
 //! - [`replay`]: a repeated HTTP response does not count as a promise.
 //! - [`replacement`]: all members are replaced, under load on every kind of state.
 //! - [`mistakes`], [`disasters`]: single mistakes of an operator; forced recovery and restores.
-//! - [`careless`]: generated sequences of them.
+//! - [`careless`]: random sequences of operator mistakes.
 //!
 //! [`proxy`] intercepts the calls between nodes.
 

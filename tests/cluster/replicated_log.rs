@@ -6,7 +6,7 @@
 //! - [`failover`]: the leader is killed, stopped and cut off, one after the other, under load.
 //! - [`workloads`]: the same faults with Jepsen's workloads.
 //! - [`corruption`]: a node's persistent state is wiped, corrupted, swapped or rolled back.
-//! - [`state_loss`]: no protocol mistakes lost state for state that never existed.
+//! - [`state_loss`]: no protocol treats lost state as if it had never existed.
 //! - [`fsync`]: SIGKILL during a sync, and a failing sync.
 //! - [`disk_full`]: full disks.
 //! - [`textbook`]: the textbook election selects the leader.
@@ -41,7 +41,7 @@ use synod::rpc::client::{CallError, Client};
 
 use crate::support::nodes::{Nodes, address_of, call_any};
 use crate::support::security;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// The client timeout for a node that may be paused.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -83,7 +83,7 @@ pub(crate) fn impatient_client(nodes: &Nodes, node: usize) -> Client {
 #[track_caller]
 fn wait_until_caught_up(nodes: &Nodes, node: usize, others: &[usize]) {
     let committed = others.iter().filter_map(|&other| try_status(nodes, other)).map(|status| status.committed).max();
-    until_so("a node to catch up", || {
+    wait_for("a node to catch up", || {
         try_status(nodes, node).is_some_and(|status| status.votes && Some(status.applied) >= committed)
     });
 }

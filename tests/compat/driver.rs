@@ -40,12 +40,12 @@ use crate::support::http::{self, Events, Response};
 use crate::support::nodes::{address_of, is_listening, is_ready, wait_until_settled};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
-use crate::support::{PATIENCE, until_so};
+use crate::support::{MAX_WAIT, wait_for};
 
 const FIRST_PORT: u16 = 8000;
 const PORT_COUNT: u16 = 10;
 
-/// Replacements for recorded arguments with which the response would depend on timing.
+/// Replacements for recorded arguments that would make the response depend on timing.
 const RELAXED: [(&str, &str); 2] = [
     // A background message can precede the expected event.
     ("lab.trace [0, 1]", "lab.trace [0, 1000]"),
@@ -78,7 +78,7 @@ impl Drop for Driver<'_> {
     fn drop(&mut self) {
         if let Some((mut shell, _)) = self.shell.take().filter(|_| !thread::panicking()) {
             drop(shell.0.stdin.take());
-            shell.ended();
+            shell.wait_exit();
         }
     }
 }
@@ -129,7 +129,7 @@ impl<'a> Driver<'a> {
             }
             "serve" => self.serve(rest),
             "run" => self.run_binary(rest, step.has("stdout")),
-            "help" => surface::help(&Ran::of(&mut self.command(&format!("{rest} --help")), "").stdout),
+            "help" => surface::help(&Ran::run(&mut self.command(&format!("{rest} --help")), "").stdout),
             "write" => {
                 let (file, text) = first_word(rest);
                 fs::write(self.dir.path().join(file), text.replace("\\n", "\n")).unwrap();
@@ -176,7 +176,7 @@ impl<'a> Driver<'a> {
         let (shell, lines) = self.shell.as_mut().expect("a `lab` step comes first");
         // If the shell has exited, the missing response reports that.
         _ = writeln!(shell.0.stdin.as_mut().unwrap(), "{command}");
-        let response = lines.recv_timeout(PATIENCE);
+        let response = lines.recv_timeout(MAX_WAIT);
         // A late response would be mistaken for that of the next command.
         assert_ne!(response, Err(RecvTimeoutError::Timeout), "shell {command}");
         response.ok().and_then(|line| output_object(&line)).unwrap_or_default()
@@ -189,13 +189,13 @@ impl<'a> Driver<'a> {
             self.command(&format!("serve --listen {} {arguments} --until-stdin-closes", address_of(port)));
         let mut server =
             Process(command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
-        until_so("a node to listen or exit", || is_listening(port) || server.0.try_wait().unwrap().is_some());
+        wait_for("a node to listen or exit", || is_listening(port) || server.0.try_wait().unwrap().is_some());
         self.servers.push(server);
         json!({ "listening": is_listening(port) })
     }
 
     fn run_binary(&self, arguments: &str, with_stdout: bool) -> Json {
-        let ran = Ran::of(&mut self.command(arguments), "");
+        let ran = Ran::run(&mut self.command(arguments), "");
         let mut answer = json!({ "exit_code": ran.code });
         let objects: Option<Vec<Json>> = ran.stdout.lines().map(output_object).collect();
         if with_stdout {
@@ -210,7 +210,7 @@ impl<'a> Driver<'a> {
 fn wait_until_ready(ports: impl Iterator<Item = u16>) -> Json {
     match &ports.collect::<Vec<_>>()[..] {
         // A single node has no peer to agree with, and its status may need credentials.
-        &[port] => until_so("a node to be ready", || is_ready(port)),
+        &[port] => wait_for("a node to be ready", || is_ready(port)),
         ports => wait_until_settled(ports),
     }
     json!({})
@@ -244,7 +244,7 @@ fn request(verb: &str, rest: &str, step: &Step) -> Json {
         "v1" => {
             let headers = [&["Content-Type: application/json"], &headers[..]].concat();
             let mut answer = describe(&http::post(port, &format!("/v1/{target}"), body, &headers));
-            // The same name as with `rpc`, so that one script serves both.
+            // Use the same member name as the `rpc` action, so that one script serves both.
             answer["result"] = answer.as_object_mut().unwrap().remove("body").unwrap_or_default();
             answer
         }
@@ -300,7 +300,7 @@ fn describe(response: &Response) -> Json {
     answer
 }
 
-/// Moves each number in the port range that starts at `from` to the range that starts at `to`.
+/// Maps each port number in `text` from the range that starts at `from` to the range that starts at `to`.
 fn renumber(text: &str, from: u16, to: u16) -> String {
     let port = |found: &Captures<'_>| match found[0].parse::<u16>() {
         Ok(port) if (from..from + PORT_COUNT).contains(&port) && !found[0].starts_with('0') => {

@@ -23,8 +23,8 @@ const WORDS: &str = "<words>";
 const CONTAINS: &str = "<contains>";
 const TYPES: [&str; 7] = ["<int>", "<double>", "<string>", "<bool>", "<array>", "<object>", "<null>"];
 
-/// Members of which only the type is recorded, in any response. Repeated runs find the other volatile ones; these can
-/// be equal in all runs on an idle machine and still differ on a loaded one, or in another version.
+/// Members whose value is never recorded, only their type. Repeated runs detect other volatile members, but these can
+/// be constant on an idle machine and still differ under load or in another version.
 const VOLATILE: [&str; 6] = [
     // Prose.
     "message error detail lines meaning fault_string why",

@@ -9,7 +9,7 @@ use serde_json::Value as Json;
 use super::driver::{Driver, Subject};
 use super::pattern::{Mismatch, mismatches};
 use super::script::{Recording, Step};
-use crate::support::PATIENCE;
+use crate::support::MAX_WAIT;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -79,7 +79,7 @@ fn run(subject: &Subject, steps: &[Step], releases: &[Expected]) -> Vec<String> 
     let mut unused: BTreeSet<&Exception> = releases.iter().flat_map(|expected| &expected.exceptions).collect();
     for (index, step) in steps.iter().enumerate() {
         // After a failure, the expected state may never come.
-        let deadline = Instant::now() + if failures.is_empty() { PATIENCE / 3 } else { Duration::from_secs(1) };
+        let deadline = Instant::now() + if failures.is_empty() { MAX_WAIT / 3 } else { Duration::from_secs(1) };
         loop {
             let answer = driver.run(step);
             let (mut used, mut found) = (Vec::new(), Vec::new());

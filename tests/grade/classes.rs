@@ -15,19 +15,19 @@ use crate::support::ports::Ports;
 #[cfg(target_os = "linux")]
 use crate::support::process::Running;
 use crate::support::process::{Process, Ran};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 pub(crate) const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/data/grade");
 /// The timeout in milliseconds for correct servers, which never reach it.
-const PATIENT: u32 = 30_000;
+const LONG_MS: u32 = 30_000;
 /// The timeout for defective servers, which often fail by timing out. It must still cover their steps before the
 /// defect.
-const IMPATIENT: u32 = 2000;
+const SHORT_MS: u32 = 2000;
 
-/// The interpreter itself: wrappers and site packages would cost more than the cases.
+/// The path of the real Python interpreter: wrappers and site packages would take longer to load than the cases run.
 pub(crate) static PYTHON: LazyLock<String> = LazyLock::new(|| {
-    let found = Ran::of(Command::new("python3").args(["-c", "import sys; print(sys.executable)"]), "");
-    format!("{} -S", found.good()[0])
+    let found = Ran::run(Command::new("python3").args(["-c", "import sys; print(sys.executable)"]), "");
+    format!("{} -S", found.success()[0])
 });
 
 /// A teacher's directory, with a directory for the grader's temporary files.
@@ -49,7 +49,7 @@ impl Class {
     }
 
     /// Adds a group. In `servers`, `SERVER` stands for the lab's test server, and `ARGS` for its usual arguments.
-    fn submit(&self, group: &str, lab: &str, patience_ms: u32, servers: &str) {
+    fn submit(&self, group: &str, lab: &str, timeout_ms: u32, servers: &str) {
         let (from, to) = (Path::new(FIXTURES).join("labs"), self.path(group));
         fs::create_dir_all(&to).unwrap();
         for file in ["common.py", &format!("{lab}.py")] {
@@ -59,8 +59,7 @@ impl Class {
         let dialect = sample.split_once("[servers]").unwrap().0;
         let servers =
             servers.replace("ARGS", "{id} {port} {peers}").replace("SERVER", &format!("{} {lab}.py", *PYTHON));
-        fs::write(to.join("lab.toml"), format!("patience_ms = {patience_ms}\n{dialect}[servers]\n{servers}\n"))
-            .unwrap();
+        fs::write(to.join("lab.toml"), format!("patience_ms = {timeout_ms}\n{dialect}[servers]\n{servers}\n")).unwrap();
     }
 
     fn command(&self, line: &str) -> Command {
@@ -104,12 +103,12 @@ fn verdicts(report: &Value) -> Vec<&str> {
 /// Asserts that the correct server gets all points, and that each defect violates the given rule in the given case.
 fn check_lab(lab: &str, defects: &[(&str, &str, &str)]) {
     let class = Class::new();
-    // The case "in-doubt" always waits for half of the patience.
-    class.submit("right", lab, if lab == "2pc" { 3000 } else { PATIENT }, "start = 'SERVER ARGS'");
+    // The case "in-doubt" always waits for half of the timeout.
+    class.submit("right", lab, if lab == "2pc" { 3000 } else { LONG_MS }, "start = 'SERVER ARGS'");
     let report = class.grade("right");
     assert_eq!([&report["score"], &report["possible"]], [100.0, 100.0], "{report:#}");
     for (defect, case, rule) in defects {
-        class.submit(defect, lab, IMPATIENT, &format!("start = 'DEFECT={defect} SERVER ARGS'"));
+        class.submit(defect, lab, SHORT_MS, &format!("start = 'DEFECT={defect} SERVER ARGS'"));
         let report = class.grade(&format!("{defect} --case {case}"));
         assert_eq!(report["cases"][0]["rule"]["name"], *rule, "{report:#}");
     }
@@ -169,7 +168,7 @@ fn startup_failures_and_exceeded_limits_are_reported_with_the_cause() {
         ("for n in 1 2 3 4 5; do setsid sleep 999 & done", "processes = 4", "more than 4 processes"),
         ("true", "build = 'echo syntax error; false'", "The build exited with code 1"),
     ] {
-        class.submit("group", "2pc", PATIENT, &format!("start = ''': ARGS; {start} '''\n{setting}"));
+        class.submit("group", "2pc", LONG_MS, &format!("start = ''': ARGS; {start} '''\n{setting}"));
         let report = class.grade("group --case commit");
         assert!(report["score"].is_null() && report.to_string().contains(expected), "{start}: {report:#}");
         assert_eq!(fs::read_dir(class.path("group")).unwrap().count(), 3, "the submission itself stays as it is");
@@ -178,17 +177,17 @@ fn startup_failures_and_exceeded_limits_are_reported_with_the_cause() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn no_signal_leaves_a_process_behind() {
+fn grader_leaves_no_process_behind_after_any_signal() {
     for (signal, code) in [("INT", None), ("TERM", Some(130)), ("KILL", None)] {
         let class = Class::new();
         let start = "start = \": ARGS; trap '' INT TERM; (setsid sleep 999 &); exec sleep 999\"\nstart_seconds = 999";
-        (0..10).for_each(|group| class.submit(&group.to_string(), "2pc", PATIENT, start));
-        let grader = Running::gather(Process(class.command("grade --all -j 10 0 1 2 3 4 5 6 7 8 9").spawn().unwrap()));
-        until_so("thirty supervisors, servers and daemons", || class.processes() >= 90);
+        (0..10).for_each(|group| class.submit(&group.to_string(), "2pc", LONG_MS, start));
+        let grader = Running::capture(Process(class.command("grade --all -j 10 0 1 2 3 4 5 6 7 8 9").spawn().unwrap()));
+        wait_for("thirty supervisors, servers and daemons", || class.processes() >= 90);
         grader.process.signal(signal);
         assert_eq!(grader.finish().code, code);
         match signal {
-            "KILL" => until_so("the supervisors to clean up", || class.processes() == 0),
+            "KILL" => wait_for("the supervisors to clean up", || class.processes() == 0),
             _ => assert_eq!((class.processes(), class.files()), (0, 0)),
         }
     }
@@ -202,7 +201,7 @@ fn placeholders_expand_to_per_link_addresses() {
         'N={id}; SERVER ${N} {port} localhost:{peerport.2.1},{listen},{peer.3}',
         'SERVER {count} {port} {others},{listen} &',
     ]";
-    class.submit("group", "2pc", PATIENT, start);
+    class.submit("group", "2pc", LONG_MS, start);
     assert_eq!(verdicts(&class.grade("group --case vote-lost")), ["passed"]);
 }
 
@@ -217,8 +216,8 @@ fn fixed_addresses_work_in_namespaces() {
         return;
     }
     let class = Class::new();
-    class.submit("ports", "2pc", PATIENT, &with_fixed(&[1, 2, 3].map(|node| format!("localhost:800{node}"))));
-    class.submit("hosts", "2pc", PATIENT, &with_fixed(&[1, 2, 3].map(|node| format!("10.1.0.{node}:80"))));
+    class.submit("ports", "2pc", LONG_MS, &with_fixed(&[1, 2, 3].map(|node| format!("localhost:800{node}"))));
+    class.submit("hosts", "2pc", LONG_MS, &with_fixed(&[1, 2, 3].map(|node| format!("10.1.0.{node}:80"))));
     let reports = class.grade("--all -j 3 ports ports hosts --case participant-restart");
     assert_eq!([0, 1, 2].map(|at| verdicts(&reports[at])), [["passed"]; 3], "{reports:#}");
 }
@@ -227,29 +226,29 @@ fn fixed_addresses_work_in_namespaces() {
 fn cases_are_skipped_when_links_are_indistinguishable() {
     let (class, ports) = (Class::new(), Ports::take(3));
     let addresses = [0, 1, 2].map(|at| format!("127.0.0.1:{}", ports.at(at)));
-    class.submit("group", "2pc", PATIENT, &with_fixed(&addresses).replace("0.0.0.0", "127.0.0.1"));
-    // A path without `unshare`. Both submissions need the same ports, so they take turns.
+    class.submit("group", "2pc", LONG_MS, &with_fixed(&addresses).replace("0.0.0.0", "127.0.0.1"));
+    // A `PATH` without `unshare`. Both submissions need the same ports, so they run one after the other.
     std::os::unix::fs::symlink("/bin/sh", class.path("sh")).unwrap();
     let mut command = class.command("grade --all -j 2 group group --case commit,vote-lost --output json");
-    let reports: Value = serde_json::from_str(Ran::of(command.env("PATH", class.0.path()), "").good()[0]).unwrap();
+    let reports: Value = serde_json::from_str(Ran::run(command.env("PATH", class.0.path()), "").success()[0]).unwrap();
     assert_eq!([0, 1].map(|at| verdicts(&reports[at])), [["passed", "skipped"]; 2]);
     assert!(reports[0]["cases"][1]["reason"].to_string().contains("network namespaces are unavailable"));
     assert_eq!([&reports[0]["score"], &reports[0]["possible"]], [20.0, 30.0]);
 }
 
 #[test]
-fn running_servers_are_reached_and_left_running() {
+fn already_running_servers_are_graded_and_left_running() {
     let (class, ports) = (Class::new(), Ports::take(12));
     let row = |row: usize| [0, 1, 2].map(|at| format!("127.0.0.1:{}", ports.at(3 * row + at)));
-    class.submit("group", "2pc", PATIENT, &format!("addresses = {:?}\nproxies = {:?}", row(0), [1, 2, 3].map(row)));
-    class.run("grade group").complains(&["no server is listening"]);
+    class.submit("group", "2pc", LONG_MS, &format!("addresses = {:?}\nproxies = {:?}", row(0), [1, 2, 3].map(row)));
+    class.run("grade group").assert_stderr(&["no server is listening"]);
     let _servers = [1, 2, 3].map(|node| {
         let (port, peers) = (ports.at(node - 1), row(node).join(","));
         let script = format!("mkdir {node}; cd {node}; exec {} ../group/2pc.py {node} {port} {peers}", *PYTHON);
         Process(Command::new("sh").args(["-c", &script]).current_dir(&class.0).spawn().unwrap())
     });
     let all_listen = || row(0).iter().all(|address| TcpStream::connect(address).is_ok());
-    until_so("the servers", all_listen);
+    wait_for("the servers", all_listen);
     let report = class.grade("group --case commit,participant,vote-lost,coordinator,overdraft");
     assert_eq!(
         verdicts(&report),
@@ -262,17 +261,17 @@ fn running_servers_are_reached_and_left_running() {
 #[test]
 fn a_class_is_reported_by_the_teachers_rubric() {
     let class = Class::new();
-    class.submit("teacher", "2pc", PATIENT, "[rubric]\ncommit = 0.1\nabort = 0.2");
-    class.submit("in/ada", "2pc", PATIENT, "start = 'SERVER ARGS'\ntotal_seconds = 0\n[rubric]\ncommit = 99");
-    class.submit("in/=<b>,", "2pc", PATIENT, "start = 'DEFECT=one-yes SERVER ARGS'");
-    class.submit("in/typo", "2pc", PATIENT, "strat = ''");
-    class.submit("in/loud", "2pc", PATIENT, r#"start = ': ARGS; printf "\033[2J<script>"; false'"#);
+    class.submit("teacher", "2pc", LONG_MS, "[rubric]\ncommit = 0.1\nabort = 0.2");
+    class.submit("in/ada", "2pc", LONG_MS, "start = 'SERVER ARGS'\ntotal_seconds = 0\n[rubric]\ncommit = 99");
+    class.submit("in/=<b>,", "2pc", LONG_MS, "start = 'DEFECT=one-yes SERVER ARGS'");
+    class.submit("in/typo", "2pc", LONG_MS, "strat = ''");
+    class.submit("in/loud", "2pc", LONG_MS, r#"start = ': ARGS; printf "\033[2J<script>"; false'"#);
     let ran = class.run(
         "grade --all in/ada in/=<b>, in/typo in/loud -j 2 --case commit,abort --rubric teacher --csv class.csv \
          --junit class.xml --html class.html --reports back",
     );
     assert_eq!(
-        ran.ended_with(1).last(),
+        ran.assert_exit(1).last(),
         Some(&"2 graded, 1 passed every case; the mean score is 0.2 points. 2 could not be graded.")
     );
     let expected = "submission,score,possible,commit,abort,remark,status\nada,0.3,0.3,0.1,0.2,,passed\n\
@@ -281,9 +280,9 @@ fn a_class_is_reported_by_the_teachers_rubric() {
     assert!(class.read("class.csv").starts_with(expected), "{}", class.read("class.csv"));
     let script = "import sys, xml.etree.ElementTree as tree
 for suite in tree.parse(sys.stdin).getroot(): print(suite.get('name'), suite.get('tests'), *[x.tag for x in suite.findall('*/*')])";
-    let suites = Ran::of(Command::new("python3").args(["-c", script]), &class.read("class.xml"));
+    let suites = Ran::run(Command::new("python3").args(["-c", script]), &class.read("class.xml"));
     assert_eq!(
-        suites.good(),
+        suites.success(),
         ["ada 2", "=<b>, 2 failure", "typo 3 skipped skipped error", "loud 3 skipped skipped error"]
     );
     let html = class.read("class.html");
@@ -300,13 +299,13 @@ fn a_stray_file_does_not_change_the_names_of_the_groups() {
 #[test]
 fn each_hint_level_adds_detail_in_every_format() {
     let class = Class::new();
-    class.submit("group", "2pc", PATIENT, "start = 'DEFECT=one-yes SERVER ARGS'");
+    class.submit("group", "2pc", LONG_MS, "start = 'DEFECT=one-yes SERVER ARGS'");
     for level in 0..=3 {
         let ran =
             class.run(&format!("grade group --case abort --hints {level} --html h --json j --junit x --gradescope g"));
         for text in ["h", "j", "x", "g"].map(|file| class.read(file)).iter().chain([&ran.stdout]) {
-            let told = ["Server 1 committed", "commits only if", "a missing vote", "Look at how"];
-            assert_eq!(told.map(|words| text.contains(words)), [0, 1, 2, 3].map(|from| level >= from), "{text}");
+            let hints = ["Server 1 committed", "commits only if", "a missing vote", "Look at how"];
+            assert_eq!(hints.map(|words| text.contains(words)), [0, 1, 2, 3].map(|from| level >= from), "{text}");
         }
     }
     let test = &serde_json::from_str::<Value>(&class.read("g")).unwrap()["tests"][0];
@@ -332,17 +331,17 @@ fn usage_errors_suggest_a_fix() {
         ("start = ['{port}']\ncount = 3", "grade group", "one entry for each"),
         ("addresses = ['8001']", "grade group", "expected host:port"),
     ] {
-        class.submit("group", "2pc", PATIENT, servers);
+        class.submit("group", "2pc", LONG_MS, servers);
         let ran = class.run(line);
-        assert!(ran.ended_with(2).is_empty());
-        ran.complains(&[expected]);
+        assert!(ran.assert_exit(2).is_empty());
+        ran.assert_stderr(&[expected]);
     }
 }
 
-/// The starter runs, but cannot be graded; with its four gaps filled, it gets all points of the handout.
+/// Asserts that the starter kit runs but cannot be graded, and that it gets full points once its four gaps are filled.
 fn check_kit(language: &str, source: &str) {
     let class = Class::new();
-    class.run(&format!("lab new kit --language {language}")).good();
+    class.run(&format!("lab new kit --language {language}")).success();
     fs::write(class.path("kit/lab.toml"), class.read("kit/lab.toml").replace("python3", &PYTHON)).unwrap();
     let report = class.grade("kit --case single");
     assert!(report["error"].to_string().contains("not implemented yet"), "{report:#}");

@@ -2,7 +2,7 @@
 //!
 //! The expected verdicts are the tables of the guide's chapter "grading". By default each wrong server plays one case
 //! that it fails and one that it passes. `GRADE_RUNS=N` plays all cases with all 200 random schedules, and grades each
-//! wrong server N times. The server for Node needs a package of npm, so `tests/interop/run` grades it.
+//! wrong server N times. The Node.js server needs an npm package, so `tests/interop/run` grades it.
 
 use std::collections::BTreeMap;
 use std::net::TcpStream;
@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use crate::support::ports::Ports;
 use crate::support::process::Process;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 const SYNOD: &str = env!("CARGO_BIN_EXE_synod");
 const GUIDE: &str = include_str!("../../docs/reference/grading.md");
@@ -71,7 +71,7 @@ fn grade(lab: &str, cases: &[&str]) -> Vec<Value> {
 }
 
 /// Selects `cases` by default, and all cases if `GRADE_RUNS` is set.
-fn some<'a>(cases: &'a [&'a str]) -> &'a [&'a str] {
+fn select<'a>(cases: &'a [&'a str]) -> &'a [&'a str] {
     if runs().is_some() { &[] } else { cases }
 }
 
@@ -81,7 +81,7 @@ fn failed(cases: &[Value]) -> BTreeMap<&str, &str> {
 }
 
 #[track_caller]
-fn passes(lab: &str, cases: &[&str], may_skip: &[&str]) {
+fn assert_passes(lab: &str, cases: &[&str], may_skip: &[&str]) {
     for case in grade(lab, cases) {
         let expected = if may_skip.iter().any(|id| case["id"] == *id) { "skipped" } else { "passed" };
         assert_eq!(case["verdict"], expected, "{lab}: {case:#}");
@@ -108,15 +108,15 @@ fn a_correct_server_passes_the_cases_that_the_guide_lists() {
 
 #[test]
 fn correct_servers_pass_in_every_style() {
-    let cases = some(&["b-wins", "highest", "commit-missed", "five-clients"]);
+    let cases = select(&["b-wins", "highest", "commit-missed", "five-clients"]);
     // Single-threaded servers are meant to fail `no-deadlock`.
     let serial: Vec<_> = table("case").iter().map(|row| row[0]).filter(|id| *id != "no-deadlock").collect();
-    passes(&python(TEXTBOOK, 3, "styles.py SingleThreaded"), runs().map_or(cases, |_| &serial), &[]);
+    assert_passes(&python(TEXTBOOK, 3, "styles.py SingleThreaded"), runs().map_or(cases, |_| &serial), &[]);
     for style in ["Parallel", "Thrifty"] {
-        passes(&python(TEXTBOOK, 3, &format!("styles.py {style}")), cases, &[]);
+        assert_passes(&python(TEXTBOOK, 3, &format!("styles.py {style}")), cases, &[]);
     }
-    passes(&python(TEXTBOOK, 5, "styles.py Persistent"), some(&["counts-once"]), &[]);
-    passes(&python("dialect = 'course'", 3, "styles.py Course"), cases, &["instances"]);
+    assert_passes(&python(TEXTBOOK, 5, "styles.py Persistent"), select(&["counts-once"]), &[]);
+    assert_passes(&python("dialect = 'course'", 3, "styles.py Course"), cases, &["instances"]);
 }
 
 #[test]
@@ -127,7 +127,7 @@ fn each_wrong_server_reproducibly_fails_the_documented_cases() {
         let by_rule = row[2].split("; ").map(|part| part.split_once(": ").unwrap());
         let mut expected: Vec<_> = by_rule.flat_map(|(rule, ids)| ids.split(", ").map(move |id| (id, rule))).collect();
         expected.truncate(runs().map_or(1, |_| usize::MAX));
-        // Three servers start faster, and show the first case of each row, too.
+        // Three servers start faster, and also fail the first case of each table row.
         let lab =
             python("dialect = 'textbook'\npatience_ms = 600", runs().map_or(3, |_| 5), &format!("wrong.py {}", row[0]));
         let with_points = || table("case").iter().filter(|row| row[1] != "0").map(|row| row[0]).collect();
@@ -209,7 +209,7 @@ fn a_mismatched_lab_file_gets_no_score() {
 }
 
 #[test]
-fn a_lab_file_without_deductions_loses_the_points_of_each_case() {
+fn without_deductions_each_failed_case_costs_its_points() {
     let report = report(&python(TEXTBOOK, 3, "wrong.py NoRetry"), &["file", "preempted", "livelock"]);
     assert_eq!([&report["score"], &report["possible"], &report["defects"][0]["cost"]], [10.0, 24.0, 14.0]);
 }
@@ -223,16 +223,16 @@ fn malformed_xml_is_named_as_the_cause() {
 }
 
 #[test]
-fn a_broken_reset_costs_one_case() {
+fn a_server_with_a_broken_reset_fails_only_one_case() {
     let lab = python("dialect = 'course'\nreset = 'system.listMethods()'", 3, "styles.py Course");
     assert_eq!(failed(&grade(&lab, &["b-wins-unseen", "reset"])), [("reset", "reset")].into());
 }
 
 #[test]
 fn synod_nodes_get_full_points() {
-    passes(
+    assert_passes(
         &own_nodes(runs().map_or(3, |_| 5), ""),
-        some(&[
+        select(&[
             "kinds",
             "b-wins",
             "livelock",
@@ -262,7 +262,7 @@ fn mutants_lose_points() {
 #[test]
 fn a_student_server_is_graded_in_a_cluster_of_synod_nodes() {
     let keys = "dialect = 'synod'\npair = 3";
-    passes(&python(keys, 3, "styles.py Member"), &["file", "b-wins"], &[]);
+    assert_passes(&python(keys, 3, "styles.py Member"), &["file", "b-wins"], &[]);
     let cases = grade(&python(keys, 3, "styles.py WrongMember"), &["b-wins-unseen"]);
     assert!(cases[0]["evidence"].as_str().is_some_and(|text| text.starts_with("Server 3 accepted")), "{cases:#?}");
 }
@@ -277,10 +277,10 @@ fn init_writes_a_file_that_grades_running_servers() {
         (Process(Command::new("python3").arg("right.py").args(args).current_dir(&dir).spawn().unwrap()), dir)
     };
     let _servers = [0, 1, 2].map(start);
-    until_so("the servers listen", || addresses.iter().all(|address| TcpStream::connect(address).is_ok()));
+    wait_for("the servers listen", || addresses.iter().all(|address| TcpStream::connect(address).is_ok()));
     let lost = Command::new(SYNOD).args(["grade", "init", &format!("{}/elsewhere", addresses[0])]).output().unwrap();
     assert!(lost.stdout.is_empty() && String::from_utf8_lossy(&lost.stderr).contains("status 404"), "{lost:?}");
     let lab = Command::new(SYNOD).args(["grade", "init"]).args(&addresses).output().unwrap().stdout;
     let cases = ["file", "single", "instances", "a-wins", "one-down", "majority-down"];
-    passes(&String::from_utf8(lab).unwrap(), &cases, &cases[3..]);
+    assert_passes(&String::from_utf8(lab).unwrap(), &cases, &cases[3..]);
 }

@@ -61,8 +61,8 @@ fn submit(dir: &Path, lab: &str) {
 fn grade(dir: &Path, arguments: &[&str]) -> Ran {
     // The wrapper of a version manager takes longer to start than a server.
     static PATH: LazyLock<String> = LazyLock::new(|| {
-        let script = "import os, sys; print(os.path.dirname(sys.executable))";
-        format!("{}:{}", Ran::of(Command::new("python3").args(["-c", script]), "").good()[0], env::var("PATH").unwrap())
+        let py = "import os, sys; print(os.path.dirname(sys.executable))";
+        format!("{}:{}", Ran::run(Command::new("python3").args(["-c", py]), "").success()[0], env::var("PATH").unwrap())
     });
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
     let output = command.arg("grade").args(arguments).current_dir(dir).env("PATH", &*PATH).output().unwrap();
@@ -117,7 +117,7 @@ fn thirty_mixed_submissions_are_graded_by_one_command() {
         assert!(row.starts_with(&start) && row.ends_with(expected[0].as_str().unwrap()), "{row}");
     }
     let summary = "22 graded, 11 passed every case; the mean score is 88.2 points. 8 could not be graded.";
-    assert_eq!(ran.ended_with(1).last(), Some(&summary));
+    assert_eq!(ran.assert_exit(1).last(), Some(&summary));
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn single_threaded_servers_deadlock_without_the_graders_help() {
 fn random_schedules_stop_before_the_time_limit() {
     let lab = lab_file("sleepy").replace("0.005", "0.05") + "total_seconds = 60";
     let ran = grade_one(&lab, &["--case=random", "--schedules=5000"]);
-    assert!(ran.good().iter().any(|line| line.contains("of 5000 schedules ran")), "{ran:?}");
+    assert!(ran.success().iter().any(|line| line.contains("of 5000 schedules ran")), "{ran:?}");
 }
 
 #[test]
@@ -218,8 +218,8 @@ fn a_lab_file_without_required_fields_is_refused() {
         (lab_file("forms").replace("strong", "#").replace("eventual =", "#"), "the path of a board"),
     ] {
         let ran = grade_one(&lab, &[]);
-        assert!(ran.ended_with(2).is_empty());
-        ran.complains(&[expected]);
+        assert!(ran.assert_exit(2).is_empty());
+        ran.assert_stderr(&[expected]);
     }
 }
 
@@ -245,6 +245,6 @@ fn init_shows_the_recording_if_it_lacks_the_value() {
     let (start, client) =
         ("python3 styles.py line {id} {port} {peer.2},{peer.3}", "python3 styles.py line client {port} pear");
     let ran = grade_one("", &["init", "--start", start, "--client", client]);
-    assert!(ran.ended_with(2).is_empty());
-    ran.complains(&["check --value", "SUBMIT"]);
+    assert!(ran.assert_exit(2).is_empty());
+    ran.assert_stderr(&["check --value", "SUBMIT"]);
 }

@@ -45,7 +45,7 @@ impl Submission {
     }
 
     /// A server of `tests/data/grade/labs` or `tests/data/grade/styles`, with these environment variables.
-    fn of(from: &str, name: &str, variables: &str) -> Self {
+    fn new(from: &str, name: &str, variables: &str) -> Self {
         let this = Self::with_files(from);
         let lab = fs::read_to_string(this.dir.path().join(format!("{name}.toml"))).unwrap();
         Self {
@@ -54,9 +54,10 @@ impl Submission {
         }
     }
 
-    /// Server 1 misbehaves in the starts that `pattern` marks with `x`. The handshake is the first.
-    fn racing(name: &str, pattern: &str) -> Self {
-        let mut this = Self::of("labs", name, "STARTS=@");
+    /// A submission whose server 1 misbehaves on the nth start if the nth character of `pattern` is `x`. The first
+    /// start is for the handshake.
+    fn flaky(name: &str, pattern: &str) -> Self {
+        let mut this = Self::new("labs", name, "STARTS=@");
         let starts = this.dir.path().join("starts");
         fs::write(&starts, pattern).unwrap();
         this.lab = this.lab.replace('@', starts.to_str().unwrap());
@@ -77,7 +78,7 @@ impl Submission {
         report
     }
 
-    /// Requires exactly these defects, and returns the report.
+    /// Asserts that grading reports exactly these defects, and returns the report.
     #[track_caller]
     fn has(&self, cases: &str, titles: &[&str]) -> Value {
         let report = self.grade(cases);
@@ -105,7 +106,7 @@ fn a_proposer_that_tries_once_and_adopts_is_safe() {
 }
 
 #[test]
-fn a_constant_ballot_and_a_sticky_flag_are_both_named() {
+fn constant_ballot_and_sticky_flag_defects_are_both_reported() {
     let submission = Submission::paxos("port-ballot,no-retry,sticky-flag");
     let report =
         submission.has("old-messages,unique-ballots", &["An acceptor promises a lower ballot", "Constant ballot"]);
@@ -169,9 +170,9 @@ fn evidence_names_the_real_file() {
 
 #[test]
 fn an_incomplete_promise_is_graded() {
-    for (traits, told) in [("no-report", "reported nothing."), ("no-ballot", "without its ballot.")] {
+    for (traits, ending) in [("no-report", "reported nothing."), ("no-ballot", "without its ballot.")] {
         let report = Submission::paxos(traits).has("a-wins", &["A promise omits the accepted proposal"]);
-        assert!(evidence(&report).ends_with(told), "{report:#}");
+        assert!(evidence(&report).ends_with(ending), "{report:#}");
     }
 }
 
@@ -179,10 +180,11 @@ fn an_incomplete_promise_is_graded() {
 fn a_failure_response_after_a_commit_is_graded() {
     let title = "A committed transfer is reported as failed";
     for defect in ["answers-failed", "answers-zero"] {
-        let report = Submission::of("labs", "2pc", &format!("DEFECT={defect}")).has("commit,abort,vote-lost", &[title]);
+        let report =
+            Submission::new("labs", "2pc", &format!("DEFECT={defect}")).has("commit,abort,vote-lost", &[title]);
         assert_eq!(report["defects"][0]["cases"], json!(["commit"]));
     }
-    let report = Submission::of("labs", "2pc", "DEFECT=awaits-acknowledgements").has("commit,decision-lost", &[title]);
+    let report = Submission::new("labs", "2pc", "DEFECT=awaits-acknowledgements").has("commit,decision-lost", &[title]);
     assert_eq!(report["defects"][0]["cases"], json!(["decision-lost"]));
     Submission::paxos("answers-failed")
         .has("single,a-wins,majority-down", &["A successful proposal is reported as failed"]);
@@ -190,7 +192,7 @@ fn a_failure_response_after_a_commit_is_graded() {
 
 #[test]
 fn a_fault_is_blamed_only_if_the_run_passes_without_it() {
-    let submission = Submission::of("styles", "line", "DEFECT=never-reconnects,no-timeout,shared-ballot,volatile");
+    let submission = Submission::new("styles", "line", "DEFECT=never-reconnects,no-timeout,shared-ballot,volatile");
     let titles = [
         "State is lost in a restart",
         "Two clients of one server share a ballot",
@@ -208,27 +210,27 @@ fn servers_that_listen_before_they_are_ready_lose_no_points() {
 }
 
 #[test]
-fn edits_that_win_by_arriving_last_never_converge() {
-    let submission = Submission::of("labs", "board", "DEFECT=last-arrival");
+fn a_board_where_the_last_arrival_wins_fails_convergence() {
+    let submission = Submission::new("labs", "board", "DEFECT=last-arrival");
     let report = submission.has("eventual-edit,eventual-conflict", &["The boards do not converge"]);
     assert!(evidence(&report).contains("server 1 shows [C], server 2 shows [B]"), "{report:#}");
 }
 
 #[test]
-fn forms_are_submitted_as_by_a_browser_and_a_rejection_is_named() {
-    Submission::of("labs", "board", "DEFECT=needs-readonly").has("strong-edit", &[]);
-    let report = Submission::of("labs", "board", "DEFECT=needs-unlisted")
+fn grader_submits_forms_like_a_browser_and_reports_rejections() {
+    Submission::new("labs", "board", "DEFECT=needs-readonly").has("strong-edit", &[]);
+    let report = Submission::new("labs", "board", "DEFECT=needs-unlisted")
         .has("strong-edit", &["A server rejects a valid request"]);
     assert!(evidence(&report).ends_with("version=7) with HTTP status 400."), "{report:#}");
 }
 
 #[test]
-fn a_race_at_start_up_is_charged_once() {
+fn a_startup_race_loses_points_only_once() {
     for (name, cases, title, charged) in [
         ("bully", "highest,leader-down,leader-returns", "The servers do not agree on the highest one", "highest"),
         ("board", "strong-post,strong-edit", "An update does not reach all servers", "strong-post"),
     ] {
-        let report = Submission::racing(name, ".x.").has(cases, &[title]);
+        let report = Submission::flaky(name, ".x.").has(cases, &[title]);
         assert_eq!(report["defects"][0]["cases"], json!([charged]));
         assert!(evidence(&report).contains("intermittent"), "{report:#}");
     }
@@ -236,15 +238,14 @@ fn a_race_at_start_up_is_charged_once() {
 
 #[test]
 fn a_failure_counts_only_if_it_recurs() {
-    let report = Submission::racing("2pc", &format!(".x{}", ".".repeat(20))).has("commit", &[]);
+    let report = Submission::flaky("2pc", &format!(".x{}", ".".repeat(20))).has("commit", &[]);
     assert!(report["cases"][0]["note"].to_string().contains("not counted"), "{report:#}");
-    let report =
-        Submission::racing("2pc", ".x").has("commit,decision-doubled", &["A transfer fails without any fault"]);
+    let report = Submission::flaky("2pc", ".x").has("commit,decision-doubled", &["A transfer fails without any fault"]);
     assert_eq!(report["defects"][0]["cases"], json!(["commit"]));
 }
 
 #[test]
-fn a_sample_of_the_generated_class_gets_true_verdicts() {
+fn a_sample_of_the_generated_class_gets_correct_verdicts() {
     let output = Command::new(format!("{FIXTURES}/generated")).args([SYNOD, "--sample"]).output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
 }

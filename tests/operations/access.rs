@@ -30,7 +30,7 @@ use crate::support::nodes::{Nodes, TIMEOUT, address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
 use crate::support::shell::Shell;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// Credential files, created with `synod credentials` as an operator would.
 struct Keys {
@@ -48,10 +48,10 @@ impl Keys {
         let [root, alice] = ["root", "alice"].map(|name| {
             let role = if name == "root" { "admin" } else { "client" };
             let ran = credentials(&["add", name, "--role", role, "--file"], &file);
-            ran.good()[0].to_owned()
+            ran.success()[0].to_owned()
         });
-        assert_eq!(credentials(&["list", "--file"], &file).good(), ["alice  client", "root  admin"]);
-        credentials(&["cluster"], &dir.path().join("cluster.secret")).good();
+        assert_eq!(credentials(&["list", "--file"], &file).success(), ["alice  client", "root  admin"]);
+        credentials(&["cluster"], &dir.path().join("cluster.secret")).success();
         Self { dir, root, alice }
     }
 
@@ -87,7 +87,7 @@ impl Keys {
 #[track_caller]
 fn credentials(words: &[&str], file: &Path) -> Ran {
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
-    Ran::of(command.env_remove("RUST_LOG").arg("credentials").args(words).arg(file), "")
+    Ran::run(command.env_remove("RUST_LOG").arg("credentials").args(words).arg(file), "")
 }
 
 /// Asserts that a call was rejected as unauthenticated.
@@ -114,12 +114,12 @@ fn an_authenticated_cluster_decides_and_logs_no_secret() {
         let instance = format!("from {node}");
         let proposed: Proposed = alice.call("propose", &(node as i64, &*instance)).unwrap();
         assert_eq!(proposed.outcome, Whose::Yours);
-        nodes.all_learn(&instance, &node.to_string());
+        nodes.wait_learned(&instance, &node.to_string());
         is_401(nodes.client_as(node, Some(basic("alice", "wrong-secret-of-alice"))).call::<_, Value>("status", &()));
     }
     let secret = fs::read_to_string(keys.path("cluster.secret")).unwrap();
     for node in nodes.all() {
-        let log = nodes.logged(node);
+        let log = nodes.read_log(node);
         assert!(!log.is_empty());
         for secret in [&*keys.alice, &keys.root, secret.trim(), "wrong-secret-of-alice"] {
             let header = basic("alice", secret);
@@ -221,7 +221,7 @@ fn only_nodes_may_send_peer_messages() {
 #[test]
 fn a_node_with_another_cluster_secret_is_isolated() {
     let keys = Keys::make();
-    credentials(&["cluster"], &keys.path("other.secret")).good();
+    credentials(&["cluster"], &keys.path("other.secret")).success();
     let mut nodes = keys.cluster(3, false);
     nodes.kill(2);
     nodes.set_args(2, &keys.args_with("other.secret"));
@@ -245,15 +245,15 @@ fn serve(args: &[&str]) -> Ran {
     let data = TempDir::new().unwrap();
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
     command.env_remove("RUST_LOG").args(["serve", "--id", "1", "--member", "1=127.0.0.1:1"]).args(args);
-    Ran::of(command.arg("--data").arg(data.path()), "")
+    Ran::run(command.arg("--data").arg(data.path()), "")
 }
 
 #[test]
 fn listening_beyond_loopback_requires_credentials() {
     for address in ["0.0.0.0:0", "[::]:0"] {
         let ran = serve(&["--listen", address]);
-        assert_eq!(ran.ended_with(2), Vec::<&str>::new());
-        ran.complains(&["is reachable from other machines", "--credentials", "--cluster-secret", "127.0.0.1"]);
+        assert_eq!(ran.assert_exit(2), Vec::<&str>::new());
+        ran.assert_stderr(&["is reachable from other machines", "--credentials", "--cluster-secret", "127.0.0.1"]);
     }
     let keys = Keys::make();
     let ports = Ports::take(1);
@@ -263,7 +263,7 @@ fn listening_beyond_loopback_requires_credentials() {
     command.args(["--member", &format!("1={address}"), "--data"]).arg(data.path()).args(keys.args());
     let _node = Process(command.spawn().unwrap());
     let root = Client::calling(&address, &keys.as_root());
-    until_so("a node that listens everywhere", || root.call::<_, Version>("synod.version", &()).is_ok());
+    wait_for("a node that listens everywhere", || root.call::<_, Version>("synod.version", &()).is_ok());
     is_401(Client::new(&address, TIMEOUT).call::<_, Version>("synod.version", &()));
 }
 
@@ -289,20 +289,20 @@ fn invalid_credential_files_prevent_startup() {
     ] {
         let ran = serve(&["--listen", "127.0.0.1:0", "--credentials", credentials, "--cluster-secret", secret]);
         assert_eq!(ran.code, Some(2), "{complaint}: {}", ran.stderr);
-        ran.complains(&[complaint]);
+        ran.assert_stderr(&[complaint]);
         assert!(!ran.stderr.contains("hunter2"), "{}", ran.stderr);
     }
     // Credentials alone would leave the nodes unable to call each other.
     let ran = serve(&["--listen", "127.0.0.1:0", "--credentials", &good]);
     assert_eq!(ran.code, Some(2));
-    ran.complains(&["--cluster-secret"]);
+    ran.assert_stderr(&["--cluster-secret"]);
     // `synod credentials` rejects invalid input too.
     assert_eq!(credentials(&["add", NODE_NAME, "--file"], &keys.path("credentials.toml")).code, Some(1));
     assert_eq!(credentials(&["add", "a b", "--file"], &keys.path("credentials.toml")).code, Some(1));
     assert_eq!(credentials(&["cluster"], &keys.path("cluster.secret")).code, Some(1), "a secret is not replaced");
     assert_eq!(credentials(&["remove", "bob", "--file"], &keys.path("credentials.toml")).code, Some(1));
-    credentials(&["remove", "alice", "--file"], &keys.path("credentials.toml")).good();
-    assert_eq!(credentials(&["list", "--file"], &keys.path("credentials.toml")).good(), ["root  admin"]);
+    credentials(&["remove", "alice", "--file"], &keys.path("credentials.toml")).success();
+    assert_eq!(credentials(&["list", "--file"], &keys.path("credentials.toml")).success(), ["root  admin"]);
 }
 
 #[test]
@@ -312,10 +312,10 @@ fn the_shell_authenticates_with_user_and_secret() {
     let port = nodes.ports.at(0);
     let set = format!("set value 5 on {port}");
     let shell = |user: &str, secret: &str| Shell::connect(port).with(["--user", user]).env("SYNOD_SECRET", secret);
-    for stranger in [Shell::connect(port), shell("alice", "wrong"), shell("bob", &keys.alice)] {
-        let ran = stranger.commands([&set]);
+    for client in [Shell::connect(port), shell("alice", "wrong"), shell("bob", &keys.alice)] {
+        let ran = client.commands([&set]);
         assert_eq!(ran.code, Some(3), "{}", ran.stderr);
-        ran.complains(&["HTTP status 401", "SYNOD_SECRET"]);
+        ran.assert_stderr(&["HTTP status 401", "SYNOD_SECRET"]);
     }
     let ran = shell("alice", &keys.alice).commands([&*set, "restart"]);
     assert_eq!(
@@ -360,7 +360,7 @@ fn a_cluster_decides_over_tls() {
     for node in nodes.all() {
         let instance = format!("from {node}");
         assert_eq!(nodes.propose(node, node as i64, &instance).outcome, Whose::Yours);
-        nodes.all_learn(&instance, &node.to_string());
+        nodes.wait_learned(&instance, &node.to_string());
     }
     // Plaintext clients and clients that trust another CA fail. Credentials are still required.
     let (port, address) = (nodes.ports.at(0), address_of(nodes.ports.at(0)));
@@ -379,14 +379,14 @@ fn a_cluster_decides_over_tls() {
     assert!(
         ran.stdout.contains("Value '5' has been updated and committed.") && ran.stdout.contains("3 of 3 nodes are up")
     );
-    for (stranger, complaint) in [
+    for (client, complaint) in [
         (named(shell("theirs-ca.pem")), "a certificate from an untrusted CA"),
         (named(Shell::connect(port)), "requires TLS"),
         (shell("ours-ca.pem"), "requires authentication"),
     ] {
-        let ran = stranger.commands(["status"]);
+        let ran = client.commands(["status"]);
         assert_eq!(ran.code, Some(3));
-        ran.complains(&[&address, complaint]);
+        ran.assert_stderr(&[&address, complaint]);
     }
 
     // A node with a certificate from another CA is rejected, although it has the cluster secret.
@@ -395,7 +395,7 @@ fn a_cluster_decides_over_tls() {
     let mut command = nodes.command(2, nodes.ports.at(2), &nodes.data_of(2));
     let impostor = Process(command.stderr(fs::File::create(keys.path("impostor.log")).unwrap()).spawn().unwrap());
     let client = Client::calling(&address_of(nodes.ports.at(2)), &trusting("theirs"));
-    until_so("the impostor to answer", || client.call::<_, Version>("synod.version", &()).is_ok());
+    wait_for("the impostor to answer", || client.call::<_, Version>("synod.version", &()).is_ok());
     let options = synod::api::ProposeOptions { deadline_ms: Some(300), ..Default::default() };
     let alone = fault(client.call::<_, Proposed>("propose", &("alone", "alone", options)));
     assert_eq!(alone.code, UNAVAILABLE.code, "{alone}");

@@ -17,25 +17,25 @@ use synod::store::backup::{Head, look};
 use synod::xmlrpc::Value;
 use tempfile::TempDir;
 
-use crate::cluster::replicated_log::load::change_of;
-use crate::support::nodes::{Nodes, SYNOD, address_of, fault, once_available};
+use crate::cluster::replicated_log::load::to_change;
+use crate::support::nodes::{Nodes, SYNOD, address_of, fault, retry_unavailable};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
-use crate::support::{until, until_so};
-use crate::teaching::histories::is_valid;
+use crate::support::{until, wait_for};
+use crate::teaching::histories::check_history;
 
 fn synod(arguments: &[&str], paths: &[&Path]) -> Output {
     Command::new(SYNOD).env_remove("RUST_LOG").args(arguments).args(paths).output().unwrap()
 }
 
 #[track_caller]
-fn good(ran: Output) -> String {
+fn stdout_of(ran: Output) -> String {
     assert!(ran.status.success(), "{ran:?}");
     String::from_utf8(ran.stdout).unwrap()
 }
 
 pub(crate) fn back_up(nodes: &Nodes, file: &Path) -> Head {
-    good(synod(&["backup", "--connect", &address_of(nodes.ports.at(1))], &[file]));
+    stdout_of(synod(&["backup", "--connect", &address_of(nodes.ports.at(1))], &[file]));
     look(file).unwrap()
 }
 
@@ -48,13 +48,13 @@ pub(crate) fn restored(file: &Path) -> Nodes {
     dirs[1..].iter().for_each(|dir| fs::remove_dir_all(dir).unwrap());
     let mut paths = vec![file, Path::new("--data")];
     paths.extend(dirs.iter().map(|dir| &**dir));
-    let said = good(synod(&["restore"], &paths));
+    let message = stdout_of(synod(&["restore"], &paths));
     nodes.start_stopped_nodes();
     for port in nodes.ports.all() {
         let command = format!("synod serve --id {port} --cluster cluster.toml --data ");
-        assert!(said.contains(&command), "{said}");
+        assert!(message.contains(&command), "{message}");
     }
-    until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("a leader", 1)).is_ok());
+    wait_for("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("a leader", 1)).is_ok());
     nodes
 }
 
@@ -96,10 +96,10 @@ fn a_backup_under_load_restores_a_consistent_snapshot() {
     let _: Wrote = old.call(0, "files.create", &("file",));
     let (head, written) = under_load(&old, |count| {
         // Over a megabyte, so that the backup takes many chunks.
-        until_so("some keys", || count.load(Ordering::Relaxed) > 1000);
+        wait_for("some keys", || count.load(Ordering::Relaxed) > 1000);
         let head = back_up(&old, &file);
         let before = count.load(Ordering::Relaxed);
-        until_so("later keys", || count.load(Ordering::Relaxed) > before + 10);
+        wait_for("later keys", || count.load(Ordering::Relaxed) > before + 10);
         head
     });
 
@@ -133,7 +133,7 @@ fn a_backup_under_load_restores_a_consistent_snapshot() {
     joins.args(["--generation", &new.status(0).generation.to_string()]);
     joins.arg("--data").arg(dir.path().join("joins")).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log);
     let _joins = Process(joins.spawn().unwrap());
-    until_so("a new member", || {
+    wait_for("a new member", || {
         _ = new.client(0).call::<_, Wrote>("cluster.add", &(port, address_of(port)));
         new.call::<MembersAnswer>(0, "cluster.members", &()).members.len() == 4
     });
@@ -144,20 +144,20 @@ fn a_backup_under_load_restores_a_consistent_snapshot() {
 fn backups_and_restored_nodes_have_equal_state_hashes() {
     let (mut nodes, dir) = (Nodes::production(1), TempDir::new().unwrap());
     let file = dir.path().join("backup");
-    let export = |nodes: &Nodes| good(synod(&["export", "--connect", &address_of(nodes.ports.at(0))], &[]));
+    let export = |nodes: &Nodes| stdout_of(synod(&["export", "--connect", &address_of(nodes.ports.at(0))], &[]));
     for night in ["monday", "tuesday", "wednesday"] {
-        until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("a leader", 1)).is_ok());
+        wait_for("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("a leader", 1)).is_ok());
         let _: Wrote = nodes.call(0, "kv.put", &(night, "x"));
         let last: Wrote = nodes.call(0, "files.create", &(night,));
         // The hash covers the log index, so only hashes at the same index are comparable.
         let logs = until("a backup and all nodes at one place", || {
-            good(synod(&["backup", "--connect", &address_of(nodes.ports.at(0))], &[&file]));
-            let place = look(&file).unwrap().at.counter;
-            assert!(place >= last.counter, "the backup at {place} lacks the write at {}", last.counter);
+            stdout_of(synod(&["backup", "--connect", &address_of(nodes.ports.at(0))], &[&file]));
+            let position = look(&file).unwrap().at.counter;
+            assert!(position >= last.counter, "the backup at {position} lacks the write at {}", last.counter);
             let logs: Vec<StrongStatus> = nodes.all().map(|node| nodes.call(node, "bully.status", &())).collect();
-            logs.iter().all(|log| log.applied == place).then_some(logs)
+            logs.iter().all(|log| log.applied == position).then_some(logs)
         });
-        let verified = good(synod(&["backup", "verify"], &[&file]));
+        let verified = stdout_of(synod(&["backup", "verify"], &[&file]));
         for log in logs {
             assert!(verified.contains(&format!("state hash {};", log.state_hash)), "{verified}{log:?}");
         }
@@ -181,18 +181,18 @@ fn a_backup_to_a_missing_directory_fails_with_one_line() {
 fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
     let (old, dir) = (Nodes::production(1), TempDir::new().unwrap());
     let file = dir.path().join("backup");
-    until_so("a leader", || old.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
-    good(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
+    wait_for("a leader", || old.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
+    stdout_of(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
     let mut new = restored(&file);
     let generation = new.status(0).generation;
     let option = |generation: u64| [OsString::from("--generation"), generation.to_string().into()];
     new.kill(2);
     let mut other = new.command(2, new.ports.at(2), &new.data_of(2));
     let refused = other.arg("--until-stdin-closes").args(option(generation + 1)).output().unwrap();
-    let said = String::from_utf8_lossy(&refused.stderr);
-    assert!(!refused.status.success() && said.contains("holds generation"), "{refused:?}");
+    let message = String::from_utf8_lossy(&refused.stderr);
+    assert!(!refused.status.success() && message.contains("holds generation"), "{refused:?}");
 
-    // An empty node would adopt the generation of the new nodes, and they would make the old node exit.
+    // Stop the new nodes: an empty node would adopt their generation, and they would make the old node exit.
     new.kill_all();
     // A node of an old cluster with the same ids still runs, and calls the new nodes.
     let ports = Ports::take(1);
@@ -208,14 +208,14 @@ fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
         new.set_args(2, first);
         new.start(2);
         if old_node.is_some() {
-            until_so("word of the old node", || knows_of(&new.data_of(2), new.ports.at(0)));
+            wait_for("word of the old node", || has_peer_record(&new.data_of(2), new.ports.at(0)));
         } else {
-            until_so("word of the generation", || new.logged(2).contains(&format!("--generation {generation}")));
+            wait_for("word of the generation", || new.read_log(2).contains(&format!("--generation {generation}")));
         }
         new.kill(2);
         new.set_args(2, &option(generation));
         new.start_stopped_nodes();
-        until_so("the memory of the node", || new.status(2).memory.whole);
+        wait_for("the memory of the node", || new.status(2).memory.whole);
         for node in new.all() {
             let status = new.status(node);
             assert!((status.generation, status.memory.whole) == (generation, true), "{status:?}");
@@ -227,11 +227,11 @@ fn a_node_of_a_restored_cluster_recovers_from_disk_loss() {
 }
 
 /// Whether a node has stored a record of contact with the node on `port`.
-fn knows_of(dir: &Path, port: u16) -> bool {
+fn has_peer_record(dir: &Path, port: u16) -> bool {
     let database = Connection::open_with_flags(dir.join("node.db"), OpenFlags::SQLITE_OPEN_READ_ONLY).unwrap();
-    let heard = database.query_row("SELECT count(*) FROM heard WHERE node = ?1", [port], |row| row.get::<_, u32>(0));
+    let count = database.query_row("SELECT count(*) FROM heard WHERE node = ?1", [port], |row| row.get::<_, u32>(0));
     // The node may write at this moment.
-    heard.is_ok_and(|count| count > 0)
+    count.is_ok_and(|count| count > 0)
 }
 
 /// Revisions up to the backup mean the same in the new cluster. A watch position from the old cluster is rejected,
@@ -245,13 +245,13 @@ fn a_backup_includes_key_history() {
     assert_eq!(changes(&old).len(), 1);
     let _: Wrote = old.call(0, "kv.put", &("k", "new"));
     let known = changes(&old);
-    let place = old.call::<Watched>(0, "kv.watch", &("k", "", 0)).position.unwrap();
-    good(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
+    let position = old.call::<Watched>(0, "kv.watch", &("k", "", 0)).position.unwrap();
+    stdout_of(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
     let new = restored(&file);
     assert_eq!(changes(&new), known);
     let at = KeyOptions { at: Some(Revision::At(first.counter)), ..KeyOptions::default() };
     assert_eq!(new.call::<Got>(1, "kv.get", &("k", at)).version, first.version);
-    let refused = fault(new.client(0).call::<_, Watched>("kv.watch", &("k", place, 0)));
+    let refused = fault(new.client(0).call::<_, Watched>("kv.watch", &("k", position, 0)));
     assert_eq!(refused.code, OTHER_HISTORY.code, "{refused}");
 }
 
@@ -266,40 +266,40 @@ fn a_watch_resumes_after_a_restore() {
         pending.returned_at(Answer::Written { version: wrote.version.unwrap() }, Some(wrote.counter));
         wrote.counter
     };
-    let (mut since, mut told) = (0, 0);
+    let (mut since, mut seen) = (0, 0);
     let mut watch = |nodes: &Nodes, last: u64| {
         while since < last {
             let pending = watcher.invoke(Op::Watch { prefixes: vec!["k".to_owned()], since });
             let Watched { events, next, .. } = nodes.call(0, "kv.watch", &("k", since, 1000));
-            (since, told) = (next, told + events.len());
-            pending.returned(Answer::Changed { changes: events.into_iter().map(change_of).collect(), next });
+            (since, seen) = (next, seen + events.len());
+            pending.returned(Answer::Changed { changes: events.into_iter().map(to_change).collect(), next });
         }
     };
-    once_available(|| old.client(0).call::<_, KeyHistory>("kv.history", &("k",))).unwrap();
+    retry_unavailable(|| old.client(0).call::<_, KeyHistory>("kv.history", &("k",))).unwrap();
     watch(&old, put(&old, "seen"));
     put(&old, "only in the backup");
-    good(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
+    stdout_of(synod(&["backup", "--connect", &address_of(old.ports.at(0))], &[&file]));
     let new = restored(&file);
     watch(&new, put(&new, "after the restore"));
-    assert_eq!(told, 3);
-    is_valid(&recorder);
+    assert_eq!(seen, 3);
+    check_history(&recorder);
 }
 
 #[test]
 fn truncated_backups_are_rejected_and_failed_backups_overwrite_nothing() {
     let (nodes, dir) = (Nodes::production(1), TempDir::new().unwrap());
     let (file, torn) = (dir.path().join("backup"), dir.path().join("torn"));
-    until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
-    good(synod(&["backup", "--connect", &address_of(nodes.ports.at(0))], &[&file]));
-    assert!(good(synod(&["backup", "info"], &[&file])).contains("cluster generation 1;"));
-    assert!(good(synod(&["backup", "verify"], &[&file])).contains("Backup intact: 1 keys and 0 files"));
+    wait_for("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("k", "v")).is_ok());
+    stdout_of(synod(&["backup", "--connect", &address_of(nodes.ports.at(0))], &[&file]));
+    assert!(stdout_of(synod(&["backup", "info"], &[&file])).contains("cluster generation 1;"));
+    assert!(stdout_of(synod(&["backup", "verify"], &[&file])).contains("Backup intact: 1 keys and 0 files"));
     let bytes = fs::read(&file).unwrap();
     fs::write(&torn, &bytes[..bytes.len() - 1]).unwrap();
     let too_short = "truncated";
     for arguments in [&["backup", "info"][..], &["backup", "verify"], &["restore", "--data=1"]] {
         let ran = synod(arguments, &[&torn]);
-        let said = String::from_utf8_lossy(&ran.stderr);
-        assert!(ran.status.code() == Some(1) && said.contains(too_short), "{ran:?}");
+        let message = String::from_utf8_lossy(&ran.stderr);
+        assert!(ran.status.code() == Some(1) && message.contains(too_short), "{ran:?}");
     }
     // A failed backup leaves the existing file intact.
     let ran = synod(&["backup", "--connect", &address_of(1)], &[&file]);
@@ -312,7 +312,7 @@ fn import_reproduces_keys_files_and_posts_idempotently() {
     let (from, to, dir) = (Nodes::production(1), Nodes::production(3), TempDir::new().unwrap());
     let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
     for nodes in [&from, &to] {
-        until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("k", 1)).is_ok());
+        wait_for("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("k", 1)).is_ok());
     }
     let date = Value::DateTime("20261120T09:44:00".parse().unwrap());
     for (number, value) in [Value::Base64(vec![0, 255]), date, "<ü>".into(), 0.1.into(), vec![Value::Int(5)].into()]
@@ -336,7 +336,7 @@ fn import_reproduces_keys_files_and_posts_idempotently() {
     let _: Wrote = to.call(0, "files.append", &("file", "one"));
     let export = |nodes: &Nodes, arguments: &[&str]| {
         let address = address_of(nodes.ports.at(0));
-        good(synod(&[&["export", "--connect", &*address][..], arguments].concat(), &[]))
+        stdout_of(synod(&[&["export", "--connect", &*address][..], arguments].concat(), &[]))
     };
     let exported = export(&from, &[]);
     assert_eq!(exported.lines().count(), 1206 + 2 + 2);
@@ -344,7 +344,7 @@ fn import_reproduces_keys_files_and_posts_idempotently() {
     fs::write(&first, &exported).unwrap();
     let import = |file: &Path| synod(&["import", "--connect", &address_of(to.ports.at(1))], &[file]);
     let written = [(); 2].map(|()| {
-        good(import(&first));
+        stdout_of(import(&first));
         assert_eq!(export(&to, &[]), exported);
         to.call::<Got>(0, "kv.get", &("key 7",)).counter
     });
@@ -352,15 +352,15 @@ fn import_reproduces_keys_files_and_posts_idempotently() {
     for (line, named) in [(r#"{"key":"k","value":2}"#, "key 'k'"), (r#"{"file":"file","lines":["two"]}"#, "'file'")] {
         fs::write(&second, line).unwrap();
         let ran = import(&second);
-        let said = String::from_utf8_lossy(&ran.stderr);
-        assert!(ran.status.code() == Some(1) && said.contains(named) && said.contains("--replace"), "{ran:?}");
+        let message = String::from_utf8_lossy(&ran.stderr);
+        assert!(ran.status.code() == Some(1) && message.contains(named) && message.contains("--replace"), "{ran:?}");
         assert_eq!(export(&to, &[]), exported);
-        good(synod(&["import", "--replace", "--connect", &address_of(to.ports.at(1))], &[&second]));
+        stdout_of(synod(&["import", "--replace", "--connect", &address_of(to.ports.at(1))], &[&second]));
         assert!(export(&to, &[]).contains(line), "{line}");
-        good(synod(&["import", "--replace", "--connect", &address_of(to.ports.at(1))], &[&first]));
+        stdout_of(synod(&["import", "--replace", "--connect", &address_of(to.ports.at(1))], &[&first]));
     }
     fs::write(&second, "{\"post\":\"post\"}\n{}\n").unwrap();
     let ran = import(&second);
-    let said = String::from_utf8_lossy(&ran.stderr);
-    assert!(ran.status.code() == Some(2) && said.contains("line 2: invalid export line"), "{ran:?}");
+    let message = String::from_utf8_lossy(&ran.stderr);
+    assert!(ran.status.code() == Some(2) && message.contains("line 2: invalid export line"), "{ran:?}");
 }

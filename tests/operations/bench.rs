@@ -8,10 +8,10 @@ use synod::api::{Decided, DecisionOptions, FileRow, KvLimitsChange, Listed, List
 use synod::rpc::client::Client;
 use tempfile::TempDir;
 
-use crate::support::nodes::{Nodes, once_available};
+use crate::support::nodes::{Nodes, retry_unavailable};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran, Running};
-use crate::support::{PATIENCE, until, until_so};
+use crate::support::{MAX_WAIT, until, wait_for};
 
 fn synod(words: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
@@ -19,9 +19,9 @@ fn synod(words: &[&str]) -> Command {
     command
 }
 
-/// Runs a load that must have no errors. Returns its report, and by how much `count` has grown.
+/// Runs a benchmark that must have no errors. Returns its report, and the increase in `count`.
 ///
-/// A busy machine can cause an election, which fails writes to the log, so those need a cluster of one node.
+/// A busy machine can cause an election, which fails writes to the log, so write benchmarks need a single node.
 #[track_caller]
 fn load(nodes: &Nodes, words: &str, count: fn(&Nodes) -> u64) -> (Json, u64) {
     let before = count(nodes);
@@ -37,8 +37,8 @@ fn measure(nodes: &Nodes, words: &str) -> Json {
     // With several nodes, the measurement must outlast an election.
     let seconds = if size == 1 { "1" } else { "2" };
     let common = ["--connect", &address, "--seconds", seconds, "--warm-up", "0.1", "--clients", "4", "--json"];
-    let ran = Ran::of(synod(&common).args(words.split_whitespace()), "");
-    let printed: Json = serde_json::from_str(ran.ended_with(0)[0]).unwrap();
+    let ran = Ran::run(synod(&common).args(words.split_whitespace()), "");
+    let printed: Json = serde_json::from_str(ran.assert_exit(0)[0]).unwrap();
     assert_eq!(ran.stderr.is_empty(), printed["errors"] == 0, "{ran:?}");
     assert_eq!((&printed["nodes"], &printed["clients"]), (&size.into(), &4.into()));
     let [operations, acknowledged] = ["operations", "acknowledged"].map(|name| printed[name].as_u64().unwrap());
@@ -54,12 +54,12 @@ fn acknowledged(printed: &Json) -> u64 {
 }
 
 fn client(nodes: &Nodes) -> Client {
-    Client::new(&format!("127.0.0.1:{}", nodes.ports.first()), PATIENCE)
+    Client::new(&format!("127.0.0.1:{}", nodes.ports.first()), MAX_WAIT)
 }
 
 /// The number of writes to the benchmark's keys, which is the sum of their versions.
 fn puts(nodes: &Nodes) -> u64 {
-    let listed: Listed = once_available(|| client(nodes).call("kv.list", &("bench/",))).unwrap();
+    let listed: Listed = retry_unavailable(|| client(nodes).call("kv.list", &("bench/",))).unwrap();
     assert!(!listed.more, "the tests use few keys");
     listed.entries.iter().map(|row| row.version).sum()
 }
@@ -143,11 +143,11 @@ fn contenders_share_their_instances_and_use_different_nodes() {
 fn bench_respects_the_clusters_key_limit() {
     let nodes = Nodes::production(1);
     let limits = KvLimitsChange { keys: Some(50), ..KvLimitsChange::default() };
-    once_available(|| client(&nodes).call::<_, Wrote>("kv.set_limits", &(&limits,))).unwrap();
+    retry_unavailable(|| client(&nodes).call::<_, Wrote>("kv.set_limits", &(&limits,))).unwrap();
     let address = format!("127.0.0.1:{}", nodes.ports.first());
-    let ran = Ran::of(&mut synod(&["--connect", &address, "--keys", "51"]), "");
-    assert!(ran.ended_with(2).is_empty());
-    ran.complains(&["51 keys (--keys) exceed the cluster's limit of 50"]);
+    let ran = Ran::run(&mut synod(&["--connect", &address, "--keys", "51"]), "");
+    assert!(ran.assert_exit(2).is_empty());
+    ran.assert_stderr(&["51 keys (--keys) exceed the cluster's limit of 50"]);
     load(&nodes, "--workload mixed --keys 50", puts);
     let listed: Listed = client(&nodes).call("kv.list", &("",)).unwrap();
     assert_eq!(listed.entries.len(), 50);
@@ -160,8 +160,8 @@ fn bench_removes_its_nodes_and_their_directory() {
     let own = ["--base-port", &port, "--nodes", "3", "--data", dir];
     // Proposals need no leader, so an election cannot fail them.
     let words = ["--workload", "propose", "--seconds", "2", "--warm-up", "0", "--clients", "2"];
-    let ran = Ran::of(synod(&own).args(words), "");
-    let lines = ran.good();
+    let ran = Ran::run(synod(&own).args(words), "");
+    let lines = ran.success();
     assert!(lines[0].contains("'propose' from 2 clients, 256 bytes each, 3 nodes"), "{lines:?}");
     assert!(lines[1].contains("operations per second") && lines[1].ends_with(" 0 errors"), "{lines:?}");
     assert_eq!(std::fs::read_dir(data.path()).unwrap().count(), 0);
@@ -169,17 +169,17 @@ fn bench_removes_its_nodes_and_their_directory() {
     // It also cleans up when interrupted.
     let mut command = synod(&own);
     command.args(["--seconds", "3600"]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut running = Running::gather(Process(command.spawn().unwrap()));
+    let mut running = Running::capture(Process(command.spawn().unwrap()));
     let answers = || -> bool {
-        let client = Client::new(&format!("127.0.0.1:{port}"), PATIENCE);
+        let client = Client::new(&format!("127.0.0.1:{port}"), MAX_WAIT);
         client.call::<_, Listed>("kv.list", &("bench/",)).is_ok_and(|listed| !listed.entries.is_empty())
     };
-    until_so("the load to begin", answers);
+    wait_for("the load to begin", answers);
     running.process.signal("INT");
-    assert_eq!(running.process.ended().signal(), Some(signal_hook::consts::SIGINT));
+    assert_eq!(running.process.wait_exit().signal(), Some(signal_hook::consts::SIGINT));
     let ran = running.finish();
     assert_eq!(ran.stdout, "");
-    ran.complains(&["interrupted"]);
+    ran.assert_stderr(&["interrupted"]);
     assert_eq!(std::fs::read_dir(data.path()).unwrap().count(), 0);
 }
 
@@ -189,8 +189,8 @@ fn failover_loses_and_duplicates_no_write() {
         let ports = Ports::take(3);
         let (port, count) = (ports.first().to_string(), rounds.to_string());
         let words = ["failover", "--rounds", &count, "--clients", "4", "--how", how, "--base-port", &port, "--json"];
-        let ran = Ran::of(&mut synod(&words), "");
-        let printed: Json = serde_json::from_str(ran.ended_with(0)[0]).unwrap();
+        let ran = Ran::run(&mut synod(&words), "");
+        let printed: Json = serde_json::from_str(ran.assert_exit(0)[0]).unwrap();
         assert_eq!(
             ["lost", "doubled", "wrong"].map(|name| printed[name].as_u64()),
             [Some(0), Some(0), Some(0)],
@@ -210,7 +210,7 @@ fn failover_reports_the_gap_at_each_round_trip() {
     let port = ports.first().to_string();
     let words =
         ["failover", "--rounds", "1", "--clients", "2", "--round-trips", "0,100", "--base-port", &port, "--json"];
-    let printed: Json = serde_json::from_str(Ran::of(&mut synod(&words), "").ended_with(0)[0]).unwrap();
+    let printed: Json = serde_json::from_str(Ran::run(&mut synod(&words), "").assert_exit(0)[0]).unwrap();
     let [direct, delayed] = &printed["round_trips"].as_array().unwrap()[..] else { panic!("{printed}") };
     assert_eq!((&direct["round_trip_ms"], &delayed["round_trip_ms"]), (&0.into(), &100.into()), "{printed}");
     assert_eq!(printed["gaps_ms"], serde_json::json!([direct["gaps_ms"][0], delayed["gaps_ms"][0]]), "{printed}");
@@ -225,8 +225,8 @@ fn trace_cost_is_measured_in_alternating_intervals() {
     client(&nodes).call::<_, Json>("lab.trace.switch", &(false,)).unwrap();
     // Each slice of 0.4 s needs a response. Reads on a single node wait for neither an election nor the disk.
     let words = ["--connect", &address, "--trace-cost", "--seconds", "4", "--warm-up", "0", "--clients", "4", "--json"];
-    let ran = Ran::of(synod(&words).args(["--workload", "get", "--keys", "100"]), "");
-    let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
+    let ran = Ran::run(synod(&words).args(["--workload", "get", "--keys", "100"]), "");
+    let printed: Json = serde_json::from_str(ran.success()[0]).unwrap();
     for (values, count) in [("with", 24), ("without", 24), ("ratios", 12)] {
         let values = printed[values].as_array().unwrap();
         assert!(values.len() == count && values.iter().all(|value| value.as_f64().unwrap() > 0.0), "{printed}");
@@ -244,9 +244,9 @@ fn honest_clients_are_served_during_every_kind_of_flood() {
     let (ports, data) = (Ports::take(3), TempDir::new().unwrap());
     let (port, dir) = (ports.first().to_string(), data.path().to_str().unwrap());
     let own = ["flood", "--base-port", &port, "--data", dir, "--clients", "2", "--newcomers", "3", "--seconds", "0.5"];
-    let strangers = ["--idle", "20", "--slow", "10", "--guessing", "12", "--polling", "5"];
-    let ran = Ran::of(synod(&own).args(strangers).arg("--json"), "");
-    let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
+    let hostile = ["--idle", "20", "--slow", "10", "--guessing", "12", "--polling", "5"];
+    let ran = Ran::run(synod(&own).args(hostile).arg("--json"), "");
+    let printed: Json = serde_json::from_str(ran.success()[0]).unwrap();
     let floods = printed["floods"].as_array().unwrap();
     let kinds: Vec<_> =
         floods.iter().map(|row| (row["kind"].as_str().unwrap(), row["held"].as_u64().unwrap())).collect();
@@ -265,7 +265,7 @@ fn flood_reports_an_insufficient_descriptor_limit() {
     let mut command = Command::new("sh");
     let program = env!("CARGO_BIN_EXE_synod");
     command.args(["-c", "ulimit -n 200 && exec \"$0\" bench flood --idle 1000", program]).env_remove("RUST_LOG");
-    let ran = Ran::of(&mut command, "");
+    let ran = Ran::run(&mut command, "");
     assert_eq!((ran.code, ran.stdout.as_str()), (Some(2), ""));
-    ran.complains(&["descriptors", "the hard limit is 200", "ulimit"]);
+    ran.assert_stderr(&["descriptors", "the hard limit is 200", "ulimit"]);
 }

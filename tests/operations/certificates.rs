@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// A working directory for an operator's certificates and credentials.
 pub(crate) struct OperatorDir(TempDir);
@@ -40,14 +40,14 @@ impl OperatorDir {
     pub(crate) fn run(&self, line: &str) -> Ran {
         let mut command = Command::new(SYNOD);
         command.current_dir(self.0.path()).env_remove("RUST_LOG").args(line.split_whitespace());
-        Ran::of(&mut command, "")
+        Ran::run(&mut command, "")
     }
 
     /// Runs a `certs node` command, and returns the `synod serve` options that it prints.
     #[track_caller]
     pub(crate) fn options(&self, line: &str) -> Vec<OsString> {
         let ran = self.run(line);
-        let last = *ran.good().last().unwrap();
+        let last = *ran.success().last().unwrap();
         let options = last.trim().strip_prefix("synod serve ... ").unwrap_or_else(|| panic!("{}", ran.stdout));
         let whole = |word: &str| if word.starts_with("--") { word.into() } else { self.path(word).into_os_string() };
         options.split(' ').map(whole).collect()
@@ -68,9 +68,9 @@ fn mode(path: &Path) -> u32 {
 fn two_commands_set_up_tls_for_a_cluster() {
     let dir = OperatorDir::new();
     let ran = dir.run("certs node node1 --address 127.0.0.1");
-    ran.ended_with(1);
-    ran.complains(&["ca.pem", "create a CA with 'synod certs init'"]);
-    dir.run("certs init").good();
+    ran.assert_exit(1);
+    ran.assert_stderr(&["ca.pem", "create a CA with 'synod certs init'"]);
+    dir.run("certs init").success();
     let options = dir.options("certs node node1 --address 127.0.0.1 node1.example ::1");
     for name in ["ca", "node1"] {
         let key = dir.path(&format!("certs/{name}.key"));
@@ -80,13 +80,13 @@ fn two_commands_set_up_tls_for_a_cluster() {
     assert_eq!(fs::read_dir(dir.path("certs")).unwrap().count(), 4, "nothing is left beside them");
     let nodes = Nodes::with_args(3, false, &options, dir.calling(None));
     assert_eq!(nodes.propose(1, "secret", "default").outcome, Whose::Yours);
-    nodes.all_learn("default", "secret");
+    nodes.wait_learned("default", "secret");
 }
 
 #[test]
 fn certificates_are_overwritten_only_with_replace() {
     let dir = OperatorDir::new();
-    dir.run("certs init --days 100").good();
+    dir.run("certs init --days 100").success();
     // A certificate does not outlive its CA.
     let expiry = |ran: &Ran| ran.stdout.lines().next().unwrap().split_once("valid until ").unwrap().1.to_owned();
     let node = dir.run("certs node n --address localhost --days 1000");
@@ -97,19 +97,19 @@ fn certificates_are_overwritten_only_with_replace() {
     let before = read();
     for line in ["certs init", "certs node n --address localhost"] {
         let ran = dir.run(line);
-        ran.ended_with(1);
-        ran.complains(&["exists", "--replace", "nothing was changed"]);
+        ran.assert_exit(1);
+        ran.assert_stderr(&["exists", "--replace", "nothing was changed"]);
     }
     // One existing file is enough for a refusal.
     fs::remove_file(&files[2]).unwrap();
-    dir.run("certs node n --address localhost").ended_with(1);
+    dir.run("certs node n --address localhost").assert_exit(1);
     assert_eq!(fs::read(&files[3]).unwrap(), before[3]);
-    dir.run("certs node n --address localhost --replace").good();
+    dir.run("certs node n --address localhost --replace").success();
     let after = read();
     assert!(after[0] == before[0] && after[1] == before[1] && after[2] != before[2] && after[3] != before[3]);
     assert_eq!(mode(&files[3]), 0o600);
 
-    for (line, says) in [
+    for (line, expected) in [
         ("certs node n", "--address"),
         ("certs node n --address 127.0.0.1:80", "without port"),
         ("certs node ca --address a", "reserved for the CA's files"),
@@ -117,11 +117,11 @@ fn certificates_are_overwritten_only_with_replace() {
         ("certs node n --address a --days 0", "expected whole days in 1.."),
     ] {
         let ran = dir.run(line);
-        ran.ended_with(2);
-        ran.complains(&[says]);
+        ran.assert_exit(2);
+        ran.assert_stderr(&[expected]);
     }
     // An invalid CA signs nothing.
-    for (from, to, says) in [
+    for (from, to, expected) in [
         ("n.key", "ca.key", "this key does not match"),
         ("n.pem", "ca.pem", "not a CA certificate"),
         ("n.key", "ca.pem", "invalid certificate"),
@@ -131,8 +131,8 @@ fn certificates_are_overwritten_only_with_replace() {
         fs::write(&files[1], &after[1]).unwrap();
         fs::copy(dir.path("certs").join(from), dir.path("certs").join(to)).unwrap();
         let ran = dir.run("certs node other --address a");
-        ran.ended_with(1);
-        ran.complains(&[to, says, "nothing was changed"]);
+        ran.assert_exit(1);
+        ran.assert_stderr(&[to, expected, "nothing was changed"]);
         assert!(!dir.path("certs/other.pem").exists() && !dir.path("certs/other.key").exists());
     }
 }
@@ -140,10 +140,10 @@ fn certificates_are_overwritten_only_with_replace() {
 #[test]
 fn certificates_and_credentials_reload_without_dropping_connections() {
     let dir = OperatorDir::new();
-    let secret = |ran: Ran| ran.good()[0].to_owned();
+    let secret = |ran: Ran| ran.success()[0].to_owned();
     let alice = secret(dir.run("credentials add alice"));
-    dir.run("credentials cluster").good();
-    dir.run("certs init").good();
+    dir.run("credentials cluster").success();
+    dir.run("certs init").success();
     let mut options = dir.options("certs node n --address 127.0.0.1 --days 20");
     for (option, file) in [("--credentials", "credentials.toml"), ("--cluster-secret", "cluster.secret")] {
         options.extend([option.into(), dir.path(file).into_os_string()]);
@@ -151,7 +151,7 @@ fn certificates_and_credentials_reload_without_dropping_connections() {
     let old = dir.calling(Some(basic("alice", &alice)));
     // During a change of the CA, the nodes trust both.
     let first = fs::read(dir.path("certs/ca.pem")).unwrap();
-    dir.run("certs init --replace").good();
+    dir.run("certs init --replace").success();
     let second = fs::read(dir.path("certs/ca.pem")).unwrap();
     fs::write(dir.path("certs/ca.pem"), [&first[..], &second].concat()).unwrap();
     let mut nodes = Nodes::with_args(1, false, &options, old.clone());
@@ -159,7 +159,7 @@ fn certificates_and_credentials_reload_without_dropping_connections() {
     let address = address_of(nodes.ports.at(0));
     let is_served =
         |calling: &Calling| Client::calling(&address, calling).call::<_, Version>("synod.version", &()).is_ok();
-    let log = |nodes: &Nodes, text: &str| until_so(text, || nodes.logged(0).contains(text));
+    let log = |nodes: &Nodes, text: &str| wait_for(text, || nodes.read_log(0).contains(text));
     log(&nodes, "the certificate of this node expires in 20 days");
 
     let (client, calls, (end, ended)) = (nodes.client(0).clone(), AtomicU64::new(0), channel::<()>());
@@ -177,10 +177,10 @@ fn certificates_and_credentials_reload_without_dropping_connections() {
         });
         let goes_on = || {
             let before = calls.load(Ordering::Relaxed);
-            until_so("further calls", || running.is_finished() || calls.load(Ordering::Relaxed) > before + 10);
+            wait_for("further calls", || running.is_finished() || calls.load(Ordering::Relaxed) > before + 10);
             assert!(!running.is_finished());
         };
-        dir.run("certs node n --address 127.0.0.1 --days 100 --replace").good();
+        dir.run("certs node n --address 127.0.0.1 --days 100 --replace").success();
         let new = dir.calling(Some(basic("alice", &alice)));
         assert!(is_served(&old) && !is_served(&new), "not before it is told");
         nodes.process(0).signal("HUP");
@@ -196,7 +196,7 @@ fn certificates_and_credentials_reload_without_dropping_connections() {
         nodes.process(0).signal("HUP");
         log(&nodes, "the old certificate stays in use");
         log(&nodes, "the old credentials stay in use");
-        assert!(nodes.logged(0).contains("does not match the first certificate in"));
+        assert!(nodes.read_log(0).contains("does not match the first certificate in"));
         assert!(is_served(&new));
         goes_on();
         [&key, &callers].into_iter().zip(good).for_each(|(file, good)| fs::write(file, good).unwrap());
@@ -209,11 +209,11 @@ fn certificates_and_credentials_reload_without_dropping_connections() {
 
         // Peers would reject a certificate for another host, and one of another CA.
         for (host, why) in [("other.example", "not valid for name"), ("127.0.0.1", "BadSignature")] {
-            dir.run(&format!("certs node n --address {host} --replace")).good();
+            dir.run(&format!("certs node n --address {host} --replace")).success();
             nodes.process(0).signal("HUP");
             log(&nodes, why);
             assert!(is_served(&new));
-            dir.run("certs init --replace").good();
+            dir.run("certs init --replace").success();
         }
         goes_on();
     });
@@ -222,24 +222,24 @@ fn certificates_and_credentials_reload_without_dropping_connections() {
 #[test]
 fn a_users_secret_is_overwritten_only_with_replace() {
     let dir = OperatorDir::new();
-    let old = dir.run("credentials add alice").good()[0].to_owned();
+    let old = dir.run("credentials add alice").success()[0].to_owned();
     let before = fs::read(dir.path("credentials.toml")).unwrap();
     let ran = dir.run("credentials add alice --role admin");
-    assert_eq!(ran.ended_with(1), Vec::<&str>::new(), "no secret is told");
-    ran.complains(&["user alice already exists", "--replace", "nothing was changed"]);
+    assert_eq!(ran.assert_exit(1), Vec::<&str>::new(), "no secret is told");
+    ran.assert_stderr(&["user alice already exists", "--replace", "nothing was changed"]);
     assert_eq!(fs::read(dir.path("credentials.toml")).unwrap(), before);
-    assert_ne!(dir.run("credentials add alice --role admin --replace").good()[0], old);
-    assert_eq!(dir.run("credentials list").good(), ["alice  admin"]);
+    assert_ne!(dir.run("credentials add alice --role admin --replace").success()[0], old);
+    assert_eq!(dir.run("credentials list").success(), ["alice  admin"]);
 }
 
 #[test]
 fn a_client_certificate_authenticates_without_a_secret() {
     let dir = OperatorDir::new();
-    dir.run("certs init").good();
+    dir.run("certs init").success();
     let mut options = dir.options("certs node n --address 127.0.0.1");
-    dir.run("credentials cluster cluster.secret").good();
-    let root = dir.run("credentials add root --role admin").good()[0].to_owned();
-    dir.run("credentials add ann --role reader").good();
+    dir.run("credentials cluster cluster.secret").success();
+    let root = dir.run("credentials add root --role admin").success()[0].to_owned();
+    dir.run("credentials add ann --role reader").success();
     for (option, file) in [
         ("--tls-clients", "certs/ca.pem"),
         ("--credentials", "credentials.toml"),
@@ -253,7 +253,7 @@ fn a_client_certificate_authenticates_without_a_secret() {
     }
     // Nodes present no client certificate to each other; they authenticate with the cluster secret.
     let mut nodes = Nodes::with_args(3, false, &options, dir.calling(Some(basic("root", &root))));
-    until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("x", 5)).is_ok());
+    wait_for("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("x", 5)).is_ok());
     let address = address_of(nodes.ports.at(0));
     let as_caller = |name: &str| {
         let identity = Some(Identity::read(&dir.path(&format!("certs/{name}.pem"))).unwrap());
@@ -266,7 +266,7 @@ fn a_client_certificate_authenticates_without_a_secret() {
     let refused = fault(bob.call::<_, Got>("kv.get", &("x",)));
     assert!(refused.code == FORBIDDEN.code && refused.string.contains("synod credentials add bob"), "{refused}");
     // The certificate of a node does not name a user, not even one who is in the file.
-    dir.run("credentials add n --role admin").good();
+    dir.run("credentials add n --role admin").success();
     let node = as_caller("n");
     let refused = fault(node.call::<_, Got>("kv.get", &("x",)));
     assert!(refused.code == FORBIDDEN.code && refused.string.contains("synod credentials add node:n"), "{refused}");
@@ -277,19 +277,19 @@ fn a_client_certificate_authenticates_without_a_secret() {
         let files = format!("--tls-ca certs/ca.pem --client-cert certs/{name}.pem");
         dir.run(&format!("--connect {address} {files} -c leader"))
     };
-    shell("ann").good();
-    shell("bob").ended_with(3);
+    shell("ann").success();
+    shell("bob").assert_exit(3);
 
     // A reload covers the credentials file and the client CAs.
-    dir.run("credentials add bob").good();
-    dir.run("credentials add node:n --role reader").good();
+    dir.run("credentials add bob").success();
+    dir.run("credentials add node:n --role reader").success();
     nodes.process(0).signal("HUP");
-    until_so("bob to be known", || bob.call::<_, Wrote>("kv.put", &("x", 7)).is_ok());
+    wait_for("bob to be known", || bob.call::<_, Wrote>("kv.put", &("x", 7)).is_ok());
     assert!(node.call::<_, Got>("kv.get", &("x",)).unwrap().found);
     assert_eq!(fault(node.call::<_, Wrote>("kv.put", &("x", 8))).code, FORBIDDEN.code);
     let other = OperatorDir::new();
-    other.run("certs init").good();
-    other.run("certs client ann").good();
+    other.run("certs init").success();
+    other.run("certs client ann").success();
     let identity = Some(Identity::read(&other.path("certs/ann.pem")).unwrap());
     let theirs = || Client::calling(&address, &Calling { identity: identity.clone(), ..dir.calling(None) });
     let read = || theirs().call::<_, Got>("kv.get", &("x",));
@@ -297,7 +297,7 @@ fn a_client_certificate_authenticates_without_a_secret() {
     let authority = |dir: &OperatorDir| fs::read_to_string(dir.path("certs/ca.pem")).unwrap();
     fs::write(dir.path("certs/ca.pem"), authority(&dir) + &authority(&other)).unwrap();
     nodes.process(0).signal("HUP");
-    until_so("the other authority", || read().is_ok());
+    wait_for("the other authority", || read().is_ok());
 }
 
 #[test]
@@ -313,7 +313,7 @@ fn a_node_starts_with_an_expired_certificate_and_warns() {
     let mut command = Command::new(SYNOD);
     command.env_remove("RUST_LOG").args(["serve", "--new", "--id", "1", "--listen", &address]);
     command.args(["--member", &format!("1={address}"), "--until-stdin-closes"]);
-    dir.run("certs init --dir .").good();
+    dir.run("certs init --dir .").success();
     let files = [("cert", "n.pem"), ("key", "n.key"), ("ca", "ca.pem")];
     files.into_iter().for_each(|(what, name)| _ = command.arg(format!("--tls-{what}")).arg(dir.path(name)));
     command.arg(format!("--listen=unix:{}", socket.display())).arg("--data").arg(dir.path("d"));
@@ -321,19 +321,19 @@ fn a_node_starts_with_an_expired_certificate_and_warns() {
     let node = Process(command.spawn().unwrap());
     // A local user can still diagnose the node through its Unix socket.
     let client = Client::new(&format!("unix:{}", socket.display()), TIMEOUT);
-    until_so("the node to answer", || client.call::<_, Version>("synod.version", &()).is_ok());
-    let says = |text: &str| until_so(text, || fs::read_to_string(&log).unwrap().contains(text));
-    says("the certificate of this node has expired");
+    wait_for("the node to answer", || client.call::<_, Version>("synod.version", &()).is_ok());
+    let await_log = |text: &str| wait_for(text, || fs::read_to_string(&log).unwrap().contains(text));
+    await_log("the certificate of this node has expired");
     let status = dir.run(&format!("status --connect unix:{}", socket.display()));
-    assert!(status.good().iter().any(|line| line.starts_with("The certificate of node 1 has expired: ")), "{status:?}");
+    assert!(status.success().iter().any(|it| it.starts_with("The certificate of node 1 has expired: ")), "{status:?}");
     let mut stream = UnixStream::connect(&socket).unwrap();
     stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").unwrap();
     let mut metrics = String::new();
     stream.read_to_string(&mut metrics).unwrap();
     assert!(metrics.contains("\nsynod_certificate_expiry_seconds -"), "{metrics}");
     node.signal("HUP");
-    says("the certificate expired on 2002-01-01");
-    dir.run("certs node n --address 127.0.0.1 --dir . --replace").good();
+    await_log("the certificate expired on 2002-01-01");
+    dir.run("certs node n --address 127.0.0.1 --dir . --replace").success();
     node.signal("HUP");
-    says("new connections use this certificate");
+    await_log("new connections use this certificate");
 }

@@ -10,7 +10,7 @@ use synod::api::Status;
 use crate::support::nodes::{SYNOD, TIMEOUT, address_of, is_ready};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
-use crate::support::{security, until_so};
+use crate::support::{security, wait_for};
 
 fn synod(dir: &Path, line: &str) -> Command {
     let mut command = Command::new(SYNOD);
@@ -19,7 +19,7 @@ fn synod(dir: &Path, line: &str) -> Command {
 }
 
 fn run(dir: &Path, line: &str) -> Ran {
-    Ran::of(&mut synod(dir, line), "")
+    Ran::run(&mut synod(dir, line), "")
 }
 
 #[test]
@@ -34,21 +34,21 @@ fn a_cluster_runs_from_a_list_that_is_numbered_from_0() {
         Process(synod(dir, &serve).stdin(Stdio::piped()).stderr(log).spawn().unwrap())
     };
     let mut nodes = [0, 1, 2].map(start);
-    until_so("all nodes to be ready", || ports.all().into_iter().all(is_ready));
+    wait_for("all nodes to be ready", || ports.all().into_iter().all(is_ready));
     for (number, id) in [(0, 1000), (1, 1), (2, 2)] {
         let status: Status = security::client(&address_of(ports.at(number)), TIMEOUT).call("status", &()).unwrap();
         assert_eq!((status.node.number(), status.members.len()), (id, 3));
     }
     assert!(fs::read_to_string(dir.join("0.log")).unwrap().contains("number 0 of the cluster list runs as node 1000"));
-    run(dir, &format!("--connect localhost:{} put color blue", ports.at(0))).ended_with(0);
+    run(dir, &format!("--connect localhost:{} put color blue", ports.at(0))).assert_exit(0);
 
     // Number 0 restarts as the same member, and is needed for the majority.
     nodes[0].kill();
     nodes[0] = start(0);
     nodes[2].kill();
-    until_so("number 0 to be ready", || is_ready(ports.at(0)));
+    wait_for("number 0 to be ready", || is_ready(ports.at(0)));
     let ran = run(dir, &format!("--connect localhost:{} get color", ports.at(0)));
-    assert!(ran.ended_with(0).concat().contains("blue"), "{ran:?}");
+    assert!(ran.assert_exit(0).concat().contains("blue"), "{ran:?}");
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn every_form_of_the_list_gives_the_same_settings() {
         fs::write(dir.path().join("list"), list).unwrap();
         for (number, listen) in [(0, "localhost:2002"), (1000, "localhost:2002"), (1, "localhost:2012")] {
             let ran = run(dir.path(), &format!("config serve --id {number} --cluster list --output json"));
-            let shown: Value = serde_json::from_str(&ran.ended_with(0).concat()).unwrap();
+            let shown: Value = serde_json::from_str(&ran.assert_exit(0).concat()).unwrap();
             let settings = shown["settings"].as_array().unwrap();
             let value = |name: &str| settings.iter().find(|setting| setting["name"] == name).unwrap()["value"].clone();
             assert_eq!(value("listen"), json!(listen), "{list:?}");
@@ -85,8 +85,8 @@ fn an_ambiguous_or_missing_number_0_is_refused() {
         fs::write(dir.path().join("list"), list).unwrap();
         for command in ["serve --until-stdin-closes", "config serve"] {
             let ran = run(dir.path(), &format!("{command} --id 0 --cluster list --data data"));
-            ran.ended_with(2);
-            ran.complains(&[message]);
+            ran.assert_exit(2);
+            ran.assert_stderr(&[message]);
         }
     }
     assert!(!dir.path().join("data").exists());
@@ -100,9 +100,9 @@ fn a_huge_file_is_refused_by_every_command() {
     for file in ["huge", "/dev/zero"] {
         for (command, code) in [("serve --id 1", 2), ("config serve --id 1", 2), ("restore backup", 1)] {
             let script = format!("ulimit -v 1000000; exec \"$0\" {command} --data 1 --cluster {file}");
-            let ran = Ran::of(Command::new("sh").current_dir(dir.path()).args(["-c", &script, SYNOD]), "");
-            ran.ended_with(code);
-            ran.complains(&[file, "larger than the limit of 16 MiB"]);
+            let ran = Ran::run(Command::new("sh").current_dir(dir.path()).args(["-c", &script, SYNOD]), "");
+            ran.assert_exit(code);
+            ran.assert_stderr(&[file, "larger than the limit of 16 MiB"]);
         }
     }
     assert!(!dir.path().join("1").exists());

@@ -15,20 +15,20 @@ use synod::rpc::client::{Authorities, CallError, Calling, Client};
 use synod::server::{Node, Settings};
 
 use crate::operations::certificates::OperatorDir;
-use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, once_available};
+use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, retry_unavailable};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
 use crate::support::tools::runs;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// Three nodes with TLS and credentials. Their clients also trust a second CA, in `next`.
 fn secure(dir: &OperatorDir) -> Nodes {
-    let secret = dir.run("credentials add admin --role admin").good()[0].to_owned();
+    let secret = dir.run("credentials add admin --role admin").success()[0].to_owned();
     for line in ["credentials cluster", "certs init", "certs node n --address 127.0.0.1"] {
-        dir.run(line).good();
+        dir.run(line).success();
     }
     fs::rename(dir.path("certs"), dir.path("next")).unwrap();
-    dir.run("certs init").good();
+    dir.run("certs init").success();
     let mut options = dir.options("certs node n --address 127.0.0.1");
     for (option, file) in [("--credentials", "credentials.toml"), ("--cluster-secret", "cluster.secret")] {
         options.extend([option.into(), dir.path(file).into_os_string()]);
@@ -49,12 +49,12 @@ fn in_both_modes(test: fn(Nodes)) {
 }
 
 fn wait_until_ready(nodes: &Nodes) {
-    nodes.all().for_each(|node| until_so("a node to be ready", || nodes.client(node).get("/readyz").is_ok()));
+    nodes.all().for_each(|node| wait_for("a node to be ready", || nodes.client(node).get("/readyz").is_ok()));
 }
 
 fn terminate(nodes: &mut Nodes, node: usize) {
     nodes.process(node).signal("TERM");
-    nodes.ended(node);
+    nodes.wait_exit(node);
 }
 
 fn put(client: &Client, key: &str, value: &str) -> Result<Value, CallError> {
@@ -62,7 +62,7 @@ fn put(client: &Client, key: &str, value: &str) -> Result<Value, CallError> {
 }
 
 fn get(client: &Client, key: &str) -> Value {
-    once_available(|| client.call::<_, Value>("kv.get", &(key,))).unwrap()["value"].take()
+    retry_unavailable(|| client.call::<_, Value>("kv.get", &(key,))).unwrap()["value"].take()
 }
 
 #[test]
@@ -74,12 +74,12 @@ fn after_sigterm_every_applied_write_is_acknowledged() {
             let writers = [0, 1, 2, 3].map(|writer| {
                 let (client, key) = (nodes.client(node).clone(), move |count: u32| format!("k{node}-{writer}-{count}"));
                 let writer = thread::spawn(move || (0..u32::MAX).map(key).find(|key| put(&client, key, "x").is_err()));
-                until_so("a first write", || get(&other, &key(0)) == "x");
+                wait_for("a first write", || get(&other, &key(0)) == "x");
                 writer
             });
             terminate(&mut nodes, node);
             for failed in writers.map(|writer| writer.join().unwrap().unwrap()) {
-                assert_eq!(get(&other, &failed), Value::Null, "{failed}: {}", nodes.logged(node));
+                assert_eq!(get(&other, &failed), Value::Null, "{failed}: {}", nodes.read_log(node));
             }
             nodes.start(node);
         }
@@ -87,7 +87,7 @@ fn after_sigterm_every_applied_write_is_acknowledged() {
 }
 
 #[test]
-fn large_values_travel_in_requests_and_responses() {
+fn large_values_can_be_written_and_read() {
     in_both_modes(|mut nodes| {
         let value = "0123456789".repeat(90_000);
         put(nodes.client(0), "large", &value).unwrap();
@@ -103,7 +103,7 @@ fn large_values_travel_in_requests_and_responses() {
 fn the_cluster_secret_and_the_ca_rotate_without_an_outage() {
     let dir = OperatorDir::new();
     let mut nodes = secure(&dir);
-    dir.run("credentials cluster new").good();
+    dir.run("credentials cluster new").success();
     join(&dir, &["cluster.secret"], "old");
     let rounds: [(&[&str], _, _); 3] = [
         (&["old", "new"], "both.pem", "certs"),
@@ -130,7 +130,7 @@ fn the_cluster_secret_and_the_ca_rotate_without_an_outage() {
 
 const ROUND_TRIP: Duration = Duration::from_millis(500);
 
-/// Forwards bytes with a delay, and none before `opens`.
+/// Forwards bytes with a delay, starting no earlier than `opens`.
 fn delay(source: &TcpStream, sink: &TcpStream, opens: Instant) {
     let [mut source, mut sink] = [source, sink].map(|stream| stream.try_clone().unwrap());
     let (sender, packets) = channel();
@@ -180,7 +180,7 @@ fn a_stopping_node_is_not_ready_refuses_new_calls_and_still_reports_its_status()
     let (id, address) = ("1".parse().unwrap(), listener.local_addr().unwrap().to_string());
     let node = Node::start(Settings::new(id, [(id, address.clone())].into(), dir.path("")), listener).unwrap();
     let client = Client::new(&address, TIMEOUT);
-    until_so("the node to be ready", || client.get("/readyz").is_ok());
+    wait_for("the node to be ready", || client.get("/readyz").is_ok());
     node.drain();
     assert!(matches!(client.get("/readyz"), Err(CallError::Status(503))));
     assert!(put(&client, "k", "x").unwrap_err().is_stopping());
@@ -194,7 +194,7 @@ fn peers_reconnect_while_their_names_do_not_resolve() {
     }
     for has_tls in [false, true] {
         let (dir, ports) = (OperatorDir::new(), Ports::take(2));
-        dir.run("certs init").good();
+        dir.run("certs init").success();
         let tls = dir.options("certs node n --address 127.0.0.1 peer.test");
         fs::write(dir.path("nsswitch"), "hosts: files\n").unwrap();
         let start = |id: u32| {
@@ -220,19 +220,19 @@ fn peers_reconnect_while_their_names_do_not_resolve() {
         let calling = if has_tls { dir.calling(None) } else { Calling::plain(TIMEOUT) };
         let client = Client::calling(&address_of(ports.first()), &calling);
         let [_first, second] = [1, 2].map(start);
-        until_so("the cluster to be ready", || client.get("/readyz").is_ok());
+        wait_for("the cluster to be ready", || client.get("/readyz").is_ok());
         fs::write(dir.path("hosts1"), "").unwrap();
-        once_available(|| put(&client, "open", "x")).unwrap();
+        retry_unavailable(|| put(&client, "open", "x")).unwrap();
         drop(second);
         let _second = start(2);
-        once_available(|| put(&client, "k", "x")).unwrap();
+        retry_unavailable(|| put(&client, "k", "x")).unwrap();
     }
 }
 
 #[test]
 fn reload_reports_a_broken_file() {
     let dir = OperatorDir::new();
-    dir.run("reload socket").complains(&["cannot connect to socket"]);
+    dir.run("reload socket").assert_stderr(&["cannot connect to socket"]);
     let mut nodes = secure(&dir);
     nodes.run_under(0, ["env".to_owned(), format!("SYNOD_RELOAD_SOCKET={}", dir.path("socket").display())]);
     // The second start finds the stale socket file of the first.
@@ -240,17 +240,17 @@ fn reload_reports_a_broken_file() {
         nodes.kill(0);
         nodes.start(0);
     }
-    let ann = nodes.client_as(0, Some(basic("ann", dir.run("credentials add ann").good()[0])));
-    assert!(dir.run("reload socket").good()[0].ends_with(": 2 users"));
+    let ann = nodes.client_as(0, Some(basic("ann", dir.run("credentials add ann").success()[0])));
+    assert!(dir.run("reload socket").success()[0].ends_with(": 2 users"));
     fs::write(dir.path("credentials.toml"), "broken").unwrap();
     let ran = dir.run("reload socket");
-    ran.ended_with(1);
-    ran.complains(&["credentials.toml", "the old credentials stay in use"]);
+    ran.assert_exit(1);
+    ran.assert_stderr(&["credentials.toml", "the old credentials stay in use"]);
     ann.call::<_, Value>("synod.version", &()).unwrap();
 }
 
 #[test]
-fn only_the_journal_gets_priorities() {
+fn log_lines_have_priority_prefixes_only_under_journald() {
     let dir = OperatorDir::new();
     for (is_journal, start) in [(true, "<3>{"), (false, "{")] {
         let log = fs::File::create(dir.path("log")).unwrap();
@@ -271,18 +271,18 @@ fn commands_run_as_root_preserve_file_ownership() {
     }
     let (dir, nodes) = (OperatorDir::new(), Nodes::production(1));
     wait_until_ready(&nodes);
-    dir.run(&format!("backup --connect {} backup", address_of(nodes.ports.first()))).good();
-    dir.run("certs init").good();
+    dir.run(&format!("backup --connect {} backup", address_of(nodes.ports.first()))).success();
+    dir.run("certs init").success();
     fs::create_dir(dir.path("1")).unwrap();
-    // The owner may not reach the build directory.
-    Ran::of(Command::new("cp").arg(SYNOD).arg(dir.path("synod")), "").good();
+    // The files' owner may have no access to the build directory.
+    Ran::run(Command::new("cp").arg(SYNOD).arg(dir.path("synod")), "").success();
     for name in ["", "1", "certs/ca.key"] {
         chown(dir.path(name), Some(OWNER), Some(OWNER)).unwrap();
     }
     for line in ["restore backup --data 1 new/2", "verify 1", "recover 1 --new-cluster --yes", "certs init --replace"] {
         let script = format!("./synod {line} >/dev/null && find 1 new certs/ca.key -user 0");
-        let ran = Ran::of(Command::new("sh").args(["-c", &script]).current_dir(dir.path("")), "");
-        assert!(ran.ended_with(0).is_empty(), "{line}: {ran:?}");
+        let ran = Ran::run(Command::new("sh").args(["-c", &script]).current_dir(dir.path("")), "");
+        assert!(ran.assert_exit(0).is_empty(), "{line}: {ran:?}");
     }
 }
 
@@ -290,13 +290,13 @@ fn commands_run_as_root_preserve_file_ownership() {
 fn the_benchmark_runs_with_tls_and_credentials() {
     let (dir, ports) = (OperatorDir::new(), Ports::take(1));
     let ran = dir.run(&format!("bench --tls --nodes 1 --base-port {} --seconds 1 --clients 2 --json", ports.first()));
-    let report: Value = serde_json::from_str(ran.good()[0]).unwrap();
+    let report: Value = serde_json::from_str(ran.success()[0]).unwrap();
     assert!(report["tls"] == true && report["errors"] == 0 && report["operations"].as_u64().unwrap() > 0, "{report}");
 
-    dir.run("certs init").good();
+    dir.run("certs init").success();
     let nodes = Nodes::with_args(1, false, &dir.options("certs node n --address 127.0.0.1"), dir.calling(None));
     let line = format!("bench --connect {} --seconds 1 --clients 2 --keys 1", address_of(nodes.ports.first()));
-    dir.run(&format!("{line} --tls")).ended_with(2);
-    dir.run(&format!("{line} --tls-ca certs/ca.pem")).good();
+    dir.run(&format!("{line} --tls")).assert_exit(2);
+    dir.run(&format!("{line} --tls-ca certs/ca.pem")).success();
     assert_eq!(nodes.call::<Value>(0, "kv.list", &("bench/",))["entries"].as_array().unwrap().len(), 1);
 }

@@ -19,7 +19,7 @@ use crate::support::nodes::{Nodes, SYNOD, TIMEOUT, address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
 use crate::support::shell::Sandbox;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// Waits until a node has logged a line that contains all of `texts`.
 #[track_caller]
@@ -30,8 +30,8 @@ fn wait_for_log(nodes: &Nodes, node: usize, texts: &[&str]) {
 /// Like [`wait_for_log`], but skips the first `before` bytes.
 #[track_caller]
 fn wait_for_log_after(nodes: &Nodes, node: usize, before: usize, texts: &[&str]) {
-    until_so(&texts.join(" … "), || {
-        nodes.logged(node)[before..].lines().any(|line| texts.iter().all(|text| line.contains(text)))
+    wait_for(&texts.join(" … "), || {
+        nodes.read_log(node)[before..].lines().any(|line| texts.iter().all(|text| line.contains(text)))
     });
 }
 
@@ -56,20 +56,20 @@ fn a_node_logs_leader_changes_unreachable_peers_and_slow_calls() {
 
     // Another node becomes the leader, and then there is none.
     let [last, other] = [1, 2].map(|step| (leader + step) % 3);
-    let before = nodes.logged(last).len();
+    let before = nodes.read_log(last).len();
     nodes.kill(leader);
     wait_for_log_after(&nodes, last, before, &[&named(&nodes, leader), "is unreachable"]);
     let old = u32::from(nodes.ports.at(leader));
-    until_so("another leader", || {
+    wait_for("another leader", || {
         nodes.status(last).log.and_then(|log| log.leader).is_some_and(|new| new.number() != old)
     });
     nodes.kill(other);
     wait_for_log(&nodes, last, &["no leader is known"]);
     assert_eq!(fault(nodes.try_propose(last, "x", "x", 1200)).code, UNAVAILABLE.code);
     wait_for_log(&nodes, last, &["a call of propose took", "ms"]);
-    assert!(nodes.all().all(|node| !nodes.logged(node).contains("kv.watch")));
+    assert!(nodes.all().all(|node| !nodes.read_log(node).contains("kv.watch")));
 
-    let before = nodes.logged(last).len();
+    let before = nodes.read_log(last).len();
     nodes.start_stopped_nodes();
     for back in [leader, other] {
         wait_for_log_after(&nodes, last, before, &[&named(&nodes, back), "is reachable again"]);
@@ -77,27 +77,27 @@ fn a_node_logs_leader_changes_unreachable_peers_and_slow_calls() {
     // The removed node may be the leader.
     let client = Client::new(&address_of(nodes.ports.at(last)), TIMEOUT);
     let removed = format!("{} was removed", named(&nodes, other));
-    until_so("the cluster to remove a node", || {
+    wait_for("the cluster to remove a node", || {
         // This fails if an earlier attempt removed the node and its response was lost.
         _ = client.call::<_, Wrote>("cluster.remove", &(i64::from(nodes.ports.at(other)),));
-        nodes.logged(last).contains(&removed)
+        nodes.read_log(last).contains(&removed)
     });
     wait_for_log(&nodes, last, &["membership changed", &removed]);
 
     nodes.process(last).signal("TERM");
-    nodes.ended(last);
+    nodes.wait_exit(last);
     wait_for_log(&nodes, last, &["is stopping: SIGTERM"]);
-    assert!(nodes.logged(last).lines().last().unwrap().contains("has stopped"), "{}", nodes.logged(last));
+    assert!(nodes.read_log(last).lines().last().unwrap().contains("has stopped"), "{}", nodes.read_log(last));
 }
 
 /// Users read the logs of nodes that a shell has started only when something is wrong.
 #[test]
 fn the_nodes_of_a_shell_are_quiet() {
-    let sandbox = Sandbox::new();
-    let port = sandbox.port(0);
-    sandbox.shell().commands([format!("set value 5 on {port}"), format!("crash {port}"), "status".to_owned()]).good();
-    for port in sandbox.ports.all() {
-        let log = fs::read_to_string(sandbox.data.path().join(port.to_string()).join("node.log")).unwrap();
+    let lab = Sandbox::new();
+    let port = lab.port(0);
+    lab.shell().commands([format!("set value 5 on {port}"), format!("crash {port}"), "status".to_owned()]).success();
+    for port in lab.ports.all() {
+        let log = fs::read_to_string(lab.data.path().join(port.to_string()).join("node.log")).unwrap();
         assert_eq!(log, "", "node {port}");
     }
 }
@@ -108,22 +108,22 @@ fn a_log_in_a_file_can_be_rotated() {
     let [file, old] = ["node.log", "node.log.1"].map(|name| dir.path().join(name));
     let mut nodes = Nodes::with_args(1, false, &["--log".into(), file.clone().into()], Calling::plain(TIMEOUT));
     let has = |file: &Path, text: &str| fs::read_to_string(file).is_ok_and(|log| log.contains(text));
-    until_so("the first line", || has(&file, "listens on"));
+    wait_for("the first line", || has(&file, "listens on"));
     fs::rename(&file, &old).unwrap();
     nodes.process(0).signal("USR1");
-    until_so("a new file", || has(&file, "reopened the diagnostic log"));
+    wait_for("a new file", || has(&file, "reopened the diagnostic log"));
     assert_eq!(fs::metadata(&file).unwrap().permissions().mode() & 0o777, 0o600);
     nodes.process(0).signal("TERM");
-    nodes.ended(0);
+    nodes.wait_exit(0);
     assert!(has(&file, "has stopped") && !has(&old, "is stopping"), "{}", fs::read_to_string(&old).unwrap());
-    assert_eq!(nodes.logged(0), "");
+    assert_eq!(nodes.read_log(0), "");
 
     nodes.set_args(0, &[]);
     // A log file that cannot be opened is a startup error.
     let mut command = nodes.command(0, nodes.ports.at(0), &nodes.data_of(0));
-    let ran = Ran::of(command.env("SYNOD_LOG", "/nowhere/node.log"), "");
-    ran.ended_with(2);
-    ran.complains(&["cannot write the diagnostic log to ", "choose another file with --log"]);
+    let ran = Ran::run(command.env("SYNOD_LOG", "/nowhere/node.log"), "");
+    ran.assert_exit(2);
+    ran.assert_stderr(&["cannot write the diagnostic log to ", "choose another file with --log"]);
 }
 
 /// An unread pipe fills up after some lines. Audit log lines are queued until it is read.
@@ -150,5 +150,5 @@ fn a_node_does_not_block_on_an_unread_log_pipe() {
     let seen = Arc::clone(&written);
     let acts = lines.filter(|line| line.contains("kv.set_limits"));
     thread::spawn(move || acts.for_each(|_| _ = seen.fetch_add(1, Ordering::Relaxed)));
-    until_so("all lines of the audit log", || written.load(Ordering::Relaxed) == count);
+    wait_for("all lines of the audit log", || written.load(Ordering::Relaxed) == count);
 }

@@ -15,7 +15,7 @@ use crate::support::nodes::{Nodes, SYNOD, address_of, fault};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran, Running};
 use crate::support::shell::Shell;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// A `synod` command with this working directory and home directory.
 fn synod(dir: &Path, home: &Path) -> Command {
@@ -26,7 +26,7 @@ fn synod(dir: &Path, home: &Path) -> Command {
 }
 
 /// All paths below a directory, each with its mode.
-fn below(dir: &Path) -> Vec<(PathBuf, u32)> {
+fn list_tree(dir: &Path) -> Vec<(PathBuf, u32)> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
@@ -34,7 +34,7 @@ fn below(dir: &Path) -> Vec<(PathBuf, u32)> {
         let Ok(about) = fs::metadata(&path) else { continue };
         found.push((path.clone(), about.permissions().mode() & 0o777));
         if about.is_dir() {
-            found.extend(below(&path));
+            found.extend(list_tree(&path));
         }
     }
     found
@@ -44,19 +44,19 @@ fn below(dir: &Path) -> Vec<(PathBuf, u32)> {
 fn state_defaults_to_a_private_directory_in_the_users_home() {
     let (dir, home, ports) = (TempDir::new().unwrap(), TempDir::new().unwrap(), Ports::take(3));
     let data = home.path().join(".local/state/synod");
-    let told = |command: &mut Command| -> Json {
-        let ran = Ran::of(command.args(["config", "--output", "json"]), "");
-        serde_json::from_str::<Json>(ran.good()[0]).unwrap()["data"].clone()
+    let config = |command: &mut Command| -> Json {
+        let ran = Ran::run(command.args(["config", "--output", "json"]), "");
+        serde_json::from_str::<Json>(ran.success()[0]).unwrap()["data"].clone()
     };
-    assert_eq!(told(&mut synod(dir.path(), home.path())), *data.to_str().unwrap());
-    assert_eq!(told(synod(dir.path(), home.path()).env("XDG_STATE_HOME", "/srv")), "/srv/synod");
+    assert_eq!(config(&mut synod(dir.path(), home.path())), *data.to_str().unwrap());
+    assert_eq!(config(synod(dir.path(), home.path()).env("XDG_STATE_HOME", "/srv")), "/srv/synod");
 
     let first = ports.first().to_string();
     let mut shell = synod(dir.path(), home.path());
     // The user's umask makes no difference.
     let script = format!("set value 5 on {first}\nput k v\ncreate notes\n");
-    Ran::of(shell.args(["--nodes", "3", "--base-port", &first]), &script).good();
-    let found = below(&home.path().join(".local"));
+    Ran::run(shell.args(["--nodes", "3", "--base-port", &first]), &script).success();
+    let found = list_tree(&home.path().join(".local"));
     for name in ["node.db", "seal", "reserve", "lock", "cluster", "node.log", "default.txt"] {
         assert!(found.iter().any(|(path, _)| path.ends_with(name)), "no {name} in {found:?}");
     }
@@ -68,7 +68,7 @@ fn state_defaults_to_a_private_directory_in_the_users_home() {
 
     // In a source checkout the default is `./data`, as documented in the README.
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    assert_eq!(told(&mut synod(root, home.path())), *root.join("data").to_str().unwrap());
+    assert_eq!(config(&mut synod(root, home.path())), *root.join("data").to_str().unwrap());
 }
 
 /// A working directory and a home, with a lab of three nodes.
@@ -86,7 +86,7 @@ impl User {
     /// Runs the program with these arguments and the lab's ports.
     fn run(&self, args: &[&str], script: &str) -> Ran {
         let first = self.ports.first().to_string();
-        Ran::of(self.synod().args(args).args(["--nodes", "3", "--base-port", &first]), script)
+        Ran::run(self.synod().args(args).args(["--nodes", "3", "--base-port", &first]), script)
     }
 
     fn synod(&self) -> Command {
@@ -103,41 +103,41 @@ const USING_LOCAL: &str = "using the state in ./data";
 #[test]
 fn state_that_is_only_in_the_working_directory_is_used() {
     let user = User::new();
-    user.run(&["--data", "data"], "put color blue\n").good();
+    user.run(&["--data", "data"], "put color blue\n").success();
 
     let ran = user.run(&[], "get color\n");
-    assert!(ran.ended_with(0).concat().contains("blue"), "{ran:?}");
+    assert!(ran.assert_exit(0).concat().contains("blue"), "{ran:?}");
     assert!(ran.stderr.contains(USING_LOCAL) && ran.stderr.lines().count() == 1, "{ran:?}");
 
     let ran = user.run(&["config", "--output", "json"], "");
-    let config: Json = serde_json::from_str(ran.ended_with(0)[0]).unwrap();
+    let config: Json = serde_json::from_str(ran.assert_exit(0)[0]).unwrap();
     assert_eq!(config["data"], *user.dir.path().canonicalize().unwrap().join("data").to_str().unwrap());
 
     let (first, address) = (user.ports.first().to_string(), address_of(user.ports.first()));
     let mut serve = user.synod();
     serve.args(["serve", "--lab", "--until-stdin-closes", "--id", &first, "--listen", &address]);
     serve.args(user.ports.all().into_iter().map(|port| format!("--member={port}={}", address_of(port))));
-    let ran = Ran::of(&mut serve, "");
-    ran.ended_with(0);
-    ran.complains(&[USING_LOCAL]);
+    let ran = Ran::run(&mut serve, "");
+    ran.assert_exit(0);
+    ran.assert_stderr(&[USING_LOCAL]);
 
     let mut up = user.synod();
     up.args(["up", "--nodes", "3", "--base-port", &first]).stdout(Stdio::piped()).stderr(Stdio::piped());
-    let up = Running::gather(Process(up.spawn().unwrap()));
-    until_so("the key", || Shell::connect(user.ports.first()).commands(["get color"]).stdout.contains("blue"));
+    let up = Running::capture(Process(up.spawn().unwrap()));
+    wait_for("the key", || Shell::connect(user.ports.first()).commands(["get color"]).stdout.contains("blue"));
     up.process.signal("TERM");
-    up.finish().complains(&[USING_LOCAL]);
+    up.finish().assert_stderr(&[USING_LOCAL]);
     assert!(!user.default_dir().exists());
 }
 
 #[test]
 fn the_default_directory_wins_if_both_have_state() {
     let user = User::new();
-    user.run(&[], "put color green\n").good();
-    user.run(&["--data", "data"], "put color blue\n").good();
+    user.run(&[], "put color green\n").success();
+    user.run(&["--data", "data"], "put color blue\n").success();
     let ran = user.run(&[], "get color\n");
-    assert!(ran.ended_with(0).concat().contains("green"), "{ran:?}");
-    ran.complains(&["ignoring that in ./data"]);
+    assert!(ran.assert_exit(0).concat().contains("green"), "{ran:?}");
+    ran.assert_stderr(&["ignoring that in ./data"]);
 }
 
 #[test]
@@ -149,26 +149,26 @@ fn an_unrelated_data_directory_is_left_alone() {
         fs::create_dir_all(file.parent().unwrap()).unwrap();
         fs::write(file, "").unwrap();
     }
-    let before = below(&data);
-    user.run(&[], "put color green\n").good();
+    let before = list_tree(&data);
+    user.run(&[], "put color green\n").success();
     assert!(user.default_dir().join(user.ports.first().to_string()).join("node.db").exists());
-    assert_eq!(below(&data), before);
+    assert_eq!(list_tree(&data), before);
 }
 
 #[test]
 fn permission_fixes_take_one_log_line_per_node() {
     let user = User::new();
     let data = user.dir.path().join("state");
-    user.run(&["--data", "state"], &format!("set value 5 on {}\n", user.ports.first())).good();
+    user.run(&["--data", "state"], &format!("set value 5 on {}\n", user.ports.first())).success();
     // The modes that the first release left under the usual umask.
-    for (path, _) in below(&data) {
+    for (path, _) in list_tree(&data) {
         fs::set_permissions(&path, fs::Permissions::from_mode(if path.is_dir() { 0o755 } else { 0o644 })).unwrap();
     }
     let ran = user.run(&["--data", "state"], "status\n");
-    ran.ended_with(0);
+    ran.assert_exit(0);
     assert_eq!(ran.stderr.lines().count(), 3, "{ran:?}");
     for port in user.ports.all() {
-        ran.complains(&[&format!("state/{port} or files in it were accessible to other users")]);
+        ran.assert_stderr(&[&format!("state/{port} or files in it were accessible to other users")]);
         let dir = data.join(port.to_string());
         let log = fs::read_to_string(dir.join("node.log")).unwrap();
         assert!(!log.contains("other users") && !log.contains("cannot restrict access"));
@@ -176,7 +176,7 @@ fn permission_fixes_take_one_log_line_per_node() {
             assert_eq!(fs::metadata(dir.join(name)).unwrap().permissions().mode() & 0o077, 0, "{name}");
         }
     }
-    user.run(&["--data", "state"], "status\n").good();
+    user.run(&["--data", "state"], "status\n").success();
 }
 
 #[test]
@@ -187,14 +187,14 @@ fn an_unusable_directory_error_names_the_option_to_change() {
     let serve = |data: &str, seal: &str| {
         let member = format!("1={address}");
         let args = ["serve", "--id", "1", "--listen", &address, "--member", &member, "--data", data, "--seal", seal];
-        Ran::of(synod(dir.path(), dir.path()).args(args), "")
+        Ran::run(synod(dir.path(), dir.path()).args(args), "")
     };
     // Not even root can create a directory there.
     for (ran, option) in [
         (serve("/proc/synod", "seals"), "--data"),
         (serve(good.to_str().unwrap(), "/dev/null/seals"), "--seal"),
         (
-            Ran::of(
+            Ran::run(
                 synod(dir.path(), dir.path()).args(["--nodes", "1", "--base-port", &first, "--data", "/proc/s"]),
                 "",
             ),
@@ -202,7 +202,7 @@ fn an_unusable_directory_error_names_the_option_to_change() {
         ),
     ] {
         assert_eq!(ran.code, Some(3), "{ran:?}");
-        ran.complains(&["cannot use directory /", &format!("choose another with {option}")]);
+        ran.assert_stderr(&["cannot use directory /", &format!("choose another with {option}")]);
     }
 }
 
@@ -210,7 +210,7 @@ fn an_unusable_directory_error_names_the_option_to_change() {
 #[test]
 fn the_directory_and_not_the_options_determines_the_members() {
     let mut nodes = Nodes::production(3);
-    until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("color", "blue")).is_ok());
+    wait_for("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("color", "blue")).is_ok());
     nodes.kill_all();
     let (port, dir) = (nodes.ports.at(0), nodes.data_of(0));
     let (id, address) = (port.to_string(), address_of(port));

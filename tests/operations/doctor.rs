@@ -22,29 +22,29 @@ const MACHINE_FINDINGS: [&str; 3] = ["disk_low", "slow_syncs", "lag"];
 
 /// Runs `synod doctor` through `node`. Returns the names of the findings, and the whole report.
 #[track_caller]
-fn examine(nodes: &Nodes, node: usize) -> (Vec<String>, Json) {
+fn run_doctor(nodes: &Nodes, node: usize) -> (Vec<String>, Json) {
     let ran =
         Shell::bare().with(["doctor", "--output", "json", "--connect", &address_of(nodes.ports.at(node))]).run("");
-    let said: Json = serde_json::from_str(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {ran:?}"));
-    let findings = said["findings"].as_array().unwrap();
+    let report: Json = serde_json::from_str(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {ran:?}"));
+    let findings = report["findings"].as_array().unwrap();
     // The most severe finding comes first, and determines the exit code.
     let code = match findings.first().map(|finding| finding["severity"].as_str().unwrap()) {
         None => 0,
         Some("warning") => 1,
         Some(_) => 2,
     };
-    assert_eq!((ran.code, &said["exit_code"]), (Some(code), &json!(code)), "{said}");
+    assert_eq!((ran.code, &report["exit_code"]), (Some(code), &json!(code)), "{report}");
     let names = findings.iter().map(|finding| finding["name"].as_str().unwrap().to_owned());
-    (names.filter(|name| !MACHINE_FINDINGS.contains(&&**name)).collect(), said)
+    (names.filter(|name| !MACHINE_FINDINGS.contains(&&**name)).collect(), report)
 }
 
 #[test]
 fn doctor_reports_unreachable_nodes_and_a_missing_leader() {
     let mut nodes = Nodes::production(3);
     wait_until_settled(&nodes.ports.all());
-    let (found, said) = examine(&nodes, 0);
-    assert!(found.is_empty(), "{said}");
-    assert_eq!(said["nodes"].as_array().unwrap().len(), 3, "{said}");
+    let (found, report) = run_doctor(&nodes, 0);
+    assert!(found.is_empty(), "{report}");
+    assert_eq!(report["nodes"].as_array().unwrap().len(), 3, "{report}");
     // The histogram bucket that the doctor's rules read exists.
     let metrics = get(nodes.ports.at(0), "/metrics", &[]).body;
     let rules = fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("client/admin/doctor/rules.rs")).unwrap();
@@ -52,25 +52,25 @@ fn doctor_reports_unreachable_nodes_and_a_missing_leader() {
     assert!(metrics.contains(&format!("fsync_duration_seconds_bucket{{le=\"{slow}\"}} ")), "{metrics}");
 
     nodes.kill(1);
-    let (found, said) = examine(&nodes, 0);
-    assert!(found.contains(&"unreachable".to_owned()), "{said}");
+    let (found, report) = run_doctor(&nodes, 0);
+    assert!(found.contains(&"unreachable".to_owned()), "{report}");
     nodes.kill(2);
     until("the last node to know no leader", || nodes.status(0).log.filter(|log| log.leader.is_none()));
-    let (found, said) = examine(&nodes, 0);
-    assert_eq!(found, ["no_leader", "unreachable", "unreachable"], "{said}");
+    let (found, report) = run_doctor(&nodes, 0);
+    assert_eq!(found, ["no_leader", "unreachable", "unreachable"], "{report}");
     let address = address_of(nodes.ports.at(0));
     let ran = Shell::bare().with(["doctor", "--connect", &address]).run("");
-    let lines = ran.ended_with(2);
+    let lines = ran.assert_exit(2);
     assert!(lines[0].starts_with("error: no node has a leader"), "{lines:?}");
     assert!(lines.last().unwrap().starts_with("1 of 3 members reachable: "), "{lines:?}");
     nodes.kill(0);
     let ran = Shell::bare().with(["doctor", "--connect", &address]).run("");
-    ran.ended_with(3);
-    ran.complains(&["refused the connection"]);
+    ran.assert_exit(3);
+    ran.assert_stderr(&["refused the connection"]);
 }
 
 /// All files of an archive, with their names.
-fn unpacked(file: &Path) -> Vec<(String, String)> {
+fn unpack(file: &Path) -> Vec<(String, String)> {
     let mut archive = tar::Archive::new(GzDecoder::new(File::open(file).unwrap()));
     let entries = archive.entries().unwrap().map(|entry| {
         let mut entry = entry.unwrap();
@@ -119,21 +119,21 @@ impl Drop for RecordedNode {
 }
 
 #[test]
-fn a_node_of_the_first_release_is_older_and_not_corrupt() {
+fn doctor_reports_a_first_release_node_as_old_and_not_as_corrupt() {
     let (node, dir) = (RecordedNode::start(), TempDir::new().unwrap());
     let synod = |args: &[&str]| Shell::bare().with(args).with(["--connect", &node.address()]).run("");
 
     let ran = synod(&["doctor", "--output", "json"]);
-    let said: Json = serde_json::from_str(ran.ended_with(1)[0]).unwrap();
-    let findings = said["findings"].as_array().unwrap();
-    assert_eq!(findings.iter().map(|finding| &finding["name"]).collect::<Vec<_>>(), ["older_release"], "{said}");
+    let report: Json = serde_json::from_str(ran.assert_exit(1)[0]).unwrap();
+    let findings = report["findings"].as_array().unwrap();
+    assert_eq!(findings.iter().map(|finding| &finding["name"]).collect::<Vec<_>>(), ["older_release"], "{report}");
 
     let ran = synod(&["status"]);
-    assert_eq!(ran.good().last(), Some(&"1 of 1 nodes are up; 0 more may fail."));
+    assert_eq!(ran.success().last(), Some(&"1 of 1 nodes are up; 0 more may fail."));
 
     let file = dir.path().join("report.tar.gz");
-    synod(&["report", file.to_str().unwrap()]).good();
-    let parts = unpacked(&file);
+    synod(&["report", file.to_str().unwrap()]).success();
+    let parts = unpack(&file);
     let part = |name: &str| &parts.iter().find(|part| part.0.ends_with(name)).unwrap().1;
     assert!(part("findings.txt").starts_with("warning: node 7001 runs version 0.1.0, which is older"), "{parts:?}");
     assert!(!part("status-7001.json").contains("whole"), "{parts:?}");
@@ -153,23 +153,23 @@ fn a_support_bundle_contains_no_user_data() {
     nodes.propose(0, "ZebraDecision", "default");
     nodes.propose(1, "ZebraDecision", "ZebraInstance");
     let [trace, log, file] = ["trace.jsonl", "node.log", "report.tar.gz"].map(|name| dir.path().join(name));
-    Shell::connect(nodes.ports.at(0)).commands([format!("trace save {}", trace.display())]).good();
+    Shell::connect(nodes.ports.at(0)).commands([format!("trace save {}", trace.display())]).success();
     assert!(fs::read_to_string(&trace).unwrap().contains(MARK));
-    let said = json!({ "at": "x", "level": "ERROR", "target": "synod::protocol::paxos", "message": "decided as ZebraDecision" });
-    fs::write(&log, format!("{}{said}\n", nodes.logged(0))).unwrap();
+    let entry = json!({ "at": "x", "level": "ERROR", "target": "synod::protocol::paxos", "message": "decided as ZebraDecision" });
+    fs::write(&log, format!("{}{entry}\n", nodes.read_log(0))).unwrap();
 
     let report = |more: &[&str]| {
         let shell = Shell::bare().env("SYNOD_SECRET", "ZebraSecret").with(["report", "--user", "ZebraUser"]);
         shell.with(["--connect", &address]).with(more).with([&file]).run("")
     };
     let ran = report(&["--trace", trace.to_str().unwrap(), "--log", log.to_str().unwrap()]);
-    let told = ran.good();
-    let parts = unpacked(&file);
-    assert_eq!(told.len(), parts.len() + 1, "{told:?}");
+    let rows = ran.success();
+    let parts = unpack(&file);
+    assert_eq!(rows.len(), parts.len() + 1, "{rows:?}");
     for (name, text) in &parts {
         assert!(!name.contains(MARK) && !text.contains(MARK), "{name}: {text}");
         let name = name.strip_prefix("synod-report/").unwrap();
-        assert!(told.iter().any(|line| line.contains(&format!("{name}, {} bytes", text.len()))), "{name}: {told:?}");
+        assert!(rows.iter().any(|line| line.contains(&format!("{name}, {} bytes", text.len()))), "{name}: {rows:?}");
     }
     let of = |name: &str| &parts.iter().find(|part| part.0.ends_with(name)).unwrap_or_else(|| panic!("no {name}")).1;
     assert!(of("trace-1.jsonl").contains("\"Accept\"") && of("log-1.jsonl").contains("listens on"));
@@ -183,7 +183,7 @@ fn a_support_bundle_contains_no_user_data() {
     // Unreadable input leaves the existing bundle unchanged.
     let before = fs::read(&file).unwrap();
     let ran = report(&["--trace", log.to_str().unwrap()]);
-    ran.ended_with(2);
-    ran.complains(&["node.log", "no support bundle was written"]);
+    ran.assert_exit(2);
+    ran.assert_stderr(&["node.log", "no support bundle was written"]);
     assert_eq!(fs::read(&file).unwrap(), before);
 }

@@ -21,13 +21,13 @@ fn synod(nodes: &Nodes, arguments: &[&str]) -> Command {
 
 #[track_caller]
 fn import(nodes: &Nodes, options: &[&str], input: &str) -> Ran {
-    Ran::of(synod(nodes, &["import", "-"]).args(options), input)
+    Ran::run(synod(nodes, &["import", "-"]).args(options), input)
 }
 
 #[track_caller]
 fn export(nodes: &Nodes) -> String {
-    let ran = Ran::of(&mut synod(nodes, &["export"]), "");
-    ran.ended_with(0);
+    let ran = Ran::run(&mut synod(nodes, &["export"]), "");
+    ran.assert_exit(0);
     ran.stdout
 }
 
@@ -47,7 +47,7 @@ fn the_format_is_reported_and_ambiguous_input_changes_nothing() {
     ] {
         let _: Wrote = nodes.call(0, "kv.put", &("a", "red"));
         let ran = import(&nodes, &[options, &["--replace"]].concat(), input);
-        assert_eq!(ran.good()[0], format!("Format: {format} export."));
+        assert_eq!(ran.success()[0], format!("Format: {format} export."));
         assert_eq!(export(&nodes), blue);
     }
     for (input, cause) in [
@@ -59,13 +59,13 @@ fn the_format_is_reported_and_ambiguous_input_changes_nothing() {
         ("{\"key\":\"a\",\"value\":\"red\"}\n{\"key\":\"b\",\"value\":1", "truncated"),
     ] {
         let ran = import(&nodes, &["--replace"], input);
-        ran.ended_with(2);
-        ran.complains(&[cause, "nothing was imported"]);
+        ran.assert_exit(2);
+        ran.assert_stderr(&[cause, "nothing was imported"]);
         assert_eq!(export(&nodes), blue);
     }
     let ran = import(&nodes, &["--format", "synod"], "");
-    ran.ended_with(0);
-    ran.complains(&["nothing to import"]);
+    ran.assert_exit(0);
+    ran.assert_stderr(&["nothing to import"]);
 }
 
 #[test]
@@ -79,14 +79,14 @@ fn lines_with_line_feeds_survive_a_round_trip() {
     let exported = export(&from);
     assert_eq!(exported, lines([json!({"file": "f", "lines": appended})]));
     for _ in 0..2 {
-        import(&to, &[], &exported).good();
+        import(&to, &[], &exported).success();
         assert_eq!(to.call::<Vec<String>>(0, "files.lines", &("f",)), appended);
     }
     // The export of an earlier version has the same text in more lines.
     let split = lines([json!({"file": "f", "lines": appended.join("\n").split('\n').collect::<Vec<_>>()})]);
-    import(&to, &[], &split).good();
+    import(&to, &[], &split).success();
     assert_eq!(export(&to), exported);
-    import(&to, &["--replace"], &split).good();
+    import(&to, &["--replace"], &split).success();
     assert_eq!(export(&to), split);
 }
 
@@ -99,7 +99,7 @@ fn every_limit_and_conflict_is_found_before_the_first_write() {
         json!({"queue": "old", "value": 1}),
         json!({"post": "old"}),
     ]);
-    import(&nodes, &[], &existing).good();
+    import(&nodes, &[], &existing).success();
     let _: Wrote = nodes.call(0, "kv.set_limits", &(json!({"keys": 3, "bytes": 200, "value_bytes": 120}),));
     let repeated = |count: u64, record: &dyn Fn(u64) -> Json| lines((0..count).map(record));
     let key = |number: u64, bytes: usize| json!({"key": format!("k{number}"), "value": "x".repeat(bytes)});
@@ -123,8 +123,8 @@ fn every_limit_and_conflict_is_found_before_the_first_write() {
         (repeated(65, &|_| json!({"queue": "q", "value": mebibyte})), "bytes of queue items"),
     ] {
         let ran = import(&nodes, &[], &(lines([json!({"key": "first", "value": 1})]) + &input));
-        ran.ended_with(1);
-        ran.complains(&[message, "nothing was imported"]);
+        ran.assert_exit(1);
+        ran.assert_stderr(&[message, "nothing was imported"]);
         assert_eq!(export(&nodes), existing, "{message}");
     }
 }
@@ -138,12 +138,12 @@ fn an_import_at_the_limit_is_accepted_and_the_suggested_fix_works() {
     let _: Wrote = nodes.call(0, "kv.set_limits", &(json!({"keys": 2, "bytes": 136}),));
     // In the order of the names, the second input would exceed the limit halfway.
     for input in [keys(0, 100), keys(100, 0), keys(100, 0)] {
-        import(&nodes, &["--replace"], &input).good();
+        import(&nodes, &["--replace"], &input).success();
         assert_eq!(export(&nodes), input);
     }
-    import(&nodes, &["--replace"], &keys(100, 1)).complains(&["'synod limits bytes 137'"]);
-    Ran::of(&mut synod(&nodes, &["limits", "bytes", "137"]), "").ended_with(0);
-    import(&nodes, &["--replace"], &keys(100, 1)).good();
+    import(&nodes, &["--replace"], &keys(100, 1)).assert_stderr(&["'synod limits bytes 137'"]);
+    Ran::run(&mut synod(&nodes, &["limits", "bytes", "137"]), "").assert_exit(0);
+    import(&nodes, &["--replace"], &keys(100, 1)).success();
 }
 
 #[test]
@@ -166,9 +166,9 @@ fn a_huge_input_is_refused_under_a_memory_cap() {
     ] {
         let mut command = Command::new("sh");
         command.args(["-c", &format!("ulimit -v 1000000; {script}"), SYNOD]).current_dir(&dir).env("HOME", dir.path());
-        let ran = Ran::of(&mut command, "");
-        ran.ended_with(2);
-        ran.complains(&[limit]);
+        let ran = Ran::run(&mut command, "");
+        ran.assert_exit(2);
+        ran.assert_stderr(&[limit]);
     }
 }
 
@@ -183,6 +183,6 @@ fn an_interrupted_import_writes_nothing_and_ends_by_the_signal() {
     // Ctrl-C ends the producer too.
     process.signal("INT");
     drop(stdin);
-    assert_eq!(process.ended().signal(), Some(2));
+    assert_eq!(process.wait_exit().signal(), Some(2));
     assert!(!nodes.call::<Got>(0, "kv.get", &("k0",)).found);
 }

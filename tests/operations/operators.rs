@@ -16,7 +16,7 @@ use tempfile::TempDir;
 
 use crate::support::nodes::{Nodes, SYNOD, address_of};
 use crate::support::process::{Process, Ran, Running};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// A directory in which `sh` runs scripts, with `synod` on the path.
 struct Workdir {
@@ -30,7 +30,7 @@ impl Workdir {
         Self { dir: TempDir::new().unwrap(), connect: String::new() }
     }
 
-    fn of(nodes: &Nodes) -> Self {
+    fn connect(nodes: &Nodes) -> Self {
         Self { connect: nodes.ports.all().into_iter().map(address_of).collect::<Vec<_>>().join(","), ..Self::new() }
     }
 
@@ -48,25 +48,25 @@ impl Workdir {
 
     #[track_caller]
     fn wait_for(&self, name: &str, text: &str) {
-        until_so(&format!("{text:?} in {name}"), || self.read(name).contains(text));
+        wait_for(&format!("{text:?} in {name}"), || self.read(name).contains(text));
     }
 
     /// Starts a script. Its stdin stays open until the result is dropped.
     fn start(&self, script: &str) -> Running {
         let mut command = self.command(script);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        Running::gather(Process(command.spawn().unwrap()))
+        Running::capture(Process(command.spawn().unwrap()))
     }
 
     #[track_caller]
     fn run(&self, script: &str) -> Ran {
-        Ran::of(&mut self.command(script), "")
+        Ran::run(&mut self.command(script), "")
     }
 
     /// The last line of a script that must succeed.
     #[track_caller]
     fn last_line(&self, script: &str) -> String {
-        self.run(script).ended_with(0).pop().unwrap_or_default().to_owned()
+        self.run(script).assert_exit(0).pop().unwrap_or_default().to_owned()
     }
 
     #[track_caller]
@@ -77,8 +77,8 @@ impl Workdir {
     #[track_caller]
     fn fails(&self, script: &str, code: i32, message: &str) {
         let ran = self.run(script);
-        ran.ended_with(code);
-        ran.complains(&[message]);
+        ran.assert_exit(code);
+        ran.assert_stderr(&[message]);
     }
 
     fn command(&self, script: &str) -> Command {

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
 
-use crate::support::PATIENCE;
+use crate::support::MAX_WAIT;
 use crate::support::http::get;
 use crate::support::nodes::{Nodes, SYNOD, address_of};
 use crate::support::ports::Ports;
@@ -43,38 +43,38 @@ fn the_dashboard_and_the_alerts_use_existing_metrics() {
 fn each_subcommand_has_a_manual_page() {
     let dir = TempDir::new().unwrap();
     let pages = dir.path().join("man1");
-    let man = |more: &[&str]| Ran::of(Command::new(SYNOD).arg("man").args(more), "");
-    assert_eq!(man(&["--dir", pages.to_str().unwrap()]).good(), [""; 0]);
+    let man = |more: &[&str]| Ran::run(Command::new(SYNOD).arg("man").args(more), "");
+    assert_eq!(man(&["--dir", pages.to_str().unwrap()]).success(), [""; 0]);
     let found: BTreeSet<String> =
         fs::read_dir(&pages).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
     for page in ["synod.1", "synod-serve.1", "synod-credentials-add.1", "synod-bench-failover.1"] {
         assert!(found.contains(page), "no {page} in {found:?}");
     }
-    assert_eq!(man(&[]).good().join("\n") + "\n", fs::read_to_string(pages.join("synod.1")).unwrap());
+    assert_eq!(man(&[]).success().join("\n") + "\n", fs::read_to_string(pages.join("synod.1")).unwrap());
     let serve = fs::read_to_string(pages.join("synod-serve.1")).unwrap();
     assert!(serve.contains("cluster\\-secret") && !serve.contains("until\\-stdin\\-closes"), "{serve}");
 
     let file = dir.path().join("file");
     fs::write(&file, "").unwrap();
     let ran = man(&["--dir", file.to_str().unwrap()]);
-    ran.ended_with(1);
-    ran.complains(&["cannot write man pages to", file.to_str().unwrap()]);
+    ran.assert_exit(1);
+    ran.assert_stderr(&["cannot write man pages to", file.to_str().unwrap()]);
 }
 
 #[test]
 fn shells_get_completions() {
     for (shell, begins) in [("bash", "_synod() {"), ("zsh", "#compdef synod"), ("fish", "#")] {
-        let ran = Ran::of(Command::new(SYNOD).args(["completions", shell]), "");
-        let text = ran.good().join("\n");
+        let ran = Ran::run(Command::new(SYNOD).args(["completions", shell]), "");
+        let text = ran.success().join("\n");
         assert!(text.starts_with(begins) && text.contains("base-port") && text.contains("failover"), "{shell}: {text}");
     }
-    Ran::of(Command::new(SYNOD).args(["completions", "sh"]), "").ended_with(2);
+    Ran::run(Command::new(SYNOD).args(["completions", "sh"]), "").assert_exit(2);
 }
 
 /// Starts and stops a node with `NOTIFY_SOCKET` set to `name`, and checks the notifications that `manager` receives.
 #[track_caller]
 fn assert_notifications(manager: &UnixDatagram, name: &str) {
-    manager.set_read_timeout(Some(PATIENCE)).unwrap();
+    manager.set_read_timeout(Some(MAX_WAIT)).unwrap();
     let receive = || {
         let mut message = [0; 64];
         let length = manager.recv(&mut message).unwrap();
@@ -91,7 +91,7 @@ fn assert_notifications(manager: &UnixDatagram, name: &str) {
     assert_eq!(get(ports.first(), "/livez", &[]).status, 200);
     node.signal("TERM");
     assert_eq!(receive(), "STOPPING=1");
-    assert!(node.ended().success());
+    assert!(node.wait_exit().success());
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Paxos instances on production nodes. This file has their listing, by calls and from the shell.
+//! Paxos instances on production nodes. This file tests listing them, over RPC and from the shell.
 
 mod links;
 mod reads;
@@ -8,12 +8,12 @@ mod retirement;
 use serde_json::{Value as Json, json};
 use synod::api::{DecisionOptions, ListedDecisions, Proposed};
 
-use crate::support::nodes::{Nodes, once_available};
+use crate::support::nodes::{Nodes, retry_unavailable};
 use crate::support::shell::Shell;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 fn decide(nodes: &Nodes, instance: &str, value: &str) -> Proposed {
-    once_available(|| nodes.client(0).call("propose", &(value, instance))).unwrap()
+    retry_unavailable(|| nodes.client(0).call("propose", &(value, instance))).unwrap()
 }
 
 fn decide_many(nodes: &Nodes, prefix: &str, count: u32) {
@@ -25,11 +25,11 @@ fn decide_many(nodes: &Nodes, prefix: &str, count: u32) {
 
 /// Calls a method that goes through the log, once there is a leader.
 fn write(nodes: &Nodes, method: &str, params: &impl serde::Serialize) {
-    once_available(|| nodes.client(0).call::<_, Json>(method, params)).unwrap();
+    retry_unavailable(|| nodes.client(0).call::<_, Json>(method, params)).unwrap();
 }
 
 fn wait_for_decisions(nodes: &Nodes, node: usize, count: u64) {
-    until_so("the number of decisions", || nodes.status(node).counters["decided"] == count);
+    wait_for("the number of decisions", || nodes.status(node).counters["decided"] == count);
 }
 
 /// The names in a page, and whether more follow.
@@ -43,7 +43,7 @@ fn page(nodes: &Nodes, node: usize, prefix: &str, after: Option<&str>, limit: Op
 fn decisions_are_listed_by_prefix_and_page() {
     let nodes = Nodes::production(3);
     let proposed = ["b/2", "c", "b/", "a", "b/1"].map(|instance| decide(&nodes, instance, "x"));
-    until_so("all decisions on another node", || page(&nodes, 1, "", None, None).0 == "a b/ b/1 b/2 c");
+    wait_for("all decisions on another node", || page(&nodes, 1, "", None, None).0 == "a b/ b/1 b/2 c");
     for (prefix, after, limit, names, more) in [
         ("b/", None, None, "b/ b/1 b/2", false),
         ("b/", None, Some(2), "b/ b/1", true),
@@ -60,7 +60,7 @@ fn decisions_are_listed_by_prefix_and_page() {
     assert_eq!((&entries[0].value, entries[0].ballot), (&proposed[1].value, proposed[1].ballot));
 
     let ran = Shell::connect(nodes.ports.at(0)).commands(["decisions b/ limit 2", "decisions d"]);
-    let lines = ran.good();
+    let lines = ran.success();
     assert!(lines.contains(&"There are more; continue with: after b/1"), "{lines:?}");
     assert!(lines.last().unwrap().ends_with("has learned no matching decisions."), "{lines:?}");
     assert!(!ran.stdout.contains("b/2"), "{lines:?}");
@@ -75,7 +75,7 @@ fn pages_are_bounded_in_bytes_and_the_shell_joins_them() {
     }
     assert_eq!(page(&nodes, 0, "", None, None), ("a b".to_owned(), true));
     let ran = Shell::connect(nodes.ports.at(0)).with(["--output", "json"]).commands(["decisions"]);
-    let printed: Json = serde_json::from_str(ran.good()[0]).unwrap();
+    let printed: Json = serde_json::from_str(ran.success()[0]).unwrap();
     let names: Vec<&Json> = printed["entries"].as_array().unwrap().iter().map(|row| &row["instance"]).collect();
     assert_eq!((json!(names), &printed["more"]), (json!(["a", "b", "c"]), &json!(false)));
 }

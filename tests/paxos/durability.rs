@@ -12,7 +12,7 @@ use synod::xmlrpc::Value;
 
 use crate::support::files::decided_file;
 use crate::support::nodes::Nodes;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 const CLIENTS: usize = 5;
 
@@ -28,7 +28,7 @@ fn sigkill_of_all_under_load_loses_no_acknowledged_value() {
         nodes.start_stopped_nodes();
     }
     for (instance, value) in &answered {
-        nodes.all_learn(instance, value);
+        nodes.wait_learned(instance, value);
     }
     let (last, value) = answered.last_key_value().unwrap();
     nodes.wait_for_decided_files(last, value);
@@ -44,11 +44,11 @@ fn load_until_killed(nodes: &mut Nodes, round: usize, enough: usize) -> BTreeMap
             move || {
                 let mut answered = Vec::new();
                 for step in 0.. {
-                    // All clients contend for every third instance; the others are private.
+                    // All clients contend for a third of the instances; each other instance has one proposer.
                     let whose = if step % 3 == 0 { "all".to_owned() } else { number.to_string() };
                     let instance = format!("r{round}-{whose}-{step}");
                     let value = format!("{instance} by {number}");
-                    // Each client goes from node to node.
+                    // Each client rotates over the nodes.
                     let client = &clients[(number + step) % clients.len()];
                     match client.call::<_, Proposed>("propose", &(&*value, &*instance)) {
                         Ok(proposed) => answered.push((instance, shown(&proposed.value))),
@@ -60,7 +60,7 @@ fn load_until_killed(nodes: &mut Nodes, round: usize, enough: usize) -> BTreeMap
             }
         };
         let threads: Vec<_> = (0..CLIENTS).map(|number| scope.spawn(run(number))).collect();
-        until_so("enough answers", || count.load(Ordering::Relaxed) >= enough);
+        wait_for("enough answers", || count.load(Ordering::Relaxed) >= enough);
         nodes.kill_all();
         let mut answered = BTreeMap::new();
         for (instance, value) in threads.into_iter().flat_map(|thread| thread.join().unwrap()) {
@@ -129,7 +129,7 @@ fn watch_until_killed(nodes: &mut Nodes, round: usize) -> BTreeMap<(usize, Insta
             }
         };
         let watchers: Vec<_> = nodes.all().map(|node| scope.spawn(watch(node))).collect();
-        until_so("looks at all nodes", || looks.load(Ordering::Relaxed) >= 20 + round * 40);
+        wait_for("looks at all nodes", || looks.load(Ordering::Relaxed) >= 20 + round * 40);
         over.store(true, Ordering::Relaxed);
         nodes.kill_all();
         let mut seen = BTreeMap::new();
@@ -164,7 +164,7 @@ fn a_proposer_that_was_killed_never_uses_its_ballot_again() {
     let proposed = nodes.propose(0, "found", "default");
     assert!(before.iter().all(|&old| old < proposed.ballot), "{} after {before:?}", proposed.ballot);
     assert_eq!(shown(&proposed.value), "found");
-    nodes.all_learn("default", "found");
+    nodes.wait_learned("default", "found");
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn the_next_proposer_adopts_a_killed_proposers_accepted_value() {
     nodes.kill(1);
     assert_eq!(shown(&nodes.propose(4, "new", "default").value), "seen by one");
     nodes.start_stopped_nodes();
-    nodes.all_learn("default", "seen by one");
+    nodes.wait_learned("default", "seen by one");
 }
 
 #[test]
@@ -197,7 +197,7 @@ fn tampered_decided_files_are_rebuilt() {
     std::fs::write(decided.join("a%2Fb.txt"), "nonsense\n").unwrap();
     std::fs::write(decided.join("never.txt"), "2026-01-01 00:00:00 - Set value to: never\n").unwrap();
     nodes.start_stopped_nodes();
-    until_so("the rebuild of the files", || nodes.status(1).counters["files_pending"] == 0);
+    wait_for("the rebuild of the files", || nodes.status(1).counters["files_pending"] == 0);
     nodes.wait_for_decided_files("default", "5");
     nodes.wait_for_decided_files("a%2Fb", "x");
     assert!(!decided.join("never.txt").exists());
@@ -207,7 +207,7 @@ fn tampered_decided_files_are_rebuilt() {
 }
 
 #[test]
-fn under_load_each_response_finds_its_decided_file() {
+fn under_load_the_decided_file_exists_before_the_response() {
     let nodes = Nodes::production(3);
     thread::scope(|scope| {
         for client in 0..CLIENTS {

@@ -25,7 +25,7 @@ fn any_two_nodes_may_be_killed_and_learn_later_what_was_decided() {
             let again = nodes.propose(up[second % 3], "another", &instance);
             assert_eq!(again.value, proposed.value);
             nodes.start_stopped_nodes();
-            nodes.all_learn(&instance, &instance);
+            nodes.wait_learned(&instance, &instance);
         }
     }
 }
@@ -71,13 +71,13 @@ fn proposals_are_unavailable_with_three_of_five_down_and_then_recover() {
     // A node that has learned a decision returns it without a quorum.
     assert_eq!(shown(&nodes.propose(3, "other", "default").value), "before");
     let ran = Shell::connect(nodes.ports.at(0)).commands([format!("set value other on {}", nodes.ports.at(1))]);
-    ran.ended_with(3);
-    ran.complains(&[&format!("node {} is down", nodes.ports.at(1))]);
+    ran.assert_exit(3);
+    ran.assert_stderr(&[&format!("node {} is down", nodes.ports.at(1))]);
     // With a majority back, proposals succeed, and the failed proposal has left no value.
     nodes.start(4);
     assert_eq!(shown(&nodes.propose(0, "won", "fresh").value), "won");
     nodes.start_stopped_nodes();
-    nodes.all_learn("fresh", "won");
+    nodes.wait_learned("fresh", "won");
 }
 
 #[test]
@@ -93,7 +93,7 @@ fn a_value_that_was_sent_out_to_a_minority_has_an_unknown_outcome() {
     nodes.kill(0);
     assert_eq!(shown(&nodes.propose(1, "mine", "default").value), "mine");
     nodes.start(0);
-    nodes.all_learn("default", "mine");
+    nodes.wait_learned("default", "mine");
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn a_paused_minority_blocks_no_proposal() {
     nodes.process(2).signal("CONT");
     nodes.process(4).signal("CONT");
     for number in 0..20 {
-        nodes.all_learn(&format!("i{number}"), &number.to_string());
+        nodes.wait_learned(&format!("i{number}"), &number.to_string());
     }
 }
 

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use synod::protocol::faults::RESTARTED;
 
 use crate::support::nodes::{Nodes, fault};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// The envelope that a message between nodes carries.
 #[derive(Serialize)]
@@ -72,7 +72,7 @@ fn accepts_of_a_node_that_missed_the_restart_change_nothing() {
     let fault = fault(call.join().unwrap());
     assert_eq!(fault.code, RESTARTED.code, "{fault}");
     // Nodes also adopt each other's restarts, so the final generation is not known in advance.
-    until_so("all to follow", || {
+    wait_for("all to follow", || {
         let now = nodes.status(1).generation;
         nodes.all().all(|node| nodes.status(node).generation == now)
     });
@@ -108,13 +108,13 @@ fn assert_old_messages_had_no_effect(nodes: &Nodes) {
     for node in nodes.all() {
         let instance = format!("fence {node}");
         nodes.propose(node, "new", &instance);
-        nodes.all_learn(&instance, "new");
+        nodes.wait_learned(&instance, "new");
     }
     for node in nodes.all() {
         assert_eq!(nodes.row(node, "default"), None, "node {node}");
         assert!(!nodes.decided(node, "default").decided, "node {node}");
     }
-    // So a new value is free to win.
+    // No old vote remains, so a new value can be chosen.
     nodes.propose(2, "fresh", "default");
-    nodes.all_learn("default", "fresh");
+    nodes.wait_learned("default", "fresh");
 }

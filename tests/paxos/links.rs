@@ -10,7 +10,7 @@ use synod::xmlrpc::Value;
 
 use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::{Sandbox, Shell};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 const SHORT: ProposeOptions = ProposeOptions { deadline_ms: Some(700), impatient: None, ballot_ms: None, i8: None };
 
@@ -37,14 +37,14 @@ fn a_cut_drops_requests_and_responses_in_one_direction() {
     assert_eq!(healed, Value::Struct([("healed".to_owned(), Value::Int(1))].into()));
     let proposed: Proposed = nodes.client(2).call("propose", &(7, "healed")).unwrap();
     assert_eq!(proposed.outcome, Whose::Yours);
-    // Messages from the other nodes still reach the mute node.
-    until_so("the mute node to hear the decision", || {
+    // The node whose outgoing links are cut still receives messages.
+    wait_for("the mute node to hear the decision", || {
         nodes.client(0).call::<_, Decided>("decided", &("healed",)).unwrap().decided
     });
 }
 
 #[test]
-fn late_messages_arrive_and_lost_ones_do_not() {
+fn delayed_links_deliver_messages_and_lossy_links_drop_them() {
     let nodes = Nodes::lab(3);
     let port = |node| i32::from(nodes.ports.at(node));
     for (from, to) in [(0, 1), (0, 2), (1, 0), (2, 0)] {
@@ -91,33 +91,33 @@ fn invalid_link_faults_are_refused_and_change_nothing() {
     assert_eq!(nodes.client(0).call::<_, Vec<LinkRow>>("lab.link.list", &()).unwrap(), []);
     // A link fault expires after its TTL.
     let _: Value = nodes.client(0).call("lab.link.cut", &(other, 1)).unwrap();
-    until_so("the cut to end", || nodes.client(0).call::<_, Vec<LinkRow>>("lab.link.list", &()).unwrap().is_empty());
+    wait_for("the cut to end", || nodes.client(0).call::<_, Vec<LinkRow>>("lab.link.list", &()).unwrap().is_empty());
 }
 
 /// A partition also affects log and election: the majority elects a leader and writes, and the minority cannot.
 #[test]
-fn a_partition_from_the_shell_and_back() {
+fn the_shell_partitions_and_heals_the_cluster() {
     let sandbox = Sandbox::new();
     let [p0, p1, p2, p3, p4] = [0, 1, 2, 3, 4].map(|node| sandbox.port(node));
     let mut session = sandbox.shell().session();
-    session.tell("put color red", "Key 'color'");
+    session.send("put color red", "Key 'color'");
     let majority = format!("Isolated group: {p2}, {p3}, {p4} (a majority).");
-    let lines = session.tell(&format!("partition {p0},{p1} | {p2},{p3},{p4}"), &majority);
+    let lines = session.send(&format!("partition {p0},{p1} | {p2},{p3},{p4}"), &majority);
     assert_eq!(lines, [format!("Isolated group: {p0}, {p1}."), majority]);
-    let lines = session.tell("faults", &format!("{p0} and {p1} ↔ {p2}, {p3} and {p4}: cut; heals in "));
+    let lines = session.send("faults", &format!("{p0} and {p1} ↔ {p2}, {p3} and {p4}: cut; heals in "));
     assert_eq!(lines.len(), 1, "{lines:?}");
-    session.tell("put color blue", "Key 'color'");
-    assert_eq!(session.tell("heal", "Healed "), ["Healed 12 links."]);
+    session.send("put color blue", "Key 'color'");
+    assert_eq!(session.send("heal", "Healed "), ["Healed 12 links."]);
     let all_well = "No faults: all links work, no messages are held, and all nodes are up.";
-    session.tell("faults", all_well);
-    session.tell("get color", "blue");
-    session.tell(&format!("hold accept {p1} -> all"), &format!("{p1} → {p0}, {p1} → {p2}"));
-    session.tell("release", "All holds are released");
-    session.tell(&format!("pause {p2}"), &format!("Node {p2} is paused"));
-    session.tell("faults", &format!("{p2} is paused"));
-    session.tell(&format!("resume {p2}"), &format!("Node {p2} has resumed"));
-    session.tell("faults", all_well);
-    session.leave();
+    session.send("faults", all_well);
+    session.send("get color", "blue");
+    session.send(&format!("hold accept {p1} -> all"), &format!("{p1} → {p0}, {p1} → {p2}"));
+    session.send("release", "All holds are released");
+    session.send(&format!("pause {p2}"), &format!("Node {p2} is paused"));
+    session.send("faults", &format!("{p2} is paused"));
+    session.send(&format!("resume {p2}"), &format!("Node {p2} has resumed"));
+    session.send("faults", all_well);
+    session.close();
 }
 
 #[test]
@@ -128,39 +128,39 @@ fn pause_returns_once_the_node_has_stopped() {
 
     let sandbox = Sandbox::new();
     let (port, mut session) = (sandbox.port(0), sandbox.shell().session());
-    session.tell("put color red", "Key 'color'");
-    let client = Client::new(&format!("127.0.0.1:{port}"), crate::support::PATIENCE);
+    session.send("put color red", "Key 'color'");
+    let client = Client::new(&format!("127.0.0.1:{port}"), crate::support::MAX_WAIT);
     for _ in 0..50 {
         let Version { process, .. } = client.call("synod.version", &()).unwrap();
-        session.tell(&format!("pause {port}"), &format!("Node {port} is paused"));
+        session.send(&format!("pause {port}"), &format!("Node {port} is paused"));
         let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
         assert!(status.contains("T (stopped)"), "{status}");
-        session.tell(&format!("resume {port}"), &format!("Node {port} has resumed"));
+        session.send(&format!("resume {port}"), &format!("Node {port} has resumed"));
     }
-    session.leave();
+    session.close();
 }
 
-/// One message at a time, in the order in which they were held.
+/// Held messages are delivered one at a time, in the order in which they were held.
 #[test]
 fn held_messages_are_delivered_step_by_step() {
     let nodes = Nodes::lab(3);
     let [p0, p1, p2] = [0, 1, 2].map(|node| nodes.ports.at(node));
     let shell = |command: &str| Shell::connect(p0).commands([command]);
-    shell(&format!("hold accept {p0} -> {p1},{p2}")).good();
-    let proposal = Shell::connect(p0).start(&format!("set value 5 on {p0}"));
-    until_so("both Accepts to be held", || {
+    shell(&format!("hold accept {p0} -> {p1},{p2}")).success();
+    let run = Shell::connect(p0).start(&format!("set value 5 on {p0}"));
+    wait_for("both Accepts to be held", || {
         let rows: Vec<synod::api::GateRow> = nodes.client(0).call("lab.gate.list", &()).unwrap();
         rows.iter().filter(|row| row.held >= 1).count() == 2
     });
     let first = shell("step");
-    let line = first.good()[0].to_owned();
+    let line = first.success()[0].to_owned();
     let at = if line.ends_with(&format!("{p1}.")) { 1 } else { 2 };
     assert_eq!(line, format!("Delivered: accept {p0} → {}.", nodes.ports.at(at)));
-    assert_eq!(proposal.finish().good(), [format!("Node {p0} responded: Value '5' has been updated and committed.")]);
-    shell("release").good();
+    assert_eq!(run.finish().success(), [format!("Node {p0} responded: Value '5' has been updated and committed.")]);
+    shell("release").success();
     let nothing = shell("step");
     assert_eq!(nothing.code, Some(1), "{nothing:?}");
-    shell(&format!("cut {p0} -> {p1}")).good();
+    shell(&format!("cut {p0} -> {p1}")).success();
     let race = shell(&format!("A_wins {p1} {p2} 1 2"));
     assert!(race.stderr.contains("run 'heal' first"), "{race:?}");
     assert_eq!(shell(&format!("cut {p0} -> 1")).code, Some(2));

@@ -4,7 +4,7 @@ use crate::support::files::decided_file;
 use crate::support::nodes::Nodes;
 use crate::support::process::Ran;
 use crate::support::shell::{Sandbox, Session, Shell};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// The expected outcome of a race.
 struct Race {
@@ -38,7 +38,7 @@ fn races_have_the_expected_outcome_with_any_proposers_and_values() {
             run(race, &sandbox, &mut session, ports, values);
         }
     }
-    session.leave();
+    session.close();
 }
 
 /// Runs a race once, and checks how it ends.
@@ -47,15 +47,15 @@ fn run(race: &Race, sandbox: &Sandbox, session: &mut Session, nodes: [usize; 2],
     let ports = nodes.map(|node| sandbox.port(node));
     session.restart();
     let command = format!("{} {} {} {} {}", race.command, ports[0], ports[1], values[0].0, values[1].0);
-    let lines = session.tell(&command, "Checked: ");
+    let lines = session.send(&command, "Checked: ");
 
     let finals: Vec<&String> = lines.iter().filter(|line| line.starts_with("Final response from ")).collect();
-    let said = |who: usize, value: usize| {
+    let text = |who: usize, value: usize| {
         format!("Final response from Node {}: Value '{}' has been updated and committed.", ports[who], values[value].1)
     };
     let order = [race.responds_first, 1 - race.responds_first];
     let won = race.wins;
-    assert_eq!(finals, order.map(|who| said(who, won)).iter().collect::<Vec<_>>(), "{command}\n{}", lines.join("\n"));
+    assert_eq!(finals, order.map(|who| text(who, won)).iter().collect::<Vec<_>>(), "{command}\n{}", lines.join("\n"));
     assert_eq!(
         lines.last().unwrap(),
         &format!("Checked: all 5 nodes have learned '{}', and their decided files agree.", values[won].1)
@@ -66,7 +66,7 @@ fn run(race: &Race, sandbox: &Sandbox, session: &mut Session, nodes: [usize; 2],
     }
 
     // Each node's row has the value in the decided column.
-    let status = session.tell("status", "5 of 5 nodes are up");
+    let status = session.send("status", "5 of 5 nodes are up");
     let decided = format!("'{}' in ", values[won].1);
     let rows = ports_in(&status, &decided);
     assert_eq!(rows, sandbox.ports.all(), "{}", status.join("\n"));
@@ -88,12 +88,12 @@ fn ports_in(status: &[String], decided: &str) -> Vec<u16> {
 
 #[test]
 #[ignore = "slow"]
-fn livelock_shows_as_many_rounds_as_it_is_asked_for_and_their_ballots_climb() {
+fn livelock_runs_the_requested_rounds_with_increasing_ballots() {
     let sandbox = Sandbox::new();
     let [p1, p2] = [sandbox.port(3), sandbox.port(1)];
     let script: String = [1, 2, 20].map(|rounds| format!("livelock {p1} {p2} red blue {rounds}\nrestart\n")).concat();
     let ran = sandbox.shell().run(&script);
-    let lines = ran.good();
+    let lines = ran.success();
     let mut expected = Vec::new();
     for rounds in [1, 2, 20] {
         for round in 1..=rounds {
@@ -116,13 +116,13 @@ fn no_race_leaves_a_gate_behind() {
             nodes.restart_all();
             let command = format!("{} {p1} {p2} 5 hello", race.command);
             let ran = shell().commands([&command]);
-            let lines = ran.good();
+            let lines = ran.success();
             // These files may be on another machine, so the shell does not claim to have read them.
             assert!(lines.last().unwrap().starts_with("Checked: all 5 nodes have learned '"), "{lines:?}");
             assert!(!lines.last().unwrap().contains("files"), "{lines:?}");
             nodes.assert_no_gates();
             let value = ["5", "hello"][race.wins];
-            nodes.all_learn("default", value);
+            nodes.wait_learned("default", value);
             nodes.wait_for_decided_files("default", value);
         }
     }
@@ -133,8 +133,8 @@ fn a_race_that_fails_leaves_no_gate_behind() {
     let mut nodes = Nodes::lab(5);
     let [p1, p2, down] = [0, 1, 3].map(|node| nodes.ports.at(node));
     let refused = |ran: &Ran, code: i32, text: &str| {
-        ran.ended_with(code);
-        ran.complains(&[text]);
+        ran.assert_exit(code);
+        ran.assert_stderr(&[text]);
     };
     // A proposer that is down.
     nodes.kill(3);
@@ -161,8 +161,8 @@ fn a_race_does_not_wait_for_a_paused_node() {
     let sandbox = Sandbox::new();
     let [p1, p2, paused] = [0, 1, 2].map(|node| sandbox.port(node));
     let ran = sandbox.shell().commands([format!("pause {paused}"), format!("A_wins {p1} {p2} 1 2")]);
-    ran.ended_with(1);
-    ran.complains(&[&format!("run 'resume {paused}'")]);
+    ran.assert_exit(1);
+    ran.assert_stderr(&[&format!("run 'resume {paused}'")]);
 }
 
 #[test]
@@ -177,11 +177,11 @@ fn an_interrupted_race_leaves_no_gate_behind() {
     nodes.process(3).signal("CONT");
     let ran = race.finish();
     assert_eq!(ran.code, None, "it ends by SIGINT");
-    ran.complains(&["interrupted", "the gates are open again"]);
+    ran.assert_stderr(&["interrupted", "the gates are open again"]);
     nodes.assert_no_gates();
     // The lab is still usable.
     let ran = Shell::connect(p1).commands([format!("BB_wins {p1} {p2} 1 2")]);
-    ran.good();
+    ran.success();
     nodes.assert_no_gates();
 }
 
@@ -190,10 +190,10 @@ fn a_livelock_continues_until_ctrl_c_and_then_decides() {
     let nodes = Nodes::lab(3);
     let [p1, p2] = [0, 1].map(|node| nodes.ports.at(node));
     let race = Shell::connect(p1).start(&format!("Licelock {p1} {p2} 1 2 --rounds forever --pace 0s"));
-    until_so("more rounds than a number can ask for", || nodes.running_ballot(0, "default").round > 55);
+    wait_for("more rounds than a number can ask for", || nodes.running_ballot(0, "default").round > 55);
     assert!(nodes.all().all(|node| nodes.row(node, "default").unwrap().accepted_ballot.is_none()));
     race.process.signal("INT");
     let ran = race.finish();
-    assert!(ran.good().last().unwrap().starts_with("Checked: all 3 nodes have learned"), "{}", ran.stdout);
+    assert!(ran.success().last().unwrap().starts_with("Checked: all 3 nodes have learned"), "{}", ran.stdout);
     nodes.assert_no_gates();
 }

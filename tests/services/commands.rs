@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 
 use crate::support::process::Ran;
 use crate::support::shell::{Sandbox, Session, Shell};
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// Parses the `--output json` result of each command.
 #[track_caller]
@@ -17,7 +17,7 @@ fn json_of(ran: &Ran) -> Vec<Json> {
 /// The port of the leader, once a majority knows it.
 #[track_caller]
 fn leader(session: &mut Session) -> u16 {
-    let lines = session.tell("leader", "");
+    let lines = session.send("leader", "");
     let (port, rest) = lines[0].split_once(" is the leader in epoch ").unwrap_or_else(|| panic!("{lines:?}"));
     assert!(rest.contains(", according to "), "{lines:?}");
     port.parse().unwrap()
@@ -32,7 +32,7 @@ fn epoch_in(sentence: &str) -> u64 {
 
 #[test]
 #[ignore = "slow"]
-fn the_usual_script_of_a_file_store_runs_unchanged() {
+fn a_typical_file_store_script_runs_unchanged() {
     let sandbox = Sandbox::new();
     let script = "create file.txt\nsleep 0.3\nappend file.txt Lorem ipsum dolor sit amet, consectetur\n\
                   append file.txt  sed do  eiusmod\nread file.txt\ndelete file.txt\nexit\n";
@@ -45,13 +45,13 @@ fn the_usual_script_of_a_file_store_runs_unchanged() {
         "sed do  eiusmod",
         "DELETED FILE 'file.txt'",
     ];
-    assert_eq!(ran.good(), expected);
+    assert_eq!(ran.success(), expected);
     // Errors name the existing or missing file. The files persist for the next shell.
     let ran =
         sandbox.shell().with(["--keep-going"]).run("create f\ncreate f\nread g\nappend g x\ndelete g\nfiles history\n");
-    let lines = ran.ended_with(1);
+    let lines = ran.assert_exit(1);
     assert_eq!(lines[0], "CREATED FILE 'f'");
-    ran.complains(&["FILE 'f' ALREADY EXISTS", "FILE 'g' DOESN'T EXIST"]);
+    ran.assert_stderr(&["FILE 'f' ALREADY EXISTS", "FILE 'g' DOESN'T EXIST"]);
     let commands: Vec<String> = lines[1..].iter().map(|line| line.rsplitn(3, ' ').last().unwrap().to_owned()).collect();
     let append = "append file.txt Lorem ipsum dolor sit amet, consectetur";
     let history = ["create file.txt", append, "append file.txt sed do  eiusmod", "delete file.txt", "create f"];
@@ -62,24 +62,24 @@ fn the_usual_script_of_a_file_store_runs_unchanged() {
 fn the_leader_is_killed_between_two_commands_and_nothing_is_lost() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
-    session.tell("create log", "CREATED FILE 'log'");
+    session.send("create log", "CREATED FILE 'log'");
     for round in 1..=3 {
-        session.tell(&format!("put k{round} {round}"), &format!("Key 'k{round}' is '{round}' (version 1; "));
-        session.tell("board post one more", &format!("Post {round} was posted ("));
+        session.send(&format!("put k{round} {round}"), &format!("Key 'k{round}' is '{round}' (version 1; "));
+        session.send("board post one more", &format!("Post {round} was posted ("));
         let leader = leader(&mut session);
-        session.tell(&format!("crash {leader}"), &format!("Node {leader} was killed."));
+        session.send(&format!("crash {leader}"), &format!("Node {leader} was killed."));
         // The next command is routed to the new leader, and applied once.
-        session.tell(&format!("append log line {round}"), &format!("WROTE 'line {round}' TO FILE 'log'"));
-        session.tell("get k1", "1");
-        session.tell(&format!("start {leader}"), &format!("Node {leader} is up again"));
+        session.send(&format!("append log line {round}"), &format!("WROTE 'line {round}' TO FILE 'log'"));
+        session.send("get k1", "1");
+        session.send(&format!("start {leader}"), &format!("Node {leader} is up again"));
     }
-    let lines = session.tell("board show", "└");
+    let lines = session.send("board show", "└");
     assert_eq!(lines.iter().filter(|line| line.contains("one more")).count(), 3, "{lines:?}");
-    assert_eq!(session.tell("read log", "line 3"), ["line 1", "line 2", "line 3"]);
+    assert_eq!(session.send("read log", "line 3"), ["line 1", "line 2", "line 3"]);
     for round in 1..=3 {
-        assert_eq!(session.tell(&format!("get k{round}"), &round.to_string()), [round.to_string()]);
+        assert_eq!(session.send(&format!("get k{round}"), &round.to_string()), [round.to_string()]);
     }
-    session.leave();
+    session.close();
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn keys_are_set_compared_listed_and_deleted() {
     let script = "put color blue\nput n 5\nput t \"5\"\ncas color 1 green\ncas color 1 red\ncas new 0 x\nget color\n\
                   get nope\nlist c\ndel n\ndel n\nlist\nlist zzz\n";
     let ran = sandbox.shell().with(["--keep-going", "--output", "json"]).run(script);
-    ran.ended_with(1);
+    ran.assert_exit(1);
     let objects = json_of(&ran);
     let codes: Vec<u64> = objects.iter().map(|object| object["exit_code"].as_u64().unwrap()).collect();
     assert_eq!(codes, [0, 0, 0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0], "{}", ran.stdout);
@@ -110,20 +110,20 @@ fn keys_are_set_compared_listed_and_deleted() {
 
 #[test]
 #[ignore = "slow"]
-fn a_script_watches_for_a_time() {
+fn a_watch_in_a_script_ends_after_its_duration() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
-    session.tell("put color red", "Key 'color'");
+    session.send("put color red", "Key 'color'");
     let watch = Shell::connect(sandbox.port(1)).with(["--output", "json"]).start("watch col 3");
     // The watching shell prints nothing until it exits, so keep changing the watched key.
     let mut watch = Some(watch);
     let ran = until("the watch to end", || {
-        session.tell("put color blue", "Key 'color' is 'blue'");
-        session.tell("del other", "Key 'other' did not exist");
+        session.send("put color blue", "Key 'color' is 'blue'");
+        session.send("del other", "Key 'other' did not exist");
         let ended = watch.as_mut()?.process.0.try_wait().unwrap().is_some();
         if ended { watch.take().map(|watch| watch.finish()) } else { None }
     });
-    ran.good();
+    ran.success();
     let events = json_of(&ran)[0]["events"].clone();
     let events = events.as_array().unwrap();
     assert!(!events.is_empty(), "{}", ran.stdout);
@@ -132,26 +132,26 @@ fn a_script_watches_for_a_time() {
     assert!(events.iter().all(|event| event["value"] == "blue" && event["key"] == "color"), "{events:?}");
     let versions: Vec<u64> = events.iter().map(|event| event["version"].as_u64().unwrap()).collect();
     assert!(versions.windows(2).all(|pair| pair[1] == pair[0] + 1), "none was missed: {versions:?}");
-    session.leave();
+    session.close();
 }
 
 #[test]
-fn a_lock_is_for_one_owner_until_it_is_released() {
+fn a_lock_is_exclusive_until_released() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
-    session.tell("lock p", "Lock 'p' is held by 'shell-");
+    session.send("lock p", "Lock 'p' is held by 'shell-");
     let other = || Shell::connect(sandbox.port(2));
     let ran = other().commands(["lock p"]);
-    ran.ended_with(1);
-    ran.complains(&["lock 'p' was not granted: 'shell-", "holds it"]);
+    ran.assert_exit(1);
+    ran.assert_stderr(&["lock 'p' was not granted: 'shell-", "holds it"]);
     let ran = other().commands(["unlock p"]);
-    ran.ended_with(1);
-    ran.complains(&["does not hold lock 'p'", "use 'unlock <name> <owner>'"]);
-    session.tell("unlock p", "Lock 'p' was released by 'shell-");
-    other().commands(["lock p alice 5", "unlock p alice", "lock p '7' 5"]).good();
+    ran.assert_exit(1);
+    ran.assert_stderr(&["does not hold lock 'p'", "use 'unlock <name> <owner>'"]);
+    session.send("unlock p", "Lock 'p' was released by 'shell-");
+    other().commands(["lock p alice 5", "unlock p alice", "lock p '7' 5"]).success();
     let locks = other().commands(["locks"]);
-    assert!(locks.good().iter().any(|line| line.contains("│ p      7 ")), "{}", locks.stdout);
-    session.leave();
+    assert!(locks.success().iter().any(|line| line.contains("│ p      7 ")), "{}", locks.stdout);
+    session.close();
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn a_lock_is_for_one_owner_until_it_is_released() {
 fn a_program_runs_only_while_the_lock_is_held() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
-    session.tell("leader", "");
+    session.send("leader", "");
     let connect = || Shell::connect(sandbox.port(0));
     let file = sandbox.data.path().join("seen");
     let path = file.display();
@@ -167,28 +167,28 @@ fn a_program_runs_only_while_the_lock_is_held() {
     // TTL, which is long enough for a delayed renewal on a busy machine.
     let command = format!("lock job 2 -- sh -c 'sleep 3; echo $SYNOD_LOCK $SYNOD_LOCK_TOKEN > {path}; exit 7'");
     let ran = connect().commands([command]);
-    ran.ended_with(7);
+    ran.assert_exit(7);
     assert_eq!(ran.stderr, "");
     assert_eq!(fs::read_to_string(&file).unwrap(), "job 1\n");
     let locks = connect().commands(["locks"]);
-    assert_eq!(locks.good(), ["No lock is held."]);
+    assert_eq!(locks.success(), ["No lock is held."]);
     // A script continues after a program that exits with 0. A missing program gives 127.
     let ran = connect().run("lock job -- cat\nlock job -- no-such-program\n");
-    ran.ended_with(127);
-    ran.complains(&["cannot run 'no-such-program'"]);
-    assert_eq!(connect().commands(["locks"]).good(), ["No lock is held."]);
+    ran.assert_exit(127);
+    ran.assert_stderr(&["cannot run 'no-such-program'"]);
+    assert_eq!(connect().commands(["locks"]).success(), ["No lock is held."]);
     // A second client waits until the first releases the lock.
-    session.tell("lock job me 60", "Lock 'job' is held");
+    session.send("lock job me 60", "Lock 'job' is held");
     let waiting = connect().start("lock job -- echo mine");
-    until_so("a second one to wait", || {
+    wait_for("a second one to wait", || {
         let locks = connect().with(["--output", "json"]).commands(["locks"]);
         json_of(&locks)[0]["locks"][0]["queue"].as_array().is_some_and(|queue| queue.len() == 1)
     });
-    session.tell("unlock job me", "Lock 'job' was released");
+    session.send("unlock job me", "Lock 'job' was released");
     let ran = waiting.finish();
     // The shell prints a notice about waiting only after some time.
-    assert_eq!(ran.good().last(), Some(&"mine"));
-    session.leave();
+    assert_eq!(ran.success().last(), Some(&"mine"));
+    session.close();
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn a_program_runs_only_while_the_lock_is_held() {
 fn a_program_whose_lock_is_lost_gets_sigterm_and_its_writes_are_refused() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
-    session.tell("leader", "");
+    session.send("leader", "");
     let connect = || Shell::connect(sandbox.port(0));
     let file = sandbox.data.path().join("token");
     // The program exits when its file is deleted, so it cannot outlive the test.
@@ -206,16 +206,16 @@ fn a_program_whose_lock_is_lost_gets_sigterm_and_its_writes_are_refused() {
     let token = until("the program to run", || fs::read_to_string(&file).ok().filter(|text| text.ends_with('\n')));
     let token = token.trim();
     // Writes with the token succeed while the lock is held.
-    connect().env("SYNOD_LOCK_TOKEN", token).commands(["put guarded 1"]).good();
-    session.tell("unlock job me", "Lock 'job' was released");
+    connect().env("SYNOD_LOCK_TOKEN", token).commands(["put guarded 1"]).success();
+    session.send("unlock job me", "Lock 'job' was released");
     let ran = running.finish();
-    ran.ended_with(128 + 15);
-    ran.complains(&["lock 'job' was lost", "SIGTERM"]);
+    ran.assert_exit(128 + 15);
+    ran.assert_stderr(&["lock 'job' was lost", "SIGTERM"]);
     let ran = connect().env("SYNOD_LOCK_TOKEN", token).commands(["put guarded 2"]);
-    ran.ended_with(1);
-    ran.complains(&["does not hold any lock", "nothing was written"]);
-    session.tell("get guarded", "1");
-    session.leave();
+    ran.assert_exit(1);
+    ran.assert_stderr(&["does not hold any lock", "nothing was written"]);
+    session.send("get guarded", "1");
+    session.close();
 }
 
 #[test]
@@ -232,8 +232,8 @@ fn without_a_majority_a_write_is_unavailable_or_unknown_and_never_done_twice() {
     let (append, read) = (&objects[5], &objects[6]);
     assert!([3, 4].contains(&append["exit_code"].as_u64().unwrap()), "{append}");
     assert_eq!(read["exit_code"], 3, "{read}");
-    let said = append["error"].as_str().unwrap();
-    assert!(said.contains("unavailable") || said.contains("'outcome shell-"), "{said}");
+    let message = append["error"].as_str().unwrap();
+    assert!(message.contains("unavailable") || message.contains("'outcome shell-"), "{message}");
     // A new shell starts all nodes. The line was appended at most once, and not at all if the failure was definite.
     let ran = sandbox.shell().with(["--output", "json"]).commands(["read f"]);
     let lines = json_of(&ran)[0]["line_count"].as_u64().unwrap();
@@ -245,21 +245,21 @@ fn leader_and_elect_report_the_leader() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
     let first = leader(&mut session);
-    session.tell(&format!("crash {first}"), &format!("Node {first} was killed."));
+    session.send(&format!("crash {first}"), &format!("Node {first} was killed."));
     let second = leader(&mut session);
     assert_ne!(first, second);
-    session.tell("put k v", "Key 'k'");
-    let known = epoch_in(&session.tell("leader", &format!("{second} is the leader in epoch "))[0]);
+    session.send("put k v", "Key 'k'");
+    let known = epoch_in(&session.send("leader", &format!("{second} is the leader in epoch "))[0]);
     let lowest = sandbox.ports.all().into_iter().find(|port| ![first, second].contains(port)).unwrap();
-    session.tell(&format!("elect {lowest}"), &format!("Node {lowest} started an election."));
-    let ended = &session.read_on("elect", "")[0];
+    session.send(&format!("elect {lowest}"), &format!("Node {lowest} started an election."));
+    let ended = &session.read_until("elect", "")[0];
     // On a busy machine the leader may not have the highest ID, or may have missed heartbeats. Then the election starts
     // a new epoch.
     let was_won = ended.contains(" won and is the leader in epoch ");
     assert!(was_won || ended.starts_with(&format!("{second} remains the leader in epoch ")), "{ended}");
     assert!(epoch_in(ended) >= known + u64::from(was_won), "{ended}: {second} led in epoch {known}");
-    session.leave();
+    session.close();
     let ran = sandbox.shell().commands(["elect 1"]);
-    ran.ended_with(2);
-    ran.complains(&["unknown node 1"]);
+    ran.assert_exit(2);
+    ran.assert_stderr(&["unknown node 1"]);
 }

@@ -4,7 +4,7 @@ use synod::api::{Got, ListedSessions, LockAnswer, LockRow, Renewed, RenewedAll, 
 use synod::protocol::faults::{BAD_OPTION, NO_SESSION};
 
 use crate::support::nodes::{Nodes, fault};
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 fn in_session(session: u64) -> WriteOptions {
     WriteOptions { session: Some(session), ..WriteOptions::default() }
@@ -23,24 +23,24 @@ fn a_silent_clients_session_keys_and_locks_expire_on_all_nodes() {
         let lock = nodes.client(2).call::<_, LockAnswer>("lock.acquire", &(key, "me", 0, 0, in_session(id)));
         (put.is_ok() && lock.is_ok_and(|lock| lock.granted)).then_some(id)
     };
-    let heard = bind("heard", 300_000).unwrap();
+    let alive = bind("heard", 300_000).unwrap();
     // On a busy machine the session may expire before everything is bound to it.
     let silent = until("a session that lasts so long", || bind("silent", 300));
     let timed = WriteOptions { ttl_ms: Some(300), ..WriteOptions::default() };
     nodes.call::<Wrote>(0, "kv.put", &("timed", 1, timed));
     for node in nodes.all() {
-        until_so("the end of the session", || {
+        wait_for("the end of the session", || {
             ["silent", "timed"].iter().all(|key| !nodes.call::<Got>(node, "kv.get", &(key,)).found)
         });
         assert!(nodes.call::<Got>(node, "kv.get", &("heard",)).found);
     }
     let rows = nodes.call::<ListedSessions>(0, "session.list", &()).entries;
-    assert_eq!(rows.iter().map(|row| (row.id, row.keys, row.locks)).collect::<Vec<_>>(), [(heard, 1, 1)]);
+    assert_eq!(rows.iter().map(|row| (row.id, row.keys, row.locks)).collect::<Vec<_>>(), [(alive, 1, 1)]);
     assert_eq!(fault(nodes.client(1).call::<_, Renewed>("session.renew", &(silent,))).code, NO_SESSION.code);
     for node in nodes.all() {
-        assert_eq!(nodes.call::<RenewedAll>(node, "session.renew_all", &([silent, heard],)).ended, [silent]);
+        assert_eq!(nodes.call::<RenewedAll>(node, "session.renew_all", &([silent, alive],)).ended, [silent]);
     }
-    let too_many = nodes.client(0).call::<_, RenewedAll>("session.renew_all", &(vec![heard; 10_001],));
+    let too_many = nodes.client(0).call::<_, RenewedAll>("session.renew_all", &(vec![alive; 10_001],));
     assert_eq!(fault(too_many).code, BAD_OPTION.code);
     let freed: LockAnswer = nodes.call(0, "lock.acquire", &("silent", "another", 1000));
     assert!(freed.granted);
@@ -72,7 +72,7 @@ fn reported_ttls_advance_without_writes() {
         let lock = || nodes.call::<Vec<LockRow>>(node, "lock.list", &()).remove(0);
         let key = || nodes.call::<Got>(node, "kv.get", &("k",)).expires_in_ms.unwrap();
         let (first, left) = (lock(), key());
-        until_so("time to pass", || {
+        wait_for("time to pass", || {
             let now = lock();
             now.held_for_ms > first.held_for_ms && now.expires_in_ms < first.expires_in_ms && key() < left
         });

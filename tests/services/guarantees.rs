@@ -12,8 +12,8 @@ use synod::rpc::client::CallError;
 use tempfile::TempDir;
 
 use crate::operations::backup::{back_up, restored};
-use crate::support::nodes::{Nodes, fault, once_available};
-use crate::support::until_so;
+use crate::support::nodes::{Nodes, fault, retry_unavailable};
+use crate::support::wait_for;
 
 fn try_call(nodes: &Nodes, node: usize, method: &str, params: &Value) -> Result<Value, CallError> {
     nodes.client(node).call(method, params.as_array().unwrap())
@@ -32,7 +32,7 @@ fn fault_of(nodes: &Nodes, method: &str, params: Value) -> i32 {
 /// Repeats a call that a change of leader may interrupt.
 #[track_caller]
 fn retry(nodes: &Nodes, method: &str, params: Value) -> Value {
-    once_available(|| try_call(nodes, 0, method, &params)).unwrap_or_else(|error| panic!("{method}: {error}"))
+    retry_unavailable(|| try_call(nodes, 0, method, &params)).unwrap_or_else(|error| panic!("{method}: {error}"))
 }
 
 fn cluster(count: u16) -> Nodes {
@@ -65,25 +65,25 @@ fn lease_everything(nodes: &Nodes, ttl_ms: u64) -> Instant {
     sent
 }
 
-/// The number of these four leases that have not expired.
+/// Counts the unexpired leases among those that `lease_everything` created.
 fn leases(nodes: &Nodes) -> usize {
     let grants = retry(nodes, "lock.list", json!([])).as_array().unwrap().len();
     let sessions = retry(nodes, "session.list", json!([]))["entries"].as_array().unwrap().len();
     grants + sessions + usize::from(retry(nodes, "kv.get", json!(["key"]))["found"] == true)
 }
 
-/// A slow machine only makes expiry later, so this lower bound holds on any.
+/// A slow machine can only delay expiry, so this lower bound holds on any machine.
 #[test]
-fn nothing_expires_early_under_a_returning_leader() {
+fn no_lease_expires_early_when_a_former_leader_is_reelected() {
     const TTL: Duration = Duration::from_secs(2);
     let nodes = cluster(3);
     transfer(&nodes, 0);
-    // The scenario: the first leader counts time that no entry records.
+    // Let time pass on the first leader without a log entry that records it.
     thread::sleep(TTL + Duration::from_millis(500));
     transfer(&nodes, 1);
     let sent = lease_everything(&nodes, TTL.as_millis() as u64);
     transfer(&nodes, 0);
-    until_so("the first expiry", || leases(&nodes) < 4);
+    wait_for("the first expiry", || leases(&nodes) < 4);
     assert!(sent.elapsed() >= TTL, "{:?}", sent.elapsed());
 }
 
@@ -92,14 +92,14 @@ fn everything_expires_while_leaders_keep_changing() {
     let nodes = cluster(3);
     lease_everything(&nodes, 3000);
     let mut turns = (0..3).cycle();
-    until_so("the last expiry", || {
+    wait_for("the last expiry", || {
         transfer(&nodes, turns.next().unwrap());
         leases(&nodes) == 0
     });
 }
 
 #[test]
-fn a_request_outlives_its_cached_result() {
+fn a_request_is_deduplicated_after_its_result_is_evicted() {
     let nodes = cluster(1);
     let incr = || call(&nodes, "kv.incr", json!(["n", 1, {"request": "me/1"}]));
     let first = incr();
@@ -126,7 +126,7 @@ fn a_reported_outcome_is_correct_or_unknown() {
 }
 
 #[test]
-fn an_evicted_client_is_not_applied_again_and_a_holder_stays_known() {
+fn evicted_clients_retries_are_not_reapplied_and_lock_holders_are_not_evicted() {
     let nodes = cluster(1);
     let incr = |sequence| json!(["n", 1, {"request": format!("me/{sequence}")}]);
     let acquire =
@@ -188,7 +188,7 @@ fn a_connected_watch_survives_any_number_of_other_changes() {
     ]);
     let results = thread::scope(|scope| {
         let watch = scope.spawn(|| call(&nodes, "system.multicall", json!([calls])));
-        until_so("the watch to start", || call(&nodes, "kv.get", json!(["watching"]))["found"] == true);
+        wait_for("the watch to start", || call(&nodes, "kv.get", json!(["watching"]))["found"] == true);
         call_many(&nodes, "kv.put", (0..5000).map(|number| json!(["busy", number])));
         call(&nodes, "kv.put", json!(["quiet/key", 1]));
         watch.join().unwrap()
@@ -204,7 +204,7 @@ fn key_history_is_enabled_from_the_start_on_every_node() {
     for node in nodes.all() {
         let green = retry(&nodes, "kv.put", json!(["colour", "green"]))["counter"].as_u64().unwrap();
         let watch = json!(["colour", green - 1, 30_000, {"prev": true}]);
-        until_so("the node to apply the write", || nodes.status(node).log.is_some_and(|log| log.applied >= green));
+        wait_for("the node to apply the write", || nodes.status(node).log.is_some_and(|log| log.applied >= green));
         let watched = try_call(&nodes, node, "kv.watch", &watch).unwrap();
         assert!(watched["events"][0]["previous"]["value"].is_string(), "{watched}");
     }

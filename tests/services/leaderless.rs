@@ -11,7 +11,7 @@ use synod::protocol::values::shown;
 
 use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::{Sandbox, Shell};
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 fn post(nodes: &Nodes, node: usize, text: &str) -> EntryRow {
     nodes.call(node, "board.eventual.post", &(text,))
@@ -39,7 +39,7 @@ fn digests_are_equal(nodes: &Nodes) -> bool {
 fn both_sides_of_a_partition_serve_and_converge_after_healing() {
     let nodes = Nodes::lab(5);
     let (kept, doomed) = (post(&nodes, 0, "kept"), post(&nodes, 1, "doomed"));
-    until_so("both posts everywhere", || nodes.all().all(|node| texts(&nodes, node).len() == 2));
+    wait_for("both posts everywhere", || nodes.all().all(|node| texts(&nodes, node).len() == 2));
     nodes.partition(&[0, 1], &[2, 3, 4]);
     // Both sides post, modify the same entry, and one deletes what the other modifies.
     post(&nodes, 0, "left");
@@ -50,9 +50,9 @@ fn both_sides_of_a_partition_serve_and_converge_after_healing() {
     assert!((right.clock, right.server) > (left.clock, left.server).max((once.clock, once.server)));
     let gone: EntryRow = nodes.call(4, "board.eventual.delete", &(doomed.id,));
     // The modification has the higher timestamp, but the deletion still wins.
-    until_so("a higher stamp", || modify(&nodes, 0, &doomed, "not doomed here").clock > gone.clock);
-    until_so("the left side to agree", || status(&nodes, 0).digest == status(&nodes, 1).digest);
-    until_so("the right side to agree", || {
+    wait_for("a higher stamp", || modify(&nodes, 0, &doomed, "not doomed here").clock > gone.clock);
+    wait_for("the left side to agree", || status(&nodes, 0).digest == status(&nodes, 1).digest);
+    wait_for("the right side to agree", || {
         status(&nodes, 2).digest == status(&nodes, 3).digest && status(&nodes, 3).digest == status(&nodes, 4).digest
     });
     assert_eq!(texts(&nodes, 0), ["kept, left", "not doomed here", "left"]);
@@ -67,14 +67,14 @@ fn both_sides_of_a_partition_serve_and_converge_after_healing() {
     assert_eq!(register.code, UNAVAILABLE.code, "{register}");
 
     nodes.heal();
-    until_so("equal digests", || digests_are_equal(&nodes));
+    wait_for("equal digests", || digests_are_equal(&nodes));
     for node in nodes.all() {
         let mut texts = texts(&nodes, node);
         texts.sort_unstable();
         assert_eq!(texts, ["kept, right again", "left", "right"], "node {node}");
     }
-    until_so("all of it everywhere", || nodes.all().all(|node| status(&nodes, node).pending == 0));
-    until_so("the tombstones to go", || nodes.all().all(|node| status(&nodes, node).tombstones == 0));
+    wait_for("all of it everywhere", || nodes.all().all(|node| status(&nodes, node).pending == 0));
+    wait_for("the tombstones to go", || nodes.all().all(|node| status(&nodes, node).tombstones == 0));
     let fault = fault(nodes.client(0).call::<_, EntryRow>("board.eventual.modify", &(doomed.id, "x")));
     assert_eq!(fault.code, NOT_FOUND.code, "{fault}");
 }
@@ -91,7 +91,7 @@ fn acknowledged_posts_and_registers_survive_sigkill() {
     nodes.start(0);
     assert_eq!(texts(&nodes, 0), ["second"]);
     nodes.heal();
-    until_so("the others to be told", || nodes.all().all(|node| texts(&nodes, node) == ["second"]));
+    wait_for("the others to be told", || nodes.all().all(|node| texts(&nodes, node) == ["second"]));
     // Timestamps are not reused.
     assert!(post(&nodes, 0, "third").clock > second.clock + 1);
     let written: Written = nodes.call(1, "register.write", &("x", 5));
@@ -99,7 +99,7 @@ fn acknowledged_posts_and_registers_survive_sigkill() {
     nodes.start_stopped_nodes();
     let read: ReadAnswer = nodes.call(2, "register.read", &("x",));
     assert_eq!((read.timestamp, read.value.as_ref().map(shown)), (Some(written.timestamp), Some("5".to_owned())));
-    until_so("the same board as before", || nodes.all().all(|node| texts(&nodes, node) == ["second", "third"]));
+    wait_for("the same board as before", || nodes.all().all(|node| texts(&nodes, node) == ["second", "third"]));
 }
 
 #[test]
@@ -158,15 +158,15 @@ fn logical_clocks_advance_on_received_messages() {
     let id = |node: usize| nodes.ports.at(node).to_string();
     let own = |node: usize| clock(node).vector.get(&id(node)).copied().unwrap_or(0);
     // Heartbeats alone propagate every node's vector clock entry.
-    until_so("all to hear of all", || nodes.all().all(|node| clock(node).vector.len() == 3));
+    wait_for("all to hear of all", || nodes.all().all(|node| clock(node).vector.len() == 3));
     let before = own(0);
     post(&nodes, 0, "an event");
-    let heard = until("node 1 to hear of it", || {
+    let observed = until("node 1 to hear of it", || {
         let clock = clock(1);
         (clock.vector[&id(0)] > before).then_some(clock)
     });
     // A cause has a lower Lamport clock than its effect, and no node's entry for a peer exceeds the peer's own.
-    assert!(heard.lamport > before && heard.vector[&id(0)] <= own(0));
+    assert!(observed.lamport > before && observed.vector[&id(0)] <= own(0));
     let (first, second) = (own(2), own(2));
     assert!(first <= second);
 }
@@ -175,16 +175,16 @@ fn logical_clocks_advance_on_received_messages() {
 fn the_shell_shows_both_boards_while_links_are_cut() {
     let nodes = Nodes::lab(3);
     let ports: Vec<u16> = nodes.ports.all();
-    until_so("a leader", || nodes.client(0).call::<_, IgnoredAny>("board.strong.post", &("strong",)).is_ok());
+    wait_for("a leader", || nodes.client(0).call::<_, IgnoredAny>("board.strong.post", &("strong",)).is_ok());
     let shell = |commands: &[String]| Shell::connect(ports[0]).commands(commands.iter().map(String::as_str));
     let ran = shell(&[format!("board eventual post hello on {}", ports[1])]);
-    let line = ran.good()[0];
+    let line = ran.success()[0];
     let id = line.strip_prefix("Entry ").and_then(|rest| rest.split(' ').next()).unwrap().to_owned();
     assert!(line.ends_with(&format!("was posted at {} (timestamp {id}).", ports[1])), "{line}");
-    until_so("the entry everywhere", || nodes.all().all(|node| texts(&nodes, node) == ["hello"]));
+    wait_for("the entry everywhere", || nodes.all().all(|node| texts(&nodes, node) == ["hello"]));
     let ran = shell(&["board diff".to_owned()]);
     assert_eq!(
-        ran.good(),
+        ran.success(),
         [
             "The replicated board: all nodes show the same 1 posts.",
             "The eventual board: all nodes show the same 1 posts.",
@@ -196,20 +196,20 @@ fn the_shell_shows_both_boards_while_links_are_cut() {
         format!("board eventual modify {id} \"on the other side\" on {}", ports[2]),
         format!("board eventual show on {}", ports[0]),
     ]);
-    let shows = ran.good().join("\n");
+    let shows = ran.success().join("\n");
     assert!(shows.contains("cut off") && !shows.contains("on the other side"), "{shows}");
-    until_so("the other side to agree", || texts(&nodes, 1) == ["on the other side"]);
-    let lines = shell(&["board diff".to_owned()]).good().join("\n");
+    wait_for("the other side to agree", || texts(&nodes, 1) == ["on the other side"]);
+    let lines = shell(&["board diff".to_owned()]).success().join("\n");
     assert!(lines.contains("The eventual board: 0 posts match on all nodes, 1 differ"), "{lines}");
     assert!(lines.contains("cut off") && lines.contains("on the other side"), "{lines}");
     nodes.heal();
-    until_so("equal digests", || digests_are_equal(&nodes));
+    wait_for("equal digests", || digests_are_equal(&nodes));
     let ran = shell(&[format!("board eventual delete {id}"), "board eventual status".to_owned()]);
-    let lines = ran.good().join("\n");
+    let lines = ran.success().join("\n");
     assert!(lines.contains("was deleted") && lines.contains("pending"), "{lines}");
     let ran = shell(&[format!("board eventual delete {id}")]);
     assert_eq!(ran.code, Some(1));
-    ran.complains(&[&format!("no entry {id}")]);
+    ran.assert_stderr(&[&format!("no entry {id}")]);
 }
 
 #[test]
@@ -218,7 +218,7 @@ fn the_shell_shows_a_stale_read_and_lost_updates() {
     let script =
         "register write x 5\nregister read x\nregister quorum\nregister stale\nregister quorum\nclock\nmutex demo 3\n";
     let ran = sandbox.shell().run(script);
-    let lines = ran.good();
+    let lines = ran.success();
     let text = lines.join("\n");
     assert!(lines[0].starts_with("Register 'x' is '5' (timestamp 1."), "{text}");
     assert_eq!(lines[1], "5");

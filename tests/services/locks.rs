@@ -23,7 +23,7 @@ use crate::support::http::post;
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::process::{Process, Running};
 use crate::support::shell::Shell;
-use crate::support::{PATIENCE, until, until_so};
+use crate::support::{MAX_WAIT, until, wait_for};
 
 /// Three nodes, and a directory for the files through which test programs report their state.
 struct Fixture {
@@ -108,7 +108,7 @@ fn is_alive(id: u32) -> bool {
 }
 
 fn wait_for_waiters(fixture: &Fixture, lock: &str, count: usize) {
-    until_so("a client to wait", || fixture.queue(lock).len() == count);
+    wait_for("a client to wait", || fixture.queue(lock).len() == count);
 }
 
 #[test]
@@ -119,14 +119,14 @@ fn two_shells_with_one_owner_name_run_one_after_the_other() {
     let first = fixture.shell(0).start(&under(&one));
     read_pid(&one);
     let second = fixture.shell(1).start(&under(&two));
-    until_so("the second to wait", || fixture.queue("named") == ["web1"]);
+    wait_for("the second to wait", || fixture.queue("named") == ["web1"]);
     assert!(!two.exists());
     fs::remove_file(&one).unwrap();
     read_pid(&two);
-    first.finish().good();
+    first.finish().success();
     assert_eq!(fixture.queue("named"), Vec::<String>::new());
     fs::remove_file(&two).unwrap();
-    second.finish().ended_with(0);
+    second.finish().assert_exit(0);
     assert_eq!(fixture.row("named"), None);
 }
 
@@ -145,10 +145,10 @@ fn a_holder_is_identified_by_token_not_by_name() {
     // The same in the shell: only the shell that acquired a lock renews it.
     fixture.release("named", "web1", token);
     let ran = fixture.shell(0).commands(["lock named web1 600", "put k v", "lock named web1 600"]);
-    assert_eq!(ran.good().iter().filter(|line| line.starts_with("Lock 'named' is held by 'web1'")).count(), 2);
+    assert_eq!(ran.success().iter().filter(|line| line.starts_with("Lock 'named' is held by 'web1'")).count(), 2);
     let ran = fixture.shell(1).commands(["lock named web1 600"]);
-    ran.ended_with(1);
-    ran.complains(&["lock 'named' was not granted: 'web1' holds it"]);
+    ran.assert_exit(1);
+    ran.assert_stderr(&["lock 'named' was not granted: 'web1' holds it"]);
 }
 
 #[test]
@@ -194,15 +194,15 @@ fn renewing_without_a_token_is_refused_if_the_owner_has_several_grants() {
 fn waiters_with_equal_names_have_separate_queue_positions() {
     let fixture = Fixture::new();
     let token = fixture.take("named", "web1");
-    let (tell, told) = channel();
+    let (sender, receiver) = channel();
     for node in 0..2 {
-        let (client, tell) = (fixture.nodes.client(node).clone(), tell.clone());
+        let (client, sender) = (fixture.nodes.client(node).clone(), sender.clone());
         thread::spawn(move || {
             let answer = client.call::<_, LockAnswer>("lock.acquire", &("named", "web1", 600_000, 60_000));
-            tell.send(answer).ok()
+            sender.send(answer).ok()
         });
     }
-    let granted = || told.recv_timeout(PATIENCE).unwrap().unwrap().token;
+    let granted = || receiver.recv_timeout(MAX_WAIT).unwrap().unwrap().token;
     wait_for_waiters(&fixture, "named", 2);
     // A client with its own request IDs keeps its queue position across calls.
     let enqueue = |sequence: u64| fixture.enqueue(2, "named", "web1", format!("third/{sequence}"), 500);
@@ -226,7 +226,7 @@ fn every_signal_that_ends_the_shell_ends_the_program_first() {
         let running = fixture.shell(0).start(&format!("lock job 600 -- sh -c '{}'", program(&file, signal)));
         let id = read_pid(&file);
         running.process.signal(signal);
-        running.finish().ended_with(128 + if signal == "TERM" { 9 } else { 15 });
+        running.finish().assert_exit(128 + if signal == "TERM" { 9 } else { 15 });
         assert!(!is_alive(id), "{signal}");
         assert_eq!(fixture.row("job"), None, "{signal}: the lock is given back at once");
     }
@@ -242,7 +242,7 @@ fn the_exit_code_reflects_the_signal_if_the_program_exits_cleanly() {
         let running = fixture.shell(0).start(&lock);
         let id = read_pid(&file);
         running.process.signal(&signal.to_string());
-        running.finish().ended_with(128 + signal);
+        running.finish().assert_exit(128 + signal);
         assert!(!is_alive(id), "{signal}");
         assert_eq!(fixture.row("job"), None, "{signal}: the lock is given back at once");
     }
@@ -276,7 +276,7 @@ fn signal_group(running: &Running, signal: &str) {
 /// Spawns a command other than a [`Shell`], and collects its output.
 fn spawn_collecting(command: &mut Command) -> Running {
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-    Running::gather(Process(command.spawn().unwrap()))
+    Running::capture(Process(command.spawn().unwrap()))
 }
 
 #[test]
@@ -291,10 +291,10 @@ fn the_shell_keeps_ignoring_an_inherited_ignored_signal() {
     let running = spawn_collecting(&mut command);
     read_pid(&file);
     running.process.signal("HUP");
-    fixture.shell(1).commands(["put k v"]).good();
+    fixture.shell(1).commands(["put k v"]).success();
     assert!(fixture.row("job").is_some());
     fs::remove_file(&file).unwrap();
-    running.finish().good();
+    running.finish().success();
 }
 
 #[test]
@@ -317,7 +317,7 @@ fn the_lock_is_released_after_all_descendants_exit() {
     let ran = running.finish();
     assert_eq!(ids.map(is_alive), [false; 3], "{}", ran.stderr);
     assert_eq!(ran.code, Some(128 + 15));
-    ran.complains(&["did not exit within", "sending SIGKILL"]);
+    ran.assert_stderr(&["did not exit within", "sending SIGKILL"]);
     assert_eq!(fixture.row("job"), None);
 }
 
@@ -334,18 +334,18 @@ fn a_leftover_child_holds_the_lock_unless_it_is_a_daemon() {
     let token = fixture.row("job").unwrap().token;
     let mut writes = 0;
     let begun = std::time::Instant::now();
-    until_so("the time to live to pass", || {
+    wait_for("the time to live to pass", || {
         writes += 1;
-        fixture.shell(1).commands([format!("put k {writes}")]).good();
+        fixture.shell(1).commands([format!("put k {writes}")]).success();
         begun.elapsed().as_secs() > 3
     });
     assert_eq!(fixture.row("job").map(|row| row.token), Some(token), "it is renewed while what was left runs");
     fs::remove_file(&left).unwrap();
-    running.finish().ended_with(0);
+    running.finish().assert_exit(0);
     assert_eq!(fixture.row("job"), None);
 
     fs::write(&script, format!("(setsid sh -c '{}' >/dev/null 2>&1 &)\nexit 0\n", program(&daemon, ""))).unwrap();
-    fixture.shell(0).commands([format!("lock job 600 -- sh {}", script.display())]).good();
+    fixture.shell(0).commands([format!("lock job 600 -- sh {}", script.display())]).success();
     assert_eq!(fixture.row("job"), None);
     assert!(is_alive(read_pid(&daemon)));
     fs::remove_file(&daemon).unwrap();
@@ -360,8 +360,8 @@ fn a_shell_that_waits_leaves_the_queue_when_a_signal_ends_it() {
         wait_for_waiters(&fixture, "job", 1);
         waiting.process.signal(signal);
         let ran = waiting.finish();
-        assert_eq!(ran.ended_with(128 + number).iter().filter(|line| **line == "never").count(), 0);
-        ran.complains(&["interrupted while waiting for lock 'job'", "nothing was run"]);
+        assert_eq!(ran.assert_exit(128 + number).iter().filter(|line| **line == "never").count(), 0);
+        ran.assert_stderr(&["interrupted while waiting for lock 'job'", "nothing was run"]);
         assert_eq!(fixture.queue("job"), Vec::<String>::new(), "{signal}");
     }
     fixture.release("job", "holder", token);
@@ -405,14 +405,14 @@ fn a_call_whose_connection_ends_leaves_the_queue() {
         body.len()
     );
     connection.write_all(format!("{head}{body}").as_bytes()).unwrap();
-    until_so("the call to wait", || fixture.queue("job") == ["gone"]);
+    wait_for("the call to wait", || fixture.queue("job") == ["gone"]);
     drop(connection);
     wait_for_waiters(&fixture, "job", 0);
     assert_eq!(fixture.row("job").unwrap().token, token);
     // A call whose connection stays open is granted the lock.
     let mut connection = TcpStream::connect(address_of(port)).unwrap();
     connection.write_all(format!("{head}{body}").as_bytes()).unwrap();
-    until_so("the call to wait", || fixture.queue("job") == ["gone"]);
+    wait_for("the call to wait", || fixture.queue("job") == ["gone"]);
     fixture.release("job", "holder", token);
     let mut answer = [0; 1024];
     let count = connection.read(&mut answer).unwrap();
@@ -425,14 +425,14 @@ fn a_shell_respects_its_lock_wait_timeout() {
     let fixture = Fixture::new();
     let token = fixture.take("job", "holder");
     let ran = fixture.shell(1).commands(["lock job --wait 0 --exit-code 75 -- echo never"]);
-    assert_eq!(ran.ended_with(75), [""; 0]);
-    ran.complains(&["timed out after 0 s waiting for lock 'job'; nothing was run"]);
+    assert_eq!(ran.assert_exit(75), [""; 0]);
+    ran.assert_stderr(&["timed out after 0 s waiting for lock 'job'; nothing was run"]);
     let ran = fixture.shell(1).commands(["lock job --wait 0.3s -- echo never"]);
-    assert_eq!(ran.ended_with(1).iter().filter(|line| **line == "never").count(), 0);
+    assert_eq!(ran.assert_exit(1).iter().filter(|line| **line == "never").count(), 0);
     assert_eq!(fixture.queue("job"), Vec::<String>::new());
     fixture.release("job", "holder", token);
     let ran = fixture.shell(1).commands(["lock job --wait 0 -- echo now"]);
-    assert!(ran.good().contains(&"now"));
+    assert!(ran.success().contains(&"now"));
 }
 
 #[test]
@@ -447,8 +447,8 @@ fn a_stolen_lock_ends_its_program_with_the_configured_signal() {
     let stolen: LockAnswer = fixture.nodes.call(1, "lock.steal", &("job", "thief", 600_000));
     assert!(stolen.granted && stolen.token > Some(before), "{stolen:?}");
     let ran = running.finish();
-    ran.ended_with(3);
-    ran.complains(&["lock 'job' was lost", "sending SIGINT to the program"]);
+    ran.assert_exit(3);
+    ran.assert_stderr(&["lock 'job' was lost", "sending SIGINT to the program"]);
     assert_eq!(fixture.row("job").map(|row| row.owner), Some("thief".to_owned()));
 }
 

@@ -11,7 +11,7 @@ use synod::rpc::client::CallError;
 
 use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::Sandbox;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 type Called = Result<KeyAnswer, CallError>;
 
@@ -35,7 +35,7 @@ fn ring(nodes: &Nodes, on: usize) -> RingAnswer {
 #[track_caller]
 fn until_one_ring(nodes: &Nodes, members: &[usize]) {
     let all: BTreeSet<NodeId> = members.iter().map(|&node| id(nodes, node)).collect();
-    until_so("one ring", || {
+    wait_for("one ring", || {
         members.iter().all(|&node| {
             let ring = ring(nodes, node);
             let seen: BTreeSet<NodeId> = ring.points.iter().map(|point| point.node).collect();
@@ -54,7 +54,7 @@ fn assert_all_find(nodes: &Nodes, from: &[usize], overlay: &str, key: &str, valu
     for &node in from {
         let mut got = None;
         // It takes time to detect an owner that has just died.
-        until_so(&format!("{key} from {node}"), || {
+        wait_for(&format!("{key} from {node}"), || {
             let answer = get(nodes, node, overlay, key);
             got = answer.ok().filter(|answer| answer.found == Some(true));
             got.is_some()
@@ -79,9 +79,9 @@ fn the_dht_survives_leaves_crashes_and_rejoins() {
         assert_all_find(&nodes, &all, "dht", &key, &format!("value {number}"));
     }
     let owner = |on: usize| get(&nodes, on, "dht", "key 7").unwrap().hops.last().copied();
-    until_so("every route to end at the key's owner", || all.iter().all(|&on| owner(on) == owner(0)));
+    wait_for("every route to end at the key's owner", || all.iter().all(|&on| owner(on) == owner(0)));
     // Twenty keys with three copies each; misplaced copies are eventually handed off.
-    until_so("three copies of each key", || all.iter().map(|&node| ring(&nodes, node).keys).sum::<u64>() == 60);
+    wait_for("three copies of each key", || all.iter().map(|&node| ring(&nodes, node).keys).sum::<u64>() == 60);
 
     // One node leaves gracefully, and still serves lookups.
     let left: KeyAnswer = nodes.client(2).call("dht.leave", &()).unwrap();
@@ -108,7 +108,7 @@ fn the_dht_survives_leaves_crashes_and_rejoins() {
     until_one_ring(&nodes, &all);
     assert_all_find(&nodes, &all, "dht", "key 3", "set with two of them dead");
     // The returning nodes may be all of the key's owners, and must first reconcile their copies.
-    until_so("key 4 is gone", || {
+    wait_for("key 4 is gone", || {
         all.iter().all(|&node| get(&nodes, node, "dht", "key 4").unwrap().found == Some(false))
     });
     for &node in &all {
@@ -160,11 +160,11 @@ fn flooding_needs_the_holder_and_index_lookups_also_need_the_index_node() {
     nodes.start(0);
     assert_all_find(&nodes, &all, "index", "song", "tune");
     for overlay in ["flood", "index"] {
-        until_so("the removal", || {
+        wait_for("the removal", || {
             let called = nodes.client(3).call::<_, KeyAnswer>(&format!("{overlay}.remove"), &("song",));
             called.is_ok() || fault(called).code == NO_KEY.code
         });
-        until_so("it to be gone", || get(&nodes, 4, overlay, "song").is_ok_and(|got| got.found == Some(false)));
+        wait_for("it to be gone", || get(&nodes, 4, overlay, "song").is_ok_and(|got| got.found == Some(false)));
     }
 }
 
@@ -199,36 +199,36 @@ fn the_shell_shows_routes_and_the_ring() {
     let sandbox = Sandbox::new();
     let port = |index| sandbox.port(index);
     let mut session = sandbox.shell().session();
-    session.tell(&format!("dht set color blue {}", port(1)), "Key 'color' is 'blue' (");
-    let lines = session.tell(&format!("dht get color {}", port(3)), "Route: ");
+    session.send(&format!("dht set color blue {}", port(1)), "Key 'color' is 'blue' (");
+    let lines = session.send(&format!("dht get color {}", port(3)), "Route: ");
     assert_eq!(lines[0], "blue");
     assert!(lines[1].starts_with(&format!("Route: {}", port(3))), "{lines:?}");
-    session.tell(&format!("dht leave {}", port(2)), &format!("Node {} has handed off ", port(2)));
-    session.tell(&format!("dht get color {}", port(2)), "Route: ");
-    session.tell(&format!("dht join {}", port(2)), &format!("Node {} has joined the ring.", port(2)));
-    let lines = session.tell("dht ring", "└");
+    session.send(&format!("dht leave {}", port(2)), &format!("Node {} has handed off ", port(2)));
+    session.send(&format!("dht get color {}", port(2)), "Route: ");
+    session.send(&format!("dht join {}", port(2)), &format!("Node {} has joined the ring.", port(2)));
+    let lines = session.send("dht ring", "└");
     assert!(lines[0].contains(": joined, with "), "{lines:?}");
     // The fingers are looked up one at a time.
-    until_so("fingers", || sandbox.shell().commands(["dht fingers"]).stdout.contains('└'));
-    session.tell(&format!("flood set song tune {}", port(4)), "Key 'song' is 'tune' (1 copy).");
-    assert_eq!(session.tell("flood get song", "Route: ")[0], "tune");
-    session.tell(&format!("index set song 'two words' {}", port(4)), "Key 'song' is 'two words' (1 copy).");
-    let lines = session.tell(&format!("index get song {}", port(1)), "Route: ");
+    wait_for("fingers", || sandbox.shell().commands(["dht fingers"]).stdout.contains('└'));
+    session.send(&format!("flood set song tune {}", port(4)), "Key 'song' is 'tune' (1 copy).");
+    assert_eq!(session.send("flood get song", "Route: ")[0], "tune");
+    session.send(&format!("index set song 'two words' {}", port(4)), "Key 'song' is 'two words' (1 copy).");
+    let lines = session.send(&format!("index get song {}", port(1)), "Route: ");
     assert_eq!(lines, ["two words".to_owned(), format!("Route: {} → {} → {}.", port(1), port(0), port(4))]);
-    session.tell("index remove song", "Key 'song' was removed (1 copy).");
-    session.leave();
+    session.send("index remove song", "Key 'song' was removed (1 copy).");
+    session.close();
     // JSON output, and the error for a missing key.
     let json = |line: &str| sandbox.shell().with(["--output", "json"]).commands([line]);
     // This shell restarts the nodes once, and keeps them running while they form their ring.
     let mut session = sandbox.shell().session();
-    session.tell("status", "5 of 5 nodes are up");
+    session.send("status", "5 of 5 nodes are up");
     let ran = until("the ring to find the key", || {
         Some(json(&format!("dht get color {}", port(0)))).filter(|ran| !ran.stdout.contains("key 'color' not found"))
     });
-    let found: Json = serde_json::from_str(ran.good()[0]).unwrap();
+    let found: Json = serde_json::from_str(ran.success()[0]).unwrap();
     assert_eq!((&found["value"], found["hops"][0].as_u64()), (&Json::from("blue"), Some(port(0).into())));
     let ran = sandbox.shell().commands(["dht remove nothing"]);
-    ran.ended_with(1);
+    ran.assert_exit(1);
     assert!(ran.stderr.contains("nothing was changed"), "{}", ran.stderr);
-    session.leave();
+    session.close();
 }

@@ -19,7 +19,7 @@ use synod::xmlrpc::{Value, to_fragment};
 use crate::support::http::{get, post};
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::shell::Shell;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 const PAGES: [&str; 9] =
     ["/", "/dashboard", "/board", "/eventual", "/boards", "/keys", "/files", "/locks", "/services"];
@@ -66,7 +66,7 @@ fn awkward_values() -> Vec<Stored> {
 fn cluster(count: u16) -> Nodes {
     let nodes = Nodes::production(count);
     for node in nodes.all() {
-        until_so("a leader", || nodes.client(node).call::<_, Got>("kv.get", &("none",)).is_ok());
+        wait_for("a leader", || nodes.client(node).call::<_, Got>("kv.get", &("none",)).is_ok());
     }
     nodes
 }
@@ -106,7 +106,7 @@ fn over_json(nodes: &Nodes, method: &str, params: &Json) -> Json {
 #[track_caller]
 fn shell(nodes: &Nodes, command: &str) -> Json {
     let ran = Shell::connect(nodes.ports.first()).with(["--output", "json"]).commands([command]);
-    serde_json::from_str(ran.ended_with(0)[0]).unwrap()
+    serde_json::from_str(ran.assert_exit(0)[0]).unwrap()
 }
 
 #[track_caller]
@@ -120,7 +120,7 @@ fn export(nodes: &Nodes) -> String {
 fn import(nodes: &Nodes, lines: &str) {
     let file = nodes.data().join("import.jsonl");
     fs::write(&file, lines).unwrap();
-    Shell::bare().with(["import", "--connect", &address_of(nodes.ports.first())]).with([file]).run("").ended_with(0);
+    Shell::bare().with(["import", "--connect", &address_of(nodes.ports.first())]).with([file]).run("").assert_exit(0);
 }
 
 #[track_caller]
@@ -207,7 +207,7 @@ fn awkward_values_survive_every_interface() {
 }
 
 #[test]
-fn headroom_does_not_admit_deeper_values() {
+fn values_nested_beyond_the_depth_limit_are_refused() {
     let nodes = cluster(1);
     for levels in [65, 80, 81] {
         let (open, close) = ("<array><data><value>".repeat(levels - 1), "</value></data></array>".repeat(levels - 1));
@@ -222,7 +222,7 @@ fn headroom_does_not_admit_deeper_values() {
 }
 
 #[test]
-fn json_shows_integers_without_a_point() {
+fn json_shows_integers_without_a_decimal_point() {
     let nodes = cluster(1);
     let large = json!(1_u64 << 40);
     over_json(&nodes, "kv.set_limits", &json!([{ "bytes": large }]));
@@ -269,7 +269,7 @@ fn long_lists_of_locks_files_and_entries_are_shown() {
 }
 
 #[test]
-fn import_fits_what_is_short_in_json_and_long_in_xml() {
+fn import_accepts_data_that_is_much_longer_in_xml_than_in_json() {
     let (nodes, copy) = (cluster(1), cluster(1));
     let wide = stored(&vec![Value::Int(1); 38_000].into());
     for key in ["a", "b", "c", "d", "e"] {

@@ -19,18 +19,18 @@ use crate::support::http::get;
 use crate::support::nodes::{Nodes, address_of, fault};
 use crate::support::process::{Process as Child, Running};
 use crate::support::shell::{Sandbox, Shell};
-use crate::support::{until, until_so};
-use crate::teaching::histories::{did_not_return, is_valid};
+use crate::support::{until, wait_for};
+use crate::teaching::histories::{check_history, record_failure};
 
-fn together(count: u64) -> LockOptions {
-    LockOptions { together: Some(count), ..LockOptions::default() }
+fn barrier(count: u64) -> LockOptions {
+    LockOptions { barrier: Some(count), ..LockOptions::default() }
 }
 
 fn shared() -> LockOptions {
     LockOptions { shared: Some(true), ..LockOptions::default() }
 }
 
-/// An owner is only a name. Without request IDs a node still distinguishes its callers, even consecutive ones.
+/// An owner name does not identify a caller: a node distinguishes even consecutive calls without request IDs.
 #[test]
 fn a_waiter_is_not_mistaken_for_a_holder_of_the_same_name() {
     let nodes = Nodes::production(1);
@@ -52,7 +52,7 @@ fn a_timed_out_wait_reports_a_deadlock() {
     assert_eq!(acquire("a", "bob", 20).deadlock, None);
     // The queue entry of a client with a request ID outlasts its call.
     let keeps = WriteOptions { request: Some("ann/1".to_owned()), deadline_ms: Some(100), ..WriteOptions::default() };
-    until_so("ann to wait", || {
+    wait_for("ann to wait", || {
         nodes.client(0).call::<_, LockAnswer>("lock.acquire", &("b", "ann", 600_000, 600_000, &keeps)).is_ok()
     });
     assert_eq!(acquire("a", "bob", 20).deadlock, Some(vec!["bob".to_owned(), "ann".to_owned()]));
@@ -69,7 +69,7 @@ fn all_parties_of_a_barrier_begin_and_leave_together() {
             scope.spawn(move || {
                 let (client, owner) = (nodes.client(number % 3), format!("party {number}"));
                 for round in 1..=3 {
-                    let wanted = ("phase", &owner, 600_000, 60_000, together(PARTIES as u64));
+                    let wanted = ("phase", &owner, 600_000, 60_000, barrier(PARTIES as u64));
                     let token = client.call::<_, LockAnswer>("lock.acquire", &wanted).unwrap().token.unwrap();
                     assert_eq!(left.load(Ordering::SeqCst), (round - 1) * PARTIES, "one is still in the last round");
                     inside.fetch_add(1, Ordering::SeqCst);
@@ -101,7 +101,7 @@ fn every_kind_of_expired_grant_is_fenced() {
                 let options = LockOptions { holders: Some(1), ..LockOptions::default() };
                 client.call("lock.acquire", &(name, "one", ttl_ms, 0, options))
             }
-            _ => client.call("lock.acquire", &(name, "one", ttl_ms, 60_000, together(1))),
+            _ => client.call("lock.acquire", &(name, "one", ttl_ms, 60_000, barrier(1))),
         };
         answer.map(|answer: LockAnswer| answer.token).unwrap()
     };
@@ -140,7 +140,7 @@ fn paused_holders_are_fenced_from_an_external_file() {
     });
 }
 
-/// Pauses a full set of holders, and starts as many successors.
+/// Pauses as many holders as the recipe admits at once, and starts as many successors.
 fn stop_holders(nodes: &Nodes, recipe: &str, holders: usize) {
     let files = TempDir::new().unwrap();
     let path = |name: &str| files.path().join(name);
@@ -149,11 +149,11 @@ fn stop_holders(nodes: &Nodes, recipe: &str, holders: usize) {
         command.arg(recipe).arg(files.path()).arg(number.to_string());
         command.args(nodes.ports.all().into_iter().map(address_of));
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        Running::gather(Child(command.spawn().unwrap()))
+        Running::capture(Child(command.spawn().unwrap()))
     };
     let has_written = |number: usize| {
-        let said = path(&number.to_string());
-        until(recipe, || fs::read_to_string(&said).ok()?.strip_suffix('\n')?.parse::<u64>().ok())
+        let token_file = path(&number.to_string());
+        until(recipe, || fs::read_to_string(&token_file).ok()?.strip_suffix('\n')?.parse::<u64>().ok())
     };
     let (mut running, mut tokens) = (Vec::new(), Vec::new());
     for round in [0..holders, holders..2 * holders] {
@@ -188,8 +188,8 @@ fn observers_are_notified_of_each_leader() {
     let first = observe(0);
     let campaign = |owner: &str| -> LockAnswer { nodes.call(0, "election.campaign", &("chief", owner, 600_000)) };
     let token = campaign("ann").token;
-    let told = first.join().unwrap();
-    assert_eq!((told.leader.as_deref(), told.token), (Some("ann"), token));
+    let observed = first.join().unwrap();
+    assert_eq!((observed.leader.as_deref(), observed.token), (Some("ann"), token));
     assert!(!campaign("bob").granted);
     let next = observe(token.unwrap());
     let _: Wrote = nodes.call(1, "election.resign", &("chief", "ann", token));
@@ -227,13 +227,13 @@ fn no_item_is_lost_or_done_twice_while_nodes_are_killed() {
             .collect();
         for node in [0, 1] {
             let enough = done.load(Ordering::Relaxed) + 3;
-            until_so("items to be done", || done.load(Ordering::Relaxed) >= enough || producer.is_finished());
+            wait_for("items to be done", || done.load(Ordering::Relaxed) >= enough || producer.is_finished());
             nodes.kill(node);
             thread::yield_now();
             nodes.start(node);
         }
         producer.join().unwrap();
-        until_so("all items to be done", || {
+        wait_for("all items to be done", || {
             clients[0].call::<_, ListedItems>("queue.list", &("q",)).is_ok_and(|listed| listed.entries.is_empty())
         });
         over.store(true, Ordering::Relaxed);
@@ -241,7 +241,7 @@ fn no_item_is_lost_or_done_twice_while_nodes_are_killed() {
     });
     let unique: BTreeSet<&String> = finished.iter().collect();
     assert_eq!(unique.len(), finished.len(), "an item was acknowledged twice");
-    is_valid(&recorder);
+    check_history(&recorder);
 }
 
 /// Enqueues an item, trying the nodes in turn.
@@ -252,7 +252,7 @@ fn put(clients: &[Client], item: usize, process: &mut Process<'_>) {
         match client.call::<_, Wrote>("queue.put", &("q", &value)) {
             Ok(wrote) => return pending.returned(Answer::Posted { id: wrote.id.unwrap().to_string() }),
             // An indefinite write is not retried.
-            Err(error) if did_not_return(&error, pending) => {}
+            Err(error) if record_failure(&error, pending) => {}
             Err(_) => return,
         }
     }
@@ -269,7 +269,7 @@ fn work(client: &Client, process: &mut Process<'_>) -> Option<String> {
             return None;
         }
         Err(error) => {
-            did_not_return(&error, pending);
+            record_failure(&error, pending);
             return None;
         }
     };
@@ -282,7 +282,7 @@ fn work(client: &Client, process: &mut Process<'_>) -> Option<String> {
             return Some(text);
         }
         Err(CallError::Fault(fault)) if fault.code == NOT_HOLDER.code => pending.returned(Answer::NotHeld),
-        Err(error) => _ = did_not_return(&error, pending),
+        Err(error) => _ = record_failure(&error, pending),
     }
     None
 }
@@ -303,7 +303,7 @@ fn read(client: &Client, number: usize, process: &mut Process<'_>) {
         Ok(LockAnswer { token: Some(token), .. }) => token,
         Ok(_) => return pending.returned(Answer::Busy),
         Err(error) => {
-            did_not_return(&error, pending);
+            record_failure(&error, pending);
             return;
         }
     };
@@ -312,30 +312,30 @@ fn read(client: &Client, number: usize, process: &mut Process<'_>) {
     match client.call::<_, Wrote>("lock.release", &(&name, &owner, token)) {
         Ok(_) => pending.returned(Answer::Done),
         Err(CallError::Fault(fault)) if fault.code == NOT_HOLDER.code => pending.returned(Answer::NotHeld),
-        Err(error) => _ = did_not_return(&error, pending),
+        Err(error) => _ = record_failure(&error, pending),
     }
 }
 
 #[test]
-fn the_shell_elects_and_registers() {
+fn the_shell_runs_the_election_and_service_registration_recipes() {
     let sandbox = Sandbox::new();
     let mut shell = sandbox.shell().session();
-    shell.tell("election campaign boss ann 600", "'ann' leads 'boss' for 600 s");
+    shell.send("election campaign boss ann 600", "'ann' leads 'boss' for 600 s");
     let second = sandbox.shell().commands(["election campaign boss bob 600"]);
-    assert!(second.ended_with(1)[1].starts_with("'ann' leads 'boss', with token"), "{}", second.stdout);
-    shell.tell("election observe boss 0", "'ann' leads 'boss', with token");
-    shell.tell("election resign boss ann", "'ann' has resigned");
-    shell.tell("election leader boss", "Election 'boss' has no leader.");
-    let opened = shell.tell("session open 600", "Session ");
+    assert!(second.assert_exit(1)[1].starts_with("'ann' leads 'boss', with token"), "{}", second.stdout);
+    shell.send("election observe boss 0", "'ann' leads 'boss', with token");
+    shell.send("election resign boss ann", "'ann' has resigned");
+    shell.send("election leader boss", "Election 'boss' has no leader.");
+    let opened = shell.send("session open 600", "Session ");
     let id = opened[0].split(' ').nth(1).unwrap();
-    shell.tell(&format!("service register mail first host:25 {id}"), "Instance 'first'");
-    assert!(shell.tell("service list mail", "└").concat().contains("host:25"));
-    shell.tell(&format!("session lock {id} mail"), "Lock 'mail' is held until session");
-    assert!(shell.tell("locks", "└").concat().contains(&format!("with session {id}")));
-    shell.tell(&format!("session close {id}"), "Session ");
-    shell.tell("locks", "No lock is held.");
-    shell.tell("service list mail", "Service 'mail' has no instances.");
-    shell.leave();
+    shell.send(&format!("service register mail first host:25 {id}"), "Instance 'first'");
+    assert!(shell.send("service list mail", "└").concat().contains("host:25"));
+    shell.send(&format!("session lock {id} mail"), "Lock 'mail' is held until session");
+    assert!(shell.send("locks", "└").concat().contains(&format!("with session {id}")));
+    shell.send(&format!("session close {id}"), "Session ");
+    shell.send("locks", "No lock is held.");
+    shell.send("service list mail", "Service 'mail' has no instances.");
+    shell.close();
 }
 
 #[test]
@@ -343,11 +343,11 @@ fn shells_meet_at_a_barrier() {
     let nodes = Nodes::production(1);
     let start = || Shell::connect(nodes.ports.at(0)).start("lock start --together 2 -- echo go");
     let first = start();
-    until_so("a party that waits", || {
+    wait_for("a party that waits", || {
         nodes.call::<Vec<LockRow>>(0, "lock.list", &()).first().is_some_and(|lock| lock.token == 0)
     });
     for party in [start(), first] {
-        assert!(party.finish().good().contains(&"go"));
+        assert!(party.finish().success().contains(&"go"));
     }
 }
 
@@ -357,21 +357,21 @@ fn the_shell_and_the_page_show_increments_and_key_history() {
     let shell = || Shell::connect(nodes.ports.at(0));
     let first = nodes.call::<Wrote>(0, "kv.put", &("n", 1)).counter;
     assert_eq!(
-        shell().commands(["incr n", "incr n -5", &format!("get n at {first}"), "get n within 60"]).good(),
+        shell().commands(["incr n", "incr n -5", &format!("get n at {first}"), "get n within 60"]).success(),
         ["2", "-3", "1", "-3"]
     );
     let watched = shell().commands([format!("watch n 0.1 since {first}")]);
-    assert!(watched.good().len() == 2 && watched.stdout.contains("'-3'"), "{}", watched.stdout);
-    shell().commands(["put --ttl 600 otp 1234"]).good();
+    assert!(watched.success().len() == 2 && watched.stdout.contains("'-3'"), "{}", watched.stdout);
+    shell().commands(["put --ttl 600 otp 1234"]).success();
     assert!(nodes.call::<Got>(0, "kv.get", &("otp",)).expires_in_ms.is_some());
     let panel = get(nodes.ports.at(0), "/panel/changes", &[]).body;
     assert!(panel.find("1234").is_some_and(|newest| Some(newest) < panel.find(">-3<")), "{panel}");
 
     let next = first + 1;
     let ran = shell().commands([&format!("compact {next}"), "limits history_ms 600000", "limits"]);
-    let line = *ran.good().iter().rfind(|line| line.starts_with("Key history")).unwrap();
+    let line = *ran.success().iter().rfind(|line| line.starts_with("Key history")).unwrap();
     assert!(line.contains(&format!("starts at revision {next}:")) && line.ends_with("for 600000 ms."), "{line}");
     for command in [format!("get n at {first}"), format!("watch n 0.1 since {first}")] {
-        shell().commands([command]).ended_with(1);
+        shell().commands([command]).assert_exit(1);
     }
 }

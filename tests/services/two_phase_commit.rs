@@ -21,7 +21,7 @@ use crate::support::nodes::{
 };
 use crate::support::ports::Ports;
 use crate::support::shell::Shell;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// The ports that the nodes have in a script.
 const PORTS: [u16; 3] = [8000, 8001, 8002];
@@ -45,9 +45,9 @@ impl Script {
     /// The shell's output for a line. Tables lose their frames and alignment, which depend on the ports' lengths.
     fn shell(&self, line: &str) -> String {
         let node = self.up().next().expect("a node is up");
-        let ran = Shell::connect(self.nodes.ports.at(node)).commands([renamed(line, &PORTS, &self.nodes.ports.all())]);
-        let said = self.in_script(&(ran.stdout + &ran.stderr));
-        let lines = said.lines().filter(|line| !line.starts_with(['┌', '╞', '└']));
+        let ran = Shell::connect(self.nodes.ports.at(node)).commands([remap(line, &PORTS, &self.nodes.ports.all())]);
+        let output = self.in_script(&(ran.stdout + &ran.stderr));
+        let lines = output.lines().filter(|line| !line.starts_with(['┌', '╞', '└']));
         lines.map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ") + "\n").collect()
     }
 
@@ -87,7 +87,7 @@ impl Script {
             ("waits", [port, "for", other]) => {
                 let (node, other) = (node(port)?, self.nodes.ports.at(node(other)?));
                 let is_other = |pending: &Pending| pending.waits_for.number() == u32::from(other);
-                until_so("a wait", || {
+                wait_for("a wait", || {
                     let pending = self.pending(node);
                     !pending.is_empty() && pending.iter().all(is_other)
                 });
@@ -96,10 +96,10 @@ impl Script {
             ("holds", [account, "on", port, balance]) => {
                 let (node, balance) = (node(port)?, balance.parse::<i64>()?);
                 let accounts = || self.nodes.call::<BTreeMap<String, i64>>(node, "tpc.accounts", &());
-                until_so("a balance", || accounts().get(*account) == Some(&balance));
+                wait_for("a balance", || accounts().get(*account) == Some(&balance));
             }
             // Waits until no node waits for another one.
-            ("ended", []) => until_so("the end", || self.up().all(|node| self.pending(node).is_empty())),
+            ("ended", []) => wait_for("the end", || self.up().all(|node| self.pending(node).is_empty())),
             _ => return Err("there is no such command".into()),
         }
         Ok(String::new())
@@ -107,7 +107,7 @@ impl Script {
 
     /// Replaces the real ports by the script's.
     fn in_script(&self, text: &str) -> String {
-        renamed(text, &self.nodes.ports.all(), &PORTS)
+        remap(text, &self.nodes.ports.all(), &PORTS)
     }
 
     fn pending(&self, node: usize) -> Vec<Pending> {
@@ -116,7 +116,7 @@ impl Script {
 }
 
 /// Replaces ports in a string. Only whole numbers match, because a longer number may contain a port by chance.
-fn renamed(text: &str, from: &[u16], to: &[u16]) -> String {
+fn remap(text: &str, from: &[u16], to: &[u16]) -> String {
     let is_other = |c: char| !c.is_ascii_digit();
     let chunks = text.split_inclusive(is_other).map(|chunk| {
         let number = chunk.trim_end_matches(is_other);
@@ -157,7 +157,7 @@ fn the_coordinator_crashes() {
 }
 
 /// Opens account A with a balance of 100 on every node.
-fn funded(nodes: Nodes) -> Nodes {
+fn with_accounts(nodes: Nodes) -> Nodes {
     wait_until_settled(&nodes.ports.all());
     nodes.all().for_each(|node| _ = nodes.call::<i64>(node, "tpc.open", &("A", 100)));
     nodes
@@ -170,13 +170,13 @@ fn pay(coordinator: &Client, payer: u16, payee: u16) -> Result<Done, CallError> 
 /// Starts a node that has lost state, and waits until it has recovered.
 fn recover(nodes: &mut Nodes, node: usize) {
     nodes.start(node);
-    until_so("the loss to be reported", || nodes.call::<Lost>(node, "tpc.lost", &()).state_lost);
+    wait_for("the loss to be reported", || nodes.call::<Lost>(node, "tpc.lost", &()).state_lost);
     wait_until_settled(&nodes.ports.all());
 }
 
 #[test]
 fn transfers_work_after_a_wipe() {
-    let mut nodes = funded(Nodes::lab(3));
+    let mut nodes = with_accounts(Nodes::lab(3));
     let [wiped, payer, payee] = [0, 1, 2].map(|node| nodes.ports.at(node));
     nodes.hold(0, "tpc.prepare", [2]);
     let client = nodes.client(0).clone();
@@ -189,7 +189,7 @@ fn transfers_work_after_a_wipe() {
 
     fs::remove_dir_all(nodes.data_of(0)).unwrap();
     recover(&mut nodes, 0);
-    until_so("an orphan", || nodes.call::<Vec<Pending>>(1, "tpc.status", &())[0].why.contains("tpc.resolve"));
+    wait_for("an orphan", || nodes.call::<Vec<Pending>>(1, "tpc.status", &())[0].why.contains("tpc.resolve"));
     nodes.call::<bool>(1, "tpc.resolve", &(orphan, false));
     assert_eq!(nodes.call::<String>(0, "tpc.outcome", &(orphan,)), "unknown");
     nodes.call::<i64>(0, "tpc.open", &("A", 0));
@@ -199,7 +199,7 @@ fn transfers_work_after_a_wipe() {
 
 #[test]
 fn a_rollback_closes_and_reports_stale_accounts() {
-    let mut nodes = funded(Nodes::production(3));
+    let mut nodes = with_accounts(Nodes::production(3));
     let (payer, payee, copy) = (nodes.ports.at(0), nodes.ports.at(1), nodes.data().join("copy"));
     nodes.kill(0);
     assert!(std::process::Command::new("cp").arg("-R").arg(nodes.data_of(0)).arg(&copy).status().unwrap().success());
@@ -222,17 +222,17 @@ fn a_rollback_closes_and_reports_stale_accounts() {
 }
 
 #[test]
-fn transfers_follow_a_replacement() {
-    let (nodes, spare) = (funded(Nodes::production(3)), Ports::take(1));
+fn transfers_work_after_a_member_is_replaced() {
+    let (nodes, spare) = (with_accounts(Nodes::production(3)), Ports::take(1));
     let (kept, removed, added) = (nodes.ports.at(0), nodes.ports.at(2), spare.at(0));
     let mut serve = serve_command(SYNOD, added.into(), &nodes.data().join("added"), [local_contact(kept)]);
     let _added = spawn_node(serve.args(["--join", "--listen", &address_of(added)]), &nodes.data().join("added.log"));
     let size = || nodes.client(0).call::<_, MembersAnswer>("cluster.members", &()).ok().map(|it| it.members.len());
-    until_so("the addition", || {
+    wait_for("the addition", || {
         _ = nodes.client(0).call::<_, Wrote>("cluster.add", &(added, address_of(added)));
         size() == Some(4)
     });
-    until_so("the removal", || {
+    wait_for("the removal", || {
         _ = nodes.client(0).call::<_, Wrote>("cluster.remove", &(removed,));
         size() == Some(3)
     });
@@ -242,5 +242,5 @@ fn transfers_follow_a_replacement() {
     until("a transfer by the new member", || pay(&client, kept, added).ok());
     assert_eq!(client.call::<_, i64>("tpc.balance", &("A",)).unwrap(), 20);
     assert!(!client.call::<_, Lost>("tpc.lost", &()).unwrap().state_lost);
-    until_so("a refusal", || pay(&client, removed, added).is_err_and(|error| error.to_string().contains("removed")));
+    wait_for("a refusal", || pay(&client, removed, added).is_err_and(|error| error.to_string().contains("removed")));
 }

@@ -13,7 +13,7 @@ use synod::xmlrpc::Fault;
 
 use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::{Sandbox, Shell};
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// Uses request IDs, so that a write is retried at the next leader, should a busy machine elect one.
 fn put(nodes: &Nodes, times: usize) -> u64 {
@@ -67,7 +67,7 @@ fn a_pending_watch_fails_when_the_cluster_is_reset() {
         let client = nodes.client(1).clone();
         thread::spawn(move || client.call::<_, Watched>("kv.watch", &("", last, 60_000)))
     };
-    until_so("the watch to begin", || nodes.status(1).generation == 1);
+    wait_for("the watch to begin", || nodes.status(1).generation == 1);
     nodes.restart_all();
     put(&nodes, 1);
     // The watch may have started before or after the restart.
@@ -109,7 +109,7 @@ fn an_eventual_board_watch_from_before_a_restart_fails() {
     assert_eq!(watch(&nodes, now).unwrap().events.len(), 1);
 }
 
-/// After a restore on all nodes, for example, the same numbers would denote other changes.
+/// In another process, as after a restore on all nodes, the same sequence numbers could denote different changes.
 #[test]
 fn an_eventual_board_cursor_is_valid_only_in_the_issuing_process() {
     let mut nodes = Nodes::lab(3);
@@ -170,7 +170,7 @@ fn a_position_of_another_cluster_is_refused_after_a_snapshot() {
     let last = own.next.max(foreign.next);
     let (own, foreign) = (own.position.unwrap(), foreign.position.unwrap());
     let large = "x".repeat(60_000);
-    until_so("a snapshot", || {
+    wait_for("a snapshot", || {
         (0..20).for_each(|_| _ = ours.call::<Wrote>(0, "kv.put", &("k", &large)));
         ours.status(0).log.unwrap().snapshot > last
     });
@@ -181,7 +181,7 @@ fn a_position_of_another_cluster_is_refused_after_a_snapshot() {
     assert_other_history(watch_keys(&ours, 0, &foreign, 0));
     assert_other_history(ours.client(0).call::<_, History>("files.history", &(&foreign,)));
     board(&own).unwrap();
-    // A watch that began on release 0.2.0 continues, and gets the ID.
+    // A watch position from release 0.2.0 is still accepted, and the next position includes the cluster ID.
     let legacy = own.rsplit_once('.').unwrap().0;
     assert_eq!(board(legacy).unwrap().position.unwrap().split('.').count(), 4);
 }
@@ -191,23 +191,23 @@ fn the_shell_reports_a_cluster_reset_during_a_watch() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
     for number in 0..20 {
-        session.tell(&format!("put k{number} v"), "Key '");
+        session.send(&format!("put k{number} v"), "Key '");
     }
     let watch = Shell::connect(sandbox.port(1)).start("watch k 20");
     thread::scope(|scope| {
         let seen = scope.spawn(|| watch.finish());
         let mut number = 0;
-        session.tell("restart --all", "All nodes are restarted");
+        session.send("restart --all", "All nodes are restarted");
         while !seen.is_finished() {
             number += 1;
-            session.tell(&format!("put k{number} anew"), "Key '");
+            session.send(&format!("put k{number} anew"), "Key '");
             if number % 50 == 0 {
-                session.tell("restart --all", "All nodes are restarted");
+                session.send("restart --all", "All nodes are restarted");
             }
         }
         let ran = seen.join().unwrap();
         assert!(ran.stdout.contains("the cluster was reset"), "{}{}", ran.stdout, ran.stderr);
         assert!(ran.stdout.contains("anew' (version 1;"), "{}", ran.stdout);
     });
-    session.leave();
+    session.close();
 }

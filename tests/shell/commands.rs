@@ -74,14 +74,14 @@ fn set_prints_the_response_and_reports_an_already_chosen_value() {
     let sandbox = Sandbox::new();
     let [p0, p1, p2] = [0, 1, 2].map(|node| sandbox.port(node));
     let ran = sandbox.shell().commands([format!("set value 5 on {p0}")]);
-    assert_eq!(ran.good(), [format!("Node {p0} responded: Value '5' has been updated and committed.")]);
+    assert_eq!(ran.success(), [format!("Node {p0} responded: Value '5' has been updated and committed.")]);
     // Proposing the chosen value again succeeds.
     let ran = sandbox.shell().commands([format!("set value 5 on {p2}")]);
-    assert_eq!(ran.good(), [format!("Node {p2} responded: Value '5' has been updated and committed.")]);
+    assert_eq!(ran.success(), [format!("Node {p2} responded: Value '5' has been updated and committed.")]);
     // The string "5" differs from the number 5.
     for (typed, shown, chosen) in [("6", "'6'", "'5'"), ("\"5\"", "\"5\"", "5"), ("\"\"", "''", "'5'")] {
         let ran = sandbox.shell().commands([format!("set value {typed} on {p1}")]);
-        let lines = ran.ended_with(1);
+        let lines = ran.assert_exit(1);
         assert_eq!(lines[0], format!("Node {p1} responded: Value '5' has been updated and committed."));
         assert!(
             lines[1].starts_with(&format!("Your value {shown} was not chosen: {chosen} was already chosen")),
@@ -113,7 +113,7 @@ fn values_are_kept_as_typed() {
         ("9223372036854775807", "9223372036854775807", "<i8>9223372036854775807</i8>"),
     ] {
         let ran = Shell::connect(port).commands(["restart".to_owned(), format!("set value {typed} on {port}")]);
-        let last = ran.good().pop().unwrap();
+        let last = ran.success().pop().unwrap();
         assert_eq!(last, format!("Node {port} responded: Value '{shown}' has been updated and committed."));
         assert_eq!(nodes.decided(1, "default").value.unwrap().as_str(), fragment, "{typed}");
         nodes.wait_for_decided_files("default", shown);
@@ -127,11 +127,11 @@ fn restart_reports_each_node_and_wipes_the_files() {
     let mut expected = vec![format!("Node {} responded: Value '5' has been updated and committed.", sandbox.port(4))];
     expected.extend(sandbox.ports.all().iter().map(|port| format!("Node on port {port} has been restarted.")));
     expected.push("All nodes are restarted and their states reset.".to_owned());
-    assert_eq!(ran.good(), expected);
+    assert_eq!(ran.success(), expected);
     for port in sandbox.ports.all() {
         assert_eq!(decided_file(sandbox.data.path(), port, "default"), None);
     }
-    sandbox.shell().commands([format!("set value 6 on {}", sandbox.port(0))]).good();
+    sandbox.shell().commands([format!("set value 6 on {}", sandbox.port(0))]).success();
 }
 
 #[test]
@@ -139,14 +139,14 @@ fn status_prints_a_table_of_each_nodes_state() {
     let sandbox = Sandbox::new();
     let [p0, p3] = [0, 3].map(|node| sandbox.port(node));
     let mut session = sandbox.shell().session();
-    let mut lines = session.tell("status --log", "5 of 5 nodes are up; 2 more may fail.");
-    session.tell(&format!("set value \"two words\" on {p0}"), &format!("Node {p0} responded: "));
+    let mut lines = session.send("status --log", "5 of 5 nodes are up; 2 more may fail.");
+    session.send(&format!("set value \"two words\" on {p0}"), &format!("Node {p0} responded: "));
     // The files show when all nodes have learned the decision.
     sandbox.wait_for_default_files("two words");
-    session.tell(&format!("crash {p3}"), &format!("Node {p3} was killed."));
-    lines.extend(session.tell("show --log", "4 of 5 nodes are up; 1 more may fail."));
-    session.tell(&format!("start {p3}"), &format!("Node {p3} is up again."));
-    session.leave();
+    session.send(&format!("crash {p3}"), &format!("Node {p3} was killed."));
+    lines.extend(session.send("show --log", "4 of 5 nodes are up; 1 more may fail."));
+    session.send(&format!("start {p3}"), &format!("Node {p3} is up again."));
+    session.close();
     let cells = |line: &str| -> Vec<String> {
         line.trim_matches(['│', ' '])
             .split("  ")
@@ -190,15 +190,15 @@ fn crash_and_start_keep_decisions_and_status_reports_a_lost_quorum() {
     ports[..3].iter().for_each(|port| script.push_str(&format!("crash {port}\n")));
     script.push_str(&format!("status\ncrash {}\n", ports[0]));
     let ran = sandbox.shell().run(&script);
-    ran.ended_with(1);
-    ran.complains(&[&format!("node {} is already down", ports[0]), &format!("start {}", ports[0])]);
+    ran.assert_exit(1);
+    ran.assert_stderr(&[&format!("node {} is already down", ports[0]), &format!("start {}", ports[0])]);
     assert!(ran.stdout.contains("2 of 5 nodes are up; a quorum needs 3."), "{}", ran.stdout);
     // A new shell starts all nodes, with their durable state.
     let ran = sandbox.shell().commands([format!("start {}", ports[0])]);
-    ran.ended_with(1);
-    ran.complains(&["already up"]);
+    ran.assert_exit(1);
+    ran.assert_stderr(&["already up"]);
     let ran = sandbox.shell().commands([format!("set value 6 on {}", ports[1])]);
-    assert!(ran.ended_with(1)[1].contains("'5' was already chosen"), "{}", ran.stdout);
+    assert!(ran.assert_exit(1)[1].contains("'5' was already chosen"), "{}", ran.stdout);
 }
 
 #[test]
@@ -208,18 +208,18 @@ fn unavailability_exits_with_3() {
     let ports = sandbox.ports.all();
     // The target node is down, so nothing is sent.
     let ran = sandbox.shell().commands([format!("crash {}", ports[0]), format!("set value 5 on {}", ports[0])]);
-    ran.ended_with(3);
-    ran.complains(&["unavailable", &format!("node {} is down", ports[0]), &format!("start {}", ports[0])]);
+    ran.assert_exit(3);
+    ran.assert_stderr(&["unavailable", &format!("node {} is down", ports[0]), &format!("start {}", ports[0])]);
     // The node is up but has no majority, so the command fails after the default deadline.
     let mut commands: Vec<String> = ports[2..].iter().map(|port| format!("crash {port}")).collect();
     commands.push(format!("set value 5 on {}", ports[0]));
     let ran = sandbox.shell().commands(&commands);
-    ran.ended_with(3);
-    ran.complains(&["unavailable", "'5' was not written", &ports[0].to_string()]);
+    ran.assert_exit(3);
+    ran.assert_stderr(&["unavailable", "'5' was not written", &ports[0].to_string()]);
     // No process listens at all.
     let ran = Shell::connect(ports[0]).commands(["status"]);
-    ran.ended_with(3);
-    ran.complains(&[&format!("127.0.0.1:{}", ports[0])]);
+    ran.assert_exit(3);
+    ran.assert_stderr(&[&format!("127.0.0.1:{}", ports[0])]);
 }
 
 #[test]
@@ -242,22 +242,22 @@ fn usage_errors_exit_with_2_and_show_location_and_usage() {
         ("set value \"open on 8000", &["unterminated quote"]),
     ] {
         let ran = sandbox.shell().run(&format!("# a comment\n\n{line}\n"));
-        assert_eq!(ran.ended_with(2), Vec::<&str>::new(), "{line}");
-        ran.complains(texts);
-        ran.complains(&["stdin:3: "]);
+        assert_eq!(ran.assert_exit(2), Vec::<&str>::new(), "{line}");
+        ran.assert_stderr(texts);
+        ran.assert_stderr(&["stdin:3: "]);
     }
     // An unknown node is a usage error too.
     let ran = sandbox.shell().commands([format!("set value 5 on {}", port - 1)]);
-    ran.ended_with(2);
-    ran.complains(&[&format!("unknown node {}", port - 1), &format!("{port}, ")]);
+    ran.assert_exit(2);
+    ran.assert_stderr(&[&format!("unknown node {}", port - 1), &format!("{port}, ")]);
     // So are invalid command-line arguments.
     for args in [&["--nodes", "0"][..], &["--nodes", "10"], &["--base-port", "65534"], &["-c", "status", "-f", "x"]] {
-        Shell::bare().with(args).run("").ended_with(2);
+        Shell::bare().with(args).run("").assert_exit(2);
     }
-    sandbox.shell().with(["get"]).run("").ended_with(2);
+    sandbox.shell().with(["get"]).run("").assert_exit(2);
     let ran = sandbox.shell().with(["-f", "/no/such/file"]).run("");
-    ran.ended_with(2);
-    ran.complains(&["/no/such/file"]);
+    ran.assert_exit(2);
+    ran.assert_stderr(&["/no/such/file"]);
 }
 
 #[test]
@@ -268,16 +268,16 @@ fn a_script_stops_at_its_first_error_without_keep_going() {
     let good = format!("Node {port} responded: Value '5' has been updated and committed.");
     let count = |ran: &Ran| ran.stdout.lines().filter(|line| **line == good).count();
     let ran = sandbox.shell().run(&script);
-    ran.ended_with(1);
+    ran.assert_exit(1);
     assert_eq!(count(&ran), 2);
     assert!(!ran.stderr.contains("nonsense"), "{}", ran.stderr);
     let ran = sandbox.shell().with(["--keep-going"]).run(&script);
-    ran.ended_with(1);
+    ran.assert_exit(1);
     assert_eq!(count(&ran), 3);
-    ran.complains(&["stdin:3: unknown command 'nonsense'"]);
+    ran.assert_stderr(&["stdin:3: unknown command 'nonsense'"]);
     // The exit code is that of the first failure.
     let ran = sandbox.shell().with(["--keep-going"]).run(&format!("nonsense\n{script}"));
-    ran.ended_with(2);
+    ran.assert_exit(2);
     assert_eq!(count(&ran), 3);
 }
 
@@ -296,7 +296,7 @@ fn arguments_files_and_pipes_produce_the_same_output() {
     // The width of the log table and the set of voters depend on the progress of the election.
     let is_of_table = |line: &str| line.starts_with(['│', '┌', '╞', '└']) || line.contains(" does not vote: ");
     let without_table = |ran: Ran| {
-        ran.ended_with(1);
+        ran.assert_exit(1);
         (ran.stdout.lines().filter(|line| !is_of_table(line)).map(str::to_owned).collect::<Vec<_>>(), ran.stderr)
     };
     let piped = without_table(keep_going().run(&script));
@@ -317,7 +317,7 @@ fn commands_are_case_insensitive_and_values_are_not() {
          LIVELOCK {p1} {p0} x X 1\nQuit\nnonsense\n"
     );
     let ran = sandbox.shell().run(&script);
-    ran.good();
+    ran.success();
     assert!(ran.stdout.contains("Value 'MiXed Case' has been"), "{}", ran.stdout);
     assert!(ran.stdout.contains(&format!("Final response from Node {p1}: Value 'Red' has")), "{}", ran.stdout);
 }
@@ -325,14 +325,14 @@ fn commands_are_case_insensitive_and_values_are_not() {
 #[test]
 fn state_persists_across_shells() {
     let sandbox = Sandbox::new();
-    sandbox.shell().commands([format!("set value stays on {}", sandbox.port(2))]).good();
+    sandbox.shell().commands([format!("set value stays on {}", sandbox.port(2))]).success();
     let ran = sandbox.shell().commands([format!("set value other on {}", sandbox.port(3))]);
-    assert!(ran.ended_with(1)[1].contains("'stays' was already chosen"), "{}", ran.stdout);
+    assert!(ran.assert_exit(1)[1].contains("'stays' was already chosen"), "{}", ran.stdout);
     sandbox.run_until_default_files("stays");
     // The effect of `restart` persists too.
-    sandbox.shell().commands(["restart"]).good();
+    sandbox.shell().commands(["restart"]).success();
     let ran = sandbox.shell().commands([format!("set value other on {}", sandbox.port(3))]);
-    ran.good();
+    ran.success();
 }
 
 #[test]
@@ -352,7 +352,7 @@ fn json_output_is_one_object_per_command() {
     ];
     let ran = sandbox.shell().with(["--output", "json", "--keep-going"]).commands(&commands);
     let objects: Vec<Json> =
-        ran.ended_with(1).iter().map(|line| serde_json::from_str(line).expect("each line is JSON")).collect();
+        ran.assert_exit(1).iter().map(|line| serde_json::from_str(line).expect("each line is JSON")).collect();
     let codes: Vec<u64> = objects.iter().map(|object| object["exit_code"].as_u64().unwrap()).collect();
     assert_eq!(codes, [0, 1, 0, 0, 0, 2, 0, 3, 0], "{}", ran.stdout);
     for (object, command) in objects.iter().zip(&commands) {
@@ -378,7 +378,7 @@ fn json_output_is_one_object_per_command() {
 fn json_output_is_one_object_per_built_in_command() {
     let sandbox = Sandbox::new();
     let ran = sandbox.shell().with(["--output", "json"]).commands(["help exit", "history", "sleep 0.001", "status"]);
-    let lines = ran.ended_with(0);
+    let lines = ran.assert_exit(0);
     assert!(
         lines.iter().all(|line| serde_json::from_str::<Json>(line).is_ok_and(|json| json.is_object())),
         "{lines:?}"
@@ -390,7 +390,7 @@ fn json_output_is_one_object_per_built_in_command() {
 fn json_output_reports_an_unreachable_cluster() {
     let sandbox = Sandbox::new();
     let ran = Shell::connect(sandbox.port(0)).with(["--output", "json"]).commands(["status"]);
-    let lines = ran.ended_with(3);
+    let lines = ran.assert_exit(3);
     assert_eq!(lines.len(), 1);
     let object: Json = serde_json::from_str(lines[0]).unwrap();
     assert_eq!((&object["exit_code"], &object["status"]), (&3.into(), &"unavailable".into()));
@@ -418,7 +418,7 @@ fn a_pipe_gets_no_escape_bytes() {
 fn every_command_has_a_help_text() {
     let sandbox = Sandbox::new();
     let overview = sandbox.shell().commands(["help all"]);
-    let overview = overview.good();
+    let overview = overview.success();
     let mut commands: Vec<String> = Vec::new();
     for (name, spellings) in COMMANDS {
         assert!(overview.iter().any(|line| line.trim_start().starts_with(name)), "{name} is not in the overview");
@@ -427,7 +427,7 @@ fn every_command_has_a_help_text() {
     }
     // Run all in one shell. With JSON output, each command prints one line.
     let ran = sandbox.shell().with(["--output", "json"]).commands(&commands);
-    let texts: Vec<Json> = ran.good().iter().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let texts: Vec<Json> = ran.success().iter().map(|line| serde_json::from_str(line).unwrap()).collect();
     let mut texts = texts.iter().map(|object| object["lines"].as_array().unwrap());
     for (name, spellings) in COMMANDS {
         let text = texts.next().unwrap();
@@ -444,7 +444,7 @@ fn every_command_has_a_help_text() {
 fn history_and_exit_work_in_scripts() {
     let sandbox = Sandbox::new();
     let ran = sandbox.shell().run("help exit\n\n# a comment\nsleep 0.001\nhistory\nexit\nnonsense\n");
-    let lines = ran.good();
+    let lines = ran.success();
     let tail: Vec<&str> = lines[lines.len() - 4..].iter().map(|line| line.trim()).collect();
     assert_eq!(tail, ["1  help exit", "2  # a comment", "3  sleep 0.001", "4  history"]);
 }
@@ -462,35 +462,35 @@ fn help_and_version_print_usage_and_guide_chapters() {
         (&["--version"], &["synod "]),
     ] {
         let ran = Shell::bare().with(args).run("");
-        ran.good();
+        ran.success();
         texts.iter().for_each(|text| assert!(ran.stdout.contains(text), "{args:?}: {}", ran.stdout));
     }
     let ran = Shell::bare().with(["help", "nonsense"]).run("");
-    assert!(ran.ended_with(2).is_empty());
-    ran.complains(&["unknown command 'nonsense'"]);
+    assert!(ran.assert_exit(2).is_empty());
+    ran.assert_stderr(&["unknown command 'nonsense'"]);
 }
 
 #[test]
 fn invalid_utf8_is_reported_with_its_line() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
-    session.tell("put k v", "Key 'k'");
+    session.send("put k v", "Key 'k'");
     let file = sandbox.data.path().join("script");
     fs::write(&file, b"get k\nput k \xe4\nput \xff 1\nget k\n").unwrap();
     let connect = || Shell::connect(sandbox.port(0));
     let ran = connect().with(["-f".as_ref(), file.as_os_str()]).run("");
-    assert_eq!(ran.ended_with(2), ["v"]);
-    ran.complains(&["script:2: the line is not UTF-8 text"]);
+    assert_eq!(ran.assert_exit(2), ["v"]);
+    ran.assert_stderr(&["script:2: the line is not UTF-8 text"]);
     let ran = connect().with(["--keep-going", "-f"]).with([&file]).run("");
-    assert_eq!(ran.ended_with(2), ["v", "v"]);
-    ran.complains(&["script:2: the line is not UTF-8 text", "script:3: the line is not UTF-8 text"]);
+    assert_eq!(ran.assert_exit(2), ["v", "v"]);
+    ran.assert_stderr(&["script:2: the line is not UTF-8 text", "script:3: the line is not UTF-8 text"]);
     // A token that is not UTF-8 must not count as absent, or the write would be unfenced. The same holds for a secret.
     let odd: &std::ffi::OsStr = std::os::unix::ffi::OsStrExt::from_bytes(b"7\xe4");
     for (name, more) in [("SYNOD_LOCK_TOKEN", &[][..]), ("SYNOD_SECRET", &["--user", "alice"])] {
-        let ran = connect().env_of(name, odd).with(more).commands(["put k unfenced"]);
+        let ran = connect().env_os(name, odd).with(more).commands(["put k unfenced"]);
         assert_ne!(ran.code, Some(0));
-        ran.complains(&[name, "not valid UTF-8"]);
+        ran.assert_stderr(&[name, "not valid UTF-8"]);
     }
-    session.tell("get k", "v");
-    session.leave();
+    session.send("get k", "v");
+    session.close();
 }

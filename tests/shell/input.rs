@@ -12,24 +12,24 @@ use tempfile::TempDir;
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::process::{Process, Ran, Running};
 use crate::support::shell::Shell;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// Starts `synod` on a pipe, and returns when it has read `input`.
-fn reading(nodes: &Nodes, arguments: &[&str], input: &str) -> (Running, ChildStdin) {
+fn start_on_pipe(nodes: &Nodes, arguments: &[&str], input: &str) -> (Running, ChildStdin) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_synod"));
     command.args(["--connect", &address_of(nodes.ports.first())]).args(arguments);
     command.envs(crate::support::security::variables());
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut pipe = child.stdin.take().unwrap();
-    let running = Running::gather(Process(child));
+    let running = Running::capture(Process(child));
     pipe.write_all(input.as_bytes()).unwrap();
-    until_so("the input to be read", || rustix::io::ioctl_fionread(&pipe).unwrap() == 0);
+    wait_for("the input to be read", || rustix::io::ioctl_fionread(&pipe).unwrap() == 0);
     (running, pipe)
 }
 
 #[track_caller]
 fn ended_by_sigint(mut running: Running) -> Ran {
-    let signal = running.process.ended().signal();
+    let signal = running.process.wait_exit().signal();
     let ran = running.finish();
     assert_eq!(signal, Some(SIGINT), "{ran:?}");
     ran
@@ -51,17 +51,17 @@ fn ctrl_c_discards_partial_input_and_ends_by_sigint() {
         (&["--keep-going", "-f", "/dev/stdin"], "put cfg half"),
     ] {
         for producer_dies in [true, false] {
-            let (running, pipe) = reading(&nodes, arguments, input);
+            let (running, pipe) = start_on_pipe(&nodes, arguments, input);
             running.process.signal("INT");
             let _open = (!producer_dies).then_some(pipe);
             assert_eq!(ended_by_sigint(running).stdout, "", "{arguments:?}");
             assert!(!nodes.call::<Got>(0, "kv.get", &("cfg",)).found, "{arguments:?}");
         }
     }
-    let (running, pipe) = reading(&nodes, &["put", "cfg"], "whole");
+    let (running, pipe) = start_on_pipe(&nodes, &["put", "cfg"], "whole");
     drop(pipe);
-    running.finish().good();
-    assert_eq!(Shell::connect(nodes.ports.first()).commands(["get cfg"]).good(), ["whole"]);
+    running.finish().success();
+    assert_eq!(Shell::connect(nodes.ports.first()).commands(["get cfg"]).success(), ["whole"]);
 }
 
 #[test]
@@ -71,10 +71,10 @@ fn a_program_that_handles_ctrl_c_decides_the_exit_code() {
     for code in [0, 7] {
         let started = dir.path().join(code.to_string());
         let script = format!("trap 'exit {code}' INT; touch {}; while :; do sleep 0.1; done", started.display());
-        let (running, _pipe) = reading(&nodes, &["lock", "job", "--", "sh", "-c", &script], "");
-        until_so("the program to start", || started.exists());
+        let (running, _pipe) = start_on_pipe(&nodes, &["lock", "job", "--", "sh", "-c", &script], "");
+        wait_for("the program to start", || started.exists());
         running.process.signal("INT");
-        running.finish().ended_with(code);
+        running.finish().assert_exit(code);
     }
 }
 
@@ -82,7 +82,7 @@ fn a_program_that_handles_ctrl_c_decides_the_exit_code() {
 fn every_path_may_start_with_a_tilde() {
     let nodes = Nodes::lab(3);
     let (port, home) = (nodes.ports.first(), TempDir::new().unwrap());
-    let shell = || Shell::connect(port).env_of("HOME", home.path().as_os_str());
+    let shell = || Shell::connect(port).env_os("HOME", home.path().as_os_str());
     fs::write(home.path().join("value"), "content").unwrap();
     fs::write(home.path().join("script"), "get k").unwrap();
     std::os::unix::fs::symlink("/bin/sh", home.path().join("sh")).unwrap();
@@ -98,11 +98,11 @@ fn every_path_may_start_with_a_tilde() {
         "lock job -- ~/sh -c 'touch ~/locked'",
         "watch k 0 since 0 -- ~/sh -c 'touch ~/watched'",
     ]);
-    ran.good();
+    ran.success();
     for file in ["trace", "picture.svg", "locked", "watched"] {
         assert!(home.path().join(file).exists(), "{file}");
     }
-    assert_eq!(shell().with(["--file=~/script"]).run("").good(), ["content"]);
+    assert_eq!(shell().with(["--file=~/script"]).run("").success(), ["content"]);
 }
 
 #[test]
@@ -112,11 +112,11 @@ fn a_warning_names_its_line_and_changes_nothing() {
     let (script, shell) = (dir.path().join("script"), || Shell::connect(nodes.ports.first()));
     fs::write(&script, "put m '5 # note'\nput n 5 # note\nget n\n").unwrap();
     let ran = shell().with(["-f"]).with([&script]).run("");
-    assert_eq!(ran.ended_with(0).last(), Some(&"5 # note"));
+    assert_eq!(ran.assert_exit(0).last(), Some(&"5 # note"));
     let warning = "'#' is part of the value: a comment needs a line of its own; to confirm, write \"5 # note\"";
     assert_eq!(ran.stderr, format!("warning: {}:2: {warning}\n", script.display()));
     let ran = shell().with(["put", "n", "grep", "-v", "x"]).run("");
-    ran.complains(&["'-v' is an option of synod and not part of the value"]);
+    ran.assert_stderr(&["'-v' is an option of synod and not part of the value"]);
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn different_values_never_print_alike() {
     let nodes = Nodes::lab(3);
     let [p1, p2] = [0, 1].map(|node| nodes.ports.at(node));
     let setup = ["put a 5", "put b '5'", "put h 5", "put h '5'", "queue put q 5", "queue put q '5'"];
-    Shell::connect(p1).commands(setup).good();
+    Shell::connect(p1).commands(setup).success();
     nodes.propose(0, 5, "x1");
     nodes.propose(0, "5", "x2");
     for command in [
@@ -183,8 +183,8 @@ fn a_script_of_3_gb_is_streamed() {
         let limited = r#"ulimit -d 1000000 && exec "$0" -f "$1" --base-port "$2" --data "$3""#;
         let mut command = Command::new("sh");
         command.args(["-c", limited, env!("CARGO_BIN_EXE_synod")]).arg(&script);
-        let ran = Ran::of(command.arg(sandbox.port(0).to_string()).arg(sandbox.data.path()), "");
-        assert_eq!(ran.ended_with(2).first(), Some(&"exit"));
-        ran.complains(&["script:2: "]);
+        let ran = Ran::run(command.arg(sandbox.port(0).to_string()).arg(sandbox.data.path()), "");
+        assert_eq!(ran.assert_exit(2).first(), Some(&"exit"));
+        ran.assert_stderr(&["script:2: "]);
     }
 }

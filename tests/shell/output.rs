@@ -24,21 +24,21 @@ fn run(stdout: impl Into<Stdio>, args: &[&str]) -> Ran {
     let mut process = Process(command.spawn().unwrap());
     let mut stderr = String::new();
     std::io::Read::read_to_string(&mut process.0.stderr.take().unwrap(), &mut stderr).unwrap();
-    Ran { stdout: String::new(), stderr, code: process.ended().code() }
+    Ran { stdout: String::new(), stderr, code: process.wait_exit().code() }
 }
 
 /// A device that is always full.
 #[cfg(target_os = "linux")]
-fn full() -> File {
+fn dev_full() -> File {
     File::options().write(true).open("/dev/full").unwrap()
 }
 
 #[cfg(target_os = "linux")]
 #[track_caller]
 fn assert_stdout_error(args: &[&str]) {
-    let ran = run(full(), args);
+    let ran = run(dev_full(), args);
     assert_eq!(ran.code, Some(5), "{args:?}: {}", ran.stderr);
-    ran.complains(&["cannot write to stdout"]);
+    ran.assert_stderr(&["cannot write to stdout"]);
 }
 
 #[cfg(target_os = "linux")]
@@ -60,7 +60,7 @@ fn shell_commands_fail_if_stdout_is_unwritable() {
     }
     assert_stdout_error(&["status", "--connect", &address]);
     // Another failure keeps its own exit code.
-    let ran = run(full(), &[&connect[..], &["-c", "get nothing"]].concat());
+    let ran = run(dev_full(), &[&connect[..], &["-c", "get nothing"]].concat());
     assert_eq!(ran.code, Some(1), "{}", ran.stderr);
 }
 
@@ -93,7 +93,7 @@ fn a_secret_that_cannot_be_printed_is_not_stored() {
     let add = ["credentials", "add", "alice", "--replace", "--file", path];
     assert_stdout_error(&add);
     assert!(!file.exists());
-    run(File::create(dir.path().join("secret")).unwrap(), &add).ended_with(0);
+    run(File::create(dir.path().join("secret")).unwrap(), &add).assert_exit(0);
     let before = fs::read(&file).unwrap();
     assert_stdout_error(&add);
     assert_stdout_error(&["credentials", "remove", "alice", "--file", path]);
@@ -105,9 +105,9 @@ fn a_secret_that_cannot_be_printed_is_not_stored() {
     // So would a stdout that was closed before the program started.
     let mut closed = Command::new("sh");
     closed.args(["-c", "exec \"$0\" \"$@\" >&-", env!("CARGO_BIN_EXE_synod")]).args(add).env_remove("RUST_LOG");
-    let ran = Ran::of(&mut closed, "");
+    let ran = Ran::run(&mut closed, "");
     assert_eq!(ran.code, Some(5), "{}", ran.stderr);
-    ran.complains(&["cannot write to stdout", "nothing was changed"]);
+    ran.assert_stderr(&["cannot write to stdout", "nothing was changed"]);
     assert_eq!(fs::read(&file).unwrap(), before);
     let cluster = dir.path().join("cluster.secret");
     assert_stdout_error(&["credentials", "cluster", cluster.to_str().unwrap()]);

@@ -12,7 +12,7 @@ use crate::support::nodes::{Nodes, is_listening};
 use crate::support::ports::Ports;
 use crate::support::process::{Process, Ran};
 use crate::support::shell::{Sandbox, Shell};
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// Starts `synod up` and waits until it is ready. Its further output is discarded.
 fn up(sandbox: &Sandbox) -> Process {
@@ -35,25 +35,25 @@ fn a_shell_uses_the_nodes_that_run_and_leaves_them_running() {
     let sandbox = Sandbox::new();
     let [p0, p1] = [0, 1].map(|node| sandbox.port(node));
     let mut up = up(&sandbox);
-    sandbox.shell().commands([format!("set value 5 on {p0}")]).good();
+    sandbox.shell().commands([format!("set value 5 on {p0}")]).success();
     // Later shells use the same nodes, and see the first shell's decision.
     for shell in [sandbox.shell(), Shell::connect(sandbox.port(3))] {
         let ran = shell.commands([format!("set value 6 on {p1}")]);
-        assert!(ran.ended_with(1)[1].contains("'5' was already chosen"), "{}", ran.stdout);
+        assert!(ran.assert_exit(1)[1].contains("'5' was already chosen"), "{}", ran.stdout);
     }
     // The nodes forward these commands to `synod up`. The shell crashes the node that it is connected to.
-    Shell::connect(p0).commands([format!("crash {p0}")]).good();
+    Shell::connect(p0).commands([format!("crash {p0}")]).success();
     assert!(!is_listening(p0));
-    sandbox.shell().commands([format!("start {p0}")]).good();
+    sandbox.shell().commands([format!("start {p0}")]).success();
     let ran = sandbox.shell().commands([format!("pause {p0}")]);
-    ran.ended_with(1);
-    ran.complains(&["not started by this shell"]);
+    ran.assert_exit(1);
+    ran.assert_stderr(&["not started by this shell"]);
     let status = sandbox.shell().commands(["status"]);
-    assert!(status.good().contains(&"5 of 5 nodes are up; 2 more may fail."), "{}", status.stdout);
+    assert!(status.success().contains(&"5 of 5 nodes are up; 2 more may fail."), "{}", status.stdout);
     // A race works on shared nodes too.
-    sandbox.shell().commands(["restart".to_owned(), format!("B_wins {p0} {p1} 1 2")]).good();
+    sandbox.shell().commands(["restart".to_owned(), format!("B_wins {p0} {p1} 1 2")]).success();
     up.signal("TERM");
-    assert_eq!(up.ended().code(), Some(0));
+    assert_eq!(up.wait_exit().code(), Some(0));
 }
 
 #[test]
@@ -61,15 +61,15 @@ fn two_shells_share_the_nodes_of_the_first() {
     let sandbox = Sandbox::new();
     let [p0, p1] = [0, 1].map(|node| sandbox.port(node));
     let mut first = sandbox.shell().session();
-    first.tell(&format!("set value 5 on {p0}"), &format!("Node {p0} responded: "));
+    first.send(&format!("set value 5 on {p0}"), &format!("Node {p0} responded: "));
     let ran = sandbox.shell().commands([format!("set value 5 on {p1}"), format!("crash {p1}")]);
-    assert_eq!(ran.good()[0], format!("Node {p1} responded: Value '5' has been updated and committed."));
-    first.tell("status", "4 of 5 nodes are up");
+    assert_eq!(ran.success()[0], format!("Node {p1} responded: Value '5' has been updated and committed."));
+    first.send("status", "4 of 5 nodes are up");
     // The first shell starts the node, even while it waits for input, so the node exits with that shell.
-    sandbox.shell().commands([format!("start {p1}")]).good();
-    first.tell("status", "5 of 5 nodes are up");
-    first.leave();
-    until_so("the nodes to end with their shell", || !sandbox.ports.all().into_iter().any(is_listening));
+    sandbox.shell().commands([format!("start {p1}")]).success();
+    first.send("status", "5 of 5 nodes are up");
+    first.close();
+    wait_for("the nodes to end with their shell", || !sandbox.ports.all().into_iter().any(is_listening));
 }
 
 #[test]
@@ -78,14 +78,14 @@ fn sigterm_and_ctrl_c_end_a_node_and_a_cluster_with_0() {
         let mut nodes = Nodes::lab(3);
         nodes.propose(0, 5, "default");
         nodes.process(1).signal(signal);
-        assert_eq!(nodes.process(1).ended().code(), Some(0), "{signal}");
+        assert_eq!(nodes.process(1).wait_exit().code(), Some(0), "{signal}");
         assert!(!is_listening(nodes.ports.at(1)));
         nodes.propose(2, 5, "default");
 
         let sandbox = Sandbox::new();
         let mut up = up(&sandbox);
         up.signal(signal);
-        assert_eq!(up.ended().code(), Some(0), "{signal}");
+        assert_eq!(up.wait_exit().code(), Some(0), "{signal}");
         assert!(!sandbox.ports.all().into_iter().any(is_listening), "{signal}");
     }
 }
@@ -94,15 +94,15 @@ fn sigterm_and_ctrl_c_end_a_node_and_a_cluster_with_0() {
 fn nodes_exit_when_synod_up_is_killed() {
     let sandbox = Sandbox::new();
     let mut cluster = up(&sandbox);
-    sandbox.shell().commands([format!("set value 5 on {}", sandbox.port(0))]).good();
+    sandbox.shell().commands([format!("set value 5 on {}", sandbox.port(0))]).success();
     cluster.kill();
-    until_so("the nodes to go away", || !sandbox.ports.all().into_iter().any(is_listening));
+    wait_for("the nodes to go away", || !sandbox.ports.all().into_iter().any(is_listening));
     // Their state survives. Retry until they release it: a node closes its port before it unlocks its directory.
     let set = format!("set value 6 on {}", sandbox.port(1));
     let ran = until("the directories to be free", || {
         Some(sandbox.shell().commands([&set])).filter(|ran| !ran.stderr.contains("is in use by another process"))
     });
-    assert!(ran.ended_with(1)[1].contains("'5' was already chosen"), "{}", ran.stdout);
+    assert!(ran.assert_exit(1)[1].contains("'5' was already chosen"), "{}", ran.stdout);
 }
 
 #[test]
@@ -116,7 +116,7 @@ fn a_port_used_by_another_program_is_reported() {
                 let sandbox = Sandbox::new();
                 let taken = sandbox.port(2);
                 let _listener = other_program(taken, answer);
-                complains(sandbox.shell().commands(["status"]), taken);
+                assert_port_in_use(sandbox.shell().commands(["status"]), taken);
                 // The other ports were left alone.
                 assert!(sandbox.ports.all().into_iter().all(|port| port == taken || !is_listening(port)));
             });
@@ -124,9 +124,9 @@ fn a_port_used_by_another_program_is_reported() {
     });
 
     #[track_caller]
-    fn complains(ran: Ran, taken: u16) {
-        assert_eq!(ran.ended_with(3), Vec::<&str>::new());
-        ran.complains(&[&taken.to_string(), "--base-port"]);
+    fn assert_port_in_use(ran: Ran, taken: u16) {
+        assert_eq!(ran.assert_exit(3), Vec::<&str>::new());
+        ran.assert_stderr(&[&taken.to_string(), "--base-port"]);
     }
 }
 
@@ -153,17 +153,17 @@ fn up_and_serve_report_a_port_in_use() {
     let _listener = other_program(taken, Some(""));
     let first = sandbox.port(0).to_string();
     let up = Shell::bare().with(["up", "--base-port", &first, "--data"]).with([sandbox.data.path()]).run("");
-    up.ended_with(3);
-    up.complains(&[&format!("127.0.0.1:{taken} is in use"), "--base-port"]);
+    up.assert_exit(3);
+    up.assert_stderr(&[&format!("127.0.0.1:{taken} is in use"), "--base-port"]);
     let others: Vec<u16> = sandbox.ports.all().into_iter().filter(|&port| port != taken).collect();
-    until_so("the other nodes to be gone", || !others.iter().copied().any(is_listening));
+    wait_for("the other nodes to be gone", || !others.iter().copied().any(is_listening));
 
     let address = format!("127.0.0.1:{taken}");
     let member = format!("1={address}");
     let serve = ["serve", "--id", "1", "--listen", &address, "--member", &member, "--data"];
     let ran = Shell::bare().with(serve).with([sandbox.data.path()]).run("");
-    ran.ended_with(3);
-    ran.complains(&[&format!("{address} is in use"), "--listen"]);
+    ran.assert_exit(3);
+    ran.assert_stderr(&[&format!("{address} is in use"), "--listen"]);
 }
 
 #[test]
@@ -176,10 +176,10 @@ fn up_refuses_the_ports_of_a_running_cluster() {
     command.args(["up", "--base-port", &port, "--data"]).arg(data.path());
     let second = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().unwrap();
     let mut second = Process(second);
-    let mut said = String::new();
-    BufReader::new(second.0.stdout.take().unwrap()).read_line(&mut said).unwrap();
-    assert_eq!(said, "");
-    assert_eq!(second.ended().code(), Some(3));
+    let mut line = String::new();
+    BufReader::new(second.0.stdout.take().unwrap()).read_line(&mut line).unwrap();
+    assert_eq!(line, "");
+    assert_eq!(second.wait_exit().code(), Some(3));
 }
 
 #[test]
@@ -187,25 +187,25 @@ fn a_second_process_refuses_a_directory_in_use() {
     let nodes = Nodes::lab(3);
     let spare = Ports::take(1);
     let data = nodes.data_of(1);
-    let ran = Ran::of(&mut nodes.command(1, spare.first(), &data), "");
-    ran.ended_with(3);
-    ran.complains(&[&data.display().to_string()]);
+    let ran = Ran::run(&mut nodes.command(1, spare.first(), &data), "");
+    ran.assert_exit(3);
+    ran.assert_stderr(&[&data.display().to_string()]);
     assert!(!is_listening(spare.first()));
     // The first process is unaffected.
     nodes.propose(1, 5, "default");
-    nodes.all_learn("default", "5");
+    nodes.wait_learned("default", "5");
 }
 
 #[test]
-fn a_node_refuses_the_directory_of_another() {
+fn a_node_refuses_another_nodes_data_directory() {
     let mut nodes = Nodes::lab(3);
     nodes.propose(0, 5, "default");
     nodes.kill(1);
     nodes.kill(2);
     let data = nodes.data_of(2);
-    let ran = Ran::of(&mut nodes.command(1, nodes.ports.at(1), &data), "");
-    ran.ended_with(3);
-    ran.complains(&[&nodes.ports.at(2).to_string()]);
+    let ran = Ran::run(&mut nodes.command(1, nodes.ports.at(1), &data), "");
+    ran.assert_exit(3);
+    ran.assert_stderr(&[&nodes.ports.at(2).to_string()]);
 }
 
 #[test]
@@ -222,9 +222,9 @@ fn a_cluster_file_supplies_the_member_addresses() {
         command.arg("--data").arg(dir.path().join(port.to_string())).stdin(Stdio::piped()).spawn().map(Process).unwrap()
     };
     let nodes: Vec<Process> = ports.all().into_iter().map(start).collect();
-    until_so("the nodes to listen", || ports.all().into_iter().all(is_listening));
+    wait_for("the nodes to listen", || ports.all().into_iter().all(is_listening));
     let ran = Shell::connect(ports.at(1)).commands([format!("set value 5 on {}", ports.at(2)), "status".to_owned()]);
-    assert!(ran.good().contains(&"3 of 3 nodes are up; 1 more may fail."), "{}", ran.stdout);
+    assert!(ran.success().contains(&"3 of 3 nodes are up; 1 more may fail."), "{}", ran.stdout);
     drop(nodes);
 }
 
@@ -232,12 +232,12 @@ fn a_cluster_file_supplies_the_member_addresses() {
 fn ctrl_c_ends_a_script_and_its_nodes() {
     let sandbox = Sandbox::new();
     let running = sandbox.shell().start("sleep 3600");
-    until_so("the nodes to listen", || sandbox.ports.all().into_iter().all(is_listening));
+    wait_for("the nodes to listen", || sandbox.ports.all().into_iter().all(is_listening));
     // The shell is sleeping, or about to.
     running.process.signal("INT");
     let ran = running.finish();
     assert_eq!(ran.code, None, "it ends by SIGINT: {ran:?}");
-    until_so("the nodes to end with their shell", || !sandbox.ports.all().into_iter().any(is_listening));
+    wait_for("the nodes to end with their shell", || !sandbox.ports.all().into_iter().any(is_listening));
 }
 
 #[test]
@@ -247,9 +247,9 @@ fn a_node_restarts_after_the_binary_is_replaced() {
     let program = sandbox.data.path().join("synod");
     fs::copy(env!("CARGO_BIN_EXE_synod"), &program).unwrap();
     let mut session = sandbox.shell_of(&program).session();
-    session.tell(&format!("crash {port}"), &format!("Node {port} was killed."));
+    session.send(&format!("crash {port}"), &format!("Node {port} was killed."));
     fs::copy(&program, sandbox.data.path().join("new")).unwrap();
     fs::rename(sandbox.data.path().join("new"), &program).unwrap();
-    session.tell(&format!("start {port}"), &format!("Node {port} is up again"));
-    session.leave();
+    session.send(&format!("start {port}"), &format!("Node {port} is up again"));
+    session.close();
 }

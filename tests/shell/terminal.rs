@@ -11,7 +11,7 @@ use crate::support::nodes::{Nodes, SYNOD, address_of};
 use crate::support::process::Ran;
 use crate::support::shell::Shell;
 use crate::support::tools::runs;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 const TEXT: &str = "one\rtwo\u{9b}31m\u{202e}end";
 /// Names cannot contain C0 or C1 control characters, but can contain bidirectional ones.
@@ -22,13 +22,13 @@ fn on_terminal(arguments: &[&str]) -> String {
     let words: Vec<_> = [SYNOD].iter().chain(arguments).map(|word| shell_word(word)).collect();
     let mut script = Command::new("script");
     script.args(["-qec", &words.join(" "), "/dev/null"]).env("SHELL", "/bin/sh").env("NO_COLOR", "1");
-    Ran::of(script.env("XDG_CONFIG_HOME", "/nowhere").env_remove("RUST_LOG"), "").stdout.replace("\r\n", "\n")
+    Ran::run(script.env("XDG_CONFIG_HOME", "/nowhere").env_remove("RUST_LOG"), "").stdout.replace("\r\n", "\n")
 }
 
 #[test]
 fn control_characters_are_escaped_on_a_terminal_only() {
     let nodes = Nodes::production(1);
-    until_so("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("key", TEXT)).is_ok());
+    wait_for("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("key", TEXT)).is_ok());
     nodes.call::<Wrote>(0, "kv.put", &(NAME, 1));
     nodes.call::<Wrote>(0, "files.create", &("file",));
     nodes.call::<Wrote>(0, "files.append", &("file", TEXT));
@@ -78,9 +78,9 @@ fn suggested_commands_quote_paths() {
         &["lab", "new", lab],
     ] {
         let ran = Shell::bare().with(arguments).run("");
-        let hint = ran.good().into_iter().rfind(|line| line.starts_with("  synod ")).unwrap();
-        let parsed = Ran::of(Command::new("sh").args(["-c", &format!("printf '%s\\n' {hint}")]), "");
-        let words = parsed.good();
+        let hint = ran.success().into_iter().rfind(|line| line.starts_with("  synod ")).unwrap();
+        let parsed = Ran::run(Command::new("sh").args(["-c", &format!("printf '%s\\n' {hint}")]), "");
+        let words = parsed.success();
         assert!(words.last().unwrap().starts_with(parent.to_str().unwrap()), "{hint}: {words:?}");
     }
 }

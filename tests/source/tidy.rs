@@ -43,7 +43,7 @@ fn protocols_use_no_io_clock_or_nondeterminism() {
     assert!(looked_at > 5, "only {looked_at} files were looked at");
 }
 
-/// The line that separates a file's main path from its rules.
+/// The comment line below which a file defines its rule functions, which alone may use `mutant!`.
 const RULES: &str = "// The rules. Each `mutant!` breaks one on purpose";
 
 /// A handler reads like the paper only if the deliberate defects are elsewhere.
@@ -131,17 +131,17 @@ fn message_variants_are_private_to_their_protocols_module() {
     let of_all = variants(&protocols.join("lib.rs"));
     let (mut looked_at, mut known) = (0, 0);
     for file in rust_files(&source) {
-        let place = file.strip_prefix(&source).unwrap().to_str().unwrap();
+        let relative = file.strip_prefix(&source).unwrap().to_str().unwrap();
         let is_for_tests = ["protocol/mutants", "server/record", "server/rpc/exchange.rs"]
             .iter()
-            .any(|start| place.starts_with(start));
+            .any(|start| relative.starts_with(start));
         let is_simulation = ["sim", "protocol/overlay/net.rs", "protocol/overlay/script.rs"]
             .iter()
-            .any(|start| place.starts_with(start));
-        if is_for_tests || is_simulation || place.starts_with("protocol/registry") {
+            .any(|start| relative.starts_with(start));
+        if is_for_tests || is_simulation || relative.starts_with("protocol/registry") {
             continue;
         }
-        let folder = place.strip_prefix("protocol/").and_then(|place| place.split(['/', '.']).next());
+        let folder = relative.strip_prefix("protocol/").and_then(|relative| relative.split(['/', '.']).next());
         let own: BTreeSet<String> = folder
             .iter()
             .flat_map(|folder| rust_files(&protocols.join(folder)))

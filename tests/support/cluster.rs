@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use super::nodes::{SYNOD, TIMEOUT, address_of, serve_command, spawn_node, wrapped};
 use super::ports::Ports;
 use super::process::Process;
-use super::{security, until, until_so};
+use super::{security, until, wait_for};
 
 pub(crate) const THREE: [u32; 3] = [1, 2, 3];
 
@@ -28,11 +28,11 @@ pub(crate) const THREE: [u32; 3] = [1, 2, 3];
 const LOG_TAIL: usize = 30;
 
 pub(crate) struct Cluster {
-    // Before the directory, so that the nodes have stopped when it is removed.
+    // Declared before the directory, so that the nodes are dropped before it is removed.
     processes: BTreeMap<u32, Process>,
     ports: Ports,
     dir: TempDir,
-    /// The addresses at which nodes are listed as contacts, where these are not their own.
+    /// Contact addresses that override the nodes' own, such as those of proxies.
     pub(crate) proxies: BTreeMap<u32, String>,
     /// The command that runs each node from its next start, such as `strace`.
     pub(crate) wrapper: Vec<String>,
@@ -57,7 +57,7 @@ impl Cluster {
         }
     }
 
-    /// The same with these initial members running.
+    /// Creates a cluster of `count` machines, and starts these initial members.
     #[track_caller]
     pub(crate) fn bootstrap(count: u16, members: &[u32]) -> Self {
         let mut cluster = Self::new(count);
@@ -85,7 +85,7 @@ impl Cluster {
 
     /// Waits until a node responds or has exited.
     pub(crate) fn has_started(&mut self, node: u32) -> bool {
-        until_so("a node to start", || {
+        wait_for("a node to start", || {
             !self.is_running(node) || self.call::<Version>(node, "synod.version", &()).is_ok()
         });
         self.is_running(node)
@@ -97,8 +97,8 @@ impl Cluster {
 
     /// Waits until a node exits by itself.
     pub(crate) fn exit_code(&mut self, node: u32) -> Option<i32> {
-        until_so("a node to exit", || !self.is_running(node));
-        self.processes.remove(&node).unwrap().ended().code()
+        wait_for("a node to exit", || !self.is_running(node));
+        self.processes.remove(&node).unwrap().wait_exit().code()
     }
 
     /// Kills a node if it is running.
@@ -118,16 +118,16 @@ impl Cluster {
         self.ports.at(node as usize - 1)
     }
 
-    /// SIGKILL.
+    /// Kills nodes with SIGKILL.
     pub(crate) fn kill(&mut self, nodes: &[u32]) {
         let mut processes: Vec<Process> = nodes.iter().map(|node| self.processes.remove(node).unwrap()).collect();
         processes.iter_mut().for_each(|process| process.0.kill().unwrap());
     }
 
-    /// SIGTERM; waits until the node has ended.
+    /// Sends SIGTERM, and waits until the node exits.
     pub(crate) fn terminate(&mut self, node: u32) {
         self.signal(&[node], "TERM");
-        self.processes.remove(&node).unwrap().ended();
+        self.processes.remove(&node).unwrap().wait_exit();
     }
 
     pub(crate) fn signal(&self, nodes: &[u32], name: &str) {
@@ -171,7 +171,7 @@ impl Cluster {
         self.data(node).with_extension("log")
     }
 
-    pub(crate) fn logged(&self, node: u32) -> String {
+    pub(crate) fn read_log(&self, node: u32) -> String {
         fs::read_to_string(self.log_file(node)).unwrap_or_default()
     }
 
@@ -241,7 +241,8 @@ impl Cluster {
         assert!(read.is_none(), "node {node} served {read:?}");
     }
 
-    /// Adds a running node. Returns the result, which is null if only an earlier attempt's indefinite fault was seen.
+    /// Adds a running node as a member. Returns the result; null if an earlier attempt succeeded despite an indefinite
+    /// fault.
     #[track_caller]
     pub(crate) fn add(&self, at: u32, node: u32) -> Json {
         self.change(at, "cluster.add", &(self.id_of(node), self.address(node)), MEMBER.code)
@@ -252,10 +253,11 @@ impl Cluster {
         self.change(at, "cluster.remove", &(node,), NO_MEMBER.code);
     }
 
-    /// Repeats a membership change until it succeeds, or until the fault `done` shows that an earlier attempt did.
+    /// Retries a membership change until it succeeds, or until the fault code `done` shows that an earlier attempt
+    /// succeeded.
     #[track_caller]
     fn change(&self, at: u32, method: &str, params: &impl Serialize, done: i32) -> Json {
-        until_so("a node to be a member", || self.log_status(at).member);
+        wait_for("a node to be a member", || self.log_status(at).member);
         until(method, || match self.call(at, method, params) {
             Ok(result) => Some(result),
             Err(CallError::Fault(fault)) if fault.code == done => Some(Json::Null),
@@ -297,14 +299,14 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn wait_until_voting(&self, nodes: &[u32]) {
         for &node in nodes {
-            until_so(&format!("node {node} to vote"), || self.status(node)["memory"]["whole"] == true);
+            wait_for(&format!("node {node} to vote"), || self.status(node)["memory"]["whole"] == true);
         }
     }
 
     /// Waits until these nodes have applied the same entries, and have no others.
     #[track_caller]
     pub(crate) fn wait_until_equal(&self, nodes: &[u32]) {
-        until_so("equal logs", || {
+        wait_for("equal logs", || {
             let length = self.log_status(nodes[0]).length;
             let is_equal = |status: StrongStatus| (status.length, status.applied) == (length, length);
             nodes.iter().all(|&node| is_equal(self.log_status(node)))
@@ -315,7 +317,7 @@ impl Cluster {
     #[track_caller]
     pub(crate) fn wait_for_handoff(&self, members: &[u32]) {
         for &node in members {
-            until_so("the handoff to end", || {
+            wait_for("the handoff to end", || {
                 let status = self.status(node);
                 status["founders"] == json!(members) && status["handoff"] != true
             });
@@ -327,7 +329,7 @@ impl Drop for Cluster {
     fn drop(&mut self) {
         if thread::panicking() {
             for node in (1..).take(self.ports.count()) {
-                let logged = self.logged(node);
+                let logged = self.read_log(node);
                 let lines: Vec<&str> = logged.lines().collect();
                 eprintln!("node {node}:\n{}", lines[lines.len().saturating_sub(LOG_TAIL)..].join("\n"));
             }
@@ -335,8 +337,8 @@ impl Drop for Cluster {
     }
 }
 
-/// Gives something that should not happen the time to happen; returns early if it does.
+/// Waits for `duration`, to give an unwanted event time to occur. Returns early if it occurs.
 pub(crate) fn within(duration: Duration, mut has_happened: impl FnMut() -> bool) {
     let deadline = Instant::now() + duration;
-    until_so("a bounded wait", || has_happened() || Instant::now() >= deadline);
+    wait_for("a bounded wait", || has_happened() || Instant::now() >= deadline);
 }

@@ -1,4 +1,4 @@
-//! The decided files.
+//! Reads the files to which nodes write chosen values.
 
 use std::fs;
 use std::path::Path;

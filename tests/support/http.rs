@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use synod::rpc::raw_connection::{RawConnection, RawReply, request_head};
 
-use super::PATIENCE;
+use super::MAX_WAIT;
 
 #[derive(Debug)]
 pub(crate) struct Response {
@@ -57,7 +57,7 @@ pub(crate) fn exchange(port: u16, request: &str) -> Response {
 
 #[track_caller]
 fn send(port: u16, request: &str) -> RawConnection {
-    let mut connection = RawConnection::open(([127, 0, 0, 1], port).into(), PATIENCE).unwrap();
+    let mut connection = RawConnection::open(([127, 0, 0, 1], port).into(), MAX_WAIT).unwrap();
     connection.send(request.as_bytes()).unwrap();
     connection
 }

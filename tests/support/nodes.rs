@@ -21,7 +21,7 @@ use tempfile::TempDir;
 
 use super::ports::Ports;
 use super::process::Process;
-use super::{files, security, until, until_so};
+use super::{files, security, until, wait_for};
 
 /// The client timeout: longer than any deadline that a test passes to a node.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(80);
@@ -62,7 +62,7 @@ impl Nodes {
     }
 
     /// A production cluster whose nodes run another release, until [`Self::update`].
-    pub(crate) fn of_version(program: &Path, count: u16) -> Self {
+    pub(crate) fn with_binary(program: &Path, count: u16) -> Self {
         Self::new(program, count, false, &[], security::calling(TIMEOUT))
     }
 
@@ -70,7 +70,7 @@ impl Nodes {
     pub(crate) fn with_args(count: u16, lab: bool, args: &[OsString], calling: Calling) -> Self {
         let nodes = Self::new(Path::new(SYNOD), count, lab, args, calling);
         // No node votes until all have reported that their state is empty.
-        until_so("the nodes to know that their cluster is new", || {
+        wait_for("the nodes to know that their cluster is new", || {
             nodes.all().all(|node| nodes.status(node).memory.whole)
         });
         nodes
@@ -164,8 +164,8 @@ impl Nodes {
 
     /// Waits until a node exits by itself.
     #[track_caller]
-    pub(crate) fn ended(&mut self, node: usize) {
-        self.process(node).ended();
+    pub(crate) fn wait_exit(&mut self, node: usize) {
+        self.process(node).wait_exit();
         self.nodes[node].process = None;
     }
 
@@ -176,11 +176,11 @@ impl Nodes {
     }
 
     /// A node's diagnostic log.
-    pub(crate) fn logged(&self, node: usize) -> String {
+    pub(crate) fn read_log(&self, node: usize) -> String {
         fs::read_to_string(self.log(node)).unwrap()
     }
 
-    /// SIGKILL.
+    /// Kills a node with SIGKILL.
     #[track_caller]
     pub(crate) fn kill(&mut self, node: usize) {
         self.nodes[node].process.take().expect("the node is up").kill();
@@ -250,7 +250,7 @@ impl Nodes {
     #[track_caller]
     pub(crate) fn decided(&self, node: usize, instance: &str) -> Decided {
         // A node refuses the call until it has recovered.
-        once_available(|| self.client(node).call("decided", &(instance,))).unwrap()
+        retry_unavailable(|| self.client(node).call("decided", &(instance,))).unwrap()
     }
 
     /// Waits until a node has learned the decision, and returns the value in display form.
@@ -261,7 +261,7 @@ impl Nodes {
 
     /// Waits until every running node has learned a decision, which must be `value`.
     #[track_caller]
-    pub(crate) fn all_learn(&self, instance: &str, value: &str) {
+    pub(crate) fn wait_learned(&self, instance: &str, value: &str) {
         for node in self.all().filter(|&node| self.nodes[node].process.is_some()) {
             assert_eq!(self.learned(node, instance), value, "node {node}, instance {instance}");
         }
@@ -417,7 +417,7 @@ pub(crate) fn wait_until_settled(ports: &[u16]) {
             && is_ready(port);
         is_settled.then_some((log.epoch?, log.applied))
     };
-    until_so("the cluster to settle", || {
+    wait_for("the cluster to settle", || {
         let views: Option<Vec<_>> = ports.iter().map(view).collect();
         views.is_some_and(|views| views.iter().all(|view| *view == views[0]))
     });
@@ -429,7 +429,7 @@ pub(crate) fn is_ready(port: u16) -> bool {
 
 /// Repeats a call while the cluster has no leader or no quorum. Returns the first other result.
 #[track_caller]
-pub(crate) fn once_available<T>(mut call: impl FnMut() -> Result<T, CallError>) -> Result<T, CallError> {
+pub(crate) fn retry_unavailable<T>(mut call: impl FnMut() -> Result<T, CallError>) -> Result<T, CallError> {
     until("the cluster to be available", || match call() {
         Err(CallError::Fault(fault)) if (UNAVAILABLE.code..=UNKNOWN.code).contains(&fault.code) => None,
         result => Some(result),

@@ -38,7 +38,7 @@ impl Ports {
     /// Leases these specific ports once no other test has them, for stored data that contains addresses.
     pub(crate) fn wait_for(first: u16, count: u16) -> Self {
         // Several tests take turns, so this may take longer than any single wait.
-        let deadline = Instant::now() + 10 * super::PATIENCE;
+        let deadline = Instant::now() + 10 * super::MAX_WAIT;
         loop {
             if let Some(ports) = Self::lease(first, count) {
                 return ports;

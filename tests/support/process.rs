@@ -42,7 +42,7 @@ impl Process {
 
     /// Waits until the process exits by itself.
     #[track_caller]
-    pub(crate) fn ended(&mut self) -> ExitStatus {
+    pub(crate) fn wait_exit(&mut self) -> ExitStatus {
         until("a process to end", || self.0.try_wait().unwrap())
     }
 }
@@ -58,14 +58,14 @@ pub(crate) struct Ran {
 impl Ran {
     /// Runs a command to completion, with this string on stdin.
     #[track_caller]
-    pub(crate) fn of(command: &mut Command, stdin: &str) -> Self {
+    pub(crate) fn run(command: &mut Command, stdin: &str) -> Self {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = Process(command.spawn().unwrap_or_else(|error| panic!("{command:?}: {error}")));
         let mut pipe = process.0.stdin.take().unwrap();
         let text = stdin.to_owned();
         // The process may exit before it has read everything, which breaks the pipe.
         let writer = thread::spawn(move || _ = pipe.write_all(text.as_bytes()));
-        let running = Running::gather(process);
+        let running = Running::capture(process);
         let ran = running.finish();
         writer.join().unwrap();
         ran
@@ -73,22 +73,22 @@ impl Ran {
 
     /// Asserts the exit code, and returns the lines of stdout.
     #[track_caller]
-    pub(crate) fn ended_with(&self, code: i32) -> Vec<&str> {
+    pub(crate) fn assert_exit(&self, code: i32) -> Vec<&str> {
         assert_eq!(self.code, Some(code), "stdout:\n{}\nstderr:\n{}", self.stdout, self.stderr);
         self.stdout.lines().collect()
     }
 
     /// Asserts exit code 0 and an empty stderr, and returns the lines of stdout.
     #[track_caller]
-    pub(crate) fn good(&self) -> Vec<&str> {
-        let lines = self.ended_with(0);
+    pub(crate) fn success(&self) -> Vec<&str> {
+        let lines = self.assert_exit(0);
         assert_eq!(self.stderr, "", "stdout:\n{}", self.stdout);
         lines
     }
 
     /// Asserts that stderr contains each of these strings.
     #[track_caller]
-    pub(crate) fn complains(&self, texts: &[&str]) {
+    pub(crate) fn assert_stderr(&self, texts: &[&str]) {
         for text in texts {
             assert!(self.stderr.contains(text), "no '{text}' in stderr:\n{}\nstdout:\n{}", self.stderr, self.stdout);
         }
@@ -104,7 +104,7 @@ pub(crate) struct Running {
 
 impl Running {
     /// Collects the output of a process that was started with pipes.
-    pub(crate) fn gather(mut process: Process) -> Self {
+    pub(crate) fn capture(mut process: Process) -> Self {
         let stdout = read_all(process.0.stdout.take().unwrap());
         let stderr = read_all(process.0.stderr.take().unwrap());
         Self { process, stdout, stderr }
@@ -113,7 +113,7 @@ impl Running {
     /// Waits until the process exits.
     #[track_caller]
     pub(crate) fn finish(mut self) -> Ran {
-        let code = self.process.ended().code();
+        let code = self.process.wait_exit().code();
         Ran { stdout: self.stdout.join().unwrap(), stderr: self.stderr.join().unwrap(), code }
     }
 }

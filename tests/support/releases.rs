@@ -29,5 +29,5 @@ fn build_newest() -> PathBuf {
 }
 
 fn version(binary: &Path) -> String {
-    Ran::of(Command::new(binary).arg("--version"), "").good().concat()
+    Ran::run(Command::new(binary).arg("--version"), "").success().concat()
 }

@@ -19,7 +19,7 @@ use super::process::Ran;
 static FILES: LazyLock<Option<(PathBuf, String)>> = LazyLock::new(|| {
     let dir = TempDir::new_in(std::env::var_os("SYNOD_TEST_TLS")?).unwrap().keep();
     let run =
-        |line: &str| Ran::of(Command::new(SYNOD).current_dir(&dir).args(line.split(' ')), "").good()[0].to_owned();
+        |line: &str| Ran::run(Command::new(SYNOD).current_dir(&dir).args(line.split(' ')), "").success()[0].to_owned();
     let [secret, ..] =
         ["credentials add admin --role admin", "credentials cluster", "certs init", "certs node n --address 127.0.0.1"]
             .map(run);

@@ -14,7 +14,7 @@ use super::files::decided_file;
 use super::nodes::address_of;
 use super::ports::Ports;
 use super::process::{Process, Ran, Running};
-use super::{PATIENCE, until};
+use super::{MAX_WAIT, until};
 
 /// A builder for a shell process.
 pub(crate) struct Shell {
@@ -24,10 +24,10 @@ pub(crate) struct Shell {
 impl Shell {
     /// `synod` without arguments.
     pub(crate) fn bare() -> Self {
-        Self::of(env!("CARGO_BIN_EXE_synod").as_ref())
+        Self::new(env!("CARGO_BIN_EXE_synod").as_ref())
     }
 
-    fn of(program: &Path) -> Self {
+    fn new(program: &Path) -> Self {
         let mut command = Command::new(program);
         // Isolate the test from the user's terminal settings.
         command.env_remove("RUST_LOG").env_remove("NO_COLOR").env("TERM", "xterm-256color");
@@ -60,7 +60,7 @@ impl Shell {
     }
 
     /// Like [`Self::env`], for a value that need not be UTF-8.
-    pub(crate) fn env_of(mut self, name: &str, value: &OsStr) -> Self {
+    pub(crate) fn env_os(mut self, name: &str, value: &OsStr) -> Self {
         self.command.env(name, value);
         self
     }
@@ -68,20 +68,20 @@ impl Shell {
     /// Runs a script from a pipe.
     #[track_caller]
     pub(crate) fn run(mut self, script: &str) -> Ran {
-        Ran::of(&mut self.command, script)
+        Ran::run(&mut self.command, script)
     }
 
     /// Runs commands given with `-c`.
     #[track_caller]
     pub(crate) fn commands<C: AsRef<str>>(mut self, commands: impl IntoIterator<Item = C>) -> Ran {
         commands.into_iter().for_each(|command| _ = self.command.args(["-c", command.as_ref()]));
-        Ran::of(&mut self.command, "")
+        Ran::run(&mut self.command, "")
     }
 
     /// Starts the shell with `-c`, without waiting.
     pub(crate) fn start(mut self, command: &str) -> Running {
         self.command.args(["-c", command]).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        Running::gather(Process(self.command.spawn().unwrap()))
+        Running::capture(Process(self.command.spawn().unwrap()))
     }
 
     /// Starts the shell with a pipe for stdin, to send it one line at a time.
@@ -89,8 +89,8 @@ impl Shell {
         let mut process = self.command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().map(Process).unwrap();
         let stdin = process.0.stdin.take();
         let stdout = BufReader::new(process.0.stdout.take().unwrap());
-        let (tell, lines) = channel();
-        thread::spawn(move || stdout.lines().map_while(Result::ok).try_for_each(|line| tell.send(line)));
+        let (sender, lines) = channel();
+        thread::spawn(move || stdout.lines().map_while(Result::ok).try_for_each(|line| sender.send(line)));
         Session { process, stdin, lines }
     }
 }
@@ -105,17 +105,17 @@ pub(crate) struct Session {
 impl Session {
     /// Sends a command, and reads the output up to the line that starts with `last`.
     #[track_caller]
-    pub(crate) fn tell(&mut self, command: &str, last: &str) -> Vec<String> {
+    pub(crate) fn send(&mut self, command: &str, last: &str) -> Vec<String> {
         writeln!(self.stdin.as_mut().unwrap(), "{command}").unwrap();
-        self.read_on(command, last)
+        self.read_until(command, last)
     }
 
     /// Reads more output of a command, up to the line that starts with `last`.
     #[track_caller]
-    pub(crate) fn read_on(&mut self, command: &str, last: &str) -> Vec<String> {
+    pub(crate) fn read_until(&mut self, command: &str, last: &str) -> Vec<String> {
         let mut lines = Vec::new();
         loop {
-            let line = self.lines.recv_timeout(PATIENCE);
+            let line = self.lines.recv_timeout(MAX_WAIT);
             let line =
                 line.unwrap_or_else(|_| panic!("{command}: no line begins with '{last}':\n{}", lines.join("\n")));
             let is_last = line.starts_with(last);
@@ -129,14 +129,14 @@ impl Session {
     /// Runs `restart`, which resets the Paxos instances.
     #[track_caller]
     pub(crate) fn restart(&mut self) {
-        self.tell("restart", "All nodes are restarted and their states reset.");
+        self.send("restart", "All nodes are restarted and their states reset.");
     }
 
     /// Closes stdin, and asserts that the shell exits with 0 and prints nothing more.
     #[track_caller]
-    pub(crate) fn leave(mut self) {
+    pub(crate) fn close(mut self) {
         drop(self.stdin.take());
-        assert_eq!(self.process.ended().code(), Some(0));
+        assert_eq!(self.process.wait_exit().code(), Some(0));
         assert_eq!(self.lines.iter().collect::<Vec<_>>(), Vec::<String>::new());
     }
 }
@@ -159,7 +159,7 @@ impl Sandbox {
 
     /// A shell that runs `program`, a copy of the binary.
     pub(crate) fn shell_of(&self, program: &Path) -> Shell {
-        Shell::of(program).on(&self.ports, self.data.path())
+        Shell::new(program).on(&self.ports, self.data.path())
     }
 
     /// Waits until every node has a decided file, which must contain `value`. The nodes must be running.
@@ -171,12 +171,12 @@ impl Sandbox {
         }
     }
 
-    /// The same, but starts a shell that runs the nodes during the wait.
+    /// Like [`Self::wait_for_default_files`], but starts a shell that runs the nodes during the wait.
     #[track_caller]
     pub(crate) fn run_until_default_files(&self, value: &str) {
         let session = self.shell().session();
         self.wait_for_default_files(value);
-        session.leave();
+        session.close();
     }
 
     /// The port of the node with this index.

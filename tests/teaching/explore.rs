@@ -1,4 +1,4 @@
-//! The interactive simulation and the museum. `tests/browser/explore.test.mjs` tests the page.
+//! The interactive simulation, and the museum of protocol bugs. `tests/browser/explore.test.mjs` tests the page.
 
 use std::fs;
 
@@ -102,7 +102,7 @@ fn another_choice_after_an_undo_keeps_the_first_branch() {
 }
 
 #[test]
-fn searches_reach_their_goals() {
+fn simulation_searches_find_their_target_states() {
     for (lines, goal, most) in [
         ("paxos 5", Goal::Preempted, 4),
         ("log 3", Goal::TwoLeaders, 4),
@@ -135,7 +135,7 @@ fn simulated_nodes_repeat_the_races_of_real_ones() {
 }
 
 #[test]
-fn b_wins_becomes_bb_wins_by_the_choices_of_the_guide() {
+fn the_guides_choices_turn_the_b_wins_race_into_bb_wins() {
     assert!(Session::open(&recorded("BB_wins")).unwrap().0.has_reached(Goal::SecondWins));
     let (mut session, notes) = Session::open(&recorded("B_wins").replace("800", "910")).unwrap();
     assert!(notes[0].starts_with("Nodes are renamed: 9100 is 8000"), "{notes:?}");
@@ -181,8 +181,8 @@ fn a_seeded_run_of_each_protocol_continues_interactively() {
 }
 
 #[test]
-fn a_wrong_file_is_refused_with_its_line() {
-    for (lines, says) in [
+fn an_invalid_run_file_is_refused_with_the_line_number() {
+    for (lines, expected) in [
         ("raft 3", "line 2: unknown protocol 'raft'"),
         ("paxos 16", "line 2: expected a number from 1 to 15, got '16'"),
         ("log 3;mistake broken-promise", "line 3: mistake broken-promise applies to paxos"),
@@ -198,11 +198,11 @@ fn a_wrong_file_is_refused_with_its_line() {
         ("paxos 3;dance", "unknown choice 'dance'"),
     ] {
         let error = Session::open(&format!("synod-run 1\ncluster {}", lines.replace(';', "\n"))).unwrap_err();
-        assert!(error.contains(says), "{lines}: {error}");
+        assert!(error.contains(expected), "{lines}: {error}");
     }
     let ran = Shell::bare().with(["explore", "/dev/null"]).run("");
-    ran.ended_with(2);
-    ran.complains(&["/dev/null: expected a trace, or a saved run"]);
+    ran.assert_exit(2);
+    ran.assert_stderr(&["/dev/null: expected a trace, or a saved run"]);
 }
 
 /// Whether a run shows the violation that an exhibit is meant to demonstrate.
@@ -241,14 +241,14 @@ fn each_exhibit_is_minimal() {
 #[test]
 fn the_program_lists_and_shows_the_museum() {
     let list = Shell::bare().with(["museum"]).run("");
-    assert!(EXHIBITS.iter().all(|it| list.good().iter().any(|line| line.contains(it.name) && line.contains(it.title))));
+    assert!(EXHIBITS.iter().all(|it| list.success().iter().any(|row| row.contains(it.name) && row.contains(it.title))));
     let shown = Shell::bare().with(["museum", "value-not-adopted"]).run("");
-    assert_eq!(shown.good()[0], museum::find("value-not-adopted").unwrap().title);
+    assert_eq!(shown.success()[0], museum::find("value-not-adopted").unwrap().title);
     for words in ["8002 has learned 'blue'", "This violates", "Accept 1.8002", "The rule in the paper"] {
         assert!(shown.stdout.contains(words), "no '{words}' in\n{}", shown.stdout);
     }
-    assert_eq!(Shell::bare().commands(["museum value-not-adopted"]).good(), shown.good());
+    assert_eq!(Shell::bare().commands(["museum value-not-adopted"]).success(), shown.success());
     let unknown = Shell::bare().with(["museum", "nothing"]).run("");
-    unknown.ended_with(2);
-    unknown.complains(&["exhibit 'nothing' not found"]);
+    unknown.assert_exit(2);
+    unknown.assert_stderr(&["exhibit 'nothing' not found"]);
 }

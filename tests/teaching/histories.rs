@@ -15,7 +15,7 @@ use synod::rpc::client::{CallError, Client};
 use crate::support::nodes::Nodes;
 use crate::support::process::Ran;
 use crate::support::shell::Shell;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 const CLIENTS: usize = 4;
 /// The number of consecutive calls that each client makes on one instance, so that the clients contend.
@@ -36,14 +36,14 @@ fn client_history_is_linearizable_while_nodes_are_killed() {
     assert!(report.trials.iter().filter(|trial| trial.operations > CLIENTS).count() >= 5, "{report:?}");
     assert!(history.failed() + history.open() > 0, "no call met a node that was down");
     // `synod check` agrees on the file, and rejects it once an impossible read is appended.
-    let ran = checked(&path, &[]);
-    assert!(ran.good().last().unwrap().starts_with("valid: "), "{}", ran.stdout);
+    let ran = run_check(&path, &[]);
+    assert!(ran.success().last().unwrap().starts_with("valid: "), "{}", ran.stdout);
     let later = u64::MAX - 1;
     let mut file = File::options().append(true).open(&path).unwrap();
     writeln!(file, r#"{{"type":"invoke","process":99,"time_ns":{later},"op":"decided","instance":"i0"}}"#).unwrap();
     writeln!(file, r#"{{"type":"return","process":99,"time_ns":{later},"answer":"chosen","value":"a lie"}}"#).unwrap();
-    let ran = checked(&path, &[]);
-    let lines = ran.ended_with(1);
+    let ran = run_check(&path, &[]);
+    let lines = ran.assert_exit(1);
     assert!(lines[0].starts_with("instance \"i0\": not linearizable"), "{lines:#?}");
     assert!(ran.stdout.contains("process 99 cannot have received 'chosen \"a lie\"' from decided"), "{lines:#?}");
     assert!(ran.stdout.contains("No client had requested that write before."), "{lines:#?}");
@@ -65,7 +65,7 @@ fn record(nodes: &mut Nodes, recorder: &Recorder) {
                         let pending = process.invoke(Op::Propose { instance: instance.clone(), value: value.clone() });
                         propose(client, &value, &instance, pending);
                     } else {
-                        ask(client, &instance, process.invoke(Op::Decided { instance: instance.clone() }));
+                        read_decided(client, &instance, process.invoke(Op::Decided { instance: instance.clone() }));
                     }
                     count.fetch_add(1, Ordering::Relaxed);
                 }
@@ -75,7 +75,7 @@ fn record(nodes: &mut Nodes, recorder: &Recorder) {
             // Enough calls for every client to reach every node.
             let more = |what| {
                 let enough = count.load(Ordering::Relaxed) + 2 * CLIENTS * clients.len();
-                until_so(what, || count.load(Ordering::Relaxed) >= enough);
+                wait_for(what, || count.load(Ordering::Relaxed) >= enough);
             };
             more("calls before a kill");
             nodes.kill(node);
@@ -89,20 +89,20 @@ fn record(nodes: &mut Nodes, recorder: &Recorder) {
 fn propose(client: &Client, value: &str, instance: &str, pending: Pending<'_, '_>) {
     match client.call::<_, Proposed>("propose", &(value, instance)) {
         Ok(proposed) => pending.returned(Answer::Chosen { value: shown(&proposed.value) }),
-        Err(error) => _ = did_not_return(&error, pending),
+        Err(error) => _ = record_failure(&error, pending),
     }
 }
 
-fn ask(client: &Client, instance: &str, pending: Pending<'_, '_>) {
+fn read_decided(client: &Client, instance: &str, pending: Pending<'_, '_>) {
     match client.call::<_, Decided>("decided", &(instance,)) {
         Ok(Decided { value: Some(value), .. }) => pending.returned(Answer::Chosen { value: shown(&value) }),
         Ok(Decided { value: None, .. }) => pending.returned(Answer::Undecided),
-        Err(error) => _ = did_not_return(&error, pending),
+        Err(error) => _ = record_failure(&error, pending),
     }
 }
 
 /// Records a failed call. Returns whether the failure is definite.
-pub(crate) fn did_not_return(error: &CallError, pending: Pending<'_, '_>) -> bool {
+pub(crate) fn record_failure(error: &CallError, pending: Pending<'_, '_>) -> bool {
     let is_definite = match error {
         CallError::Fault(fault) => FaultKind::of_code(fault.code).is_some_and(|kind| kind.definite),
         CallError::Unreachable(_) | CallError::Arguments(_) => true,
@@ -118,35 +118,35 @@ pub(crate) fn did_not_return(error: &CallError, pending: Pending<'_, '_>) -> boo
 
 /// Asserts that `synod check` finds the recorded history linearizable.
 #[track_caller]
-pub(crate) fn is_valid(recorder: &Recorder) {
+pub(crate) fn check_history(recorder: &Recorder) {
     let file = tempfile::NamedTempFile::new().unwrap();
     recorder.write_to(BufWriter::new(&file)).unwrap();
-    let ran = checked(file.path(), &[]);
+    let ran = run_check(file.path(), &[]);
     assert!(ran.code == Some(0) && ran.stdout.starts_with("valid: "), "{}{}", ran.stdout, ran.stderr);
 }
 
-fn checked(path: &Path, args: &[&str]) -> Ran {
+fn run_check(path: &Path, args: &[&str]) -> Ran {
     Shell::bare().with(["check"]).with(args).with([path]).run("")
 }
 
-fn known(name: &str) -> PathBuf {
+fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/histories").join(name).with_extension("jsonl")
 }
 
 #[test]
 fn check_distinguishes_valid_invalid_and_undecided() {
-    let ran = checked(&known("valid/key_one_cas_wins"), &[]);
+    let ran = run_check(&fixture("valid/key_one_cas_wins"), &[]);
     assert_eq!(
-        ran.good(),
+        ran.success(),
         ["valid: every object is linearizable (1 objects, 5 operations, 0 of them indefinite; 0 others failed)"]
     );
-    let ran = checked(&known("invalid/key_stale_read"), &[]);
-    let lines = ran.ended_with(1);
+    let ran = run_check(&fixture("invalid/key_stale_read"), &[]);
+    let lines = ran.assert_exit(1);
     assert!(lines[0].starts_with("key \"a\": not linearizable"), "{lines:#?}");
     assert!(lines.last().unwrap().starts_with("invalid: 1 of 2 objects ("), "{lines:#?}");
     assert_eq!(ran.stderr, "");
-    let ran = checked(&known("valid/key_one_cas_wins"), &["--budget", "1"]);
-    let lines = ran.ended_with(2);
+    let ran = run_check(&fixture("valid/key_one_cas_wins"), &["--budget", "1"]);
+    let lines = ran.assert_exit(2);
     assert!(lines[0].contains("undecided after 1 steps; a larger --budget may help"), "{lines:#?}");
     assert!(lines[1].starts_with("undecided: 1 of 1 objects ("), "{lines:#?}");
     assert_eq!(ran.stderr, "");
@@ -154,13 +154,13 @@ fn check_distinguishes_valid_invalid_and_undecided() {
 
 #[test]
 fn check_reports_unreadable_and_malformed_input() {
-    let ran = checked(&known("valid/no_such_history"), &[]);
-    assert!(ran.ended_with(2).is_empty());
-    ran.complains(&["error: not checked: ", "no_such_history.jsonl", "cannot read"]);
-    let text = fs::read_to_string(known("invalid/key_stale_read")).unwrap();
+    let ran = run_check(&fixture("valid/no_such_history"), &[]);
+    assert!(ran.assert_exit(2).is_empty());
+    ran.assert_stderr(&["error: not checked: ", "no_such_history.jsonl", "cannot read"]);
+    let text = fs::read_to_string(fixture("invalid/key_stale_read")).unwrap();
     let ran = Shell::bare().with(["check", "-"]).run(&text.replace("written", "eaten"));
-    assert!(ran.ended_with(2).is_empty());
-    ran.complains(&["error: not checked: -: line 3: not an event: unknown variant `eaten`"]);
+    assert!(ran.assert_exit(2).is_empty());
+    ran.assert_stderr(&["error: not checked: -: line 3: not an event: unknown variant `eaten`"]);
     let ran = Shell::bare().with(["check", "-"]).run(&text);
     assert_eq!(ran.code, Some(1), "{}", ran.stderr);
 }

@@ -1,4 +1,4 @@
-//! A student's first minutes in the shell. `tests/browser` covers the pages, and `python/prompt.py` the tutorial.
+//! The shell's introductory lessons. `tests/browser` covers the pages, and `python/prompt.py` the tutorial.
 
 use serde_json::Value as Json;
 use synod::lab::explain::outcome::Outcome;
@@ -8,7 +8,7 @@ use crate::support::nodes::Nodes;
 use crate::support::shell::Shell;
 
 fn output(nodes: &Nodes, commands: &[&str]) -> String {
-    Shell::connect(nodes.ports.first()).commands(commands).good().join("\n")
+    Shell::connect(nodes.ports.first()).commands(commands).success().join("\n")
 }
 
 #[test]
@@ -32,10 +32,10 @@ fn a_real_race_reports_every_run_and_the_last_can_be_explained() {
     let mut nodes = Nodes::lab(5);
     let race = format!("race {} {} red blue", nodes.ports.at(0), nodes.ports.at(1));
     let ran = Shell::connect(nodes.ports.first()).with(["--output", "json"]).commands([format!("{race} --times 12")]);
-    let report: Json = serde_json::from_str(ran.good()[0]).unwrap();
+    let report: Json = serde_json::from_str(ran.success()[0]).unwrap();
     let runs = report["runs"].as_array().unwrap();
     assert!(runs.len() == 12 && runs.iter().all(|run| run["case"].is_string()), "{report}");
-    nodes.all_learn("default", runs[11]["value"].as_str().unwrap());
+    nodes.wait_learned("default", runs[11]["value"].as_str().unwrap());
     nodes.kill(4);
     let text = output(&nodes, &[&format!("{race} --times=3"), "explain", "diagram"]);
     let counts = text.lines().filter(|line| line.ends_with('█')).map(|line| line.rsplit(' ').nth(1).unwrap());
@@ -44,7 +44,7 @@ fn a_real_race_reports_every_run_and_the_last_can_be_explained() {
         text.contains(&format!("So '{}' is the value", nodes.learned(0, "default"))) && text.contains("Prepare"),
         "{text}"
     );
-    Shell::connect(nodes.ports.first()).commands([format!("{race} --times 0")]).ended_with(2);
+    Shell::connect(nodes.ports.first()).commands([format!("{race} --times 0")]).assert_exit(2);
 }
 
 #[test]
@@ -54,10 +54,10 @@ fn late_messages_do_not_count_in_the_next_run_and_a_partition_is_refused() {
     output(&nodes, &[&format!("delay 300ms {b} -> {c}"), &format!("delay 200ms {b} -> {d}")]);
     let races: Vec<String> = (0..15).flat_map(|n| [format!("race {a} {b} a{n}x b{n}x"), "diagram".into()]).collect();
     let ran = Shell::connect(a).with(["--output", "json"]).commands(races);
-    for (run, diagram) in ran.good().into_iter().skip(1).step_by(2).enumerate() {
+    for (run, diagram) in ran.success().into_iter().skip(1).step_by(2).enumerate() {
         assert!((0..run).all(|earlier| !diagram.contains(&format!("b{earlier}x"))), "{diagram}");
     }
-    Shell::connect(a).commands([format!("cut {d} <-> all"), format!("race {a} {b} 1 2")]).complains(&["'heal'"]);
+    Shell::connect(a).commands([format!("cut {d} <-> all"), format!("race {a} {b} 1 2")]).assert_stderr(&["'heal'"]);
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn status_shows_the_log_once_it_is_used() {
     assert!(output(&nodes, &["status --log"]).contains("epoch"));
     for write in ["put k v", "create f", "board post p", "lock l", "queue put q 1"] {
         output(&nodes, &["restart --all", "leader"]);
-        crate::support::until_so("a status without the log", || !output(&nodes, &["status"]).contains("epoch"));
+        crate::support::wait_for("a status without the log", || !output(&nodes, &["status"]).contains("epoch"));
         assert!(output(&nodes, &[write, "status"]).contains("election"), "{write}");
     }
 }
@@ -84,14 +84,14 @@ fn status_shows_the_log_once_it_is_used() {
 fn the_tutorial_plays_a_chapter_and_names_where_to_resume() {
     let nodes = Nodes::lab(1);
     let play = |command, typed| Shell::connect(nodes.ports.first()).with(["-c", command]).run(typed);
-    let bully = play("tutorial bully", "1\n\n1\n\n1\n\n").good().join("\n");
+    let bully = play("tutorial bully", "1\n\n1\n\n1\n\n").success().join("\n");
     for text in ["8001 to 8000: I won", "The answer is: 8001", "scenario bully-crash", "/stage?show=bully"] {
         assert!(bully.contains(text), "{text}: {bully}");
     }
-    let boards = play("tutorial blackboard 4", "1\n\nq\n").good().join("\n");
+    let boards = play("tutorial blackboard 4", "1\n\nq\n").success().join("\n");
     assert!(boards.contains("red (1, 8000)") && boards.contains("'tutorial blackboard 5' resumes"), "{boards}");
-    play("tutorial bully 4", "").complains(&["from 1 to 3"]);
-    play("tutorial raft", "").complains(&["'blackboard'"]);
+    play("tutorial bully 4", "").assert_stderr(&["from 1 to 3"]);
+    play("tutorial raft", "").assert_stderr(&["'blackboard'"]);
 }
 
 #[test]
@@ -105,5 +105,5 @@ fn only_a_lab_serves_the_lessons() {
     }
     let expected = format!("http://127.0.0.1:{}/explore?exhibit=broken-promise", lab.ports.first());
     assert!(output(&lab, &["explore broken-promise"]).contains(&expected));
-    Shell::connect(production.ports.first()).commands(["explore"]).complains(&["synod explore"]);
+    Shell::connect(production.ports.first()).commands(["explore"]).assert_stderr(&["synod explore"]);
 }

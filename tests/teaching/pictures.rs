@@ -114,7 +114,7 @@ fn trace(words: &[&str]) -> Trace {
     Trace { header: Header::of(vec![1, 2, 3]), events }
 }
 
-fn drawn(words: &[&str]) -> Vec<String> {
+fn draw(words: &[&str]) -> Vec<String> {
     let text = terminal::draw(&Picture::of(&trace(words), Scope::Fitting, 100), 60);
     text.lines().skip(1).map(str::to_owned).collect()
 }
@@ -122,12 +122,12 @@ fn drawn(words: &[&str]) -> Vec<String> {
 #[test]
 fn related_messages_share_a_row_and_keep_causal_order() {
     assert_eq!(
-        drawn(&["1>2 Prepare", "2>1 Promise", "+1>3 Prepare", "3>1 Promise"]),
+        draw(&["1>2 Prepare", "2>1 Promise", "+1>3 Prepare", "3>1 Promise"]),
         ["    ●──────▶┼──────▶│    Prepare 1.1", "    │◀──────●───────●    Promise 1.1 ✓ 2 of 3",]
     );
     // Node 3 received from 1 before it sent, so its arrow must stay below.
     assert_eq!(
-        drawn(&["3>2 Commit", "1>3 Prepare", "3>1 Commit"]),
+        draw(&["3>2 Commit", "1>3 Prepare", "3>1 Commit"]),
         [
             "    │       │◀──────●    Commit 1.1",
             "    ●───────┼──────▶│    Prepare 1.1",
@@ -139,7 +139,7 @@ fn related_messages_share_a_row_and_keep_causal_order() {
 #[test]
 fn lost_and_held_messages_and_crashes_are_drawn() {
     assert_eq!(
-        drawn(&["1x2 Accept", "1|3 Accept", "2 crash", "3>1 Accepted", "1-2 Accept", "2 start"]),
+        draw(&["1x2 Accept", "1|3 Accept", "2 crash", "3>1 Accepted", "1-2 Accept", "2 start"]),
         [
             "    ●──────✗│       │    Accept 1.1  lost",
             "    ●┄┄┄┄┄┄┄┼┄┄┄┄┄┄▯│    Accept 1.1  held",
@@ -180,7 +180,7 @@ fn long_runs_are_truncated_to_their_last_rows() {
 #[test]
 fn repeated_losses_share_a_row_until_the_link_delivers() {
     assert_eq!(
-        drawn(&["1x3 Prepare", "2>1 Commit", "1x3 Prepare", "1x3 Prepare", "1>3 Commit", "1x3 Prepare"]),
+        draw(&["1x3 Prepare", "2>1 Commit", "1x3 Prepare", "1x3 Prepare", "1>3 Commit", "1x3 Prepare"]),
         [
             "    ●───────┼──────✗│    Prepare 1.1  lost ×3",
             "    │◀──────●       │    Commit 1.1",
@@ -209,7 +209,7 @@ fn the_legend_has_every_symbol_of_the_picture() {
 }
 
 #[test]
-fn a_majority_has_a_mark_for_each_vote() {
+fn diagram_marks_each_vote_of_a_majority() {
     for name in RECORDED {
         let text = terminal::draw(&Picture::of(&recorded(name), Scope::Fitting, 500), 80);
         for row in text.lines().filter_map(|line| line.strip_suffix("✓ 3 of 5")) {
@@ -234,7 +234,7 @@ fn the_leader_is_marked_even_if_the_trace_has_no_election() {
 }
 
 #[test]
-fn a_narrow_terminal_loses_no_word() {
+fn diagram_labels_are_not_truncated_on_a_narrow_terminal() {
     let picture = Picture::of(&recorded("B_wins"), Scope::Fitting, 500);
     let words = |width| {
         let text = terminal::draw(&picture, width);
@@ -276,14 +276,14 @@ fn every_protocol_has_steps_and_a_picture_without_inline_style() {
     for protocol in sim::Protocol::ALL {
         let (_, trace) = sim::traced(1, sim::Options { steps: 100, nodes: Some(3), ..protocol.options() });
         let picture = Picture::of(&trace, Scope::All, 200);
-        let (steps, drawn) = (steps::of(&trace, &picture), svg::embedded(&picture));
+        let (steps, image) = (steps::of(&trace, &picture), svg::embedded(&picture));
         assert!(!steps.is_empty() && steps.iter().all(|step| step.what.len() > 1), "{protocol}");
-        assert_eq!(drawn.matches("data-step=").count(), steps.len());
-        assert!(!drawn.contains("style"));
+        assert_eq!(image.matches("data-step=").count(), steps.len());
+        assert!(!image.contains("style"));
     }
 }
 
 #[test]
 fn an_accept_refused_by_the_proposers_own_acceptor_is_not_a_vote() {
-    assert_eq!(drawn(&["1>1 Accept", "1>2 Accept"]), ["    ●──────▶│       │    Accept 1.1"]);
+    assert_eq!(draw(&["1>1 Accept", "1>2 Accept"]), ["    ●──────▶│       │    Accept 1.1"]);
 }

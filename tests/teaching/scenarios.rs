@@ -69,12 +69,12 @@ fn a_scenario_leaves_nothing_that_disturbs_the_next_command() {
 fn another_shell_explains_a_scenario_until_the_next_operation() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().session();
-    session.tell("scenario quorum-stale", "See 'explain'");
+    session.send("scenario quorum-stale", "See 'explain'");
     let other = |command: &str| Shell::connect(sandbox.port(0)).commands([command]).stdout;
     let explanation = other("explain");
     assert!(explanation.contains("The read returns 'old'"), "{explanation}");
     other("register write x 1");
     let explanation = other("explain");
     assert!(!explanation.contains("'old'"), "{explanation}");
-    session.leave();
+    session.close();
 }

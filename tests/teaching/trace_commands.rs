@@ -18,7 +18,7 @@ use tempfile::TempDir;
 use crate::support::nodes::{Nodes, fault};
 use crate::support::process::Process;
 use crate::support::shell::{Sandbox, Shell};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// Fetches a node's whole trace, page by page.
 pub(crate) fn all(nodes: &Nodes, node: usize) -> Part {
@@ -38,12 +38,12 @@ pub(crate) fn all(nodes: &Nodes, node: usize) -> Part {
 #[test]
 fn node_traces_merge_in_causal_order() {
     let nodes = Nodes::lab(3);
-    until_so("a leader", || {
+    wait_for("a leader", || {
         let status = |node| nodes.client(node).call::<_, StrongStatus>("bully.status", &()).unwrap();
         nodes.all().all(|node| status(node).leader.is_some())
     });
     nodes.propose(0, 5, "default");
-    nodes.all_learn("default", "5");
+    nodes.wait_learned("default", "5");
     let ids: Vec<u32> = nodes.all().map(|node| nodes.ports.at(node).into()).collect();
     let trace = merge(ids, nodes.all().map(|node| all(&nodes, node)).collect());
     let parsed = |id: &str| {
@@ -111,7 +111,7 @@ fn a_lossy_link_and_a_gate_are_in_the_trace() {
 #[track_caller]
 fn objects(shell: Shell, script: &str) -> Vec<Json> {
     let ran = shell.with(["--output", "json"]).run(script);
-    ran.good().into_iter().map(|line| serde_json::from_str(line).unwrap()).collect()
+    ran.success().into_iter().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 fn lines(object: &Json, member: &str) -> String {
@@ -138,18 +138,18 @@ fn races_are_drawn_explained_and_saved() {
         ));
     }
     let objects = objects(sandbox.shell(), &script);
-    for (race, says) in races.into_iter().zip([
+    for (race, expected) in races.into_iter().zip([
         "only had to start by then, with those nodes promising and accepting its ballot",
         "A simulation of that order chooses 'blue'.",
         "A simulation of that order chooses 'red'.",
         "a majority, and it is chosen.",
     ]) {
         let at = objects.iter().position(|object| object["command"].as_str().unwrap().starts_with(race)).unwrap();
-        let drawn = objects[at]["diagram"].as_str().unwrap();
-        assert!(drawn.contains("✓ 3 of 5") && drawn.contains("◎") && drawn.contains('▶'), "{drawn}");
-        assert!(drawn.lines().all(|line| line.chars().count() <= 80), "{drawn}");
-        let told = lines(&objects[at + 1], "explanation");
-        assert!(told.contains(says) && told.contains(&format!("1.{p0}")), "{race}: {told}");
+        let picture = objects[at]["diagram"].as_str().unwrap();
+        assert!(picture.contains("✓ 3 of 5") && picture.contains("◎") && picture.contains('▶'), "{picture}");
+        assert!(picture.lines().all(|line| line.chars().count() <= 80), "{picture}");
+        let text = lines(&objects[at + 1], "explanation");
+        assert!(text.contains(expected) && text.contains(&format!("1.{p0}")), "{race}: {text}");
         assert!(lines(&objects[at + 2], "explanation").contains("In your last run"), "{race}");
         let from_file = objects[at + 5]["diagram"].as_str().unwrap();
         assert!(from_file.contains("✓ 3 of 5"), "{from_file}");
@@ -183,62 +183,62 @@ fn happened_before_compares_events_by_id() {
     let lane = nodes.all().find(|&node| receive["node"] == nodes.ports.at(node)).unwrap();
     let (one, other) = (send["message"].as_str().unwrap(), format!("{}:{}", receive["node"], receive["clock"][lane]));
     let compare = |one: &str, other: &str| shell().commands([format!("happened-before {one} {other}")]);
-    let says = |text: &str| format!("{one} happened before {other}: {text}");
-    assert_eq!(compare(one, &other).good()[2], says("it may have caused it."));
-    assert_eq!(compare(&other, one).good()[2], says("it may have caused it."));
-    assert_eq!(compare(one, one).good()[2], format!("{one} and {one} are the same event."));
-    compare(one, "1:1").complains(&["event 1:1 not found"]);
+    let sentence = |text: &str| format!("{one} happened before {other}: {text}");
+    assert_eq!(compare(one, &other).success()[2], sentence("it may have caused it."));
+    assert_eq!(compare(&other, one).success()[2], sentence("it may have caused it."));
+    assert_eq!(compare(one, one).success()[2], format!("{one} and {one} are the same event."));
+    compare(one, "1:1").assert_stderr(&["event 1:1 not found"]);
     let strange = shell().commands(["diagram picture.bmp"]);
     assert_eq!(strange.code, Some(2));
-    strange.complains(&["must end in .png, .pdf, .svg, .html, .mmd"]);
+    strange.assert_stderr(&["must end in .png, .pdf, .svg, .html, .mmd"]);
 }
 
 #[test]
-fn a_lost_leader_is_explained_and_so_is_a_write() {
+fn explain_describes_a_leader_failure_and_a_write() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().with(["--output", "json"]).session();
-    let mut ask = |command: &str| -> Json { serde_json::from_str(&session.tell(command, "{")[0]).unwrap() };
+    let mut ask = |command: &str| -> Json { serde_json::from_str(&session.send(command, "{")[0]).unwrap() };
     ask("put color red");
-    let told = lines(&ask("explain"), "explanation");
-    assert!(told.contains("it became entry") && told.contains("a majority: the entry is committed"), "{told}");
+    let text = lines(&ask("explain"), "explanation");
+    assert!(text.contains("it became entry") && text.contains("a majority: the entry is committed"), "{text}");
     let leader = ask("leader")["leader"].clone();
     ask(&format!("crash {leader}"));
-    until_so("another leader", || {
+    wait_for("another leader", || {
         let now = &ask("leader")["leader"];
         now.is_u64() && *now != leader
     });
-    let told = lines(&ask("explain"), "explanation");
-    assert!(told.contains(&format!(" lost contact with {leader}")) && told.contains(" won: "), "{told}");
-    assert!(told.contains(&format!("{leader} crashed")) && told.contains("promised it, "), "{told}");
-    let drawn = ask("diagram");
-    let drawn = drawn["diagram"].as_str().unwrap();
-    assert!(drawn.contains("crashes") && drawn.contains("leads, epoch") && !drawn.contains("dht."), "{drawn}");
-    let told = lines(&ask("explain roles"), "explanation");
-    assert!(told.contains("A proposer runs ballots") && told.contains("run 'B_wins'"), "{told}");
-    session.leave();
+    let text = lines(&ask("explain"), "explanation");
+    assert!(text.contains(&format!(" lost contact with {leader}")) && text.contains(" won: "), "{text}");
+    assert!(text.contains(&format!("{leader} crashed")) && text.contains("promised it, "), "{text}");
+    let picture = ask("diagram");
+    let picture = picture["diagram"].as_str().unwrap();
+    assert!(picture.contains("crashes") && picture.contains("leads, epoch") && !picture.contains("dht."), "{picture}");
+    let text = lines(&ask("explain roles"), "explanation");
+    assert!(text.contains("A proposer runs ballots") && text.contains("run 'B_wins'"), "{text}");
+    session.close();
 }
 
 #[test]
 fn the_election_is_explained_at_once_and_with_the_first_write_after_it() {
     let sandbox = Sandbox::new();
     let mut session = sandbox.shell().with(["--output", "json"]).session();
-    let mut ask = |command: &str| -> Json { serde_json::from_str(&session.tell(command, "{")[0]).unwrap() };
+    let mut ask = |command: &str| -> Json { serde_json::from_str(&session.send(command, "{")[0]).unwrap() };
     ask(&format!("set value 5 on {}", sandbox.port(0)));
     ask("put color red");
     let leader = ask("leader")["leader"].clone();
     ask(&format!("crash {leader}"));
-    let told = lines(&ask("explain"), "explanation");
-    assert!(told.contains(&format!("{leader} crashed")) && !told.contains("it became entry"), "{told}");
+    let text = lines(&ask("explain"), "explanation");
+    assert!(text.contains(&format!("{leader} crashed")) && !text.contains("it became entry"), "{text}");
     ask("put color blue");
-    let told = lines(&ask("explain"), "explanation");
-    assert!(told.contains(" won: ") && told.contains("it became entry"), "{told}");
+    let text = lines(&ask("explain"), "explanation");
+    assert!(text.contains(" won: ") && text.contains("it became entry"), "{text}");
     // The votes of a crashed proposer are still known.
     if leader != sandbox.port(0) {
         ask(&format!("crash {}", sandbox.port(0)));
     }
-    let told = lines(&ask("explain ballots"), "explanation");
-    assert!(told.contains("3 promises, '5', chosen in this ballot"), "{told}");
-    session.leave();
+    let text = lines(&ask("explain ballots"), "explanation");
+    assert!(text.contains("3 promises, '5', chosen in this ballot"), "{text}");
+    session.close();
 }
 
 #[test]
@@ -246,13 +246,13 @@ fn explain_and_diagram_describe_the_last_operation_or_report_it_as_unsupported()
     let sandbox = Sandbox::new();
     let [p0, p1, p2] = [0, 1, 2].map(|node| sandbox.port(node));
     let mut session = sandbox.shell().with(["--output", "json"]).session();
-    let mut ask = |command: &str| -> Json { serde_json::from_str(&session.tell(command, "{")[0]).unwrap() };
+    let mut ask = |command: &str| -> Json { serde_json::from_str(&session.send(command, "{")[0]).unwrap() };
     ask("put color red");
-    let mut check = |command: &str, explained: &str, drawn: &str| {
+    let mut check = |command: &str, explained: &str, picture: &str| {
         ask(command);
         let (explanation, diagram) = (lines(&ask("explain"), "explanation"), lines(&ask("diagram"), "lines"));
         assert!(explanation.contains(explained) && !explanation.contains(" won"), "{command}: {explanation}");
-        assert!(diagram.contains(drawn) && !diagram.contains("Election"), "{command}: {diagram}");
+        assert!(diagram.contains(picture) && !diagram.contains("Election"), "{command}: {diagram}");
         diagram
     };
     check("register write r 5", "stored '5' with timestamp 1.", "Store 5");
@@ -267,30 +267,30 @@ fn explain_and_diagram_describe_the_last_operation_or_report_it_as_unsupported()
     check(&format!("accounts open B 0 on {p2}"), "Cannot explain", "Cannot draw");
     check(&format!("transfer 5 from A on {p1} to B on {p2} by {p0}"), "all votes were yes", "Commit 1.");
     check("status", "all votes were yes", "Commit 1.");
-    session.leave();
+    session.close();
 }
 
 #[test]
-fn a_clients_own_ballot_supersedes_the_shells_race() {
+fn explain_shows_a_later_client_ballot_instead_of_the_shells_race() {
     let nodes = Nodes::lab(3);
     let [p0, p1] = [0, 1].map(|node| nodes.ports.at(node));
     let mut session = Shell::connect(p0).with(["--output", "json"]).session();
-    let mut ask = |command: &str| -> Json { serde_json::from_str(&session.tell(command, "{")[0]).unwrap() };
+    let mut ask = |command: &str| -> Json { serde_json::from_str(&session.send(command, "{")[0]).unwrap() };
     ask(&format!("A_wins {p0} {p1} red blue"));
     for (node, verdict) in [(0, "no chosen value"), (1, "'green' is chosen: 2 of 3")] {
         let _: Value = nodes.client(node).call("prepare", &(7, "mine")).unwrap();
         let _: Value = nodes.client(node).call("accept", &(7, "green", "mine")).unwrap();
-        let told = lines(&ask("explain"), "explanation");
-        assert!(told.contains(verdict) && !told.contains("'red'"), "{told}");
+        let text = lines(&ask("explain"), "explanation");
+        assert!(text.contains(verdict) && !text.contains("'red'"), "{text}");
     }
     let _: Value = nodes.client(0).call("prepare", &(3, "mine")).unwrap();
-    let drawn = lines(&ask("diagram"), "lines");
-    assert!(drawn.contains("green") && drawn.contains("Reject 3") && !drawn.contains("blue"), "{drawn}");
-    session.leave();
+    let picture = lines(&ask("diagram"), "lines");
+    assert!(picture.contains("green") && picture.contains("Reject 3") && !picture.contains("blue"), "{picture}");
+    session.close();
 }
 
 #[test]
-fn slides_have_their_size_their_theme_and_their_text() {
+fn slides_have_the_requested_size_theme_and_text() {
     let (nodes, files) = (Nodes::lab(3), TempDir::new().unwrap());
     let trace = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/traces/B_wins.jsonl");
     let draw = |name: &str, options: &str| {
@@ -320,7 +320,7 @@ fn slides_have_their_size_their_theme_and_their_text() {
         ("no.mmd", "--dark", "--dark needs a file"),
     ] {
         let (ran, written) = draw(name, options);
-        ran.complains(&[complaint]);
+        ran.assert_stderr(&[complaint]);
         assert!(ran.code == Some(2) && written.is_empty(), "{ran:?}");
     }
 }
@@ -330,14 +330,14 @@ fn the_status_can_be_watched() {
     let nodes = Nodes::lab(3);
     let address = format!("127.0.0.1:{}", nodes.ports.first());
     let once = Shell::bare().with(["status", "--connect", &address]).run("");
-    assert!(once.good().join("\n").contains("3 of 3 nodes are up"));
+    assert!(once.success().join("\n").contains("3 of 3 nodes are up"));
     let file = TempDir::new().unwrap();
     let out = file.path().join("out");
     let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_synod"));
     command.args(["status", "--connect", &address, "--watch", "0.1"]).stdin(Stdio::null());
     let process = Process(command.stdout(fs::File::create(&out).unwrap()).spawn().unwrap());
-    until_so("three looks", || fs::read_to_string(&out).unwrap().matches("3 of 3 nodes are up").count() >= 3);
+    wait_for("three looks", || fs::read_to_string(&out).unwrap().matches("3 of 3 nodes are up").count() >= 3);
     process.signal("INT");
     let mut process = process;
-    assert_eq!(process.ended().code(), Some(0));
+    assert_eq!(process.wait_exit().code(), Some(0));
 }

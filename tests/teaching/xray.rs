@@ -6,9 +6,9 @@ use synod::protocol::types::{Ballot, NodeId, Value};
 
 use crate::support::nodes::Nodes;
 use crate::support::shell::Shell;
-use crate::support::until_so;
+use crate::support::wait_for;
 
-/// Nodes 1 to 5, a word for each: `x` is down, `-` has accepted nothing, `2red` has accepted red in round 2.
+/// Builds a cluster from one token per node: `x` is down, `-` has accepted nothing, `2red` accepted red in round 2.
 fn cluster(words: &str) -> Cluster {
     let node = |word: &str| {
         let mut node = Node::default();
@@ -45,7 +45,7 @@ fn instance_verdict_includes_its_reason() {
 }
 
 #[test]
-fn each_protocol_has_its_own_voters() {
+fn xray_counts_voters_separately_for_each_protocol() {
     let deciders =
         |cluster: &Cluster| Vec::from_iter(cluster.xray().sides.remove(0).findings.into_iter().map(|one| one.deciders));
     let mut cluster = cluster("- - - x x");
@@ -57,7 +57,7 @@ fn each_protocol_has_its_own_voters() {
 }
 
 #[test]
-fn only_the_centre_of_a_star_decides() {
+fn only_the_hub_of_a_star_topology_can_decide() {
     let mut star = cluster("- - - - -");
     star.cut = (2..=5).flat_map(|from| (2..from).map(move |to| (from, to))).collect();
     let sides = star.xray().sides;
@@ -83,9 +83,9 @@ proptest! {
 }
 
 fn until_xray_prints(port: u16, texts: &[&str]) {
-    until_so(texts[0], || {
-        let said = Shell::connect(port).commands(["xray"]).good().join("\n");
-        texts.iter().all(|text| said.contains(text))
+    wait_for(texts[0], || {
+        let output = Shell::connect(port).commands(["xray"]).success().join("\n");
+        texts.iter().all(|text| output.contains(text))
     });
 }
 
@@ -101,14 +101,14 @@ fn xray_shows_partitions_and_a_chosen_value_that_no_reachable_node_learned() {
     nodes.hold(0, "commit", [1, 2]);
     nodes.propose(0, "red", "default");
     until_xray_prints(b, &[&format!("'red' is chosen. It has been learned by {a}.")]);
-    until_so("all to accept", || {
+    wait_for("all to accept", || {
         nodes.all().all(|node| nodes.row(node, "default").is_some_and(|row| row.accepted_value.is_some()))
     });
     nodes.kill(0);
     let critical = format!("Does not tolerate a crash of any one of {b} and {c}.");
     until_xray_prints(b, &["'red' is chosen, but no reachable node has learned it yet", &critical]);
     let ran = Shell::connect(b).commands([format!("cut {b} -> {c}"), "xray other".to_owned()]);
-    assert!(ran.good().contains(&&*format!("Partition: {c}")), "{}", ran.stdout);
+    assert!(ran.success().contains(&&*format!("Partition: {c}")), "{}", ran.stdout);
     assert!(ran.stdout.contains("Instance other: No value can be chosen now."), "{}", ran.stdout);
 }
 

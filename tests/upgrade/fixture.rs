@@ -14,10 +14,10 @@ use synod::rpc::client::{Calling, Client};
 use synod::xmlrpc::{Limits, Value, from_json, to_json};
 use tempfile::TempDir;
 
-use crate::support::nodes::{SYNOD, TIMEOUT, once_available};
+use crate::support::nodes::{SYNOD, TIMEOUT, retry_unavailable};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// The contents of `NAME.json`.
 #[derive(Deserialize)]
@@ -63,7 +63,7 @@ impl Recorded {
         for (method, params, expected) in self.calls.iter().filter(|(method, ..)| wanted(method)) {
             // An overlay may miss a key while its nodes are still finding each other.
             if ["dht.get", "flood.get", "index.get"].contains(&method.as_str()) {
-                until_so(&format!("{method}{params} to return {expected}"), || {
+                wait_for(&format!("{method}{params} to return {expected}"), || {
                     contains(&call(client, method, params), expected)
                 });
                 continue;
@@ -106,7 +106,7 @@ impl Fixture {
     }
 
     /// Waits until a node responds or has exited. Returns whether it is running.
-    pub(super) fn comes_up(&self, node: &Node, process: &mut Process) -> bool {
+    pub(super) fn wait_started(&self, node: &Node, process: &mut Process) -> bool {
         let client = self.client(node);
         until("a node to respond or exit", || match process.0.try_wait().unwrap() {
             Some(_) => Some(false),
@@ -117,7 +117,7 @@ impl Fixture {
     #[track_caller]
     pub(super) fn start(&self, node: &Node) -> Process {
         let mut process = self.spawn(node, &[]);
-        assert!(self.comes_up(node, &mut process), "{}", self.log(node));
+        assert!(self.wait_started(node, &mut process), "{}", self.log(node));
         process
     }
 
@@ -125,7 +125,7 @@ impl Fixture {
     pub(super) fn start_all(&self) -> Vec<Process> {
         let processes = self.recorded.nodes.iter().map(|node| self.start(node)).collect();
         let is_ready = |node| self.client(node).get("/readyz").is_ok();
-        until_so("all nodes to be ready", || self.recorded.nodes.iter().all(is_ready));
+        wait_for("all nodes to be ready", || self.recorded.nodes.iter().all(is_ready));
         processes
     }
 
@@ -161,7 +161,7 @@ pub(super) fn call(client: &Client, method: &str, params: &Json) -> Json {
     let Ok(Value::Array(arguments)) = &from_json(params.to_string().as_bytes(), &Limits::default()) else {
         panic!("not an array of parameters: {params}")
     };
-    match once_available(|| client.call::<_, Value>(method, &arguments)) {
+    match retry_unavailable(|| client.call::<_, Value>(method, &arguments)) {
         Ok(answer) => serde_json::from_slice(&to_json(&answer)).unwrap(),
         Err(error) => panic!("{method}{params}: {error}"),
     }

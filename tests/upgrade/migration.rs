@@ -34,7 +34,7 @@ struct Contents {
 }
 
 impl Contents {
-    fn of(dir: &Path) -> Self {
+    fn read(dir: &Path) -> Self {
         let (copy, mut files) = (TempDir::new().unwrap(), files(dir));
         files.iter().for_each(|(name, bytes)| fs::write(copy.path().join(name), bytes).unwrap());
         let database = Connection::open(copy.path().join("node.db")).unwrap();
@@ -56,9 +56,9 @@ impl Contents {
 #[track_caller]
 fn assert_usable(fixture: &Fixture, node: &Node, original: &Contents, after: &str) -> bool {
     let data = fixture.data(node);
-    let found = Contents::of(&data);
+    let found = Contents::read(&data);
     let is_migrated = found.format != original.format;
-    let kept = if is_migrated { Contents::of(&data.join("before-upgrade")) } else { found };
+    let kept = if is_migrated { Contents::read(&data.join("before-upgrade")) } else { found };
     assert!(kept == *original, "the original has changed {after}\n{}", fixture.log(node));
     let _running = fixture.start(node);
     fixture.assert_intact(node);
@@ -66,12 +66,12 @@ fn assert_usable(fixture: &Fixture, node: &Node, original: &Contents, after: &st
     is_migrated
 }
 
-/// Injects a fault into the first call of each kind that a starting node makes, then into the second, and so on.
+/// Injects a fault into the first of each of these system calls during startup, then into the second, and so on.
 /// Returns how many runs left the old format, and how many the new one.
 fn inject_at_each(calls: &[&str], fault: &str, repeat: &str) -> [usize; 2] {
     let fixture = fixture();
     let node = &fixture.recorded.nodes[0];
-    let original = Contents::of(&fixture.data(node));
+    let original = Contents::read(&fixture.data(node));
     let mut outcomes = [0; 2];
     for call in calls {
         // Large files take many writes, which are all alike.
@@ -81,7 +81,7 @@ fn inject_at_each(calls: &[&str], fault: &str, repeat: &str) -> [usize; 2] {
             let (trace, inject) = (format!("trace={call}"), format!("inject={call}:{fault}:when={number}{repeat}"));
             // With -D the node is the child, so it is the process that is waited for and killed.
             let mut process = fixture.spawn(node, &["strace", "-D", "-qq", "-o", "trace", "-e", &trace, "-e", &inject]);
-            let is_up = fixture.comes_up(node, &mut process);
+            let is_up = fixture.wait_started(node, &mut process);
             drop(process);
             let after = format!("after {fault} at {call} {number}");
             outcomes[usize::from(assert_usable(&fixture, node, &original, &after))] += 1;
@@ -125,7 +125,7 @@ fn migration_on_a_full_disk_changes_nothing_and_logs_the_cause() {
         { cat /dev/zero > "$0/filler" 2> /dev/null; truncate -s -64K "$0/filler"; "$@"; }
         code=$?; rm -r "$0/filler" "$0.outside"; cp -r "$0" "$0.outside"; exit $code"#;
     let mut process = fixture.spawn(node, &["unshare", "-rm", "sh", "-c", script, data.to_str().unwrap()]);
-    assert!(!fixture.comes_up(node, &mut process));
+    assert!(!fixture.wait_started(node, &mut process));
     let log = fixture.log(node);
     assert!(log.contains("nothing was changed") && log.contains("disk is full"), "{log}");
     fs::rename(data.with_extension("outside"), &data).unwrap();
@@ -139,7 +139,7 @@ fn migration_on_a_full_disk_changes_nothing_and_logs_the_cause() {
 fn assert_refused(fixture: &Fixture, node: &Node, reason: &str) {
     let before = files(&fixture.data(node));
     let mut process = fixture.spawn(node, &[]);
-    assert!(!fixture.comes_up(node, &mut process), "{reason}: it started");
+    assert!(!fixture.wait_started(node, &mut process), "{reason}: it started");
     let log = fixture.log(node);
     assert!(log.contains("nothing was changed") && log.contains(reason), "no {reason:?} in:\n{log}");
     assert!(files(&fixture.data(node)) == before, "{reason}");
@@ -180,22 +180,22 @@ fn forced_recovery_migrates_a_corrupt_directory_and_keeps_the_original() {
     let data = fixture.data(node);
     let corrupt = "UPDATE decided SET value = '<int>7</int>' WHERE instance = 'first'";
     Connection::open(data.join("node.db")).unwrap().execute_batch(corrupt).unwrap();
-    let original = Contents::of(&data);
-    Ran::of(Command::new(SYNOD).arg("recover").arg(&data).arg("--yes"), "").ended_with(0);
+    let original = Contents::read(&data);
+    Ran::run(Command::new(SYNOD).arg("recover").arg(&data).arg("--yes"), "").assert_exit(0);
     let _cluster = fixture.start_all();
     fixture.recorded.replay(&fixture.client(node), |method| method.starts_with("kv.") || method.starts_with("files."));
-    assert!(Contents::of(&data.join("before-upgrade")) == original);
+    assert!(Contents::read(&data.join("before-upgrade")) == original);
 }
 
 #[test]
 fn a_database_that_another_program_has_open_is_not_replaced() {
     let fixture = Fixture::unpack("2ffe049", "snapshot");
     let node = &fixture.recorded.nodes[0];
-    let original = Contents::of(&fixture.data(node));
+    let original = Contents::read(&fixture.data(node));
     let reader = Connection::open(fixture.data(node).join("node.db")).unwrap();
     reader.query_row("SELECT count(*) FROM log", [], |_| Ok(())).unwrap();
     let mut process = fixture.spawn(node, &[]);
-    assert!(!fixture.comes_up(node, &mut process));
+    assert!(!fixture.wait_started(node, &mut process));
     assert!(fixture.log(node).contains("another program has node.db open"), "{}", fixture.log(node));
     drop(reader);
     assert!(!assert_usable(&fixture, node, &original, "beside a reader"));

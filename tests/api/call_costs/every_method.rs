@@ -1,7 +1,7 @@
 //! Calls every client method with each parameter at its limit and just above it.
 //!
 //! The methods and their parameters come from the node's OpenAPI document, so a new one is covered without a change
-//! here. The cluster is one node, where only a call can change the epoch, and never a loaded machine.
+//! here. The cluster has one node, so an epoch change is always caused by a call, never by a busy machine.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,7 @@ use synod::protocol::values::MAX_VALUE_BYTES;
 use synod::rpc::client::CallError;
 use synod::xmlrpc::{self, Fault, Value};
 
-use super::{HOUR_MS, call, capped, fill, store_large_items};
+use super::{HOUR_MS, call, capped_lab, fill, store_large_items};
 use crate::support::http::get;
 use crate::support::nodes::Nodes;
 
@@ -24,9 +24,9 @@ const SKIPPED: [&str; 4] = ["bully.elect", "restart", "dht.leave", "system.multi
 const INVALID_PARAMS: i32 = -32602;
 const INTERNAL_ERROR: i32 = -32603;
 
-/// One input, with one part at its limit or just above.
+/// A test input in which one parameter or member is at its limit, or just above it.
 struct Case {
-    /// The name of that part.
+    /// The name of the parameter or member under test.
     name: String,
     input: Json,
     is_above: bool,
@@ -40,7 +40,7 @@ struct Generator<'a> {
 
 impl Generator<'_> {
     /// A typical valid input for `schema`.
-    fn ordinary(&self, name: &str, schema: &Json) -> Json {
+    fn typical(&self, name: &str, schema: &Json) -> Json {
         match (name, kind(schema)) {
             ("node" | "from_node" | "to_node" | "to", "integer") => json!(self.port),
             ("since" | "timeout_ms" | "wait_ms" | "version", _) => json!(0),
@@ -74,7 +74,7 @@ impl Generator<'_> {
             "string" => both(max(Unit::Bytes), &|n| json!("x".repeat(n))),
             "base64" => both(max(Unit::Bytes), &|n| json!({"base64": STANDARD.encode(vec![0; n])})),
             "any" => both(MAX_VALUE_BYTES - "<string></string>".len(), &|n| json!("x".repeat(n))),
-            // Other nodes do not exist.
+            // The cluster has only one node, so no other ID is valid.
             "integer" if name.ends_with("node") || name == "to" => Vec::new(),
             "integer" => match self.max_number(name) {
                 // At their limits these would make the test wait.
@@ -85,7 +85,7 @@ impl Generator<'_> {
             // Only the size of a request limits the arrays of the validator suite.
             "array" if self.method.starts_with("validator1.") => Vec::new(),
             "array" => {
-                let element = self.ordinary(name, &schema["items"]);
+                let element = self.typical(name, &schema["items"]);
                 let mut cases = both(max(Unit::Elements), &|n| json!(vec![&element; n]));
                 let inner = self.cases(name, &schema["items"]).into_iter();
                 cases.extend(inner.map(|case| Case { input: json!([case.input]), ..case }));
@@ -97,7 +97,7 @@ impl Generator<'_> {
                     // The option `wait_ms` has no limit: it is clamped to the longest deadline.
                     let cases = if member == "wait_ms" { Vec::new() } else { self.cases(member, schema) };
                     let wrap = |case: Case| {
-                        let mut input = companions(name, member);
+                        let mut input = required_siblings(name, member);
                         input[member] = case.input;
                         Case { input, ..case }
                     };
@@ -126,7 +126,7 @@ impl Generator<'_> {
 
     /// The parameter lists of a method: the ordinary one first.
     fn calls(&self, parameters: &[(&str, &Json)], required: usize) -> Vec<Case> {
-        let ordinary: Vec<Json> = parameters.iter().map(|(name, schema)| self.ordinary(name, schema)).collect();
+        let ordinary: Vec<Json> = parameters.iter().map(|(name, schema)| self.typical(name, schema)).collect();
         let mut calls = vec![Case { name: "nothing".to_owned(), input: json!(ordinary[..required]), is_above: false }];
         for (index, (name, schema)) in parameters.iter().enumerate() {
             for case in self.cases(name, schema) {
@@ -139,8 +139,8 @@ impl Generator<'_> {
     }
 }
 
-/// The other members that are required alongside `member` in the struct `of`.
-fn companions(of: &str, member: &str) -> Json {
+/// The other required members of the struct `of`, which must be sent along with `member`.
+fn required_siblings(of: &str, member: &str) -> Json {
     match (of, member) {
         (_, "lock") => json!({"token": 1}),
         ("compare", "key") => json!({"exists": true}),
@@ -153,7 +153,7 @@ fn companions(of: &str, member: &str) -> Json {
 
 fn kind(schema: &Json) -> &str {
     let reference = schema["$ref"].as_str().and_then(|path| path.rsplit('/').next());
-    // The only choice of types is between a revision and its string form.
+    // The only union type is that of a revision and its string form.
     let choice = schema.get("anyOf").map(|_| "integer");
     reference.or(choice).or_else(|| schema["type"].as_str()).unwrap_or("any")
 }
@@ -167,7 +167,7 @@ fn parameters<'a>(method: &str, operation: &'a Json) -> (Vec<(&'a str, &'a Json)
     (schemas.collect(), named["required"].as_array().unwrap().len())
 }
 
-/// Ten times the state that `synod bench` and the other tests work on.
+/// Stores ten times as much state as `synod bench` and the other tests use.
 fn fill_state(nodes: &Nodes) {
     store_large_items(nodes);
     call(nodes, "dht.set", &json!(["large", "x".repeat(1_000_000)]));
@@ -193,7 +193,7 @@ fn violation(case: &Case, fault: Option<&Fault>) -> Option<String> {
     (!is_right).then(|| format!("{} {side} its limit: {:.200}", case.name, format!("{fault:?}")))
 }
 
-/// Calls each case alone, then all of them cyclically in a multicall filled to its limit of calls, bytes or values.
+/// Makes each call separately, then repeats them all in one multicall, up to its limit of calls, bytes or values.
 fn run(nodes: &Nodes, method: &str, cases: &[&Case], violations: &mut BTreeSet<String>) {
     let mut judge = |case: &Case, fault: Option<&Fault>| {
         violations.extend(violation(case, fault).map(|text| format!("{method}: {text}")));
@@ -207,7 +207,7 @@ fn run(nodes: &Nodes, method: &str, cases: &[&Case], violations: &mut BTreeSet<S
         match nodes.client(0).call::<_, Value>(method, &members["params"]) {
             Ok(_) => judge(case, None),
             Err(CallError::Fault(fault)) => judge(case, Some(&fault)),
-            Err(error) => panic!("{method}, {}: {error}\n{}", case.name, nodes.logged(0)),
+            Err(error) => panic!("{method}, {}: {error}\n{}", case.name, nodes.read_log(0)),
         }
         let text = xmlrpc::to_fragment(&call).unwrap();
         calls.push((case, call, text.len() + "<value></value>".len(), text.matches("<value>").count() + 1));
@@ -223,7 +223,7 @@ fn run(nodes: &Nodes, method: &str, cases: &[&Case], violations: &mut BTreeSet<S
     let batch: Vec<_> = calls.iter().cycle().take(1000 * calls.len()).filter(fits).take(1000).collect();
     let request: Vec<&Value> = batch.iter().map(|(_, call, ..)| call).collect();
     let results = nodes.client(0).call::<_, Vec<Value>>("system.multicall", &(request,));
-    let results = results.unwrap_or_else(|error| panic!("a multicall of {method}: {error}\n{}", nodes.logged(0)));
+    let results = results.unwrap_or_else(|error| panic!("a multicall of {method}: {error}\n{}", nodes.read_log(0)));
     assert_eq!(results.len(), batch.len());
     for ((case, ..), result) in batch.into_iter().zip(&results) {
         let fault = match result {
@@ -239,7 +239,7 @@ fn run(nodes: &Nodes, method: &str, cases: &[&Case], violations: &mut BTreeSet<S
 
 #[test]
 fn every_parameter_has_a_limit_within_which_the_node_survives() {
-    let nodes = capped(1);
+    let nodes = capped_lab(1);
     fill_state(&nodes);
     let epoch = || nodes.call::<Json>(0, "bully.status", &())["epoch"].clone();
     let (first_epoch, port) = (epoch(), nodes.ports.at(0));

@@ -18,7 +18,7 @@ enum Kind {
     Replace,
 }
 
-/// The fault of the added node, or else of the removed one, before the leader dies.
+/// The fault injected before the leader dies. It affects the added node, or the removed node if none is added.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum NodeFault {
     Runs,
@@ -70,7 +70,7 @@ fn lose_leader(size: u32, kind: Kind, node_fault: NodeFault, delay_ms: u64) -> D
         let found: Result<MembersAnswer, _> = cluster.call(leader, "cluster.members", &());
         found.is_ok_and(|found| found.members.iter().any(|member| member.node.number() == port) == joins)
     };
-    until_so(&what, || uses_new_members() || asked.is_finished());
+    wait_for(&what, || uses_new_members() || asked.is_finished());
     match node_fault {
         Runs => {}
         Stops => cluster.signal(&[subject], "STOP"),
@@ -120,7 +120,7 @@ fn lose_leader(size: u32, kind: Kind, node_fault: NodeFault, delay_ms: u64) -> D
         writers.push(leader);
     }
     let options = || WriteOptions { deadline_ms: Some(500), ..WriteOptions::default() };
-    until_so(&what, || {
+    wait_for(&what, || {
         writers.iter().any(|&at| {
             check_one_leader(&cluster, at);
             cluster.call::<Wrote>(at, "kv.put", &("after", 1, options())).is_ok()
@@ -140,7 +140,7 @@ fn lose_leader(size: u32, kind: Kind, node_fault: NodeFault, delay_ms: u64) -> D
         let is_in = found.members.iter().any(|member| member.node.number() == port);
         assert_eq!(is_in, joins, "{what}: {found:?}");
         if joins {
-            until_so("the newcomer to know", || cluster.log_status_once(joiner).member);
+            wait_for("the newcomer to know", || cluster.log_status_once(joiner).member);
         }
     }
     took

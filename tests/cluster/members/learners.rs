@@ -9,7 +9,7 @@ use synod::api::{AddOptions, Listed};
 use super::*;
 
 /// Options for a local read that is at most `ms` stale.
-fn within(ms: u32) -> ReadOptions {
+fn stale_by(ms: u32) -> ReadOptions {
     ReadOptions { read: Some(Consistency::Local), max_behind_ms: Some(ms), ..ReadOptions::default() }
 }
 
@@ -37,7 +37,7 @@ fn a_learner_reads_and_writes_but_no_write_waits_for_it() {
     cluster.add_learner(2, 4);
     let found: MembersAnswer = cluster.call(1, "cluster.members", &()).unwrap();
     assert_eq!((found.members.len(), found.learners.len()), (3, 1), "{found:?}");
-    until_so("the learner to know", || cluster.log_status_once(4).learner);
+    wait_for("the learner to know", || cluster.log_status_once(4).learner);
     let status = cluster.log_status_once(4);
     assert!(!status.member && !status.votes && status.leader.is_some(), "{status:?}");
     // The learner immediately reads a member's write, and vice versa.
@@ -54,7 +54,7 @@ fn a_learner_reads_and_writes_but_no_write_waits_for_it() {
     // With one of three members down, the learner's vote would be missed if it counted.
     cluster.kill(&[4]);
     cluster.kill(&[3]);
-    until_so("a write without the learner", || cluster.call::<Wrote>(1, "kv.put", &("two", 1)).is_ok());
+    wait_for("a write without the learner", || cluster.call::<Wrote>(1, "kv.put", &("two", 1)).is_ok());
     // Nor does the learner complete a quorum.
     cluster.start(&[4], &THREE, &["--join"]);
     cluster.kill(&[2]);
@@ -98,7 +98,7 @@ fn leadership_is_transferred_under_load() {
     let before = cluster.log_status_once(other).epoch;
     cluster.terminate(leader);
     let port = cluster.id_of(leader);
-    until_so("the next leader", || {
+    wait_for("the next leader", || {
         let status = cluster.log_status_once(other);
         status.epoch > before && status.leader.is_some_and(|leader| leader.number() != port)
     });
@@ -118,7 +118,7 @@ fn no_write_fails_during_a_leadership_transfer() {
         let transfers = scope.spawn(|| {
             let transfer = |round: u32| {
                 let before = written.load(Ordering::Relaxed);
-                until_so("writes between transfers", || written.load(Ordering::Relaxed) >= before + 20);
+                wait_for("writes between transfers", || written.load(Ordering::Relaxed) >= before + 20);
                 let begun = Instant::now();
                 cluster.transfer(round % 2 + 1, round % 2 + 1);
                 (begun, Instant::now())
@@ -157,14 +157,14 @@ fn a_local_read_respects_its_staleness_bound() {
     let leader = cluster.leader_among(&[1, 2, 3]);
     let reader = leader % 3 + 1;
     let get = |options| cluster.call::<Got>(reader, "kv.get", &("first", options));
-    let fresh = get(within(0)).unwrap().freshness;
+    let fresh = get(stale_by(0)).unwrap().freshness;
     assert!(fresh.behind_ms.is_some() && fresh.applied.is_some(), "{fresh:?}");
-    assert!(get(within(60_000)).unwrap().freshness.behind_ms <= Some(60_000));
+    assert!(get(stale_by(60_000)).unwrap().freshness.behind_ms <= Some(60_000));
     let bad = fault(get(ReadOptions { max_behind_ms: Some(5), ..ReadOptions::default() }));
     assert!(bad.code == BAD_OPTION.code && bad.string.contains("local"), "{bad}");
     // Without peers the reader cannot refresh its state, which it serves only within the staleness bound.
     cluster.kill(&[leader, reader % 3 + 1]);
-    let options = |ms| ReadOptions { deadline_ms: Some(100), ..within(ms) };
+    let options = |ms| ReadOptions { deadline_ms: Some(100), ..stale_by(ms) };
     let get = |ms| cluster.call::<Got>(reader, "kv.get", &("first", options(ms)));
     // These calls read a copy of the state, in another thread.
     let newest = |ms| {
@@ -172,7 +172,7 @@ fn a_local_read_respects_its_staleness_bound() {
         cluster.call::<Listed>(reader, "kv.list", &("", options))
     };
     assert!(get(60_000).unwrap().found);
-    until_so("the state to be too old", || get(50).is_err());
+    wait_for("the state to be too old", || get(50).is_err());
     assert!(get(60_000).unwrap().freshness.behind_ms > Some(50));
     assert!(newest(50).is_err() && newest(60_000).unwrap().freshness.behind_ms > Some(50));
 }

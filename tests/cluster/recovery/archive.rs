@@ -8,11 +8,11 @@ use synod::api::{Decided, DecisionOptions, ListedDecisions, Proposed, Status};
 use synod::protocol::values::shown;
 
 use crate::support::cluster::{Cluster, THREE};
-use crate::support::nodes::{Nodes, once_available};
+use crate::support::nodes::{Nodes, retry_unavailable};
 use crate::support::releases::earlier_binary;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
-/// More than one page of a catch-up or of the store.
+/// A number of values that exceeds one page, both in catch-up and in reads from the store.
 const MANY: usize = 300;
 
 /// The chosen values, by instance.
@@ -59,7 +59,7 @@ fn assert_has(cluster: &Cluster, node: u32, chosen: &Chosen) {
 #[track_caller]
 fn wait_until_learned(cluster: &Cluster, nodes: &[u32], chosen: &Chosen) {
     for &node in nodes {
-        until_so("a node to learn all values", || cluster.status(node)["counters"]["decided"] == chosen.len());
+        wait_for("a node to learn all values", || cluster.status(node)["counters"]["decided"] == chosen.len());
         assert_has(cluster, node, chosen);
     }
 }
@@ -106,8 +106,8 @@ fn values_survive_a_restart_and_are_served_from_the_archive() {
     let status: Status = cluster.retry(1, "status", &(&fast.instance,));
     assert_eq!((status.instances.len(), &status.instances[0].value), (1, &Some(fast.value)));
 
-    until_so("the rebuilt files", || chosen.iter().all(|(instance, value)| has_file(&cluster, 1, instance, value)));
-    until_so("the stale file to be removed", || !files.join("stale.txt").exists());
+    wait_for("the rebuilt files", || chosen.iter().all(|(instance, value)| has_file(&cluster, 1, instance, value)));
+    wait_for("the stale file to be removed", || !files.join("stale.txt").exists());
     assert_eq!(fs::read_to_string(files.join(format!("{}.txt", fast.instance))).unwrap(), line);
 }
 
@@ -140,8 +140,8 @@ fn proposals_succeed_while_a_node_is_down_and_it_catches_up() {
 
     cluster.start(&[3], &THREE, &[]);
     wait_until_learned(&cluster, &THREE, &chosen);
-    until_so("the missed files", || chosen.iter().all(|(instance, value)| has_file(&cluster, 3, instance, value)));
-    until_so("a stored cursor", || count_rows(&cluster, 3, "cursors") > 0);
+    wait_for("the missed files", || chosen.iter().all(|(instance, value)| has_file(&cluster, 3, instance, value)));
+    wait_for("a stored cursor", || count_rows(&cluster, 3, "cursors") > 0);
     choose_fast(&cluster, 1, &mut chosen);
 }
 
@@ -183,7 +183,7 @@ fn a_value_that_is_corrupted_at_run_time_stops_the_node() {
     drop(database);
     let response = cluster.call::<Proposed>(1, "propose", &("another", "i1"));
     assert!(response.is_err(), "{response:?}");
-    until_so("the reason in the log", || cluster.logged(1).contains("cannot read the archive"));
+    wait_for("the reason in the log", || cluster.read_log(1).contains("cannot read the archive"));
     cluster.kill(&[1]);
     cluster.start(&[1], &THREE, &[]);
     cluster.wait_until_voting(&[1]);
@@ -214,15 +214,15 @@ fn values_are_kept_when_members_are_added_and_removed() {
 
 #[test]
 fn contending_proposers_agree_throughout_a_rolling_upgrade() {
-    let (mut nodes, mut chosen) = (Nodes::of_version(&earlier_binary(), 3), Chosen::new());
+    let (mut nodes, mut chosen) = (Nodes::with_binary(&earlier_binary(), 3), Chosen::new());
     let propose = |nodes: &Nodes, node: usize, instance: &str| {
         let call = || nodes.client(node).call::<_, Proposed>("propose", &(format!("of {node}"), instance));
-        shown(&once_available(call).unwrap().value)
+        shown(&retry_unavailable(call).unwrap().value)
     };
     let mut contend = |nodes: &Nodes| {
         for round in 0..12 {
             let instance = &format!("i{}", chosen.len());
-            // One, two or three proposers, from each node on.
+            // One, two or three proposers contend; the first proposer rotates over the nodes.
             let proposers = (0..=round / 4).map(|offset| (round + offset) % 3);
             let values: Vec<String> = thread::scope(|scope| {
                 let calls: Vec<_> = proposers.map(|node| scope.spawn(move || propose(nodes, node, instance))).collect();
@@ -232,7 +232,7 @@ fn contending_proposers_agree_throughout_a_rolling_upgrade() {
             chosen.insert(instance.clone(), values[0].clone());
         }
         for (instance, value) in &chosen {
-            nodes.all_learn(instance, value);
+            nodes.wait_learned(instance, value);
             nodes.all().for_each(|node| assert_eq!(propose(nodes, node, instance), *value));
         }
     };
@@ -261,7 +261,7 @@ fn a_learner_and_a_removed_node_report_no_value_as_missing() {
     cluster.remove(1, 3);
     cluster.propose(1, "after", "x");
     for (node, method) in [(3, "decided"), (3, "decisions"), (4, "decided"), (4, "decisions")] {
-        until_so("the node to know its role", || {
+        wait_for("the node to know its role", || {
             let response = cluster.client(node).call::<_, serde_json::Value>(method, &("unknown",));
             matches!(response, Err(synod::rpc::client::CallError::Fault(fault)) if fault.code == 125)
         });

@@ -4,13 +4,13 @@ use std::fs;
 use std::time::Duration;
 
 use crate::support::cluster::{Cluster, THREE};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 #[test]
 fn bootstrap_completes_when_a_node_is_emptied_before_the_last_one_starts() {
     let mut cluster = Cluster::new(3);
     cluster.start(&[1, 2], &THREE, &[]);
-    until_so("node 2 to wait only for node 3", || cluster.status(2)["memory"]["blank_until"] == serde_json::json!([3]));
+    wait_for("node 2 to wait only for node 3", || cluster.status(2)["memory"]["blank_until"] == serde_json::json!([3]));
     cluster.wipe(&[1]);
     cluster.start(&[1, 3], &THREE, &[]);
     assert_one_cluster(&cluster);
@@ -52,13 +52,13 @@ fn nodes_of_two_clusters_with_the_same_ids_do_not_mix() {
     assert_ne!(our_id, their_id);
     ours.wait_until_equal(&THREE);
 
-    // Their node 3 replaces ours.
+    // Node 3 of the other cluster takes the address of this cluster's node 3.
     theirs.kill(&THREE);
     ours.wipe(&[3]);
     fs::rename(theirs.data(3), ours.data(3)).unwrap();
     ours.start(&[3], &THREE, &[]);
     for node in THREE {
-        until_so(&format!("node {node} to report it"), || ours.logged(node).contains("another cluster"));
+        wait_for(&format!("node {node} to report it"), || ours.read_log(node).contains("another cluster"));
     }
     assert_eq!(ours.get(1, "k").as_deref(), Some("ours"));
     assert_eq!(ours.propose(1, "i", "ours"), "ours");

@@ -1,7 +1,7 @@
 //! A careless operator makes random mistakes while clients work, and then runs only what `synod doctor` advises.
 //!
-//! Clients stay with one cluster ID per object, so the whole history must be linearizable. A second ID may appear only after
-//! a command that announces a loss. `SYNOD_TEST_OPERATOR_SEEDS=0..300` selects the sequences.
+//! Each object's name includes the cluster ID, so the whole history must be linearizable. A second ID may appear only
+//! after a command that warns of data loss. `SYNOD_TEST_OPERATOR_SEEDS=0..300` selects the sequences.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::cluster::replicated_log::load::StopOnDrop;
 use crate::support::cluster::{Cluster, THREE, within};
 use crate::support::nodes::TIMEOUT;
 use crate::support::until;
-use crate::teaching::histories::{did_not_return, is_valid};
+use crate::teaching::histories::{check_history, record_failure};
 
 /// The initial members, a machine that may join, and one that takes another's node ID.
 const MACHINES: [u32; 5] = [1, 2, 3, JOINER, SPARE];
@@ -101,7 +101,7 @@ impl Load {
             let is_there = || client.call::<_, Json>("synod.version", &()).is_ok();
             let Some(id) = expected.id().or_else(|| is_there().then(|| expected.id())?) else { continue };
             let call = self.calls.fetch_add(1, SeqCst);
-            // Every other call returns to an early name, where a lost write would show.
+            // Half of the calls use one of the earliest names, where a lost write would be detected.
             let (key, value) =
                 (format!("{id}-{}", if call.is_multiple_of(2) { call / 20 } else { call % 7 }), call.to_string());
             let op = match call % 5 {
@@ -121,7 +121,7 @@ impl Load {
                     self.clusters.lock().insert(id.to_owned());
                     connection = Some((client, expected));
                 }
-                Err(error) => _ = did_not_return(&error, pending),
+                Err(error) => _ = record_failure(&error, pending),
             }
         }
     }
@@ -172,20 +172,20 @@ impl Operator<'_> {
         _ = fs::remove_dir_all(self.cluster.data(machine));
     }
 
-    fn change(&self, machine: u32, method: &str, mut params: Vec<Json>) {
+    fn reconfigure(&self, machine: u32, method: &str, mut params: Vec<Json>) {
         params.push(json!({ "deadline_ms": 2000 }));
         eprintln!("{:?}", self.cluster.call::<Json>(machine, method, &params));
     }
 
-    /// Runs a command that announces a loss.
-    fn confirm(&self, line: &str) {
+    /// Runs a command that warns of data loss, and records that the operator has accepted the loss.
+    fn run_lossy(&self, line: &str) {
         self.load.is_loss_confirmed.store(true, SeqCst);
         eprintln!("{line}: {:?}", self.cluster.sh(line));
     }
 
-    /// Returns `false` if the mistake is impossible now, or among those that the guarantees exclude: the loss of every copy,
-    /// and a rollback without a seal or a witness.
-    fn make(&mut self, mistake: Mistake, [node, other, third]: [u32; 3], is_first: bool) -> bool {
+    /// Makes a mistake. Returns `false` if it is impossible now, or outside the guarantees: the loss of every copy, or
+    /// a rollback that neither a seal nor a peer can detect.
+    fn try_mistake(&mut self, mistake: Mistake, [node, other, third]: [u32; 3], is_first: bool) -> bool {
         let (has_spare, has_data) = (!self.cluster.ids.contains_key(&SPARE), self.cluster.data(node).exists());
         let has_survivor = self.is_intact(other);
         let seal = if self.has_seals { format!("--seal seals-{node}") } else { String::new() };
@@ -240,29 +240,29 @@ impl Operator<'_> {
             }
             Mistake::Add => {
                 self.start(JOINER, &["--join"]);
-                self.change(other, "cluster.add", vec![json!(JOINER), json!(self.cluster.address(JOINER))]);
+                self.reconfigure(other, "cluster.add", vec![json!(JOINER), json!(self.cluster.address(JOINER))]);
             }
-            Mistake::Remove => self.change(other, "cluster.remove", vec![json!(node)]),
+            Mistake::Remove => self.reconfigure(other, "cluster.remove", vec![json!(node)]),
             Mistake::WrongUpdate => {
-                self.change(other, "cluster.update", vec![json!(node), json!(self.cluster.address(JOINER))])
+                self.reconfigure(other, "cluster.update", vec![json!(node), json!(self.cluster.address(JOINER))])
             }
             Mistake::RestoreOne if has_survivor => {
                 self.erase(node);
                 let members = self.pick(&["", &members]);
-                self.confirm(&format!("synod restore backup --data {node} {members}"));
+                self.run_lossy(&format!("synod restore backup --data {node} {members}"));
                 self.start(node, &[]);
             }
             Mistake::RestoreAll => {
                 THREE.into_iter().for_each(|machine| self.erase(machine));
                 let each = format!("for node in 1 2 3; do synod restore backup --data $node {members}; done");
                 let line = self.pick(&["synod restore backup --data 1 2 3", &each]);
-                self.confirm(line);
+                self.run_lossy(line);
                 THREE.into_iter().for_each(|machine| self.start(machine, &[]));
             }
             Mistake::Recover | Mistake::NewCluster if has_data => {
                 self.cluster.stop(node);
                 let mode = if matches!(mistake, Mistake::NewCluster) { "--new-cluster" } else { "" };
-                self.confirm(&format!("synod recover {node} {seal} {mode} --yes"));
+                self.run_lossy(&format!("synod recover {node} {seal} {mode} --yes"));
                 self.start(node, &[]);
             }
             Mistake::LabRestart if is_first => {
@@ -276,7 +276,7 @@ impl Operator<'_> {
         true
     }
 
-    /// Follows the doctor until it finds nothing, and returns the members' machines.
+    /// Applies the advice of `synod doctor` until it finds nothing. Returns the members' machines.
     fn repair(&mut self) -> Vec<u32> {
         let (has_seals, mut seen) = (self.has_seals, Vec::new());
         until("the doctor's advice to work", || {
@@ -297,13 +297,13 @@ impl Operator<'_> {
             self.load
                 .is_loss_confirmed
                 .fetch_or(steps.as_array()?.iter().any(|step| step["loses_data"] == true), SeqCst);
-            self.cluster.follow(&steps, &|cluster, machine| start(cluster, machine, has_seals));
+            self.cluster.run_repair(&steps, &|cluster, machine| start(cluster, machine, has_seals));
             None
         })
     }
 }
 
-fn play(seed: u64) {
+fn run_seed(seed: u64) {
     let (load, has_seals, mut cluster) = (Load::default(), seed % 2 == 1, Cluster::new(5));
     THREE.into_iter().for_each(|node| start(&mut cluster, node, has_seals));
     cluster.fill();
@@ -321,25 +321,26 @@ fn play(seed: u64) {
             within(Duration::from_millis(600), || load.calls.load(SeqCst) > calls + 40);
             loop {
                 let (mistake, nodes) = (operator.pick(&CATALOGUE), operator.pick(&[[1, 2, 3], [2, 3, 1], [3, 1, 2]]));
-                if operator.make(mistake, nodes, step == 0) {
+                if operator.try_mistake(mistake, nodes, step == 0) {
                     break eprintln!("seed {seed}: {mistake:?} {nodes:?}");
                 }
             }
         }
         let members = operator.repair();
-        // Every directory and the backup have had these data.
+        // The initial data was in every directory and in the backup, so it must have survived.
         operator.cluster.assert_intact(&members);
     });
-    is_valid(&load.recorder);
+    check_history(&load.recorder);
     assert!(load.clusters.lock().len() == 1 || load.is_loss_confirmed.load(SeqCst), "{:?}", load.clusters);
 }
 
 #[test]
 fn mistakes_lose_nothing_and_the_doctors_advice_repairs_them() {
-    // These reach a moved leader, a moved member's wiped peer, a tie, two separate clusters, and two members with --lab.
+    // The default seeds cover a moved leader, a moved member whose peer is wiped, a tie, two separate clusters, and two
+    // members with `--lab`.
     let Ok(seeds) = env::var("SYNOD_TEST_OPERATOR_SEEDS") else {
-        return [17, 54, 128, 166, 167].into_iter().for_each(play);
+        return [17, 54, 128, 166, 167].into_iter().for_each(run_seed);
     };
     let (first, end) = seeds.split_once("..").expect("FIRST..END");
-    (first.parse().unwrap()..end.parse().unwrap()).for_each(play);
+    (first.parse().unwrap()..end.parse().unwrap()).for_each(run_seed);
 }

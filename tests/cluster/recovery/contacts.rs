@@ -1,11 +1,11 @@
-//! Start options are addresses to contact, never the membership.
+//! The addresses in the start options are only contacts; they never define the membership.
 
 use serde_json::json;
 
 use crate::support::cluster::{Cluster, THREE};
-use crate::support::until_so;
+use crate::support::wait_for;
 
-const PRESENT: [u32; 3] = [2, 3, 4];
+const MEMBERS: [u32; 3] = [2, 3, 4];
 
 /// Node 4 has joined through node 1, and replaced it.
 fn cluster_with_a_replaced_member() -> Cluster {
@@ -16,17 +16,17 @@ fn cluster_with_a_replaced_member() -> Cluster {
     cluster.add(2, 4);
     cluster.remove(2, 1);
     cluster.wipe(&[1]);
-    cluster.wait_for_handoff(&PRESENT);
+    cluster.wait_for_handoff(&MEMBERS);
     cluster
 }
 
 #[test]
 fn a_member_restarts_with_any_contacts() {
     let mut cluster = cluster_with_a_replaced_member();
-    let id = cluster.id(&PRESENT);
-    for contacts in [&THREE[..], &PRESENT, &[3]] {
+    let id = cluster.id(&MEMBERS);
+    for contacts in [&THREE[..], &MEMBERS, &[3]] {
         for flags in [&[][..], &["--join"]] {
-            // An initial member and one that joined; without them there is no majority.
+            // Restart an initial member and one that joined later; the majority needs them.
             let (restarted, case) = ([2, 4], format!("{contacts:?} {flags:?}"));
             cluster.kill(&restarted);
             cluster.start(&restarted, contacts, flags);
@@ -37,11 +37,11 @@ fn a_member_restarts_with_any_contacts() {
                 let status = cluster.status(node);
                 assert_eq!(
                     (&status["initial_members"], &status["founders"]),
-                    (&json!(THREE), &json!(PRESENT)),
+                    (&json!(THREE), &json!(MEMBERS)),
                     "{case}"
                 );
             }
-            assert_eq!(cluster.id(&PRESENT), id, "{case}");
+            assert_eq!(cluster.id(&MEMBERS), id, "{case}");
         }
     }
 }
@@ -69,7 +69,7 @@ fn adding_a_member_warns_while_one_has_no_contacts() {
     assert!(warning.contains('1') && added["message"].as_str().unwrap().contains(warning), "{added}");
     let wait_until_reported = |cluster: &Cluster, nodes: &[u32]| {
         let is_reported = |node| cluster.status(node)["members_without_contacts"] == json!(nodes);
-        until_so("the members without contacts", || is_reported(1) && is_reported(2));
+        wait_for("the members without contacts", || is_reported(1) && is_reported(2));
     };
     wait_until_reported(&cluster, &[1]);
 
@@ -81,7 +81,7 @@ fn adding_a_member_warns_while_one_has_no_contacts() {
 }
 
 #[test]
-fn the_last_of_two_members_continues_after_an_immediate_restart() {
+fn sole_remaining_member_serves_after_an_immediate_restart() {
     // The commit index is saved periodically, which may happen just before the stop.
     for _ in 0..2 {
         let mut cluster = Cluster::bootstrap(2, &[1, 2]);

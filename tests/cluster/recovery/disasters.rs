@@ -9,7 +9,7 @@ use synod::protocol::faults::UNAVAILABLE;
 use super::mistakes::wait_for_problem;
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::fault;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 fn token(cluster: &Cluster, machine: u32) -> u64 {
     cluster.retry::<LockAnswer>(machine, "lock.acquire", &("L", "owner", 60_000, 0)).token.unwrap()
@@ -21,7 +21,7 @@ fn back_up(cluster: &Cluster, name: &str) {
 
 #[test]
 fn empty_nodes_never_outvote_the_survivor() {
-    let mut cluster = Cluster::filled(3, &[]);
+    let mut cluster = Cluster::with_data(3, &[]);
     let former = cluster.id(&THREE);
     cluster.wipe(&[1, 2]);
     cluster.start(&[1, 2], &THREE, &[]);
@@ -36,8 +36,8 @@ fn empty_nodes_never_outvote_the_survivor() {
 }
 
 #[test]
-fn the_survivor_becomes_a_new_cluster_that_the_others_join() {
-    let mut cluster = Cluster::filled(3, &[]);
+fn forced_recovery_of_the_survivor_creates_a_cluster_that_others_join() {
+    let mut cluster = Cluster::with_data(3, &[]);
     let (former, issued) = (cluster.id(&THREE), token(&cluster, 1));
     cluster.wipe(&[2, 3]);
     cluster.kill(&[1]);
@@ -58,19 +58,19 @@ fn the_survivor_becomes_a_new_cluster_that_the_others_join() {
 
 #[test]
 fn a_recovering_survivor_still_supplies_all_its_data() {
-    let mut cluster = Cluster::filled(3, &[]);
+    let mut cluster = Cluster::with_data(3, &[]);
     cluster.snapshot(1);
     cluster.wipe(&[3]);
     cluster.propose(1, "later", "v");
     cluster.kill(&[1]);
     cluster.copy("snapshot-1", 1);
     cluster.start(&[1], &THREE, &[]);
-    until_so("the rollback to be noticed", || cluster.status(1)["memory"]["whole"] == false);
+    wait_for("the rollback to be noticed", || cluster.status(1)["memory"]["whole"] == false);
     cluster.wipe(&[2]);
     cluster.kill(&[1]);
     cluster.run("cp -R 1 copy && synod recover copy --yes && synod backup --data copy backup");
     assert!(cluster.run("synod backup verify backup").contains("1 keys"));
-    // Only the empty nodes are forced.
+    // Forced recovery is run only on the empty nodes.
     cluster.start(&[2, 3], &THREE, &[]);
     cluster.kill(&[2, 3]);
     cluster.run("synod recover 2 --yes && synod recover 3 --yes");
@@ -79,9 +79,9 @@ fn a_recovering_survivor_still_supplies_all_its_data() {
 }
 
 #[test]
-fn a_restore_needs_neither_new_seals_nor_its_generation() {
+fn a_restored_cluster_starts_with_old_seals_and_no_generation_option() {
     let seal = ["--seal", "seals"];
-    let mut cluster = Cluster::filled(4, &seal);
+    let mut cluster = Cluster::with_data(4, &seal);
     back_up(&cluster, "backup");
     cluster.wipe(&THREE);
     cluster.run("synod restore backup --data 1 2 3");
@@ -95,15 +95,15 @@ fn a_restore_needs_neither_new_seals_nor_its_generation() {
 }
 
 #[test]
-fn a_restore_on_each_machine_needs_the_members() {
-    let mut cluster = Cluster::filled(3, &[]);
+fn restoring_on_each_machine_requires_the_member_list() {
+    let mut cluster = Cluster::with_data(3, &[]);
     back_up(&cluster, "backup");
     cluster.wipe(&THREE);
     for node in THREE {
         cluster.run(&format!("synod restore backup --data {node}"));
         cluster.spawn(node, &THREE, &[]);
         assert_eq!(cluster.exit_code(node), Some(2));
-        assert!(cluster.logged(node).contains("restore again"));
+        assert!(cluster.read_log(node).contains("restore again"));
         cluster.start(&[node], &[node], &[]);
     }
     // Clusters that have run separately do not serve once they list each other.
@@ -124,12 +124,12 @@ fn a_restore_on_each_machine_needs_the_members() {
 }
 
 #[test]
-fn tokens_never_go_back_across_restores() {
+fn fencing_tokens_never_decrease_across_restores() {
     let mut cluster = Cluster::bootstrap(1, &[1]);
     let mut issued = token(&cluster, 1);
     back_up(&cluster, "older");
     let time = |name| synod::store::backup::look(&cluster.root().join(name)).unwrap().time.as_second();
-    until_so("a later backup", || {
+    wait_for("a later backup", || {
         back_up(&cluster, "newer");
         time("newer") > time("older") + 2
     });

@@ -8,7 +8,7 @@ use synod::protocol::faults::{MEMBER_COUNT, UNAVAILABLE};
 use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::fault;
 use crate::support::security;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 fn incarnation(cluster: &Cluster, machine: u32) -> u64 {
     cluster.status(machine)["memory"]["incarnation"].as_u64().unwrap()
@@ -24,13 +24,13 @@ pub(super) fn wait_for_problem(cluster: &Cluster, machine: u32, name: &str, refu
 fn assert_exits_as_duplicate(cluster: &mut Cluster, machine: u32, contacts: &[u32], flags: &[&str]) {
     cluster.spawn(machine, contacts, flags);
     assert_eq!(cluster.exit_code(machine), Some(2), "{flags:?}");
-    let logged = cluster.logged(machine);
+    let logged = cluster.read_log(machine);
     assert!(logged.lines().last().unwrap().contains("another process is running as node"), "{logged}");
 }
 
 #[test]
 fn a_replacement_with_the_wrong_id_exits() {
-    let mut cluster = Cluster::filled(4, &[]);
+    let mut cluster = Cluster::with_data(4, &[]);
     let before = incarnation(&cluster, 2);
     cluster.kill(&[3]);
     cluster.ids.insert(4, 2);
@@ -47,7 +47,7 @@ fn a_replacement_with_the_wrong_id_exits() {
 
 #[test]
 fn a_stray_process_does_not_displace_a_stopped_member() {
-    let mut cluster = Cluster::filled(4, &[]);
+    let mut cluster = Cluster::with_data(4, &[]);
     let before = incarnation(&cluster, 2);
     cluster.kill(&[2]);
     cluster.ids.insert(4, 2);
@@ -63,7 +63,7 @@ fn a_stray_process_does_not_displace_a_stopped_member() {
 #[test]
 fn a_replaced_machine_that_reboots_exits() {
     for is_by_command in [false, true] {
-        let (mut cluster, now) = (Cluster::filled(4, &[]), [1, 2, 4]);
+        let (mut cluster, now) = (Cluster::with_data(4, &[]), [1, 2, 4]);
         cluster.kill(&[3]);
         cluster.ids.insert(4, 3);
         if is_by_command {
@@ -98,22 +98,23 @@ fn a_replaced_machine_that_reboots_exits() {
 }
 
 #[test]
-fn the_only_witness_notices_a_rollback_after_its_own_crash() {
+fn a_peer_detects_a_rollback_even_after_its_own_crash() {
     let calls = [("propose", json!(["v", "j"])), ("kv.put", json!(["j", 1])), ("register.write", json!(["j", 1]))];
     for (method, params) in calls {
-        let mut cluster = Cluster::filled(3, &[]);
+        let mut cluster = Cluster::with_data(3, &[]);
         cluster.kill(&[3]);
         cluster.put(1, "led", "again");
         let leader = cluster.leader(1);
         let follower = 3 - leader;
         let before = incarnation(&cluster, follower);
         cluster.snapshot(follower);
-        // The witness is an acceptor in the first case, and acknowledges the write in the others.
+        // The leader observes the follower's newer state: as an acceptor for `propose`, otherwise by acknowledging the
+        // write.
         cluster.retry::<Json>(if method == "propose" { follower } else { leader }, method, &params);
         cluster.kill(&[leader, follower]);
         cluster.copy(&format!("snapshot-{follower}"), follower);
         cluster.start(&[1, 2], &THREE, &[]);
-        until_so(method, || incarnation(&cluster, follower) > before);
+        wait_for(method, || incarnation(&cluster, follower) > before);
         cluster.start(&[3], &THREE, &[]);
         assert!(method != "propose" || cluster.propose(3, "j", "second") == "v");
     }
@@ -122,7 +123,7 @@ fn the_only_witness_notices_a_rollback_after_its_own_crash() {
 #[test]
 fn a_seal_keeps_the_incarnation_of_a_rolled_back_directory() {
     let seal = ["--seal", "seals"];
-    let mut cluster = Cluster::filled(3, &seal);
+    let mut cluster = Cluster::with_data(3, &seal);
     cluster.snapshot(1);
     cluster.kill(&[2, 3]);
     cluster.wipe(&[1]);
@@ -136,7 +137,7 @@ fn a_seal_keeps_the_incarnation_of_a_rolled_back_directory() {
 
 #[test]
 fn a_change_that_leaves_no_live_majority_is_refused() {
-    let mut cluster = Cluster::filled(4, &[]);
+    let mut cluster = Cluster::with_data(4, &[]);
     cluster.kill(&[3]);
     cluster.put(1, "led", "again");
     for node in [1, 2] {
@@ -157,7 +158,7 @@ fn a_change_that_leaves_no_live_majority_is_refused() {
 
 #[test]
 fn removed_machines_may_serve_another_cluster() {
-    let mut cluster = Cluster::filled(3, &[]);
+    let mut cluster = Cluster::with_data(3, &[]);
     [2, 3].into_iter().for_each(|node| cluster.remove(1, node));
     cluster.wait_for_handoff(&[1]);
     cluster.wipe(&[2, 3]);
@@ -170,8 +171,8 @@ fn removed_machines_may_serve_another_cluster() {
 }
 
 #[test]
-fn all_addresses_change_after_a_replacement() {
-    let mut cluster = Cluster::filled(7, &[]);
+fn all_addresses_can_change_after_a_member_is_replaced() {
+    let mut cluster = Cluster::with_data(7, &[]);
     cluster.start(&[4], &[1], &["--join"]);
     cluster.add(1, 4);
     cluster.remove(1, 3);
@@ -182,47 +183,48 @@ fn all_addresses_change_after_a_replacement() {
     cluster.run("mv 1 5 && mv 2 6 && mv 4 7");
     cluster.start(&moved, &moved, &[]);
     cluster.assert_intact(&moved);
-    until_so("the log to have the new addresses", || {
-        cluster.follow(&cluster.doctor(&moved)["repair"], &|_, _| unreachable!());
+    wait_for("the log to have the new addresses", || {
+        cluster.run_repair(&cluster.doctor(&moved)["repair"], &|_, _| unreachable!());
         let members = cluster.retry::<Json>(5, "cluster.members", &())["members"].take();
         (0..3).all(|at| members[at]["address"] == cluster.address(moved[at]))
     });
 }
 
-/// Machine 3 refuses this call, everything reports that, and the doctor's commands repair it.
+/// Asserts that machine 3 has diverged: it refuses this call, its status, pages, metrics and log report the problem
+/// `name`, and the commands that `synod doctor` advises repair it.
 #[track_caller]
-fn assert_outvoted(cluster: &mut Cluster, name: &str, method: &str, params: &Json) {
+fn assert_diverged(cluster: &mut Cluster, name: &str, method: &str, params: &Json) {
     wait_for_problem(cluster, 3, name, true);
     assert_eq!(wait_for_problem(cluster, 1, name, false)["peers"], json!([3]));
     assert_eq!(fault(cluster.call::<Json>(3, method, params)).code, UNAVAILABLE.code);
     let page = |path| security::page(cluster.port(3), path);
     assert!(page("/readyz").contains(name) && page("/metrics").contains("\nsynod_diverged 1\n"));
-    let said = "node 3 disagrees with 1, 2";
-    until_so("the page and the log", || page("/dashboard").contains(said) && cluster.logged(3).contains(said));
-    assert!(cluster.sh(&format!("synod status --connect {}", cluster.address(1))).stdout.contains(said));
+    let warning = "node 3 disagrees with 1, 2";
+    wait_for("the page and the log", || page("/dashboard").contains(warning) && cluster.read_log(3).contains(warning));
+    assert!(cluster.sh(&format!("synod status --connect {}", cluster.address(1))).stdout.contains(warning));
     let report = cluster.doctor(&[1]);
     assert_eq!(report["findings"][0]["name"], "diverged", "{report}");
-    cluster.follow(&report["repair"], &|cluster, machine| cluster.start(&[machine], &THREE, &[]));
+    cluster.run_repair(&report["repair"], &|cluster, machine| cluster.start(&[machine], &THREE, &[]));
     cluster.assert_intact(&THREE);
-    until_so("agreement", || THREE.iter().all(|node| cluster.status(*node)["problems"] == json!([])));
+    wait_for("agreement", || THREE.iter().all(|node| cluster.status(*node)["problems"] == json!([])));
 }
 
 #[test]
 fn a_lab_node_that_missed_a_reset_does_not_serve_in_production() {
-    let mut cluster = Cluster::filled(3, &["--lab"]);
+    let mut cluster = Cluster::with_data(3, &["--lab"]);
     cluster.propose(3, "default", "old");
     cluster.kill(&[3]);
     cluster.retry::<Json>(1, "lab.reset", &());
     assert_eq!(cluster.propose(1, "default", "new"), "new");
     cluster.kill(&[1, 2]);
     cluster.start(&THREE, &THREE, &[]);
-    assert_outvoted(&mut cluster, "instances_diverged", "propose", &json!(["third"]));
+    assert_diverged(&mut cluster, "instances_diverged", "propose", &json!(["third"]));
     assert_eq!(cluster.propose(3, "default", "third"), "new");
 }
 
 #[test]
 fn a_second_chosen_value_is_detected_and_its_instance_logged() {
-    let mut cluster = Cluster::filled(3, &["--lab"]);
+    let mut cluster = Cluster::with_data(3, &["--lab"]);
     cluster.kill(&THREE);
     for (node, value) in THREE.into_iter().zip(["first", "first", "second"]) {
         cluster.start(&[node], &THREE, &["--lab"]);
@@ -233,16 +235,16 @@ fn a_second_chosen_value_is_detected_and_its_instance_logged() {
     cluster.start(&THREE, &THREE, &[]);
     cluster.kill(&[2, 3]);
     cluster.start(&[2, 3], &THREE, &[]);
-    until_so("the instance's name", || cluster.logged(3).contains("'the-instance'"));
+    wait_for("the instance's name", || cluster.read_log(3).contains("'the-instance'"));
     assert_eq!(cluster.get(3, "k").as_deref(), Some("kept"), "the log is not affected");
-    assert_outvoted(&mut cluster, "instances_diverged", "decided", &json!(["the-instance"]));
+    assert_diverged(&mut cluster, "instances_diverged", "decided", &json!(["the-instance"]));
     assert_eq!(cluster.propose(3, "the-instance", "third"), "first");
 }
 
 #[test]
 fn diverged_state_is_detected() {
     // Two restores with the same generation and revision, from backups that differ in one key.
-    let mut cluster = Cluster::filled(3, &[]);
+    let mut cluster = Cluster::with_data(3, &[]);
     for name in ["a", "b"] {
         cluster.put(1, "x", name);
         cluster.run(&format!("synod backup --connect {} {name}", cluster.address(1)));
@@ -256,6 +258,6 @@ fn diverged_state_is_detected() {
     }
     cluster.run("mv a1 1 && mv a2 2 && mv b3 3");
     cluster.start(&THREE, &THREE, &[]);
-    assert_outvoted(&mut cluster, "log_diverged", "kv.get", &json!(["x"]));
+    assert_diverged(&mut cluster, "log_diverged", "kv.get", &json!(["x"]));
     assert_eq!(cluster.get(3, "x").as_deref(), Some("a"));
 }

@@ -12,11 +12,11 @@ use crate::support::cluster::{Cluster, THREE};
 use crate::support::nodes::SYNOD;
 use crate::support::process::Ran;
 use crate::support::security;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 impl Cluster {
-    /// Three members among this many machines, each with the key `k`, the instance `i` and the register `r`.
-    pub(super) fn filled(machines: u16, flags: &[&str]) -> Self {
+    /// Starts three members among this many machines, and writes the key `k`, the instance `i` and the register `r`.
+    pub(super) fn with_data(machines: u16, flags: &[&str]) -> Self {
         let mut cluster = Self::new(machines);
         cluster.start(&THREE, &THREE, flags);
         cluster.fill();
@@ -36,7 +36,7 @@ impl Cluster {
     /// Runs a line of `sh` in the directory that has the machines' directories.
     pub(super) fn sh(&self, line: &str) -> Ran {
         let path = format!("{}:{}", Path::new(SYNOD).parent().unwrap().display(), std::env::var("PATH").unwrap());
-        Ran::of(
+        Ran::run(
             Command::new("sh")
                 .args(["-c", line])
                 .env("PATH", path)
@@ -46,7 +46,7 @@ impl Cluster {
         )
     }
 
-    /// The same for a line that must succeed. Returns its output.
+    /// Runs a line of `sh` that must succeed, and returns its output.
     #[track_caller]
     pub(super) fn run(&self, line: &str) -> String {
         let ran = self.sh(line);
@@ -57,11 +57,11 @@ impl Cluster {
     /// Copies the disk of a running machine to `snapshot-N`.
     pub(super) fn snapshot(&self, machine: u32) {
         self.signal(&[machine], "STOP");
-        // A signal takes effect later, so the copy counts only if nothing has changed meanwhile.
+        // SIGSTOP takes effect asynchronously, so the copy is valid only if no file changed while it was made.
         let line = format!(
             "rm -rf snapshot-{machine} && cp -R {machine} snapshot-{machine} && diff -r {machine} snapshot-{machine}"
         );
-        until_so("a consistent copy", || self.sh(&line).code == Some(0));
+        wait_for("a consistent copy", || self.sh(&line).code == Some(0));
         self.signal(&[machine], "CONT");
     }
 
@@ -77,8 +77,8 @@ impl Cluster {
         serde_json::from_str(&ran.stdout).unwrap_or_else(|error| panic!("{error}: {ran:?}"))
     }
 
-    /// Runs the doctor's steps, with `start` as the service manager.
-    pub(super) fn follow(&mut self, steps: &Json, start: &dyn Fn(&mut Self, u32)) {
+    /// Runs the repair steps from `synod doctor`, and calls `start` to start a node.
+    pub(super) fn run_repair(&mut self, steps: &Json, start: &dyn Fn(&mut Self, u32)) {
         for step in steps.as_array().unwrap() {
             let command = step["command"].as_str().unwrap();
             eprintln!("advice: {step}");
@@ -96,7 +96,7 @@ impl Cluster {
         }
     }
 
-    /// Each machine has the data of [`Cluster::filled`], and every service works.
+    /// Asserts that each machine has the data written by [`Cluster::with_data`], and that every service works.
     #[track_caller]
     pub(super) fn assert_intact(&self, machines: &[u32]) {
         for &machine in machines {

@@ -1,4 +1,4 @@
-//! A node that lost state never relies on its own idea of the membership.
+//! A node that has lost state never trusts its local view of the membership.
 
 use std::time::Duration;
 
@@ -6,17 +6,17 @@ use serde_json::json;
 use synod::api::Wrote;
 
 use crate::support::cluster::{Cluster, THREE, within};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// Longer than a readmission and an election on loopback.
 const WINDOW: Duration = Duration::from_millis(1500);
 
 #[test]
-fn a_wiped_joiner_does_not_take_its_contacts_for_the_members() {
+fn a_wiped_joiner_does_not_treat_its_contacts_as_the_membership() {
     let mut cluster = Cluster::bootstrap(5, &THREE);
     cluster.put(1, "k", "old");
     cluster.start(&[4, 5], &[1], &["--join"]);
-    until_so("the joiners to be ready", || cluster.log_status(4).votes && cluster.log_status(5).votes);
+    wait_for("the joiners to be ready", || cluster.log_status(4).votes && cluster.log_status(5).votes);
     cluster.kill(&[1]);
     cluster.add(2, 4);
     cluster.add(2, 5);
@@ -26,7 +26,7 @@ fn a_wiped_joiner_does_not_take_its_contacts_for_the_members() {
     cluster.kill(&[2, 5]);
     cluster.wipe(&[4]);
 
-    // A majority of five, of which none has the write. The contact of node 4 knows only the initial members.
+    // Three of five nodes run, but none has the write. Node 4's contact knows only the initial members.
     cluster.start(&[1, 3], &THREE, &[]);
     cluster.start(&[4], &[1], &["--join"]);
     cluster.assert_no_read(3, "k", WINDOW);
@@ -51,7 +51,8 @@ fn a_corrupt_entry_does_not_hide_later_members_from_a_wiped_node() {
     cluster.wipe(&[1]);
     cluster.corrupt(3, early);
 
-    // Node 1 meets node 3, whose intact prefix has three members, and then node 2. Two of five do not suffice.
+    // Node 1 contacts node 3, whose intact log prefix lists three members, and then node 2. Two of five are no
+    // majority.
     cluster.start(&[3, 1], &THREE, &[]);
     within(Duration::from_millis(700), || cluster.log_status(1).votes);
     cluster.kill(&[3]);
@@ -78,7 +79,7 @@ fn the_first_node_of_a_grown_cluster_rejoins_after_a_wipe() {
         cluster.wait_until_voting(&[1]);
     };
 
-    // With its original options, which name only itself.
+    // Restart it with its original options, which list only itself.
     cluster.wipe(&[1]);
     cluster.put(2, "other", "x");
     cluster.start(&[1], &[1], &[]);
@@ -88,7 +89,7 @@ fn the_first_node_of_a_grown_cluster_rejoins_after_a_wipe() {
     cluster.start(&[1], &THREE, &[]);
     assert_rejoins(&cluster);
 
-    // With the present members, while they are unreachable.
+    // Restart it with the current members as contacts, while they are unreachable.
     cluster.wipe(&[1]);
     cluster.signal(&[2, 3], "STOP");
     cluster.start(&[1], &THREE, &[]);

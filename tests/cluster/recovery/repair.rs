@@ -5,7 +5,7 @@ use serde_json::json;
 use synod::api::Wrote;
 
 use crate::support::cluster::{Cluster, THREE};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 #[test]
 fn a_state_transfer_survives_elections() {
@@ -15,7 +15,7 @@ fn a_state_transfer_survives_elections() {
     cluster.start(&two, &two, &["--new", "--lab"]);
     (0..VALUES).for_each(|number| _ = cluster.put(2, &format!("k{number}"), &value));
     cluster.wipe(&[1]);
-    until_so("node 2 to step down", || cluster.log_status(2).leader.is_none());
+    wait_for("node 2 to step down", || cluster.log_status(2).leader.is_none());
     // The transfer outlasts the elections that node 2 starts meanwhile.
     cluster.delay(2, 1, 40);
     cluster.start(&[1], &two, &["--lab"]);
@@ -24,7 +24,7 @@ fn a_state_transfer_survives_elections() {
 }
 
 #[test]
-fn a_repair_skips_a_dead_source() {
+fn log_repair_skips_a_dead_peer() {
     let five = [1, 2, 3, 4, 5];
     let mut cluster = Cluster::bootstrap(5, &five);
     let slot = cluster.put(5, "k", "old").counter;

@@ -1,4 +1,4 @@
-//! Every member of three is replaced in turn, under load on single values, registers and keys.
+//! All three members are replaced in turn, while clients use Paxos instances, registers and keys.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -16,13 +16,13 @@ use synod::rpc::client::{CallError, Client};
 
 use crate::cluster::replicated_log::load::StopOnDrop;
 use crate::support::cluster::{Cluster, THREE};
-use crate::support::{until, until_so};
-use crate::teaching::histories::{did_not_return, is_valid};
+use crate::support::{until, wait_for};
+use crate::teaching::histories::{check_history, record_failure};
 
 const CLIENTS: usize = 3;
 /// The kinds of calls: propose, and a write and a read each of registers and keys.
 const KINDS: usize = 5;
-/// How many consecutive calls of a client use the same name, so that the clients meet there.
+/// The number of a client's consecutive calls that use the same name, so that the clients contend.
 const CALLS_PER_NAME: usize = 4 * KINDS;
 const PACE: Duration = Duration::from_millis(2);
 
@@ -66,7 +66,7 @@ impl Load {
         }
         match &result {
             Ok(answer) => pending.returned(answer.clone()),
-            Err(error) => _ = did_not_return(error, pending),
+            Err(error) => _ = record_failure(error, pending),
         }
         result.is_ok()
     }
@@ -76,7 +76,7 @@ impl Load {
     fn wait_for_progress(&self) {
         let counts = || self.successes.iter().map(|count| count.load(Ordering::Relaxed));
         let before: Vec<usize> = counts().collect();
-        until_so("calls of every kind to succeed", || counts().zip(&before).all(|(now, before)| now >= before + 6));
+        wait_for("calls of every kind to succeed", || counts().zip(&before).all(|(now, before)| now >= before + 6));
     }
 }
 
@@ -140,17 +140,17 @@ fn every_member_is_replaced_under_load() {
         assert_eq!(cluster.propose(node, &format!("on-{node}"), "new"), "new");
     }
 
-    // With a minority down, the final state of every object joins the history.
+    // With a minority down, read the final state of every object into the history.
     cluster.kill(&[4]);
     let mut process = load.recorder.process();
     for (name, client) in (0..=names).zip(machines[4..].iter().cycle()) {
         let key = format!("n{name}");
         let propose = Op::Propose { instance: key.clone(), value: "last".to_owned() };
         for op in [propose, Op::ReadRegister { key: key.clone() }, Op::Get { key }] {
-            until_so("a call with a minority down", || load.record(&mut process, client, &op));
+            wait_for("a call with a minority down", || load.record(&mut process, client, &op));
         }
     }
     cluster.write_register(5, "last", "new");
     cluster.put(6, "last", "new");
-    is_valid(&load.recorder);
+    check_history(&load.recorder);
 }

@@ -8,7 +8,7 @@ use synod::api::Proposed;
 
 use super::proxy::{Forward, Proxy};
 use crate::support::cluster::{Cluster, THREE};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Prepare {
@@ -63,7 +63,7 @@ fn assert_replays_do_not_count(selects: Selector, instance: fn(usize) -> String)
     cluster.start(&[1, 2], &THREE, &["--new"]);
     cluster.put(1, "k", "ready");
     let mut attempt = 0;
-    until_so("repeated responses", || {
+    wait_for("repeated responses", || {
         attempt += 1;
         let proposed = cluster.call::<Proposed>(1, "propose", &("v", instance(attempt), json!({ "deadline_ms": 300 })));
         let replayer = replayer.lock();
@@ -75,13 +75,13 @@ fn assert_replays_do_not_count(selects: Selector, instance: fn(usize) -> String)
 }
 
 #[test]
-fn a_promise_of_another_ballot_does_not_count() {
+fn a_replayed_promise_for_another_ballot_is_ignored() {
     let selects: Selector = |earlier, asked| earlier.instance == asked.instance && earlier.ballot != asked.ballot;
     assert_replays_do_not_count(selects, |_| "i".to_owned());
 }
 
 #[test]
-fn a_promise_of_another_instance_with_the_same_ballot_does_not_count() {
+fn a_replayed_promise_for_another_instance_is_ignored() {
     let selects: Selector = |earlier, asked| earlier.instance != asked.instance && earlier.ballot == asked.ballot;
     assert_replays_do_not_count(selects, |attempt| format!("i{attempt}"));
 }

@@ -13,19 +13,19 @@ use tempfile::TempDir;
 use super::{all_but, assert_states_converge, get, leader, leader_among, put, try_status, wait_until_caught_up};
 use crate::support::nodes::Nodes;
 use crate::support::process::Ran;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// A marker in every node's log entries.
 const TEXT: &str = "a value that is easy to find in a file";
 
 #[test]
 fn a_wiped_node_does_not_vote_until_it_has_been_repaired() {
-    does_not_vote_until_repaired(|_| {}, |data| fs::remove_dir_all(data).unwrap());
+    corrupt_and_assert_no_vote(|_| {}, |data| fs::remove_dir_all(data).unwrap());
 }
 
 #[test]
 fn a_node_whose_log_has_a_flipped_bit_is_repaired_by_any_other() {
-    let logged = is_repaired_by_another(|data| {
+    let logged = corrupt_and_assert_repair(|data| {
         checkpoint_wal(data);
         flip_bits(&data.join("node.db"), TEXT);
     });
@@ -34,7 +34,7 @@ fn a_node_whose_log_has_a_flipped_bit_is_repaired_by_any_other() {
 
 #[test]
 fn a_node_whose_log_lost_a_synced_row_is_repaired_by_any_other() {
-    is_repaired_by_another(|data| {
+    corrupt_and_assert_repair(|data| {
         checkpoint_wal(data);
         let connection = Connection::open(data.join("node.db")).unwrap();
         let gone = connection
@@ -51,7 +51,7 @@ fn a_rolled_back_node_does_not_vote_until_repaired() {
         checkpoint_wal(data);
         fs::copy(data.join("node.db"), &copy).unwrap();
     };
-    let logged = does_not_vote_until_repaired(keep, |data| {
+    let logged = corrupt_and_assert_no_vote(keep, |data| {
         checkpoint_wal(data);
         fs::copy(&copy, data.join("node.db")).unwrap();
     });
@@ -60,7 +60,7 @@ fn a_rolled_back_node_does_not_vote_until_repaired() {
 
 /// Corrupts entries of a stopped follower, and kills the leader. Any peer can supply the missing entries, so the two
 /// remaining nodes continue without loss. Returns the follower's diagnostic log.
-fn is_repaired_by_another(corrupt: impl FnOnce(&Path)) -> String {
+fn corrupt_and_assert_repair(corrupt: impl FnOnce(&Path)) -> String {
     let mut nodes = Nodes::production(3);
     let all: Vec<usize> = nodes.all().collect();
     let (first, _) = leader(&nodes);
@@ -83,12 +83,12 @@ fn is_repaired_by_another(corrupt: impl FnOnce(&Path)) -> String {
     nodes.start(first);
     leader(&nodes);
     assert_states_converge(&nodes);
-    nodes.logged(victim)
+    nodes.read_log(victim)
 }
 
 /// Corrupts a stopped follower's directory, and kills the leader: the two remaining nodes must not elect a leader.
 /// `prepare` runs during an earlier stop of the follower. Returns the follower's diagnostic log.
-fn does_not_vote_until_repaired(prepare: impl FnOnce(&Path), corrupt: impl FnOnce(&Path)) -> String {
+fn corrupt_and_assert_no_vote(prepare: impl FnOnce(&Path), corrupt: impl FnOnce(&Path)) -> String {
     let mut nodes = Nodes::production(3);
     let all: Vec<usize> = nodes.all().collect();
     let (first, _) = leader(&nodes);
@@ -110,7 +110,7 @@ fn does_not_vote_until_repaired(prepare: impl FnOnce(&Path), corrupt: impl FnOnc
     nodes.start(victim);
 
     // The two exchange heartbeats and hold elections, but the recovering node neither votes nor is eligible.
-    until_so("the two to hear each other, and no leader", || {
+    wait_for("the two to hear each other, and no leader", || {
         let status = |&node| try_status(&nodes, node);
         [victim, other].iter().all(|node| status(node).is_some_and(|s| !s.hears.is_empty() && s.leader.is_none()))
     });
@@ -133,11 +133,11 @@ fn does_not_vote_until_repaired(prepare: impl FnOnce(&Path), corrupt: impl FnOnc
     nodes.start(first);
     leader(&nodes);
     assert_states_converge(&nodes);
-    nodes.logged(victim)
+    nodes.read_log(victim)
 }
 
 #[test]
-fn exchanged_directories_are_refused_and_serve_again_when_put_back() {
+fn swapped_data_directories_are_refused_until_swapped_back() {
     let mut nodes = Nodes::production(3);
     let all: Vec<usize> = nodes.all().collect();
     put(&nodes, &all, "k", TEXT, "client/1");
@@ -150,10 +150,10 @@ fn exchanged_directories_are_refused_and_serve_again_when_put_back() {
     };
     exchange();
     for node in [0, 1] {
-        let ran = Ran::of(&mut nodes.command(node, nodes.ports.at(node), &nodes.data_of(node)), "");
+        let ran = Ran::run(&mut nodes.command(node, nodes.ports.at(node), &nodes.data_of(node)), "");
         assert_eq!(ran.code, Some(3), "{}", ran.stderr);
         let owner = format!("belongs to node {}", nodes.ports.at(1 - node));
-        ran.complains(&[&owner, "data directories must not be swapped"]);
+        ran.assert_stderr(&[&owner, "data directories must not be swapped"]);
     }
     exchange();
     nodes.start_stopped_nodes();

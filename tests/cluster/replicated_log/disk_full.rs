@@ -15,14 +15,14 @@ use synod::xmlrpc::Fault;
 use super::{all_but, assert_states_converge, get, impatient_client, leader, put, wait_until_caught_up};
 use crate::support::nodes::{Nodes, fault};
 use crate::support::tools::{may_mount, runs};
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// The size of each node's private disk, and of the filler file on it.
 const DISK_MIB: u32 = 56;
 const FILLER_MIB: u32 = 40;
 
-/// Under a file size limit the reserve does not help: a save fails, and the node is unavailable until the limit is
-/// lifted.
+/// The disk reserve does not help against a file size limit: a save fails, and the node is unavailable until the limit
+/// is lifted.
 #[test]
 fn a_node_that_cannot_save_is_unavailable_and_recovers_by_itself() {
     if !runs("prlimit", &["--version"]) {
@@ -39,9 +39,9 @@ fn a_node_that_cannot_save_is_unavailable_and_recovers_by_itself() {
     let mut number = 1;
     let all: Vec<usize> = nodes.all().collect();
     put(&nodes, &others, "k", &format!("{number} {value}"), &format!("client/{number}"));
-    // Otherwise its disk may be full before it has applied anything that could be read there.
+    // Wait until the node has applied a write; otherwise its disk may fill up before it has anything to read.
     wait_until_caught_up(&nodes, full, &others);
-    until_so("the disk to be full", || {
+    wait_for("the disk to be full", || {
         number += 1;
         put(&nodes, &all, "k", &format!("{number} {value}"), &format!("client/{number}"));
         disk(&nodes, full).as_deref() == Some("full")
@@ -69,11 +69,11 @@ fn a_node_that_cannot_save_is_unavailable_and_recovers_by_itself() {
     let process = nodes.process(full).0.id().to_string();
     let lifted = Command::new("prlimit").args(["--pid", &process, "--fsize=unlimited:unlimited"]).status().unwrap();
     assert!(lifted.success());
-    until_so("the node to find free space", || disk(&nodes, full).is_none());
+    wait_for("the node to find free space", || disk(&nodes, full).is_none());
     wait_until_caught_up(&nodes, full, &others);
     assert_eq!(get(&nodes, &[full], "k"), Some((last, number)));
     assert_states_converge(&nodes);
-    assert!(nodes.logged(full).contains("disk space is available again"), "{}", nodes.logged(full));
+    assert!(nodes.read_log(full).contains("disk space is available again"), "{}", nodes.read_log(full));
 }
 
 /// A single node keeps leading on its disk reserve, so linearizable reads continue, too.
@@ -91,10 +91,10 @@ fn a_full_disk_fails_writes_definitely_and_still_serves_reads() {
         let got: Got = nodes.client(0).call("kv.get", &("k",)).unwrap();
         assert_eq!(got.version, Some(acknowledged));
     }
-    let logged = nodes.logged(0);
+    let logged = nodes.read_log(0);
     assert!(logged.contains("disk space is low; this node rejects client writes"), "{logged}");
     remove_filler(&mut nodes, 0);
-    until_so("a write to be taken again", || write(&nodes, 0, "k", "there is room").is_ok());
+    wait_for("a write to be taken again", || write(&nodes, 0, "k", "there is room").is_ok());
     assert_eq!(get(&nodes, &[0], "k"), Some(("there is room".to_owned(), acknowledged + 1)));
     assert_eq!(disk(&nodes, 0), None);
 }
@@ -112,11 +112,11 @@ fn reads_continue_on_full_disks_and_a_node_with_free_space_takes_over() {
     let (first, _) = leader(&nodes);
     let freed = all_but(&nodes, first);
     freed.iter().for_each(|&node| remove_filler(&mut nodes, node));
-    until_so("two nodes to find free space", || freed.iter().all(|&node| disk(&nodes, node).is_none()));
+    wait_for("two nodes to find free space", || freed.iter().all(|&node| disk(&nodes, node).is_none()));
     // The leader's disk is still full, so it refuses writes until it transfers leadership.
-    until_so("a write to be taken again", || write(&nodes, freed[0], "k", "there is room").is_ok());
+    wait_for("a write to be taken again", || write(&nodes, freed[0], "k", "there is room").is_ok());
     remove_filler(&mut nodes, first);
-    until_so("the last node to find free space", || disk(&nodes, first).is_none());
+    wait_for("the last node to find free space", || disk(&nodes, first).is_none());
     assert_eq!(get(&nodes, &all, "k").map(|(value, _)| value).as_deref(), Some("there is room"));
     assert_states_converge(&nodes);
 }
@@ -142,12 +142,12 @@ fn a_node_starts_on_a_full_disk() {
     assert_eq!(error.kind(), ErrorKind::StorageFull);
     drop(file);
     assert!(Command::new("kill").args(["-KILL", &first.to_string()]).status().unwrap().success());
-    until_so("the next node to answer", || process(&nodes).is_some_and(|next| next != first));
+    wait_for("the next node to answer", || process(&nodes).is_some_and(|next| next != first));
     assert_eq!(disk(&nodes, 0).as_deref(), Some("reserve"));
     assert_eq!(get(&nodes, &[0], "k"), Some(("before".to_owned(), 1)));
     assert_eq!(write(&nodes, 0, "k", "refused").unwrap_err().code, DISK_FULL.code);
     std::fs::remove_file(full).unwrap();
-    until_so("a write to be taken again", || write(&nodes, 0, "k", "after").is_ok());
+    wait_for("a write to be taken again", || write(&nodes, 0, "k", "after").is_ok());
     assert_eq!(get(&nodes, &[0], "k"), Some(("after".to_owned(), 2)));
 }
 

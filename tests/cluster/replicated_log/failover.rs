@@ -11,8 +11,8 @@ use super::load::{Load, StopOnDrop};
 use super::{all_but, assert_states_converge, leader, leader_among, wait_until_caught_up};
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::security;
-use crate::support::until_so;
-use crate::teaching::histories::is_valid;
+use crate::support::wait_for;
+use crate::teaching::histories::check_history;
 
 const CLIENTS: usize = 3;
 /// The client timeout, which every call to a paused node uses up.
@@ -95,10 +95,10 @@ pub(super) fn work<S: Default>(nodes: &mut Nodes, step: impl Fn(&mut Worker<'_>,
         let _over = StopOnDrop(&over);
         lose_leaders(nodes, |_| {
             let enough = done.load(Ordering::Relaxed) + 4 * CLIENTS;
-            until_so("the clients to go on", || done.load(Ordering::Relaxed) >= enough);
+            wait_for("the clients to go on", || done.load(Ordering::Relaxed) >= enough);
         });
     });
-    is_valid(&recorder);
+    check_history(&recorder);
     recorder.history().unwrap()
 }
 

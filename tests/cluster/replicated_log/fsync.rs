@@ -65,10 +65,10 @@ fn a_sync_that_fails_stops_the_node_and_nothing_is_acknowledged_after_it() {
         // Several threads may share the writes, and one of them must reach this sync.
         let acknowledged = write_until_exit(&mut nodes, 10 * OPERATIONS);
         assert!(acknowledged < 10 * OPERATIONS, "sync {sync} did not fail");
-        let logged = nodes.logged(0);
+        let logged = nodes.read_log(0);
         assert!(logged.contains("stopping after a storage failure"), "{logged}");
         let syncs = fs::read_to_string(trace(&nodes)).unwrap();
-        // A thread that strace leaves while the process ends has a line without a call.
+        // If strace detaches from a thread while the process exits, it writes a line without a system call.
         let last = syncs.lines().rfind(|line| line.contains("sync("));
         assert!(last.is_some_and(|last| last.ends_with("(INJECTED)")), "it synced again:\n{syncs}");
         assert_recovers(&mut nodes, acknowledged, &format!("sync {sync} failed"));
@@ -94,14 +94,14 @@ fn write_until_exit(nodes: &mut Nodes, operations: u64) -> u64 {
             }
         });
         if !done {
-            nodes.ended(0);
+            nodes.wait_exit(0);
             return acknowledged;
         }
         acknowledged = number;
     }
     // SIGKILL would hit strace, and the node would outlive it.
     drop(nodes.process(0).0.stdin.take());
-    nodes.ended(0);
+    nodes.wait_exit(0);
     acknowledged
 }
 

@@ -23,8 +23,8 @@ use synod::rpc::client::{CallError, Client};
 
 use super::{get, impatient_client, is_definite};
 use crate::support::nodes::Nodes;
-use crate::support::{PATIENCE, until, until_so};
-use crate::teaching::histories::is_valid;
+use crate::support::{MAX_WAIT, until, wait_for};
+use crate::teaching::histories::check_history;
 
 /// The appends per file, and a client's consecutive steps per shared key.
 const LINES: usize = 40;
@@ -75,7 +75,7 @@ impl Load {
     #[track_caller]
     pub(super) fn wait_for_writes(&self, more: usize) {
         let enough = self.acknowledged.load(Ordering::Relaxed) + more;
-        until_so("more acknowledged writes", || self.acknowledged.load(Ordering::Relaxed) >= enough);
+        wait_for("more acknowledged writes", || self.acknowledged.load(Ordering::Relaxed) >= enough);
     }
 
     #[track_caller]
@@ -90,7 +90,7 @@ impl Load {
                 assert_eq!(read.text, lines.join("\n"), "{name}");
             }
         }
-        is_valid(&self.recorder);
+        check_history(&self.recorder);
         assert!(kept.iter().all(|kept| kept.puts > 0), "each client was acknowledged something");
     }
 }
@@ -146,7 +146,7 @@ impl<'a> Writer<'a> {
         }
         let own = self.kept.key.clone();
         self.get(&own);
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + MAX_WAIT;
         while self.watched < self.last {
             assert!(Instant::now() < deadline, "watched up to {} of {}", self.watched, self.last);
             self.watch();
@@ -233,7 +233,7 @@ impl<'a> Writer<'a> {
             Ok(TxnAnswer { succeeded, results, counter, .. }) => {
                 let seen = results[0].value.as_ref().map(shown);
                 self.known = (keys[0].clone(), if succeeded { Some(value) } else { seen });
-                let results = results.into_iter().map(answer_of).collect();
+                let results = results.into_iter().map(to_result).collect();
                 pending.returned_at(Answer::Transacted { succeeded, results }, Some(counter));
             }
             Err(error) if is_definite(&error) => pending.failed(error.to_string()),
@@ -248,7 +248,7 @@ impl<'a> Writer<'a> {
         let pending = self.process.invoke(Op::Watch { prefixes: WATCHED.map(str::to_owned).to_vec(), since });
         match client.call::<_, Watched>("kv.watch", &(WATCHED[0], since, 50, options)) {
             Ok(Watched { events, next, .. }) => {
-                pending.returned(Answer::Changed { changes: events.into_iter().map(change_of).collect(), next });
+                pending.returned(Answer::Changed { changes: events.into_iter().map(to_change).collect(), next });
                 self.watched = next;
             }
             Err(CallError::Fault(fault)) if fault.code == FORGOTTEN.code => {
@@ -300,12 +300,12 @@ impl<'a> Writer<'a> {
 }
 
 /// Converts a watch event for the history.
-pub(crate) fn change_of(EventRow { counter, key, value, version, .. }: EventRow) -> Change {
+pub(crate) fn to_change(EventRow { counter, key, value, version, .. }: EventRow) -> Change {
     Change { revision: counter, row: Row { key, value: value.as_ref().map(shown), version } }
 }
 
 /// Converts the result of a transaction's put or get for the history.
-fn answer_of(result: TxnResult) -> Answer {
+fn to_result(result: TxnResult) -> Answer {
     match result {
         TxnResult { value: Some(value), version, .. } => Answer::Found { value: shown(&value), version },
         TxnResult { version: Some(version), .. } => Answer::Written { version },
@@ -320,7 +320,7 @@ fn retry<T: DeserializeOwned>(
     method: &str,
     params: &(impl Serialize + ?Sized),
 ) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + MAX_WAIT;
     loop {
         match clients[*turn % clients.len()].call(method, params) {
             Ok(answer) => return answer,

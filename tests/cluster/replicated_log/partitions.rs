@@ -8,7 +8,7 @@ use synod::rpc::client::CallError;
 
 use super::{all_but, assert_states_converge, get, leader, leader_among, put, try_status};
 use crate::support::nodes::Nodes;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 #[test]
 fn a_leader_that_is_cut_off_steps_down_and_the_majority_serves() {
@@ -23,7 +23,7 @@ fn a_leader_that_is_cut_off_steps_down_and_the_majority_serves() {
     let (_, next) = leader_among(&nodes, majority);
     assert!(next > epoch, "{next} after {epoch}");
     put(&nodes, majority, "k", "while it was cut off", "client/2");
-    until_so("the leader that is cut off to step down", || {
+    wait_for("the leader that is cut off to step down", || {
         minority.iter().all(|&node| try_status(&nodes, node).is_some_and(|status| status.leader.is_none()))
     });
     for node in minority {

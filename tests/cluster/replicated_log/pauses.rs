@@ -11,7 +11,7 @@ use synod::rpc::client::CallError;
 use super::load::Load;
 use super::{all_but, assert_states_converge, get, impatient_client, leader, leader_among, put};
 use crate::support::nodes::{Nodes, address_of};
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 #[test]
 fn a_paused_leader_steps_down_and_serves_no_stale_read() {
@@ -36,7 +36,7 @@ fn a_paused_leader_steps_down_and_serves_no_stale_read() {
                     assert_eq!(value, new, "read from a leader that slept");
                 }
             }
-            until_so("the leader that slept to follow", || {
+            wait_for("the leader that slept to follow", || {
                 super::try_status(nodes, paused).is_some_and(|status| status.epoch >= Some(next))
             });
         }
@@ -101,7 +101,7 @@ fn a_lock_expires_during_a_leader_pause_and_the_old_holder_is_fenced() {
         other => panic!("the old holder's write on {}: {other:?}", address_of(nodes.ports.at(paused))),
     };
     refused(early.join().unwrap());
-    until_so("the old holder to be refused", || {
+    wait_for("the old holder to be refused", || {
         refused(nodes.client(paused).call("kv.put", &("guarded", "stale", guarded(old, "one/3"))))
     });
     for node in nodes.all() {

@@ -9,12 +9,12 @@ const CLIENTS: usize = 3;
 
 #[test]
 fn a_rolling_upgrade_loses_and_duplicates_nothing() {
-    let mut nodes = Nodes::of_version(&earlier_binary(), 3);
+    let mut nodes = Nodes::with_binary(&earlier_binary(), 3);
     Load::default().during(&mut nodes, CLIENTS, |nodes, load| {
         for node in nodes.all() {
             load.wait_for_writes(20 * CLIENTS);
             nodes.process(node).signal("TERM");
-            nodes.ended(node);
+            nodes.wait_exit(node);
             nodes.update(node);
             nodes.start(node);
             let others = all_but(nodes, node);

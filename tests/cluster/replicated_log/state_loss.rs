@@ -16,15 +16,15 @@ use super::{assert_states_converge, get, leader, put, wait_until_caught_up};
 use crate::support::nodes::{Nodes, fault};
 use crate::support::process::Ran;
 use crate::support::security;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// Waits until a node has recovered all its state.
 #[track_caller]
 fn wait_until_recovered(nodes: &Nodes, node: usize) {
-    until_so("a node to recover", || nodes.status(node).memory.whole);
+    wait_for("a node to recover", || nodes.status(node).memory.whole);
 }
 
-/// Flips a bit in the entries of the row that has this slot, or the last one.
+/// Flips a bit in the log entries of the database row that holds this slot, or of the last row.
 fn flip_row(data: &Path, slot: i64) {
     let connection = Connection::open(data.join("node.db")).unwrap();
     let find = "SELECT first, entries FROM log ORDER BY last >= ?1 DESC, first LIMIT 1";
@@ -45,7 +45,7 @@ fn copy_all(from: &Path, to: &Path) {
 }
 
 fn synod(args: &[&str]) -> Ran {
-    Ran::of(Command::new(env!("CARGO_BIN_EXE_synod")).env_remove("RUST_LOG").args(args), "")
+    Ran::run(Command::new(env!("CARGO_BIN_EXE_synod")).env_remove("RUST_LOG").args(args), "")
 }
 
 /// A single node with one corrupt entry must not continue with an empty log, which would erase the intact entries.
@@ -148,8 +148,8 @@ fn an_unreadable_directory_is_reported_with_the_os_error() {
         for command in ["verify", "recover"] {
             let ran = synod(&[command, path.to_str().unwrap()]);
             assert_eq!(ran.code, Some(2), "{command} {path:?}");
-            let said = ran.stdout + &ran.stderr;
-            assert!(said.contains(why) && !said.contains("not a data directory"), "{command}: {said}");
+            let output = ran.stdout + &ran.stderr;
+            assert!(output.contains(why) && !output.contains("not a data directory"), "{command}: {output}");
         }
     }
     // Let the cleanup remove the directory.
@@ -212,7 +212,7 @@ fn a_stale_epoch_row_is_detected() {
         .unwrap();
     drop(connection);
     nodes.start(first);
-    assert!(nodes.logged(first).contains("corruption in log_epoch"), "{}", nodes.logged(first));
+    assert!(nodes.read_log(first).contains("corruption in log_epoch"), "{}", nodes.read_log(first));
     wait_until_recovered(&nodes, first);
     assert_eq!(get(&nodes, &all, "k"), Some(("2".to_owned(), 2)));
     assert!(nodes.status(first).memory.incarnation > 0);
@@ -235,7 +235,7 @@ fn a_wiped_node_votes_in_no_instance_until_it_has_recovered() {
         Err(CallError::Fault(fault)) if fault.code == UNAVAILABLE.code => {}
         answer => panic!("a majority with a recovering node served a call: {answer:?}"),
     }
-    until_so("the wiped node to know that it is one, and for whom it waits", || {
+    wait_for("the wiped node to know that it is one, and for whom it waits", || {
         let memory = nodes.status(1).memory;
         let waits = |row: &synod::node::status::ForgottenRow| {
             row.waits_for.iter().any(|node| node.number() == u32::from(nodes.ports.at(0)))
@@ -270,12 +270,12 @@ fn peers_detect_a_rolled_back_directory() {
     fs::remove_dir_all(nodes.data_of(2)).unwrap();
     copy_all(aside.path(), &nodes.data_of(2));
     nodes.start(2);
-    until_so("the node to detect the rollback", || nodes.status(2).memory.incarnation > 0);
+    wait_for("the node to detect the rollback", || nodes.status(2).memory.incarnation > 0);
     wait_until_recovered(&nodes, 2);
     wait_until_caught_up(&nodes, 2, &all);
-    assert!(nodes.logged(2).contains("this node's disk was rolled back or wiped"), "{}", nodes.logged(2));
+    assert!(nodes.read_log(2).contains("this node's disk was rolled back or wiped"), "{}", nodes.read_log(2));
     assert_eq!(get(&nodes, &all, "k"), Some(("2".to_owned(), 2)));
-    nodes.all_learn("colour", "red");
+    nodes.wait_learned("colour", "red");
 }
 
 /// With the seal on another disk, the node detects the rollback at startup, without any peer.

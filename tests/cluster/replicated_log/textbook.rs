@@ -6,12 +6,12 @@ use synod::protocol::faults::{BAD_OPTION, UNAVAILABLE};
 
 use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::Shell;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// Repeats a command until its output has these members. A stalled machine can add an election.
 #[track_caller]
 fn until_reports(nodes: &Nodes, command: &str, expected: &Json) {
-    until_so(&format!("'{command}' to report {expected}"), || {
+    wait_for(&format!("'{command}' to report {expected}"), || {
         let ran = Shell::connect(nodes.ports.at(0)).with(["--output", "json"]).commands([command]);
         let output: Json = serde_json::from_str(&ran.stdout).unwrap_or_default();
         expected.as_object().unwrap().iter().all(|(name, value)| output[name] == *value)
@@ -39,11 +39,11 @@ fn the_highest_running_node_leads_and_only_a_majority_can_post() {
     let post =
         |node, text| nodes.client(node).call::<_, Json>("board.strong.post", &(text, json!({ "deadline_ms": 500 })));
     assert_eq!(fault(post(2, "minority")).code, UNAVAILABLE.code);
-    until_so("a post on the majority's side", || post(0, "majority").is_ok());
+    wait_for("a post on the majority's side", || post(0, "majority").is_ok());
 
     nodes.heal();
     until_reports(&nodes, "leader", &json!({ "leader": high, "coordinators": [high] }));
-    until_so("the post to survive the takeover", || {
+    wait_for("the post to survive the takeover", || {
         let board = nodes.client(2).call::<_, Json>("board.strong.list", &()).unwrap_or_default().to_string();
         board.contains("majority") && !board.contains("minority")
     });
@@ -53,7 +53,7 @@ fn the_highest_running_node_leads_and_only_a_majority_can_post() {
 }
 
 #[test]
-fn a_production_node_refuses_the_mode() {
+fn a_production_node_refuses_the_textbook_election() {
     let nodes = Nodes::production(1);
     let refusal = fault(nodes.client(0).call::<_, StrongStatus>("bully.mode", &("textbook",)));
     assert!(refusal.string.contains("lab"), "{refusal}");

@@ -15,15 +15,15 @@ use synod::rpc::client::CallError;
 
 use super::failover::{Worker, work};
 use super::is_definite;
-use crate::support::nodes::{Nodes, once_available};
-use crate::support::until_so;
-use crate::teaching::histories::did_not_return;
+use crate::support::nodes::{Nodes, retry_unavailable};
+use crate::support::wait_for;
+use crate::teaching::histories::record_failure;
 
 /// Each element is sent once. The final set must agree with every definite result.
 #[test]
-fn a_set_has_each_element_that_was_added_once_and_none_that_was_refused() {
+fn a_set_contains_acknowledged_elements_once_and_no_refused_ones() {
     let mut nodes = Nodes::lab(3);
-    until_so("a file", || nodes.client(0).call::<_, Wrote>("files.create", &("set",)).is_ok());
+    wait_for("a file", || nodes.client(0).call::<_, Wrote>("files.create", &("set",)).is_ok());
     let [added, refused, unknown] = [(); 3].map(|()| Mutex::new(BTreeSet::new()));
     work(&mut nodes, |worker, (): &mut ()| {
         let element = format!("{}-{}", worker.number, worker.step);
@@ -33,7 +33,7 @@ fn a_set_has_each_element_that_was_added_once_and_none_that_was_refused() {
         answer.is_ok()
     });
     let [added, refused, unknown] = [added, refused, unknown].map(|set| set.into_inner().unwrap());
-    let read: FileAnswer = once_available(|| nodes.client(0).call("files.read", &("set",))).unwrap();
+    let read: FileAnswer = retry_unavailable(|| nodes.client(0).call("files.read", &("set",))).unwrap();
     let there: BTreeSet<String> = read.text.lines().map(str::to_owned).collect();
     assert_eq!(there.len(), read.text.lines().count(), "an element is there twice");
     assert_eq!(added.difference(&there).collect::<Vec<_>>(), [""; 0], "lost");
@@ -85,7 +85,7 @@ fn append(worker: &mut Worker<'_>, known: &mut Known) -> bool {
     let TxnAnswer { succeeded, results, .. } = match client.call("kv.txn", &(compare, then, otherwise)) {
         Ok(answer) => answer,
         Err(error) => {
-            did_not_return(&error, pending);
+            record_failure(&error, pending);
             return false;
         }
     };
@@ -128,7 +128,7 @@ fn session_step(worker: &mut Worker<'_>, state: &mut SessionState) -> bool {
     let round = worker.step / STEPS_EACH;
     let key = |number: usize| format!("live-{round}-{number}");
     let (own, client) = (key(worker.number), worker.next_node());
-    // A session with keys of two rounds would chain all rounds into one object for the checker.
+    // A session with keys from two rounds would link all rounds into one object for the linearizability checker.
     if round > state.round {
         *state = SessionState { round, session: None };
     }
@@ -162,7 +162,7 @@ fn session_step(worker: &mut Worker<'_>, state: &mut SessionState) -> bool {
         }
         9 => {
             state.session = None;
-            until_so("the end of a silent session", || get(worker, &own).is_some_and(|got| !got.found));
+            wait_for("the end of a silent session", || get(worker, &own).is_some_and(|got| !got.found));
             true
         }
         step => get(worker, &key(step % 3)).is_some(),
@@ -195,7 +195,7 @@ fn record<A, T>(
             None
         }
         Err(error) => {
-            did_not_return(&error, pending);
+            record_failure(&error, pending);
             None
         }
     }

@@ -1,11 +1,11 @@
-//! The names that each method is authorized against are the names that it reads and writes.
+//! Each method's access check covers exactly the names that the method reads and writes.
 //!
 //! One script runs on two clusters. They differ only in data that no rule of the script covers: one has keys, files,
 //! locks and more next to the script's names, and the other has none. For every call of the script:
 //!
 //! - its rules allow it, and it is refused if any one of them is weakened;
 //! - both clusters return the same response, so it reads nothing else;
-//! - whatever it changes is covered by one of its write rules, and each method changes something for each of them.
+//! - its write rules cover every name that it changes, and each write rule of a method is needed for some change.
 //!
 //! A new method fails the test until it is in the script.
 
@@ -21,16 +21,17 @@ use synod::xmlrpc::{Value, to_json};
 
 use super::Keys;
 use super::roles::arguments;
-use super::rules::{For, whom};
+use super::rules::{Who, access};
 use crate::support::http::post;
 use crate::support::nodes::Nodes;
 use crate::support::until;
 
 /// Each line is `RULES | METHOD PARAMETERS | TEXT THAT THE RESPONSE CONTAINS`.
 ///
-/// A rule ends in `r` or `w`. With a leading `+` the call is not refused without it. Instead of rules, `root` is a call
-/// of the administrator, and `hidden` one that only the first cluster gets. `$token` and `$id` are the latest ones from
-/// a response, and `$foreign` is a token that holds a hidden lock in the first cluster and has expired in the second.
+/// A rule ends in `r` or `w`. A leading `+` marks a rule without which the call is still allowed. In place of rules,
+/// `root` marks an administrator's call, and `hidden` a call sent only to the first cluster. `$token` and `$id` are the
+/// latest such values in a response. `$foreign` is the token of a hidden lock, held in the first cluster and expired in
+/// the second.
 const SCRIPT: &str = r#"
 kv:app/x w | kv.put ["app/x", 1] | "version":1
 kv:app/x w | kv.cas ["app/x", 1, 2] | "version":2
@@ -202,7 +203,7 @@ impl Line {
             .collect()
     }
 
-    /// The rule sets that are just insufficient: one rule loses its write permission, its wildcard, or its name.
+    /// The rule sets that fall just short: in each, one rule loses its write permission, its wildcard, or its name.
     fn weakened(&self) -> Vec<Vec<String>> {
         let needed = self.short_rules().enumerate().filter(|(_, rule)| !rule.starts_with('+'));
         let weaken = |(index, _)| {
@@ -297,7 +298,7 @@ impl Cluster {
         }
     }
 
-    /// Reads what flooding has stored. That waits for a timeout, so [`Self::state`] reuses the last result.
+    /// Reads the values in the flooding overlay. This waits for a timeout, so [`Self::state`] reuses the last result.
     fn refresh_flooded(&mut self) {
         self.flooded = self.values("flood.get");
     }
@@ -308,7 +309,7 @@ impl Cluster {
         ["app", "app0"].map(|name| (name.to_owned(), value(name))).into()
     }
 
-    /// Everything that is stored under a name.
+    /// All stored data, by namespace and name.
     fn state(&self) -> Vec<(Space, String, Json)> {
         let read = |method: &str, parameters: Json| self.setup(method, &parameters.to_string(), "");
         let rows = |list: &Json, member: &str| -> Vec<(String, Json)> {
@@ -324,7 +325,7 @@ impl Cluster {
         add(Space::Instance, rows(&read("status", json!([]))["instances"], "instance"));
         let mut locks = rows(&read("lock.list", json!([])), "name");
         for (_, row) in &mut locks {
-            // Coarse enough to ignore the passing time, and to show the script's renewal.
+            // Round coarsely enough to ignore elapsed time, but finely enough to detect the script's renewal.
             row["expires_in_ms"] = json!(row["expires_in_ms"].as_u64().unwrap() > 200_000);
             row["held_for_ms"] = Json::Null;
         }
@@ -377,7 +378,7 @@ fn changes(before: &[(Space, String, Json)], after: &[(Space, String, Json)]) ->
 fn each_method_is_authorized_against_the_names_that_it_reads_and_writes() {
     let script: Vec<Line> = SCRIPT.lines().filter(|line| !line.is_empty()).map(Line::parse).collect();
     let calls = || script.iter().filter(|line| !line.is_setup());
-    for method in METHODS.iter().filter(|method| matches!(whom(method), For::Clients | For::Readers | For::Writers)) {
+    for method in METHODS.iter().filter(|method| matches!(access(method), Who::Clients | Who::Readers | Who::Writers)) {
         assert!(calls().any(|line| line.method == method.name), "add a call of {} to the script", method.name);
     }
     let keys = Keys::make();
@@ -386,7 +387,7 @@ fn each_method_is_authorized_against_the_names_that_it_reads_and_writes() {
     let (mut full, mut bare) = (Cluster::start(&keys, true), Cluster::start(&keys, false));
 
     let mut failures = Vec::new();
-    // For each method and namespace that it may write: whether a call has changed a name there.
+    // For each method and each namespace that it may write: whether any call has changed a name in that namespace.
     let mut has_written: BTreeMap<(&str, String), bool> = BTreeMap::new();
     let mut state = full.state();
     for line @ &Line { who, method, parameters, expected } in &script {
@@ -443,7 +444,7 @@ fn each_method_is_authorized_against_the_names_that_it_reads_and_writes() {
     );
 
     // Methods that need no rule may report totals, but no name or value.
-    for method in METHODS.iter().filter(|method| whom(method) == For::Everyone) {
+    for method in METHODS.iter().filter(|method| access(method) == Who::Everyone) {
         let parameters = to_json(&Value::Array(arguments(method.name, full.nodes.ports.at(0))));
         let parameters = String::from_utf8(parameters).unwrap();
         let answer = full.call(&callers.with(&[]), method.name, &parameters);
@@ -455,5 +456,5 @@ fn each_method_is_authorized_against_the_names_that_it_reads_and_writes() {
 }
 
 fn is_write(method: &str) -> bool {
-    METHODS.iter().any(|known| known.name == method && whom(known) == For::Writers)
+    METHODS.iter().any(|known| known.name == method && access(known) == Who::Writers)
 }

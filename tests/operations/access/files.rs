@@ -16,10 +16,10 @@ fn credentials_commands_refuse_non_regular_files() {
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
     for words in [&["add", "alice", "--file"][..], &["remove", "alice", "--file"]] {
         let ran = credentials(words, &pipe);
-        assert_eq!(ran.ended_with(1), Vec::<&str>::new(), "no secret is told");
-        ran.complains(&[pipe.to_str().unwrap(), "not a regular file"]);
+        assert_eq!(ran.assert_exit(1), Vec::<&str>::new(), "no secret is told");
+        ran.assert_stderr(&[pipe.to_str().unwrap(), "not a regular file"]);
     }
-    credentials(&["cluster"], &pipe).ended_with(1);
+    credentials(&["cluster"], &pipe).assert_exit(1);
     assert!(fs::symlink_metadata(&pipe).unwrap().file_type().is_fifo());
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "nothing is left beside it");
 }
@@ -60,7 +60,7 @@ qAZZSr7VWHdjXfeP/lDWYIm3EUqUsdvmqKDdokEOOZCDcVekW2j0
         }
         let ran = serve(&args);
         assert_eq!(ran.code, Some(2), "{word}: {}", ran.stderr);
-        ran.complains(&[&odd, word]);
+        ran.assert_stderr(&[&odd, word]);
     };
     for key in [PKCS8, OLD] {
         fails("--tls-key", key.as_bytes(), "is encrypted; Synod cannot prompt for a password: decrypt it with");
@@ -91,7 +91,7 @@ fn a_credentials_file_keeps_its_link_its_mode_and_its_owner() {
     // A dangling symlink with a relative target.
     symlink("real/callers.toml", &link).unwrap();
     let add = |name: &str| credentials(&["add", name, "--file"], &link);
-    add("alice").good();
+    add("alice").success();
     let is_link = || fs::symlink_metadata(&link).unwrap().is_symlink();
     assert!(is_link());
     let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o7777;
@@ -102,22 +102,22 @@ fn a_credentials_file_keeps_its_link_its_mode_and_its_owner() {
     assert!(given.is_ok() || std::env::var_os("CI").is_none(), "no check may be skipped in CI: {given:?}");
     let owner = || fs::metadata(&target).map(|data| (data.uid(), data.gid())).unwrap();
     let before = owner();
-    add("bob").good();
-    credentials(&["remove", "alice", "--file"], &link).good();
+    add("bob").success();
+    credentials(&["remove", "alice", "--file"], &link).success();
     assert_eq!((is_link(), mode(&target), owner()), (true, 0o640, before));
-    assert_eq!(credentials(&["list", "--file"], &target).good(), ["bob  client"]);
+    assert_eq!(credentials(&["list", "--file"], &target).success(), ["bob  client"]);
     // A chain of symlinks works, and no temporary file is left.
     symlink(&link, in_dir("second")).unwrap();
-    credentials(&["add", "carol", "--file"], &in_dir("second")).good();
-    assert_eq!(credentials(&["list", "--file"], &target).good(), ["bob  client", "carol  client"]);
+    credentials(&["add", "carol", "--file"], &in_dir("second")).success();
+    assert_eq!(credentials(&["list", "--file"], &target).success(), ["bob  client", "carol  client"]);
     assert_eq!(fs::read_dir(in_dir("real")).unwrap().count(), 1);
     symlink("loop", in_dir("loop")).unwrap();
-    credentials(&["add", "dave", "--file"], &in_dir("loop")).ended_with(1);
+    credentials(&["add", "dave", "--file"], &in_dir("loop")).assert_exit(1);
     // The cluster secret's file is handled in the same way.
     symlink("real/secret", in_dir("secret")).unwrap();
-    credentials(&["cluster"], &in_dir("secret")).good();
+    credentials(&["cluster"], &in_dir("secret")).success();
     assert_eq!(mode(&in_dir("real/secret")), 0o600);
-    credentials(&["cluster"], &in_dir("secret")).ended_with(1);
+    credentials(&["cluster"], &in_dir("secret")).assert_exit(1);
 }
 
 #[test]
@@ -128,9 +128,9 @@ fn concurrent_credentials_updates_lose_nothing() {
     std::thread::scope(|scope| {
         for name in &names {
             let file = &file;
-            scope.spawn(move || credentials(&["add", name, "--file"], file).ended_with(0).len());
+            scope.spawn(move || credentials(&["add", name, "--file"], file).assert_exit(0).len());
         }
     });
     let expected: Vec<String> = names.iter().map(|name| format!("{name}  client")).collect();
-    assert_eq!(credentials(&["list", "--file"], &file).good(), expected);
+    assert_eq!(credentials(&["list", "--file"], &file).success(), expected);
 }

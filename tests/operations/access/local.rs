@@ -14,7 +14,7 @@ use super::Keys;
 use crate::support::http::post;
 use crate::support::nodes::{Nodes, SYNOD};
 use crate::support::process::Ran;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// Makes a call without credentials over a Unix socket, and returns the raw response.
 #[track_caller]
@@ -46,15 +46,15 @@ fn unix_socket_clients_are_administrators() {
     // These responses are deferred, and one is too long for a single write.
     let long = "x".repeat(300_000);
     let put = format!("[\"long\", \"{long}\"]");
-    until_so("a leader", || call(&path, "kv.put", &put).starts_with("HTTP/1.1 200 "));
+    wait_for("a leader", || call(&path, "kv.put", &put).starts_with("HTTP/1.1 200 "));
     assert!(call(&path, "kv.get", "[\"long\"]").contains(&long));
     // An administrators' method passes authorization, and fails only because the member does not exist.
     assert!(call(&path, "cluster.remove", "[7]").contains("\"code\":125"));
     // On its TCP port the node requires credentials and enforces roles.
     let (port, media) = (nodes.ports.at(0), "Content-Type: application/json");
-    let stranger = post(port, "/v1/cluster.members", "", &[media]);
-    assert_eq!((stranger.status, stranger.header("Content-Type")), (401, Some("application/problem+json")));
-    assert!(stranger.body.contains("Authentication required"), "{stranger:?}");
+    let anonymous = post(port, "/v1/cluster.members", "", &[media]);
+    assert_eq!((anonymous.status, anonymous.header("Content-Type")), (401, Some("application/problem+json")));
+    assert!(anonymous.body.contains("Authentication required"), "{anonymous:?}");
     let alice = format!("Authorization: {}", basic("alice", &keys.alice));
     assert_eq!(post(port, "/v1/cluster.members", "", &[media, &alice]).status, 200);
     let refused = post(port, "/v1/cluster.remove", "[7]", &[media, &alice]);
@@ -62,9 +62,9 @@ fn unix_socket_clients_are_administrators() {
 
     // Another node must not take the socket away.
     let mut other = nodes.command(0, 0, &keys.path("other"));
-    let refused = Ran::of(&mut other, "");
-    refused.ended_with(3);
-    refused.complains(&["synod.sock is in use by another process"]);
+    let refused = Ran::run(&mut other, "");
+    refused.assert_exit(3);
+    refused.assert_stderr(&["synod.sock is in use by another process"]);
     assert!(members(&call(&path, "cluster.members", "")));
 
     // A process that is killed leaves the file behind, and one that stops removes it.
@@ -73,7 +73,7 @@ fn unix_socket_clients_are_administrators() {
     nodes.start(0);
     assert!(members(&call(&path, "cluster.members", "")));
     nodes.process(0).signal("TERM");
-    nodes.ended(0);
+    nodes.wait_exit(0);
     assert!(!path.exists());
 }
 
@@ -90,14 +90,14 @@ fn each_command_takes_the_socket_as_an_address() {
     nodes.start(1);
     let run = |words: &[&str]| {
         let mut command = Command::new(SYNOD);
-        Ran::of(command.env_remove("RUST_LOG").env("SYNOD_CONNECT", &address).args(words), "")
+        Ran::run(command.env_remove("RUST_LOG").env("SYNOD_CONNECT", &address).args(words), "")
     };
-    until_so("a leader", || run(&["-c", "put a 1"]).code == Some(0));
+    wait_for("a leader", || run(&["-c", "put a 1"]).code == Some(0));
     // The other nodes require credentials, and are not contacted for calls that this node can serve.
-    assert!(run(&["-c", "get a"]).good()[0].contains('1'));
+    assert!(run(&["-c", "get a"]).success()[0].contains('1'));
     let list = format!("127.0.0.1:1,{address}");
     let status = run(&["status", "--connect", &list]);
-    let states = |state: &str| status.good().iter().filter(|line| line.contains(&format!("   {state} "))).count();
+    let states = |state: &str| status.success().iter().filter(|line| line.contains(&format!("   {state} "))).count();
     assert_eq!((states("up"), states("closed")), (1, 2), "{}", status.stdout);
     // They are running, so they must not be reported as down or unreachable.
     assert!(
@@ -108,16 +108,16 @@ fn each_command_takes_the_socket_as_an_address() {
     assert!(status.stdout.contains("3 of 3 nodes are up; 1 more may fail."), "{}", status.stdout);
     let doctor = run(&["doctor"]).stdout;
     assert!(doctor.matches(" was not examined: ").count() == 2 && !doctor.contains("is unreachable"), "{doctor}");
-    assert!(run(&["-c", "leader"]).good()[0].contains(" is the leader in epoch "));
+    assert!(run(&["-c", "leader"]).success()[0].contains(" is the leader in epoch "));
     let root = run(&["status", "--user", "root"]);
     assert!(root.stdout.contains("closed"), "a wrong secret opens no other node: {}", root.stdout);
     let file = keys.path("backup");
-    run(&["backup", file.to_str().unwrap()]).good();
+    run(&["backup", file.to_str().unwrap()]).success();
     let load = ["bench", "--connect", &address, "--clients", "2", "--seconds", "2", "--warm-up", "0"];
-    run(&load).ended_with(0);
+    run(&load).assert_exit(0);
     // A missing socket is reported as unavailable.
     let missing = run(&["-c", "put a 2", "--connect", "unix:/nowhere/synod.sock"]);
-    missing.ended_with(3);
-    missing.complains(&["unix:/nowhere/synod.sock does not exist: ", "--listen unix:"]);
-    run(&["status", "--connect", "unix:"]).ended_with(2);
+    missing.assert_exit(3);
+    missing.assert_stderr(&["unix:/nowhere/synod.sock does not exist: ", "--listen unix:"]);
+    run(&["status", "--connect", "unix:"]).assert_exit(2);
 }

@@ -9,11 +9,11 @@ use synod::xmlrpc::Value;
 use super::{Keys, credentials, is_401, record};
 use crate::support::http::get;
 use crate::support::nodes::{Nodes, fault};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// The audit log entries that a node has written so far.
-fn audited(nodes: &Nodes, node: usize) -> Vec<Json> {
-    let log = nodes.logged(node);
+fn audit_log(nodes: &Nodes, node: usize) -> Vec<Json> {
+    let log = nodes.read_log(node);
     let lines = log.lines().filter_map(|line| serde_json::from_str::<Json>(line).ok());
     lines.filter(|line| line["target"] == "audit").collect()
 }
@@ -27,13 +27,13 @@ fn row(line: &Json) -> [String; 5] {
 fn the_audit_log_records_admin_actions_and_refusals_without_values() {
     let keys = Keys::make();
     let words = ["add", "ann", "--allow", "kv:app/* read,write", "--file"];
-    let ann = basic("ann", credentials(&words, &keys.path("credentials.toml")).good()[0]);
+    let ann = basic("ann", credentials(&words, &keys.path("credentials.toml")).success()[0]);
     let nodes = keys.cluster(3, false);
     let (root, alice) = (nodes.client(0), nodes.client_as(0, Some(basic("alice", &keys.alice))));
     let ann = nodes.client_as(0, Some(ann));
     let limit = |keys: i64| record(&[("keys", Value::Int(keys))]);
-    until_so("a leader", || root.call::<_, Wrote>("kv.put", &("prod/x", 1)).is_ok());
-    let before = audited(&nodes, 0).len();
+    wait_for("a leader", || root.call::<_, Wrote>("kv.put", &("prod/x", 1)).is_ok());
+    let before = audit_log(&nodes, 0).len();
 
     root.call::<_, Wrote>("kv.set_limits", &(limit(1000),)).unwrap();
     assert_eq!(fault(root.call::<_, Wrote>("cluster.remove", &(7,))).code, NO_MEMBER.code);
@@ -49,29 +49,29 @@ fn the_audit_log_records_admin_actions_and_refusals_without_values() {
         ["alice", "kv.set_limits", "null", "refused", "115"],
         ["ann", "kv.put", "kv:prod/x", "refused", "115"],
     ];
-    until_so("four lines", || audited(&nodes, 0).len() >= before + 4);
-    let lines = audited(&nodes, 0).split_off(before);
+    wait_for("four lines", || audit_log(&nodes, 0).len() >= before + 4);
+    let lines = audit_log(&nodes, 0).split_off(before);
     assert_eq!(lines.iter().map(row).collect::<Vec<_>>(), expected);
     assert!(lines.iter().all(|line| line["address"] == "127.0.0.1" && line["at"].is_string()), "{lines:?}");
-    assert!(!nodes.logged(0).contains("hunter2"));
+    assert!(!nodes.read_log(0).contains("hunter2"));
 
     // Unauthenticated clients cannot flood the audit log or displace administrative actions.
     const CALLS: usize = 200;
     const ACTS: usize = 20;
-    let stranger = nodes.client_as(0, None);
+    let anonymous = nodes.client_as(0, None);
     for call in 0..CALLS {
-        is_401(stranger.call::<_, Value>("kv.put", &("prod/x", 1)));
+        is_401(anonymous.call::<_, Value>("kv.put", &("prod/x", 1)));
         if call % (CALLS / ACTS) == 0 {
             root.call::<_, Wrote>("kv.set_limits", &(limit(1000),)).unwrap();
         }
     }
-    let acts = || audited(&nodes, 0).iter().filter(|line| line["outcome"] == "done").count();
-    until_so("all acts", || acts() == ACTS + 1);
-    let lines = audited(&nodes, 0);
-    let strangers: Vec<_> = lines.iter().filter(|line| line["caller"].is_null()).collect();
-    let unlogged: u64 = strangers.iter().filter_map(|line| line["unlogged"].as_u64()).sum();
-    assert!(!strangers.is_empty() && strangers.len() < CALLS, "{} lines", strangers.len());
-    assert!(strangers.len() as u64 + unlogged <= CALLS as u64 + 1, "{unlogged} without a line");
+    let acts = || audit_log(&nodes, 0).iter().filter(|line| line["outcome"] == "done").count();
+    wait_for("all acts", || acts() == ACTS + 1);
+    let lines = audit_log(&nodes, 0);
+    let rejected: Vec<_> = lines.iter().filter(|line| line["caller"].is_null()).collect();
+    let unlogged: u64 = rejected.iter().filter_map(|line| line["unlogged"].as_u64()).sum();
+    assert!(!rejected.is_empty() && rejected.len() < CALLS, "{} lines", rejected.len());
+    assert!(rejected.len() as u64 + unlogged <= CALLS as u64 + 1, "{unlogged} without a line");
 }
 
 #[test]

@@ -11,21 +11,21 @@ use synod::protocol::faults::{FORBIDDEN, UNKNOWN};
 use super::rules::caller;
 use super::{Keys, credentials};
 use crate::support::nodes::{Nodes, address_of, fault};
-use crate::support::{PATIENCE, until_so};
+use crate::support::{MAX_WAIT, wait_for};
 
 fn start(keys: &Keys) -> Nodes {
     let nodes = keys.cluster(1, false);
-    until_so("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("color", "before-reload")).is_ok());
+    wait_for("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("color", "before-reload")).is_ok());
     nodes
 }
 
 /// Runs `synod credentials` with each list of arguments, and waits until the node has reloaded the file.
 fn reload(keys: &Keys, nodes: &mut Nodes, changes: &[&[&str]]) {
     for words in changes {
-        credentials(&[words, &["--file"][..]].concat(), &keys.path("credentials.toml")).good();
+        credentials(&[words, &["--file"][..]].concat(), &keys.path("credentials.toml")).success();
     }
     nodes.process(0).signal("HUP");
-    until_so("the reload", || nodes.logged(0).contains("reloaded "));
+    wait_for("the reload", || nodes.read_log(0).contains("reloaded "));
 }
 
 /// Whether a stream shows this text before it ends.
@@ -48,7 +48,7 @@ fn a_live_stream_ends_when_its_callers_access_is_revoked() {
     let address = address_of(nodes.ports.at(0));
     let streams = callers.map(|(name, authorization)| {
         let mut stream = TcpStream::connect(&address).unwrap();
-        stream.set_read_timeout(Some(PATIENCE)).unwrap();
+        stream.set_read_timeout(Some(MAX_WAIT)).unwrap();
         let headers = format!("Accept: text/event-stream\r\nConnection: close\r\nAuthorization: {authorization}");
         write!(stream, "GET /live HTTP/1.1\r\nHost: {address}\r\n{headers}\r\n\r\n").unwrap();
         assert!(shows(&mut stream, "before-reload"), "{name}");
@@ -83,7 +83,7 @@ fn a_pending_call_returns_no_data_after_revocation() {
     });
     let alice = nodes.client_as(0, Some(synod::rpc::access::basic("alice", &keys.alice)));
     let take = thread::spawn(move || alice.call::<_, LockAnswer>("queue.take", &("alice", "alice", 60_000, 60_000)));
-    until_so("all to wait", || nodes.call::<Vec<LockRow>>(0, "lock.list", &()).len() == 4);
+    wait_for("all to wait", || nodes.call::<Vec<LockRow>>(0, "lock.list", &()).len() == 4);
 
     let path = keys.path("credentials.toml");
     let file = std::fs::read_to_string(&path).unwrap();

@@ -12,7 +12,7 @@ use synod::xmlrpc::Value;
 
 use super::{Keys, is_401, record};
 use crate::support::nodes::fault;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// Valid arguments for a method, so that only the caller's role can cause a rejection.
 pub(crate) fn arguments(method: &str, to: u16) -> Vec<Value> {
@@ -201,7 +201,7 @@ fn each_method_requires_its_role() {
     for (name, secret) in [("alice", &*keys.root), ("nobody", &keys.alice), ("alice", "")] {
         is_401(client(Some(basic(name, secret))).call::<_, Value>("status", &()));
     }
-    let strangers = [None, Some(basic(NODE_NAME, &keys.root)), Some(format!("Bearer {}", keys.root))].map(client);
+    let invalid_clients = [None, Some(basic(NODE_NAME, &keys.root)), Some(format!("Bearer {}", keys.root))].map(client);
     let known = [
         (client(Some(keys.node())), &[Role::Peer][..]),
         (client(Some(basic("alice", &keys.alice))), &[Role::Reader, Role::Client]),
@@ -209,13 +209,13 @@ fn each_method_requires_its_role() {
     ];
     // The services are available once a leader is elected.
     let root = client(Some(basic("root", &keys.root)));
-    until_so("a leader", || root.call::<_, Value>("kv.put", &("a leader", 1)).is_ok());
+    wait_for("a leader", || root.call::<_, Value>("kv.put", &("a leader", 1)).is_ok());
     // `restart` comes last, because it makes other calls wait until all nodes have the same generation.
     let is_restart = |method: &&Method| method.name == "restart";
     for method in METHODS.iter().filter(|method| !is_restart(method)).chain(METHODS.iter().filter(is_restart)) {
         let arguments = arguments(method.name, port);
-        for stranger in &strangers {
-            is_401(stranger.call::<_, Value>(method.name, &arguments));
+        for anonymous in &invalid_clients {
+            is_401(anonymous.call::<_, Value>(method.name, &arguments));
         }
         for (client, roles) in &known {
             let answer = client.call::<_, Value>(method.name, &arguments);

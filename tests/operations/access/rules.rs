@@ -18,11 +18,11 @@ use crate::support::http::get;
 use crate::support::nodes::{Nodes, fault};
 use crate::support::process::Ran;
 use crate::support::shell::Shell;
-use crate::support::{until, until_so};
+use crate::support::{until, wait_for};
 
 /// The restricted callers that may use a method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd)]
-pub(super) enum For {
+pub(super) enum Who {
     /// Readers, and callers with any rules.
     Everyone,
     /// Callers with any rules, for their own sessions. No readers.
@@ -40,9 +40,9 @@ pub(super) enum For {
 }
 
 /// Every method that clients may call. A new one must be entered here.
-const METHODS_FOR: &[(For, &[&str])] = &[
+const METHODS_FOR: &[(Who, &[&str])] = &[
     (
-        For::Everyone,
+        Who::Everyone,
         &[
             "bully.status",
             "cluster.members",
@@ -67,7 +67,7 @@ const METHODS_FOR: &[(For, &[&str])] = &[
         ],
     ),
     (
-        For::Readers,
+        Who::Readers,
         &[
             "board.eventual.list",
             "board.eventual.status",
@@ -99,7 +99,7 @@ const METHODS_FOR: &[(For, &[&str])] = &[
         ],
     ),
     (
-        For::Writers,
+        Who::Writers,
         &[
             "board.eventual.delete",
             "board.eventual.modify",
@@ -135,26 +135,26 @@ const METHODS_FOR: &[(For, &[&str])] = &[
             "service.register",
         ],
     ),
-    (For::Clients, &["session.close", "session.open", "session.renew", "session.renew_all"]),
+    (Who::Clients, &["session.close", "session.open", "session.renew", "session.renew_all"]),
     (
-        For::ReadersOfAll,
+        Who::ReadersOfAll,
         &["dht.fingers", "dht.ring", "tpc.accounts", "tpc.balance", "tpc.lost", "tpc.outcome", "tpc.status"],
     ),
-    (For::WritersOfAll, &["tpc.open", "tpc.resolve", "tpc.transfer"]),
+    (Who::WritersOfAll, &["tpc.open", "tpc.resolve", "tpc.transfer"]),
 ];
 
-pub(super) fn whom(method: &Method) -> For {
+pub(super) fn access(method: &Method) -> Who {
     let row = METHODS_FOR.iter().find(|(_, names)| names.contains(&method.name));
     let is_for_clients = matches!(method.role, Role::Reader | Role::Client);
     assert_eq!(row.is_some(), is_for_clients, "{}: say in METHODS_FOR who may call it", method.name);
-    row.map_or(For::Others, |(whom, _)| *whom)
+    row.map_or(Who::Others, |(access, _)| *access)
 }
 
 /// Adds a caller, and returns its `Authorization` header.
 pub(super) fn caller(keys: &Keys, name: &str, role: &str, rules: &[&str]) -> String {
     let allow: Vec<&str> = rules.iter().flat_map(|rule| ["--allow", rule]).collect();
     let words = [&["add", name, "--role", role][..], &allow, &["--file"]].concat();
-    basic(name, credentials(&words, &keys.path("credentials.toml")).good()[0])
+    basic(name, credentials(&words, &keys.path("credentials.toml")).success()[0])
 }
 
 const SPACES: [&str; 9] = ["kv", "files", "lock", "board", "instance", "register", "dht", "flood", "index"];
@@ -166,28 +166,28 @@ fn each_method_enforces_the_reader_role_and_access_rules() {
     let (reads, writes) = (all("read"), all("read,write"));
     let texts = |rules: &[String; 9]| rules.clone().map(|rule| &*rule.leak());
     let callers = [
-        ("reader", caller(&keys, "reader", "reader", &[]), &[For::Everyone, For::Readers, For::ReadersOfAll][..]),
+        ("reader", caller(&keys, "reader", "reader", &[]), &[Who::Everyone, Who::Readers, Who::ReadersOfAll][..]),
         (
             "few",
             caller(&keys, "few", "client", &SPACES.map(|s| &*format!("{s}:other read,write").leak())),
-            &[For::Everyone, For::Clients],
+            &[Who::Everyone, Who::Clients],
         ),
-        ("reads", caller(&keys, "reads", "client", &texts(&reads)), &[For::Everyone, For::Clients, For::Readers]),
+        ("reads", caller(&keys, "reads", "client", &texts(&reads)), &[Who::Everyone, Who::Clients, Who::Readers]),
         (
             "writes",
             caller(&keys, "writes", "client", &texts(&writes)),
-            &[For::Everyone, For::Clients, For::Readers, For::Writers],
+            &[Who::Everyone, Who::Clients, Who::Readers, Who::Writers],
         ),
     ];
     let nodes = keys.cluster(3, true);
-    until_so("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("a leader", 1)).is_ok());
+    wait_for("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("a leader", 1)).is_ok());
     let port = nodes.ports.at(0);
     for (name, authorization, may) in callers {
         let client = nodes.client_as(0, Some(authorization));
         for method in METHODS.iter() {
             let answer = client.call::<_, Value>(method.name, &arguments(method.name, port));
             let is_forbidden = matches!(&answer, Err(CallError::Fault(fault)) if fault.code == FORBIDDEN.code);
-            assert_eq!(is_forbidden, !may.contains(&whom(method)), "{} as {name}: {answer:?}", method.name);
+            assert_eq!(is_forbidden, !may.contains(&access(method)), "{} as {name}: {answer:?}", method.name);
         }
     }
     assert_eq!((nodes.status(0).generation, nodes.status(0).restarts), (1, 0));
@@ -220,7 +220,7 @@ impl Ann {
         let rules = ["kv:app/* read,write", "kv:motd read", "lock:app read,write", "instance:mine read,write"];
         let authorization = caller(&keys, "ann", "client", &rules);
         let nodes = keys.cluster(3, true);
-        until_so("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("prod/x", "hidden")).is_ok());
+        wait_for("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("prod/x", "hidden")).is_ok());
         Self { keys, nodes, authorization }
     }
 
@@ -312,25 +312,25 @@ fn the_rule_suggested_by_a_fault_grants_access() {
     let text = refused(put());
     let rule = text.split('\'').find(|part| part.starts_with("kv:")).unwrap();
     let file = ann.keys.path("credentials.toml");
-    credentials(&["allow", "ann", rule, "--file"], &file).good();
+    credentials(&["allow", "ann", rule, "--file"], &file).success();
     refused(put());
     ann.nodes.process(0).signal("HUP");
-    until_so("the new rule", || put().is_ok());
+    wait_for("the new rule", || put().is_ok());
     let listed = credentials(&["list", "--file"], &file);
     assert!(
-        listed.good().iter().any(|line| line.starts_with("ann  client  kv:app/* read,write; ") && line.ends_with(rule))
+        listed.success().iter().any(|it| it.starts_with("ann  client  kv:app/* read,write; ") && it.ends_with(rule))
     );
-    // Other callers have no rules to which one could be added.
+    // The fault suggests no rule to callers who have no rules.
     let ran = credentials(&["allow", "alice", rule, "--file"], &file);
-    ran.ended_with(1);
-    ran.complains(&["alice has no access rules", "nothing was changed"]);
+    ran.assert_exit(1);
+    ran.assert_stderr(&["alice has no access rules", "nothing was changed"]);
     // An empty list allows nothing.
     let text = fs::read_to_string(&file).unwrap();
     let at = text.find("allow = [").unwrap();
     let end = at + text[at..].find("]\n").unwrap();
     fs::write(&file, format!("{}allow = [{}", &text[..at], &text[end..])).unwrap();
     ann.nodes.process(0).signal("HUP");
-    until_so("no rules", || client.call::<_, Wrote>("kv.put", &("app/x", 1)).is_err());
+    wait_for("no rules", || client.call::<_, Wrote>("kv.put", &("app/x", 1)).is_err());
     refused(put());
 }
 
@@ -342,7 +342,7 @@ fn a_caller_with_rules_can_use_the_shell() {
         &["add", "ann", "--replace", "--allow", "kv:app/* read,write", "--file"],
         &ann.keys.path("credentials.toml"),
     );
-    let secret = secret.good()[0].to_owned();
+    let secret = secret.success()[0].to_owned();
     let mut nodes = ann.nodes;
     for node in nodes.all() {
         nodes.process(node).signal("HUP");
@@ -362,7 +362,7 @@ fn a_cursor_outside_the_prefix_does_not_reveal_whether_its_key_exists() {
     let keys = Keys::make();
     let authorization = caller(&keys, "ann", "reader", &["kv:app/* read"]);
     let nodes = keys.cluster(1, false);
-    until_so("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("app/x", 1)).is_ok());
+    wait_for("a leader", || nodes.client(0).call::<_, IgnoredAny>("kv.put", &("app/x", 1)).is_ok());
     let ann = nodes.client_as(0, Some(authorization));
     let options = ReadOptions { newest: Some(true), after: Some("payroll/ann".to_owned()), ..ReadOptions::default() };
     let list = || fault(ann.call::<_, Listed>("kv.list", &("app/", &options)));
@@ -372,7 +372,7 @@ fn a_cursor_outside_the_prefix_does_not_reveal_whether_its_key_exists() {
 }
 
 #[test]
-fn the_hint_of_a_refusal_is_one_command_that_grants_one_name() {
+fn access_denied_hint_is_one_command_that_grants_only_the_denied_name() {
     let keys = Keys::make();
     let authorization = caller(&keys, "ann", "client", &["kv:app/* read,write"]);
     let nodes = keys.cluster(1, false);
@@ -383,10 +383,10 @@ fn the_hint_of_a_refusal_is_one_command_that_grants_one_name() {
         Some(command.strip_suffix("; nothing was done").unwrap().to_owned())
     };
     for key in ["x'; echo hello #", "$(echo hello) `echo hello`", "a\"b\\c", "plain"] {
-        let ran = Ran::of(Command::new("sh").args(["-c", &format!("printf '%s\\n' {}", hint(key).unwrap())]), "");
-        assert_eq!(ran.good(), ["credentials", "allow", "ann", &format!("kv:{key} read,write")]);
+        let ran = Ran::run(Command::new("sh").args(["-c", &format!("printf '%s\\n' {}", hint(key).unwrap())]), "");
+        assert_eq!(ran.success(), ["credentials", "allow", "ann", &format!("kv:{key} read,write")]);
     }
-    // No rule names exactly these keys: it would grant a prefix, another key, or text that a terminal interprets.
+    // No rule can match exactly these keys: it would grant a prefix or another key, or contain terminal escapes.
     for key in ["*", "prod/*", "prod ", "a\rb", "a\u{202e}b"] {
         assert_eq!(hint(key), None, "{key:?}");
     }

@@ -8,15 +8,15 @@ use super::Workdir;
 use crate::operations::backup::restored;
 use crate::support::http::get;
 use crate::support::nodes::{Nodes, address_of};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 #[test]
-fn a_backup_has_the_leaderless_state_that_its_node_has_missed() {
+fn a_backup_includes_leaderless_state_that_the_contacted_node_lacks() {
     let mut old = Nodes::production(3);
-    let work = Workdir::of(&old);
-    work.run("synod put k v; synod register write r old").good();
+    let work = Workdir::connect(&old);
+    work.run("synod put k v; synod register write r old").success();
     old.kill(0);
-    work.run("synod register write r new").good();
+    work.run("synod register write r new").success();
     // Several chunks of each kind.
     let large = "x".repeat(800_000);
     for name in ["a", "b", "c"] {
@@ -33,13 +33,13 @@ fn a_backup_has_the_leaderless_state_that_its_node_has_missed() {
     assert!(work.last_line("synod backup --replicated-only part").contains("has no Paxos instances"));
 
     let new = restored(&work.path("b"));
-    assert_eq!(Workdir::of(&new).last_line("synod register read r"), "new");
+    assert_eq!(Workdir::connect(&new).last_line("synod register read r"), "new");
     assert_eq!(new.propose(2, "another", "c").outcome, Whose::Anothers);
-    new.all_learn("a", &large);
+    new.wait_learned("a", &large);
     let later: EntryRow = new.call(2, "board.eventual.post", &("later",));
     assert!(later.clock > deleted.clock + 1000);
     let expected = [kept, later];
-    until_so("equal boards", || {
+    wait_for("equal boards", || {
         new.all().all(|node| new.call::<Vec<EntryRow>>(node, "board.eventual.list", &()) == expected)
     });
 }
@@ -47,8 +47,8 @@ fn a_backup_has_the_leaderless_state_that_its_node_has_missed() {
 #[test]
 fn backups_go_through_pipes_links_gzip_and_volumes() {
     let nodes = Nodes::production(1);
-    let work = Workdir::of(&nodes);
-    work.run("synod put k v").good();
+    let work = Workdir::connect(&nodes);
+    work.run("synod put k v").success();
     for script in [
         "synod backup - | synod backup verify -; test ! -e ./-",
         "synod backup /dev/stdout > plain; cat plain | synod backup verify /dev/stdin",
@@ -63,7 +63,7 @@ fn backups_go_through_pipes_links_gzip_and_volumes() {
         "mkdir -p volume/lost+found disk; ln -s disk 2; synod restore - --data 1=volume 2 < b.gz
          synod verify volume; synod verify disk; test -L 2; test -d volume/lost+found",
     )
-    .ended_with(0);
+    .assert_exit(0);
     for file in ["plain", "b.gz"] {
         work.fails(&format!("head -c 60 {file} | synod restore - --data cut/1"), 1, "corrupt");
     }
@@ -75,9 +75,9 @@ fn backups_go_through_pipes_links_gzip_and_volumes() {
 fn the_last_survivor_is_backed_up_from_its_directory() {
     // With two members, each has every acknowledged write.
     let mut old = Nodes::production(2);
-    let work = Workdir::of(&old);
+    let work = Workdir::connect(&old);
     old.propose(1, "chosen", "default");
-    work.run("synod register write r 1; synod put k last").good();
+    work.run("synod register write r 1; synod put k last").success();
     let backup = format!("synod backup --data '{}' b", old.data_of(0).display());
     work.fails(&backup, 1, "in use");
     old.kill_all();
@@ -88,15 +88,15 @@ fn the_last_survivor_is_backed_up_from_its_directory() {
     }
     assert_eq!(work.run(&checksums).stdout, before);
     let new = restored(&work.path("b"));
-    assert_eq!(Workdir::of(&new).run("synod get k; synod register read r").good(), ["last", "1"]);
-    new.all_learn("default", "chosen");
+    assert_eq!(Workdir::connect(&new).run("synod get k; synod register read r").success(), ["last", "1"]);
+    new.wait_learned("default", "chosen");
 }
 
 #[test]
 fn a_removed_member_is_neither_needed_for_a_backup_nor_monitored() {
     let mut nodes = Nodes::production(3);
-    let (work, gone) = (Workdir::of(&nodes), nodes.ports.at(1));
-    work.run(&format!("synod put k v; synod register write r 1; synod members remove {gone}")).ended_with(0);
+    let (work, gone) = (Workdir::connect(&nodes), nodes.ports.at(1));
+    work.run(&format!("synod put k v; synod register write r 1; synod members remove {gone}")).assert_exit(0);
     nodes.kill(1);
     assert!(work.last_line("synod backup b; synod backup verify b").contains("1 registers"));
     assert_eq!(work.json("get k")["value"], json!("v"));

@@ -14,7 +14,7 @@ use crate::support::nodes::{Nodes, TIMEOUT, fault};
 #[test]
 fn values_come_back_byte_for_byte() {
     let nodes = Nodes::production(1);
-    let work = Workdir::of(&nodes);
+    let work = Workdir::connect(&nodes);
     assert_eq!(work.last_line("synod put color 'dark \"blue\"'; synod get color"), "dark \"blue\"");
     assert!(work.run("synod put --help").stdout.contains("--keep-ttl"));
     let all: Vec<u8> = (0..=255).collect();
@@ -25,7 +25,7 @@ fn values_come_back_byte_for_byte() {
              for key in a b c; do synod get --raw $key | cmp value -; done
              synod register write r - < value; synod register read --raw r | cmp value -",
         )
-        .good();
+        .success();
     }
     assert_eq!(work.last_line("printf piped | synod put a; synod get a"), "piped");
     work.fails("synod put a < /dev/zero", 2, "larger than");
@@ -35,12 +35,12 @@ fn values_come_back_byte_for_byte() {
 #[test]
 fn json_output_has_typed_values() {
     let nodes = Nodes::lab(3);
-    let (work, first, last) = (Workdir::of(&nodes), nodes.ports.first(), nodes.ports.at(2));
+    let (work, first, last) = (Workdir::connect(&nodes), nodes.ports.first(), nodes.ports.at(2));
     let session = work.json("session open 600")["id"].clone();
     work.run(&format!(
         "synod -c 'queue put q 5' -c 'register write r 5' -c 'index set i 5' -c 'service register s a 5 {session}'"
     ))
-    .good();
+    .success();
     for (command, pointer) in [
         ("incr k 5", "/typed_value"),
         ("get k", "/typed_value"),
@@ -66,25 +66,25 @@ fn json_output_has_typed_values() {
 #[test]
 fn a_watch_streams_events_and_runs_a_program() {
     let nodes = Nodes::production(1);
-    let work = Workdir::of(&nodes);
-    work.run("synod put 'a/$(x)' one").good();
+    let work = Workdir::connect(&nodes);
+    work.run("synod put 'a/$(x)' one").success();
     let _stream = work.start("exec synod watch a/ since 0 --output json > events");
     let script = r#"echo "$SYNOD_WATCH_EVENT $SYNOD_WATCH_KEY $(cat)"; [ $SYNOD_WATCH_EVENT = put ] || exit 7"#;
     let runner = work.start(&format!("exec synod watch a/ since 0 -- sh -c '{script}'"));
     work.wait_for("events", "\n");
     assert_eq!(serde_json::from_str::<Json>(&work.read("events")).unwrap()["event"]["typed_value"], "one");
-    work.run("synod del --prefix a/").good();
-    assert_eq!(runner.finish().ended_with(7), ["put a/$(x) one", "deleted a/$(x) "]);
+    work.run("synod del --prefix a/").success();
+    assert_eq!(runner.finish().assert_exit(7), ["put a/$(x) one", "deleted a/$(x) "]);
 }
 
 #[test]
 fn keys_are_deleted_by_prefix() {
     let nodes = Nodes::production(1);
-    let work = Workdir::of(&nodes);
+    let work = Workdir::connect(&nodes);
     let keys =
         (0..1200).map(|number| format!("{}\n", json!({ "key": format!("a/{}/{number}", number % 2), "value": 1 })));
     work.write("keys", keys.collect::<String>());
-    work.run("synod import keys; synod put a 1; synod put b/1 1").good();
+    work.run("synod import keys; synod put a 1; synod put b/1 1").success();
     assert_eq!(fault(nodes.client(0).call::<_, Wrote>("kv.delete_prefix", &("a/",))).code, TOO_LARGE.code);
     work.fails(r#"synod txn '[]' '[{"delete_prefix": "a/0"}, {"delete_prefix": "a/1"}]'"#, 1, "at most 1000");
     work.fails("synod del --prefix ''", 1, "empty");
@@ -94,7 +94,7 @@ fn keys_are_deleted_by_prefix() {
 }
 
 #[test]
-fn one_level_is_listed_page_by_page() {
+fn listing_one_level_of_the_key_hierarchy_is_paginated() {
     let nodes = Nodes::production(1);
     let keys = ["a", "a/", "a//x", "a/b", "a/b/c", "a/b/d/e", "a/b0", "a/c::d", "a/é/1", "a\u{10ffff}x", "b/1"];
     keys.iter().for_each(|key| _ = nodes.call::<Wrote>(0, "kv.put", &(key, 1)));
@@ -113,14 +113,14 @@ fn one_level_is_listed_page_by_page() {
         }
         assert_eq!(found, Vec::from_iter(expected), "{prefix} {delimiter}");
     }
-    assert_eq!(Workdir::of(&nodes).json("list a/ --delimiter /")["prefixes"], json!(["a//", "a/b/", "a/é/"]));
+    assert_eq!(Workdir::connect(&nodes).json("list a/ --delimiter /")["prefixes"], json!(["a//", "a/b/", "a/é/"]));
 }
 
 #[test]
 fn an_update_keeps_the_ttl() {
     let nodes = Nodes::production(1);
-    let work = Workdir::of(&nodes);
-    work.run("synod put --ttl 600 k 0").good();
+    let work = Workdir::connect(&nodes);
+    work.run("synod put --ttl 600 k 0").success();
     let txn = r#"txn '[]' '[{"put": "k", "value": 3, "keep_ttl": true}]'"#;
     for (version, command) in (2..).zip(["put --keep-ttl k 1", "cas --keep-ttl k 2 2", txn]) {
         let before = nodes.call::<Got>(0, "kv.get", &("k",)).expires_in_ms.unwrap();
@@ -132,9 +132,9 @@ fn an_update_keeps_the_ttl() {
 }
 
 #[test]
-fn sigint_for_the_lock_command_alone_ends_its_program() {
+fn sigint_sent_only_to_the_lock_command_ends_its_child() {
     let nodes = Nodes::production(1);
-    let work = Workdir::of(&nodes);
+    let work = Workdir::connect(&nodes);
     for (setup, code) in [("true", 130), ("trap \"\" INT", 143)] {
         let holder = work
             .start(&format!("exec synod lock job --grace 2 -- sh -c '{setup}; echo {code} > state; exec sleep 200'"));
@@ -173,8 +173,8 @@ fn the_page_works_behind_a_proxy() {
 #[test]
 fn a_missing_value_does_not_empty_a_key() {
     let nodes = Nodes::lab(1);
-    let work = Workdir::of(&nodes);
-    work.run("synod put k v; synod put k $UNSET < /dev/null").ended_with(2);
+    let work = Workdir::connect(&nodes);
+    work.run("synod put k v; synod put k $UNSET < /dev/null").assert_exit(2);
     assert_eq!(work.last_line("synod get k"), "v");
     assert_eq!(work.last_line("synod put k - < /dev/null; synod get --raw k | wc -c").trim(), "0");
 }
@@ -182,11 +182,11 @@ fn a_missing_value_does_not_empty_a_key() {
 #[test]
 fn a_watch_reports_its_whole_backlog_and_ends_when_it_misses_changes() {
     let nodes = Nodes::lab(1);
-    let work = Workdir::of(&nodes);
+    let work = Workdir::connect(&nodes);
     work.write("keys", (0..2500).map(|n| format!("{{\"key\":\"k{n}\",\"value\":1}}\n")).collect::<String>());
     assert_eq!(work.last_line("synod import keys; synod watch k 0 since 0 | grep -c 'is now'"), "2500");
     let watch = work.start("exec synod watch k2499 since 0 > seen");
     work.wait_for("seen", "is now");
-    work.run("synod restart --all").good();
-    watch.finish().ended_with(1);
+    work.run("synod restart --all").success();
+    watch.finish().assert_exit(1);
 }

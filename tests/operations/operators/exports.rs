@@ -55,12 +55,12 @@ fn export_then_import_reproduces_any_state() {
         }
         posts.iter().for_each(|post| _ = from.call::<Wrote>(0, "board.strong.post", &(post,)));
 
-        let source = Workdir::of(&from).connect;
-        Workdir::of(&to)
+        let source = Workdir::connect(&from).connect;
+        Workdir::connect(&to)
             .run(&format!(
                 "synod export --connect {source} > e; synod import --format synod e; synod import --format synod e"
             ))
-            .ended_with(0);
+            .assert_exit(0);
 
         let decoded = |value: &types::Value| from_fragment(value.as_str()).unwrap();
         let listed = to.call::<Listed>(0, "kv.list", &("",)).entries;
@@ -99,18 +99,18 @@ fn a_user_with_one_prefix_exports_and_imports_it() {
     let calling = Calling { authorization: Some(basic("app", &secret)), ..Calling::plain(TIMEOUT) };
     let nodes = Nodes::with_args(1, false, &args, calling);
     let session = nodes.call::<Wrote>(0, "session.open", &(600_000,)).id.unwrap();
-    let ran = Workdir::of(&nodes).run(&format!(
+    let ran = Workdir::connect(&nodes).run(&format!(
         "export SYNOD_USER=app SYNOD_SECRET='{secret}\n'; synod put app/a 1; synod session put {session} app/b 2
          synod export --prefix app/ > e; synod del --prefix app/; synod import e; synod export --prefix app/"
     ));
-    assert!(ran.ended_with(0).ends_with(&["Imported 1 lines.", r#"{"key":"app/a","value":1}"#]), "{ran:?}");
-    ran.complains(&["left out: keys that end with a session (1)", "left out: files", "left out: queues"]);
+    assert!(ran.assert_exit(0).ends_with(&["Imported 1 lines.", r#"{"key":"app/a","value":1}"#]), "{ran:?}");
+    ran.assert_stderr(&["left out: keys that end with a session (1)", "left out: files", "left out: queues"]);
 }
 
 #[test]
 fn a_bad_import_changes_nothing_and_the_later_line_wins_with_replace() {
     let nodes = Nodes::production(1);
-    let work = Workdir::of(&nodes);
+    let work = Workdir::connect(&nodes);
     for (last, code, message) in [
         ("{", 2, "line 3: invalid"),
         (r#"{"key": "b", "value": null}"#, 2, "line 3: invalid"),
@@ -127,7 +127,7 @@ fn a_bad_import_changes_nothing_and_the_later_line_wins_with_replace() {
 #[test]
 fn exports_of_etcd_and_consul_are_imported() {
     let nodes = Nodes::production(1);
-    let work = Workdir::of(&nodes);
+    let work = Workdir::connect(&nodes);
     let kvs = json!([{"key": "YQ==", "version": 1, "value": "AP8="}, {"key": "Yg=="}, {"key": "Yw==", "lease": 7}]);
     work.write("etcd", json!({"header": {"cluster_id": u64::MAX}, "kvs": kvs, "count": 3}).to_string());
     work.write(

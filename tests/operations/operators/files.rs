@@ -1,4 +1,4 @@
-//! Every kind of text file, in every form that editors save.
+//! Every input file is read correctly in the encodings and line endings that editors produce.
 
 use std::fs;
 
@@ -20,7 +20,7 @@ const FORMS: [(&str, Encode); 7] = [
 ];
 
 #[test]
-fn every_file_type_is_read_in_every_form() {
+fn every_file_type_is_read_with_any_supported_encoding_and_line_ending() {
     let (work, ports) = (Workdir::new(), Ports::take(1));
     let (port, root) = (ports.first(), env!("CARGO_MANIFEST_DIR"));
     work.run(&format!(
@@ -29,7 +29,7 @@ fn every_file_type_is_read_in_every_form() {
          synod certs node n --address 127.0.0.1; synod lab new lab; mkdir -p .config/synod
          cp '{root}/tests/data/histories/valid/board_of_many.jsonl' history; cp '{root}/tests/traces/B_wins.jsonl' trace"
     ))
-    .ended_with(0);
+    .assert_exit(0);
     work.write("cluster", format!("[members]\n1 = \"127.0.0.1:{port}\"\n"));
     work.write("servers", format!("1 127.0.0.1 1 2 {port}\n"));
     let context = format!("connect = [\"127.0.0.1:{port}\"]\ntls_ca = \"../../certs/ca.pem\"\n");
@@ -65,12 +65,12 @@ fn every_file_type_is_read_in_every_form() {
 }
 
 #[test]
-fn a_file_in_another_encoding_is_named_with_its_line() {
+fn an_encoding_error_reports_the_file_and_line() {
     let work = Workdir::new();
     work.write("latin", b"\n# caf\xe9\n");
     for command in ["serve --id 1 --cluster", "credentials list --file", "grade", "diagram --from", "explore"] {
         let ran = work.run(&format!("synod {command} latin"));
         assert_ne!(ran.code, Some(0));
-        ran.complains(&["latin", "line 2 is not valid UTF-8"]);
+        ran.assert_stderr(&["latin", "line 2 is not valid UTF-8"]);
     }
 }

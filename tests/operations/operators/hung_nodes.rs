@@ -9,13 +9,13 @@ use synod::protocol::values::shown;
 
 use super::Workdir;
 use crate::support::nodes::Nodes;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// A lab whose first node, which clients try first, is a follower.
 fn lab() -> (Nodes, Workdir) {
     let nodes = Nodes::lab(3);
-    let work = Workdir::of(&nodes);
-    work.run(&format!("synod put k 0; synod leader {}", nodes.ports.at(2))).good();
+    let work = Workdir::connect(&nodes);
+    work.run(&format!("synod put k 0; synod leader {}", nodes.ports.at(2))).success();
     (nodes, work)
 }
 
@@ -31,31 +31,31 @@ fn commands_and_a_lock_survive_a_stopped_follower() {
     for command in
         ["incr k", "register write r 1", "board eventual post p", "decisions", "leader", "backup b", "export"]
     {
-        work.run(&format!("synod session renew {id}; synod {command}")).ended_with(0);
+        work.run(&format!("synod session renew {id}; synod {command}")).assert_exit(0);
     }
     let local = format!("SYNOD_CONNECT= synod --nodes 3 --base-port {} get k", nodes.ports.first());
     assert_eq!(work.last_line(&local), "1");
-    until_so("more than the lock's TTL to pass", || !nodes.call::<Got>(2, "kv.get", &("timer",)).found);
+    wait_for("more than the lock's TTL to pass", || !nodes.call::<Got>(2, "kv.get", &("timer",)).found);
     work.write("end", "");
-    holder.finish().good();
+    holder.finish().success();
 }
 
 #[test]
-fn a_watch_leaves_an_isolated_node_and_fails_without_a_majority() {
+fn a_watch_fails_over_from_an_isolated_node_and_fails_without_a_majority() {
     let (mut nodes, work) = lab();
     let watch = work.start("exec synod -c 'watch k 600 since 0' > seen");
     work.wait_for("seen", "is now '0'");
-    work.run(&format!("synod -c 'cut {} <-> all'", nodes.ports.first())).good();
+    work.run(&format!("synod -c 'cut {} <-> all'", nodes.ports.first())).success();
     let _: Wrote = nodes.call(2, "kv.put", &("k", "changed"));
     work.wait_for("seen", "is now 'changed'");
     nodes.kill(1);
-    watch.finish().ended_with(3);
+    watch.finish().assert_exit(3);
 }
 
 #[test]
 fn leadership_transfers_fail_no_write() {
     let nodes = &Nodes::production(3);
-    Workdir::of(nodes).run("synod put n 0").good();
+    Workdir::connect(nodes).run("synod put n 0").success();
     let count = &AtomicU64::new(0);
     thread::scope(|scope| {
         let start_writer = |node: usize| {
@@ -72,7 +72,7 @@ fn leadership_transfers_fail_no_write() {
         let _writers = [0, 1, 2, 0, 1, 2].map(start_writer);
         for to in (0..3).cycle().take(15) {
             let before = count.load(Ordering::Relaxed);
-            until_so("further writes", || count.load(Ordering::Relaxed) > before + 20);
+            wait_for("further writes", || count.load(Ordering::Relaxed) > before + 20);
             let _: StrongStatus = nodes.call(to, "cluster.transfer", &(nodes.ports.at(to),));
         }
     });

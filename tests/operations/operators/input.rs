@@ -11,13 +11,13 @@ use crate::support::tools::has_strace;
 #[test]
 fn options_and_node_selectors_are_not_stored_as_data() {
     let nodes = Nodes::production(3);
-    let (work, last) = (Workdir::of(&nodes), nodes.ports.at(2));
-    work.run("synod -c 'put --ttl=31536000 k v'").good();
+    let (work, last) = (Workdir::connect(&nodes), nodes.ports.at(2));
+    work.run("synod -c 'put --ttl=31536000 k v'").success();
     assert!(nodes.call::<Got>(0, "kv.get", &("k",)).expires_in_ms.unwrap() > 86_400_000);
     for line in ["put --lease 5 k v", "put k v --ttl 5", "list --prefix a"] {
         work.fails(&format!("synod -c '{line}'"), 2, "unknown or misplaced option");
     }
-    work.run("synod put -- --output --help").good();
+    work.run("synod put -- --output --help").success();
     assert_eq!(work.json("list '' keys")["keys"], json!(["--output", "k"]));
 
     assert_eq!(work.json(&format!("board post hello on {last}"))["node"], last);
@@ -27,7 +27,7 @@ fn options_and_node_selectors_are_not_stored_as_data() {
     work.fails(&format!("synod put k v on {last}"), 0, "is part of the value");
 
     for (option, exists, code) in [("", false, 0), ("--check", false, 1), ("--check", true, 0)] {
-        work.run(&format!(r#"synod txn {option} '[{{"key": "k", "exists": {exists}}}]' '[]'"#)).ended_with(code);
+        work.run(&format!(r#"synod txn {option} '[{{"key": "k", "exists": {exists}}}]' '[]'"#)).assert_exit(code);
     }
 }
 
@@ -62,7 +62,7 @@ fn an_unknown_variable_gets_a_warning() {
         "SYNOD_PORT=tcp://a:1 SYNOD_PORT_7001_TCP_ADDR=a SYNOD_SERVICE_HOST=a SYNOD_UI_PORT=tcp://a:1 SYNOD_DATA=x \
          SYNOD_BENCH_KEYS=1 SYNOD_ARGS=x SYNOD_SECRET=x synod config",
     )
-    .good();
+    .success();
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn the_parents_of_a_new_data_directory_are_synced() {
     }
     let (work, ports) = (Workdir::new(), Ports::take(1));
     let serve = format!("synod serve --id 1 --member 1=127.0.0.1:{} --data a/b --until-stdin-closes", ports.first());
-    work.run(&format!("strace -f -y -e fsync -o calls {serve}")).ended_with(0);
+    work.run(&format!("strace -f -y -e fsync -o calls {serve}")).assert_exit(0);
     for parent in [work.dir.path(), &work.path("a")] {
         assert!(work.read("calls").contains(&format!("<{}>", parent.display())), "{}", work.read("calls"));
     }

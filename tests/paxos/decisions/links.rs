@@ -15,7 +15,7 @@ use super::decide;
 use crate::support::nodes::{Nodes, address_of};
 use crate::support::ports::Ports;
 use crate::support::process::Process;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 /// Three nodes behind proxies.
 struct Proxied {
@@ -45,7 +45,7 @@ impl Proxied {
             let mut command = nodes.command(node, port, &nodes.data_of(node));
             Process(command.arg("--until-stdin-closes").stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap())
         });
-        until_so("the nodes to be ready", || nodes.all().all(|node| nodes.client(node).get("/readyz").is_ok()));
+        wait_for("the nodes to be ready", || nodes.all().all(|node| nodes.client(node).get("/readyz").is_ok()));
         Self { _processes: processes, _hidden: hidden, nodes, bytes }
     }
 }
@@ -71,7 +71,7 @@ fn a_large_value_is_chosen_at_10_mbit_per_second() {
     let _: Proposed =
         proxied.nodes.call(0, "propose", &("x".repeat(1_000_000), "large", json!({ "deadline_ms": 60_000 })));
     for node in proxied.nodes.all() {
-        until_so("all to learn it", || {
+        wait_for("all to learn it", || {
             proxied.nodes.client(node).get("/metrics").unwrap().contains("synod_paxos_decisions_total 1")
         });
     }
@@ -83,7 +83,7 @@ fn a_large_value_is_chosen_at_10_mbit_per_second() {
 fn proposals_bypass_a_slow_node() {
     let proxied = Proxied::start(|node, _| Duration::from_millis(if node == 1 { 150 } else { 0 }));
     let (mut number, mut in_a_row) = (0, 0);
-    until_so("50 proposals in a row that need only a majority", || {
+    wait_for("50 proposals in a row that need only a majority", || {
         number += 1;
         let Proposed { ballot, attempts, .. } = decide(&proxied.nodes, &format!("i{number}"), "x");
         in_a_row = if (ballot.round, attempts) == (1, 1) { in_a_row + 1 } else { 0 };
@@ -93,7 +93,7 @@ fn proposals_bypass_a_slow_node() {
 
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "reads /proc")]
-fn peers_read_little_more_than_a_returning_node_has_missed() {
+fn catch_up_reads_little_more_than_the_missed_values() {
     const MEGABYTES: u64 = 60;
     let mut nodes = Nodes::production(3);
     nodes.kill(2);
@@ -103,7 +103,7 @@ fn peers_read_little_more_than_a_returning_node_has_missed() {
     let read = || files.iter().map(read_by).sum::<u64>() / 1_000_000;
     let before = read();
     nodes.start(2);
-    until_so("the catch-up", || {
+    wait_for("the catch-up", || {
         nodes.client(2).get("/metrics").unwrap().contains(&format!("synod_paxos_decisions_total {MEGABYTES}"))
     });
     assert!(read() - before < 10 * MEGABYTES, "{} MB", read() - before);

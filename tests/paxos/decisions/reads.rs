@@ -7,7 +7,7 @@ use synod::protocol::faults::{BAD_OPTION, UNAVAILABLE, UNKNOWN};
 
 use super::decide;
 use crate::support::nodes::{Nodes, fault};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 #[test]
 fn a_linearizable_read_waits_for_the_value_and_needs_a_majority() {
@@ -35,7 +35,7 @@ fn a_linearizable_read_waits_for_the_value_and_needs_a_majority() {
 fn a_retry_of_a_value_that_may_be_chosen_stays_indefinite() {
     let nodes = Nodes::lab(3);
     nodes.hold(0, "accept", [1, 2]);
-    until_so("an Accept to leave", || fault(nodes.try_propose(0, "x", "i", 300)).code == UNKNOWN.code);
+    wait_for("an Accept to leave", || fault(nodes.try_propose(0, "x", "i", 300)).code == UNKNOWN.code);
     nodes.hold(0, "prepare", [1, 2]);
     assert_eq!(fault(nodes.try_propose(0, "x", "i", 100)).code, UNKNOWN.code);
     let other = fault(nodes.try_propose(0, "y", "i", 100));

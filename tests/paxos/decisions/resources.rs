@@ -1,4 +1,4 @@
-//! Limits, the reserve of inodes, and the journal.
+//! Limits on Paxos instances, inode exhaustion, and the journal of chosen values.
 
 use std::fs;
 use std::process::Command;
@@ -10,7 +10,7 @@ use super::{decide, decide_many, write};
 use crate::support::nodes::{Nodes, SYNOD, address_of, fault};
 use crate::support::process::Ran;
 use crate::support::tools::may_mount;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 #[test]
 fn failed_proposals_do_not_count_towards_the_limit() {
@@ -41,13 +41,13 @@ fn the_byte_limit_survives_a_restart_and_a_retirement_frees_bytes() {
     assert!(nodes.status(0).instance_alarms().next().unwrap().contains("900 of 1000 bytes"));
     assert!(fault(nodes.try_propose(0, &value, "b/1", 5000)).string.contains("instance_bytes"));
     write(&nodes, "retire", &("a/",));
-    until_so("the deletion", || nodes.status(0).instance_bytes.unwrap().used == 0);
+    wait_for("the deletion", || nodes.status(0).instance_bytes.unwrap().used == 0);
     decide(&nodes, "b/1", &value);
 }
 
 /// The node starts on a disk whose inodes an earlier release has used up.
 #[test]
-fn decided_files_leave_inodes_to_the_database() {
+fn decided_files_do_not_use_up_the_inodes_that_the_database_needs() {
     if !may_mount() {
         return;
     }
@@ -60,14 +60,14 @@ fn decided_files_leave_inodes_to_the_database() {
     let has_metric = |line: &str| nodes.client(0).get("/metrics").unwrap().lines().any(|found| found == line);
     write(&nodes, "kv.put", &("k", 1));
     decide_many(&nodes, "a/", 600);
-    until_so("the files to stop at the reserve", || {
+    wait_for("the files to stop at the reserve", || {
         has_metric("synod_paxos_files_paused 1") && has_metric("synod_disk_free_inodes 128")
     });
-    let doctor = Ran::of(Command::new(SYNOD).args(["doctor", "--connect", &address_of(nodes.ports.at(0))]), "");
+    let doctor = Ran::run(Command::new(SYNOD).args(["doctor", "--connect", &address_of(nodes.ports.at(0))]), "");
     assert!(doctor.stdout.contains("has stopped writing decided files"), "{}", doctor.stdout);
     decide(&nodes, "b", "x");
     write(&nodes, "retire", &("a/",));
-    until_so("the files to resume", || {
+    wait_for("the files to resume", || {
         has_metric("synod_paxos_files_paused 0") && nodes.status(0).counters["files_pending"] == 0
     });
 }
@@ -84,7 +84,7 @@ fn the_journal_has_each_value_once_across_restarts() {
             decide(&nodes, instance, "x\ny");
             assert!(*instance != "default" || dir.join("default.txt").exists(), "the call waits for its file");
         }
-        until_so("the files", || nodes.status(0).counters["files_pending"] == 0);
+        wait_for("the files", || nodes.status(0).counters["files_pending"] == 0);
     };
     let lines = || {
         let text = fs::read_to_string(dir.join("journal.log")).unwrap();

@@ -9,13 +9,13 @@ use super::{decide, decide_many, page, wait_for_decisions, write};
 use crate::operations::backup::{back_up, restored};
 use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::Shell;
-use crate::support::until_so;
+use crate::support::wait_for;
 
 #[track_caller]
 fn assert_retired(nodes: &Nodes, node: usize) {
-    until_so("the node to vote", || nodes.status(node).memory.whole);
+    wait_for("the node to vote", || nodes.status(node).memory.whole);
     wait_for_decisions(nodes, node, 1);
-    until_so("the files to go", || fs::read_dir(nodes.data_of(node).join("decided")).unwrap().count() == 1);
+    wait_for("the files to go", || fs::read_dir(nodes.data_of(node).join("decided")).unwrap().count() == 1);
     for instance in ["job/7", "job/new"] {
         assert_eq!(fault(nodes.try_propose(node, "again", instance, 5000)).code, RETIRED.code);
         for read in ["local", "linearizable"] {
@@ -30,7 +30,7 @@ fn assert_retired(nodes: &Nodes, node: usize) {
 }
 
 #[test]
-fn a_retired_name_stays_closed_after_downtime_recovery_and_restore() {
+fn an_instance_stays_retired_after_downtime_recovery_and_restore() {
     for mut nodes in [Nodes::production(3), Nodes::lab(3)] {
         write(&nodes, "kv.put", &("k", 1));
         decide(&nodes, "jobs", "kept");
@@ -38,7 +38,7 @@ fn a_retired_name_stays_closed_after_downtime_recovery_and_restore() {
         wait_for_decisions(&nodes, 2, 301);
         nodes.kill(2);
         let ran = Shell::connect(nodes.ports.at(0)).commands(["retire job/"]);
-        assert!(ran.good()[0].starts_with("The prefix 'job/' is retired"), "{}", ran.stdout);
+        assert!(ran.success()[0].starts_with("The prefix 'job/' is retired"), "{}", ran.stdout);
         assert_eq!(fault(nodes.try_propose(1, "at once", "job/new", 5000)).code, RETIRED.code);
         nodes.start(2);
         nodes.all().for_each(|node| assert_retired(&nodes, node));
@@ -50,14 +50,14 @@ fn a_retired_name_stays_closed_after_downtime_recovery_and_restore() {
         nodes.start_stopped_nodes();
         assert_retired(&nodes, 2);
 
-        // The backup must not be of the same second as the decision.
+        // Take the backup in a later second than the decision, so that their timestamps differ.
         let file = |nodes: &Nodes| fs::read_to_string(nodes.data_of(1).join("decided/jobs.txt")).ok();
-        until_so("the next second", || file(&nodes).is_some_and(|line| !line.starts_with(&synod_store::local_time())));
+        wait_for("the next second", || file(&nodes).is_some_and(|line| !line.starts_with(&synod_store::local_time())));
         let backup = nodes.data().join("backup");
         back_up(&nodes, &backup);
         let new = restored(&backup);
         new.all().for_each(|node| assert_retired(&new, node));
-        until_so("the restored file", || file(&new).is_some());
+        wait_for("the restored file", || file(&new).is_some());
         assert_eq!(file(&new), file(&nodes));
     }
 }

@@ -63,27 +63,27 @@ pub(super) fn file_of(case: Case) -> String {
 
 #[test]
 fn a_wins_is_the_same_fifty_times() {
-    fifty_times(RECORDED[0]);
+    assert_deterministic(RECORDED[0]);
 }
 
 #[test]
 fn b_wins_is_the_same_fifty_times() {
-    fifty_times(RECORDED[1]);
+    assert_deterministic(RECORDED[1]);
 }
 
 #[test]
 fn bb_wins_is_the_same_fifty_times() {
-    fifty_times(RECORDED[2]);
+    assert_deterministic(RECORDED[2]);
 }
 
 #[test]
 fn livelock_is_the_same_fifty_times() {
-    fifty_times(RECORDED[3]);
+    assert_deterministic(RECORDED[3]);
 }
 
 /// The recorded trace was made with other ports; the golden pictures and explanations are made from it.
 /// `RACE_RUNS` sets another number of runs.
-fn fifty_times(case: Case) {
+fn assert_deterministic(case: Case) {
     let nodes = Nodes::lab(5);
     let first = play(&nodes, case);
     if env::var_os("UPDATE_GOLDENFILES").is_some() {
@@ -98,9 +98,9 @@ fn fifty_times(case: Case) {
     }
 }
 
-/// A page reads the traces of the nodes while a shell plays.
+/// The web page may read the nodes' traces while a shell runs a race.
 #[test]
-fn a_race_is_found_in_the_traces_of_the_nodes_whatever_their_times() {
+fn a_race_is_recognized_in_node_traces_regardless_of_timestamps() {
     let nodes = Nodes::lab(3);
     let found = |skew_us: i64| {
         let part = |node: usize| Part { offset_us: skew_us * node as i64, ..trace_commands::all(&nodes, node) };
@@ -118,40 +118,40 @@ fn a_race_is_found_in_the_traces_of_the_nodes_whatever_their_times() {
     assert_eq!(found(0), None);
 }
 
-/// Times differ between runs, and must show in nothing that is made from a trace.
+/// Timestamps differ between runs, so they must not affect diagrams or explanations.
 #[test]
-fn the_shell_draws_and_explains_each_run_in_the_same_bytes() {
+fn diagrams_and_explanations_of_a_race_are_identical_across_runs() {
     let sandbox = Sandbox::new();
     let (owner, [p1, p2]) = (sandbox.shell(), [3, 1].map(|node| sandbox.port(node)));
     let mut owner = owner.session();
-    // A race is traced even so.
-    owner.tell("trace off", "Tracing is off.");
+    // A race is traced even when tracing is off.
+    owner.send("trace off", "Tracing is off.");
     let picture = sandbox.data.path().join("race.svg");
     for case in RECORDED {
         let script =
             format!("restart\n{} {p1} {p2} x y\ndiagram\nexplain\ndiagram {}\n", case.name(), picture.display());
-        let run = || (Shell::connect(p1).run(&script).good().join("\n"), fs::read_to_string(&picture).unwrap());
+        let run = || (Shell::connect(p1).run(&script).success().join("\n"), fs::read_to_string(&picture).unwrap());
         assert_eq!(run(), run());
     }
-    owner.leave();
+    owner.close();
 }
 
 #[test]
-fn the_shell_saves_and_names_the_events_of_the_race_alone() {
+fn the_shell_saves_and_refers_to_only_the_events_of_the_race() {
     let sandbox = Sandbox::new();
     let ([p1, p2], file) = ([0, 1].map(|node| sandbox.port(node)), sandbox.data.path().join("race.jsonl"));
     let (race, save) = (format!("put a 1\nB_wins {p1} {p2} red blue"), format!("trace save {}", file.display()));
     let saved = || Trace::read(&fs::read_to_string(&file).unwrap()).unwrap();
     let ran = sandbox.shell().run(&format!("{race}\n{save}\nhappened-before {p1}:1 {p2}:1\n"));
-    assert!(ran.good().iter().any(|line| line.contains("propose('red')")), "{}", ran.stdout);
+    assert!(ran.success().iter().any(|line| line.contains("propose('red')")), "{}", ran.stdout);
     assert_eq!(serialized(&saved()), fs::read_to_string(file_of(Case::BWins)).unwrap());
     // The trace also includes the events after a race.
-    sandbox.shell().run(&format!("restart\n{race}\nput a 2\n{save}\n")).good();
+    sandbox.shell().run(&format!("restart\n{race}\nput a 2\n{save}\n")).success();
     assert!(saved().events.iter().any(|event| event.is(Kind::Send, "log.accept")));
 }
 
 #[test]
-fn any_majority_plays_every_race_and_reports_down_nodes() {
+fn every_race_runs_on_any_majority_and_reports_down_nodes() {
     for size in [3_usize, 4, 5] {
         let mut nodes = Nodes::lab(u16::try_from(size).unwrap());
         for up in (size / 2 + 1..=size).rev() {
@@ -175,7 +175,7 @@ fn any_majority_plays_every_race_and_reports_down_nodes() {
     }
 }
 
-/// Each message is sent, and then received or lost, once.
+/// Asserts that each message is sent once, and then received or lost once.
 fn check_causality(trace: &Trace) {
     let mut under_way = BTreeMap::new();
     for event in &trace.events {
@@ -206,15 +206,15 @@ fn check_narration(played: &Played) {
         let events = || played.trace.events[..line.events].iter();
         let accepted = || events().filter(|event| event.is(Kind::Save, "Accept")).map(|event| &event.about);
         let is_majority = |count| 2 * count > played.trace.header.nodes.len();
-        if let Some(said) = refused.captures(&line.text) {
-            let rejects = events().filter(|event| event.about.ballot.as_deref() == Some(&said[1]));
+        if let Some(groups) = refused.captures(&line.text) {
+            let rejects = events().filter(|event| event.about.ballot.as_deref() == Some(&groups[1]));
             let mut by: Vec<&str> = rejects.filter_map(|event| event.about.promised.as_deref()).collect();
             by.dedup();
-            assert_eq!(by, [&said[2]], "{line:?}");
+            assert_eq!(by, [&groups[2]], "{line:?}");
         }
-        if let Some(said) = chosen.captures(&line.text) {
+        if let Some(groups) = chosen.captures(&line.text) {
             assert!(
-                is_majority(accepted().filter(|vote| vote.ballot.as_deref() == Some(&said[1])).count()),
+                is_majority(accepted().filter(|vote| vote.ballot.as_deref() == Some(&groups[1])).count()),
                 "{line:?}"
             );
             choices += 1;

@@ -1,4 +1,4 @@
-//! A race resets a used instance `default`, and nothing else.
+//! A race resets the instance `default` if it has been used, and no other state.
 
 use serde::de::IgnoredAny;
 use serde_json::Value as Json;
@@ -15,7 +15,7 @@ use crate::support::files::decided_file;
 use crate::support::http::post;
 use crate::support::nodes::{Nodes, fault};
 use crate::support::shell::{Sandbox, Shell};
-use crate::support::until_so;
+use crate::support::wait_for;
 
 fn reset_lines<'a>(lines: &[&'a str]) -> Vec<&'a str> {
     lines.iter().copied().filter(|line| line.starts_with("Reset ")).collect()
@@ -29,11 +29,11 @@ fn reset_line(why: &str) -> String {
 fn run(nodes: &Nodes, command: &str) -> Vec<String> {
     let [p1, p2] = [0, 1].map(|node| nodes.ports.at(node));
     let command = command.replace("P1", &p1.to_string()).replace("P2", &p2.to_string());
-    Shell::connect(p1).commands([command]).good().into_iter().map(str::to_owned).collect()
+    Shell::connect(p1).commands([command]).success().into_iter().map(str::to_owned).collect()
 }
 
 #[test]
-fn the_first_commands_run_as_typed() {
+fn introductory_commands_work_without_a_manual_reset() {
     let sandbox = Sandbox::new();
     let [p1, p2] = [sandbox.port(0), sandbox.port(4)];
     let script = format!(
@@ -41,7 +41,7 @@ fn the_first_commands_run_as_typed() {
          BB_wins {p1} {p2} 456 123\nlivelock {p1} {p2} 111 333\n"
     );
     let ran = sandbox.shell().run(&script);
-    let lines = ran.good();
+    let lines = ran.success();
     assert_eq!(reset_lines(&lines), ["5", "123", "123"].map(|old| reset_line(&format!("'{old}' was chosen"))));
     let chosen = lines.iter().filter(|line| line.starts_with("Checked: ")).filter_map(|line| line.split('\'').nth(1));
     assert_eq!(chosen.collect::<Vec<_>>(), ["123", "456", "123", "111"]);
@@ -52,9 +52,9 @@ fn other_instances_keys_and_files_survive_a_reset_and_a_crash() {
     let mut nodes = Nodes::lab(3);
     for (instance, value) in [("before", "b"), ("default", "old"), ("later", "l")] {
         nodes.propose(0, value, instance);
-        nodes.all_learn(instance, value);
+        nodes.wait_learned(instance, value);
     }
-    until_so("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("color", "blue")).is_ok());
+    wait_for("a leader", || nodes.client(0).call::<_, Wrote>("kv.put", &("color", "blue")).is_ok());
     run(&nodes, "create notes");
     let _: IgnoredAny = nodes.call(2, "accept", &("7.0", "undecided", "open"));
     let open = nodes.row(2, "open").unwrap();
@@ -62,11 +62,11 @@ fn other_instances_keys_and_files_survive_a_reset_and_a_crash() {
     assert_eq!(run(&nodes, "BB_wins P1 P2 red new")[0], reset_line("'old' was chosen"));
     for _ in 0..2 {
         for (instance, value) in [("before", "b"), ("default", "new"), ("later", "l")] {
-            nodes.all_learn(instance, value);
+            nodes.wait_learned(instance, value);
             nodes.wait_for_decided_files(instance, value);
         }
         assert_eq!(nodes.row(2, "open").as_ref(), Some(&open));
-        until_so("the key", || nodes.client(0).call::<_, Got>("kv.get", &("color",)).is_ok_and(|got| got.found));
+        wait_for("the key", || nodes.client(0).call::<_, Got>("kv.get", &("color",)).is_ok_and(|got| got.found));
         assert!(run(&nodes, "ls").concat().contains("notes"));
         nodes.kill_all();
         nodes.start_stopped_nodes();
@@ -82,7 +82,7 @@ fn a_race_resets_leftover_votes() {
     let _: IgnoredAny = nodes.call(2, "accept", &("7.0", "early"));
     let lines = run(&nodes, "A_wins P1 P2 red blue");
     assert_eq!(lines[0], reset_line(&format!("{} had promised 7.0", nodes.ports.at(2))));
-    nodes.all_learn("default", "red");
+    nodes.wait_learned("default", "red");
 }
 
 #[test]
@@ -95,23 +95,23 @@ fn a_node_that_missed_a_reset_does_not_bring_the_old_decision_back() {
     nodes.kill(4);
     run(&nodes, "A_wins P1 P2 new blue");
     nodes.start(4);
-    until_so("the new decision's file", || {
+    wait_for("the new decision's file", || {
         decided_file(nodes.data(), nodes.ports.at(4), "default").is_some_and(|value| value == "new")
     });
-    nodes.all_learn("default", "new");
+    nodes.wait_learned("default", "new");
 
     // Without a new decision, the old one and its file disappear.
     nodes.kill(4);
     assert_eq!(nodes.call::<u64>(0, "lab.reset", &()), 2);
     nodes.start(4);
-    until_so("all nodes to delete the instance", || {
+    wait_for("all nodes to delete the instance", || {
         nodes.all().all(|node| {
             nodes.row(node, "default").is_none()
                 && decided_file(nodes.data(), nodes.ports.at(node), "default").is_none()
         })
     });
     nodes.propose(4, "newest", "default");
-    nodes.all_learn("default", "newest");
+    nodes.wait_learned("default", "newest");
     nodes.wait_for_decided_files("other", "old");
 }
 
@@ -123,11 +123,11 @@ fn accepts_from_before_a_reset_are_ignored() {
     nodes.wait_held(0, "accept", 0..3);
     let _: u64 = nodes.call(1, "lab.reset", &());
     assert_eq!(fault(call.join().unwrap()).code, RESTARTED.code);
-    until_so("all to follow", || nodes.all().all(|node| nodes.status(node).resets == Some(1)));
+    wait_for("all to follow", || nodes.all().all(|node| nodes.status(node).resets == Some(1)));
     assert!(nodes.release(0, "accept", 0..3) >= 3);
     // These messages arrive after the released ones.
     nodes.propose(0, "new", "later");
-    nodes.all_learn("later", "new");
+    nodes.wait_learned("later", "new");
     assert!(nodes.all().all(|node| nodes.row(node, "default").is_none()));
 }
 
@@ -139,9 +139,10 @@ fn production_nodes_refuse_a_reset() {
     assert_eq!(nodes.learned(0, "default"), "kept");
 }
 
-/// A node with 2 restarts, 3 resets and a promise in each of two instances receives a message with another count.
+/// A node that has seen 2 restarts and 3 resets, and has promised in two instances, receives a message with different
+/// restart or reset counts.
 #[test]
-fn a_node_deletes_exactly_what_it_missed() {
+fn a_node_deletes_only_the_state_that_missed_restarts_and_resets_cleared() {
     let [me, from] = [1, 2].map(|id| NodeId::new(id).unwrap());
     let packed = |(restarts, resets): (u64, u64)| (resets << 32) | restarts;
     let (both, other, none): (&[&str], &[&str], &[&str]) = (&["default", "other"], &["other"], &[]);
@@ -179,8 +180,8 @@ fn diagram_and_explain_show_the_race_after_the_reset() {
     let nodes = Nodes::lab(3);
     let [p1, p2] = [0, 1].map(|node| nodes.ports.at(node));
     let race = format!("B_wins {p1} {p2} red blue");
-    let shown = || Shell::connect(p1).commands([&*race, "diagram", "explain"]).good().join("\n");
-    let other_shell = || Shell::connect(p2).commands(["diagram", "explain"]).good().join("\n");
+    let shown = || Shell::connect(p1).commands([&*race, "diagram", "explain"]).success().join("\n");
+    let other_shell = || Shell::connect(p2).commands(["diagram", "explain"]).success().join("\n");
     let fresh = (shown(), other_shell());
     run(&nodes, "A_wins P2 P1 old older");
     assert_eq!(shown(), format!("{}\n{}", reset_line("'old' was chosen"), fresh.0));

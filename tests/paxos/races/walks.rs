@@ -29,7 +29,8 @@ fn the_guide_walks_through_the_recorded_races() {
     });
 }
 
-/// The explanation of a race, which must agree with its steps and with the lecture. For `B_wins`, also the steps.
+/// Returns the explanation of a race (for `B_wins`, with its steps), and asserts that it agrees with the steps and the
+/// lecture.
 fn walk(case: Case) -> String {
     let (trace, picture, steps) = recorded(case);
     let explanation = explain::paragraphs(&trace).unwrap().join("\n\n");
@@ -37,7 +38,7 @@ fn walk(case: Case) -> String {
     let ballot = trace.events[choosing.events[0]].about.ballot.as_ref().unwrap();
     let verdict = format!("'{}' is the value of 'default', chosen in {ballot}", choosing.chosen.as_ref().unwrap());
     assert!(explanation.contains(&verdict), "{verdict}: {explanation}");
-    // The ballot that chooses goes through the seven steps in their order.
+    // The winning ballot goes through the seven steps in order.
     let of_ballot = steps.iter().filter(|step| trace.events[step.events[0]].about.ballot.as_ref() == Some(ballot));
     let mut seen = BTreeSet::new();
     let order: Vec<u8> =
@@ -69,24 +70,24 @@ fn the_readme_and_the_guide_match_shell_output() {
     {
         let command = format!("{race} {p1} {p2} red blue");
         let ran = sandbox.shell().commands([&before, &command]);
-        let said = with_usual_ports(&format!("synod> {command}\n{}\n```", ran.good()[lines..].join("\n")), p1);
+        let output = with_usual_ports(&format!("synod> {command}\n{}\n```", ran.success()[lines..].join("\n")), p1);
         let text = fs::read_to_string(format!("{}/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-        assert!(words(&text).contains(&words(&said)), "{file} must have:\n{said}");
+        assert!(words(&text).contains(&words(&output)), "{file} must have:\n{output}");
     }
 }
 
 #[test]
-fn the_shell_shows_the_steps_at_a_pace_by_enter_and_as_a_quiz() {
+fn the_shell_steps_through_a_race_by_timer_by_enter_or_as_a_quiz() {
     let nodes = Nodes::lab(5);
     let [p1, p2] = [0, 1].map(|node| nodes.ports.at(node));
     let race = |option: &str| format!("B_wins {p1} {p2} red blue {option}");
     let run = |option: &str, typed: &str| {
         let ran = Shell::connect(p1).with(["-c", "restart", "-c", &race(option)]).run(typed);
-        assert!(ran.good().last().unwrap().starts_with("Checked: "), "{}", ran.stdout);
+        assert!(ran.success().last().unwrap().starts_with("Checked: "), "{}", ran.stdout);
         with_usual_ports(&ran.stdout, p1)
     };
     let (.., steps) = recorded(Case::BWins);
-    let shown = |said: &str| steps.iter().take_while(|step| said.contains(&step.what)).count();
+    let shown = |output: &str| steps.iter().take_while(|step| output.contains(&step.what)).count();
 
     let began = Instant::now();
     assert_eq!(shown(&run("--pace 40ms", "")), steps.len());
@@ -98,18 +99,18 @@ fn the_shell_shows_the_steps_at_a_pace_by_enter_and_as_a_quiz() {
     let wrong = (questions[0].right + 1) % questions[0].choices.len();
     let answers = [wrong].into_iter().chain(questions[1..].iter().map(|question| question.right));
     let typed: String = answers.map(|answer| format!("what\n0\n{}\n", answer + 1)).collect();
-    let said = run("--quiz", &typed);
+    let output = run("--quiz", &typed);
     assert!(
-        said.contains(&format!("You predicted {} of {} correctly.", questions.len() - 1, questions.len())),
-        "{said}"
+        output.contains(&format!("You predicted {} of {} correctly.", questions.len() - 1, questions.len())),
+        "{output}"
     );
     assert!(
-        said.contains(&format!("the correct answer is {}. {}", questions[0].right + 1, questions[0].explanation)),
-        "{said}"
+        output.contains(&format!("the correct answer is {}. {}", questions[0].right + 1, questions[0].explanation)),
+        "{output}"
     );
     // A question comes before the step that resolves it.
     assert_eq!(Some(shown(&run("--quiz", "q\n"))), steps.iter().position(|step| step.question.is_some()));
 
     // A quiz cannot read its input from a script.
-    Shell::connect(p1).run(&race("--quiz")).ended_with(2);
+    Shell::connect(p1).run(&race("--quiz")).assert_exit(2);
 }

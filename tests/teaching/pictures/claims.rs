@@ -1,5 +1,5 @@
-//! Every sentence about a random run is true. The test reads the text as a reader does: each sentence must match one
-//! of the forms below, and the form's check looks its claim up in the trace. An unknown sentence fails the test.
+//! Every sentence that explains a random run is true. Each sentence must match one of the patterns (`Form`) below,
+//! whose check verifies the claim against the trace. An unknown sentence fails the test.
 //!
 //! `SYNOD_TEST_EXPLAINED_RUNS=10000 cargo test --test slow pictures::claims -- --nocapture` checks more runs.
 
@@ -28,7 +28,7 @@ type Form = (&'static str, fn(&Evidence<'_>, &[&str]) -> bool);
 
 const BALLOTS: &[Form] = &[
     ("Ballot <b>: <n> started it(?: for a client that proposed <v>)?.", |e, w| {
-        owner(w[0]) == node(w[1]) && (w[2].is_empty() || e.was_asked(node(w[1]), w[2], e.begun(w[0])))
+        owner(w[0]) == node(w[1]) && (w[2].is_empty() || e.was_asked(node(w[1]), w[2], e.start_index(w[0])))
     }),
     ("It received promises from <l>: (a|no) majority.", |e, w| {
         e.promises(&e.ballot).into_keys().eq(nodes(w[0])) && is_majority(e, w[0]) == (w[1] == "a")
@@ -46,7 +46,7 @@ const BALLOTS: &[Form] = &[
             let highest = e.promises(&e.ballot).into_values().flatten().max_by_key(|(ballot, _)| parse_ballot(ballot));
             proposed(e, w)
                 && highest.is_some_and(|(ballot, value)| value == w[1] && ["", ballot].contains(&w[2]))
-                && (w[3].is_empty() || (w[3] != w[1] && e.was_asked(node(w[0]), w[3], e.begun(&e.ballot))))
+                && (w[3].is_empty() || (w[3] != w[1] && e.was_asked(node(w[0]), w[3], e.start_index(&e.ballot))))
         },
     ),
     ("<n> proposed <v>.", proposed),
@@ -111,11 +111,11 @@ const RESULTS: &[Form] = &[
          <b> before receiving any other message. A simulation of that order chooses <v>.",
         |e, w| {
             let is_higher = |(at, by, it): (usize, u32, &Event)| {
-                at < e.begun(w[1]) && nodes(w[2]).contains(&by) && it.ballot() > parse_ballot(w[1])
+                at < e.start_index(w[1]) && nodes(w[2]).contains(&by) && it.ballot() > parse_ballot(w[1])
             };
             (w[0], w[1]) == (w[4], w[3])
                 && !e.all(Save, "Promise").any(is_higher)
-                && could_win(e, w[0], owner(w[1]), w[2], e.begun(w[1]))
+                && could_win(e, w[0], owner(w[1]), w[2], e.start_index(w[1]))
         },
     ),
     (
@@ -171,7 +171,7 @@ const QUESTIONS: &[Form] = &[
                 .all(|ballot| e.promises(ballot).len() == e.majority() && e.accepted(ballot).len() < e.majority())
     }),
     ("A majority accepted <b> before a higher ballot reached it.", |e, w| e.accepted(w[0]).len() >= e.majority()),
-    // These name no event, and point to a race that shows one.
+    // These sentences make no claim about the trace; they refer the reader to a race.
     ("In your last run no proposer is recorded as adopting another value. 'B_wins' shows one that does.", |_, _| true),
     ("Your last run was not a livelock: 'livelock 8000 8001 red blue' creates one.", |_, _| true),
 ];
@@ -294,7 +294,7 @@ fn fast_ballots_are_not_explained_by_the_classic_rules() {
     }
 }
 
-/// The control: with any node or value replaced, an explanation must fail the check.
+/// A negative control: with any node or value replaced, an explanation must fail the check.
 #[test]
 fn falsified_sentences_are_found() {
     let words = Regex::new("800[0-4]|red|blue").unwrap();
@@ -309,7 +309,7 @@ fn falsified_sentences_are_found() {
     }
 }
 
-/// A simulated run in which the instance with the most ballots is the last; every third one ends in the middle.
+/// A simulated run that ends with the instance that has the most ballots. A third of the runs are truncated.
 fn random_run(seed: u64, faults: &str) -> Trace {
     let options = sim::Options { steps: 400, faults: faults.parse().unwrap(), ..sim::Options::default() };
     // These seeds use only classic ballots.
@@ -332,7 +332,7 @@ fn evidence(trace: &Trace) -> Option<Evidence<'_>> {
     Some(Evidence { trace, instance, seen, ballot: String::new() })
 }
 
-/// The forms of the sentences that were checked, or the first wrong sentence.
+/// The patterns that the sentences matched, or the first false sentence.
 type Checked = Result<Vec<&'static str>, String>;
 
 fn check_explanation(trace: &Trace) -> Checked {
@@ -421,7 +421,7 @@ fn counts(e: &Evidence<'_>, list: &str, numbers: &[&str]) -> bool {
     is_majority(e, list) && [nodes(list).len(), e.trace.header.nodes.len()].map(|count| count.to_string()) == *numbers
 }
 
-/// The ballots whose start no crash interrupted.
+/// The ballots that were started without being interrupted by a crash.
 fn ballots<'a>(e: &Evidence<'a>) -> BTreeSet<&'a str> {
     let begun = e.all(Save, "Promise").filter(|it| !e.is_interrupted(it.0));
     begun.filter_map(|(.., it)| it.about.ballot.as_deref()).collect()

@@ -1,7 +1,7 @@
 //! Every claim of `explain` about elections and writes is true, in random runs of the log truncated at many points.
 //!
-//! As in [`super::claims`], each clause must match a form, whose check looks its claim up in the raw events.
-//! `SYNOD_TEST_EXPLAINED_RUNS` sets the number of endings here too.
+//! As in [`super::claims`], each clause must match a pattern, whose check verifies the claim against the raw events.
+//! `SYNOD_TEST_EXPLAINED_RUNS` sets the number of truncated runs.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;

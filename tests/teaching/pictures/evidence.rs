@@ -16,7 +16,7 @@ pub(super) type Nodes = BTreeSet<u32>;
 pub(super) struct Evidence<'a> {
     pub(super) trace: &'a Trace,
     pub(super) instance: &'a str,
-    /// The indexes of the instance's events that count: all for an explanation, those so far for a step.
+    /// The indexes of the instance's events to consider: all of them for an explanation, a prefix for a single step.
     pub(super) seen: Vec<usize>,
     /// The ballot that the text is about.
     pub(super) ballot: String,
@@ -55,8 +55,8 @@ impl<'a> Evidence<'a> {
     /// The nodes that durably accepted a ballot before an index.
     pub(super) fn accepted_before(&self, ballot: &str, end: usize) -> Nodes {
         let saved = self.of(Kind::Save, "Accept", ballot).filter(|(at, ..)| !self.is_interrupted(*at));
-        let said = self.of(Kind::Send, "Accepted", ballot).filter(|(.., event)| event.peer != event.node);
-        saved.chain(said).filter(|(at, ..)| *at < end).map(|(_, node, _)| node).collect()
+        let sent = self.of(Kind::Send, "Accepted", ballot).filter(|(.., event)| event.peer != event.node);
+        saved.chain(sent).filter(|(at, ..)| *at < end).map(|(_, node, _)| node).collect()
     }
 
     pub(super) fn accepted(&self, ballot: &str) -> Nodes {
@@ -79,13 +79,13 @@ impl<'a> Evidence<'a> {
     }
 
     /// The index of the proposer's own promise. A ballot can begin again if a crash loses that record.
-    pub(super) fn begun(&self, ballot: &str) -> usize {
+    pub(super) fn start_index(&self, ballot: &str) -> usize {
         self.of(Kind::Save, "Promise", ballot).filter(|(_, node, _)| *node == owner(ballot)).last().unwrap().0
     }
 
     /// The first majority of promises at the proposer, each with the ballot and value that its node had accepted.
     pub(super) fn promises(&self, ballot: &str) -> BTreeMap<u32, Option<(&'a str, &'a str)>> {
-        let begun = self.begun(ballot);
+        let begun = self.start_index(ballot);
         let own = self.all(Kind::Save, "Accept").filter(|(at, node, _)| *node == owner(ballot) && *at < begun).last();
         let own = own.and_then(|(.., event)| event.about.ballot.as_deref().zip(event.about.value.as_deref()));
         let mut promises = BTreeMap::from([(owner(ballot), own)]);

@@ -45,18 +45,18 @@ fn recorded_runs_match_their_golden_explanations() {
 }
 
 #[test]
-fn without_a_run_questions_have_their_general_answer() {
+fn questions_get_a_general_explanation_without_a_trace() {
     for (_, question) in Question::ALL {
-        let told = answer(question, None);
-        assert_eq!(told.len(), 2);
-        assert!(told[1].contains("B_wins"), "{told:?}");
+        let explained = answer(question, None);
+        assert_eq!(explained.len(), 2);
+        assert!(explained[1].contains("B_wins"), "{explained:?}");
     }
     let empty = Trace { header: Header::of(vec![1, 2, 3]), events: Vec::new() };
     assert_eq!(tell(&empty), None);
 }
 
 /// The trace event of a client's operation on a node's eventual board.
-fn done(node: u32, clock: [u64; 2], (entry, stamp, what): (&str, &str, &str)) -> Event {
+fn board_event(node: u32, clock: [u64; 2], (entry, stamp, what): (&str, &str, &str)) -> Event {
     let line = format!(
         r#"{{"node":{node},"clock":{clock:?},"kind":"save","name":"eventual.stands","entry":"{entry}","stamp":"{stamp}",
             "note":"{stamp} {what}","text":""}}"#
@@ -66,33 +66,33 @@ fn done(node: u32, clock: [u64; 2], (entry, stamp, what): (&str, &str, &str)) ->
 
 #[test]
 fn eventual_board_explanation_names_the_winning_timestamp() {
-    let told = |events| {
+    let explained = |events| {
         let trace = Trace { header: Header::of(vec![1, 2]), events };
         tell(&trace).unwrap().join(" ")
     };
-    let post = done(1, [1, 0], ("1.1", "1.1", "is posted: a"));
-    let modified = done(1, [5, 0], ("1.1", "5.1", "modifies 1.1: he deletes 1.1"));
-    let same_clock = done(2, [1, 4], ("1.1", "5.2", "modifies 1.1: b"));
-    let deleted = done(2, [1, 3], ("1.1", "4.2", "deletes 1.1"));
-    let text = told(vec![post.clone(), modified.clone(), same_clock]);
+    let post = board_event(1, [1, 0], ("1.1", "1.1", "is posted: a"));
+    let modified = board_event(1, [5, 0], ("1.1", "5.1", "modifies 1.1: he deletes 1.1"));
+    let same_clock = board_event(2, [1, 4], ("1.1", "5.2", "modifies 1.1: b"));
+    let deleted = board_event(2, [1, 3], ("1.1", "4.2", "deletes 1.1"));
+    let text = explained(vec![post.clone(), modified.clone(), same_clock]);
     assert!(
         text.contains("5.2 wins over 5.1: both Lamport clocks are 5, so the higher node ID breaks the tie"),
         "{text}"
     );
     assert!(text.contains("1.1 happened before 5.2"), "{text}");
-    let text = told(vec![post.clone(), deleted, modified.clone()]);
+    let text = explained(vec![post.clone(), deleted, modified.clone()]);
     assert!(
         text.contains("4.2 wins over 5.1 because a delete wins over any edit") && text.contains("So 4.2 wins"),
         "{text}"
     );
-    let later = done(2, [1, 6], ("1.1", "6.2", "modifies 1.1: c"));
-    let other = done(2, [6, 9], ("9.2", "9.2", "is posted: another"));
-    let text = told(vec![post, modified, later, other]);
+    let later = board_event(2, [1, 6], ("1.1", "6.2", "modifies 1.1: c"));
+    let other = board_event(2, [6, 9], ("9.2", "9.2", "is posted: another"));
+    let text = explained(vec![post, modified, later, other]);
     assert!(text.contains("6.2 wins over 5.1 because it has the higher Lamport clock, 6 against 5"), "{text}");
 }
 
 #[test]
-fn a_textbook_election_has_its_own_message_count_and_coordinators() {
+fn textbook_election_explanation_reports_its_message_count_and_coordinators() {
     let mut words = Vec::new();
     let mut after = |messages: &str| {
         words.extend(messages.split(", ").map(|message| message.replace(' ', " textbook.")));
